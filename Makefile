@@ -1,4 +1,4 @@
-# What people type. Each target installs what it needs first; `scripts/install` says what and why.
+# What users type. Each target installs what it needs first; `scripts/install` says what and why.
 
 .PHONY: help quick-start stop setup-hsm setup-approval-workflows create-test-wallets rob screenshots \
         lint test test-e2e test-all attack deny fuzz bench bench-peers packages

@@ -26,13 +26,13 @@ agree() {
   for name in ben chloe; do on "$name" "strongroom approve $1 --yes" >/dev/null; done
 }
 
-change_people() { agree "$(post proposals "{\"subject\":{\"people\":$1}}" | field proposal)"; }
+change_users() { agree "$(post proposals "{\"subject\":{\"users\":$1}}" | field proposal)"; }
 
 # enrol_machine KEY ROLES: returns the machine's id.
 enrol_machine() {
   local id
   id=$(cat /proc/sys/kernel/random/uuid)
-  change_people "{\"enrol-machine\":{\"id\":\"$id\",\"key\":\"$1\",\"roles\":[$2],\"scopes\":[],\"networks\":[],\"expires_at\":\"2100-01-01T00:00:00.000000Z\"}}"
+  change_users "{\"enrol-machine\":{\"id\":\"$id\",\"key\":\"$1\",\"roles\":[$2],\"scopes\":[],\"networks\":[],\"expires_at\":\"2100-01-01T00:00:00.000000Z\"}}"
   echo "$id"
 }
 
@@ -94,11 +94,11 @@ start_programs() {
   for name in program-1 program-2; do
     key=$(new_key $name)
     id=$(cat /proc/sys/kernel/random/uuid)
-    change_people "{\"enrol\":{\"id\":\"$id\",\"roles\":[\"approver\"],\"groups\":[\"programs\"],\"program\":true,
+    change_users "{\"enrol\":{\"id\":\"$id\",\"roles\":[\"approver\"],\"groups\":[\"programs\"],\"program\":true,
       \"approval_keys\":[{\"ed25519\":{\"key\":\"$key\"}}],\"invitation\":null}}"
-    on server "cd /var/lib/strongroom; strongroom-server token issue --person $id --role approver --out $name.token >&2; cat $name.token; rm $name.token" |
+    on server "cd /var/lib/strongroom; strongroom-server token issue --user $id --role approver --out $name.token >&2; cat $name.token; rm $name.token" |
       on exchange "umask 077; cat >$name/token"
-    printf 'server = "http://localhost:3008"\nperson = "%s"\ntoken_file = "token"\nkey_file = "key"\npassphrase_file = "passphrase"\n' "$id" |
+    printf 'server = "http://localhost:3008"\nuser = "%s"\ntoken_file = "token"\nkey_file = "key"\npassphrase_file = "passphrase"\n' "$id" |
       on exchange "cat >$name/user.toml"
     as_service $name $name 'strongroom approve --config user.toml --follow --ask http://127.0.0.1:8600/orders'
   done
@@ -170,7 +170,7 @@ switch_to() {
   done
 }
 
-propose_protocol_version() { post proposals "{\"subject\":{\"people\":{\"change-protocol-version\":{\"protocol_version\":$next_protocol_version}}}}"; }
+propose_protocol_version() { post proposals "{\"subject\":{\"users\":{\"change-protocol-version\":{\"protocol_version\":$next_protocol_version}}}}"; }
 
 protocol_version_in_force() { api governance | tail -n 1 | field protocol_version; }
 
@@ -223,7 +223,7 @@ rehearse() {
   give_long_label | grep -v '"rule"' >/dev/null
   diary 'all programs know the new rule, but the old one is still in force'
 
-  # The way back stays open while people decide about the protocol version.
+  # The way back stays open while users decide about the protocol version.
   next_morning
   proposal=$(propose_protocol_version | field proposal)
   on ben "strongroom approve $proposal --yes" >/dev/null

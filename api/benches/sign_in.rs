@@ -11,10 +11,10 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use ed25519_dalek::{Signer as _, SigningKey};
 use rand::rngs::OsRng;
 use strongroom_api::{
-    access::{Credentials, Method as Way, Nonces, People},
+    access::{Credentials, Method as Way, Nonces, Users},
     sign_in::request_signature::{ClaimedSignature, SignableRequest, check_digest},
 };
-use strongroom_domain::{PersonId, Timestamp};
+use strongroom_domain::{Timestamp, UserId};
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::state::{ServerState, StateError};
 use strongroom_store::{LogLocation, StoreOptions};
@@ -71,15 +71,15 @@ fn session(now: Timestamp) -> Outcome<f64> {
     let file = data.join("state.db");
     let options = StoreOptions::default();
     let state = ServerState::open(&log, &options, &file, sealer);
-    let people = People(runtime.block_on(state)?);
-    let person = PersonId(Uuid::from_u128(1));
+    let users = Users(runtime.block_on(state)?);
+    let user = UserId(Uuid::from_u128(1));
     let from = "192.0.2.1".parse()?;
     let begin = |credentials: &mut Credentials| {
-        Ok::<_, StateError>(credentials.begin_session(person, Way::Passkey, None, from, now))
+        Ok::<_, StateError>(credentials.begin_session(user, Way::Passkey, None, from, now))
     };
-    let secret = runtime.block_on(people.change(person, now, begin))?.secret;
+    let secret = runtime.block_on(users.change(user, now, begin))?.secret;
     best(2000, || {
-        let session = runtime.block_on(people.session(person, &secret, now))?;
+        let session = runtime.block_on(users.session(user, &secret, now))?;
         black_box(session.ok_or("no session")?);
         Ok(())
     })
@@ -87,7 +87,7 @@ fn session(now: Timestamp) -> Outcome<f64> {
 
 fn nonce(now: Timestamp) -> Outcome<f64> {
     let nonces = Nonces::new(now);
-    let machine = PersonId(Uuid::from_u128(1));
+    let machine = UserId(Uuid::from_u128(1));
     let mut count = 0_u64;
     best(500, || {
         count += 1;

@@ -2,18 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use strongroom_domain::{ClientId, PersonId, Timestamp, governance::Role};
+use strongroom_domain::{ClientId, Timestamp, UserId, governance::Role};
 
 use strongroom_credentials::ApiTokenId;
 
-/// Before an important request, people prove again who they are (step-up). The proof counts for so many
+/// Before an important request, users prove again who they are (step-up). The proof counts for so many
 /// seconds.
 pub const STEP_UP_S: u64 = 5 * 60;
 
-/// The person or machine that sent a request.
+/// The user or machine that sent a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Caller {
-    pub person: PersonId,
+    pub user: UserId,
     /// Roles that both the governance configuration and the credential give.
     pub roles: BTreeSet<Role>,
     /// The only clients whose data the caller may use. `None`: all.
@@ -27,13 +27,13 @@ pub struct Caller {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Credential {
     Session {
-        /// When the person last proved who they are, from the IP address that they use now.
+        /// When the user last proved who they are, from the IP address that they use now.
         stepped_up_at: Option<Timestamp>,
     },
     /// The session of somebody who signed in without a passkey. They can only read, and create a
     /// passkey.
     Guest,
-    /// A person's API token.
+    /// A user's API token.
     Token(ApiTokenId),
     /// A request that a machine signed.
     Machine {
@@ -54,7 +54,7 @@ impl Credential {
 }
 
 impl Caller {
-    /// Returns whether a person has proved within the last [`STEP_UP_S`] seconds who they are.
+    /// Returns whether a user has proved within the last [`STEP_UP_S`] seconds who they are.
     pub fn stepped_up(&self) -> bool {
         match &self.via {
             Credential::Session { stepped_up_at } => {

@@ -11,7 +11,7 @@ use std::{
 
 use ipnet::IpNet;
 use serde::{Deserialize, Deserializer, de::Error as _};
-use strongroom_domain::{PersonId, SignerId};
+use strongroom_domain::{SignerId, UserId};
 use strongroom_rpc::NodeConfig;
 use strongroom_service::Logging;
 use strongroom_store::{LogLocation, StoreOptions};
@@ -131,7 +131,7 @@ pub struct SectionConfig {
     /// The address to listen on, such as 127.0.0.1:8505.
     pub listen: SocketAddr,
     /// Scheme, host and port in the browser's address bar. The host is that of `origin` in `[sign_in]` or below it, because
-    /// people use the same passkeys. Default: `http://localhost` and the port of `listen`.
+    /// users use the same passkeys. Default: `http://localhost` and the port of `listen`.
     pub origin: Option<String>,
 }
 
@@ -139,8 +139,8 @@ pub struct SectionConfig {
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReconciliationConfig {
-    /// The person in the governance configuration who must explain differences. If they have left, an officer stands in.
-    pub owner: PersonId,
+    /// The user in the governance configuration who must explain differences. If they have left, an officer stands in.
+    pub owner: UserId,
     /// The interval in seconds. Default: 3600. A difference is recorded when two comparisons in a row
     /// find it. A new shortfall is checked again after a minute.
     #[serde(default = "an_hour")]
@@ -226,9 +226,9 @@ pub struct Limits {
     /// for more. Requests that stop transfers are always served. Set it lower than `connections`.
     /// Default: 512.
     pub in_flight: usize,
-    /// The most requests per second of a person or machine. Default: 2000.
+    /// The most requests per second of a user or machine. Default: 2000.
     pub requests_per_second: NonZeroU32,
-    /// The most accounts, addresses, payments, proposals and other things that a person, token or machine can create in a
+    /// The most accounts, addresses, payments, proposals and other things that a user, token or machine can create in a
     /// day. Signers keep all of them in memory. Default: 1 000 000.
     pub created_per_day: NonZeroU32,
     /// The same for a token that is limited to some clients. Default: 1000.

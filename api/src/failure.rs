@@ -43,7 +43,7 @@ pub enum Failure {
     )]
     Unauthenticated,
     #[error(
-        "only a person who has just proved who they are can do this: sign in, step up at /api/v1/session/step-up, and repeat the request within five minutes"
+        "only a user who has just proved who they are can do this: sign in, step up at /api/v1/session/step-up, and repeat the request within five minutes"
     )]
     StepUpNeeded,
     #[error("{0}")]

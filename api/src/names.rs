@@ -1,20 +1,20 @@
-//! The names and e-mail addresses of the institution's people. Nobody can delete anything from the log, so they are in
+//! The names and e-mail addresses of the institution's users. Nobody can delete anything from the log, so they are in
 //! the server's state, and can be erased.
 
 use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
-use strongroom_domain::{PersonId, policy::Label};
+use strongroom_domain::{UserId, policy::Label};
 use strongroom_service::state::{ServerState, StateError};
 
 /// The key in the server's state.
 const KEY: &str = "contacts";
 
-/// The people who have a name.
-pub type Names = BTreeMap<PersonId, Label>;
+/// The users who have a name.
+pub type Names = BTreeMap<UserId, Label>;
 
-/// The people who have a name or an e-mail address.
-pub type Contacts = BTreeMap<PersonId, Contact>;
+/// The users who have a name or an e-mail address.
+pub type Contacts = BTreeMap<UserId, Contact>;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -53,8 +53,8 @@ impl fmt::Display for EmailAddress {
 /// Erases all names and addresses, and stores these names.
 pub async fn replace(state: &ServerState, names: &Names) -> Result<(), StateError> {
     let mut contacts = Contacts::new();
-    for (person, name) in names {
-        contacts.insert(*person, Contact { name: Some(name.clone()), email: None });
+    for (user, name) in names {
+        contacts.insert(*user, Contact { name: Some(name.clone()), email: None });
     }
     state.put(KEY, &contacts).await
 }
@@ -77,8 +77,8 @@ pub async fn contacts(state: &ServerState) -> Result<Contacts, StateError> {
     state.get_or_default(KEY).await
 }
 
-/// Reads only the names, which more people may see than the addresses.
+/// Reads only the names, which more users may see than the addresses.
 pub async fn read(state: &ServerState) -> Result<Names, StateError> {
     let contacts = contacts(state).await?.into_iter();
-    Ok(contacts.filter_map(|(person, contact)| Some((person, contact.name?))).collect())
+    Ok(contacts.filter_map(|(user, contact)| Some((user, contact.name?))).collect())
 }

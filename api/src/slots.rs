@@ -7,15 +7,15 @@ use std::{
 };
 
 use ipnet::IpNet;
-use strongroom_domain::PersonId;
+use strongroom_domain::UserId;
 
 use crate::failure::Failure;
 
 /// Who has a slot. Holders of key shares are something else.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum Holder {
-    /// A person or a machine, with all of its tokens and sessions.
-    Caller(PersonId),
+    /// A user or a machine, with all of its tokens and sessions.
+    Caller(UserId),
     /// The IP addresses that a caller can have who isn't known.
     Stranger(IpNet),
 }
@@ -59,7 +59,7 @@ impl ConcurrencyLimiter {
         self.add(&mut taken, holder)
     }
 
-    /// Fails only if the holder has a quarter of the slots. Even if all are taken, people must be able to stop
+    /// Fails only if the holder has a quarter of the slots. Even if all are taken, users must be able to stop
     /// payments.
     pub(crate) fn take_with_priority(&self, holder: Holder) -> Result<Slot, Failure> {
         self.add(&mut self.taken(), holder)

@@ -2,7 +2,7 @@
 //! exist.
 //!
 //! The server calls [`Planner::plan`] for a payment. Each signer reads the result with
-//! [`ChainFamily::decode`], and compares its effects with what people approved. Then
+//! [`ChainFamily::decode`], and compares its effects with what users approved. Then
 //! [`ChainFamily::assemble`] adds the signatures.
 
 use crate::{
@@ -33,7 +33,7 @@ pub trait ChainFamily: MessageScheme {
         Ok(Payable { to: self.parse_address(network, text)?, asks: None })
     }
 
-    /// Describes this text for people, who ask the payee for it.
+    /// Describes this text for humans, who ask the payee for it.
     fn payable_form(&self, network: Network) -> String {
         format!("an address on {network}")
     }

@@ -39,7 +39,7 @@ pub trait MessageScheme: Sync {
         valid.ok_or_else(|| not_signed(&address, self.message_standard()))
     }
 
-    /// Like [`Self::is_signed`], with an error for people.
+    /// Like [`Self::is_signed`], with an error for humans.
     fn check_message(
         &self,
         network: Network,

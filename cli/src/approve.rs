@@ -1,12 +1,12 @@
 //! `strongroom approve`: shows a proposal's statement, and signs exactly this text. It refuses a text
-//! that names another proposal, person or answer. Several proposals have one statement together.
+//! that names another proposal, user or answer. Several proposals have one statement together.
 
 use std::fmt::Display;
 
 use anyhow::{Result, anyhow, ensure};
 use clap::Args;
 use serde_json::{Value, json};
-use strongroom_domain::{Head, PersonId, ProposalId, policy::is_hidden, statement::Answer};
+use strongroom_domain::{Head, ProposalId, UserId, policy::is_hidden, statement::Answer};
 
 use crate::{
     CheckedList, CliOutput, OpenApprovalKey, ServerClient, UserConfigFile,
@@ -67,7 +67,7 @@ impl Approve {
         Ok(())
     }
 
-    /// Shows the text, and fails unless the person wants to sign it.
+    /// Shows the text, and fails unless the user wants to sign it.
     fn confirm(&self, text: &str, answer: Answer, say: &mut CliOutput<'_>) -> Result<()> {
         if self.yes { say.text(&format!("{text}\n")) } else { say.confirm(text, word(answer)) }
     }
@@ -137,7 +137,7 @@ fn nothing_to_sign(response: &Value) -> Option<anyhow::Error> {
     let expires = field("expires_at")?;
     let reason = field("reason").map(|reason| format!(" ({reason})")).unwrap_or_default();
     let reason = if state == "open" {
-        format!("the proposal is open until {expires}, but this person can't answer it")
+        format!("the proposal is open until {expires}, but this user can't answer it")
     } else {
         format!("the proposal is {state}{reason}, it was open until {expires}: nothing to sign")
     };
@@ -150,17 +150,12 @@ pub(crate) fn printable(text: &str) -> String {
     text.chars().map(|character| if is_printable(&character) { character } else { '?' }).collect()
 }
 
-/// Refuses text that doesn't begin as this person's statement with this answer, or that has characters that people
+/// Refuses text that doesn't begin as this user's statement with this answer, or that has characters that users
 /// can't see. Some of these control the terminal.
-pub(crate) fn check_opening(
-    text: &str,
-    title: &str,
-    approver: PersonId,
-    answer: &str,
-) -> Result<()> {
+pub(crate) fn check_opening(text: &str, title: &str, approver: UserId, answer: &str) -> Result<()> {
     let refuse = |reason: &str| Err(not_signed(reason));
     if text.chars().any(|character| character != '\n' && is_hidden(character)) {
-        return refuse("the text contains characters that people can't see");
+        return refuse("the text contains characters that humans can't see");
     }
     let is_opening = |program: &str| {
         text.starts_with(&format!("{title}\n\nI, approver {approver}{program},\n{answer}\n\n"))
@@ -171,8 +166,8 @@ pub(crate) fn check_opening(
     Ok(())
 }
 
-/// Refuses text that isn't a statement of this person with this answer about this proposal.
-fn check(text: &str, proposal: ProposalId, approver: PersonId, decline: bool) -> Result<()> {
+/// Refuses text that isn't a statement of this user with this answer about this proposal.
+fn check(text: &str, proposal: ProposalId, approver: UserId, decline: bool) -> Result<()> {
     let answer = if decline { "DECLINE the following." } else { "APPROVE the following." };
     check_opening(text, "Strongroom approval statement, version 1", approver, answer)?;
     let named: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("Proposal:")).collect();
@@ -200,11 +195,11 @@ mod tests {
     }
 
     #[test]
-    fn only_a_text_about_this_proposal_person_and_answer_is_signed() {
+    fn only_a_text_about_this_proposal_user_and_answer_is_signed() {
         let other = "0193a5b0-0000-7000-8000-000000000002";
         let proposal = ID.parse().unwrap();
-        let person = ID.parse().unwrap();
-        let fits = |text: &str| check(text, proposal, person, false).is_ok();
+        let user = ID.parse().unwrap();
+        let fits = |text: &str| check(text, proposal, user, false).is_ok();
         assert!(fits(&text("APPROVE", ID, ID)));
         assert!(fits(&text("APPROVE", &format!("{ID} (a program)"), ID)));
         assert!(!fits(&text("DECLINE", ID, ID)));
@@ -215,7 +210,7 @@ mod tests {
         for hidden in ["PAY\u{1b}[2K", "PAY\r", "PAY\u{202e}"] {
             assert!(!fits(&text("APPROVE", ID, ID).replace("PAY", hidden)), "{hidden:?}");
         }
-        assert!(check(&text("DECLINE", ID, ID), proposal, person, true).is_ok());
+        assert!(check(&text("DECLINE", ID, ID), proposal, user, true).is_ok());
     }
 
     #[test]

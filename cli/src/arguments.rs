@@ -34,10 +34,10 @@ enum Command {
     /// Prepare your own computer for approving.
     #[command(subcommand)]
     Approver(card::ApproverCommand),
-    /// Create an invitation with which a person signs in for the first time. Prints its hash, which the
+    /// Create an invitation with which a user signs in for the first time. Prints its hash, which the
     /// governance configuration or a proposal must contain.
     Invite(Invite),
-    /// Approval keys of people, and changes of the signers that hold a custody key.
+    /// Approval keys of users, and changes of the signers that hold a custody key.
     Key(WithUserConfig<KeyCommand>),
     /// Quarantine, release, enrol and retire signers.
     Signer(WithUserConfig<SignerCommand>),

@@ -14,7 +14,7 @@ use strongroom_credentials::{
     Invitation, SecretId, ServiceKind, TokenText,
     approval_key::{ApprovalKey, PublicKey},
 };
-use strongroom_domain::{Digest, PersonId, governance::card_digits, policy::Label};
+use strongroom_domain::{Digest, UserId, governance::card_digits, policy::Label};
 use strongroom_secrets::{IfExists, make_private_folder, read_new_passphrase, write_durably};
 
 use crate::{CliOutput, UserConfigFile, cant_write, parse_label};
@@ -24,7 +24,7 @@ use crate::{CliOutput, UserConfigFile, cant_write, parse_label};
 #[serde(deny_unknown_fields)]
 pub struct ApproverCard {
     /// The approver's ID in the log.
-    pub id: PersonId,
+    pub id: UserId,
     /// Their name, which stays out of the log.
     pub name: Label,
     /// Their approval key.
@@ -33,8 +33,8 @@ pub struct ApproverCard {
     pub invitation_sha256: Digest,
 }
 
-/// The digits that people compare. They cover the invitation, because whoever has it can sign in as this person.
-pub(crate) fn approver_digits(id: PersonId, keys: &[&[u8]], invitation: Option<Digest>) -> String {
+/// The digits that users compare. They cover the invitation, because whoever has it can sign in as this user.
+pub(crate) fn approver_digits(id: UserId, keys: &[&[u8]], invitation: Option<Digest>) -> String {
     let mut parts = keys.to_vec();
     parts.extend(invitation.as_ref().map(|hash| hash.as_bytes().as_slice()));
     card_digits(id.0, &parts)
@@ -122,10 +122,10 @@ impl ApproverNew {
         let [invitation, _] = Invitation::pair();
         let secret = invitation.text();
         write_durably(&folder.join("invitation"), secret.expose().as_bytes(), IfExists::Keep)?;
-        let id = random_person();
+        let id = random_user();
         let settings = toml::to_string(&serde_json::json!({
             "server": self.server,
-            "person": id,
+            "user": id,
             "token_file": token_file,
             "key_file": key_file,
             "passphrase_file": passphrase_file,
@@ -151,7 +151,7 @@ pub fn write_public(path: &Path, bytes: &[u8], existing: IfExists) -> Result<()>
         .map_err(|error| cant_write(path, error))
 }
 
-/// Random (UUIDv4), so that the id says nothing about the person.
-pub fn random_person() -> PersonId {
-    PersonId(uuid::Builder::from_random_bytes(rand::random()).into_uuid())
+/// Random (UUIDv4), so that the id says nothing about the user.
+pub fn random_user() -> UserId {
+    UserId(uuid::Builder::from_random_bytes(rand::random()).into_uuid())
 }

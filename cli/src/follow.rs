@@ -67,7 +67,7 @@ pub async fn follow(arguments: &Approve) -> Result<()> {
     let config = arguments.config.read()?;
     let server = config.connect()?;
     let key = config.approval_key()?;
-    let own_id = server.get("/me").await?.get("person").cloned().unwrap_or_default();
+    let own_id = server.get("/me").await?.get("user").cloned().unwrap_or_default();
     let (ready, ready_approvals) = mpsc::channel(MAX_TOGETHER);
     let program = ApprovingProgram {
         ready,
@@ -163,7 +163,7 @@ impl ApprovingProgram {
     fn id_if_waiting(&self, proposal: &Value) -> Option<ProposalId> {
         let key = json!(self.key.public().public());
         let has_answered = list(proposal, "answers").any(|answer| answer.get("key") == Some(&key));
-        let is_asked = list(proposal, "group").any(|person| *person == self.own_id);
+        let is_asked = list(proposal, "group").any(|user| *user == self.own_id);
         let is_order = matches!(proposal.get("kind")?.as_str()?, "transfer" | "book-transfer");
         let id = proposal.get("proposal")?.as_str()?.parse().ok()?;
         (is_order && is_asked && !has_answered).then_some(id)

@@ -12,9 +12,9 @@ use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 use strongroom_credentials::{ApiTokenId, TokenParts};
 use strongroom_domain::{
-    Bytes, Digest, ErrorCode, LogId, PersonId, Refusal,
+    Bytes, Digest, ErrorCode, LogId, Refusal, UserId,
     approval_key::VoteEvidence,
-    governance::{GenesisSignature, GovernanceConfig, Person},
+    governance::{GenesisSignature, GovernanceConfig, User},
     policy::Label,
     statement,
 };
@@ -57,8 +57,8 @@ pub(crate) struct Sign {
 pub struct DraftFile {
     /// What approvers sign.
     pub governance: GovernanceConfig,
-    /// The names of people with a card. Nobody signs them, and the log doesn't get them.
-    pub names: BTreeMap<PersonId, Label>,
+    /// The names of users with a card. Nobody signs them, and the log doesn't get them.
+    pub names: BTreeMap<UserId, Label>,
 }
 
 /// The file `NAME.signature`.
@@ -98,14 +98,12 @@ impl DraftFile {
             let name = signer.label.as_ref().map(ToString::to_string).unwrap_or_default();
             let _ = writeln!(text, "  {}  signer {} {name}", signer.card_digits(), signer.id);
         }
-        for person in
-            self.governance.people.iter().filter(|person| !person.approval_keys.is_empty())
-        {
+        for user in self.governance.users.iter().filter(|user| !user.approval_keys.is_empty()) {
             let keys: Vec<_> =
-                person.approval_keys.iter().map(|key| key.public().as_slice()).collect();
-            let digits = approver_digits(person.id, &keys, person.invitation);
-            let name = self.names.get(&person.id).map(ToString::to_string).unwrap_or_default();
-            let _ = writeln!(text, "  {digits}  person {} {name}", person.id);
+                user.approval_keys.iter().map(|key| key.public().as_slice()).collect();
+            let digits = approver_digits(user.id, &keys, user.invitation);
+            let name = self.names.get(&user.id).map(ToString::to_string).unwrap_or_default();
+            let _ = writeln!(text, "  {digits}  user {} {name}", user.id);
         }
         text
     }
@@ -115,12 +113,12 @@ impl Sign {
     pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let draft: DraftFile = read_json(&self.draft)?;
         let config = self.config.read()?;
-        let person = config.person_id()?;
+        let user = config.user_id()?;
         let approval_key = config.approval_key()?;
         let key = approval_key.public().public().clone();
-        let entry = draft.governance.people.iter().find(|entry| entry.id == person);
+        let entry = draft.governance.users.iter().find(|entry| entry.id == user);
         if entry.and_then(|entry| entry.approval_key(&key)).is_none() {
-            let reason = format!("the draft doesn't contain this key for {person}");
+            let reason = format!("the draft doesn't contain this key for {user}");
             return Err(Refusal::new(ErrorCode::ApprovalKeyUnknown, reason).into());
         }
         if self.yes {
@@ -133,11 +131,11 @@ impl Sign {
         let token_file = config.token_file.filter(|path| path.exists());
         let token =
             token_file.map(|path| SignedTokenHash::new(&path, draft.governance.log, &approval_key));
-        let genesis = GenesisSignature { person, key, signature };
+        let genesis = GenesisSignature { user, key, signature };
         let file = SignatureFile { genesis, token: token.transpose()? };
         // Somebody else wrote the name, so it must not be a path.
-        let name = draft.names.get(&person).filter(|name| name.is_id());
-        let name = name.map_or_else(|| person.to_string(), ToString::to_string);
+        let name = draft.names.get(&user).filter(|name| name.is_id());
+        let name = name.map_or_else(|| user.to_string(), ToString::to_string);
         let out = self.out.clone().unwrap_or_else(|| format!("{name}.signature").into());
         write_public(&out, &serde_json::to_vec_pretty(&file)?, IfExists::Replace)?;
         say.text(&format!("\nWrote {}. Give it to whoever sets up the server.\n", out.display()))
@@ -168,16 +166,16 @@ impl SignatureFile {
     pub fn checked_token<'a>(
         &self,
         governance: &'a GovernanceConfig,
-    ) -> Result<Option<(TokenParts, &'a Person)>> {
+    ) -> Result<Option<(TokenParts, &'a User)>> {
         let Some(token) = &self.token else { return Ok(None) };
-        let person = self.genesis.person;
+        let user = self.genesis.user;
         let text = token_statement(governance.log, &token.id, token.sha256);
         let evidence = VoteEvidence::Signature { signature: token.signature.clone() };
-        let entry = governance.people.iter().find(|entry| entry.id == person).filter(|entry| {
+        let entry = governance.users.iter().find(|entry| entry.id == user).filter(|entry| {
             entry.approval_key(&self.genesis.key).is_some_and(|key| key.verify(&text, &evidence))
         });
         let (Some(entry), Some(id)) = (entry, ApiTokenId::parse(&token.id)) else {
-            let reason = format!("{person} has not signed this API token for this draft");
+            let reason = format!("{user} has not signed this API token for this draft");
             return Err(Refusal::new(ErrorCode::GovernanceSignature, reason).into());
         };
         Ok(Some((TokenParts::new(id, token.sha256), entry)))

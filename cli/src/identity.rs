@@ -6,13 +6,13 @@ use anyhow::Result;
 use clap::Subcommand;
 use serde::Deserialize;
 use serde_json::json;
-use strongroom_domain::{Bytes, governance::PeopleChange, proposal::Subject};
+use strongroom_domain::{Bytes, governance::UserChange, proposal::Subject};
 
 use crate::{CliOutput, UserConfigFile, read_json};
 
 #[derive(Subcommand)]
 pub(crate) enum IdentityCommand {
-    /// Ask the quorum for people to put new keys of the log in force. Restart the server before.
+    /// Ask the quorum for users to put new keys of the log in force. Restart the server before.
     Propose {
         /// A copy of `server.json` from the server's data directory, which has only public keys.
         file: PathBuf,
@@ -32,7 +32,7 @@ impl IdentityCommand {
     pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let Self::Propose { file, user } = self;
         let PublicLogKeys { log_key, log_key_ml_dsa_44 } = read_json(file)?;
-        let subject = Subject::People(PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 });
+        let subject = Subject::Users(UserChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 });
         say.json(&user.propose(&json!(subject))?)
     }
 }

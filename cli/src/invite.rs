@@ -15,7 +15,7 @@ pub(crate) struct Invite {
     /// Where to write the invitation to the custody server: a new file, with mode 0600.
     #[arg(long)]
     out: PathBuf,
-    /// Where to write the person's invitation to the compliance server, if they need one.
+    /// Where to write the user's invitation to the compliance server, if they need one.
     #[arg(long)]
     compliance_out: Option<PathBuf>,
 }

@@ -37,7 +37,7 @@ pub enum LightningCommand {
         #[arg(long)]
         max_fee: Amount,
     },
-    /// Ask people to approve that funds of the node return to a Bitcoin wallet.
+    /// Ask users to approve that funds of the node return to a Bitcoin wallet.
     Return {
         /// The id of the Lightning wallet.
         wallet: WalletId,

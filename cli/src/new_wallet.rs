@@ -1,5 +1,5 @@
 //! `strongroom wallet new` and `wallet pay`: the shortest way to a deposit address and to a withdrawal. They send the
-//! same requests as any other caller, so people still approve the key and each payment.
+//! same requests as any other caller, so users still approve the key and each payment.
 
 use std::{collections::BTreeMap, fs, path::Path, time::Duration};
 
@@ -78,7 +78,7 @@ impl WalletNew {
     async fn propose_key(&self, server: &ServerClient) -> Result<ProposedKey> {
         let network = self.network;
         ensure!(!network.has_own_node(), "a wallet on {network} needs the steps in its guide");
-        // Otherwise people would approve a key for which no wallet can be created.
+        // Otherwise users would approve a key for which no wallet can be created.
         let policy = server.get("/policy").await?;
         if policy.pointer(&format!("/policy/confirmations/{network}")).is_none() {
             bail!("the policy has no confirmations for {network}: propose one that has");

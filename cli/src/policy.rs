@@ -45,9 +45,9 @@ pub fn read_policy(path: &Path, version: u32) -> Result<Policy> {
 pub(crate) struct Lint {
     /// The policy file.
     policy: PathBuf,
-    /// A group and its number of people, such as `treasury=3`. Can be repeated. `strongroom-server policy lint` takes
+    /// A group and its number of users, such as `treasury=3`. Can be repeated. `strongroom-server policy lint` takes
     /// the groups from the log instead.
-    #[arg(long = "group", value_name = "NAME=PEOPLE", required = true, value_parser = parse_group)]
+    #[arg(long = "group", value_name = "NAME=USERS", required = true, value_parser = parse_group)]
     groups: Vec<(Label, u8)>,
 }
 

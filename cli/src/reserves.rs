@@ -9,7 +9,7 @@ use crate::{CliOutput, UserConfigFile};
 
 #[derive(Subcommand)]
 pub enum ReservesRequest {
-    /// Ask a quorum to prove what clients are owed and what wallets hold. Once people have approved, the server counts
+    /// Ask a quorum to prove what clients are owed and what wallets hold. Once users have approved, the server counts
     /// both, and the wallets' keys sign.
     Open {
         #[command(flatten)]
@@ -50,7 +50,7 @@ pub enum ReservesRequest {
         /// `delivered`: every client was given their file. `confirmed` and `disputed` are for auditors and regulators.
         #[arg(value_parser = ["delivered", "confirmed", "disputed"])]
         remark: String,
-        /// More about it. Never name people: nobody can delete it from the log.
+        /// More about it. Never name users: nobody can delete it from the log.
         #[arg(long)]
         reason: String,
         #[command(flatten)]

@@ -49,7 +49,7 @@ impl RollbackCommand {
     pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Show { draft, config } => {
-                say.text(&statement::rollback(&read_json(draft)?, config.read()?.person_id()?))
+                say.text(&statement::rollback(&read_json(draft)?, config.read()?.user_id()?))
             }
             Self::Sign(sign) => sign.run(say),
         }
@@ -60,14 +60,14 @@ impl Sign {
     fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let rollback: Rollback = read_json(&self.draft)?;
         let config = self.config.read()?;
-        let person = config.person_id()?;
+        let user = config.user_id()?;
         let key = config.approval_key()?;
         let signed = RollbackSignature {
-            person,
+            user,
             key: key.public().public().clone(),
-            signature: key.sign(&statement::rollback(&rollback, person))?,
+            signature: key.sign(&statement::rollback(&rollback, user))?,
         };
         write_durably(&self.out, &serde_json::to_vec_pretty(&signed)?, IfExists::Keep)?;
-        say.text(&statement::rollback(&rollback, person))
+        say.text(&statement::rollback(&rollback, user))
     }
 }

@@ -1,4 +1,4 @@
-//! What every command needs: files that people name, standard output, and a runtime.
+//! What every command needs: files that users name, standard output, and a runtime.
 //!
 //! A command's error is only printed. Its text contains paths, ids and reasons, but no secrets.
 

@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
-use strongroom_domain::{Head, PersonId, ProposalId};
+use strongroom_domain::{Head, ProposalId, UserId};
 
 use crate::{
     OpenApprovalKey, ServerClient,
@@ -19,7 +19,7 @@ pub struct CheckedList {
 }
 
 impl CheckedList {
-    /// Without chosen proposals, the server chooses among those that wait for this person.
+    /// Without chosen proposals, the server chooses among those that wait for this user.
     pub async fn read(server: &ServerClient, chosen: &[ProposalId]) -> Result<Self> {
         let ids: Vec<_> = chosen.iter().map(ToString::to_string).collect();
         let query = if ids.is_empty() { "" } else { "?proposals=" };
@@ -76,7 +76,7 @@ pub(crate) fn left_out_lines(response: &Value) -> String {
 /// proposal that is missing here.
 fn listed_in(
     text: &str,
-    approver: PersonId,
+    approver: UserId,
     chosen: &[ProposalId],
 ) -> Result<Vec<(ProposalId, Head)>> {
     let title = "Strongroom approval statement for several proposals, version 1";

@@ -1,4 +1,4 @@
-//! `~/.config/strongroom.toml`: the server that a person uses, their API token, and their approval key. Secrets are in
+//! `~/.config/strongroom.toml`: the server that a user uses, their API token, and their approval key. Secrets are in
 //! files of their own.
 
 use std::{
@@ -9,7 +9,7 @@ use std::{
 use anyhow::{Context as _, Result, bail};
 use clap::{Args, Subcommand};
 use serde::Deserialize;
-use strongroom_domain::PersonId;
+use strongroom_domain::UserId;
 use strongroom_secrets::{RefusedPin, read_secret, read_secret_text};
 
 use crate::{OpenApprovalKey, ServerClient, cant_read, token_key::HsmApprovalKey, wait_for};
@@ -49,8 +49,8 @@ pub struct UserConfig {
     pub server: String,
     /// The file with the API token. Its mode must be 0600.
     pub token_file: Option<PathBuf>,
-    /// The person's id in the governance configuration.
-    pub person: Option<PersonId>,
+    /// The user's id in the governance configuration.
+    pub user: Option<UserId>,
     /// The approval key, as `strongroom key new` created it.
     pub key_file: Option<PathBuf>,
     /// The file with the passphrase of `key_file`. Its mode must be 0600.
@@ -140,9 +140,9 @@ impl UserConfig {
         ServerClient::new(&self.server, read_secret_text(token_file)?)
     }
 
-    pub fn person_id(&self) -> Result<PersonId> {
-        self.person
-            .context("your configuration lacks `person`, your id in the governance configuration")
+    pub fn user_id(&self) -> Result<UserId> {
+        self.user
+            .context("your configuration lacks `user`, your id in the governance configuration")
     }
 
     /// Slow if the key has a passphrase, so that nobody can guess the passphrase.

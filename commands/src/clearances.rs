@@ -1,4 +1,4 @@
-//! Goes on with transfers and deposits once compliance and observers have answered: asks people to approve a cleared
+//! Goes on with transfers and deposits once compliance and observers have answered: asks users to approve a cleared
 //! transfer, credits a cleared deposit, and ends a transfer that compliance refuses. The domain
 //! decides what is cleared. It also raises an alarm before sanctions lists are too old to pay, and
 //! before clients must be reviewed.
@@ -21,9 +21,9 @@ use strongroom_domain::{
     transfer::Transfer,
 };
 
-/// How long before a client's review people are reminded: 30 days.
+/// How long before a client's review users are reminded: 30 days.
 const REMINDER_S: u64 = 30 * 86_400;
-/// People are called if something waits for observers for this long.
+/// Users are called if something waits for observers for this long.
 pub(crate) const OBSERVERS_ALARM_DELAY: Duration = Duration::from_hours(1);
 
 /// The job. Its items are the transfers that no signer knows yet, the deposits that wait for
@@ -102,7 +102,7 @@ impl Job for Clearances {
     }
 }
 
-/// Whether people can still be asked about the transfer, or have been, and no signer knows it.
+/// Whether users can still be asked about the transfer, or have been, and no signer knows it.
 fn is_unsigned(state: &State, id: TransferId) -> bool {
     let Some(
         Transfer::Checking(request)
@@ -127,7 +127,7 @@ impl Clearances {
             Some(Transfer::Checking(request)) => request.cleared_until,
             Some(_) | None => None,
         });
-        // Once people are asked, signers check the answers.
+        // Once users are asked, signers check the answers.
         let Some(clear_by) = clear_by else { return Ok(Next::Done) };
         let now = self.0.now();
         if now >= clear_by {
@@ -214,17 +214,17 @@ pub(crate) fn wait_for_observers(refusal: Refusal) -> Wait {
 /// Raises an alarm if only compliance officers can end the wait. A hit on a sanctions list raises none,
 /// because anybody can send us dust from a listed address.
 fn wait(clearing: &ClearanceStatus) -> Wait {
-    let (reason, needs_people) = match clearing {
+    let (reason, needs_human) = match clearing {
         ClearanceStatus::Waits(waits) => {
-            let is_for_people = waits
+            let is_for_human = waits
                 .iter()
-                .any(|(check, party)| *party == Party::People && *check != ScreeningCheck::Lists);
-            (clearing.waiting().unwrap_or_default(), is_for_people)
+                .any(|(check, party)| *party == Party::Human && *check != ScreeningCheck::Lists);
+            (clearing.waiting().unwrap_or_default(), is_for_human)
         }
         ClearanceStatus::Refused(refusal) => (refusal.to_string(), true),
         ClearanceStatus::Clear => (String::new(), false),
     };
     let wait = Wait::new(reason);
     let action = "read the record on the compliance pages, and decide";
-    if needs_people { wait.alarm(Role::Compliance, action) } else { wait }
+    if needs_human { wait.alarm(Role::Compliance, action) } else { wait }
 }

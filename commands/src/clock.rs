@@ -11,7 +11,7 @@ use std::{
 use strongroom_domain::{SignerId, Timestamp};
 use tokio::time::Instant;
 
-/// How far ahead of all signers an entry may be dated, and how far a signer's clock may be off before people
+/// How far ahead of all signers an entry may be dated, and how far a signer's clock may be off before users
 /// are told. In seconds. Signers accept 60.
 const TOLERANCE_S: u64 = 30;
 

@@ -1,5 +1,5 @@
-//! Ends proposals whose time is over or that too few people can approve any more, puts approved
-//! policies in force after their delay, and reminds people before either a proposal or a time lock
+//! Ends proposals whose time is over or that too few users can approve any more, puts approved
+//! policies in force after their delay, and reminds users before either a proposal or a time lock
 //! ends. A reminder is not an event, because nothing follows from it.
 
 use crate::{
@@ -94,7 +94,7 @@ impl Job for Deadlines {
     fn woken_by(&self, wakeup: Wakeup) -> Vec<ProposalId> {
         match wakeup {
             Wakeup::Entry(Stream::Proposal(id)) => vec![id],
-            // A change of people, keys or the policy can leave too few approvers for any proposal.
+            // A change of users, keys or the policy can leave too few approvers for any proposal.
             Wakeup::Entry(Stream::Governance) => self.items(),
             Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => vec![],
         }
@@ -135,7 +135,7 @@ impl Job for Deadlines {
 }
 
 /// Returns what happens to a proposal when its time is over, and when that is: at once, if too few
-/// people can approve it any more. `None` if it is closed, or can't be called off because its
+/// users can approve it any more. `None` if it is closed, or can't be called off because its
 /// transfer is being signed.
 pub fn deadline(state: &State, id: ProposalId) -> Option<(Timestamp, Command)> {
     let proposal = state.proposals.get(&id)?;
@@ -153,7 +153,7 @@ pub fn deadline(state: &State, id: ProposalId) -> Option<(Timestamp, Command)> {
             Some(Transfer::AwaitingApproval(_) | Transfer::Approved(_))
         )
     } else {
-        // Once people have approved to abandon a transfer, the transaction that does it may be on its way.
+        // Once users have approved to abandon a transfer, the transaction that does it may be on its way.
         !(approved && matches!(opened.subject, Subject::Abandon(_)))
     };
     // An approved proposal has more time, because its subject must wait for `delay_s` after the approval.
@@ -162,7 +162,7 @@ pub fn deadline(state: &State, id: ProposalId) -> Option<(Timestamp, Command)> {
     can_expire.then_some((at, Command::ExpireProposal { proposal: id }))
 }
 
-/// Returns the period that people are reminded of: while a proposal is open its own, and then its
+/// Returns the period that users are reminded of: while a proposal is open its own, and then its
 /// transfer's time lock.
 fn period(state: &State, id: ProposalId, opened_at: Timestamp) -> Option<Period> {
     let proposal = state.proposals.get(&id)?;

@@ -276,7 +276,7 @@ fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
         choosing.next()
     };
     match choice {
-        // People have approved transfers for which no funds are reserved yet, and a move could take
+        // Users have approved transfers for which no funds are reserved yet, and a move could take
         // what they need.
         Choice::Move(_) if limits.rotation.is_some() && pending.approved => {
             Ok(wait("transfers that were approved earlier"))
@@ -369,7 +369,7 @@ fn wait(reason: &str) -> Step {
 struct Pending {
     /// The addresses from which a move is under way, or to which gas is.
     moving: BTreeSet<AddressPath>,
-    /// Whether people have approved a transfer for which no funds are reserved yet.
+    /// Whether users have approved a transfer for which no funds are reserved yet.
     approved: bool,
     /// Whether there is any transfer.
     any: bool,

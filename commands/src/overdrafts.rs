@@ -1,4 +1,4 @@
-//! Tells people which clients owe us something, because a reorg took back deposits that they had already
+//! Tells users which clients owe us something, because a reorg took back deposits that they had already
 //! used.
 
 use crate::{

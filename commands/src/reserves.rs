@@ -1,7 +1,7 @@
 //! Makes proofs of reserves, which show that wallets hold what clients are owed. Each is called an epoch, and only one
 //! is open at a time. The job opens it when the policy's schedule says so, and records the roots of Merkle trees in which
 //! each client can find their balance. Then it looks up what wallets have on their chains, and lets the wallets' keys
-//! sign. Finally a person seals the epoch, which puts the totals into the log.
+//! sign. Finally a user seals the epoch, which puts the totals into the log.
 
 use crate::{
     clearances::OBSERVERS_ALARM_DELAY,

@@ -34,7 +34,7 @@ static SHARED_OPERATIONS: [&str; 12] = [
     "freeze",
 ];
 
-/// The operations that people start on the pages of a section, and others about the same things.
+/// The operations that users start on the pages of a section, and others about the same things.
 static SECTION_OPERATIONS: [(&str, &[&str]); 2] = [
     (
         "Security",
@@ -66,7 +66,7 @@ static SECTION_OPERATIONS: [(&str, &[&str]); 2] = [
     ),
 ];
 
-/// Where people begin after they have signed in.
+/// Where users begin after they have signed in.
 pub(crate) fn start(address: &ServerAddress) -> &'static str {
     if address.section.is_empty() {
         return "/";
@@ -191,7 +191,7 @@ mod tests {
         ] {
             assert_eq!(request(&security, &method, path), Some(Diversion::NotFound), "{path}");
         }
-        assert!(offers("Security", "propose-unfreeze") && !offers("Security", "propose-people"));
-        assert!(offers("", "propose-people"));
+        assert!(offers("Security", "propose-unfreeze") && !offers("Security", "propose-users"));
+        assert!(offers("", "propose-users"));
     }
 }

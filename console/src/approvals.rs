@@ -10,7 +10,7 @@ use strongroom_api::{
     rest::{Id, Problem},
 };
 use strongroom_domain::{
-    AccountId, Amount, ClientId, ErrorCode, PersonId, ProposalId, Refusal, State,
+    AccountId, Amount, ClientId, ErrorCode, ProposalId, Refusal, State, UserId,
     freeze::FreezeScope,
     policy::Label,
     proposal::{ProposedTransfer, Subject, TransferAnomaly},
@@ -41,7 +41,7 @@ const FILTERS: &[ListFilter] = &[
 struct Approvals<'a> {
     context: &'a PageContext,
     listing: &'a Listing,
-    /// The proposals that wait for this person's answer, largest first.
+    /// The proposals that wait for this user's answer, largest first.
     mine: Vec<&'a Row>,
     others: Vec<&'a Row>,
     earliest_expiry: Option<Markup>,
@@ -62,7 +62,7 @@ pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
     context.page("Approvals", &page)
 }
 
-/// The proposals that wait for this person. Those without a value come last.
+/// The proposals that wait for this user. Those without a value come last.
 pub(super) fn largest_first(context: &PageContext) -> Vec<&Row> {
     let mut rows = context.proposals_to_answer();
     rows.sort_by_cached_key(|row| (Reverse(row.read::<Amount>("value").ok()), row.position()));
@@ -123,7 +123,7 @@ fn freeze_scopes(ledger: &State, subject: &Subject) -> Vec<FreezeScope> {
     scopes
 }
 
-/// The most people whom a list names.
+/// The most users whom a list names.
 const MAX_NAMES: usize = 4;
 
 /// The names of those who can still answer. `None` if somebody has none, or if there are many.
@@ -132,9 +132,9 @@ pub(super) fn missing_approvers(names: &Names, proposal: &Row) -> Option<String>
     let has_answered = |id: &str| answers.iter().any(|answer| answer.text("approver") == id);
     let group = proposal.texts("group").into_iter();
     let missing = group.filter(|id| *id != proposal.text("initiator") && !has_answered(id));
-    let people = missing.map(|id| Some(names.get(&id.parse::<PersonId>().ok()?)?.to_string()));
-    let people: Vec<_> = people.collect::<Option<_>>()?;
-    (1..=MAX_NAMES).contains(&people.len()).then(|| people.join(", "))
+    let users = missing.map(|id| Some(names.get(&id.parse::<UserId>().ok()?)?.to_string()));
+    let users: Vec<_> = users.collect::<Option<_>>()?;
+    (1..=MAX_NAMES).contains(&users.len()).then(|| users.join(", "))
 }
 
 /// A button that sends a request without any input.
@@ -170,10 +170,10 @@ fn button(proposal: &Row, me: &str, is_officer: bool) -> Option<Button> {
     }
 }
 
-/// Whether the proposal would add an approval key of this person.
-fn adds_key(proposal: &Row, person: &str) -> bool {
-    let key_owner = proposal.get("subject").pointer("/people/add-key/person");
-    key_owner.is_some_and(|key_owner| key_owner == person)
+/// Whether the proposal would add an approval key of this user.
+fn adds_key(proposal: &Row, user: &str) -> bool {
+    let key_owner = proposal.get("subject").pointer("/users/add-key/user");
+    key_owner.is_some_and(|key_owner| key_owner == user)
 }
 
 pub(super) fn title(proposal: &Row) -> String {
@@ -191,12 +191,12 @@ pub(super) fn title(proposal: &Row) -> String {
             }
             Some(_) | None => "Lift a freeze".to_owned(),
         },
-        "people" => "Change of people".to_owned(),
+        "users" => "Change of users".to_owned(),
         kind => words(kind),
     }
 }
 
-/// Says how many people agreed, such as `1 of 2 agreed.`
+/// Says how many users agreed, such as `1 of 2 agreed.`
 pub(super) fn agreed(proposal: &Row) -> String {
     // Somebody whose key was replaced can answer twice. Then only the last answer counts.
     let answers = proposal.rows("answers");
@@ -211,25 +211,25 @@ pub(super) fn agreed(proposal: &Row) -> String {
 struct Approval<'a> {
     context: &'a PageContext,
     row: &'a Row,
-    /// `approve` or `decline` if this person has answered and can't do so again. Otherwise it is empty.
+    /// `approve` or `decline` if this user has answered and can't do so again. Otherwise it is empty.
     my_answer: String,
     queue: ApproverQueue<'a>,
     /// `None` unless it is an open payment. Otherwise the page shows the statement's summary.
     facts: Option<PaymentFacts>,
     /// The client's other withdrawals.
     earlier: Option<Vec<Row>>,
-    /// Why this person can't answer.
+    /// Why this user can't answer.
     hint: Option<String>,
     /// Empty if nobody can answer any more.
     statement: &'a str,
-    /// The people in the statement who have a name.
-    named: Vec<(&'a PersonId, &'a Label)>,
-    /// Empty if this person can't answer here.
+    /// The users in the statement who have a name.
+    named: Vec<(&'a UserId, &'a Label)>,
+    /// Empty if this user can't answer here.
     forms: Vec<Form<'a>>,
     /// What a proposed policy changes. Empty for other proposals.
     differences: Markup,
     approver: &'a str,
-    /// The passkeys with which the person can sign, as JSON.
+    /// The passkeys with which the user can sign, as JSON.
     passkeys: String,
 }
 
@@ -255,14 +255,14 @@ fn answer_object(context: &PageContext, proposal: &Row) -> Markup {
     })
 }
 
-/// The place of a proposal among those that wait for this person.
+/// The place of a proposal among those that wait for this user.
 struct ApproverQueue<'a> {
     /// It starts at 1. `None` if the proposal isn't among them.
     place: Option<usize>,
     count: usize,
     /// The number without this proposal.
     others: usize,
-    /// The id of the one that follows. After the last comes the first, because the person may have skipped it.
+    /// The id of the one that follows. After the last comes the first, because the user may have skipped it.
     next: Option<&'a str>,
 }
 
@@ -286,7 +286,7 @@ impl<'a> ApproverQueue<'a> {
 /// The most withdrawals of the client that are read to show what it usually does.
 const MAX_EARLIER: u32 = 6;
 
-/// The newest other withdrawals of the proposal's client. `None` if it has no client, or the person may not read them.
+/// The newest other withdrawals of the proposal's client. `None` if it has no client, or the user may not read them.
 async fn earlier_payments(
     context: &PageContext,
     proposal: &Row,
@@ -301,7 +301,7 @@ async fn earlier_payments(
     Ok(Some(rows))
 }
 
-/// An answer that the person can sign here. Each answer has its own text, so a signature says which one was given.
+/// An answer that the user can sign here. Each answer has its own text, so a signature says which one was given.
 pub(super) struct Form<'a> {
     answer: &'static str,
     pub(super) text: &'a str,
@@ -320,7 +320,7 @@ pub(super) fn answerer(answer: &Row, name: String) -> String {
     if answer.get("program") == true { format!("{name} (a program)") } else { name }
 }
 
-/// Why the person who reads this can't answer.
+/// Why the user who reads this can't answer.
 fn why_not_allowed(refusal: &Refusal) -> String {
     let hints = [
         (ErrorCode::MakerChecker, "You requested this, so somebody else must answer."),
@@ -335,7 +335,7 @@ fn why_not_allowed(refusal: &Refusal) -> String {
     )
 }
 
-/// Says why the person can't answer. `None` if they can, or only lack a passkey.
+/// Says why the user can't answer. `None` if they can, or only lack a passkey.
 fn hint(context: &PageContext, id: ProposalId, has_passkey: bool) -> Option<String> {
     let me = context.me();
     match context.application.can_answer(&context.caller, id) {
@@ -350,10 +350,9 @@ fn hint(context: &PageContext, id: ProposalId, has_passkey: bool) -> Option<Stri
     }
 }
 
-/// The person's last answer. Empty if there is none.
-fn last_answer(proposal: &Row, person: &str) -> String {
-    let last =
-        proposal.rows("answers").into_iter().rfind(|answer| answer.text("approver") == person);
+/// The user's last answer. Empty if there is none.
+fn last_answer(proposal: &Row, user: &str) -> String {
+    let last = proposal.rows("answers").into_iter().rfind(|answer| answer.text("approver") == user);
     last.unwrap_or_default().text("answer").to_owned()
 }
 
@@ -407,7 +406,7 @@ mod tests {
 
     use super::*;
 
-    const PEOPLE: [&str; 3] = [
+    const USERS: [&str; 3] = [
         "00000000-0000-4000-8000-000000000001",
         "00000000-0000-4000-8000-000000000002",
         "00000000-0000-4000-8000-000000000003",
@@ -415,20 +414,19 @@ mod tests {
 
     fn proposal(kind: &str, state: &str) -> Row {
         let row = json!({
-            "proposal": "p", "kind": kind, "state": state, "initiator": "ian", "group": PEOPLE,
-            "answers": [{ "approver": PEOPLE[0], "answer": "approve" }],
+            "proposal": "p", "kind": kind, "state": state, "initiator": "ian", "group": USERS,
+            "answers": [{ "approver": USERS[0], "answer": "approve" }],
         });
         Row(row.as_object().unwrap().clone())
     }
 
     #[test]
     fn a_proposal_names_whom_it_waits_for_if_all_of_them_have_names() {
-        let mut names: Names =
-            serde_json::from_value(json!({ PEOPLE[1]: "Jonas Brandt" })).unwrap();
+        let mut names: Names = serde_json::from_value(json!({ USERS[1]: "Jonas Brandt" })).unwrap();
         let open = proposal("transfer", "open");
         assert_eq!(missing_approvers(&names, &open), None);
         let priya = Label::try_from("Priya Nair".to_owned()).unwrap();
-        names.insert(PEOPLE[2].parse().unwrap(), priya);
+        names.insert(USERS[2].parse().unwrap(), priya);
         assert_eq!(missing_approvers(&names, &open).as_deref(), Some("Jonas Brandt, Priya Nair"));
     }
 
@@ -441,8 +439,8 @@ mod tests {
         assert_eq!(veto.as_deref(), Some("/api/v1/approvals/p/veto"));
         assert_eq!(path("policy-change", "approved", "ian", false), None);
         assert_eq!(path("policy-change", "fulfilled", "eve", true), None);
-        let cancel = path("people", "open", "ian", false);
+        let cancel = path("users", "open", "ian", false);
         assert_eq!(cancel.as_deref(), Some("/api/v1/approvals/p/cancel"));
-        assert_eq!(path("people", "open", "eve", true), None);
+        assert_eq!(path("users", "open", "eve", true), None);
     }
 }

@@ -52,7 +52,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
 
 fn answer(row: &Row) -> Markup {
     match (row.text("answer"), row.get("waits_for").as_str()) {
-        (_, Some("people")) => state_as(Tone::Held, "For compliance officers"),
+        (_, Some("human")) => state_as(Tone::Held, "For compliance officers"),
         (_, Some(party)) => state_as(Tone::Waits, &format!("For the {party}")),
         ("refuse", None) => state_as(Tone::Stopped, "Refused"),
         (answer, None) => state(answer),

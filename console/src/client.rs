@@ -46,10 +46,10 @@ struct ClientPage<'a> {
     has_more_accounts: bool,
     /// Rows of withdrawals and of deposits.
     movements: Vec<Row>,
-    /// `None` if the person may not read addresses.
+    /// `None` if the user may not read addresses.
     addresses: Option<Vec<AddressBlock>>,
     limits: Option<Markup>,
-    /// The coins in which the person can open an account.
+    /// The coins in which the user can open an account.
     coins: Vec<Choice>,
 }
 
@@ -62,7 +62,7 @@ struct AddressBlock {
     /// `None` if the account has no address to which the client should pay.
     address: Option<String>,
     note: &'static str,
-    /// The wallets at which the person can create an address.
+    /// The wallets at which the user can create an address.
     wallets: Vec<Choice>,
 }
 
@@ -108,7 +108,7 @@ pub(super) async fn accounts(
     Ok((rows, next.is_some()))
 }
 
-/// The client's newest withdrawals and deposits, as far as the person may read them.
+/// The client's newest withdrawals and deposits, as far as the user may read them.
 async fn movements(context: &PageContext, client: ClientId) -> Result<Vec<Row>, Failure> {
     let id = client.to_string();
     let limit = MAX_MOVEMENTS.into();
@@ -122,7 +122,7 @@ async fn movements(context: &PageContext, client: ClientId) -> Result<Vec<Row>, 
     Ok(rows)
 }
 
-/// The newest block comes first, so that a person sees the address that they have just created.
+/// The newest block comes first, so that a user sees the address that they have just created.
 async fn addresses(context: &PageContext, accounts: &[Row]) -> Result<Vec<AddressBlock>, Failure> {
     let mut blocks = Vec::new();
     for account in accounts {

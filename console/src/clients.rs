@@ -31,7 +31,7 @@ const FILTERS: &[ListFilter] = &[
 struct Clients<'a> {
     context: &'a PageContext,
     listing: &'a Listing,
-    /// `None` if the person may see only some clients.
+    /// `None` if the user may see only some clients.
     totals: Option<AllClients>,
     is_sorted_by_value: bool,
     lines: Vec<Line<'a>>,

@@ -49,7 +49,7 @@ impl DayEvent {
     }
 }
 
-/// Reads the newest events of the last day that the person may read, newest first.
+/// Reads the newest events of the last day that the user may read, newest first.
 pub(super) async fn day(
     context: &PageContext,
     refusals: &[Row],
@@ -83,7 +83,7 @@ fn newest_of_day(mut events: Vec<DayEvent>, now: Timestamp) -> Vec<DayEvent> {
 
 fn freeze_events(context: &PageContext, row: &Row) -> Vec<DayEvent> {
     let name = frozen_name(context, row);
-    let frozen_title = format!("{name}: frozen by {}", context.person(row.text("set_by")));
+    let frozen_title = format!("{name}: frozen by {}", context.user(row.text("set_by")));
     let frozen = DayEvent::new(context, row, "set_at", Tone::Stopped, frozen_title);
     let lifted_title = format!("{name}: a quorum lifted the freeze");
     let lifted = DayEvent::new(context, row, "lifted_at", Tone::Paid, lifted_title)

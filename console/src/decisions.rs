@@ -8,7 +8,7 @@ use strongroom_api::rest::Problem;
 
 use crate::frame::{Page, PageContext};
 
-/// What the person has chosen so far.
+/// What the user has chosen so far.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Chosen {

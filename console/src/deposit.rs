@@ -63,7 +63,7 @@ fn progress(state: &str) -> &'static str {
     }
 }
 
-/// People who may not read the log see only the first step, which the deposit's row has.
+/// Users who may not read the log see only the first step, which the deposit's row has.
 async fn past_steps(context: &PageContext, id: DepositId, row: &Row) -> Result<Vec<Step>, Failure> {
     let asset: Asset = row.read("asset")?;
     let mut first = Step::new(Tone::Paid, "Credited after a comparison with the blockchain", "");

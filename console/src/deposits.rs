@@ -84,7 +84,7 @@ async fn pending(context: &PageContext) -> Result<PendingDeposits, Failure> {
     Ok(pending)
 }
 
-/// Whether compliance has refused the deposit, or waits for its officers. People who may not read clearances see only
+/// Whether compliance has refused the deposit, or waits for its officers. Users who may not read clearances see only
 /// that it is being checked.
 pub(super) fn is_held(context: &PageContext, row: &Row) -> bool {
     if row.text("state") != "checking" || !context.may("read-clearances") {
@@ -95,7 +95,7 @@ pub(super) fn is_held(context: &PageContext, row: &Row) -> bool {
     match context.state(|state| clearance_status(state, &about, context.now)) {
         Ok(ClearanceStatus::Refused(_)) => true,
         Ok(ClearanceStatus::Waits(waits)) => {
-            waits.into_iter().any(|(_, party)| party == Party::People)
+            waits.into_iter().any(|(_, party)| party == Party::Human)
         }
         Ok(ClearanceStatus::Clear) | Err(_) => false,
     }

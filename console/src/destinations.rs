@@ -35,7 +35,7 @@ const FILTERS: &[ListFilter] = &[
 struct DestinationsPage<'a> {
     context: &'a PageContext,
     listing: &'a Listing,
-    /// How many addresses the policy lists. `None` if the person may not read it.
+    /// How many addresses the policy lists. `None` if the user may not read it.
     listed: Option<usize>,
     /// The networks on which any address can be paid.
     open_networks: String,

@@ -6,9 +6,7 @@ use std::fmt::Display;
 use askama::{Template, filters::Safe};
 use qrcode::{Color, QrCode};
 use strongroom_api::rest::encoded;
-use strongroom_domain::{
-    Amount, Asset, Network, PersonId, Timestamp, Tokens, policy::format_amount,
-};
+use strongroom_domain::{Amount, Asset, Network, Timestamp, Tokens, UserId, policy::format_amount};
 use strongroom_projections::Row;
 
 use crate::escape::{Markup, markup};
@@ -250,7 +248,7 @@ pub fn short_id(id: &str) -> String {
     characters.iter().skip(characters.len().saturating_sub(8)).collect()
 }
 
-/// What people call something, or the end of its id.
+/// What users call something, or the end of its id.
 pub fn name(label: &str, id: &str) -> Markup {
     if label.is_empty() {
         markup(&Cut { text: format!("…{}", short_id(id)) })
@@ -259,14 +257,14 @@ pub fn name(label: &str, id: &str) -> Markup {
     }
 }
 
-/// `you`, `the server`, or the end of the person's id.
-pub fn person(id: &str, me: &str) -> String {
+/// `you`, `the server`, or the end of the user's id.
+pub fn user(id: &str, me: &str) -> String {
     if id == me {
         "you".to_owned()
-    } else if id == PersonId::SERVER.to_string() {
+    } else if id == UserId::SERVER.to_string() {
         "the server".to_owned()
     } else {
-        format!("person …{}", short_id(id))
+        format!("user …{}", short_id(id))
     }
 }
 
@@ -295,7 +293,7 @@ pub enum Tone {
     Paid,
     /// Machines work on it.
     Going,
-    /// People must act, or it hasn't begun.
+    /// Users must act, or it hasn't begun.
     Waits,
     /// Somebody must look at it.
     Held,
@@ -683,9 +681,9 @@ mod tests {
         assert_eq!(short_id(id), "19c5ef84");
         assert_eq!(text(&name("", id)), "…19c5ef84");
         assert_eq!(text(&name("Main treasury", id)), "Main treasury");
-        assert_eq!(person(id, id), "you");
-        assert_eq!(person(id, ""), "person …19c5ef84");
-        assert_eq!(person(&PersonId::SERVER.to_string(), id), "the server");
+        assert_eq!(user(id, id), "you");
+        assert_eq!(user(id, ""), "user …19c5ef84");
+        assert_eq!(user(&UserId::SERVER.to_string(), id), "the server");
         assert_eq!(words("policy-change"), "Policy change");
         assert_eq!(words(""), "");
     }

@@ -19,7 +19,7 @@ use strongroom_api::{
     rest::{Problem, ServerAddress, Shared},
 };
 use strongroom_domain::{
-    PersonId, State, Timestamp, Tokens, governance::Role, labels::LabelTarget, policy::Policy,
+    State, Timestamp, Tokens, UserId, governance::Role, labels::LabelTarget, policy::Policy,
 };
 use strongroom_projections::{CLIENTS, Row, WALLETS};
 use strongroom_service::clock;
@@ -27,11 +27,11 @@ use strongroom_service::clock;
 use crate::{
     PAGES,
     escape::{Markup, markup},
-    format::{entry, exact_time, person},
+    format::{entry, exact_time, user},
     list::{Named, datalist},
 };
 
-/// A request for a page: the person who sent it, and what every page shows.
+/// A request for a page: the user who sent it, and what every page shows.
 pub(super) struct PageContext {
     pub(super) application: Application,
     pub(super) caller: Caller,
@@ -44,15 +44,15 @@ pub(super) struct PageContext {
     /// Why the reports lack the log's newest entries, if they do. Then only what the server has in memory can be
     /// shown.
     pub(super) behind: Option<String>,
-    /// The ids of all proposals that wait for this person's answer.
+    /// The ids of all proposals that wait for this user's answer.
     pub(super) to_answer: BTreeSet<String>,
-    /// Those of `to_answer`, and then other open proposals: at most 100 of each. Empty if the person may not read them,
+    /// Those of `to_answer`, and then other open proposals: at most 100 of each. Empty if the user may not read them,
     /// or if the reports are behind.
     pub(super) proposals: Vec<Row>,
     pub(super) uri: Uri,
-    /// Empty if the person may not read who has which rights.
+    /// Empty if the user may not read who has which rights.
     pub(super) names: Names,
-    /// The clients and wallets that an officer can freeze by name. Empty for other people.
+    /// The clients and wallets that an officer can freeze by name. Empty for other users.
     freezable_clients: Vec<Named>,
     freezable_wallets: Vec<Named>,
     address: ServerAddress,
@@ -75,7 +75,7 @@ impl FromRequestParts<Shared> for PageContext {
         } else {
             Vec::new()
         };
-        let may_read_names = authorisation.permits(&caller, "read-people");
+        let may_read_names = authorisation.permits(&caller, "read-users");
         let names = if may_read_names { application.names().await } else { Names::new() };
         let path = parts.extensions.get::<MatchedPath>();
         let mut context = Self {
@@ -107,22 +107,22 @@ impl FromRequestParts<Shared> for PageContext {
 }
 
 impl PageContext {
-    /// The person's id, as reports have it.
+    /// The user's id, as reports have it.
     pub(super) fn me(&self) -> String {
-        self.caller.person.to_string()
+        self.caller.user.to_string()
     }
 
-    /// What the page calls a person: `you`, their name, or the end of their id.
-    pub(super) fn person(&self, id: &str) -> String {
-        if id == self.me() { person(id, id) } else { self.name(id) }
+    /// What the page calls a user: `you`, their name, or the end of their id.
+    pub(super) fn user(&self, id: &str) -> String {
+        if id == self.me() { user(id, id) } else { self.name(id) }
     }
 
     fn name(&self, id: &str) -> String {
-        let name = id.parse::<PersonId>().ok().and_then(|id| self.names.get(&id));
-        name.map_or_else(|| person(id, ""), ToString::to_string)
+        let name = id.parse::<UserId>().ok().and_then(|id| self.names.get(&id));
+        name.map_or_else(|| user(id, ""), ToString::to_string)
     }
 
-    /// Whether the person may do this, perhaps after a step-up.
+    /// Whether the user may do this, perhaps after a step-up.
     pub(super) fn may(&self, operation: &str) -> bool {
         let allowed = self.application.authorisation().require(&self.caller, operation);
         matches!(allowed, Ok(()) | Err(Failure::StepUpNeeded))
@@ -132,7 +132,7 @@ impl PageContext {
         self.caller.roles.contains(&Role::Officer)
     }
 
-    /// Reads the state in memory, which is never behind the log. It doesn't check what the person may read.
+    /// Reads the state in memory, which is never behind the log. It doesn't check what the user may read.
     pub(super) fn state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
         self.application.bus().read(read)
     }
@@ -153,12 +153,12 @@ impl PageContext {
         Ok(parameters)
     }
 
-    /// Whether the proposal waits for this person's answer.
+    /// Whether the proposal waits for this user's answer.
     pub(super) fn waits_for_me(&self, proposal: &Row) -> bool {
         self.to_answer.contains(proposal.text("proposal"))
     }
 
-    /// The oldest 100 proposals that wait for this person's answer.
+    /// The oldest 100 proposals that wait for this user's answer.
     pub(super) fn proposals_to_answer(&self) -> Vec<&Row> {
         self.proposals.iter().filter(|proposal| self.waits_for_me(proposal)).collect()
     }
@@ -176,14 +176,14 @@ impl PageContext {
         let main = Safe(main.render().map_err(|error| Failure::Corrupt(error.to_string()))?);
         let alarms = if self.may("read-alarms") { self.application.alarms().len() } else { 0 };
         let head = self.application.log_head().position;
-        // The numbers of things that wait for the person, and for anybody.
+        // The numbers of things that wait for the user, and for anybody.
         let counts = [("/approvals", self.to_answer.len()), ("/security", alarms)];
         let freeze =
             FreezeDialog { clients: &self.freezable_clients, wallets: &self.freezable_wallets };
         let navigation = Navigation {
             sections: sections(&self.path, &counts, &self.address),
             has_search: self.address.serves("Custody"),
-            person: self.name(&self.me()),
+            user: self.name(&self.me()),
             freeze: self.is_officer().then(|| markup(&freeze)),
             as_of: Some(AsOf {
                 time: exact_time(self.now, self.now),
@@ -207,7 +207,7 @@ struct AsOf {
 #[template(path = "frame.html")]
 pub struct Page {
     title: String,
-    /// `None` for people who haven't signed in.
+    /// `None` for users who haven't signed in.
     navigation: Option<Navigation>,
     is_narrow: bool,
     main: Markup,
@@ -225,7 +225,7 @@ struct Navigation {
     sections: Vec<NavigationSection>,
     /// Whether this address serves `/search`. The CSP lets no form go to another one.
     has_search: bool,
-    person: String,
+    user: String,
     /// The dialog with which officers freeze.
     freeze: Option<Markup>,
     as_of: Option<AsOf>,
@@ -242,7 +242,7 @@ struct Link {
     name: &'static str,
     path: &'static str,
     is_here: bool,
-    /// How much waits for a person there.
+    /// How much waits for a user there.
     count: usize,
 }
 
@@ -257,7 +257,7 @@ fn links(pages: impl Iterator<Item = (&'static str, &'static str)>, here: &str) 
     links
 }
 
-/// `path` is where the person is, and `counts` has paths, both as in [`PAGES`]. A section's own address shows only this
+/// `path` is where the user is, and `counts` has paths, both as in [`PAGES`]. A section's own address shows only this
 /// section.
 fn sections(
     path: &str,
@@ -284,7 +284,7 @@ fn sections(
 }
 
 impl Page {
-    /// For people who haven't signed in.
+    /// For users who haven't signed in.
     pub fn outside(title: &str, main: &impl Template) -> Self {
         let title = title.to_owned();
         let main = markup(main);
@@ -297,13 +297,13 @@ impl Page {
         main: &impl Template,
         section_paths: &[(&'static str, &'static str)],
         here: &str,
-        me: PersonId,
+        me: UserId,
     ) -> Self {
         let link = Link { name: "Compliance", path: "/", is_here: true, count: 0 };
         let tabs = links(section_paths.iter().copied(), here);
         let navigation = Navigation {
             sections: vec![NavigationSection { link, tabs }],
-            person: person(&me.to_string(), ""),
+            user: user(&me.to_string(), ""),
             ..Navigation::default()
         };
         let title = title.to_owned();
@@ -391,7 +391,7 @@ pub async fn finish_response(
     response
 }
 
-/// Sends people who haven't signed in to `/sign-in`, whose script then returns them to `uri`.
+/// Sends users who haven't signed in to `/sign-in`, whose script then returns them to `uri`.
 async fn error_page(response: Response, uri: &Uri, address: Option<&ServerAddress>) -> Response {
     let status = response.status();
     if status == StatusCode::UNAUTHORIZED {
@@ -412,7 +412,7 @@ async fn error_page(response: Response, uri: &Uri, address: Option<&ServerAddres
     let navigation = address.map(|address| Navigation {
         sections: sections("", &[], address),
         has_search: address.serves("Custody"),
-        person: "Your keys".to_owned(),
+        user: "Your keys".to_owned(),
         ..Navigation::default()
     });
     let title = problem.title.clone();

@@ -18,8 +18,8 @@ use crate::{
 pub(super) struct Stopped {
     pub(super) name: Markup,
     pub(super) reason: String,
-    /// The id of the person who stopped it. Empty if the report doesn't say.
-    pub(super) person: String,
+    /// The id of the user who stopped it. Empty if the report doesn't say.
+    pub(super) user: String,
     pub(super) since: Markup,
     /// The kind of the proposal that ends it, and what the log has for such a proposal.
     pub(super) kind: &'static str,
@@ -49,7 +49,7 @@ pub(super) async fn stopped(
                 FreezeScope::Destination { .. } | FreezeScope::Everything => plain(&name),
             },
             reason: row.text("reason").to_owned(),
-            person: row.text("set_by").to_owned(),
+            user: row.text("set_by").to_owned(),
             since: context.ago(row, "set_at")?,
             kind: "unfreeze",
             question: json!({ "freezes": [row.get("freeze")] }),
@@ -59,7 +59,7 @@ pub(super) async fn stopped(
         stopped.push(Stopped {
             name: plain(&format!("{}, in quarantine", signer_name(row, "label"))),
             reason: row.text("quarantined_reason").to_owned(),
-            person: row.text("quarantined_by").to_owned(),
+            user: row.text("quarantined_by").to_owned(),
             since: context.ago(row, "changed_at")?,
             kind: "release-signer",
             question: json!({ "signer": row.get("signer") }),
@@ -69,7 +69,7 @@ pub(super) async fn stopped(
         stopped.push(Stopped {
             name: plain(&format!("Key …{}, in quarantine", short_id(row.text("key")))),
             reason: row.text("reason").to_owned(),
-            person: String::new(),
+            user: String::new(),
             since: context.ago(row, "changed_at")?,
             kind: "release-key",
             question: json!({ "key": row.get("key") }),
@@ -81,7 +81,7 @@ pub(super) async fn stopped(
 /// Several freezes of one security officer, which a single proposal can lift.
 pub(super) struct OfficerFreezes {
     /// The officer's ID.
-    pub(super) person: String,
+    pub(super) user: String,
     pub(super) count: usize,
     /// The subject of the proposal that lifts them.
     pub(super) question: Value,
@@ -93,10 +93,10 @@ pub(super) fn by_officer(freezes: &[Row]) -> Vec<OfficerFreezes> {
     for row in freezes {
         groups.entry(row.text("set_by")).or_default().push(row.text("freeze"));
     }
-    let group = |(person, mut ids): (&str, Vec<&str>)| {
+    let group = |(user, mut ids): (&str, Vec<&str>)| {
         ids.truncate(Unfreeze::MAX_FREEZES);
         let question = json!({ "freezes": ids });
-        OfficerFreezes { person: person.to_owned(), count: ids.len(), question }
+        OfficerFreezes { user: user.to_owned(), count: ids.len(), question }
     };
     groups.into_iter().filter(|(_, ids)| ids.len() > 1).map(group).collect()
 }
@@ -122,7 +122,7 @@ fn freeze_ids(question: &Value) -> Option<&Vec<Value>> {
 pub(super) struct FreezeNotice {
     pub(super) id: FreezeId,
     pub(super) scope: FreezeScope,
-    pub(super) person: String,
+    pub(super) user: String,
     pub(super) reason: String,
 }
 
@@ -147,7 +147,7 @@ impl FreezeNotice {
 }
 
 impl PageContext {
-    /// Reads the freezes of these scopes from memory, so that a report which lags can't hide one. Empty if the person
+    /// Reads the freezes of these scopes from memory, so that a report which lags can't hide one. Empty if the user
     /// may not read freezes.
     pub(super) fn freezes(&self, scopes: &[FreezeScope]) -> Vec<FreezeNotice> {
         if !self.may("read-freezes") {
@@ -159,7 +159,7 @@ impl PageContext {
             let notices = covering.map(|(id, frozen)| FreezeNotice {
                 id,
                 scope: frozen.scope.clone(),
-                person: self.person(&frozen.person.to_string()),
+                user: self.user(&frozen.user.to_string()),
                 reason: frozen.reason.clone(),
             });
             notices.collect()

@@ -1,4 +1,4 @@
-//! The custody server's web pages. They read the same data as the API, show the text that people sign, and decide
+//! The custody server's web pages. They read the same data as the API, show the text that users sign, and decide
 //! nothing. The compliance server's pages use the same [`frame`] and [`assets`].
 //!
 //! # Example
@@ -13,7 +13,7 @@
 //!
 //! - [`frame`]: what all pages share, and how an error becomes a page.
 //! - [`escape`]: why no label can become markup.
-//! - [`format`](mod@format): amounts, times and ids for people.
+//! - [`format`](mod@format): amounts, times and ids for humans.
 //! - `cells.rs`: how a template shows a report's row.
 //! - `list.rs`: the filters of lists.
 
@@ -47,7 +47,6 @@ mod new_wallet;
 mod new_withdrawal;
 mod observers;
 mod overview;
-mod people;
 mod policy;
 mod policy_change;
 mod policy_text;
@@ -61,6 +60,7 @@ pub mod sign_in;
 mod sign_ins;
 mod statement;
 mod together;
+mod users;
 mod visits;
 mod wallets;
 mod withdrawal;
@@ -119,8 +119,8 @@ static PAGES: &[PageRoute] = &[
     page("Rules", "Policy", "/policy", || get(policy::page)),
     page("Rules", "Policy", "/policy/change", || get(policy_change::page)),
     page("Rules", "Destinations", "/destinations", || get(destinations::page)),
-    page("Rules", "People", "/people", || get(people::list)),
-    page("Rules", "People", "/people/{id}", || get(people::person)),
+    page("Rules", "Users", "/users", || get(users::list)),
+    page("Rules", "Users", "/users/{id}", || get(users::user)),
     page("Security", "Status", "/security", || get(security::page)),
     page("Security", "Log", "/security/log", || get(log::page)),
     page("Security", "Sign-ins", "/security/sign-ins", || get(sign_ins::page)),

@@ -35,7 +35,7 @@ struct Line {
 }
 
 impl Limits {
-    /// Puts those first at which a person should look, because a page doesn't show all.
+    /// Puts those first at which a user should look, because a page doesn't show all.
     fn new(mut lines: Vec<Line>) -> Self {
         lines.sort_by_key(|line| Reverse((line.is_near(), line.share)));
         let left_out = lines.len().saturating_sub(MAX_LINES);
@@ -46,7 +46,7 @@ impl Limits {
 
 /// The most limits that a page shows.
 const MAX_LINES: usize = 10;
-/// The used part of a limit from which on a person should look at it. In thousandths.
+/// The used part of a limit from which on a user should look at it. In thousandths.
 const NEARLY_FULL: u128 = 900;
 
 impl Line {
@@ -54,7 +54,7 @@ impl Line {
         let counted_id = limit.subject.as_deref().unwrap_or_default();
         let whose = match (limit.per.as_str(), &limit.label) {
             ("all", _) => "All withdrawals".to_owned(),
-            ("initiator", _) => format!("Requested by {}", context.person(counted_id)),
+            ("initiator", _) => format!("Requested by {}", context.user(counted_id)),
             (_, Some(label)) => label.clone(),
             (per, None) => format!("{} …{}", words(per), short_id(counted_id)),
         };
@@ -98,7 +98,7 @@ fn quantity(tokens: &Tokens, amount: Amount, unit: &str) -> Markup {
     plain(&format!("{} {}", value(amount), unit.to_uppercase()))
 }
 
-/// The limits at which a person should look first. `None` if the policy has no limits, or if the person may not read
+/// The limits at which a user should look first. `None` if the policy has no limits, or if the user may not read
 /// them. Without a client, unused limits are left out.
 pub(super) fn limits(
     context: &PageContext,

@@ -18,7 +18,7 @@ use crate::{
 };
 
 const ROWS_PER_PAGE: u32 = 50;
-/// The most clients or wallets that are offered by name. People find older ones by searching.
+/// The most clients or wallets that are offered by name. Users find older ones by searching.
 const MAX_NAMES: u32 = 500;
 
 /// A field of the form above a list. The report must have its parameter.
@@ -26,7 +26,7 @@ const MAX_NAMES: u32 = 500;
 pub(super) enum ListFilter {
     /// The parameter `q`, with the words in the empty field.
     Search(&'static str),
-    /// A parameter, with its values and the page's words for them. The first applies until the person chooses.
+    /// A parameter, with its values and the page's words for them. The first applies until the user chooses.
     /// For `sort`, the values are `newest`, `oldest`, `value` or a sortable column.
     Choice(&'static str, &'static [(&'static str, &'static str)]),
     /// A filterable column, with the report's words for its values, or with free text.
@@ -50,7 +50,7 @@ pub(super) struct Listing {
     pub(super) rows: Vec<Row>,
     /// The form with the filters, the order, and the link to the CSV file.
     pub(super) filter: Markup,
-    /// Whether the person has set a filter or an order, or isn't on the first page.
+    /// Whether the user has set a filter or an order, or isn't on the first page.
     pub(super) is_narrowed: bool,
     /// The link to the next page, for `next-page.html`.
     pub(super) next: Option<String>,
@@ -104,7 +104,7 @@ impl Field {
     }
 }
 
-/// A client or a wallet that people choose by name.
+/// A client or a wallet that users choose by name.
 #[derive(Clone)]
 pub(super) struct Named {
     pub(super) id: String,
@@ -212,7 +212,7 @@ impl PageContext {
         [Choice::new("", "All assets")].into_iter().chain(choices).collect()
     }
 
-    /// The coins of the networks that have a wallet. Empty if the person may not read wallets.
+    /// The coins of the networks that have a wallet. Empty if the user may not read wallets.
     pub(super) fn coins(&self) -> BTreeSet<Asset> {
         if !self.may("read-wallets") {
             return BTreeSet::new();
@@ -223,7 +223,7 @@ impl PageContext {
         })
     }
 
-    /// Reads the names in `CLIENTS` or `WALLETS`, sorted. Empty if the person may not read them.
+    /// Reads the names in `CLIENTS` or `WALLETS`, sorted. Empty if the user may not read them.
     pub(super) async fn named(&self, report: &'static Projection) -> Result<Vec<Named>, Failure> {
         self.named_where(report, Filter::default()).await
     }
@@ -255,7 +255,7 @@ impl PageContext {
         self.application.row(&self.caller, report, key).await
     }
 
-    /// Reads the newest rows of a report. There are none if the person may not list it.
+    /// Reads the newest rows of a report. There are none if the user may not list it.
     pub(super) async fn readable(
         &self,
         report: &'static Projection,

@@ -30,7 +30,7 @@ struct LogPage<'a> {
     size: u64,
     /// How many of the newest entries the witnesses haven't cosigned yet.
     unsigned: u64,
-    /// The name of the stream that the person has chosen, or empty.
+    /// The name of the stream that the user has chosen, or empty.
     stream: String,
 }
 
@@ -66,5 +66,5 @@ fn stream_name(stream: &str) -> String {
 
 fn actor(context: &PageContext, row: &Row) -> String {
     let actor = row.text("actor");
-    actor.strip_prefix("person:").map_or_else(|| actor.to_owned(), |id| context.person(id))
+    actor.strip_prefix("user:").map_or_else(|| actor.to_owned(), |id| context.user(id))
 }

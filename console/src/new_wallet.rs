@@ -1,6 +1,6 @@
-//! `/wallets/new`: a person chooses a network, proposes a key, and creates the wallet when signers have made the key.
+//! `/wallets/new`: a user chooses a network, proposes a key, and creates the wallet when signers have made the key.
 //!
-//! The page remembers nothing. It continues with the newest key that fits the network and has no wallet, so people can
+//! The page remembers nothing. It continues with the newest key that fits the network and has no wallet, so users can
 //! leave while a quorum decides.
 
 use askama::Template;
@@ -31,7 +31,7 @@ struct NewWalletQuery {
 #[template(path = "new-wallet.html")]
 struct NewWallet<'a> {
     context: &'a PageContext,
-    /// The networks for which the policy has confirmations. On others, people would approve a key of no use.
+    /// The networks for which the policy has confirmations. On others, users would approve a key of no use.
     networks: Vec<NetworkChoice>,
     chosen: Option<NetworkChoice>,
     key: Option<SpareKey>,

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_api_types::RequestTransaction;
 use strongroom_domain::{
-    Amount, Asset, ClientId, Date, Network, PersonId,
+    Amount, Asset, ClientId, Date, Network, UserId,
     call::{Call, CallParameter, Function},
     policy::Destination,
 };
@@ -31,7 +31,7 @@ const MAX_OPTIONS: u32 = 100;
 /// The number of the account's newest withdrawals whose destinations are offered first.
 const RECENT_WITHDRAWALS: u32 = 30;
 
-/// The values that the person has entered so far.
+/// The values that the user has entered so far.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct FormValues {
@@ -41,7 +41,7 @@ struct FormValues {
     wallet: String,
     /// One of the policy's destinations.
     destination: String,
-    /// An address or an invoice that the person has typed instead.
+    /// An address or an invoice that the user has typed instead.
     address: String,
     /// The whole text of one of the destination's functions.
     function: String,
@@ -69,7 +69,7 @@ struct NewWithdrawal {
     payer: Option<Payer>,
     preview: Option<Preview>,
     mistakes: FormMistakes,
-    /// The idempotency key for the next preview, if the person changes the form.
+    /// The idempotency key for the next preview, if the user changes the form.
     key: Uuid,
 }
 
@@ -102,7 +102,7 @@ struct Payer {
     /// The policy's destinations that the account has paid lately.
     used_destinations: Vec<Choice>,
     other_destinations: Vec<Choice>,
-    /// The policy's destination that the person has chosen.
+    /// The policy's destination that the user has chosen.
     destination: Option<Destination>,
 }
 
@@ -121,7 +121,7 @@ struct Preview {
     /// The reason why the policy forbids the withdrawal.
     reason: Option<String>,
     approvals: u64,
-    /// The names of those who can approve, as far as the person may read them.
+    /// The names of those who can approve, as far as the user may read them.
     approvers: String,
     time_lock: String,
     rules: Option<Markup>,
@@ -292,7 +292,7 @@ fn wallet_option(wallet: &Row) -> Result<Choice, Failure> {
     Ok(Choice::new(id, &format!("{name}: {}, {network}", wallet.text("tier"))))
 }
 
-/// The policy's destinations on a network, by name. Empty if the person may not read the policy.
+/// The policy's destinations on a network, by name. Empty if the user may not read the policy.
 fn destinations(context: &PageContext, network: &str) -> Vec<Destination> {
     let listed = context.policy(|policy| Some(policy.destinations.clone()));
     let mut listed = listed.filter(|_| context.may("read-policy")).unwrap_or_default();
@@ -335,7 +335,7 @@ async fn check_form(
         "destination": destination, "max_fee": max_fee, "reference": reference, "call": call,
         "ordered": reference.map(|_| Date::from_timestamp(context.now).to_string()),
     });
-    // A refusal is an answer for the person, but damage must stop the page.
+    // A refusal is an answer for the user, but damage must stop the page.
     match preview_withdrawal(context, body, call.as_ref()).await {
         Ok(preview) => return Ok(Some(preview)),
         Err(failure @ Failure::Corrupt(_)) => return Err(failure),
@@ -345,7 +345,7 @@ async fn check_form(
     Ok(None)
 }
 
-/// `None` until the person has chosen a function, and entered all of its values.
+/// `None` until the user has chosen a function, and entered all of its values.
 fn read_call(
     context: &PageContext,
     form: &FormValues,
@@ -393,7 +393,7 @@ async fn preview_withdrawal(
     let request: RequestTransaction = serde_json::from_value(body.clone())
         .map_err(|error| Failure::Malformed(error.to_string()))?;
     let answer = context.application.preview_transfer(&context.caller, request.clone()).await?;
-    // The request names the max fee that the person has read, even if fees change meanwhile.
+    // The request names the max fee that the user has read, even if fees change meanwhile.
     if let Some(max_fee) = body.get_mut("max_fee") {
         *max_fee = json!(answer.max_fee);
     }
@@ -417,12 +417,12 @@ async fn preview_withdrawal(
     })
 }
 
-/// Leaves out the person who requests, because nobody approves their own withdrawal.
+/// Leaves out the user who requests, because nobody approves their own withdrawal.
 fn approver_names(context: &PageContext, quorums: &[Value]) -> String {
     let members = quorums.iter().filter_map(|quorum| quorum.get("group")?.as_array()).flatten();
-    let people: BTreeSet<PersonId> = members.filter_map(|id| id.as_str()?.parse().ok()).collect();
-    let others = people.iter().filter(|person| **person != context.caller.person);
-    let names = others.filter_map(|person| context.names.get(person)).map(ToString::to_string);
+    let users: BTreeSet<UserId> = members.filter_map(|id| id.as_str()?.parse().ok()).collect();
+    let others = users.iter().filter(|user| **user != context.caller.user);
+    let names = others.filter_map(|user| context.names.get(user)).map(ToString::to_string);
     names.collect::<Vec<_>>().join(", ")
 }
 

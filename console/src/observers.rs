@@ -9,7 +9,7 @@ use strongroom_domain::{State, TransferId, fact_content, observation::ChainFact}
 
 use crate::frame::{Page, PageContext};
 
-/// The id that the person has entered.
+/// The id that the user has entered.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct EnteredId {
@@ -22,7 +22,7 @@ struct ObserversPage<'a> {
     context: &'a PageContext,
     status: ReconciliationStatus,
     id: String,
-    /// The fact that the person can propose to confirm. `None` until they have entered an id that the log has.
+    /// The fact that the user can propose to confirm. `None` until they have entered an id that the log has.
     offer: Option<ChainFact>,
 }
 

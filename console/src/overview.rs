@@ -72,7 +72,7 @@ struct FirstStep {
     title: &'static str,
     text: &'static str,
     tone: Tone,
-    /// The page that does it. Only the next step has one, and only for people who may take it.
+    /// The page that does it. Only the next step has one, and only for users who may take it.
     path: Option<&'static str>,
 }
 

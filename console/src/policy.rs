@@ -132,7 +132,7 @@ pub(super) fn is_based_on(proposal: &Row, policy: &Policy) -> bool {
     *proposal.get("policy_version") == policy.version
 }
 
-/// The proposed policies that wait for their delay or for approvals. Empty if the person may not read proposals.
+/// The proposed policies that wait for their delay or for approvals. Empty if the user may not read proposals.
 pub(super) async fn undecided_changes(context: &PageContext) -> Result<Vec<Row>, Failure> {
     let mut rows = Vec::new();
     for state_name in ["approved", "open"] {

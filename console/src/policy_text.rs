@@ -3,7 +3,7 @@
 
 use askama::Template;
 use strongroom_domain::{
-    Amount, PersonId,
+    Amount, UserId,
     labels::LabelTarget,
     policy::{CENTS, Policy},
     statement::{PolicyDifference, policy_differences},
@@ -79,7 +79,7 @@ pub(super) fn differences(context: &PageContext, old: &Policy, new: &Policy) -> 
     markup(&ChangedFacts { facts: facts.collect() })
 }
 
-/// Shortens the amounts in a fact of this policy, and replaces ids by the names that the person may read.
+/// Shortens the amounts in a fact of this policy, and replaces ids by the names that the user may read.
 pub(super) fn readable(context: &PageContext, policy: &Policy, fact: &str) -> String {
     const SEPARATORS: [char; 3] = [' ', ',', ';'];
     // Whoever proposes a policy chooses its labels, so one could imitate an amount or an id. Those are in quotes.
@@ -99,9 +99,9 @@ pub(super) fn readable(context: &PageContext, policy: &Policy, fact: &str) -> St
     pieces.collect()
 }
 
-/// The name of the person, client, wallet or account with this id, if the person may read it.
+/// The name of the user, client, wallet or account with this id, if the user may read it.
 pub(super) fn name_of(context: &PageContext, id: &str) -> Option<String> {
-    if let Some(name) = context.names.get(&id.parse::<PersonId>().ok()?) {
+    if let Some(name) = context.names.get(&id.parse::<UserId>().ok()?) {
         return Some(name.to_string());
     }
     let candidates = [

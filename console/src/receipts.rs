@@ -17,7 +17,7 @@ use crate::{
 #[derive(Template)]
 #[template(path = "receipts.html")]
 struct Receipts {
-    /// `None`: the person chooses a file.
+    /// `None`: the user chooses a file.
     entry: Option<Entry>,
 }
 

@@ -1,8 +1,8 @@
-//! `/compliance/report`: this quarter so far, for regulators. The page is the report: people print it.
+//! `/compliance/report`: this quarter so far, for regulators. The page is the report: users print it.
 
 use askama::Template;
 use strongroom_api::{
-    application::views::{Checkpoint, People},
+    application::views::{Checkpoint, Users},
     failure::Failure,
     rest::Problem,
 };
@@ -16,8 +16,8 @@ use crate::{
     format::{self, full_time},
     frame::{Page, PageContext},
     overview::{AssetTotals, asset_totals},
-    people::has_role,
     reserves::Sealed,
+    users::has_role,
 };
 
 #[derive(Template)]
@@ -32,7 +32,7 @@ struct RegulatorPage<'a> {
     proof: Option<Sealed<'a>>,
     exceptions: Vec<Exception<'a>>,
     policy: Policy,
-    people: People,
+    users: Users,
     /// The newest checkpoint. `None` until enough witnesses have signed the log.
     checkpoint: Option<Checkpoint>,
 }
@@ -69,7 +69,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         proof,
         exceptions,
         policy: policy(&context, report.period.from).await?,
-        people: application.people().await?,
+        users: application.users().await?,
         checkpoint: application.checkpoint_view().ok(),
     };
     context.page("Report for regulators", &page)
@@ -95,6 +95,6 @@ async fn policy(context: &PageContext, from: Timestamp) -> Result<Policy, Failur
     })
 }
 
-fn count_people(people: &People, role: Role) -> usize {
-    people.people.iter().filter(|person| has_role(person, role)).count()
+fn count_users(users: &Users, role: Role) -> usize {
+    users.users.iter().filter(|user| has_role(user, role)).count()
 }

@@ -1,6 +1,6 @@
 //! `/compliance/reserves`: whether wallets held what clients were owed, according to the proofs that anybody can check.
 //!
-//! Each proof is an epoch: the server counts balances, the wallets' keys sign, and a person seals the result. Remarks
+//! Each proof is an epoch: the server counts balances, the wallets' keys sign, and a user seals the result. Remarks
 //! say what happened to a sealed proof: clients got their files, or somebody confirmed or disputed it.
 
 use std::collections::BTreeMap;

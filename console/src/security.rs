@@ -1,5 +1,5 @@
 //! `/security`: whether withdrawals work, what is wrong, and who can end it. While the reports are behind the log, it
-//! shows what the server has in memory, so that people can still freeze.
+//! shows what the server has in memory, so that users can still freeze.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,7 +80,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     context.page("Security", &page)
 }
 
-/// Reads the newest rows. There are none if the person may not read them, or if the reports are behind the log.
+/// Reads the newest rows. There are none if the user may not read them, or if the reports are behind the log.
 pub(super) async fn readable_rows(
     context: &PageContext,
     report: &'static Projection,
@@ -140,7 +140,7 @@ fn alarm_subject(context: &PageContext, alarm: &views::Alarm) -> String {
     format!("{}: {subject}", words(&alarm.job))
 }
 
-/// `You`, or the role of the people who can end the alarm.
+/// `You`, or the role of the users who can end the alarm.
 fn alarm_owner(context: &PageContext, alarm: &views::Alarm) -> String {
     let is_mine = context.caller.roles.iter().any(|role| role.name() == alarm.role);
     if is_mine { "You".to_owned() } else { words(&alarm.role) }

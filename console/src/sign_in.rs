@@ -1,4 +1,4 @@
-//! Signing in, enrolling, and a person's own keys.
+//! Signing in, enrolling, and a user's own keys.
 
 use askama::Template;
 use axum::extract::State;
@@ -17,7 +17,7 @@ use crate::{
 #[derive(Template)]
 #[template(path = "sign-in.html")]
 pub struct SignIn {
-    /// Where people begin.
+    /// Where users begin.
     pub start: &'static str,
 }
 
@@ -28,11 +28,11 @@ pub(super) async fn sign_in(State(shared): State<Shared>) -> Page {
 #[derive(Template)]
 #[template(path = "enrol.html")]
 pub struct Enrol {
-    /// Where people begin.
+    /// Where users begin.
     start: &'static str,
-    /// Whether the person has signed in with their invitation already.
+    /// Whether the user has signed in with their invitation already.
     is_guest: bool,
-    /// Whether the person can read something before they have a passkey.
+    /// Whether the user can read something before they have a passkey.
     can_look: bool,
 }
 
@@ -52,9 +52,9 @@ pub(super) async fn enrol(State(shared): State<Shared>) -> Page {
 struct OwnKeys<'a> {
     context: &'a PageContext,
     keys: Vec<ApprovalKey>,
-    /// The person's passkeys as JSON, so that a device doesn't create a second one.
+    /// The user's passkeys as JSON, so that a device doesn't create a second one.
     passkeys: String,
-    /// Whether the governance configuration can have an approval key of this person.
+    /// Whether the governance configuration can have an approval key of this user.
     can_sign: bool,
 }
 

@@ -1,4 +1,4 @@
-//! `/security/sign-ins`: the person's own sessions, and what callers tried without success.
+//! `/security/sign-ins`: the user's own sessions, and what callers tried without success.
 
 use askama::Template;
 use axum::extract::State;
@@ -17,7 +17,7 @@ use crate::{
 #[template(path = "sign-ins.html")]
 struct SignIns<'a> {
     context: &'a PageContext,
-    /// The person's own sessions.
+    /// The user's own sessions.
     sessions: Vec<Session>,
     commands: Vec<FailedCommands>,
     requests: Vec<RefusedRequests>,
@@ -28,7 +28,7 @@ pub(super) async fn page(
     context: PageContext,
 ) -> Result<Page, Problem> {
     let failures = context.application.failures();
-    let sessions = shared.sign_in.sessions(context.caller.person).await?;
+    let sessions = shared.sign_in.sessions(context.caller.user).await?;
     let page = SignIns {
         context: &context,
         sessions,

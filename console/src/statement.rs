@@ -1,4 +1,4 @@
-//! Shows a statement in the order in which a person needs its facts. Every fact is a line of the text that is signed.
+//! Shows a statement in the order in which a user needs its facts. Every fact is a line of the text that is signed.
 //! The browser compares the two, and refuses to sign if they differ.
 
 use askama::{Template, filters::MaybeSafe};
@@ -210,8 +210,8 @@ mod tests {
     #[test]
     fn every_line_is_read_and_says_where_it_stands() {
         let text = format!(
-            "{OPENING}CHANGE RIGHTS of person 1\n  - role officer\n    role viewer\nTo:           rltc1q\n\
-             PAY           1.0 LTC (100000000 litoshi)\n\nAsked by:     person 2\n"
+            "{OPENING}CHANGE RIGHTS of user 1\n  - role officer\n    role viewer\nTo:           rltc1q\n\
+             PAY           1.0 LTC (100000000 litoshi)\n\nAsked by:     user 2\n"
         );
         let lines = request_lines(&text);
         let names: Vec<_> = lines.iter().map(|line| line.name).collect();

@@ -1,4 +1,4 @@
-//! `/approvals/together`: a person chooses transfers and book transfers, reads their statement, and signs it once.
+//! `/approvals/together`: a user chooses transfers and book transfers, reads their statement, and signs it once.
 
 use askama::Template;
 use strongroom_api::{application::views::StatementTogether, failure::Failure, rest::Problem};
@@ -16,14 +16,14 @@ use crate::{
 #[template(path = "together.html")]
 struct TogetherPage<'a> {
     context: &'a PageContext,
-    /// The proposals that the person can choose.
+    /// The proposals that the user can choose.
     offered: Vec<&'a Row>,
     /// The statement about the chosen ones.
     chosen: &'a StatementTogether,
-    /// `None` until the person has chosen something.
+    /// `None` until the user has chosen something.
     form: Option<Form<'a>>,
     has_passkey: bool,
-    /// The passkeys with which the person can sign, as JSON.
+    /// The passkeys with which the user can sign, as JSON.
     passkeys: String,
 }
 
@@ -45,7 +45,7 @@ impl TogetherPage<'_> {
     }
 }
 
-/// The proposals that wait for this person, and can be approved together. The largest is the first.
+/// The proposals that wait for this user, and can be approved together. The largest is the first.
 pub(super) fn offered(context: &PageContext) -> Vec<&Row> {
     let mut rows = largest_first(context);
     rows.retain(|row| row.read("proposal").is_ok_and(|id| can_be_chosen(context, id)));
@@ -53,8 +53,7 @@ pub(super) fn offered(context: &PageContext) -> Vec<&Row> {
 }
 
 fn can_be_chosen(context: &PageContext, id: ProposalId) -> bool {
-    context
-        .state(|state| can_approve_together(state, id, context.caller.person, context.now).is_ok())
+    context.state(|state| can_approve_together(state, id, context.caller.user, context.now).is_ok())
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {

@@ -149,7 +149,7 @@ fn status(context: &PageContext, row: &Row) -> Result<Markup, Failure> {
 struct Wallet<'a> {
     context: &'a PageContext,
     row: &'a Row,
-    /// Such as `2 of 3 signers`. Empty if the person may not read keys.
+    /// Such as `2 of 3 signers`. Empty if the user may not read keys.
     signers: String,
     holdings: Vec<(Asset, Amount)>,
     /// The sections about our own node.

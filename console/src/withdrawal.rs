@@ -153,7 +153,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result
     let timeline = Timeline {
         item: &item,
         row: &row,
-        name: &|id| context.person(id),
+        name: &|id| context.user(id),
         now: context.now,
         cosigned: context.cosigned,
         tokens: &context.tokens,
@@ -210,7 +210,7 @@ struct Timeline<'a> {
     /// The transfer with its details, as the API returns it.
     item: &'a Row,
     row: &'a Row,
-    /// What the page calls a person with this id.
+    /// What the page calls a user with this id.
     name: &'a dyn Fn(&str) -> String,
     now: Timestamp,
     cosigned: u64,
@@ -384,7 +384,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::format::person;
+    use crate::format::user;
 
     #[test]
     fn the_timeline_says_who_did_what_and_why_it_ended() {
@@ -412,7 +412,7 @@ mod tests {
         let row = Row(row.as_object().unwrap().clone());
         let item = Row::from_json(&item);
         let now = time.parse().unwrap();
-        let name = |id: &str| person(id, "ada");
+        let name = |id: &str| user(id, "ada");
         let tokens = Tokens::default();
         let timeline =
             Timeline { item: &item, row: &row, name: &name, now, cosigned: 4, tokens: &tokens };
@@ -422,7 +422,7 @@ mod tests {
         assert_eq!(
             texts,
             [
-                ("Requested by person …ian-1", ""),
+                ("Requested by user …ian-1", ""),
                 ("Approved by you", ""),
                 ("Approved", "Time lock: 10 min"),
                 ("Refused by signer …oslo", "too late (signer-expired)"),

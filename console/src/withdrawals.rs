@@ -55,7 +55,7 @@ const FILTERS: &[ListFilter] = &[
 #[template(path = "withdrawals.html")]
 struct Withdrawals {
     open: usize,
-    /// The number of those that wait for this person's answer.
+    /// The number of those that wait for this user's answer.
     to_answer: usize,
     is_more: bool,
     stages: Vec<StageLink>,

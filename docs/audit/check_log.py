@@ -67,7 +67,7 @@ for part in files:
                     origin = f"strongroom/{fields['governance']['log']}"
                 elif kind == "governance.log-rolled-back":
                     number = fields["rollback"]["number"]
-                elif kind == "governance.people-changed" and "change-log-keys" in fields["change"]:
+                elif kind == "governance.users-changed" and "change-log-keys" in fields["change"]:
                     number = keys_since = number + 1
                 if number:
                     origin = "/".join(origin.split("/")[:2] + [str(number)])

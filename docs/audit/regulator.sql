@@ -2,7 +2,7 @@
 -- has verified. docs/audit/regulator.md says how to use it.
 --
 -- Begin with the views in the schema `public`: `status`, `positions`, `movements`, `segregation`, `reconciliation`,
--- `reserves`, `keys_and_quorums`, `policy_and_people` and `integrity`. Each row has the columns
+-- `reserves`, `keys_and_quorums`, `policy_and_users` and `integrity`. Each row has the columns
 --   entry      the newest entry of the log that the row comes from: `strongroom-regulator receipt ENTRY` proves it
 --   log_size   how many entries of the log were read for this answer
 --   log_root   the root of the log's Merkle tree over these entries (RFC 6962), in hex
@@ -165,8 +165,8 @@ SELECT d.found_at::date AS day, d.kind #>> '{balance,asset}' AS asset, (d.kind #
 FROM reports.differences d CROSS JOIN log.moment m;
 COMMENT ON VIEW reconciliation IS 'Differences between the log and the blockchains. The institution looks for them regularly; a day without a row had none.';
 COMMENT ON COLUMN reconciliation.age IS 'How long the difference was open, or has been.';
-COMMENT ON COLUMN reconciliation.owner IS 'The person who must explain the difference.';
-COMMENT ON COLUMN reconciliation.closed_by IS 'The person who explained it. Empty if a quorum credited a client with it: see proposal.';
+COMMENT ON COLUMN reconciliation.owner IS 'The user who must explain the difference.';
+COMMENT ON COLUMN reconciliation.closed_by IS 'The user who explained it. Empty if a quorum credited a client with it: see proposal.';
 
 CREATE VIEW reserves AS
 SELECT r.epoch, r.state, r.opened_at, r.closed_at, r.closed_by, t.asset, (t.total ->> 'owed')::numeric AS owed,
@@ -199,7 +199,7 @@ COMMENT ON COLUMN keys_and_quorums.shares IS 'How often the key got new shares, 
 COMMENT ON COLUMN keys_and_quorums.backups IS 'How many signers have a backup of their present share.';
 COMMENT ON COLUMN keys_and_quorums.drilled_at IS 'The oldest test of a backup.';
 
-CREATE VIEW policy_and_people AS
+CREATE VIEW policy_and_users AS
 SELECT p.kind, p.state, p.initiator, p.approvals_needed,
   ARRAY(SELECT r.approver FROM reports.answers r WHERE r.proposal = p.proposal AND r.answer = 'approve'
     ORDER BY r.row) AS approved_by,
@@ -211,9 +211,9 @@ UNION ALL
 SELECT 'policy-tightened', 'fulfilled', o.officer, 0, '{}', '{}', o.in_force_since, o.in_force_since, o.policy, NULL,
   o.entry, m.log_size, m.log_root
 FROM reports.policies o CROSS JOIN log.moment m WHERE o.officer IS NOT NULL;
-COMMENT ON VIEW policy_and_people IS 'Every change that was asked for, also refused ones: of policies, people, signers and keys.';
-COMMENT ON COLUMN policy_and_people.kind IS 'policy-tightened: one officer can forbid more, which needs no quorum.';
-COMMENT ON COLUMN policy_and_people.initiator IS 'The person who asked. This person can''t approve.';
+COMMENT ON VIEW policy_and_users IS 'Every change that was asked for, also refused ones: of policies, users, signers and keys.';
+COMMENT ON COLUMN policy_and_users.kind IS 'policy-tightened: one officer can forbid more, which needs no quorum.';
+COMMENT ON COLUMN policy_and_users.initiator IS 'The user who asked. This user can''t approve.';
 
 CREATE VIEW integrity AS
 SELECT c.size, encode(c.root, 'hex') AS root, c.witnesses, c.seen_at, c.root = e.root AS same_log, c.size AS entry,

@@ -15,7 +15,7 @@ use std::{
     time::{Duration, Instant},
 };
 use strongroom_domain::{
-    AccountId, Amount, Asset, ClientId, Intent, Network, PersonId, Timestamp, Tokens, TransferId,
+    AccountId, Amount, Asset, ClientId, Intent, Network, Timestamp, Tokens, TransferId, UserId,
     WalletId,
     policy::{
         AllowlistDates, Approvals, Destination, Groups, Label, LimitPer, MaxFee, Policy,
@@ -120,7 +120,7 @@ impl TestTransfer {
                 wallet: intent.wallet,
                 client: ClientId(id(5)),
                 destination: intent.destination.clone(),
-                initiator: PersonId(id(9)),
+                initiator: UserId(id(9)),
                 network: LTC.network(),
                 asset: LTC,
                 amount: intent.amount,
@@ -130,13 +130,13 @@ impl TestTransfer {
             usage.settle(TransferId(id(n)));
             list.push((after(n), 100));
         }
-        let people = (1..=4).map(|n| PersonId(id(n))).collect();
+        let users = (1..=4).map(|n| UserId(id(n))).collect();
         let address = intent.destination.clone();
         Self {
             usage,
             list,
             at: after(past),
-            groups: Groups::from([(label("desk"), people)]),
+            groups: Groups::from([(label("desk"), users)]),
             since: AllowlistDates::from([(
                 LTC.network(),
                 BTreeMap::from([(address, Timestamp::default())]),
@@ -150,7 +150,7 @@ impl TestTransfer {
     fn ask(&self, policy: &Policy) -> usize {
         let decision = policy.evaluate(&PolicyInput {
             intent: &self.intent,
-            initiator: PersonId(id(9)),
+            initiator: UserId(id(9)),
             client: ClientId(id(5)),
             class: None,
             wallet_tier: Tier::Hot,

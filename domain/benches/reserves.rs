@@ -9,8 +9,8 @@
 
 use std::time::{Duration, Instant};
 use strongroom_domain::{
-    AccountId, Amount, Asset, ClientId, DepositId, Event, Network, PersonId, State, Stream,
-    Timestamp, WalletId,
+    AccountId, Amount, Asset, ClientId, DepositId, Event, Network, State, Stream, Timestamp,
+    UserId, WalletId,
     account::{self, AccountEvent, Cause, JournalEntry, LedgerAccount, Posted, Purpose},
     reserves::{self, Aborted, Claims, ReservesEvent},
 };
@@ -52,9 +52,9 @@ fn held(state: &mut State) -> (Duration, Duration) {
         state.apply(Stream::Reserves, &opened, Timestamp::EPOCH).unwrap();
         let opening = start.elapsed();
         let copying = slowest_part(state);
-        let officer = PersonId(Uuid::nil());
+        let officer = UserId(Uuid::nil());
         let reason = "the next round begins".to_owned();
-        let aborted = ReservesEvent::from(Aborted { epoch, person: officer, reason });
+        let aborted = ReservesEvent::from(Aborted { epoch, user: officer, reason });
         state.apply(Stream::Reserves, &Event::from(aborted), Timestamp::EPOCH).unwrap();
         (opening, copying)
     });

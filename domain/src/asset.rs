@@ -1,5 +1,5 @@
 //! The assets that wallets hold: a network's native coins, and the tokens and items of collections
-//! (NFTs) that the policy admits. An asset's name contains no contract, because people read it.
+//! (NFTs) that the policy admits. An asset's name contains no contract, because humans read it.
 //! Only the policy says which contract is meant.
 
 use crate::{Address, Amount, Network, TextError, item::NftId, text::as_text};
@@ -233,7 +233,7 @@ impl Tokens {
         token.filter(|token| token.id.is_collection() == asset.item.is_some())
     }
 
-    /// Says for people which token an asset is, with its whole contract.
+    /// Says for humans which token an asset is, with its whole contract.
     pub fn identify(&self, asset: Asset) -> String {
         match self.get(asset) {
             None => format!("{asset} is not admitted"),
@@ -266,7 +266,7 @@ impl Tokens {
         }
     }
 
-    /// Formats an amount for people: `0.50000000 LTC`, or `1 of item 7804 of BAYC`.
+    /// Formats an amount for users: `0.50000000 LTC`, or `1 of item 7804 of BAYC`.
     pub fn brief(&self, amount: Amount, asset: Asset) -> String {
         match (self.decimals(asset), asset.item) {
             (None, _) => format!("{amount} base units of {asset}"),
@@ -277,7 +277,7 @@ impl Tokens {
         }
     }
 
-    /// Adds the base units, for people who compare: `0.50000000 LTC (50000000 litoshi)`.
+    /// Adds the base units, for users who compare: `0.50000000 LTC (50000000 litoshi)`.
     pub fn quantity(&self, amount: Amount, asset: Asset) -> String {
         let brief = self.brief(amount, asset);
         let unit = if asset.is_native() { asset.network().base_unit() } else { "base units" };

@@ -89,7 +89,7 @@ impl FeeBudget {
     }
 
     /// Checks the first cancellation of a reopened move like a new move. Otherwise a server could call many cheap moves
-    /// confirmed, call them reverted, and cancel each at its max fee once people have given it up.
+    /// confirmed, call them reverted, and cancel each at its max fee once users have given it up.
     pub(crate) fn check_cancellation(&self, id: TransferId, total: Amount) -> Result<(), Refusal> {
         let uncounted = self.under_way.get(&id).filter(|planned| !planned.counts());
         uncounted.map_or(Ok(()), |planned| self.check(planned.most, total))

@@ -2,7 +2,7 @@
 //! compliance server.
 
 use crate::{
-    Aggregate, ClientId, Corrupt, Digest, PersonId, ProposalId, Refusal, Timestamp, event::events,
+    Aggregate, ClientId, Corrupt, Digest, ProposalId, Refusal, Timestamp, UserId, event::events,
     governance::ServiceAccountSignature, policy::Label,
 };
 use serde::{Deserialize, Serialize};
@@ -49,7 +49,7 @@ pub enum ClientStatusAuthor {
     /// The quorum for compliance.
     Officers { proposal: ProposalId },
     /// One compliance officer, who can only make it stricter.
-    Officer(PersonId),
+    Officer(UserId),
     /// The compliance server, if the policy lets it assign the lowest class.
     Server(ServiceAccountSignature),
 }

@@ -2,8 +2,8 @@
 //! command itself are needed, so it contains all new ids, and what nodes and signers reported.
 
 use crate::{
-    AccountId, Amount, Asset, Bytes, ClientId, DepositId, Digest, Intent, KeyId, Network, PersonId,
-    ProposalId, SignerId, Timestamp, TransferId, WalletId,
+    AccountId, Amount, Asset, Bytes, ClientId, DepositId, Digest, Intent, KeyId, Network,
+    ProposalId, SignerId, Timestamp, TransferId, UserId, WalletId,
     account::NameRequested,
     approval_key::VoteEvidence,
     clearance, clients,
@@ -42,30 +42,30 @@ pub enum Command {
     // Proposals.
     /// Asks a quorum about `subject`. Transfers, keys and changes of key shares have commands of
     /// their own.
-    Propose { proposal: ProposalId, subject: Subject, initiator: PersonId, expires_at: Timestamp },
-    /// Records that a person approved or declined a proposal.
+    Propose { proposal: ProposalId, subject: Subject, initiator: UserId, expires_at: Timestamp },
+    /// Records that a user approved or declined a proposal.
     AnswerProposal {
         proposal: ProposalId,
         answer: Answer,
-        approver: PersonId,
+        approver: UserId,
         /// The approver's public key.
         key: Bytes,
         /// Proves that the approver signed the statement.
         evidence: VoteEvidence,
     },
-    /// Records that a person approved several transfers and book transfers with one signature.
+    /// Records that a user approved several transfers and book transfers with one signature.
     ApproveTogether {
         /// In the statement's order.
         proposals: Vec<ProposalId>,
-        approver: PersonId,
+        approver: UserId,
         /// The approver's public key.
         key: Bytes,
         /// Proves that the approver signed the statement about all of them. The events don't repeat it.
         evidence: VoteEvidence,
     },
     /// Withdraws a proposal, and the request that it is about.
-    CancelProposal { proposal: ProposalId, person: PersonId },
-    /// Closes a proposal whose time is over, or that too few people can still approve. Also closes
+    CancelProposal { proposal: ProposalId, user: UserId },
+    /// Closes a proposal whose time is over, or that too few users can still approve. Also closes
     /// the request that it is about.
     ExpireProposal { proposal: ProposalId },
 
@@ -73,9 +73,9 @@ pub enum Command {
     /// Puts an approved policy in force, after the time in which officers can veto it.
     EnactPolicy { proposal: ProposalId },
     /// An officer stops an approved policy before it is in force.
-    VetoProposal { proposal: ProposalId, person: PersonId },
+    VetoProposal { proposal: ProposalId, user: UserId },
     /// An officer puts a stricter policy in force at once, without a quorum.
-    TightenPolicy { policy: Policy, person: PersonId },
+    TightenPolicy { policy: Policy, user: UserId },
 
     // New keys.
     /// Asks the governing quorum for a new key.
@@ -84,7 +84,7 @@ pub enum Command {
         plan: CeremonyPlan,
         /// For a multisig key: the cosigners besides the plan's participants.
         cosigners: Vec<Cosigner>,
-        initiator: PersonId,
+        initiator: UserId,
         expires_at: Timestamp,
     },
     /// Records the message that a participant sent to all others in a round of a ceremony.
@@ -103,7 +103,7 @@ pub enum Command {
     RequestKeyChange {
         proposal: ProposalId,
         change: KeyChange,
-        initiator: PersonId,
+        initiator: UserId,
         expires_at: Timestamp,
     },
     /// Records that a holder has its new share.
@@ -142,7 +142,7 @@ pub enum Command {
 
     // Accounts and wallets.
     /// Opens a client's account for one asset.
-    OpenAccount { account: AccountId, client: ClientId, asset: Asset, person: PersonId },
+    OpenAccount { account: AccountId, client: ClientId, asset: Asset, user: UserId },
     /// Records that a supervisor asked for the name of an account's client.
     RequestName { account: AccountId, requested: NameRequested },
     /// Creates a wallet on one network.
@@ -152,21 +152,21 @@ pub enum Command {
         /// Refused if the key already signs for another wallet.
         key: KeyId,
         tier: Tier,
-        person: PersonId,
+        user: UserId,
     },
     /// Adds the wallet's next address, which the caller has derived from the wallet's key.
     DeriveAddress { wallet: WalletId, derived: AddressDerived },
     /// Retires the key of a rotated wallet in which nothing is worth a sweep any more.
     RetireKey { wallet: WalletId },
     /// Gives a wallet, a signer, a client or an account a label, without a quorum.
-    ChangeLabel { labelled: LabelTarget, label: Label, person: PersonId },
+    ChangeLabel { labelled: LabelTarget, label: Label, user: UserId },
 
     // Transfers, until they are approved.
     /// Asks for a payment. The policy decides who must approve it.
     RequestTransfer {
         intent: Intent,
         proposal: ProposalId,
-        initiator: PersonId,
+        initiator: UserId,
         expires_at: Timestamp,
     },
     /// The server asks a quorum to refill a wallet of ours that runs low.
@@ -180,7 +180,7 @@ pub enum Command {
     /// Moves funds within a wallet, or to its successor. The cost counts on the day of this
     /// decision.
     RequestMove(transfer::MoveRequested),
-    /// Asks people to approve a transfer that compliance has cleared.
+    /// Asks users to approve a transfer that compliance has cleared.
     ClearTransfer { transfer: TransferId },
     /// Refuses a transfer that no signer knows yet, because compliance refuses it, or because the
     /// policy in force does.
@@ -188,7 +188,7 @@ pub enum Command {
     /// Ends a transfer that compliance hasn't cleared in time.
     ExpireTransfer { transfer: TransferId },
     /// Withdraws a transfer that compliance hasn't cleared, or that is approved and has no transaction yet.
-    CancelTransfer { transfer: TransferId, person: PersonId },
+    CancelTransfer { transfer: TransferId, user: UserId },
     /// An officer stops a transfer that no signer knows yet.
     StopTransfer { transfer: TransferId, stopped: transfer::Stopped },
 
@@ -287,7 +287,7 @@ pub enum Command {
     // Reconciliation.
     /// Records that two sources, such as the log and a chain, disagree.
     FindDifference(DifferenceFound),
-    /// Records what a person found out about a difference.
+    /// Records what a user found out about a difference.
     ResolveDifference(DifferenceResolved),
     /// Records that an observer's own nodes show the same as the log.
     Observe(Observation),
@@ -308,11 +308,11 @@ pub enum Command {
         unproven: usize,
         /// SHA-256 of the commitments that are published instead of totals. `None` to publish totals.
         hidden: Option<Digest>,
-        person: PersonId,
+        user: UserId,
     },
     /// Ends the epoch without a result.
     AbortReserves(reserves::Aborted),
-    /// Records what a person says about a sealed epoch.
+    /// Records what a user says about a sealed epoch.
     RemarkReserves(reserves::Remarked),
 }
 

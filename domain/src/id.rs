@@ -43,9 +43,9 @@ macro_rules! ids {
 
 ids! {
     LogId,
-    /// A person or machine that the governance configuration enrols. Random, so that it says nothing about the
-    /// person.
-    PersonId,
+    /// A user or machine that the governance configuration enrols. Random, so that it says nothing about the
+    /// user.
+    UserId,
     ClientId,
     /// A client's claim in one asset.
     AccountId,
@@ -76,8 +76,8 @@ impl From<ClientId> for SubjectId {
     }
 }
 
-impl PersonId {
-    /// The server, which asks for refills by itself. No person can have this id.
+impl UserId {
+    /// The server, which asks for refills by itself. No user can have this id.
     pub const SERVER: Self = Self(Uuid::max());
 }
 

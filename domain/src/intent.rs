@@ -56,7 +56,7 @@ pub struct PaymentRequest {
     pub expires_at: Timestamp,
 }
 
-/// The shortest time in which people can approve a payment, in seconds.
+/// The shortest time in which users can approve a payment, in seconds.
 const MIN_APPROVAL_TIME_S: u64 = 60;
 
 /// The longest payment request. Most have 300 to 1,500 bytes.

@@ -1,5 +1,5 @@
 //! The number of an NFT in its collection (ERC-721, ERC-1155). It has up to 256 bits, more than any
-//! integer type of Rust, and people read it in decimal.
+//! integer type of Rust, and humans read it in decimal.
 
 use std::fmt;
 

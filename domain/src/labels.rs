@@ -1,8 +1,8 @@
-//! Labels by which people know wallets, signers, clients and accounts. The policy has the labels of
+//! Labels by which users know wallets, signers, clients and accounts. The policy has the labels of
 //! destinations.
 //!
 //! Former labels are kept, because the statement of a proposal has the labels of the time when it was
-//! opened, and must stay the same while people sign it.
+//! opened, and must stay the same while users sign it.
 
 use crate::{
     AccountId, Aggregate, ClientId, Corrupt, ErrorCode, ProposalId, Refusal, SignerId, TextError,

@@ -120,8 +120,8 @@ pub use decision::{
 pub use decision::{MAX_TOGETHER, can_approve_together, statement_together, why_left_out};
 pub use event::{DecodeError, Event};
 pub use id::{
-    AccountId, ClearanceId, ClientId, DepositId, DifferenceId, FreezeId, KeyId, LogId, PersonId,
-    ProposalId, SignerId, SubjectId, TransferId, WalletId,
+    AccountId, ClearanceId, ClientId, DepositId, DifferenceId, FreezeId, KeyId, LogId, ProposalId,
+    SignerId, SubjectId, TransferId, UserId, WalletId,
 };
 pub use intent::{Intent, PaymentRequest};
 pub use item::NftId;

@@ -50,7 +50,7 @@ events! {
 
 /// The most changes that one [`ListRead`] can have, so that it fits into an entry of the log.
 pub const MAX_CHANGES: usize = 1_000;
-/// People must accept a file that lacks more than a twentieth of the last one's entries.
+/// Users must accept a file that lacks more than a twentieth of the last one's entries.
 const MAX_LOSS_DIVISOR: u64 = 20;
 
 /// Every list, as it was last read.

@@ -35,7 +35,7 @@ struct Row {
     public_names: Option<PublicNames>,
 }
 
-/// How people know a main network. It is only shown, so it can be changed at any time.
+/// How users know a main network. It is only shown, so it can be changed at any time.
 #[derive(Clone, Copy, Debug)]
 pub struct PublicNames {
     pub network: &'static str,
@@ -163,7 +163,7 @@ macro_rules! networks {
 // change a name, CAIP-2 id, unit or number of decimals, because the log depends on them.
 networks! {
     // name, CAIP-2 id, funds, assets, signs, costs, tested, milliseconds between blocks, symbol, decimals, unit
-    // => for main networks: what people call the network and its coin, and a block explorer
+    // => for main networks: what users call the network and its coin, and a block explorer
     BITCOIN: "bitcoin", "bip122:000000000019d6689c085ae165831e93", Utxo, Coins, Taproot, Capped, Node, 600_000, "BTC", 8, "satoshi"
         => "Bitcoin", "Bitcoin", "https://mempool.space/tx/";
     BITCOIN_REGTEST: "bitcoin-regtest", "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Utxo, Coins, Taproot, Capped, Node, 0, "BTC", 8, "satoshi";

@@ -4,7 +4,7 @@
 
 pub use crate::reconciliation::Observed;
 use crate::{
-    DepositId, DifferenceId, PersonId, ProposalId, Timestamp, TransferId, WalletId,
+    DepositId, DifferenceId, ProposalId, Timestamp, TransferId, UserId, WalletId,
     governance::ServiceAccountSignature, transfer::Transfer,
 };
 use serde::{Deserialize, Serialize};
@@ -45,7 +45,7 @@ pub struct Observation {
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum ObservedBy {
     /// A machine with the role observer.
-    Observer(PersonId),
+    Observer(UserId),
     /// A quorum of compliance officers, who have looked at the chain. They replace all observers.
     Officers(ProposalId),
 }
@@ -56,7 +56,7 @@ pub struct Observations {
     #[serde(with = "crate::as_list")]
     agreed: BTreeMap<ChainFact, Vec<ObservedBy>>,
     /// The date of each observer's newest entry.
-    last_entries: BTreeMap<PersonId, Timestamp>,
+    last_entries: BTreeMap<UserId, Timestamp>,
     /// The wallets whose funds a reorg has changed since the open proof of reserves began.
     reorged_wallets: BTreeSet<WalletId>,
 }
@@ -104,7 +104,7 @@ impl Observations {
     }
 
     /// Returns the date of an observer's newest entry. An observer writes none while nothing waits for it.
-    pub fn last_entry(&self, observer: PersonId) -> Option<Timestamp> {
+    pub fn last_entry(&self, observer: UserId) -> Option<Timestamp> {
         self.last_entries.get(&observer).copied()
     }
 

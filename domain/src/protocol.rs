@@ -167,7 +167,7 @@ pub enum SignerResponse {
         signed_head: Option<SignedHead>,
         /// By the signer's clock.
         now: Timestamp,
-        /// The version of the signer's program. It is only shown to people.
+        /// The version of the signer's program. It is only shown to users.
         version: String,
         /// The newest protocol version of the log that this program knows.
         protocol_version: u32,

@@ -10,7 +10,7 @@ use std::{fmt, str::FromStr};
 #[error("{rule}: {reason}")]
 pub struct Refusal {
     pub rule: ErrorCode,
-    /// What was wrong and what would be right, for people to read. Never contains a secret.
+    /// What was wrong and what would be right, for humans to read. Never contains a secret.
     pub reason: String,
 }
 
@@ -48,7 +48,7 @@ rules! {
     LogRollback = "log-rollback",
     /// The command would record more than fits into an entry.
     EntrySize = "entry-size",
-    /// The person is unknown or lacks the role.
+    /// The user is unknown or lacks the role.
     RoleMissing = "role-missing",
     /// The policy is malformed, or doesn't have the next version.
     PolicyInvalid = "policy-invalid",
@@ -62,17 +62,17 @@ rules! {
     MaxFee = "max-fee",
     /// The amount is zero, too large, or not the approved one.
     AmountInvalid = "amount-invalid",
-    /// One person can't have these roles together.
+    /// One user can't have these roles together.
     RoleSeparation = "role-separation",
     /// The change would remove the last administrator.
     LastAdministrator = "last-administrator",
-    /// Too few people could give the approvals that a quorum needs.
+    /// Too few users could give the approvals that a quorum needs.
     QuorumUnmeetable = "quorum-unmeetable",
     /// The policy could be changed with fewer approvals than its own rules ask for.
     GovernanceTooWeak = "governance-too-weak",
-    /// The change of people, machines or quorums would change nothing, or names somebody
+    /// The change of users, machines or quorums would change nothing, or names somebody
     /// unknown.
-    PeopleChange = "people-change",
+    UserChange = "users-change",
     /// The log has this protocol version or a later one already, or a program is too old for it.
     ProtocolVersion = "protocol-version",
     /// An approved policy still waits for its delay, or an officer vetoed it.
@@ -81,7 +81,7 @@ rules! {
     PolicyTightens = "policy-tightens",
     /// The initiator of a proposal can't approve it.
     MakerChecker = "maker-checker",
-    /// The person is not in the group that decides this.
+    /// The user is not in the group that decides this.
     ApproverNotInGroup = "approver-not-in-group",
     /// The approver has already answered.
     AlreadyAnswered = "already-answered",
@@ -231,7 +231,7 @@ rules! {
     ReservesState = "reserves-state",
     /// Another wallet or signer has the label, or only a quorum can change it.
     LabelState = "label-state",
-    /// The client has too many accounts or waiting transfers, or the person too many open proposals.
+    /// The client has too many accounts or waiting transfers, or the user too many open proposals.
     CountLimit = "count-limit",
     /// The id is already in use.
     IdTaken = "id-taken",

@@ -7,8 +7,8 @@
 use crate::{
     AccountId, Address, Aggregate as _, Amount, Asset, Cancellations, ClearanceId, ClientId,
     Corrupt, DepositId, Digest, Event, FeeBudget, FundsModel, Head, Intent, KeyId, Network,
-    PaymentRequest, PersonId, ProposalId, RecordedEntry, RecordedEvent, Refusal, SignerId, Stream,
-    Timestamp, Tokens, TransferId, WalletId,
+    PaymentRequest, ProposalId, RecordedEntry, RecordedEvent, Refusal, SignerId, Stream, Timestamp,
+    Tokens, TransferId, UserId, WalletId,
     account::{Account, AccountEvent, AccountTotals, ActiveAccount},
     call::Allowance,
     clearance::{Clearance, ScreeningSubject},
@@ -62,8 +62,8 @@ pub struct State {
     pub proposals: BTreeMap<ProposalId, Proposal>,
     /// The entry that opened each open proposal. The proposal's statement is bound to it.
     pub opened_at: BTreeMap<ProposalId, Head>,
-    /// The open proposals of each person besides transfers, so that nobody has to search for them.
-    pub open_proposals: BTreeSet<(PersonId, ProposalId)>,
+    /// The open proposals of each user besides transfers, so that nobody has to search for them.
+    pub open_proposals: BTreeSet<(UserId, ProposalId)>,
     #[serde(deserialize_with = "packed")]
     pub accounts: BTreeMap<AccountId, Account>,
     /// What all accounts have together, by asset. Items count with their collection.
@@ -124,7 +124,7 @@ pub struct State {
     /// Every difference that nobody has resolved.
     pub reconciliation: Reconciliation,
     pub reserves: Reserves,
-    /// What people call wallets, signers, clients and accounts.
+    /// What users call wallets, signers, clients and accounts.
     pub labels: Labels,
     /// The destinations that were paid, by which approvers see what is unusual.
     pub paid: PaidDestinations,
@@ -369,7 +369,7 @@ impl State {
         })
     }
 
-    /// The longest time in seconds for which people may be asked about a transfer from this wallet.
+    /// The longest time in seconds for which users may be asked about a transfer from this wallet.
     pub fn transfer_lifetime_s(&self, wallet: WalletId) -> Result<u64, Refusal> {
         // Unknown wallets are refused elsewhere.
         let tier = self.active_wallet(wallet).map_or(Tier::Hot, |holding| holding.tier);
@@ -666,7 +666,7 @@ impl State {
             *budget = std::mem::take(budget).on(time);
             budget
         };
-        // People approve each refill, so it is in no budget.
+        // Users approve each refill, so it is in no budget.
         if request.is_automatic() {
             count_cost(budget, intent, event);
         }

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A day of an exchange on Strongroom: exchange.py .strongroom/exchange.json, while `make quick-start` runs.
 
-Clients sign up, deposit, trade, and withdraw to new addresses. No person approves anything. docs/integrate/exchange.md
+Clients sign up, deposit, trade, and withdraw to new addresses. No human approves anything. docs/integrate/exchange.md
 explains each part. It needs Python 3.9 and the program `openssl`."""
 import collections, decimal, http.server, json, sys, threading, time, uuid
 from pathlib import Path

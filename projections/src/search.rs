@@ -1,4 +1,4 @@
-//! Finds rows by what people know of them: an id or its end, an address, a transaction's id, or any part of a name or
+//! Finds rows by what users know of them: an id or its end, an address, a transaction's id, or any part of a name or
 //! of a reference. Each column's [`Lookup`] says what applies to it.
 
 use crate::{

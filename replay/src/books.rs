@@ -17,7 +17,7 @@ pub struct Totals {
     pub credits: Amount,
 }
 
-/// An account's name for people, with its id.
+/// An account's name for humans, with its id.
 pub fn ledger_account(account: LedgerAccount) -> String {
     match account {
         LedgerAccount::Client(id) => format!("client account {id}"),

@@ -50,7 +50,7 @@ faults! {
     UnknownVersion = 21, "unknown-version", "a newer version of this program wrote an entry";
     Unbalanced = 22, "unbalanced", "debits and credits are not equal";
     NonceReused = 23, "nonce-reused", "a key used a nonce twice, so anybody can compute the key";
-    BadSignature = 24, "bad-signature", "a person's or signer's signature is invalid";
+    BadSignature = 24, "bad-signature", "a user's or signer's signature is invalid";
     BadReceipt = 25, "bad-receipt", "the receipt doesn't prove its entry (receipt)";
     BadManifest = 26, "bad-manifest", "an export's segments don't match its manifest";
     BadReserves = 27, "bad-reserves", "a proof of reserves or a client's file is wrong (reserves)";

@@ -56,7 +56,7 @@ enum Command {
     /// Tell the history of a transfer, key, signer or wallet from a verified log, for non-technical
     /// readers.
     Explain(command::explain::Explain),
-    /// Show the state at a position or time: balances, policy, people, wallets, keys and open
+    /// Show the state at a position or time: balances, policy, users, wallets, keys and open
     /// proposals.
     AsOf(command::as_of::AsOf),
     /// Find the first entry at which two logs differ.

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use std::fmt;
 use strongroom_domain::{
     LogId,
-    governance::{LogRolledBack, PeopleChange, PeopleChanged},
+    governance::{LogRolledBack, UserChange, UsersChanged},
 };
 use strongroom_eventlog::{Payload, TreeHead, export::RawEntry};
 
@@ -83,9 +83,9 @@ pub(crate) fn name_change(payload: &Payload<'_>) -> Option<NameChange> {
         "governance.log-rolled-back" => serde_json::from_str(event.fields)
             .ok()
             .map(|rolled_back| NameChange::RolledBack(Box::new(rolled_back))),
-        "governance.people-changed" => {
-            let changed: PeopleChanged = serde_json::from_str(event.fields).ok()?;
-            matches!(changed.change, PeopleChange::ChangeLogKeys { .. })
+        "governance.users-changed" => {
+            let changed: UsersChanged = serde_json::from_str(event.fields).ok()?;
+            matches!(changed.change, UserChange::ChangeLogKeys { .. })
                 .then_some(NameChange::NewKeys)
         }
         _ => None,

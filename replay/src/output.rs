@@ -24,14 +24,14 @@ pub(crate) fn print_line(text: &str) {
     let _ = writeln!(io::stdout(), "{text}");
 }
 
-/// Prints JSON for people, below a line that says what it is.
+/// Prints JSON for humans, below a line that says what it is.
 pub(crate) fn print_indented(value: &impl Serialize) {
     let text = serde_json::to_string_pretty(value).unwrap_or_default();
     text.lines().for_each(|line| print_line(&format!("  {line}")));
 }
 
 impl Output {
-    /// Prints `result` as a JSON object, whose `verdict` is `ok` unless it has another one. For people it calls
+    /// Prints `result` as a JSON object, whose `verdict` is `ok` unless it has another one. For humans it calls
     /// `print_text` instead.
     pub(crate) fn print(&self, result: &impl Serialize, print_text: impl FnOnce()) {
         if !self.json {

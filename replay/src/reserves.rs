@@ -335,7 +335,7 @@ fn check_seal(state: &State, open: &Epoch, sealed: &Sealed) -> Result<(), Findin
     let epoch = sealed.epoch;
     let unproven = open.unproven();
     // Hiding the totals would add another event, and not change this one.
-    let seal = Command::SealReserves { epoch, unproven, hidden: None, person: sealed.person };
+    let seal = Command::SealReserves { epoch, unproven, hidden: None, user: sealed.user };
     let decided = decide(state, seal, state.time);
     let decided = decided.map_err(|refusal| bad(refusal.to_string()))?;
     let expected = Event::from(ReservesEvent::from(sealed.clone()));

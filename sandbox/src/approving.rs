@@ -1,4 +1,4 @@
-//! Two programs that approve Lightning payments, for which people are too slow, and the accounting system that they
+//! Two programs that approve Lightning payments, for which humans are too slow, and the accounting system that they
 //! ask. One program alone approves nothing, in case it is compromised.
 
 #![allow(
@@ -17,7 +17,7 @@ use std::time::SystemTime;
 use serde_json::{Value, json};
 use strongroom_domain::Date;
 
-use crate::deployment::{Deployment, Desk, Person};
+use crate::deployment::{Deployment, Desk, User};
 use crate::regtest::{
     LightningNetwork,
     process::{Process, free_port},
@@ -33,15 +33,15 @@ pub struct ApprovingPrograms {
 pub type Orders = Arc<Mutex<BTreeMap<String, Value>>>;
 
 impl ApprovingPrograms {
-    /// Enrols the programs, and lets them approve Lightning payments instead of people.
+    /// Enrols the programs, and lets them approve Lightning payments instead of humans.
     pub fn start(strongroom: &Deployment) -> Self {
         let desk = &strongroom.desk;
-        let programs = ["program-1", "program-2"].map(|name| Person::program(strongroom, name));
+        let programs = ["program-1", "program-2"].map(|name| User::program(strongroom, name));
         ask_programs(desk);
         let port = free_port();
         let orders = serve_orders(port);
         let accounting = format!("http://127.0.0.1:{port}/orders");
-        let start = |program: Person| {
+        let start = |program: User| {
             let command = program.follow(&desk.programs, &desk.url, &accounting);
             Process::start(command, &strongroom.root, || true)
         };
@@ -59,7 +59,7 @@ impl ApprovingPrograms {
     }
 }
 
-/// Changes the policy, so that programs approve Lightning payments instead of people. As they do it alone, the policy
+/// Changes the policy, so that programs approve Lightning payments instead of humans. As they do it alone, the policy
 /// must also limit what they can pay over time.
 fn ask_programs(desk: &Desk) {
     let mut policy = desk.initiator().get("/policy").ok()["policy"].take();
@@ -67,10 +67,10 @@ fn ask_programs(desk: &Desk) {
     let asset = network.native_asset();
     let capacity = LightningNetwork::CAPACITY.to_string();
     let rules = policy["rules"].as_array_mut().expect("a list");
-    // Lightning has the same asset as its chain, so the rule that asks people is limited to the chain.
+    // Lightning has the same asset as its chain, so the rule that asks humans is limited to the chain.
     let name = format!("amounts-{}", asset.network());
-    let asks_people = rules.iter_mut().find(|rule| rule["id"] == name.as_str());
-    asks_people.expect("a rule")["scope"] = json!({ "networks": [asset.network()] });
+    let asks_humans = rules.iter_mut().find(|rule| rule["id"] == name.as_str());
+    asks_humans.expect("a rule")["scope"] = json!({ "networks": [asset.network()] });
     let require = json!([{ "approvals": 2, "group": "programs" }]);
     let most = json!({ "amount": { "asset": asset, "units": capacity } });
     for (id, demand) in [

@@ -1,4 +1,4 @@
-//! A person at the console of an offline signer who agrees to every payment, and a key for its files
+//! A user at the console of an offline signer who agrees to every payment, and a key for its files
 //! that needs no slow derivation.
 
 use std::{

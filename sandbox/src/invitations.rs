@@ -1,4 +1,4 @@
-//! Invites people, who sign in for the first time with a link. The quick start ends with such
+//! Invites users, who sign in for the first time with a link. The quick start ends with such
 //! links, and lets others do their part: they agree to what newcomers propose, and mine.
 
 #![allow(
@@ -19,12 +19,12 @@ use crate::{
     regtest::process::answers,
 };
 
-/// Two people who can sign in for the first time, and the withdrawal that waits for one of them.
+/// Two users who can sign in for the first time, and the withdrawal that waits for one of them.
 #[derive(Clone, Debug)]
 pub struct Newcomers {
     /// The link of somebody who can only read.
     pub viewer: String,
-    /// The link of the person whose approval is missing.
+    /// The link of the user whose approval is missing.
     pub approver: String,
     pub transfer: String,
     pub proposal: String,
@@ -41,9 +41,9 @@ pub struct Invitation {
 }
 
 impl Desk {
-    /// Proposes a change of people, and approves it.
-    pub fn change_people(&self, change: &Value) {
-        let proposal = json!({ "subject": { "people": change } });
+    /// Proposes a change of users, and approves it.
+    pub fn change_users(&self, change: &Value) {
+        let proposal = json!({ "subject": { "users": change } });
         self.post_and_approve("/proposals", &proposal);
     }
 
@@ -64,25 +64,25 @@ impl Desk {
         }
     }
 
-    /// Invites a person of the governance configuration to the custody server and to the compliance server.
-    pub fn invite_to_both(&self, person: &str) -> Invitation {
+    /// Invites a user of the governance configuration to the custody server and to the compliance server.
+    pub fn invite_to_both(&self, user: &str) -> Invitation {
         let invitation = self.invitation();
-        self.change_people(&json!({"invite": {"person": person, "invitation": invitation.hash}}));
+        self.change_users(&json!({"invite": {"user": user, "invitation": invitation.hash}}));
         invitation
     }
 
-    /// Invites a person of the governance configuration to the custody server.
-    pub fn invite(&self, person: &str) -> String {
-        self.invite_to_both(person).custody
+    /// Invites a user of the governance configuration to the custody server.
+    pub fn invite(&self, user: &str) -> String {
+        self.invite_to_both(user).custody
     }
 
-    /// Two others agree to each approval key that a person or the compliance server has proposed. Returns the
+    /// Two others agree to each approval key that a user or the compliance server has proposed. Returns the
     /// first error.
     pub fn agree_to_keys(&self) -> Result<(), String> {
-        let proposals = self.initiator().try_get("/approvals?kind=people");
+        let proposals = self.initiator().try_get("/approvals?kind=users");
         let proposals = proposals.map_err(|error| error.to_string())?;
         for proposal in proposals.body["items"].as_array().into_iter().flatten() {
-            let Some(owner) = proposal["subject"]["people"]["add-key"]["person"].as_str() else {
+            let Some(owner) = proposal["subject"]["users"]["add-key"]["user"].as_str() else {
                 continue;
             };
             let others = self.institution.approvers.iter().filter(|approver| owner != approver.id);
@@ -148,12 +148,12 @@ impl Deployment {
         let desk = &self.desk;
         let viewer = desk.invitation();
         let id = Uuid::new_v4().to_string();
-        let person = json!({
+        let user = json!({
             "id": id, "roles": ["viewer"], "groups": [], "approval_keys": [],
             "invitation": viewer.hash,
         });
-        desk.change_people(&json!({ "enrol": person }));
-        self.name_people(&id);
+        desk.change_users(&json!({ "enrol": user }));
+        self.name_users(&id);
         let asset = payment.custody.network.native_asset();
         // A limit that the payment doesn't reach, for the pages to show.
         let most = json!({"amount": {"asset": asset, "units": (payment.amount * 10).to_string()}});
@@ -161,10 +161,10 @@ impl Deployment {
         desk.add_rule("client-a-day", &limit);
         let approvers = &desk.institution.approvers;
         let rights = json!({
-            "person": approvers[2].id, "roles": ["initiator", "approver", "officer"],
+            "user": approvers[2].id, "roles": ["initiator", "approver", "officer"],
             "groups": ["approvers"],
         });
-        desk.change_people(&json!({ "change-rights": rights }));
+        desk.change_users(&json!({ "change-rights": rights }));
         let (transfer, proposal) = desk.ask(payment);
         desk.approve_as(&approvers[0], &proposal).unwrap_or_else(|error| panic!("{error}"));
         let approver = desk.invite(&approvers[2].id);
@@ -177,8 +177,8 @@ impl Deployment {
         Newcomers { viewer: link(&viewer.custody), approver: link(&approver), transfer, proposal }
     }
 
-    /// Stores names of people for the pages.
-    fn name_people(&self, viewer: &str) {
+    /// Stores names of users for the pages.
+    fn name_users(&self, viewer: &str) {
         let institution = &self.desk.institution;
         let [first, second, third] = &institution.approvers[..] else {
             panic!("there are three approvers")

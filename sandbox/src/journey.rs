@@ -1,7 +1,7 @@
 //! The steps from a new key to a confirmed withdrawal, as users make them through REST and the
 //! command line. The quick start and the end-to-end tests use them. Each step asserts its result.
 //!
-//! A [`Desk`] acts as the institution's people. A [`Deployment`] also has the processes and chain
+//! A [`Desk`] acts as the institution's users. A [`Deployment`] also has the processes and chain
 //! nodes, so it can make deposits and wait for blocks.
 
 #![allow(
@@ -98,7 +98,7 @@ impl Desk {
             let key = approver.approval_key();
             let client = self.client(approver);
             let read = || text(&client.get(&format!("{path}?answer=approve")).ok(), "statement");
-            // Some statements show what can change at any moment, such as the programs that signers run. A person
+            // Some statements show what can change at any moment, such as the programs that signers run. A user
             // would then read the new one, and sign again.
             let response = loop {
                 let statement = read();
@@ -114,13 +114,13 @@ impl Desk {
         }
     }
 
-    /// One person approves a proposal by `strongroom approve`. Returns the command's output if it failed.
+    /// One user approves a proposal by `strongroom approve`. Returns the command's output if it failed.
     pub fn approve_as(
         &self,
-        person: &crate::deployment::Person,
+        user: &crate::deployment::User,
         proposal: &str,
     ) -> Result<String, String> {
-        let mut command = person.approve(&self.programs, &self.url, proposal);
+        let mut command = user.approve(&self.programs, &self.url, proposal);
         let output = command.stdin(std::process::Stdio::null()).output().expect("a command");
         let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();

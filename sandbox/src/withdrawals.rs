@@ -24,7 +24,7 @@ use tokio::sync::mpsc;
 use uuid::Uuid;
 
 use crate::approving::ApprovingPrograms;
-use crate::deployment::{Deployment, Person};
+use crate::deployment::{Deployment, User};
 use crate::journey::{Custody, FINAL, TIMEOUT, amounts, text};
 use crate::logged::LogReader;
 use crate::regtest::{COIN, Emulator, LightningNetwork};
@@ -37,7 +37,7 @@ const GATHER_TIMEOUT: Duration = Duration::from_millis(40);
 /// The most lists that are being approved at the same time.
 const MAX_PARALLEL_LISTS: usize = 8;
 
-/// A person's API token and decrypted approval key.
+/// A user's API token and decrypted approval key.
 pub(crate) struct Speaker {
     pub(crate) id: String,
     pub(crate) token: String,
@@ -45,11 +45,11 @@ pub(crate) struct Speaker {
 }
 
 impl Speaker {
-    pub(crate) fn new(person: &Person) -> Self {
+    pub(crate) fn new(user: &User) -> Self {
         Self {
-            id: person.id.clone(),
-            token: std::fs::read_to_string(&person.token_file).expect("a token").trim().to_owned(),
-            key: person.key.is_some().then(|| person.approval_key()),
+            id: user.id.clone(),
+            token: std::fs::read_to_string(&user.token_file).expect("a token").trim().to_owned(),
+            key: user.key.is_some().then(|| user.approval_key()),
         }
     }
 }

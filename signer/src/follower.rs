@@ -13,7 +13,7 @@ use strongroom_domain::{
     ErrorCode, Event, Head, Position, RecordedEntry, RecordedEvent, Refusal, SignerId, State,
     Stream, Timestamp, TransferId, Unreadable, UnreadableEntry,
     audit::{VerifiedState, Violation},
-    governance::{GovernanceEvent, LogRolledBack, PeopleChange},
+    governance::{GovernanceEvent, LogRolledBack, UserChange},
     protocol::{LogEntry, SignedHead},
     transfer::TransferEvent,
 };
@@ -517,10 +517,10 @@ fn changes_witnesses(event: &Event) -> bool {
     let Event::Governance(event) = event else { return false };
     match event {
         GovernanceEvent::SignersChanged(_) => true,
-        GovernanceEvent::PeopleChanged(changed) => {
+        GovernanceEvent::UsersChanged(changed) => {
             matches!(
                 changed.change,
-                PeopleChange::ChangeWitnesses(_) | PeopleChange::ChangeLogKeys { .. }
+                UserChange::ChangeWitnesses(_) | UserChange::ChangeLogKeys { .. }
             )
         }
         GovernanceEvent::Initialized(_)

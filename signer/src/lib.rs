@@ -24,7 +24,7 @@
 //! };
 //! let mut follower = Follower::open(copy.path(), JournalState::default(), pinned, now, None)?;
 //!
-//! // The server can't change what people signed.
+//! // The server can't change what users signed.
 //! let payload = first.payload.replace("\"house\"", "\"other\"");
 //! let changed = LogEntry { payload, ..first.clone() };
 //! assert!(follower.extend(&[changed], now).is_err());
@@ -73,5 +73,5 @@ pub mod threshold;
 pub mod transport;
 pub mod visit;
 
-/// An error that is only shown to a person, so nobody needs to tell its kinds apart.
+/// An error that is only shown to a user, so nobody needs to tell its kinds apart.
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;

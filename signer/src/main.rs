@@ -13,7 +13,7 @@ use std::{
 
 use clap::{Args, Parser, Subcommand};
 use signal_hook::consts::{SIGINT, SIGTERM};
-use strongroom_domain::{Digest, PersonId, governance::LogRolledBack};
+use strongroom_domain::{Digest, UserId, governance::LogRolledBack};
 use strongroom_keystore::KeyStores;
 use strongroom_secrets::{LogOutput, Memory, harden, hardening, outlive_terminal};
 use strongroom_signer::{
@@ -81,7 +81,7 @@ enum Command {
 struct Rollback {
     #[command(flatten)]
     folder: SignerFolder,
-    /// The certificate (JSON). Compare it with the people who signed it, not through the server
+    /// The certificate (JSON). Compare it with the users who signed it, not through the server
     #[arg(long)]
     certificate: PathBuf,
 }
@@ -91,13 +91,13 @@ struct Init {
     /// The signer's folder. It is created if it doesn't exist
     #[arg(long)]
     data: PathBuf,
-    /// A name for people
+    /// A name for humans
     #[arg(long)]
     name: String,
-    /// The id of a person who can unlock the signer together with another one. Repeat it for each
+    /// The id of a user who can unlock the signer together with another one. Repeat it for each
     /// of them
-    #[arg(long = "custodian", value_name = "PERSON", required = true)]
-    custodians: Vec<PersonId>,
+    #[arg(long = "custodian", value_name = "USER", required = true)]
+    custodians: Vec<UserId>,
     /// Make the keys from 99 rolls of a die, too
     #[arg(long, conflicts_with = "restore")]
     dice: bool,

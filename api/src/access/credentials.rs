@@ -1,4 +1,4 @@
-//! What a person signs in with, and their sessions. Both are one value of the servers' state, so each change sees all
+//! What a user signs in with, and their sessions. Both are one value of the servers' state, so each change sees all
 //! earlier ones, whichever server made them. Only the hash of a session's secret is stored.
 
 use std::{
@@ -8,7 +8,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 use strongroom_credentials::SecretId;
-use strongroom_domain::{Digest, PersonId, Timestamp};
+use strongroom_domain::{Digest, Timestamp, UserId};
 use strongroom_service::state::{ServerState, StateError};
 use uuid::Uuid;
 use webauthn_rs::prelude::Passkey;
@@ -16,10 +16,10 @@ use webauthn_rs::prelude::Passkey;
 /// How old the stored time of a session's last use can be, in seconds, because each write waits for a disk.
 const MAX_SEEN_AT_DELAY_S: u64 = 60;
 
-/// Everything that a person signs in with, and their sessions.
+/// Everything that a user signs in with, and their sessions.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Credentials {
-    /// `None`: the person has never created a passkey.
+    /// `None`: the user has never created a passkey.
     pub account: Option<Account>,
     /// Hashes of invitations that have enrolled a passkey. None of them works again.
     pub used_invitations: BTreeSet<Digest>,
@@ -29,10 +29,10 @@ pub struct Credentials {
     proofs: BTreeMap<Uuid, Timestamp>,
 }
 
-/// How a person signs in. Accounts with money are something else, and belong to clients.
+/// How a user signs in. Accounts with money are something else, and belong to clients.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Account {
-    /// The name with which the person signs in.
+    /// The name with which the user signs in.
     pub name: String,
     pub passkeys: Vec<OwnPasskey>,
     /// Hashes of the codes that weren't used yet.
@@ -60,7 +60,7 @@ impl Account {
 impl Credentials {
     pub fn begin_session(
         &mut self,
-        person: PersonId,
+        user: UserId,
         method: Method,
         invitation: Option<Digest>,
         address: IpAddr,
@@ -68,7 +68,7 @@ impl Credentials {
     ) -> SignedIn {
         let session = Session {
             id: hex::encode(rand::random::<[u8; 8]>()),
-            person,
+            user,
             method,
             invitation,
             address,
@@ -79,7 +79,7 @@ impl Credentials {
         self.add_session(session)
     }
 
-    /// Continues the session with a new secret, after the person has shown a passkey. `None`: it has ended.
+    /// Continues the session with a new secret, after the user has shown a passkey. `None`: it has ended.
     pub fn step_up(
         &mut self,
         secret: &SecretId,
@@ -129,25 +129,25 @@ impl Credentials {
     }
 }
 
-/// The credentials of all people. Clones share them.
+/// The credentials of all users. Clones share them.
 #[derive(Clone)]
-pub struct People(pub ServerState);
+pub struct Users(pub ServerState);
 
-impl People {
+impl Users {
     /// The key in the servers' state.
-    pub fn key(person: PersonId) -> String {
-        format!("person/{person}")
+    pub fn key(user: UserId) -> String {
+        format!("user/{user}")
     }
 
-    /// A person who was never here has empty ones.
-    pub async fn get(&self, person: PersonId) -> Result<Credentials, StateError> {
-        self.0.get_or_default(&Self::key(person)).await
+    /// A user who was never here has empty ones.
+    pub async fn get(&self, user: UserId) -> Result<Credentials, StateError> {
+        self.0.get_or_default(&Self::key(user)).await
     }
 
-    /// Changes a person's credentials, unless `change` fails. It runs again if another request was faster.
+    /// Changes a user's credentials, unless `change` fails. It runs again if another request was faster.
     pub async fn change<T, E: From<StateError>>(
         &self,
-        person: PersonId,
+        user: UserId,
         now: Timestamp,
         mut change: impl FnMut(&mut Credentials) -> Result<T, E>,
     ) -> Result<T, E> {
@@ -155,17 +155,17 @@ impl People {
             credentials.end_sessions(|session| session.is_over(now));
             change(credentials)
         };
-        self.0.change(&Self::key(person), change_current).await
+        self.0.change(&Self::key(user), change_current).await
     }
 
     /// `None`: the session has ended. Otherwise this counts as a use.
     pub async fn session(
         &self,
-        person: PersonId,
+        user: UserId,
         secret: &SecretId,
         now: Timestamp,
     ) -> Result<Option<Session>, StateError> {
-        let credentials = self.get(person).await?;
+        let credentials = self.get(user).await?;
         let Some(session) = credentials.session(secret, now) else { return Ok(None) };
         if now >= session.seen_at.plus_seconds(MAX_SEEN_AT_DELAY_S) {
             let record_use = |credentials: &mut Credentials| {
@@ -174,7 +174,7 @@ impl People {
                 }
                 Ok::<_, StateError>(())
             };
-            self.change(person, now, record_use).await?;
+            self.change(user, now, record_use).await?;
         }
         Ok(Some(Session { seen_at: now.max(session.seen_at), ..session.clone() }))
     }
@@ -192,7 +192,7 @@ pub enum Method {
     Passkey,
     /// Such a session can create a passkey, and otherwise only read.
     RecoveryCode,
-    /// The same, for a person who has no passkey yet.
+    /// The same, for a user who has no passkey yet.
     Invitation,
 }
 
@@ -200,19 +200,19 @@ pub enum Method {
 pub struct Session {
     /// Not a secret: lists and logs show it.
     pub id: String,
-    pub person: PersonId,
-    /// How the person last proved who they are.
+    pub user: UserId,
+    /// How the user last proved who they are.
     pub method: Method,
     /// The hash of the invitation that opened the session.
     pub invitation: Option<Digest>,
-    /// The address from which the person last proved who they are.
+    /// The address from which the user last proved who they are.
     pub address: IpAddr,
     pub began_at: Timestamp,
     pub seen_at: Timestamp,
     pub stepped_up_at: Option<Timestamp>,
 }
 
-/// A session with its secret, which only the person's browser keeps.
+/// A session with its secret, which only the user's browser keeps.
 pub struct SignedIn {
     pub secret: SecretId,
     pub session: Session,

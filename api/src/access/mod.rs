@@ -1,7 +1,7 @@
-//! How callers prove who they are: API tokens, people's passkeys and sessions, invitations and nonces. Random secrets
+//! How callers prove who they are: API tokens, users' passkeys and sessions, invitations and nonces. Random secrets
 //! are stored as their SHA-256.
 //!
-//! Two words mean something else here than in the glossary. An [`Account`] is what a person signs in with, and a
+//! Two words mean something else here than in the glossary. An [`Account`] is what a user signs in with, and a
 //! network is a range of IP addresses.
 
 mod credentials;
@@ -10,7 +10,7 @@ mod nonce;
 mod tokens;
 
 pub use credentials::{
-    Account, Credentials, IDLE_S, MAX_S, Method, OwnPasskey, People, Session, SignedIn,
+    Account, Credentials, IDLE_S, MAX_S, Method, OwnPasskey, Session, SignedIn, Users,
 };
 pub use network::{allows, network, network_of};
 pub use nonce::Nonces;

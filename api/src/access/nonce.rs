@@ -7,7 +7,7 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use strongroom_domain::{PersonId, Timestamp};
+use strongroom_domain::{Timestamp, UserId};
 
 /// The greatest difference in seconds that is expected between the clocks of the machine, of the
 /// previous server and of this one.
@@ -17,7 +17,7 @@ pub struct Nonces {
     /// Signatures from before this time are refused.
     accepted_from: Timestamp,
     /// When the signature expires, the machine, and its nonce. Those that expire first come first.
-    used: Mutex<BTreeSet<(Timestamp, PersonId, String)>>,
+    used: Mutex<BTreeSet<(Timestamp, UserId, String)>>,
 }
 
 impl Nonces {
@@ -35,7 +35,7 @@ impl Nonces {
     /// Remembers a nonce until `expires_at`. Returns `false` if the machine has used it before.
     pub fn take(
         &self,
-        machine: PersonId,
+        machine: UserId,
         nonce: String,
         expires_at: Timestamp,
         now: Timestamp,

@@ -3,24 +3,24 @@
 use std::collections::BTreeSet;
 
 use strongroom_credentials::TokenParts;
-use strongroom_domain::{PersonId, Timestamp, governance::Role};
+use strongroom_domain::{Timestamp, UserId, governance::Role};
 use strongroom_service::state::StateError;
 use uuid::Uuid;
 
 use super::{
-    ApiTokenScope, ApiTokens, Credentials, Grant, IDLE_S, MAX_S, Method, People, allows, network,
+    ApiTokenScope, ApiTokens, Credentials, Grant, IDLE_S, MAX_S, Method, Users, allows, network,
 };
 
 const NOW: Timestamp = Timestamp::from_micros(1_795_367_880_000_000);
-const PERSON: PersonId = PersonId(Uuid::from_u128(1));
+const USER: UserId = UserId(Uuid::from_u128(1));
 
 fn grant() -> Grant {
     let roles = BTreeSet::from([Role::Initiator, Role::Auditor]);
-    Grant { person: PERSON, roles, bounds: ApiTokenScope::default() }
+    Grant { user: USER, roles, bounds: ApiTokenScope::default() }
 }
 
 #[tokio::test]
-async fn a_token_has_its_persons_roles_until_it_is_revoked() {
+async fn a_token_has_its_users_roles_until_it_is_revoked() {
     let folder = tempfile::tempdir().unwrap();
     let (state, _) = crate::test_state(folder.path()).await;
     let tokens = ApiTokens(state);
@@ -42,32 +42,32 @@ async fn a_token_has_its_persons_roles_until_it_is_revoked() {
 async fn a_session_ends_unless_it_is_used_and_cannot_go_on_for_ever() {
     let folder = tempfile::tempdir().unwrap();
     let (state, _) = crate::test_state(folder.path()).await;
-    let people = People(state);
+    let users = Users(state);
     let from = "192.0.2.1".parse().unwrap();
     let begin = |credentials: &mut Credentials| {
-        Ok::<_, StateError>(credentials.begin_session(PERSON, Method::Passkey, None, from, NOW))
+        Ok::<_, StateError>(credentials.begin_session(USER, Method::Passkey, None, from, NOW))
     };
-    let used = people.change(PERSON, NOW, begin).await.unwrap().secret;
-    let unused = people.change(PERSON, NOW, begin).await.unwrap().secret;
+    let used = users.change(USER, NOW, begin).await.unwrap().secret;
+    let unused = users.change(USER, NOW, begin).await.unwrap().secret;
     let mut now = NOW;
     while now < NOW.plus_seconds(MAX_S) {
-        assert!(people.session(PERSON, &used, now).await.unwrap().is_some(), "{now}");
+        assert!(users.session(USER, &used, now).await.unwrap().is_some(), "{now}");
         now = now.plus_seconds(IDLE_S / 2);
     }
-    assert!(people.session(PERSON, &used, now).await.unwrap().is_none());
+    assert!(users.session(USER, &used, now).await.unwrap().is_none());
     let idle = NOW.plus_seconds(IDLE_S);
-    assert!(people.session(PERSON, &unused, idle).await.unwrap().is_none());
+    assert!(users.session(USER, &unused, idle).await.unwrap().is_none());
 }
 
 #[tokio::test]
 async fn of_many_changes_at_once_none_is_lost() {
     let folder = tempfile::tempdir().unwrap();
     let (state, _) = crate::test_state(folder.path()).await;
-    let people = People(state);
+    let users = Users(state);
     let proof = Uuid::from_u128(7);
     let until = NOW.plus_seconds(300);
     let accept = || {
-        people.change(PERSON, NOW, |credentials| {
+        users.change(USER, NOW, |credentials| {
             Ok::<_, StateError>(credentials.accept_proof(proof, until, NOW))
         })
     };

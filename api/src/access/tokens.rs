@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use strongroom_credentials::{ApiTokenId, TokenParts, TokenText};
-use strongroom_domain::{ClientId, Digest, PersonId, Timestamp, governance::Role};
+use strongroom_domain::{ClientId, Digest, Timestamp, UserId, governance::Role};
 use strongroom_service::state::{LoadedValue, ServerState, StateError};
 use strongroom_store::Change;
 use subtle::ConstantTimeEq as _;
@@ -17,7 +17,7 @@ const PREFIX: &str = "token/";
 /// What a token allows.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Grant {
-    pub person: PersonId,
+    pub user: UserId,
     /// The roles with which the token was issued. The governance configuration may have taken some away since.
     pub roles: BTreeSet<Role>,
     #[serde(flatten)]
@@ -125,14 +125,14 @@ impl ApiTokens {
         }
     }
 
-    /// The changes that revoke all tokens of a person.
+    /// The changes that revoke all tokens of a user.
     pub async fn revoke_all(
         &self,
-        person: PersonId,
+        user: UserId,
         now: Timestamp,
     ) -> Result<Vec<Change>, StateError> {
         let tokens = self.0.list::<StoredToken>(PREFIX).await?;
-        let own = tokens.into_iter().filter(|loaded| loaded.value.record.grant.person == person);
+        let own = tokens.into_iter().filter(|loaded| loaded.value.record.grant.user == user);
         own.filter_map(|loaded| self.revoked(&loaded, now).transpose()).collect()
     }
 

@@ -1,12 +1,12 @@
-//! The answers of approvers, and the people and policies that quorums decide about.
+//! The answers of approvers, and the users and policies that quorums decide about.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use strongroom_domain::{
-    Bytes, Command, ErrorCode, PersonId, ProposalId, Refusal, State,
+    Bytes, Command, ErrorCode, ProposalId, Refusal, State, UserId,
     approval_key::{ApprovalKey, VoteEvidence},
     can_answer,
-    governance::{PeopleChange, Person, Role},
+    governance::{Role, User, UserChange},
     policy::Policy,
     proposal::{Proposal, Subject},
     statement::{Answer, SignedAnswer},
@@ -21,7 +21,7 @@ use super::{
     views,
 };
 use crate::{
-    access::People,
+    access::Users,
     authorisation::{LoadShedding, NAME_READERS, Permission},
     caller::Credential,
     names::{self, Names},
@@ -29,7 +29,7 @@ use crate::{
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
-    [about_proposals(), for_compliance_officers(), about_people_and_policies()].concat()
+    [about_proposals(), for_compliance_officers(), about_users_and_policies()].concat()
 }
 
 fn about_proposals() -> Vec<Operation> {
@@ -43,7 +43,7 @@ fn about_proposals() -> Vec<Operation> {
                 application.approval(&call.caller, id, approver, answer).await
             },
         )
-        .says("Returns a proposal, and the text that a person signs to answer it.", "")
+        .says("Returns a proposal, and the text that a user signs to answer it.", "")
         .under_load(LoadShedding::BeforeOthers)
         .pages(&["/approvals/{proposal}"]),
         post("answer-proposal", "/api/v1/approvals/{proposal}", Application::answer_proposal)
@@ -84,29 +84,29 @@ fn for_compliance_officers() -> Vec<Operation> {
         post("relay-approval-key", "/api/v1/officer-passkeys", Application::relay_passkey)
             .says(
                 "Proposes a passkey that a compliance officer has created at the compliance server.",
-                "Only the compliance server can send it. The quorum for people decides.",
+                "Only the compliance server can send it. The quorum for users decides.",
             )
             .roles(&[Role::Compliance])
             .status(202),
     ]
 }
 
-fn about_people_and_policies() -> Vec<Operation> {
+fn about_users_and_policies() -> Vec<Operation> {
     vec![
         get("read-me", "/api/v1/me", |_, call| async move { Ok(views::Me::from(&call.caller)) })
             .says("Says who the caller is, and what they may do.", "")
             .permission(Permission::callers()),
         get(
-            "read-people",
-            "/api/v1/people",
-            |application, _| async move { application.people().await },
+            "read-users",
+            "/api/v1/users",
+            |application, _| async move { application.users().await },
         )
         .says(
-            "Returns all people and machines that may do something here, and the log's witnesses.",
+            "Returns all users and machines that may do something here, and the log's witnesses.",
             "",
         )
         .roles(NAME_READERS)
-        .pages(&["/people", "/people/{id}"]),
+        .pages(&["/users", "/users/{id}"]),
         post("tighten-policy", "/api/v1/policy/tighten", Application::tighten_policy)
             .says(
                 "Puts a stricter policy in force at once.",
@@ -132,27 +132,27 @@ fn about_people_and_policies() -> Vec<Operation> {
     ]
 }
 
-/// The person who would sign, and their answer.
+/// The user who would sign, and their answer.
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 struct ReadProposal {
-    /// The person who would sign the text. Default: the caller.
+    /// The user who would sign the text. Default: the caller.
     #[param(value_type = Option<uuid::Uuid>)]
-    approver: Option<PersonId>,
+    approver: Option<UserId>,
     /// The answer that the text gives: `approve` or `decline`. Default: `approve`.
     #[param(value_type = Option<String>)]
     answer: Option<Answer>,
 }
 
-/// An answer, signed with the person's own key. It has a `signature` or `evidence`, not both.
+/// An answer, signed with the user's own key. It has a `signature` or `evidence`, not both.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct AnswerApproval {
-    /// What the person answers: `approve` or `decline`.
+    /// What the user answers: `approve` or `decline`.
     #[schema(value_type = String, example = "approve")]
     answer: Answer,
-    /// The public key with which the person signs, in hex. The governance configuration must contain it.
+    /// The public key with which the user signs, in hex. The governance configuration must contain it.
     #[schema(value_type = String)]
     key: Bytes,
     /// The signature over the whole text of the proposal, in hex. For Ed25519 and P-256 keys.
@@ -171,7 +171,7 @@ struct AnswerApproval {
 struct RelayAnswer {
     /// The officer who has signed.
     #[schema(value_type = uuid::Uuid)]
-    person: PersonId,
+    user: UserId,
     /// What the officer answers: `approve` or `decline`.
     #[schema(value_type = String, example = "approve")]
     answer: Answer,
@@ -189,7 +189,7 @@ struct RelayAnswer {
 struct RelayPasskey {
     /// The officer who has created it.
     #[schema(value_type = uuid::Uuid)]
-    person: PersonId,
+    user: UserId,
     /// The passkey's public key, in hex.
     #[schema(value_type = String)]
     key: Bytes,
@@ -217,11 +217,11 @@ pub(super) fn either_evidence(
 }
 
 /// Refuses what the compliance server may not pass on. If it is stolen, it can make an officer's passkey sign any text.
-/// So such a signature must not approve a payment, a policy or a change of people.
+/// So such a signature must not approve a payment, a policy or a change of users.
 fn check_relayed(
     state: &State,
-    sender: PersonId,
-    officer: PersonId,
+    sender: UserId,
+    officer: UserId,
     proposal: ProposalId,
 ) -> Result<(), Refusal> {
     let governance = state.governance.in_force()?;
@@ -245,11 +245,11 @@ impl Application {
         &self,
         caller: &Caller,
         id: ProposalId,
-        approver: Option<PersonId>,
+        approver: Option<UserId>,
         answer: Option<Answer>,
     ) -> Result<views::Approval, Failure> {
         let proposal = self.row(caller, &PROPOSALS, id).await?;
-        let approver = approver.unwrap_or(caller.person);
+        let approver = approver.unwrap_or(caller.user);
         let answer = answer.unwrap_or(Answer::Approve);
         // The statement exists only while the proposal is open, so a closed one is shown without it.
         let statement = self.bus().statement(id, answer, approver).ok();
@@ -259,7 +259,7 @@ impl Application {
     /// Refuses if the caller can't answer the proposal now.
     pub fn can_answer(&self, caller: &Caller, proposal: ProposalId) -> Result<(), Refusal> {
         let now = self.bus().now();
-        self.bus().read(|state| can_answer(state, proposal, caller.person, now))
+        self.bus().read(|state| can_answer(state, proposal, caller.user, now))
     }
 
     /// Returns all proposals that wait for the caller's answer, oldest first.
@@ -267,7 +267,7 @@ impl Application {
         let now = self.bus().now();
         self.bus().read(|state| {
             let open = state.opened_at.keys().copied();
-            open.filter(|id| can_answer(state, *id, caller.person, now).is_ok()).collect()
+            open.filter(|id| can_answer(state, *id, caller.user, now).is_ok()).collect()
         })
     }
 
@@ -291,7 +291,7 @@ impl Application {
         let AnswerApproval { answer, key, signature, evidence } = request;
         let evidence = either_evidence(signature, evidence)?;
         self.refuse_foreign_passkey(&caller, &key)?;
-        let signed = SignedAnswer { answer, approver: caller.person, key, evidence };
+        let signed = SignedAnswer { answer, approver: caller.user, key, evidence };
         self.record_answer(&caller, once, proposal, signed).await
     }
 
@@ -316,9 +316,9 @@ impl Application {
     async fn relay_answer(self, call: Call<RelayAnswer>) -> Result<views::Answered, Failure> {
         let proposal: ProposalId = call.id()?;
         let Call { caller, request, once, .. } = call;
-        let RelayAnswer { person, answer, key, evidence } = request;
-        self.bus().read(|state| check_relayed(state, caller.person, person, proposal))?;
-        let signed = SignedAnswer { answer, approver: person, key, evidence };
+        let RelayAnswer { user, answer, key, evidence } = request;
+        self.bus().read(|state| check_relayed(state, caller.user, user, proposal))?;
+        let signed = SignedAnswer { answer, approver: user, key, evidence };
         self.record_answer(&caller, once, proposal, signed).await
     }
 
@@ -326,14 +326,14 @@ impl Application {
         self,
         call: Call<RelayPasskey>,
     ) -> Result<views::ProposalOpened, Failure> {
-        let RelayPasskey { person, key, credential, rp_id, origin } = call.request;
-        // Otherwise a person with the role compliance could propose keys without a step-up.
+        let RelayPasskey { user, key, credential, rp_id, origin } = call.request;
+        // Otherwise a user with the role compliance could propose keys without a step-up.
         if !matches!(call.caller.via, Credential::Machine { .. }) {
             let reason = "only the compliance server passes passkeys on";
             return Err(Refusal::new(ErrorCode::RoleMissing, reason).into());
         }
         let key = ApprovalKey::WebAuthn { key, credential, rp_id, origin };
-        let subject = Subject::People(PeopleChange::AddKey { person, key });
+        let subject = Subject::Users(UserChange::AddKey { user, key });
         self.propose(&call.caller, call.once, subject, None).await
     }
 
@@ -363,32 +363,32 @@ impl Application {
         Ok(views::Answered { quorum_reached, rejected, ..answered(outcome)? })
     }
 
-    pub async fn people(&self) -> Result<views::People, Failure> {
+    pub async fn users(&self) -> Result<views::Users, Failure> {
         let names = self.names().await;
-        let members: Vec<Person> = self.bus().read(|state| {
+        let members: Vec<User> = self.bus().read(|state| {
             state
                 .governance
                 .in_force()
-                .map(|governance| governance.people.values().cloned().collect())
+                .map(|governance| governance.users.values().cloned().collect())
         })?;
-        let stored = People(self.0.parts.state.clone());
-        let mut people = Vec::new();
-        for person in &members {
-            let credentials = stored.get(person.id).await?;
+        let stored = Users(self.0.parts.state.clone());
+        let mut users = Vec::new();
+        for user in &members {
+            let credentials = stored.get(user.id).await?;
             let used = &credentials.used_invitations;
-            people.push(views::PersonView {
-                name: names.get(&person.id).map(ToString::to_string),
-                invited: person.invitation.is_some_and(|hash| !used.contains(&hash)),
+            users.push(views::UserView {
+                name: names.get(&user.id).map(ToString::to_string),
+                invited: user.invitation.is_some_and(|hash| !used.contains(&hash)),
                 has_passkey: credentials.account.is_some(),
-                ..views::PersonView::from(person)
+                ..views::UserView::from(user)
             });
         }
         self.bus().read(|state| {
             let governance = state.governance.in_force()?;
             let machines = governance.machines.values().map(views::MachineView::from).collect();
             let cosignatures = governance.cosignatures_by_threshold().into_iter().map(Into::into);
-            Ok::<_, Failure>(views::People {
-                people,
+            Ok::<_, Failure>(views::Users {
+                users,
                 machines,
                 witnessing: views::json(&governance.witnessing),
                 cosignatures: cosignatures.collect(),
@@ -396,10 +396,10 @@ impl Application {
         })
     }
 
-    /// What people are called. Without the names, pages still show ids.
+    /// What users are called. Without the names, pages still show ids.
     pub async fn names(&self) -> Names {
         names::read(&self.0.parts.state).await.unwrap_or_else(|error| {
-            tracing::error!(%error, "can't read the names of people");
+            tracing::error!(%error, "can't read the names of users");
             Names::new()
         })
     }
@@ -407,7 +407,7 @@ impl Application {
     /// Transfers have an operation of their own, `cancel-transfer`.
     async fn cancel_proposal(self, call: Call) -> Result<views::ProposalCancelled, Failure> {
         let proposal: ProposalId = call.id()?;
-        let command = Command::CancelProposal { proposal, person: call.caller.person };
+        let command = Command::CancelProposal { proposal, user: call.caller.user };
         self.answer(&call.caller, call.once, command, json!({ "proposal": proposal })).await
     }
 }
@@ -425,7 +425,7 @@ impl Application {
     /// Only before the policy comes into force.
     async fn veto_proposal(self, call: Call) -> Result<views::ProposalVetoed, Failure> {
         let proposal: ProposalId = call.id()?;
-        let command = Command::VetoProposal { proposal, person: call.caller.person };
+        let command = Command::VetoProposal { proposal, user: call.caller.user };
         self.answer(&call.caller, call.once, command, json!({ "proposal": proposal })).await
     }
 
@@ -436,12 +436,12 @@ impl Application {
         let TightenPolicy { mut policy } = call.request;
         strongroom_chains::canonicalise(&mut policy)?;
         let response = json!({ "version": policy.version });
-        let command = Command::TightenPolicy { policy, person: call.caller.person };
+        let command = Command::TightenPolicy { policy, user: call.caller.user };
         self.answer(&call.caller, call.once, command, response).await
     }
 }
 
-/// A passkey with which the person can sign answers on a page.
+/// A passkey with which the user can sign answers on a page.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct PasskeyToUse {
     /// The public key, which the answer contains.
@@ -458,8 +458,8 @@ impl Application {
     pub fn approval_keys(&self, caller: &Caller) -> Vec<ApprovalKey> {
         self.bus().read(|state| {
             let governance = state.governance.in_force().ok();
-            let person = governance.and_then(|governance| governance.people.get(&caller.person));
-            person.map(|person| person.approval_keys.clone()).unwrap_or_default()
+            let user = governance.and_then(|governance| governance.users.get(&caller.user));
+            user.map(|user| user.approval_keys.clone()).unwrap_or_default()
         })
     }
 
@@ -479,7 +479,7 @@ impl Application {
 /// Returns the protocol version that an open proposal would begin.
 fn proposed_protocol_version(state: &State, proposal: ProposalId) -> Option<u32> {
     let subject = &state.proposals.get(&proposal)?.answers()?.opened.subject;
-    let Subject::People(PeopleChange::ChangeProtocolVersion { protocol_version }) = subject else {
+    let Subject::Users(UserChange::ChangeProtocolVersion { protocol_version }) = subject else {
         return None;
     };
     Some(*protocol_version)

@@ -6,7 +6,7 @@ use std::{num::NonZeroU32, time::Duration};
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use serde::Serialize;
 use strongroom_credentials::ApiTokenId;
-use strongroom_domain::{Command, PersonId, proposal::Subject};
+use strongroom_domain::{Command, UserId, proposal::Subject};
 
 use super::{Caller, Failure};
 use crate::{caller::Credential, config::Limits};
@@ -27,9 +27,9 @@ struct Budget {
     per_day: NonZeroU32,
     /// The name in `[limits]`.
     setting: &'static str,
-    /// Each token counts by itself, so that a stolen one doesn't stop its person's others. So do freezes (`true`),
+    /// Each token counts by itself, so that a stolen one doesn't stop its user's others. So do freezes (`true`),
     /// because an officer must be able to stop payments after anything else.
-    callers: DefaultKeyedRateLimiter<(PersonId, Option<ApiTokenId>, bool)>,
+    callers: DefaultKeyedRateLimiter<(UserId, Option<ApiTokenId>, bool)>,
 }
 
 impl Budgets {
@@ -63,12 +63,12 @@ impl Budget {
             self.callers.retain_recent();
         }
         let token = if let Credential::Token(id) = &caller.via { Some(id.clone()) } else { None };
-        let key = (caller.person, token, is_freeze);
+        let key = (caller.user, token, is_freeze);
         if matches!(self.callers.check_key_n(&key, count), Ok(Ok(()))) {
             return Ok(());
         }
         let Self { per_day, setting, .. } = *self;
-        tracing::warn!(person = %caller.person, setting, "a caller has created too much");
+        tracing::warn!(user = %caller.user, setting, "a caller has created too much");
         let seconds =
             u64::from(DAY_S).saturating_mul(count.get().into()).div_ceil(per_day.get().into());
         Err(Failure::BudgetSpent { per_day, setting, seconds })
@@ -121,7 +121,7 @@ mod tests {
         let largest = NonZeroU32::MAX;
         let budget = Budget::new(smallest.saturating_add(2), "created_per_day");
         let caller = Caller {
-            person: PersonId(Uuid::nil()),
+            user: UserId(Uuid::nil()),
             roles: [].into(),
             clients: None,
             via: Credential::Session { stepped_up_at: None },

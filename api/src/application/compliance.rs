@@ -202,7 +202,7 @@ impl Application {
     ) -> Result<views::ClientStatusSet, Failure> {
         let SetClientStatus { client, status, record, signed } = call.request;
         let author = signed
-            .map_or(ClientStatusAuthor::Officer(call.caller.person), ClientStatusAuthor::Server);
+            .map_or(ClientStatusAuthor::Officer(call.caller.user), ClientStatusAuthor::Server);
         let response = json!({ "client": client, "status": status.name() });
         let status_set = ClientStatusSet { client, status, record, author };
         self.answer(&call.caller, call.once, Command::SetClientStatus(status_set), response).await
@@ -279,8 +279,7 @@ impl Application {
     ) -> Result<views::DifferenceResolved, Failure> {
         let difference: DifferenceId = call.id()?;
         let Call { caller, request, once, .. } = call;
-        let resolved =
-            DifferenceResolved { difference, person: caller.person, reason: request.reason };
+        let resolved = DifferenceResolved { difference, user: caller.user, reason: request.reason };
         let response = json!({ "difference": difference });
         self.answer(&caller, once, Command::ResolveDifference(resolved), response).await
     }

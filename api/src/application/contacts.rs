@@ -1,10 +1,10 @@
-//! The names and e-mail addresses of people. They aren't in the log, so no quorum decides about them, and they give
+//! The names and e-mail addresses of users. They aren't in the log, so no quorum decides about them, and they give
 //! nobody any right.
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    PersonId, ProposalId,
-    governance::{PeopleChange, Role},
+    ProposalId, UserId,
+    governance::{Role, UserChange},
     policy::Label,
     proposal::{Proposal, Subject},
 };
@@ -41,7 +41,7 @@ pub(super) fn operations() -> Vec<Operation> {
         })
         .says(
             "Returns the caller's name and e-mail address.",
-            "An administrator gets everybody's, also those of people who have left.",
+            "An administrator gets everybody's, also those of users who have left.",
         )
         .roles(NAME_READERS)
         .list_of::<ContactView>(),
@@ -51,17 +51,17 @@ pub(super) fn operations() -> Vec<Operation> {
             .step_up()
             .without_key(),
         post("set-contact", "/api/v1/contacts/{id}", Application::set_contact)
-            .says("Sets a person's name and e-mail address.", "A field that is left out is erased.")
+            .says("Sets a user's name and e-mail address.", "A field that is left out is erased.")
             .roles(&[Role::Administrator])
             .step_up()
             .without_key(),
         post(
-            "name-invited-person",
+            "name-invited-user",
             "/api/v1/approvals/{proposal}/contact",
             Application::name_invited,
         )
         .says(
-            "Sets the name and e-mail address of a person whom the caller proposes to enrol.",
+            "Sets the name and e-mail address of a user whom the caller proposes to enrol.",
             "The proposal must be open. Only an administrator can change them later.",
         )
         .roles(&[Role::Initiator, Role::Officer, Role::Administrator])
@@ -80,35 +80,35 @@ struct SetOwnEmail {
     email: Option<EmailAddress>,
 }
 
-/// A person's new name and address.
+/// A user's new name and address.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct SetContact {
-    /// The name that pages show instead of the person's id.
+    /// The name that pages show instead of the user's id.
     #[serde(default)]
     #[schema(value_type = Option<String>)]
     name: Option<Label>,
-    /// The address at which the person is told that something waits.
+    /// The address at which the user is told that something waits.
     #[serde(default)]
     #[schema(value_type = Option<String>)]
     email: Option<EmailAddress>,
 }
 
-/// A person's name and e-mail address.
+/// A user's name and e-mail address.
 #[derive(PartialEq, Eq, Serialize, ToSchema)]
 pub struct ContactView {
-    /// The person's id.
-    pub person: String,
+    /// The user's id.
+    pub user: String,
     /// The name that pages show instead of the id.
     pub name: Option<String>,
-    /// The address at which the person is told that something waits.
+    /// The address at which the user is told that something waits.
     pub email: Option<String>,
 }
 
 impl ContactView {
-    fn new(person: PersonId, contact: Contact) -> Self {
+    fn new(user: UserId, contact: Contact) -> Self {
         Self {
-            person: person.to_string(),
+            user: user.to_string(),
             name: contact.name.as_ref().map(ToString::to_string),
             email: contact.email.map(String::from),
         }
@@ -120,34 +120,31 @@ impl Application {
     pub async fn contacts(&self, caller: &Caller) -> Result<Vec<ContactView>, Failure> {
         let mut contacts = names::contacts(&self.0.parts.state).await?;
         if !caller.roles.contains(&Role::Administrator) {
-            contacts.retain(|person, _| *person == caller.person);
+            contacts.retain(|user, _| *user == caller.user);
         }
-        Ok(contacts
-            .into_iter()
-            .map(|(person, contact)| ContactView::new(person, contact))
-            .collect())
+        Ok(contacts.into_iter().map(|(user, contact)| ContactView::new(user, contact)).collect())
     }
 
     async fn set_own_email(self, call: Call<SetOwnEmail>) -> Result<ContactView, Failure> {
         let Call { caller, request, .. } = call;
-        self.require_member(caller.person)?;
+        self.require_member(caller.user)?;
         let edit = |contact: &mut Contact| contact.email.clone_from(&request.email);
-        self.change_contact(&caller, caller.person, edit).await
+        self.change_contact(&caller, caller.user, edit).await
     }
 
     async fn set_contact(self, call: Call<SetContact>) -> Result<ContactView, Failure> {
-        let person: PersonId = call.id()?;
+        let user: UserId = call.id()?;
         let SetContact { name, email } = call.request;
         // The data of somebody who has left can still be erased.
         if name.is_some() || email.is_some() {
-            self.require_member(person)?;
+            self.require_member(user)?;
         }
         let new_contact = Contact { name, email };
-        self.change_contact(&call.caller, person, |contact| contact.clone_from(&new_contact)).await
+        self.change_contact(&call.caller, user, |contact| contact.clone_from(&new_contact)).await
     }
 
     async fn name_invited(self, call: Call<SetContact>) -> Result<ContactView, Failure> {
-        let person = self.proposed_person(&call.caller, call.id()?)?;
+        let user = self.proposed_user(&call.caller, call.id()?)?;
         if names::contacts(&self.0.parts.state).await?.len() >= MAX_CONTACTS {
             let reason = "too many names are stored: ask an administrator to erase unused ones";
             return Err(Failure::Malformed(reason.to_owned()));
@@ -160,53 +157,50 @@ impl Application {
                 contact.clone_from(&new_contact);
             }
         };
-        let stored = self.change_contact(&call.caller, person, edit).await?;
-        if stored != ContactView::new(person, new_contact) {
-            let reason = "this person has a name or an address: ask an administrator to change it";
+        let stored = self.change_contact(&call.caller, user, edit).await?;
+        if stored != ContactView::new(user, new_contact) {
+            let reason = "this user has a name or an address: ask an administrator to change it";
             return Err(Failure::Malformed(reason.to_owned()));
         }
         Ok(stored)
     }
 
-    /// Returns the person whom an open proposal of the caller enrols, if they aren't enrolled yet.
-    fn proposed_person(&self, caller: &Caller, proposal: ProposalId) -> Result<PersonId, Failure> {
-        let person = self.bus().read(|state| {
+    /// Returns the user whom an open proposal of the caller enrols, if they aren't enrolled yet.
+    fn proposed_user(&self, caller: &Caller, proposal: ProposalId) -> Result<UserId, Failure> {
+        let user = self.bus().read(|state| {
             let Proposal::Open(answers) = state.proposals.get(&proposal)? else { return None };
-            let Subject::People(PeopleChange::Enrol(person)) = &answers.opened.subject else {
+            let Subject::Users(UserChange::Enrol(user)) = &answers.opened.subject else {
                 return None;
             };
-            let is_new = !state.governance.in_force().ok()?.people.contains_key(&person.id);
-            (is_new && answers.opened.initiator == caller.person).then_some(person.id)
+            let is_new = !state.governance.in_force().ok()?.users.contains_key(&user.id);
+            (is_new && answers.opened.initiator == caller.user).then_some(user.id)
         });
         let what = "open enrolment of yours";
-        person.ok_or_else(|| Failure::NotFound { what, id: proposal.to_string() })
+        user.ok_or_else(|| Failure::NotFound { what, id: proposal.to_string() })
     }
 
     async fn change_contact(
         &self,
         caller: &Caller,
-        person: PersonId,
+        user: UserId,
         edit: impl Fn(&mut Contact) + Send + Sync,
     ) -> Result<ContactView, Failure> {
         let state = &self.0.parts.state;
         let mut contacts =
-            names::change(state, |contacts| edit(contacts.entry(person).or_default())).await?;
+            names::change(state, |contacts| edit(contacts.entry(user).or_default())).await?;
         // The log has no entry about this, so only the server's messages say who did it.
-        tracing::info!(%person, caller = %caller.person, "a name or an e-mail address was set");
-        Ok(ContactView::new(person, contacts.remove(&person).unwrap_or_default()))
+        tracing::info!(%user, caller = %caller.user, "a name or an e-mail address was set");
+        Ok(ContactView::new(user, contacts.remove(&user).unwrap_or_default()))
     }
 
     /// Refuses machines, and ids that the governance configuration doesn't have.
-    fn require_member(&self, person: PersonId) -> Result<(), Failure> {
+    fn require_member(&self, user: UserId) -> Result<(), Failure> {
         let is_member = self.bus().read(|state| {
-            state
-                .governance
-                .in_force()
-                .is_ok_and(|governance| governance.people.contains_key(&person))
+            state.governance.in_force().is_ok_and(|governance| governance.users.contains_key(&user))
         });
         if is_member {
             return Ok(());
         }
-        Err(Failure::NotFound { what: "person", id: person.to_string() })
+        Err(Failure::NotFound { what: "user", id: user.to_string() })
     }
 }

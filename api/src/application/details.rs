@@ -419,7 +419,7 @@ const TRANSFER_WAITING: ComputedField = ComputedField {
     column: Column::text(
         "waiting",
         "a signer is offline",
-        "What the transfer waits for, if a person may want to know.",
+        "What the transfer waits for, if a user may want to know.",
     )
     .optional(),
     read: |application, row| {
@@ -441,7 +441,7 @@ pub const COSIGNERS: ComputedField = ComputedField {
     column: Column::objects(
         "cosigners",
         COSIGNER_COLUMNS,
-        "If several people or machines sign for the wallet: who can sign the newest attempt, and \
+        "If several users or machines sign for the wallet: who can sign the newest attempt, and \
          who has.",
     ),
     read: |application, row| {

@@ -106,7 +106,7 @@ impl Application {
         };
         let freeze = FreezeId(Uuid::now_v7());
         let response = json!({ "freeze": freeze, "covers": scope.to_string() });
-        let set = freeze::Set { freeze, scope, person: caller.person, reason: request.reason };
+        let set = freeze::Set { freeze, scope, user: caller.user, reason: request.reason };
         self.answer(&caller, once, Command::Freeze(set), response).await
     }
 
@@ -117,7 +117,7 @@ impl Application {
     ) -> Result<views::TransactionStopped, Failure> {
         let transfer: TransferId = call.id()?;
         let Call { caller, request, once, .. } = call;
-        let stopped = Stopped { person: caller.person, reason: request.reason };
+        let stopped = Stopped { user: caller.user, reason: request.reason };
         let response = json!({ "transaction": transfer });
         let command = Command::StopTransfer { transfer, stopped };
         self.answer(&caller, once, command, response).await
@@ -131,7 +131,7 @@ impl Application {
     ) -> Result<views::KeyQuarantined, Failure> {
         let key: KeyId = call.id()?;
         let Call { caller, request, once, .. } = call;
-        let halted = Halted { person: caller.person, reason: request.reason };
+        let halted = Halted { user: caller.user, reason: request.reason };
         self.answer(&caller, once, Command::HaltKey { key, halted }, json!({ "key": key })).await
     }
 }

@@ -64,7 +64,7 @@ impl Application {
     }
 }
 
-/// The key's wallet. `None` if nothing is paid from it any more, or if people sign for it.
+/// The key's wallet. `None` if nothing is paid from it any more, or if users sign for it.
 fn paying_wallet(key: &Key) -> Option<WalletId> {
     let existing = key.existing().ok()?;
     existing

@@ -1,5 +1,5 @@
 //! Keys: new ones, changes of their holders, backups of their shares, and what cosigners of multisig keys prove. One
-//! officer can put a signer into quarantine. Quorums decide the rest: here people only ask, and `approvals.rs` takes the
+//! officer can put a signer into quarantine. Quorums decide the rest: here users only ask, and `approvals.rs` takes the
 //! answers.
 
 use std::collections::BTreeSet;
@@ -44,7 +44,7 @@ pub(super) fn operations() -> Vec<Operation> {
         post("request-key", "/api/v1/keys", Application::request_key)
             .says(
                 "Proposes a new key.",
-                "Signers generate the key when enough people have approved it.",
+                "Signers generate the key when enough users have approved it.",
             )
             .roles(&[Role::Initiator, Role::KeyCustodian])
             .step_up()
@@ -118,7 +118,7 @@ struct RequestKey {
     /// Only for multisig keys: everybody else who can sign.
     #[serde(default)]
     cosigners: Vec<NewCosigner>,
-    /// How many seconds people have to answer. Default: the longest time that the policy allows.
+    /// How many seconds users have to answer. Default: the longest time that the policy allows.
     expires_in_s: Option<u64>,
 }
 
@@ -142,7 +142,7 @@ impl Application {
         let proposal = ProposalId(self.bus().new_id());
         let expires_at = self.expiry(expires_in_s);
         let plan = CeremonyPlan { key, protocol, threshold, participants };
-        let initiator = caller.person;
+        let initiator = caller.user;
         // The key's wallets can only be on a network of the policy, so a cosigner's key must fit one of these.
         let networks: Vec<&Chain> = self.bus().read(|state| {
             let policy = state.governance.in_force().ok().map(|governance| &governance.policy);
@@ -360,7 +360,7 @@ struct RequestChange {
     /// (`strongroom-signer restore`). Default: the other signers generate the new share.
     #[serde(default)]
     restore: bool,
-    /// How many seconds people have to answer. Default: the longest time that the policy allows.
+    /// How many seconds users have to answer. Default: the longest time that the policy allows.
     expires_in_s: Option<u64>,
 }
 
@@ -391,7 +391,7 @@ impl Application {
             "key": key, "proposal": proposal, "expires_at": expires_at.to_string(),
             "change": &change,
         });
-        let initiator = caller.person;
+        let initiator = caller.user;
         let command = Command::RequestKeyChange { proposal, change, initiator, expires_at };
         self.answer(&caller, once, command, response).await
     }
@@ -402,7 +402,7 @@ impl Application {
     ) -> Result<views::SignerQuarantined, Failure> {
         let signer: SignerId = call.id()?;
         let Call { caller, request, once, .. } = call;
-        let quarantined = Quarantined { person: caller.person, reason: request.reason };
+        let quarantined = Quarantined { user: caller.user, reason: request.reason };
         let command = Command::QuarantineSigner { signer, quarantined };
         self.answer(&caller, once, command, json!({ "signer": signer })).await
     }

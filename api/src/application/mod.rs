@@ -126,11 +126,11 @@ pub struct ApplicationParts {
     pub last_comparison: Option<LastComparison>,
     /// `None`: no controls are configured.
     pub controls: Option<Controls>,
-    /// Has the names of people.
+    /// Has the names of users.
     pub state: ServerState,
     /// The file that `strongroom-server backup` writes when it has finished.
     pub last_backup: PathBuf,
-    /// The origin of the pages on which people approve.
+    /// The origin of the pages on which users approve.
     pub origin: String,
 }
 
@@ -195,7 +195,7 @@ impl Application {
         {
             return Err(spent);
         }
-        let mut request = Request::new(command, Actor::Person(caller.person));
+        let mut request = Request::new(command, Actor::User(caller.user));
         request.idempotency = Some(key);
         request.subject = response;
         let outcome = self.bus().execute(request).await;

@@ -40,11 +40,11 @@ impl IdempotentRequest {
         self
     }
 
-    /// Returns the key of this caller's request. It belongs to the person, and not to their token, so that
+    /// Returns the key of this caller's request. It belongs to the user, and not to their token, so that
     /// they can repeat a request with a new token.
     pub(super) fn into_key(self, caller: &Caller) -> IdempotencyKey {
         IdempotencyKey {
-            caller: format!("person:{}", caller.person),
+            caller: format!("user:{}", caller.user),
             key: self.key,
             request_sha256: self.request_sha256,
         }
@@ -55,7 +55,7 @@ impl IdempotentRequest {
 mod tests {
     use std::collections::BTreeSet;
 
-    use strongroom_domain::{PersonId, Timestamp};
+    use strongroom_domain::{Timestamp, UserId};
     use uuid::Uuid;
 
     use super::{Caller, IdempotentRequest};
@@ -96,7 +96,7 @@ mod tests {
         let clients = None;
         let via = Credential::Session { stepped_up_at: None };
         let at = Timestamp::from_micros(0);
-        let caller = Caller { person: PersonId(Uuid::nil()), roles, clients, via, at };
+        let caller = Caller { user: UserId(Uuid::nil()), roles, clients, via, at };
         let mut keys = BTreeSet::new();
         for length in [1, 252, 253, 254, 255] {
             let request = once(&"k".repeat(length), ROUTE, "{}");

@@ -246,7 +246,7 @@ impl Operation {
         Self { permission: Permission::any_kind(), permission_in_body: Some(read), ..self }
     }
 
-    /// People must have proved within the last minutes who they are. Call it after [`Self::roles`], like those below.
+    /// Users must have proved within the last minutes who they are. Call it after [`Self::roles`], like those below.
     pub(super) fn step_up(self) -> Self {
         Self { permission: self.permission.after_step_up(), ..self }
     }

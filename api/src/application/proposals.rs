@@ -9,7 +9,7 @@ use strongroom_domain::{
     AccountId, Command, DepositId, Digest, ErrorCode, Network, ProposalId, Refusal, State,
     deposit::Deposit,
     fact_content,
-    governance::PeopleChange,
+    governance::UserChange,
     policy::Policy,
     proposal::{ProposalKind, Subject},
 };
@@ -25,7 +25,7 @@ use super::{
 pub(super) const MAX_POLICY_BYTES: usize = PAYLOAD_LIMIT / 2;
 /// The longest request for a book transfer. It has room for 1,000 accounts with amounts of any size.
 const MAX_BOOK_TRANSFER_BYTES: usize = 128 * 1024;
-/// The longest request for another proposal. Signers keep open ones in memory, and a person can have a thousand.
+/// The longest request for another proposal. Signers keep open ones in memory, and a user can have a thousand.
 const MAX_OTHER_BYTES: usize = 64 * 1024;
 
 /// The operations of this file.
@@ -89,7 +89,7 @@ impl Application {
         let ordered = subject.proposal_id();
         let proposal = ordered.unwrap_or_else(|| ProposalId(self.bus().new_id()));
         let expires_at = self.expiry(expires_in_s);
-        let command = Command::Propose { proposal, subject, initiator: caller.person, expires_at };
+        let command = Command::Propose { proposal, subject, initiator: caller.user, expires_at };
         let response = json!({ "proposal": proposal, "expires_at": expires_at.to_string() });
         let answer = self.answer(caller, once, command, response).await;
         if ordered.is_some()
@@ -107,7 +107,7 @@ impl Application {
             canonicalise(policy)?;
             self.check_new_tokens(policy).await?;
         }
-        if let Subject::People(PeopleChange::ChangeProtocolVersion { protocol_version }) = subject {
+        if let Subject::Users(UserChange::ChangeProtocolVersion { protocol_version }) = subject {
             self.0.parts.signers.check_protocol_version(protocol_version)?;
         }
         if let Subject::Withhold(withhold) = &mut subject {

@@ -1,4 +1,4 @@
-//! Proofs of reserves: people end a proof that a quorum has approved, and comment on its result. In between, the job
+//! Proofs of reserves: users end a proof that a quorum has approved, and comment on its result. In between, the job
 //! `reserves` does the work. The log calls each proof an epoch.
 
 use serde::Deserialize;
@@ -86,8 +86,8 @@ impl Application {
         call: Call<SealReserves>,
     ) -> Result<views::ReservesClosed, Failure> {
         let SealReserves { epoch, unproven, hidden } = call.request;
-        let person = call.caller.person;
-        let command = Command::SealReserves { epoch, unproven, hidden, person };
+        let user = call.caller.user;
+        let command = Command::SealReserves { epoch, unproven, hidden, user };
         self.answer(&call.caller, call.once, command, json!({ "epoch": epoch })).await
     }
 
@@ -96,7 +96,7 @@ impl Application {
         call: Call<AbortReserves>,
     ) -> Result<views::ReservesClosed, Failure> {
         let AbortReserves { epoch, reason } = call.request;
-        let aborted = reserves::Aborted { epoch, person: call.caller.person, reason };
+        let aborted = reserves::Aborted { epoch, user: call.caller.user, reason };
         let command = Command::AbortReserves(aborted);
         self.answer(&call.caller, call.once, command, json!({ "epoch": epoch })).await
     }
@@ -106,7 +106,7 @@ impl Application {
         call: Call<RemarkReserves>,
     ) -> Result<views::ReservesRemarked, Failure> {
         let RemarkReserves { epoch, remark, reason } = call.request;
-        let remarked = reserves::Remarked { epoch, person: call.caller.person, remark, reason };
+        let remarked = reserves::Remarked { epoch, user: call.caller.user, remark, reason };
         let command = Command::RemarkReserves(remarked);
         self.answer(&call.caller, call.once, command, json!({ "epoch": epoch })).await
     }

@@ -1,4 +1,4 @@
-//! Finds things by what people know of them.
+//! Finds things by what users know of them.
 
 use serde::Deserialize;
 use strongroom_chains::parse_address;

@@ -7,9 +7,9 @@ use serde::Deserialize;
 use serde_json::Value;
 use strongroom_commands::Outcome;
 use strongroom_domain::{
-    Bytes, Command, MAX_TOGETHER, PersonId, ProposalId, Refusal, State, Stream, TextError,
-    Timestamp, approval_key::VoteEvidence, can_approve_together, governance::Role,
-    statement_together, why_left_out,
+    Bytes, Command, MAX_TOGETHER, ProposalId, Refusal, State, Stream, TextError, Timestamp, UserId,
+    approval_key::VoteEvidence, can_approve_together, governance::Role, statement_together,
+    why_left_out,
 };
 use utoipa::{IntoParams, ToSchema};
 
@@ -74,14 +74,14 @@ impl ChosenProposals {
     }
 }
 
-/// An approval of several proposals, signed with the person's own key. It has a `signature` or `evidence`, not both.
+/// An approval of several proposals, signed with the user's own key. It has a `signature` or `evidence`, not both.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct ApproveTogether {
     /// The proposals that the text lists, in its order.
     #[schema(value_type = Vec<String>)]
     proposals: Vec<ProposalId>,
-    /// The public key with which the person signs, in hex. The governance configuration must contain it.
+    /// The public key with which the user signs, in hex. The governance configuration must contain it.
     #[schema(value_type = String)]
     key: Bytes,
     /// The signature over the whole text, in hex. For Ed25519 and P-256 keys.
@@ -106,7 +106,7 @@ impl Application {
             return Err(Failure::Malformed(format!("name at most {MAX_TOGETHER} proposals")));
         }
         let now = self.bus().now();
-        let statement = self.bus().read(|state| statement_view(state, chosen, caller.person, now));
+        let statement = self.bus().read(|state| statement_view(state, chosen, caller.user, now));
         // The text names entries by their hashes. Until they are durable, a crash can put others in their place.
         self.bus().durable().await;
         Ok(statement?)
@@ -120,7 +120,7 @@ impl Application {
         let ApproveTogether { proposals, key, signature, evidence } = request;
         let evidence = either_evidence(signature, evidence)?;
         self.refuse_foreign_passkey(&caller, &key)?;
-        let approver = caller.person;
+        let approver = caller.user;
         let command =
             Command::ApproveTogether { proposals: proposals.clone(), approver, key, evidence };
         let outcome = self.execute(&caller, once, command, Value::Null).await?;
@@ -144,7 +144,7 @@ impl Application {
 fn statement_view(
     state: &State,
     chosen: Option<&[ProposalId]>,
-    approver: PersonId,
+    approver: UserId,
     now: Timestamp,
 ) -> Result<views::StatementTogether, Refusal> {
     let mut proposals =
@@ -166,16 +166,16 @@ fn statement_view(
     })
 }
 
-/// Returns the oldest proposals that the person can approve together. It doesn't search the approved transfers, because
+/// Returns the oldest proposals that the user can approve together. It doesn't search the approved transfers, because
 /// a busy server has thousands that wait for their blocks.
-fn oldest_waiting(state: &State, person: PersonId, now: Timestamp) -> Vec<ProposalId> {
+fn oldest_waiting(state: &State, user: UserId, now: Timestamp) -> Vec<ProposalId> {
     let transfers = state.waiting_transfers.iter().filter_map(|(_, id)| state.transfers.get(id));
     let of_transfers = transfers.filter_map(|transfer| transfer.request()?.proposal);
     let open = of_transfers.chain(state.open_proposals.iter().map(|(_, id)| *id));
     let by_age: BTreeSet<_> =
         open.filter_map(|id| Some((state.opened_at.get(&id)?.position, id))).collect();
     let ids = by_age.into_iter().map(|(_, id)| id);
-    let waiting = ids.filter(|id| can_approve_together(state, *id, person, now).is_ok());
+    let waiting = ids.filter(|id| can_approve_together(state, *id, user, now).is_ok());
     waiting.take(MAX_TOGETHER).collect()
 }
 

@@ -9,8 +9,8 @@ use strongroom_commands::{
     transfer::{FeeEstimate, check_payment, default_max_fee, pays_contract},
 };
 use strongroom_domain::{
-    AccountId, AddressPath, Amount, Command, ErrorCode, Event, Intent, PersonId, ProposalId,
-    Refusal, State, Stream, TransferId, decide,
+    AccountId, AddressPath, Amount, Command, ErrorCode, Event, Intent, ProposalId, Refusal, State,
+    Stream, TransferId, UserId, decide,
     governance::Role,
     proposal::{Abandon, ForeignTransaction, RaiseMaxFee},
     transfer::TransferEvent,
@@ -33,8 +33,8 @@ pub(super) fn operations() -> Vec<Operation> {
         post("request-transfer", "/api/v1/transactions", Application::request_transfer)
             .says(
                 "Requests a transfer.",
-                "If the policy forbids it, the answer names the rule. If not, people can approve \
-                 the transfer. Signers sign it when enough people have done so. A `reference` that \
+                "If the policy forbids it, the answer names the rule. If not, users can approve \
+                 the transfer. Signers sign it when enough users have done so. A `reference` that \
                  was used is refused with the rule `id-taken`, and the answer names its transfer.",
             )
             .roles(&[Role::Initiator])
@@ -160,7 +160,7 @@ impl Application {
         intent.call = call.map(Box::new);
         let nodes = &self.0.parts.nodes;
         if request.max_fee.is_none() {
-            intent.max_fee = default_max_fee(self.bus(), nodes, &intent, caller.person).await;
+            intent.max_fee = default_max_fee(self.bus(), nodes, &intent, caller.user).await;
         }
         check_relayed(&intent)?;
         intent.to_contract = pays_contract(nodes, &intent).await?;
@@ -187,7 +187,7 @@ impl Application {
         let max_fee = intent.max_fee;
         let expires_at = self.transfer_expiry(&intent, request.expires_in_s);
         let proposal = ProposalId(self.bus().new_id());
-        let initiator = caller.person;
+        let initiator = caller.user;
         let command = Command::RequestTransfer { intent, proposal, initiator, expires_at };
         let estimate = check_payment(self.bus(), &self.0.parts.nodes, &command).await?;
         let now = self.bus().now();
@@ -232,7 +232,7 @@ impl Application {
         }
         let expires_at = self.transfer_expiry(&intent, request.expires_in_s);
         let proposal = ProposalId(self.bus().new_id());
-        let initiator = caller.person;
+        let initiator = caller.user;
         let command = Command::RequestTransfer { intent, proposal, initiator, expires_at };
         if is_new {
             check_payment(self.bus(), &self.0.parts.nodes, &command).await?;
@@ -272,25 +272,25 @@ impl Application {
         let id: TransferId = call.id()?;
         let Call { caller, once, .. } = call;
         let row = self.transfer(&caller, id).await?;
-        let initiator: Option<PersonId> = self.stop_if_corrupt(row.read("initiator"))?;
+        let initiator: Option<UserId> = self.stop_if_corrupt(row.read("initiator"))?;
         let initiator = initiator.ok_or_else(|| {
             let reason =
                 "nobody requested it, because it stays in our wallets: an officer can stop it";
             Refusal::new(ErrorCode::NotTheInitiator, reason)
         })?;
-        if caller.person != initiator {
-            let reason = "only the person who requested the transfer can cancel it";
+        if caller.user != initiator {
+            let reason = "only the user who requested the transfer can cancel it";
             return Err(Refusal::new(ErrorCode::NotTheInitiator, reason).into());
         }
         let proposal: Option<ProposalId> = self.stop_if_corrupt(row.read("proposal"))?;
         let proposal = proposal.ok_or_else(|| {
             Refusal::new(ErrorCode::TransferState, format!("the transfer is {}", row.text("state")))
         })?;
-        let person = caller.person;
+        let user = caller.user;
         let command = if row.text("state") == "awaiting-approval" {
-            Command::CancelProposal { proposal, person }
+            Command::CancelProposal { proposal, user }
         } else {
-            Command::CancelTransfer { transfer: id, person }
+            Command::CancelTransfer { transfer: id, user }
         };
         let response = json!({ "transaction": id, "proposal": proposal });
         self.answer(&caller, once, command, response).await
@@ -417,7 +417,7 @@ impl From<ExcludedBy> for ForeignTransaction {
 struct ProposeRemedy {
     /// What to do: an object with `raise-max-fee` or `abandon`.
     remedy: Remedy,
-    /// How many seconds people have to answer. Default: the longest time that the policy allows.
+    /// How many seconds users have to answer. Default: the longest time that the policy allows.
     expires_in_s: Option<u64>,
 }
 

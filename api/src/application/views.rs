@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
     Amount, Asset,
-    governance::{Cosignatures, Person, ServiceAccount},
+    governance::{Cosignatures, ServiceAccount, User},
 };
 use strongroom_projections::{Balance, Row};
 use strongroom_rpc::Liquidity;
@@ -83,13 +83,13 @@ answers! {
         /// The account whose client was asked for.
         account: String,
     }
-    /// The key that people are asked to approve.
+    /// The key that users are asked to approve.
     KeyRequested {
         /// The id of the key. The key exists after the approval.
         key: String,
-        /// The proposal that people must approve.
+        /// The proposal that users must approve.
         proposal: String,
-        /// Until when people can approve.
+        /// Until when users can approve.
         expires_at: String,
     }
     /// The new wallet.
@@ -126,13 +126,13 @@ answers! {
         /// The id of the transfer that carries it out.
         transaction: String,
     }
-    /// The transfer that people are asked to approve.
+    /// The transfer that users are asked to approve.
     TransactionRequested {
         /// The transfer's id.
         transaction: String,
-        /// The proposal that people must approve.
+        /// The proposal that users must approve.
         proposal: String,
-        /// Until when people can approve.
+        /// Until when users can approve.
         expires_at: String,
     }
     /// The transfer that was withdrawn.
@@ -146,13 +146,13 @@ answers! {
     Answered {
         /// The proposal that was answered.
         proposal: String,
-        /// The person who answered.
+        /// The user who answered.
         approver: String,
-        /// What the person answered: `approve` or `decline`.
+        /// What the user answered: `approve` or `decline`.
         answer: String,
-        /// Whether enough people have approved now.
+        /// Whether enough users have approved now.
         quorum_reached: bool,
-        /// Whether too many people have declined, so that the proposal is rejected.
+        /// Whether too many users have declined, so that the proposal is rejected.
         rejected: bool,
     }
     /// The approved policy that won't come into force.
@@ -177,20 +177,20 @@ answers! {
         /// What is frozen, in words.
         covers: String,
     }
-    /// The proposal that people must approve.
+    /// The proposal that users must approve.
     ProposalOpened {
         /// The proposal's id.
         proposal: String,
-        /// Until when people can approve.
+        /// Until when users can approve.
         expires_at: String,
     }
-    /// The change of a key's holders that people are asked to approve.
+    /// The change of a key's holders that users are asked to approve.
     KeyChangeRequested {
         /// The key's id.
         key: String,
-        /// The proposal that people must approve.
+        /// The proposal that users must approve.
         proposal: String,
-        /// Until when people can approve.
+        /// Until when users can approve.
         expires_at: String,
         /// Which signers stop holding the key, which one joins, and which ones help it.
         #[schema(value_type = KeyChange)]
@@ -353,7 +353,7 @@ views! {
         per: String,
         /// Which wallet, client, destination or initiator: an id or an address.
         subject: Option<String>,
-        /// What people call it.
+        /// What users call it.
         label: Option<String>,
         /// How much is used.
         used: String,
@@ -371,7 +371,7 @@ views! {
         kind: String,
         /// Its id. Of a destination, the address.
         id: String,
-        /// What people call it. Of a transfer, the destination; of a deposit, the client.
+        /// What users call it. Of a transfer, the destination; of a deposit, the client.
         label: Option<String>,
     }
     /// An entry of the log. Its hash is SHA-256 over a zero byte and the bytes of `entry`.
@@ -511,11 +511,11 @@ views! {
             Credential::Token(id) => Some(id.to_string()),
             Credential::Session { .. } | Credential::Guest | Credential::Machine { .. } => None,
         },
-        /// The person's or the machine's id.
-        person: String = caller.person.to_string(),
+        /// The user's or the machine's id.
+        user: String = caller.user.to_string(),
         /// What the caller may do.
         roles: Vec<String> = caller.roles.iter().map(|role| role.name().to_owned()).collect(),
-        /// In a browser session: when the person last proved who they are.
+        /// In a browser session: when the user last proved who they are.
         stepped_up_at: Option<String> = match &caller.via {
             Credential::Session { stepped_up_at } => stepped_up_at.map(|at| at.to_string()),
             Credential::Guest | Credential::Token(_) | Credential::Machine { .. } => None,
@@ -580,7 +580,7 @@ pub struct Witnessing;
 views! {
     /// What would happen if somebody requested the transfer now.
     TransferPreview {
-        /// The rule of the policy that would forbid the transfer. Empty: people could approve it.
+        /// The rule of the policy that would forbid the transfer. Empty: users could approve it.
         rule: Option<String>,
         /// Why the rule would forbid the transfer.
         reason: Option<String>,
@@ -608,7 +608,7 @@ views! {
     }
     /// How far signing is.
     Signing {
-        /// What the transfer waits for, if a person may want to know.
+        /// What the transfer waits for, if a user may want to know.
         waiting: Option<String>,
         /// The transfer's id.
         transaction: String,
@@ -620,7 +620,7 @@ views! {
         /// Refusals of signers to sign the newest attempt.
         #[schema(value_type = Vec<Refusal>)]
         refusals: Vec<Row>,
-        /// If several people or machines sign for the wallet: who can sign, and who has.
+        /// If several users or machines sign for the wallet: who can sign, and who has.
         cosigners: Vec<Cosigning>,
     }
     /// Somebody who can sign for a multisig wallet.
@@ -647,12 +647,12 @@ views! {
         /// Who can sign, and who has.
         cosigners: Vec<Cosigning>,
     }
-    /// A proposal, with the text that a person signs to answer it.
+    /// A proposal, with the text that a user signs to answer it.
     Approval {
         /// The proposal.
         #[schema(value_type = Proposal)]
         proposal: Row,
-        /// The person who would sign the text.
+        /// The user who would sign the text.
         approver: String,
         /// The answer that the text gives: `approve` or `decline`.
         #[schema(value_type = String)]
@@ -662,7 +662,7 @@ views! {
     }
     /// The text that approves several proposals with one signature.
     StatementTogether {
-        /// The person who would sign the text.
+        /// The user who would sign the text.
         approver: String,
         /// The proposals that the text lists, in its order.
         proposals: Vec<String>,
@@ -673,11 +673,11 @@ views! {
     }
     /// What became of each proposal that was approved together with others.
     ApprovedTogether {
-        /// The person who approved.
+        /// The user who approved.
         approver: String,
         /// The proposals whose approval was recorded.
         approved: Vec<String>,
-        /// Those of `approved` that enough people have approved now.
+        /// Those of `approved` that enough users have approved now.
         quorums_reached: Vec<String>,
         /// The proposals whose approval was not recorded.
         left_out: Vec<LeftOutProposal>,
@@ -690,13 +690,13 @@ views! {
         proposal: String,
         /// The rule that refuses the approval.
         rule: String,
-        /// What is wrong, for people to read.
+        /// What is wrong, for humans to read.
         reason: String,
     }
     /// Everybody who may do something here.
-    People {
-        /// All people.
-        people: Vec<PersonView>,
+    Users {
+        /// All users.
+        users: Vec<UserView>,
         /// All machines.
         machines: Vec<MachineView>,
         /// The witnesses that sign the log besides the signers, and for how many seconds a signature counts.
@@ -714,22 +714,22 @@ views! {
         /// How many witnesses may be unavailable.
         spare: u64 = u64::try_from(cosignatures.spare).unwrap_or(u64::MAX),
     }
-    /// A person.
-    PersonView from &Person as row {
-        /// The person's id.
-        person: String = row.id.to_string(),
-        /// The person's name, if one is stored. The log has none.
+    /// A user.
+    UserView from &User as row {
+        /// The user's id.
+        user: String = row.id.to_string(),
+        /// The user's name, if one is stored. The log has none.
         name: Option<String> = None,
-        /// What the person may do.
+        /// What the user may do.
         roles: Vec<String> = row.roles.iter().map(|role| role.name().to_owned()).collect(),
-        /// The groups of approvers to which the person belongs.
+        /// The groups of approvers to which the user belongs.
         groups: Vec<String> = row.groups.iter().map(ToString::to_string).collect(),
-        /// The public keys with which the person signs approvals.
+        /// The public keys with which the user signs approvals.
         #[schema(value_type = Vec<ApprovalKey>)]
         approval_keys: Json = json(&row.approval_keys),
-        /// Whether the person was invited to sign in, and hasn't done so yet.
+        /// Whether the user was invited to sign in, and hasn't done so yet.
         invited: bool = row.invitation.is_some(),
-        /// Whether the person has created a passkey to sign in with.
+        /// Whether the user has created a passkey to sign in with.
         has_passkey: bool = false,
         /// Whether it is a program, which decides only about transfers.
         program: bool = row.program,
@@ -747,7 +747,7 @@ views! {
         /// Until when the machine may send requests.
         expires_at: String = row.expires_at.to_string(),
     }
-    /// Something that only a person can resolve.
+    /// Something that only a human can resolve.
     Alarm from alarms::Alarm as alarm {
         /// The background job that can't continue.
         job: String = alarm.job,
@@ -759,9 +759,9 @@ views! {
         reason: String = alarm.reason,
         /// Since when something has been wrong.
         since: String = alarm.since.to_string(),
-        /// What a person should do.
+        /// What a human should do.
         action: String = alarm.action,
-        /// The role of the people who can do it.
+        /// The role of the users who can do it.
         role: String = alarm.role.name().to_owned(),
         /// How many items wait.
         items: u64 = u64::try_from(alarm.items).unwrap_or(u64::MAX),
@@ -770,7 +770,7 @@ views! {
     Interruption {
         /// What it stops: every payment, or those of a wallet, a client or a destination.
         covers: String,
-        /// What people call the wallet, client or destination.
+        /// What users call the wallet, client or destination.
         label: Option<String>,
         /// Whether it stops all withdrawals.
         everything: bool,

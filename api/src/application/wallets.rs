@@ -95,10 +95,10 @@ struct OpenAccount {
     /// What the account holds: a network and a currency on it.
     #[schema(value_type = String, example = "litecoin-regtest/ltc")]
     asset: Asset,
-    /// What people call the account, in 1 to 200 characters.
+    /// What users call the account, in 1 to 200 characters.
     #[schema(value_type = Option<String>)]
     label: Option<Label>,
-    /// What people call the client: a company's name or a number, never a person's name. It replaces the label that
+    /// What users call the client: a company's name or a number, never a person's name. It replaces the label that
     /// the client has.
     #[schema(value_type = Option<String>)]
     client_label: Option<Label>,
@@ -129,7 +129,7 @@ impl Application {
         } else {
             AccountId::derive(client, asset)
         };
-        let command = Command::OpenAccount { account, client, asset, person: caller.person };
+        let command = Command::OpenAccount { account, client, asset, user: caller.user };
         let response = json!({ "account": account, "client": client, "asset": asset });
         let opened: views::AccountOpened =
             self.answer(&caller, once.clone(), command, response).await?;
@@ -143,7 +143,7 @@ impl Application {
     async fn request_name(self, call: Call<StatedReason>) -> Result<views::NameRequested, Failure> {
         let account: AccountId = call.id()?;
         let Call { caller, request, once, .. } = call;
-        let requested = NameRequested { person: caller.person, reason: request.reason };
+        let requested = NameRequested { user: caller.user, reason: request.reason };
         let command = Command::RequestName { account, requested };
         self.answer(&caller, once, command, json!({ "account": account })).await
     }
@@ -163,7 +163,7 @@ struct CreateWallet {
     /// are warmer.
     #[schema(value_type = Option<String>)]
     tier: Option<Tier>,
-    /// What people call the wallet, in 1 to 200 characters. Later only a quorum can change it.
+    /// What users call the wallet, in 1 to 200 characters. Later only a quorum can change it.
     #[schema(value_type = Option<String>)]
     label: Option<Label>,
 }
@@ -196,7 +196,7 @@ impl Application {
         {
             self.bus().read(|state| check_label(state, LabelTarget::Wallet(wallet), label))?;
         }
-        let command = Command::CreateWallet { wallet, network, key, tier, person: caller.person };
+        let command = Command::CreateWallet { wallet, network, key, tier, user: caller.user };
         let response = json!({ "wallet": wallet, "network": network, "key": key });
         let created: views::WalletCreated =
             self.answer(&caller, once.clone(), command, response).await?;
@@ -427,7 +427,7 @@ impl Application {
     async fn change_label(self, call: Call<ChangeLabel>) -> Result<views::LabelChanged, Failure> {
         let ChangeLabel { labelled, label } = call.request;
         let response = json!({ "labelled": labelled, "label": label });
-        let command = Command::ChangeLabel { labelled, label, person: call.caller.person };
+        let command = Command::ChangeLabel { labelled, label, user: call.caller.user };
         self.answer(&call.caller, call.once, command, response).await
     }
 
@@ -446,7 +446,7 @@ impl Application {
             .parse::<LabelTarget>()
             .map_err(|error| Failure::Corrupt(format!("a stored answer: {error}")));
         let labelled = self.stop_if_corrupt(labelled)?;
-        let command = Command::ChangeLabel { labelled, label, person: caller.person };
+        let command = Command::ChangeLabel { labelled, label, user: caller.user };
         let once = once.part(&format!("{kind}-label"));
         self.execute(caller, once, command, Value::Null).await?;
         Ok(())

@@ -1,4 +1,4 @@
-//! Alarms and webhooks, for people who run the system. Of a webhook's URL they see only the origin, because
+//! Alarms and webhooks, for users who run the system. Of a webhook's URL they see only the origin, because
 //! the rest can contain a secret.
 
 use serde::Deserialize;
@@ -24,7 +24,7 @@ pub(super) fn operations() -> Vec<Operation> {
             "/api/v1/alarms",
             |application, _| async move { Ok(application.alarms()) },
         )
-        .says("Returns everything that only a person can resolve, oldest first.", "")
+        .says("Returns everything that only a human can resolve, oldest first.", "")
         .roles(OPERATORS)
         .under_load(LoadShedding::BeforeOthers)
         .pages(&["/security"])

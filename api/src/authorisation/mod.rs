@@ -36,7 +36,7 @@ pub const READERS: &[Role] = readers_and![];
 /// Everybody who may follow the log: the [`READERS`], and observers.
 pub const LOG_READERS: &[Role] = readers_and![Role::Observer];
 
-/// Everybody who may read the names of people. Observers may not, because other companies run them.
+/// Everybody who may read the names of users. Observers may not, because other companies run them.
 pub const NAME_READERS: &[Role] = readers_and![Role::Administrator];
 
 /// Everybody who may see alarms, because an alarm names the role that can end it. Regulators can end none.
@@ -62,7 +62,7 @@ const READ_ENTRIES: &str = "read-entry-bundle";
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Settings {
-    /// Whether API tokens may use operations for which a person in a browser must step up. Default:
+    /// Whether API tokens may use operations for which a user in a browser must step up. Default:
     /// yes, because scripts can't step up.
     pub tokens_skip_step_up: bool,
     /// Whether anybody may read log entries. It is set in `[transparency]`.
@@ -81,7 +81,7 @@ enum Who {
     Anybody,
     /// Everybody who has signed in.
     Callers,
-    /// People in a browser.
+    /// Users in a browser.
     Sessions,
     Roles(&'static [Role]),
     /// Whoever may use one of the kinds: the operations that have this one's name as a prefix.
@@ -93,7 +93,7 @@ enum Who {
 pub enum LoadShedding {
     /// It is refused, so the caller must wait and try again.
     MayBeRefused,
-    /// It is refused only if this caller has too many open requests. For what people need to stop and to approve
+    /// It is refused only if this caller has too many open requests. For what users need to stop and to approve
     /// transfers.
     BeforeOthers,
     /// It is never refused. For whatever stops transfers, and for the health check, because an overloaded server that
@@ -131,7 +131,7 @@ impl Permission {
         Self { concerns_one_client: true, ..Self::new(Who::Callers) }
     }
 
-    /// People in a browser, for their own sessions, passkeys and recovery codes.
+    /// Users in a browser, for their own sessions, passkeys and recovery codes.
     pub const fn sessions() -> Self {
         Self::new(Who::Sessions)
     }
@@ -150,7 +150,7 @@ impl Permission {
         Self { changes: true, ..Self::new(Who::AnyKind) }
     }
 
-    /// People must have proved within the last minutes who they are.
+    /// Users must have proved within the last minutes who they are.
     #[must_use]
     pub const fn after_step_up(self) -> Self {
         Self { needs_step_up: true, ..self }

@@ -1,12 +1,12 @@
 //! Tests of who may use which operation. One of them writes the table in `docs/integrate/authorisation.md`.
 //!
 //! A *guest* has signed in without a passkey, by an invitation or a recovery code. A *strict* role is administrator or
-//! regulator: it may not change more because the person also has another role.
+//! regulator: it may not change more because the user also has another role.
 
 use std::{collections::BTreeSet, fmt::Write as _};
 
 use strongroom_credentials::ApiTokenId;
-use strongroom_domain::{ClientId, PersonId, Timestamp, governance::Role};
+use strongroom_domain::{ClientId, Timestamp, UserId, governance::Role};
 use uuid::Uuid;
 
 use super::{Authorisation, Permission, Settings};
@@ -31,13 +31,13 @@ fn with_settings(settings: Settings) -> Authorisation {
     Authorisation::new(settings, permissions())
 }
 
-fn person(number: u128) -> PersonId {
-    PersonId(Uuid::from_u128(number))
+fn user(number: u128) -> UserId {
+    UserId(Uuid::from_u128(number))
 }
 
 fn caller(via: Credential, roles: impl IntoIterator<Item = Role>) -> Caller {
     let roles = roles.into_iter().collect();
-    Caller { person: person(1), roles, clients: None, via, at: NOW }
+    Caller { user: user(1), roles, clients: None, via, at: NOW }
 }
 
 fn token() -> Credential {
@@ -52,7 +52,7 @@ fn machine(scopes: &[&str]) -> Credential {
     Credential::Machine { scopes: scopes.iter().map(ToString::to_string).collect() }
 }
 
-/// How people with this role may do this: `s` in a session, `S` only after a step-up, `t` by token, `m` by
+/// How users with this role may do this: `s` in a session, `S` only after a step-up, `t` by token, `m` by
 /// machine.
 fn cell(authorisation: &Authorisation, role: Role, operation: &str) -> String {
     let may = |via| authorisation.permits(&caller(via, [role]), operation);
@@ -133,7 +133,7 @@ fn documented_routes_and_operations_match_each_other() {
             documented.insert((method, path.clone()));
         }
     }
-    // Pages for people and GraphQL are no part of the OpenAPI document.
+    // Pages for humans and GraphQL are no part of the OpenAPI document.
     let is_for_programs = |path: &str| path.starts_with("/api/") || path.starts_with("/tile/");
     for (method, path) in TABLE.iter().flat_map(|operation| &operation.routes) {
         let is_documented = documented.contains(&((*method).to_owned(), path.clone()));
@@ -142,7 +142,7 @@ fn documented_routes_and_operations_match_each_other() {
 }
 
 #[test]
-fn without_a_passkey_people_only_read_whatever_their_roles() {
+fn without_a_passkey_users_only_read_whatever_their_roles() {
     let authorisation = by_default();
     // These concern only the guest's own session and passkeys.
     let own = ["end-session", "end-sessions", "step-up", "enrol", "add-passkey"];
@@ -173,7 +173,7 @@ fn a_caller_without_roles_may_only_ask_who_they_are() {
         let may = authorisation.permits(&without_roles, operation.name);
         let may_anybody = authorisation.permits_anybody(operation.name);
         let asks_who_they_are = ["read-me", "ask-graphql"].contains(&operation.name);
-        // In a session, people may also do what concerns the session itself.
+        // In a session, users may also do what concerns the session itself.
         let own_endings = ["session", "sessions", "passkey", "up", "codes"];
         let own = own_endings.iter().any(|word| operation.name.ends_with(&format!("-{word}")));
         let own = own || operation.name == "enrol";
@@ -244,7 +244,7 @@ fn each_kind_of_proposal_is_a_scope_of_its_own() {
     let authorisation = by_default();
     let scoped = caller(machine(&["propose-unfreeze"]), [Role::Initiator]);
     let may = |name| authorisation.permits(&scoped, name);
-    assert!(may("propose") && may("propose-unfreeze") && !may("propose-people"));
+    assert!(may("propose") && may("propose-unfreeze") && !may("propose-users"));
     for scope in ["propose", "propose-clearance", "read-accounts"] {
         let scoped = caller(machine(&[scope]), [Role::Initiator]);
         assert!(!authorisation.permits(&scoped, "propose"), "{scope}");

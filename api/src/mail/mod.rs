@@ -1,4 +1,4 @@
-//! Tells people by e-mail that something waits for them. The job compares what waits for a person now with what their
+//! Tells users by e-mail that something waits for them. The job compares what waits for a user now with what their
 //! last message was about, which the server's state stores. So it needs no queue: a restart or a takeover loses
 //! nothing, one message covers everything that is new, and nobody hears of something that is over.
 //!
@@ -18,11 +18,11 @@ use strongroom_commands::{
     worker::{Job, Next, StepError, Wait},
 };
 use strongroom_domain::{
-    ClearanceStatus, DepositId, PersonId, ProposalId, State, Timestamp, can_answer,
+    ClearanceStatus, DepositId, ProposalId, State, Timestamp, UserId, can_answer,
     check_deposit_observed,
     clearance::{Party, ScreeningCheck, ScreeningSubject},
     clearance_status,
-    governance::{Person, Role},
+    governance::{Role, User},
     proposal::Proposal,
 };
 use strongroom_service::state::ServerState;
@@ -31,7 +31,7 @@ use uuid::Uuid;
 
 use crate::names;
 
-/// The longest time between two looks at what waits for a person.
+/// The longest time between two looks at what waits for a user.
 const MAX_INTERVAL_S: u64 = 10;
 /// The longest time until a message that failed is tried again.
 const MAX_RETRY_S: u64 = 60;
@@ -39,7 +39,7 @@ const MICROS_PER_DAY: u64 = 86_400_000_000;
 const FOOTER: &str = "Read on the page what this is about, and decide only there.\n\
                       Strongroom never asks for a code or a password by e-mail.";
 
-/// The job. Its items are the people, so one whose address is refused holds up nobody else.
+/// The job. Its items are the users, so one whose address is refused holds up nobody else.
 pub struct Mailer {
     pub config: MailConfig,
     pub origins: PageOrigins,
@@ -55,19 +55,19 @@ pub struct PageOrigins {
     pub compliance: String,
 }
 
-/// The last message to a person. It doesn't contain their address, so erasing that erases all personal data.
+/// The last message to a user. It doesn't contain their address, so erasing that erases all personal data.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LastMail {
     sent_at: Option<Timestamp>,
-    /// The ids of its topics, each with the time when the person first heard of it.
+    /// The ids of its topics, each with the time when the user first heard of it.
     topics: BTreeMap<String, Timestamp>,
 }
 
-/// Something that waits for a person.
+/// Something that waits for a user.
 struct MailTopic {
     kind: TopicKind,
-    /// The person hears of each id once.
+    /// The user hears of each id once.
     id: String,
     link: String,
 }
@@ -96,25 +96,24 @@ impl Job for Mailer {
     const NAME: &'static str = "mail";
     /// Mail servers limit the connections of a sender.
     const CONCURRENCY: usize = 4;
-    type Item = PersonId;
+    type Item = UserId;
     /// `None` until it was read from the server's state.
     type Scratch = Option<LastMail>;
 
-    fn items(&self) -> Vec<PersonId> {
+    fn items(&self) -> Vec<UserId> {
         self.bus.read(|state| {
             let governance = state.governance.in_force();
             governance
-                .map(|governance| governance.people.keys().copied().collect())
+                .map(|governance| governance.users.keys().copied().collect())
                 .unwrap_or_default()
         })
     }
 
     /// The job looks at intervals instead, so that a busy log doesn't make it read all proposals again and again.
-    async fn step(&self, id: &PersonId, memory: &mut Option<LastMail>) -> Result<Next, StepError> {
-        // Programs, and people who have left, get no mail.
-        let person =
-            self.bus.read(|state| state.governance.in_force().ok()?.people.get(id).cloned());
-        let Some(person) = person.filter(|person| !person.program) else { return Ok(Next::Done) };
+    async fn step(&self, id: &UserId, memory: &mut Option<LastMail>) -> Result<Next, StepError> {
+        // Programs, and users who have left, get no mail.
+        let user = self.bus.read(|state| state.governance.in_force().ok()?.users.get(id).cloned());
+        let Some(user) = user.filter(|user| !user.program) else { return Ok(Next::Done) };
         let now = self.bus.now();
         let next_look = now.plus_seconds(self.config.pause_s.min(MAX_INTERVAL_S));
         let idle = Next::Wait(Wait::new("something to tell").until(next_look));
@@ -130,8 +129,8 @@ impl Job for Mailer {
             return Ok(idle);
         }
         let mut topics = self.bus.read(|state| self.proposals(state, *id, last_mail, now));
-        topics.extend(self.open_alarms(&person));
-        if person.roles.contains(&Role::Compliance) {
+        topics.extend(self.open_alarms(&user));
+        if user.roles.contains(&Role::Compliance) {
             topics.extend(self.bus.read(|state| self.listed_deposits(state, now)));
         }
         let new_topics = topics.iter().filter(|topic| !last_mail.topics.contains_key(&topic.id));
@@ -149,16 +148,16 @@ impl Job for Mailer {
 }
 
 impl Mailer {
-    /// Returns the proposals that the person can answer now, and the reminders of them that are due.
+    /// Returns the proposals that the user can answer now, and the reminders of them that are due.
     fn proposals(
         &self,
         state: &State,
-        person: PersonId,
+        user: UserId,
         last_mail: &LastMail,
         now: Timestamp,
     ) -> Vec<MailTopic> {
         let mut topics = Vec::new();
-        for id in state.opened_at.keys().filter(|id| can_answer(state, **id, person, now).is_ok()) {
+        for id in state.opened_at.keys().filter(|id| can_answer(state, **id, user, now).is_ok()) {
             let link = format!("{}/approvals/{id}", self.origins.custody);
             let topic = MailTopic { kind: TopicKind::Proposal, id: id.to_string(), link };
             if let Some(told_at) = last_mail.topics.get(&topic.id)
@@ -173,10 +172,10 @@ impl Mailer {
         topics
     }
 
-    /// Returns the open alarms that one of the person's roles can mend.
-    fn open_alarms(&self, person: &Person) -> Vec<MailTopic> {
+    /// Returns the open alarms that one of the user's roles can mend.
+    fn open_alarms(&self, user: &User) -> Vec<MailTopic> {
         let alarms = self.alarms.list().into_iter();
-        let topics = alarms.filter(|alarm| person.roles.contains(&alarm.role)).map(|alarm| {
+        let topics = alarms.filter(|alarm| user.roles.contains(&alarm.role)).map(|alarm| {
             let Alarm { job, subject, since, .. } = alarm;
             // The job `clearances` raises an alarm for each transfer or deposit that waits for officers.
             let is_case = job == "clearances" && Uuid::parse_str(&subject).is_ok();
@@ -237,7 +236,7 @@ impl Mailer {
             .until(next_attempt)
             .delayed(Duration::from_secs(self.config.pause_s));
         if matches!(error, MailError::Refused(_)) {
-            let action = "correct this person's e-mail address, or see the mail server's log";
+            let action = "correct this user's e-mail address, or see the mail server's log";
             return wait.alarm(Role::Administrator, action);
         }
         let action = "restore the mail server, or correct [mail]: nobody gets e-mail now";
@@ -264,7 +263,7 @@ fn is_held_by_lists(state: &State, id: DepositId, now: Timestamp) -> bool {
     else {
         return false;
     };
-    let for_officers = waits.into_iter().filter(|(_, party)| *party == Party::People);
+    let for_officers = waits.into_iter().filter(|(_, party)| *party == Party::Human);
     for_officers.map(|(check, _)| check).eq([ScreeningCheck::Lists])
         && check_deposit_observed(state, id).is_ok()
 }
@@ -287,7 +286,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn people_are_reminded_twice_before_a_proposal_expires() {
+    fn users_are_reminded_twice_before_a_proposal_expires() {
         let told_at = Timestamp::from_micros(0);
         let milestone_after = |seconds| {
             let proposal = ProposalId(Uuid::nil());

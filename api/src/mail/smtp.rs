@@ -42,7 +42,7 @@ pub struct MailConfig {
     pub password_file: Option<PathBuf>,
     /// A certificate (PEM) to trust besides those of the system.
     pub certificate_file: Option<PathBuf>,
-    /// The shortest time between two messages to a person, in seconds. Default: 300.
+    /// The shortest time between two messages to a user, in seconds. Default: 300.
     #[serde(default = "five_minutes")]
     pub pause_s: u64,
     /// The origin of the compliance server's pages. With it, messages link to where compliance officers decide.
@@ -69,7 +69,7 @@ pub enum MailError {
 }
 
 impl From<smtp::Error> for MailError {
-    /// Keeps only the code of a reply, because its text can repeat the address, and more people can read alarms.
+    /// Keeps only the code of a reply, because its text can repeat the address, and more users can read alarms.
     fn from(error: smtp::Error) -> Self {
         match error.status().map(u16::from) {
             // These codes are about a mailbox (RFC 5321, section 4.2.2).

@@ -16,7 +16,7 @@ use super::{ProblemDocument, domain_schemas, examples, generators::for_generator
     info(
         title = "Strongroom",
         description = "Strongroom keeps digital assets that belong to an institution's clients. \
-                       It pays out only what enough people have approved.\n\n\
+                       It pays out only what enough users have approved.\n\n\
                        Amounts are whole numbers of an asset's smallest unit, as decimal strings. \
                        Times are RFC 3339 in UTC.\n\n\
                        Most POST requests need the header `Idempotency-Key`. If you send the same \

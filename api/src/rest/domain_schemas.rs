@@ -187,7 +187,7 @@ mod tests {
             ("PolicyDocument", "tighten-policy", "/policy"),
             ("ClientStatus", "set-client-status", "/status"),
             ("ApprovalEvidence", "answer-proposal", "/evidence"),
-            ("ApprovalKey", "initialize", "/governance/people/1/approval_keys/0"),
+            ("ApprovalKey", "initialize", "/governance/users/1/approval_keys/0"),
             ("Witnessing", "initialize", "/governance/witnessing"),
             ("KeyChange", "request-key-change", "/change"),
         ] {

@@ -134,7 +134,7 @@ static EXAMPLES: &[(&str, &str)] = &[
         "payload",
         r#"[{"settle-transfer":{"transfer":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"}},["transfer-0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f","transfer.settled",{}]]"#,
     ),
-    ("person", ID),
+    ("user", ID),
     ("place", "1"),
     ("places", "[1, 3]"),
     ("posting_receipt.answer", "c2sp.org/tlog-proof@v1\n…"),

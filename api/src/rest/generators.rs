@@ -1,4 +1,4 @@
-//! Writes the OpenAPI document so that other people's generators understand it. `scripts/clients` tries two of them.
+//! Writes the OpenAPI document so that third-party generators understand it. `scripts/clients` tries two of them.
 
 #![expect(clippy::indexing_slicing, reason = "a missing field of JSON is null, or is created")]
 

@@ -12,7 +12,7 @@ use axum::{
 };
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use ipnet::IpNet;
-use strongroom_domain::{Digest, PersonId};
+use strongroom_domain::{Digest, UserId};
 
 use super::Problem;
 use crate::{
@@ -30,7 +30,7 @@ const KEPT: usize = 10_000;
 const MESSAGES: NonZeroU32 = NonZeroU32::MIN.saturating_add(599);
 
 pub struct RateLimits {
-    callers: DefaultKeyedRateLimiter<PersonId>,
+    callers: DefaultKeyedRateLimiter<UserId>,
     /// By the IP addresses that one caller can have.
     strangers: DefaultKeyedRateLimiter<IpNet>,
     /// By TLS key.
@@ -54,7 +54,7 @@ impl RateLimits {
         if self.callers.len() > KEPT {
             self.callers.retain_recent();
         }
-        self.callers.check_key(&caller.person).map_err(|_| Failure::TooMany)
+        self.callers.check_key(&caller.user).map_err(|_| Failure::TooMany)
     }
 
     /// Counts a request without a valid token. Fails if too many came from the caller's IP addresses.
@@ -76,7 +76,7 @@ impl RateLimits {
         load: LoadShedding,
         caller: &Caller,
     ) -> Result<Option<Slot>, Failure> {
-        let slot = self.slot(load, Holder::Caller(caller.person))?;
+        let slot = self.slot(load, Holder::Caller(caller.user))?;
         if slot.is_some() {
             self.take(caller)?;
         }

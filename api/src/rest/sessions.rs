@@ -19,7 +19,7 @@ use crate::{
     sign_in::{CurrentSession, NewPasskeyQuestion, PasskeyQuestion, Peer, csrf_token},
 };
 
-/// Signing in and out, and a person's own sessions and passkeys.
+/// Signing in and out, and a user's own sessions and passkeys.
 pub fn signing_in<S>() -> OpenApiRouter<S>
 where
     S: Clone + Send + Sync + 'static,
@@ -47,27 +47,27 @@ where
 struct SessionView {
     /// The session's id. It isn't a secret.
     session: String,
-    /// The person who signed in.
-    person: String,
-    /// How the person signed in: `passkey`, `recovery-code` or `invitation`.
+    /// The user who signed in.
+    user: String,
+    /// How the user signed in: `passkey`, `recovery-code` or `invitation`.
     method: &'static str,
     /// Requests that change something send this text in the header `X-CSRF-Token`. Only the session that
     /// asks gets its own.
     #[serde(skip_serializing_if = "Option::is_none")]
     csrf: Option<String>,
-    /// The IP address from which the person last proved who they are.
+    /// The IP address from which the user last proved who they are.
     address: String,
-    /// When the person signed in.
+    /// When the user signed in.
     began_at: String,
     /// When the session was last used.
     seen_at: String,
     /// When the session ends if nobody uses it.
     ends_at: String,
-    /// When the person last proved who they are, from the address that they use now.
+    /// When the user last proved who they are, from the address that they use now.
     stepped_up_at: Option<String>,
 }
 
-/// All sessions of a person.
+/// All sessions of a user.
 #[derive(Serialize, ToSchema)]
 struct SessionList {
     /// The sessions, newest first.
@@ -85,11 +85,11 @@ struct RecoveryCodes {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct SignInName {
-    /// The name with which the person signs in.
+    /// The name with which the user signs in.
     name: String,
 }
 
-/// The passkey of a person who signs in.
+/// The passkey of a user who signs in.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct PasskeyAnswer {
@@ -113,7 +113,7 @@ struct NewPasskey {
     credential: RegisterPublicKeyCredential,
 }
 
-/// An invited person.
+/// An invited user.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct InvitationSignIn {
@@ -121,13 +121,13 @@ struct InvitationSignIn {
     invitation: String,
 }
 
-/// The recovery code of a person who signs in.
+/// The recovery code of a user who signs in.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct RecoveryCodeSignIn {
-    /// The name with which the person signs in.
+    /// The name with which the user signs in.
     name: String,
-    /// One of the person's recovery codes.
+    /// One of the user's recovery codes.
     recovery_code: String,
 }
 
@@ -136,7 +136,7 @@ impl SessionView {
         let idle = session.seen_at.plus_seconds(IDLE_S);
         Self {
             session: session.id.clone(),
-            person: session.person.to_string(),
+            user: session.user.to_string(),
             method: session.method.name(),
             csrf,
             address: session.address.to_string(),
@@ -170,7 +170,7 @@ impl SignInState {
     }
 
     /// Reads a request of somebody who isn't signed in. It can't come from another site, which could sign
-    /// a person in as somebody else. It counts as a failure before anybody knows whether it is one, so that guessing is
+    /// a user in as somebody else. It counts as a failure before anybody knows whether it is one, so that guessing is
     /// limited.
     async fn read_unauthenticated<T: serde::de::DeserializeOwned>(
         &self,
@@ -261,8 +261,8 @@ async fn sign_out(
     State(entrance): State<SignInState>,
     current: CurrentSession,
 ) -> Result<Response, Problem> {
-    let Session { person, id, .. } = current.session;
-    entrance.sign_in.end_sessions(person, |session| session.id == id).await?;
+    let Session { user, id, .. } = current.session;
+    entrance.sign_in.end_sessions(user, |session| session.id == id).await?;
     Ok(entrance.without_cookie())
 }
 
@@ -301,7 +301,7 @@ async fn sessions(
     State(entrance): State<SignInState>,
     current: CurrentSession,
 ) -> Result<Json<SessionList>, Problem> {
-    let sessions = entrance.sign_in.sessions(current.session.person).await?;
+    let sessions = entrance.sign_in.sessions(current.session.user).await?;
     let items = sessions.iter().map(|session| SessionView::new(session, None)).collect();
     Ok(Json(SessionList { items }))
 }
@@ -313,9 +313,9 @@ async fn sign_out_everywhere(
     State(entrance): State<SignInState>,
     current: CurrentSession,
 ) -> Result<Response, Problem> {
-    let person = current.session.person;
-    let ended = entrance.sign_in.end_sessions(person, |_| true).await?;
-    tracing::info!(%person, ended, "signed out everywhere");
+    let user = current.session.user;
+    let ended = entrance.sign_in.end_sessions(user, |_| true).await?;
+    tracing::info!(%user, ended, "signed out everywhere");
     Ok(entrance.without_cookie())
 }
 
@@ -328,8 +328,8 @@ async fn end_session(
     current: CurrentSession,
     Path(id): Path<String>,
 ) -> Result<StatusCode, Problem> {
-    let person = current.session.person;
-    let ended = entrance.sign_in.end_sessions(person, |session| session.id == id).await?;
+    let user = current.session.user;
+    let ended = entrance.sign_in.end_sessions(user, |session| session.id == id).await?;
     if ended > 0 {
         return Ok(StatusCode::NO_CONTENT);
     }
@@ -373,16 +373,16 @@ async fn new_recovery_codes(
     Ok(Json(RecoveryCodes { recovery_codes }))
 }
 
-/// The new session, and the person's recovery codes.
+/// The new session, and the user's recovery codes.
 #[derive(Serialize, ToSchema)]
 struct EnrolledSession {
     #[serde(flatten)]
     session: SessionView,
-    /// With these codes, the person can sign in if they lose their passkey. Each works once.
+    /// With these codes, the user can sign in if they lose their passkey. Each works once.
     recovery_codes: Vec<String>,
 }
 
-/// Begins to create the first passkey of a person who signed in with an invitation.
+/// Begins to create the first passkey of a user who signed in with an invitation.
 #[utoipa::path(post, path = "/api/v1/enrolment", tag = "sign-in", request_body = SignInName,
     responses((status = 200, description = "What the browser needs.", body = NewPasskeyQuestion)))]
 async fn begin_enrolment(
@@ -394,9 +394,9 @@ async fn begin_enrolment(
     Ok(Json(entrance.sign_in.begin_enrolment(&current, &name).await?))
 }
 
-/// Saves the first passkey of an invited person.
+/// Saves the first passkey of an invited user.
 ///
-/// The invitation never works again. The person's old sessions, API tokens and passkeys stop working.
+/// The invitation never works again. The user's old sessions, API tokens and passkeys stop working.
 #[utoipa::path(post, path = "/api/v1/enrolment/finish", tag = "sign-in", request_body = NewPasskey,
     responses((status = 200, description = "The new session.", body = EnrolledSession)))]
 async fn finish_enrolment(

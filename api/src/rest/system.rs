@@ -1,4 +1,4 @@
-//! Health and controls, for people who run or audit the system, and what every answer needs.
+//! Health and controls, for users who run or audit the system, and what every answer needs.
 
 use axum::{
     Json,

@@ -55,31 +55,31 @@ impl SignIn {
             tracing::warn!(%token, %from, "refused a token, because it can't be used from this address");
             return Err(Failure::Unauthenticated);
         }
-        let roles = self.governance.roles(grant.person).ok_or(Failure::Unauthenticated)?;
+        let roles = self.governance.roles(grant.user).ok_or(Failure::Unauthenticated)?;
         let roles = grant.roles.intersection(&roles).copied().collect();
         let via = Credential::Token(token);
         let clients = grant.bounds.clients;
-        Ok(Caller { person: grant.person, roles, clients, via, at: self.now() })
+        Ok(Caller { user: grant.user, roles, clients, via, at: self.now() })
     }
 
     /// Finds the session of a request's cookie.
     ///
-    /// People change networks, so a session continues when its address changes. But the person must then
+    /// Users change networks, so a session continues when its address changes. But the user must then
     /// prove again who they are before they do anything important.
     pub async fn by_session(
         &self,
         headers: &HeaderMap,
         from: IpAddr,
     ) -> Result<Option<(CurrentSession, Caller)>, Failure> {
-        let Some(Cookie { person, secret }) = self.site().presented(headers) else {
+        let Some(Cookie { user, secret }) = self.site().presented(headers) else {
             return Ok(None);
         };
         let now = self.now();
-        let session = self.people.session(person, &secret, now).await?;
+        let session = self.users.session(user, &secret, now).await?;
         let Some(mut session) = session else { return Ok(None) };
-        let Some(roles) = self.governance.roles(session.person) else { return Ok(None) };
+        let Some(roles) = self.governance.roles(session.user) else { return Ok(None) };
         let invitation = session.invitation.filter(|_| session.method == Method::Invitation);
-        if invitation.is_some_and(|hash| self.governance.invited(&hash) != Some(session.person)) {
+        if invitation.is_some_and(|hash| self.governance.invited(&hash) != Some(session.user)) {
             // A quorum has replaced the invitation, because it was lost or stolen.
             return Ok(None);
         }
@@ -90,7 +90,7 @@ impl SignIn {
             Method::Passkey => Credential::Session { stepped_up_at: session.stepped_up_at },
             Method::RecoveryCode | Method::Invitation => Credential::Guest,
         };
-        let caller = Caller { person: session.person, roles, clients: None, via, at: now };
+        let caller = Caller { user: session.user, roles, clients: None, via, at: now };
         Ok(Some((CurrentSession { secret: Arc::new(secret), session }, caller)))
     }
 
@@ -142,7 +142,7 @@ impl SignIn {
         }
         let scopes = machine.scopes.iter().map(ToString::to_string).collect();
         let via = Credential::Machine { scopes };
-        Ok(Caller { person: claimed.machine, roles: machine.roles, clients: None, via, at: now })
+        Ok(Caller { user: claimed.machine, roles: machine.roles, clients: None, via, at: now })
     }
 }
 

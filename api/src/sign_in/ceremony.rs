@@ -1,10 +1,10 @@
 //! Ceremonies of passkeys (WebAuthn) that wait for the browser's answer. They have nothing to do with those in which
 //! signers generate keys. The browser keeps them, encrypted, and sends them back. So no number of strangers can use up
-//! the server's memory, or end other people's ceremonies.
+//! the server's memory, or end other users' ceremonies.
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde::{Deserialize, Serialize};
-use strongroom_domain::{Digest, PersonId, Timestamp};
+use strongroom_domain::{Digest, Timestamp, UserId};
 use strongroom_service::state::StateError;
 use utoipa::ToSchema;
 use uuid::Uuid;
@@ -15,7 +15,7 @@ use webauthn_rs::prelude::{
 use super::SignIn;
 use crate::failure::Failure;
 
-/// How long a person has to use their passkey, in seconds.
+/// How long a user has to use their passkey, in seconds.
 const OPEN_S: u64 = 5 * 60;
 /// Each ceremony is filled up to a multiple of this, because its length would show whether somebody has the name.
 const BLOCK_BYTES: usize = 8192;
@@ -43,22 +43,22 @@ pub struct NewPasskeyQuestion {
     pub passkey: CreationChallengeResponse,
 }
 
-/// A person who creates their first passkey after an invitation.
+/// A user who creates their first passkey after an invitation.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Invited {
     pub(super) invitation: Digest,
-    pub(super) person: PersonId,
+    pub(super) user: UserId,
     pub(super) name: String,
 }
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum Ceremony {
-    /// An invited person creates a passkey.
+    /// An invited user creates a passkey.
     Enrol { invited: Invited, state: PasskeyRegistration },
-    /// A person proves who they are. For a name without a passkey the state is invented.
-    Prove { person: PersonId, state: PasskeyAuthentication },
-    /// A person who is signed in adds a passkey.
-    AddPasskey { person: PersonId, state: PasskeyRegistration },
+    /// A user proves who they are. For a name without a passkey the state is invented.
+    Prove { user: UserId, state: PasskeyAuthentication },
+    /// A user who is signed in adds a passkey.
+    AddPasskey { user: UserId, state: PasskeyRegistration },
 }
 
 /// A ceremony that can be answered.

@@ -1,10 +1,10 @@
-//! Signs people in with an invitation, and lets them create their first passkey. A quorum or the initial approvers have
+//! Signs users in with an invitation, and lets them create their first passkey. A quorum or the initial approvers have
 //! recorded the invitation's hash. It works until it has enrolled a passkey.
 
 use std::net::IpAddr;
 
 use strongroom_credentials::Invitation;
-use strongroom_domain::{Digest, PersonId, Timestamp};
+use strongroom_domain::{Digest, Timestamp, UserId};
 use strongroom_service::state::StateError;
 use strongroom_store::Change;
 use webauthn_rs::prelude::RegisterPublicKeyCredential;
@@ -15,12 +15,12 @@ use super::{
     entry::normalized_name,
     recovery_code,
 };
-use crate::access::{Account, Credentials, Method, People, SignedIn};
+use crate::access::{Account, Credentials, Method, SignedIn, Users};
 use crate::failure::Failure;
 
 pub struct Enrolled {
     pub signed_in: SignedIn,
-    /// The person must write them down, because nobody can read them again.
+    /// The user must write them down, because nobody can read them again.
     pub recovery_codes: Vec<String>,
 }
 
@@ -35,40 +35,40 @@ fn require_name(name: &str) -> Result<(), Failure> {
 }
 
 impl SignIn {
-    /// Begins a session in which the person can read, and create their passkey.
+    /// Begins a session in which the user can read, and create their passkey.
     pub async fn by_invitation(&self, text: &str, from: IpAddr) -> Result<SignedIn, Failure> {
         let invitation = Invitation::read(text.trim()).ok_or(Failure::InvitationRefused)?;
         let invitation = invitation.hash(self.program);
         let now = self.now();
-        let person = self.invited(&invitation)?;
+        let user = self.invited(&invitation)?;
         let begin = |credentials: &mut Credentials| {
             require_unused(credentials, &invitation)?;
             let method = Method::Invitation;
             let invitation = Some(invitation);
-            Ok::<_, Failure>(credentials.begin_session(person, method, invitation, from, now))
+            Ok::<_, Failure>(credentials.begin_session(user, method, invitation, from, now))
         };
-        let signed_in = self.people.change(person, now, begin).await?;
-        tracing::info!(%person, session = %signed_in.session.id, %from, "signed in with an invitation");
+        let signed_in = self.users.change(user, now, begin).await?;
+        tracing::info!(%user, session = %signed_in.session.id, %from, "signed in with an invitation");
         Ok(signed_in)
     }
 
-    /// Asks the browser to create the invited person's passkey.
+    /// Asks the browser to create the invited user's passkey.
     pub async fn begin_enrolment(
         &self,
         current: &CurrentSession,
         name: &str,
     ) -> Result<NewPasskeyQuestion, Failure> {
         let invitation = current.session.invitation.ok_or(Failure::InvitationRefused)?;
-        let person = self.invited(&invitation)?;
+        let user = self.invited(&invitation)?;
         let name = normalized_name(name);
         require_name(&name)?;
-        // Only the passkey claims it, but the person should learn now if somebody else has it.
-        self.claim_name(person, &name).await?;
-        let invited = Invited { invitation, person, name: name.clone() };
-        self.begin_registration(person, &name, &[], |state| Ceremony::Enrol { invited, state })
+        // Only the passkey claims it, but the user should learn now if somebody else has it.
+        self.claim_name(user, &name).await?;
+        let invited = Invited { invitation, user, name: name.clone() };
+        self.begin_registration(user, &name, &[], |state| Ceremony::Enrol { invited, state })
     }
 
-    /// Creates the account with its first passkey, and signs the person in anew. The invitation never works again.
+    /// Creates the account with its first passkey, and signs the user in anew. The invitation never works again.
     pub async fn finish_enrolment(
         &self,
         current: &CurrentSession,
@@ -81,19 +81,19 @@ impl SignIn {
             return Err(Failure::InvitationRefused);
         };
         // The governance configuration may have changed since `begin_enrolment`.
-        let person = self.invited(&invited.invitation)?;
-        if current.session.invitation != Some(invited.invitation) || person != invited.person {
+        let user = self.invited(&invited.invitation)?;
+        if current.session.invitation != Some(invited.invitation) || user != invited.user {
             return Err(Failure::InvitationRefused);
         }
         let passkey = self.finish_registration(credential, &state)?;
-        let (recovery_codes, hashes) = recovery_code::generate_ten(person);
+        let (recovery_codes, hashes) = recovery_code::generate_ten(user);
         let account = Account::new(invited.name.clone(), passkey, hashes);
         let signed_in = self.enrol(&invited, &account, from).await?;
-        tracing::info!(%person, %from, "an invited person created their passkey");
+        tracing::info!(%user, %from, "an invited user created their passkey");
         Ok(Enrolled { signed_in, recovery_codes })
     }
 
-    /// Replaces the person's account, and ends everything that was begun with the old one, because a new invitation
+    /// Replaces the user's account, and ends everything that was begun with the old one, because a new invitation
     /// replaces lost or stolen passkeys.
     async fn enrol(
         &self,
@@ -101,72 +101,68 @@ impl SignIn {
         account: &Account,
         from: IpAddr,
     ) -> Result<SignedIn, Failure> {
-        let person = invited.person;
+        let user = invited.user;
         let now = self.now();
         loop {
-            let loaded = self.people.0.get::<Credentials>(&People::key(person)).await?;
+            let loaded = self.users.0.get::<Credentials>(&Users::key(user)).await?;
             let mut credentials =
                 loaded.as_ref().map(|loaded| loaded.value.clone()).unwrap_or_default();
             require_unused(&credentials, &invited.invitation)?;
             credentials.used_invitations.insert(invited.invitation);
-            let mut changes = self.claim_name(person, &account.name).await?;
-            // The first account replaces nothing, so the person's older tokens stay valid.
+            let mut changes = self.claim_name(user, &account.name).await?;
+            // The first account replaces nothing, so the user's older tokens stay valid.
             if let Some(old) = credentials.account.replace(account.clone()) {
-                changes.extend(self.tokens.revoke_all(person, now).await?);
+                changes.extend(self.tokens.revoke_all(user, now).await?);
                 if old.name != account.name {
                     changes.extend(self.free_name(&old.name).await?);
                 }
             }
             credentials.end_sessions(|_| true);
-            let signed_in = credentials.begin_session(person, Method::Passkey, None, from, now);
-            changes.push(self.people.0.store(
-                &People::key(person),
-                loaded.as_ref(),
-                &credentials,
-            )?);
+            let signed_in = credentials.begin_session(user, Method::Passkey, None, from, now);
+            changes.push(self.users.0.store(&Users::key(user), loaded.as_ref(), &credentials)?);
             // All or nothing: if another request was faster, everything is decided anew.
-            if self.people.0.write(changes).await? {
+            if self.users.0.write(changes).await? {
                 return Ok(signed_in);
             }
         }
     }
 
-    /// The change that gives the person this name. Fails if somebody else has it.
-    async fn claim_name(&self, person: PersonId, name: &str) -> Result<Vec<Change>, Failure> {
+    /// The change that gives the user this name. Fails if somebody else has it.
+    async fn claim_name(&self, user: UserId, name: &str) -> Result<Vec<Change>, Failure> {
         let key = self.name_key(name)?;
-        match self.people.0.get::<PersonId>(&key).await? {
-            Some(owner) if owner.value == person => Ok(vec![owner.keep()]),
+        match self.users.0.get::<UserId>(&key).await? {
+            Some(owner) if owner.value == user => Ok(vec![owner.keep()]),
             Some(_) => {
                 let reason = "somebody else has this name: choose another one";
                 Err(Failure::Malformed(reason.to_owned()))
             }
-            None => Ok(vec![self.people.0.create(&key, &person)?]),
+            None => Ok(vec![self.users.0.create(&key, &user)?]),
         }
     }
 
     async fn free_name(&self, name: &str) -> Result<Option<Change>, Failure> {
-        let owner = self.people.0.get::<PersonId>(&self.name_key(name)?).await?;
+        let owner = self.users.0.get::<UserId>(&self.name_key(name)?).await?;
         Ok(owner.map(|owner| owner.delete()))
     }
 
-    fn invited(&self, invitation: &Digest) -> Result<PersonId, Failure> {
+    fn invited(&self, invitation: &Digest) -> Result<UserId, Failure> {
         self.governance.invited(invitation).ok_or(Failure::InvitationRefused)
     }
 }
 
 /// Ends all invitations of the governance configuration, because nobody knows any more which were used. Otherwise whoever has somebody's
-/// old one could create that person's passkey.
+/// old one could create that user's passkey.
 pub(super) async fn end_invitations(
-    people: &People,
+    users: &Users,
     governance: &GovernanceView,
     now: Timestamp,
 ) -> Result<(), StateError> {
-    for (person, invitation) in governance.invitations() {
+    for (user, invitation) in governance.invitations() {
         let end = |credentials: &mut Credentials| {
             credentials.used_invitations.insert(invitation);
             Ok::<_, StateError>(())
         };
-        people.change(person, now, end).await?;
+        users.change(user, now, end).await?;
     }
     tracing::error!(
         "the server's state is lost, with all passkeys and tokens, so no earlier invitation works any more: issue \

@@ -1,9 +1,9 @@
-//! Signs people in with a passkey or a recovery code. A name without an account gets the same answers, so nobody can
+//! Signs users in with a passkey or a recovery code. A name without an account gets the same answers, so nobody can
 //! find out names.
 
 use std::net::IpAddr;
 
-use strongroom_domain::PersonId;
+use strongroom_domain::UserId;
 use webauthn_rs::prelude::PublicKeyCredential;
 
 use super::{PasskeyQuestion, SignIn, recovery_code};
@@ -20,11 +20,11 @@ impl SignIn {
     /// Asks the browser for one of the name's passkeys.
     pub async fn begin_passkey(&self, name: &str) -> Result<PasskeyQuestion, Failure> {
         let name = normalized_name(name);
-        let person = self.person_named(&name).await?;
-        let account = self.people.get(person).await?.account.filter(|account| account.name == name);
+        let user = self.user_named(&name).await?;
+        let account = self.users.get(user).await?.account.filter(|account| account.name == name);
         // Invented for every name, so that names without a passkey take the same time.
         let made_up = self.made_up_passkeys(&name)?;
-        self.begin_authentication(person, &account.map_or(made_up, |account| account.passkeys()))
+        self.begin_authentication(user, &account.map_or(made_up, |account| account.passkeys()))
     }
 
     pub async fn finish_passkey(
@@ -34,16 +34,16 @@ impl SignIn {
         from: IpAddr,
     ) -> Result<SignedIn, Failure> {
         let now = self.now();
-        let begin = |person, credentials: &mut Credentials| {
-            Ok(credentials.begin_session(person, Method::Passkey, None, from, now))
+        let begin = |user, credentials: &mut Credentials| {
+            Ok(credentials.begin_session(user, Method::Passkey, None, from, now))
         };
         let signed_in = self.prove(ceremony, credential, begin).await?;
         let session = &signed_in.session;
-        tracing::info!(person = %session.person, session = %session.id, %from, "signed in");
+        tracing::info!(user = %session.user, session = %session.id, %from, "signed in");
         Ok(signed_in)
     }
 
-    /// Wrong codes lock nothing, because nobody can guess 80 random bits. A lock would let strangers keep people out.
+    /// Wrong codes lock nothing, because nobody can guess 80 random bits. A lock would let strangers keep users out.
     pub async fn by_recovery_code(
         &self,
         name: &str,
@@ -52,23 +52,23 @@ impl SignIn {
     ) -> Result<SignedIn, Failure> {
         let name = normalized_name(name);
         let now = self.now();
-        let person = self.person_named(&name).await?;
-        let hash = recovery_code::hash(person, code);
+        let user = self.user_named(&name).await?;
+        let hash = recovery_code::hash(user, code);
         let begin = |credentials: &mut Credentials| {
             let account = credentials.account.as_mut().filter(|account| account.name == name);
             let is_right = account
                 .zip(hash)
                 .is_some_and(|(account, hash)| account.recovery_codes.remove(&hash));
-            if !is_right || self.governance.roles(person).is_none() {
+            if !is_right || self.governance.roles(user).is_none() {
                 return Err(Failure::SignInRefused);
             }
-            Ok(credentials.begin_session(person, Method::RecoveryCode, None, from, now))
+            Ok(credentials.begin_session(user, Method::RecoveryCode, None, from, now))
         };
-        let signed_in = self.people.change(person, now, begin).await;
+        let signed_in = self.users.change(user, now, begin).await;
         if signed_in.is_ok() {
-            tracing::warn!(%person, %from, "somebody signed in with a recovery code");
+            tracing::warn!(%user, %from, "somebody signed in with a recovery code");
         } else {
-            // The log gets only a pseudonym, because a name is personal, and people type secrets into the wrong
+            // The log gets only a pseudonym, because a name is personal, and users type secrets into the wrong
             // field.
             let name = hex::encode(self.pseudonym("log", &name)?.get(..8).unwrap_or_default());
             tracing::warn!(name, %from, "signing in failed");
@@ -77,8 +77,8 @@ impl SignIn {
     }
 
     /// [`NOBODY`] if nobody has the name.
-    async fn person_named(&self, name: &str) -> Result<PersonId, Failure> {
-        let owner = self.people.0.get::<PersonId>(&self.name_key(name)?).await?;
+    async fn user_named(&self, name: &str) -> Result<UserId, Failure> {
+        let owner = self.users.0.get::<UserId>(&self.name_key(name)?).await?;
         Ok(owner.map_or(NOBODY, |owner| owner.value))
     }
 
@@ -89,4 +89,4 @@ impl SignIn {
 }
 
 /// The id for names without an account. Nobody has it.
-const NOBODY: PersonId = PersonId(uuid::Uuid::nil());
+const NOBODY: UserId = UserId(uuid::Uuid::nil());

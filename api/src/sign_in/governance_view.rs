@@ -1,10 +1,10 @@
-//! Reads people and machines in the governance configuration, for each request again. So a change of the governance configuration counts from the next
+//! Reads users and machines in the governance configuration, for each request again. So a change of the governance configuration counts from the next
 //! request on.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use strongroom_domain::{
-    Digest, PersonId, State,
+    Digest, State, UserId,
     governance::{Role, ServiceAccount},
 };
 
@@ -27,42 +27,40 @@ impl GovernanceView {
         result
     }
 
-    pub fn people(&self) -> Vec<PersonId> {
-        let people = |state: &State| {
-            let people = &state.governance.in_force().ok()?.people;
-            Some(people.keys().copied().collect())
+    pub fn users(&self) -> Vec<UserId> {
+        let users = |state: &State| {
+            let users = &state.governance.in_force().ok()?.users;
+            Some(users.keys().copied().collect())
         };
-        self.read(people).unwrap_or_default()
+        self.read(users).unwrap_or_default()
     }
 
-    /// `None`: the governance configuration doesn't contain this person.
-    pub fn roles(&self, person: PersonId) -> Option<BTreeSet<Role>> {
-        self.read(|state| {
-            Some(state.governance.in_force().ok()?.people.get(&person)?.roles.clone())
-        })
+    /// `None`: the governance configuration doesn't contain this user.
+    pub fn roles(&self, user: UserId) -> Option<BTreeSet<Role>> {
+        self.read(|state| Some(state.governance.in_force().ok()?.users.get(&user)?.roles.clone()))
     }
 
     /// Everybody's newest invitation.
-    pub fn invitations(&self) -> Vec<(PersonId, Digest)> {
+    pub fn invitations(&self) -> Vec<(UserId, Digest)> {
         let invitations = |state: &State| {
-            let people = state.governance.in_force().ok()?.people.values();
-            Some(people.filter_map(|person| Some((person.id, person.invitation?))).collect())
+            let users = state.governance.in_force().ok()?.users.values();
+            Some(users.filter_map(|user| Some((user.id, user.invitation?))).collect())
         };
         self.read(invitations).unwrap_or_default()
     }
 
-    /// Returns the invited person. Callers hash what they received, so the time that this takes says
+    /// Returns the invited user. Callers hash what they received, so the time that this takes says
     /// nothing about other invitations.
-    pub fn invited(&self, hash: &Digest) -> Option<PersonId> {
+    pub fn invited(&self, hash: &Digest) -> Option<UserId> {
         self.read(|state| {
-            let people = &state.governance.in_force().ok()?.people;
-            let invited = people.values().find(|person| person.invitation.as_ref() == Some(hash));
-            invited.map(|person| person.id)
+            let users = &state.governance.in_force().ok()?.users;
+            let invited = users.values().find(|user| user.invitation.as_ref() == Some(hash));
+            invited.map(|user| user.id)
         })
     }
 
     /// `None`: the governance configuration doesn't contain this machine.
-    pub fn machine(&self, id: PersonId) -> Option<ServiceAccount> {
+    pub fn machine(&self, id: UserId) -> Option<ServiceAccount> {
         self.read(|state| state.governance.in_force().ok()?.machines.get(&id).cloned())
     }
 }

@@ -1,4 +1,4 @@
-//! How people and machines show who they are: invitations, passkeys, recovery codes, sessions, API tokens and
+//! How users and machines show who they are: invitations, passkeys, recovery codes, sessions, API tokens and
 //! signed requests. The governance configuration says what they may do.
 
 mod callers;
@@ -31,10 +31,10 @@ use strongroom_domain::Timestamp;
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::state::{ServerState, StateError};
 
-use crate::access::{ApiTokens, Nonces, People, Session};
+use crate::access::{ApiTokens, Nonces, Session, Users};
 use crate::{caller::STEP_UP_S, config::SignInConfig, failure::Failure};
 
-/// Why people can't sign in. The server doesn't start.
+/// Why users can't sign in. The server doesn't start.
 #[derive(Debug, thiserror::Error)]
 pub enum SignInError {
     #[error(transparent)]
@@ -63,7 +63,7 @@ pub struct SignIn {
     program: ServiceKind,
     site: Arc<Site>,
     governance: GovernanceView,
-    people: People,
+    users: Users,
     tokens: ApiTokens,
     nonces: Arc<Nonces>,
     /// The key for pseudonyms of names, from which passkeys are invented, too.
@@ -99,10 +99,10 @@ impl SignIn {
         let SignInParts { program, state, sealer, governance, clock, has_served } = parts;
         let site = Self::main_site(program, config, listens)?;
         let proxies = config.trusted_proxies.clone().unwrap_or_default();
-        let people = People(state.clone());
+        let users = Users(state.clone());
         // The state is new until the secret for names is created below. So after a crash, this is done again.
         if has_served && state.is_new().await? {
-            enrolment::end_invitations(&people, &governance, clock()).await?;
+            enrolment::end_invitations(&users, &governance, clock()).await?;
         }
         Ok(Self {
             program,
@@ -110,7 +110,7 @@ impl SignIn {
             governance,
             nonces: Arc::new(Nonces::new(clock())),
             names_secret: Arc::new(state.secret("names").await?),
-            people,
+            users,
             tokens: ApiTokens(state),
             nobodys_key: passkey::nobodys_key(),
             sealer,
@@ -132,7 +132,7 @@ impl SignIn {
         Ok(site)
     }
 
-    /// The same people and passkeys at another address of the server.
+    /// The same users and passkeys at another address of the server.
     pub fn at_other_address(
         &self,
         origin: Option<&str>,

@@ -10,7 +10,7 @@ use p256::ecdsa::SigningKey;
 use rand::rngs::OsRng;
 use serde_json::{Value, json};
 use strongroom_commands::worker::{Job, Next, StepError, Wait};
-use strongroom_domain::{PersonId, governance::Role};
+use strongroom_domain::{UserId, governance::Role};
 use webauthn_rs::prelude::{
     Passkey, PasskeyRegistration, PublicKeyCredential, RegisterPublicKeyCredential, WebauthnError,
 };
@@ -33,14 +33,14 @@ impl SignIn {
     /// Asks the browser to create a passkey. `ceremony` says what happens with it.
     pub(super) fn begin_registration(
         &self,
-        person: PersonId,
+        user: UserId,
         name: &str,
         existing: &[Passkey],
         ceremony: impl FnOnce(PasskeyRegistration) -> Ceremony,
     ) -> Result<NewPasskeyQuestion, Failure> {
         let existing = existing.iter().map(|passkey| passkey.cred_id().clone()).collect();
         let begun =
-            self.site.webauthn.start_passkey_registration(person.0, name, name, Some(existing));
+            self.site.webauthn.start_passkey_registration(user.0, name, name, Some(existing));
         let (passkey, state) = begun.map_err(|error| unavailable(&error))?;
         Ok(NewPasskeyQuestion { ceremony: self.begin_ceremony(ceremony(state))?, passkey })
     }
@@ -58,7 +58,7 @@ impl SignIn {
 
     pub(super) fn begin_authentication(
         &self,
-        person: PersonId,
+        user: UserId,
         passkeys: &[Passkey],
     ) -> Result<PasskeyQuestion, Failure> {
         let begun = self.site.webauthn.start_passkey_authentication(passkeys);
@@ -68,7 +68,7 @@ impl SignIn {
             // Invented passkeys have none.
             allowed.transports = None;
         }
-        let ceremony = self.begin_ceremony(Ceremony::Prove { person, state })?;
+        let ceremony = self.begin_ceremony(Ceremony::Prove { user, state })?;
         Ok(PasskeyQuestion { ceremony, passkey: request })
     }
 
@@ -88,16 +88,16 @@ impl SignIn {
         Ok(passkeys)
     }
 
-    /// Verifies the proof of a passkey, and changes the credentials of its person. Each proof is accepted once, by one
+    /// Verifies the proof of a passkey, and changes the credentials of its user. Each proof is accepted once, by one
     /// server: otherwise somebody who has read a request could send it again.
     pub(super) async fn prove<T>(
         &self,
         ceremony: &str,
         credential: &PublicKeyCredential,
-        mut change: impl FnMut(PersonId, &mut Credentials) -> Result<T, Failure>,
+        mut change: impl FnMut(UserId, &mut Credentials) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let now = self.now();
-        let Some(OpenCeremony { id, until, ceremony: Ceremony::Prove { person, state } }) =
+        let Some(OpenCeremony { id, until, ceremony: Ceremony::Prove { user, state } }) =
             self.open_ceremony(ceremony)
         else {
             return Err(Failure::SignInRefused);
@@ -107,21 +107,21 @@ impl SignIn {
             Ok(authentication) => authentication,
             Err(WebauthnError::CredentialPossibleCompromise) => {
                 // The signature is right, but the counter is old.
-                tracing::warn!(%person, "a passkey may have been copied, because its counter went back");
+                tracing::warn!(%user, "a passkey may have been copied, because its counter went back");
                 let mark = |credentials: &mut Credentials| {
                     let own = own_passkey(credentials, &credential.raw_id);
                     own.map(|own| own.may_be_copied = true).ok_or(Failure::SignInRefused)
                 };
-                self.people.change(person, now, mark).await?;
+                self.users.change(user, now, mark).await?;
                 return Err(Failure::SignInRefused);
             }
             Err(error) => {
-                tracing::info!(%person, %error, "refused a passkey");
+                tracing::info!(%user, %error, "refused a passkey");
                 return Err(Failure::SignInRefused);
             }
         };
-        // People who left the governance configuration can still have passkeys.
-        self.governance.roles(person).ok_or(Failure::SignInRefused)?;
+        // Users who left the governance configuration can still have passkeys.
+        self.governance.roles(user).ok_or(Failure::SignInRefused)?;
         // One change, so that no proof has an effect without being remembered as used.
         let accept = |credentials: &mut Credentials| {
             // A new invitation may have replaced the passkey meanwhile.
@@ -131,9 +131,9 @@ impl SignIn {
             if !credentials.accept_proof(id, until, now) {
                 return Err(Failure::SignInRefused);
             }
-            change(person, credentials)
+            change(user, credentials)
         };
-        self.people.change(person, now, accept).await
+        self.users.change(user, now, accept).await
     }
 }
 
@@ -174,30 +174,30 @@ fn unavailable(error: &WebauthnError) -> Failure {
     Failure::Unavailable(format!("passkeys can't be used now: {error}"))
 }
 
-/// Raises an alarm for each person whose passkey may have been copied (WebAuthn Level 3, section 6.1.1).
-/// It ends when a new invitation replaces the passkeys, or when the person leaves.
+/// Raises an alarm for each user whose passkey may have been copied (WebAuthn Level 3, section 6.1.1).
+/// It ends when a new invitation replaces the passkeys, or when the user leaves.
 pub struct CopiedPasskeys(pub Arc<SignIn>);
 
 impl Job for CopiedPasskeys {
     const NAME: &'static str = "copied-passkeys";
-    type Item = PersonId;
+    type Item = UserId;
     type Scratch = ();
 
-    fn items(&self) -> Vec<PersonId> {
-        self.0.governance.people()
+    fn items(&self) -> Vec<UserId> {
+        self.0.governance.users()
     }
 
-    async fn step(&self, person: &PersonId, (): &mut ()) -> Result<Next, StepError> {
-        if self.0.governance.roles(*person).is_none() {
+    async fn step(&self, user: &UserId, (): &mut ()) -> Result<Next, StepError> {
+        if self.0.governance.roles(*user).is_none() {
             return Ok(Next::Done);
         }
-        let credentials = self.0.people.get(*person).await?;
+        let credentials = self.0.users.get(*user).await?;
         let mut passkeys = credentials.account.iter().flat_map(|account| &account.passkeys);
         if !passkeys.any(|own| own.may_be_copied) {
             return Ok(Next::Done);
         }
-        let reason = "this person's passkey may have been copied, because its counter went back";
-        let action = "ask the person whether they signed in, and propose a new invitation for them. It replaces their passkeys and ends their sessions";
+        let reason = "this user's passkey may have been copied, because its counter went back";
+        let action = "ask the user whether they signed in, and propose a new invitation for them. It replaces their passkeys and ends their sessions";
         Ok(Next::Wait(Wait::new(reason).alarm(Role::Administrator, action)))
     }
 }
@@ -232,7 +232,7 @@ mod tests {
         };
         let listens = "127.0.0.1:3008".parse().unwrap();
         let sign_in = SignIn::open(&SignInConfig::default(), listens, parts).await.unwrap();
-        let person = PersonId(Uuid::from_u128(1));
+        let user = UserId(Uuid::from_u128(1));
         let passkey = made_up(&[1; 32], &sign_in.nobodys_key).unwrap();
         let enrol = |credentials: &mut Credentials| {
             let mut account = Account::new("ada".to_owned(), passkey.clone(), BTreeSet::new());
@@ -240,8 +240,8 @@ mod tests {
             credentials.account = Some(account);
             Ok::<_, StateError>(())
         };
-        sign_in.people.change(person, sign_in.now(), enrol).await.unwrap();
+        sign_in.users.change(user, sign_in.now(), enrol).await.unwrap();
         let job = CopiedPasskeys(Arc::new(sign_in));
-        assert_eq!(job.step(&person, &mut ()).await, Ok(Next::Done));
+        assert_eq!(job.step(&user, &mut ()).await, Ok(Next::Done));
     }
 }

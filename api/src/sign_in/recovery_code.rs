@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use rand::{RngCore as _, rngs::OsRng};
-use strongroom_domain::{Digest, PersonId};
+use strongroom_domain::{Digest, UserId};
 use zeroize::Zeroizing;
 
 /// Crockford's base 32: without I, L, O and U.
@@ -26,15 +26,15 @@ fn generate() -> String {
     text
 }
 
-/// Returns new codes, which the person writes down, and their hashes.
-pub(super) fn generate_ten(person: PersonId) -> (Vec<String>, BTreeSet<Digest>) {
+/// Returns new codes, which the user writes down, and their hashes.
+pub(super) fn generate_ten(user: UserId) -> (Vec<String>, BTreeSet<Digest>) {
     let codes: Vec<_> = (0..10).map(|_| generate()).collect();
-    let hashes = codes.iter().filter_map(|code| hash(person, code)).collect();
+    let hashes = codes.iter().filter_map(|code| hash(user, code)).collect();
     (codes, hashes)
 }
 
 /// Accepts lower case, spaces, and characters that look alike. `None`: this can't be a code.
-pub(super) fn hash(person: PersonId, typed: &str) -> Option<Digest> {
+pub(super) fn hash(user: UserId, typed: &str) -> Option<Digest> {
     let mut digits = Zeroizing::new(String::with_capacity(LENGTH));
     for letter in typed.chars().filter(|letter| !matches!(letter, '-' | ' ')) {
         let letter = match letter.to_ascii_uppercase() {
@@ -50,37 +50,37 @@ pub(super) fn hash(person: PersonId, typed: &str) -> Option<Digest> {
     if digits.len() != LENGTH {
         return None;
     }
-    Some(Digest::tagged("strongroom/recovery-code/v1", &[&person.to_string(), &digits]))
+    Some(Digest::tagged("strongroom/recovery-code/v1", &[&user.to_string(), &digits]))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{PersonId, generate_ten, hash};
+    use super::{UserId, generate_ten, hash};
 
-    fn person(number: u128) -> PersonId {
-        PersonId(uuid::Uuid::from_u128(number))
+    fn user(number: u128) -> UserId {
+        UserId(uuid::Uuid::from_u128(number))
     }
 
     /// Ten different codes are created.
     #[test]
     fn recovery_codes_are_read_however_they_are_typed() {
-        let (codes, hashes) = generate_ten(person(1));
+        let (codes, hashes) = generate_ten(user(1));
         assert_eq!(hashes.len(), 10);
         for code in codes {
-            let kept = hash(person(1), &code).unwrap();
+            let kept = hash(user(1), &code).unwrap();
             assert!(hashes.contains(&kept));
             assert_eq!(code.len(), 19);
             for typed in
                 [code.clone(), code.to_lowercase(), code.replace('-', " "), code.replace('0', "o")]
             {
-                assert_eq!(hash(person(1), &typed), Some(kept));
+                assert_eq!(hash(user(1), &typed), Some(kept));
             }
-            assert_ne!(hash(person(2), &code), Some(kept));
+            assert_ne!(hash(user(2), &code), Some(kept));
         }
         for wrong in
             ["", "0123", "0123-4567-89AB-CDEF-0", "U123-4567-89AB-CDEF", "é123-4567-89AB-CDE"]
         {
-            assert!(hash(person(1), wrong).is_none(), "{wrong}");
+            assert!(hash(user(1), wrong).is_none(), "{wrong}");
         }
     }
 }

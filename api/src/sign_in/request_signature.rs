@@ -7,7 +7,7 @@ use axum::http::{HeaderMap, HeaderName, Method, Uri};
 use ed25519_dalek::{Signature, VerifyingKey};
 use sfv::{BareItem, Dictionary, FieldType as _, InnerList, ListEntry, Parser};
 use sha2::{Digest as _, Sha256, Sha512};
-use strongroom_domain::{PersonId, Timestamp};
+use strongroom_domain::{Timestamp, UserId};
 
 /// The longest time for which a signature can be valid, in seconds. The server must remember its nonce for so long.
 pub const MAX_S: u64 = 60;
@@ -22,7 +22,7 @@ pub const SIGNATURE: &str = "signature";
 pub struct ClaimedSignature {
     input: InnerList,
     signature: [u8; 64],
-    pub machine: PersonId,
+    pub machine: UserId,
     /// The machine must not have used it before.
     pub nonce: String,
     pub created: Timestamp,

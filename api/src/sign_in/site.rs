@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use axum::http::{HeaderMap, HeaderValue, header};
 use strongroom_credentials::{SecretId, ServiceKind};
-use strongroom_domain::PersonId;
+use strongroom_domain::UserId;
 use webauthn_rs::{Webauthn, WebauthnBuilder, prelude::Url};
 
 use crate::access::SignedIn;
@@ -25,7 +25,7 @@ pub struct SiteError {
 /// What a browser sent.
 pub struct Cookie {
     /// Where to look for the session. It can be false until the session is found there.
-    pub person: PersonId,
+    pub user: UserId,
     pub secret: SecretId,
 }
 
@@ -48,7 +48,7 @@ impl Site {
         Self::open(program, origin, listens, None)
     }
 
-    /// Another address of the server, where people use the same passkeys.
+    /// Another address of the server, where users use the same passkeys.
     pub fn at_other_address(
         &self,
         origin: Option<&str>,
@@ -92,7 +92,7 @@ impl Site {
         let passkey_host = main_origin.host_str().unwrap_or(host);
         if main_origin.scheme() != origin.scheme() || !is_at_or_below(host, passkey_host) {
             let reason = format!(
-                "people's passkeys work only at {}, with any port, and at hosts below it",
+                "users' passkeys work only at {}, with any port, and at hosts below it",
                 main_origin.origin().ascii_serialization()
             );
             return Err(refuse(&reason));
@@ -111,7 +111,7 @@ impl Site {
         SiteError { origin: self.origin_text.clone(), reason: reason.to_owned() }
     }
 
-    /// Refuses a host where another program serves people, and hosts below it, where its sections can be. Browsers send a
+    /// Refuses a host where another program serves users, and hosts below it, where its sections can be. Browsers send a
     /// host's cookies to all its ports, so each program would get the sessions of the other one.
     pub fn require_other_host(&self, program: &str) -> Result<(), SiteError> {
         let other = program.parse::<Url>().ok();
@@ -136,7 +136,7 @@ impl Site {
         self.origin.scheme()
     }
 
-    /// `__Host-` binds a cookie to this host, but needs TLS. On `localhost`, people can use both programs at once.
+    /// `__Host-` binds a cookie to this host, but needs TLS. On `localhost`, users can use both programs at once.
     pub fn cookie_name(&self) -> &'static str {
         match (self.program, self.secure) {
             (_, true) => "__Host-strongroom",
@@ -148,7 +148,7 @@ impl Site {
     /// Returns the value of `Set-Cookie`. `None` deletes the cookie.
     pub fn cookie(&self, signed_in: Option<&SignedIn>) -> String {
         let value = signed_in
-            .map(|SignedIn { secret, session }| format!("{}.{}", session.person, secret.expose()));
+            .map(|SignedIn { secret, session }| format!("{}.{}", session.user, secret.expose()));
         let age = if value.is_none() { "; Max-Age=0" } else { "" };
         let value = value.unwrap_or_default();
         let secure = if self.secure { "; Secure" } else { "" };
@@ -166,8 +166,8 @@ impl Site {
             .filter(|(name, _)| *name == self.cookie_name());
         match (cookies.next(), cookies.next()) {
             (Some((_, value)), None) => {
-                let (person, secret) = value.split_once('.')?;
-                Some(Cookie { person: person.parse().ok()?, secret: SecretId::read(secret)? })
+                let (user, secret) = value.split_once('.')?;
+                Some(Cookie { user: user.parse().ok()?, secret: SecretId::read(secret)? })
             }
             _ => None,
         }
@@ -281,9 +281,9 @@ mod tests {
     fn a_request_with_two_session_cookies_has_no_session() {
         let site = site(None).unwrap();
         let id = SecretId::generate();
-        let person = "0193a5b0-0000-4000-8000-000000000001";
+        let user = "0193a5b0-0000-4000-8000-000000000001";
         let mut headers = HeaderMap::new();
-        let cookie = |secret: &str| format!("a=b; strongroom={person}.{secret}").parse().unwrap();
+        let cookie = |secret: &str| format!("a=b; strongroom={user}.{secret}").parse().unwrap();
         headers.append(header::COOKIE, cookie(id.expose()));
         assert_eq!(site.presented(&headers).unwrap().secret.hash(), id.hash());
         headers.append(header::COOKIE, cookie(&"0".repeat(64)));

@@ -1,10 +1,10 @@
-//! Lets a person prove again who they are, and change how they sign in. The session then gets a new
+//! Lets a user prove again who they are, and change how they sign in. The session then gets a new
 //! secret, so a stolen old one is useless. A ceremony here is an exchange with a passkey that has begun. The browser
 //! keeps it as an encrypted text, and sends it back to finish it.
 
 use std::net::IpAddr;
 
-use strongroom_domain::{ErrorCode, PersonId, Refusal};
+use strongroom_domain::{ErrorCode, Refusal, UserId};
 use webauthn_rs::prelude::{PublicKeyCredential, RegisterPublicKeyCredential};
 
 use super::{
@@ -22,7 +22,7 @@ impl SignIn {
         current: &CurrentSession,
     ) -> Result<PasskeyQuestion, Failure> {
         let account = self.account(current).await?;
-        self.begin_authentication(current.session.person, &account.passkeys())
+        self.begin_authentication(current.session.user, &account.passkeys())
     }
 
     /// Returns the session with a new secret.
@@ -34,13 +34,13 @@ impl SignIn {
         from: IpAddr,
     ) -> Result<SignedIn, Failure> {
         let now = self.now();
-        // Another person's proof finds only that person's sessions.
+        // Another user's proof finds only that user's sessions.
         let step_up = |_, credentials: &mut Credentials| {
             credentials.step_up(&current.secret, from, now).ok_or(Failure::SignInRefused)
         };
         let signed_in = self.prove(ceremony, credential, step_up).await?;
         let session = &signed_in.session;
-        tracing::info!(person = %session.person, session = %session.id, %from, "stepped up");
+        tracing::info!(user = %session.user, session = %session.id, %from, "stepped up");
         Ok(signed_in)
     }
 
@@ -49,13 +49,13 @@ impl SignIn {
         current: &CurrentSession,
     ) -> Result<NewPasskeyQuestion, Failure> {
         self.require_recent_proof(current)?;
-        let person = current.session.person;
+        let user = current.session.user;
         let account = self.account(current).await?;
-        let ceremony = |state| Ceremony::AddPasskey { person, state };
-        self.begin_registration(person, &account.name, &account.passkeys(), ceremony)
+        let ceremony = |state| Ceremony::AddPasskey { user, state };
+        self.begin_registration(user, &account.name, &account.passkeys(), ceremony)
     }
 
-    /// Returns the session with a new secret. It is stepped up, because the person could now sign in with the
+    /// Returns the session with a new secret. It is stepped up, because the user could now sign in with the
     /// passkey, too.
     pub async fn finish_adding_passkey(
         &self,
@@ -65,13 +65,13 @@ impl SignIn {
         from: IpAddr,
     ) -> Result<SignedIn, Failure> {
         self.require_recent_proof(current)?;
-        let person = current.session.person;
+        let user = current.session.user;
         let now = self.now();
         let open = self.open_ceremony(ceremony).ok_or(Failure::SignInRefused)?;
-        let Ceremony::AddPasskey { person: owner, state } = open.ceremony else {
+        let Ceremony::AddPasskey { user: owner, state } = open.ceremony else {
             return Err(Failure::SignInRefused);
         };
-        if owner != person {
+        if owner != user {
             return Err(Failure::SignInRefused);
         }
         let passkey = self.finish_registration(credential, &state)?;
@@ -86,8 +86,8 @@ impl SignIn {
             account.passkeys.push(OwnPasskey { passkey: passkey.clone(), may_be_copied: false });
             Ok(signed_in)
         };
-        let signed_in = self.people.change(person, now, add).await?;
-        tracing::info!(%person, session = %signed_in.session.id, "added a passkey");
+        let signed_in = self.users.change(user, now, add).await?;
+        tracing::info!(%user, session = %signed_in.session.id, "added a passkey");
         Ok(signed_in)
     }
 
@@ -96,39 +96,39 @@ impl SignIn {
         &self,
         current: &CurrentSession,
     ) -> Result<Vec<String>, Failure> {
-        let person = current.session.person;
+        let user = current.session.user;
         let now = self.now();
         if !current.stepped_up(now) {
             return Err(Failure::StepUpNeeded);
         }
-        let (codes, hashes) = recovery_code::generate_ten(person);
+        let (codes, hashes) = recovery_code::generate_ten(user);
         let replace = |credentials: &mut Credentials| {
             credentials.session(&current.secret, now).ok_or(Failure::Unauthenticated)?;
             let account = credentials.account.as_mut().ok_or(Failure::Unauthenticated)?;
             account.recovery_codes.clone_from(&hashes);
             Ok::<_, Failure>(())
         };
-        self.people.change(person, now, replace).await?;
-        tracing::info!(%person, session = %current.session.id, "created recovery codes");
+        self.users.change(user, now, replace).await?;
+        tracing::info!(%user, session = %current.session.id, "created recovery codes");
         Ok(codes)
     }
 
-    /// Returns the person's sessions, newest first.
-    pub async fn sessions(&self, person: PersonId) -> Result<Vec<Session>, Failure> {
-        Ok(self.people.get(person).await?.sessions(self.now()))
+    /// Returns the user's sessions, newest first.
+    pub async fn sessions(&self, user: UserId) -> Result<Vec<Session>, Failure> {
+        Ok(self.users.get(user).await?.sessions(self.now()))
     }
 
-    /// Ends the sessions of this person for which `should_end` is true, and returns how many there were.
+    /// Ends the sessions of this user for which `should_end` is true, and returns how many there were.
     pub async fn end_sessions(
         &self,
-        person: PersonId,
+        user: UserId,
         should_end: impl Fn(&Session) -> bool,
     ) -> Result<usize, Failure> {
         let end = |credentials: &mut Credentials| Ok(credentials.end_sessions(&should_end));
-        self.people.change(person, self.now(), end).await
+        self.users.change(user, self.now(), end).await
     }
 
-    /// Also allows people who have just signed in with a recovery code, because they need a new passkey.
+    /// Also allows users who have just signed in with a recovery code, because they need a new passkey.
     fn require_recent_proof(&self, current: &CurrentSession) -> Result<(), Failure> {
         let session = &current.session;
         let recovering = session.method == Method::RecoveryCode
@@ -140,13 +140,13 @@ impl SignIn {
         }
     }
 
-    /// Sessions by invitation have none: the person's older account belongs to whoever has its passkeys.
+    /// Sessions by invitation have none: the user's older account belongs to whoever has its passkeys.
     async fn account(&self, current: &CurrentSession) -> Result<Account, Failure> {
         if current.session.invitation.is_some() {
             let reason = "until you have created a passkey, you can only read";
             return Err(Refusal::new(ErrorCode::RoleMissing, reason).into());
         }
-        let credentials = self.people.get(current.session.person).await?;
+        let credentials = self.users.get(current.session.user).await?;
         credentials.account.ok_or(Failure::Unauthenticated)
     }
 }

@@ -44,7 +44,7 @@ pub enum NodeError {
         method: String,
         reason: String,
     },
-    /// The node belongs to another network than configured. A person must correct the
+    /// The node belongs to another network than configured. A human must correct the
     /// configuration.
     #[error("node {node} is on the wrong chain: expected {expected}, it is on {actual}")]
     WrongChain {

@@ -23,7 +23,7 @@ pub(crate) fn units(digits: &str) -> Option<u128> {
 /// `logged` has each amount that left the payer, and whether the payee got it.
 ///
 /// A contract may keep a part of the amount as its fee. One that takes another amount, or gives it to others only, is
-/// an error: people must look at it.
+/// an error: users must look at it.
 pub(crate) fn has_moved(
     expected: Amount,
     logged: impl Iterator<Item = (Amount, bool)>,

@@ -16,7 +16,7 @@ use bitcoin::{
 use std::convert::Infallible;
 use strongroom_domain::Address;
 
-/// The prefixes of segwit addresses on our networks and on those that people confuse with them.
+/// The prefixes of segwit addresses on our networks and on those that users confuse with them.
 const KNOWN_HRPS: [&str; 8] = ["bcrt", "bc", "tb", "rltc", "tltc", "ltc", "ltcmweb", "tmweb"];
 
 /// Taproot output keys by their internal keys.

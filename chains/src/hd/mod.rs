@@ -1,4 +1,4 @@
-//! Coin types (SLIP-44), the public key at an address's path, and this path as people read it. Private
+//! Coin types (SLIP-44), the public key at an address's path, and this path as humans read it. Private
 //! keys are derived in `strongroom_secrets::hd`.
 
 use crate::{

@@ -64,7 +64,7 @@ fn new_invoice(currency: Currency, millisatoshis: Option<u64>, node: u8) -> Stri
     signed.unwrap().to_string()
 }
 
-/// A wallet for which people have approved this invoice.
+/// A wallet for which users have approved this invoice.
 fn approved(text: &str) -> ApprovedWithdrawal {
     let mut withdrawal = ApprovedWithdrawal::on(NETWORK);
     let invoice = invoice::parse(NETWORK, text.to_owned()).unwrap();

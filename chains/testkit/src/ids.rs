@@ -1,7 +1,7 @@
 //! The scenario's IDs. Tests refer to deposits, transfers and signers by a number `n`.
 
 use strongroom_domain::{
-    AccountId, Asset, DepositId, KeyId, Network, PersonId, ProposalId, SignerId, TransferId,
+    AccountId, Asset, DepositId, KeyId, Network, ProposalId, SignerId, TransferId, UserId,
     WalletId,
     key::{CeremonyPlan, Protocol},
 };
@@ -9,7 +9,7 @@ use strongroom_domain_testkit::{commands::txid, names::label};
 use uuid::Uuid;
 
 /// The security officer.
-pub const SECURITY_OFFICER: PersonId = PersonId(Uuid::from_u128(5));
+pub const SECURITY_OFFICER: UserId = UserId(Uuid::from_u128(5));
 
 /// The Litecoin wallet, which has UTXOs and a 2-of-3 MPC key.
 pub const LTC: TestWallet = TestWallet { network: Network::LITECOIN_REGTEST, id: 0x20 };

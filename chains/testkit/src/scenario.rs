@@ -7,7 +7,7 @@ use crate::{
     witnesses::witness_secret,
 };
 use strongroom_domain::{
-    Branch, Bytes, Command, Intent, PersonId,
+    Branch, Bytes, Command, Intent, UserId,
     governance::{Enrolment, GovernanceConfig, Role},
     key::{Proven, RoundPublished},
     policy::Policy,
@@ -18,8 +18,8 @@ use strongroom_domain_testkit::{
     TestLedger,
     builders::confirm_key,
     genesis::{
-        allowlisted, genesis_command, governance_for, link, person, policy_for, quorum,
-        simulated_signer,
+        allowlisted, genesis_command, governance_for, link, policy_for, quorum, simulated_signer,
+        user,
     },
     names::{ANN, BEN, CAT, CLIENT, INITIATOR, LOG, key_of, label, public},
 };
@@ -100,15 +100,15 @@ fn pinned_governance([ltc, eth]: &[WalletKeys; 2]) -> GovernanceConfig {
         link: link(&witness_secret(n)),
         ..simulated_signer(n)
     });
-    let mut people = vec![
-        person(INITIATOR, &[Role::Initiator], &[]),
-        person(SECURITY_OFFICER, &[Role::Officer], &[]),
+    let mut users = vec![
+        user(INITIATOR, &[Role::Initiator], &[]),
+        user(SECURITY_OFFICER, &[Role::Officer], &[]),
     ];
-    people.extend([ANN, BEN, CAT].map(|id| person(id, &[Role::Approver], &["board"])));
-    people.push(person(PersonId(Uuid::from_u128(0xad)), &[Role::Administrator], &[]));
+    users.extend([ANN, BEN, CAT].map(|id| user(id, &[Role::Approver], &["board"])));
+    users.push(user(UserId(Uuid::from_u128(0xad)), &[Role::Administrator], &[]));
     GovernanceConfig {
         name: label("house"),
-        people,
+        users,
         ..governance_for(LOG, signers.collect(), policy)
     }
 }
@@ -117,14 +117,14 @@ fn create_wallets(mut ledger: TestLedger, [ltc, eth]: &[WalletKeys; 2]) -> TestL
     for (ids, keys) in [(LTC, ltc), (ETH, eth)] {
         create_key(&mut ledger, ids, keys);
         let (account, asset) = (ids.account(), ids.asset());
-        ledger.run(Command::OpenAccount { account, client: CLIENT, asset, person: INITIATOR });
+        ledger.run(Command::OpenAccount { account, client: CLIENT, asset, user: INITIATOR });
         let (wallet, network, key) = (ids.wallet(), ids.network, ids.key());
         ledger.run(Command::CreateWallet {
             wallet,
             network,
             key,
             tier: Tier::Hot,
-            person: INITIATOR,
+            user: INITIATOR,
         });
         ledger.derive_address(ids, Branch::Deposit, 0, keys.deposit.clone()).unwrap();
     }

@@ -3,9 +3,9 @@
 use crate::ids::{ETH, EXTERNAL_ID, LTC, ORDER, TestWallet, signer, transfer, transfer_proposal};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, Date, ErrorCode,
-    Event, Intent, PersonId, ProposalId, Refusal,
+    Event, Intent, ProposalId, Refusal, UserId,
     deposit::{DepositOrigin, DepositSeen},
-    governance::{PeopleChange, Role, ServiceAccount},
+    governance::{Role, ServiceAccount, UserChange},
     policy::{Label, Policy},
     proposal::{BookTransfer, Subject},
     signer::{ProgramReport, SignerBuild},
@@ -34,7 +34,7 @@ pub trait Steps {
     /// The policy in force, with the next version number.
     fn next_policy(&self) -> Policy;
     /// Records `who`'s vote.
-    fn cast_vote(&mut self, proposal: ProposalId, who: PersonId, vote: Answer) -> Outcome;
+    fn cast_vote(&mut self, proposal: ProposalId, who: UserId, vote: Answer) -> Outcome;
     /// Opens a proposal with this ID, and lets a quorum approve it.
     fn try_pass(&mut self, proposal: ProposalId, subject: Subject) -> Outcome;
     /// Like [`Self::try_pass`], with a new ID, for a proposal that must succeed.
@@ -42,7 +42,7 @@ pub trait Steps {
     /// Approves and enacts a policy.
     fn pass_policy(&mut self, policy: Policy);
     /// Enrolls a service account for 30 days. Its key is [`key_of`] its ID.
-    fn enroll_service_account(&mut self, id: PersonId, role: Role, scope: Option<Label>);
+    fn enroll_service_account(&mut self, id: UserId, role: Role, scope: Option<Label>);
     /// Records the build that signer `n` reports, with an optional remote attestation.
     fn report_build(&mut self, n: u8, running: SignerBuild, enclave: Option<Bytes>);
     /// Records an address. A deposit address belongs to the client's account.
@@ -105,7 +105,7 @@ impl Steps for TestLedger {
         Policy { version: policy.version + 1, ..policy }
     }
 
-    fn cast_vote(&mut self, proposal: ProposalId, who: PersonId, vote: Answer) -> Outcome {
+    fn cast_vote(&mut self, proposal: ProposalId, who: UserId, vote: Answer) -> Outcome {
         self.execute(self.answer(proposal, who, vote))
     }
 
@@ -129,8 +129,8 @@ impl Steps for TestLedger {
         self.run(Command::EnactPolicy { proposal });
     }
 
-    fn enroll_service_account(&mut self, id: PersonId, role: Role, scope: Option<Label>) {
-        self.pass_proposal(Subject::People(PeopleChange::EnrolMachine(ServiceAccount {
+    fn enroll_service_account(&mut self, id: UserId, role: Role, scope: Option<Label>) {
+        self.pass_proposal(Subject::Users(UserChange::EnrolMachine(ServiceAccount {
             id,
             key: public(&key_of(id.0)),
             roles: [role].into(),
@@ -162,7 +162,7 @@ impl Steps for TestLedger {
     fn open_for_another_client(&mut self, n: u8) -> AccountId {
         let account = AccountId(Uuid::from_u128(0xc000 + u128::from(n)));
         let client = ClientId(Uuid::from_u128(0xd000 + u128::from(n)));
-        self.run(Command::OpenAccount { account, client, asset: LTC.asset(), person: INITIATOR });
+        self.run(Command::OpenAccount { account, client, asset: LTC.asset(), user: INITIATOR });
         account
     }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, Result};
 use serde::Deserialize;
 use strongroom_domain::{
-    AccountId, Address, Amount, Asset, ClientId, Intent, Network, PersonId, Timestamp, TransferId,
+    AccountId, Address, Amount, Asset, ClientId, Intent, Network, Timestamp, TransferId, UserId,
     WalletId,
     call::{Call, Function},
     clearance::ScreeningCheck,
@@ -26,7 +26,7 @@ use super::{require_schema, within};
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(crate) struct Examples {
     schema: u32,
-    /// How many people are in each group.
+    /// How many users are in each group.
     #[serde(default)]
     groups: BTreeMap<Label, u8>,
     #[serde(default, rename = "example")]
@@ -51,7 +51,7 @@ struct Example {
     client: Option<ClientId>,
     /// The client's.
     class: Option<Label>,
-    initiator: Option<PersonId>,
+    initiator: Option<UserId>,
     /// Default: Monday, 2026-11-23, at noon.
     at: Option<Timestamp>,
     /// How long the destination has been on the allowlist. Default: since the log began.
@@ -116,10 +116,10 @@ impl Examples {
     }
 }
 
-/// Invents people, so that each group has the given size. Nobody is in two of them.
+/// Invents users, so that each group has the given size. Nobody is in two of them.
 pub(crate) fn invent_groups(sizes: impl IntoIterator<Item = (Label, u8)>) -> Groups {
-    let mut people = (1..).map(|number| PersonId(Uuid::from_u128(number)));
-    let group = |(name, size): (Label, u8)| (name, people.by_ref().take(size.into()).collect());
+    let mut users = (1..).map(|number| UserId(Uuid::from_u128(number)));
+    let group = |(name, size): (Label, u8)| (name, users.by_ref().take(size.into()).collect());
     sizes.into_iter().map(group).collect()
 }
 
@@ -212,7 +212,7 @@ impl Example {
             class: self.class.as_ref(),
             wallet_tier: self.wallet_tier.unwrap_or(Tier::Hot),
             at,
-            // The newest price counts, and people ask for the transfer, not the server.
+            // The newest price counts, and users ask for the transfer, not the server.
             priced: None,
             refills: None,
             facts: PolicyContext {
@@ -228,8 +228,8 @@ impl Example {
         Ok(policy.evaluate(&case))
     }
 
-    fn initiator(&self) -> PersonId {
-        self.initiator.unwrap_or(PersonId(Uuid::nil()))
+    fn initiator(&self) -> UserId {
+        self.initiator.unwrap_or(UserId(Uuid::nil()))
     }
 
     fn client(&self) -> ClientId {

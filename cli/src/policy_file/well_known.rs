@@ -20,7 +20,7 @@ struct File {
 }
 
 /// Finds tokens of a policy that have the name of a well-known one and another contract, or its contract and other
-/// decimals. With those, people would approve another amount than they read.
+/// decimals. With those, users would approve another amount than they read.
 pub(crate) fn imitations(policy: &Policy) -> Result<Vec<LintFinding>> {
     let file: File = toml::from_str(WELL_KNOWN)?;
     let mut findings = Vec::new();

@@ -30,7 +30,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Actor, Command, ErrorCode, PersonId, ProposalId, Refusal, State, Timestamp, proposal_context,
+    Actor, Command, ErrorCode, ProposalId, Refusal, State, Timestamp, UserId, proposal_context,
     statement::{self, Answer},
 };
 use strongroom_store::{AppendLog, Position, ReadError};
@@ -128,7 +128,7 @@ impl Bus {
         &self,
         proposal: ProposalId,
         answer: Answer,
-        approver: PersonId,
+        approver: UserId,
     ) -> Result<String, Refusal> {
         let durable = self.0.log.head().position;
         self.read(|state| {

@@ -3,7 +3,7 @@
 //!
 //! If a holder was restarted, it has lost its part of the protocol's state, so the server tries the
 //! change again under a new epoch. If a holder doesn't respond for too long, the change fails.
-//! Payments then continue with the old shares, and people can request a change that drops the
+//! Payments then continue with the old shares, and users can request a change that drops the
 //! holder.
 
 use super::{Ceremonies, drive::NewShares, next::Stop};
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 /// Tries of one change, each with a new epoch, before it fails.
 const MAX_TRIES: u32 = 20;
 
-/// How long people have to restore a share from its backup.
+/// How long users have to restore a share from its backup.
 const RESTORE_TIMEOUT: Duration = Duration::from_hours(24);
 
 /// The tries of a key's current change.
@@ -75,7 +75,7 @@ impl Ceremonies {
     }
 
     /// How long a change waits for a holder. A signer that joins without helpers gets its share from a backup, which
-    /// people must restore first. That takes much longer than a restart.
+    /// users must restore first. That takes much longer than a restart.
     const fn holder_timeout(&self, change: &ShareChange) -> Duration {
         if change.request.joining.is_some() && change.request.helpers.is_empty() {
             RESTORE_TIMEOUT

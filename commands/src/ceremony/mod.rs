@@ -3,7 +3,7 @@
 //!
 //! The log is the broadcast channel: every holder reads the others' broadcasts there, so that all
 //! see the same. If a holder is restarted, it has lost its part of the protocol's state, so the
-//! ceremony fails and people can request a new one. The server waits for a holder that can't be
+//! ceremony fails and users can request a new one. The server waits for a holder that can't be
 //! reached until the approval expires.
 
 mod change;

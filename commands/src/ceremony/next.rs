@@ -77,7 +77,7 @@ impl Stop {
     }
 }
 
-/// Returns the more severe one. Joins two reasons to wait, so that people see every missing holder.
+/// Returns the more severe one. Joins two reasons to wait, so that users see every missing holder.
 pub(super) fn more_severe(first: Option<Stop>, second: Stop) -> Stop {
     match (first, second) {
         (Some(Stop::Wait(first)), Stop::Wait(second)) => Stop::Wait(format!("{first}; {second}")),

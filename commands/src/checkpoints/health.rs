@@ -1,4 +1,4 @@
-//! How well publishing checkpoints works, for metrics and people.
+//! How well publishing checkpoints works, for metrics and humans.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -45,7 +45,7 @@ pub enum CosignOutcome {
     Unavailable(String),
     /// The witness doesn't cosign, for a reason that says nothing about the log.
     Refused(String),
-    /// The witness has another history of this log. A person must find out why.
+    /// The witness has another history of this log. A human must find out why.
     Fork(String),
 }
 

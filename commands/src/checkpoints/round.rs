@@ -130,7 +130,7 @@ impl Draft {
     /// Asks a witness for signature lines, which aren't verified yet. Asks once more if it wants a proof from another
     /// size.
     async fn ask(&self, name: &str) -> Result<String, Silence> {
-        // A witness without an address counts as silent, so that people notice.
+        // A witness without an address counts as silent, so that users notice.
         let tracked = self.shared.witnesses.iter().find(|tracked| tracked.witness.name() == name);
         let no_address = || "the server's configuration has no address for it".to_owned();
         let TrackedWitness { witness, last_size } = tracked.ok_or_else(no_address)?;

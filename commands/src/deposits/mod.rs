@@ -121,7 +121,7 @@ impl Job for Blocks {
     ) -> Result<Next, StepError> {
         let Some(node) = self.nodes.node(*network) else { return Ok(Next::Done) };
         let reader = Reader { blocks: self, network: *network, node: node.as_ref() };
-        // No network is ever set aside, because a person may repair the node at any time.
+        // No network is ever set aside, because a human may repair the node at any time.
         match reader.step(memory).await {
             Err(StepError::Failed(reason)) => Err(StepError::Unavailable(reason)),
             result => result,
@@ -144,7 +144,7 @@ fn is_recorded(state: &State, network: Network, place: &str, height: u64) -> boo
         || state.may_have_forgotten(id, network, height)
 }
 
-/// Whether an open difference may include a new deposit of this block. Until people have decided about it, the domain
+/// Whether an open difference may include a new deposit of this block. Until users have decided about it, the domain
 /// refuses that deposit, so the block must be read again.
 fn is_disputed(
     state: &State,
@@ -442,7 +442,7 @@ impl Reader<'_> {
                     return Err(chain_changed());
                 }
                 Ok(block) => {
-                    // After a lost cursor, old blocks are read again, and people may be deciding about a difference
+                    // After a lost cursor, old blocks are read again, and users may be deciding about a difference
                     // that includes one of their payments.
                     let is_disputed = self.is_disputed(&block, &memory.index);
                     self.record_block(memory, &block).await?;

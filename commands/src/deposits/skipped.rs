@@ -1,6 +1,6 @@
 //! Blocks that are read later, so that none of them stops a network: those that the node can't give, although it gives
 //! others, and disputed ones. A disputed block has a deposit that reconciliation may have found first, as a difference
-//! between the log and the chain. Until people have decided about the difference, the domain refuses the deposit,
+//! between the log and the chain. Until users have decided about the difference, the domain refuses the deposit,
 //! because it could be credited twice.
 
 use crate::worker::after;
@@ -25,7 +25,7 @@ pub struct Skipped(BTreeMap<u64, Tries>);
 struct Tries {
     first: Timestamp,
     last: Timestamp,
-    /// The node has the block, and people must decide about a difference first.
+    /// The node has the block, and users must decide about a difference first.
     is_disputed: bool,
 }
 

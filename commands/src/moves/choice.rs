@@ -75,7 +75,7 @@ pub(super) fn max_coins(holding: &ActiveWallet, key: &ActiveKey) -> usize {
 }
 
 /// Whether a payment could need more UTXOs than a transaction can spend. Always false for
-/// cosigners' wallets, because people would have to sign for joining UTXOs.
+/// cosigners' wallets, because users would have to sign for joining UTXOs.
 pub(super) fn has_too_many_coins(holding: &ActiveWallet, coins: &UtxoSet, key: &ActiveKey) -> bool {
     key.plan.protocol.scheme() != KeyScheme::Multisig && coins.free.len() > max_coins(holding, key)
 }

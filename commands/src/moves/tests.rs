@@ -7,7 +7,7 @@ use super::{
 };
 use std::cell::Cell;
 use strongroom_domain::{
-    AccountId, Bytes, DepositId, Event, KeyId, LogId, PersonId, ProposalId, SignerId, Token,
+    AccountId, Bytes, DepositId, Event, KeyId, LogId, ProposalId, SignerId, Token, UserId,
     governance::{GovernanceEvent, Initialized},
     key::{Activated, CeremonyApproved, CeremonyPlan, CeremonyRequested, KeyEvent, Protocol},
     policy::{GasStation, MaxBalance},
@@ -23,7 +23,7 @@ const OLD: WalletId = WalletId(Uuid::from_u128(1));
 const NEW: WalletId = WalletId(Uuid::from_u128(2));
 const KEY: KeyId = KeyId(Uuid::from_u128(3));
 const SWEEP: TransferId = TransferId(Uuid::from_u128(4));
-const INITIATOR: PersonId = PersonId(Uuid::from_u128(5));
+const INITIATOR: UserId = UserId(Uuid::from_u128(5));
 const PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(6));
 
 fn put(state: &mut State, stream: Stream, event: impl Into<Event>) {

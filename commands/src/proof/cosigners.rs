@@ -1,6 +1,6 @@
 //! Proofs of a multisig key. To show that the key can sign, every cosigner must give a partial
 //! signature, which the server verifies and records as soon as it arrives. The server asks the
-//! cosigners that are signers. People must import the signatures of other devices, which may take days.
+//! cosigners that are signers. Users must import the signatures of other devices, which may take days.
 //! A proof of reserves needs only as many signatures as a payment. A cosigner's *place* is that of its key in the
 //! wallet's descriptor.
 

@@ -23,7 +23,7 @@ use uuid::Uuid;
 pub(crate) enum Stop {
     /// Try again after a delay.
     Wait(String),
-    /// Only cosigners without a signer process are missing, so people must act.
+    /// Only cosigners without a signer process are missing, so users must act.
     Cosigners(String),
     Error(StepError),
 }

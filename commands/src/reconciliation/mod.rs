@@ -1,5 +1,5 @@
 //! Compares the log with the chains and the read model at intervals, and records every difference
-//! with an owner. It corrects nothing. A person explains a difference, or a quorum credits a client with it.
+//! with an owner. It corrects nothing. A user explains a difference, or a quorum credits a client with it.
 //!
 //! | compared | the log's side | the other side |
 //! |---|---|---|
@@ -32,7 +32,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Amount, Asset, Command, DifferenceId, Network, PersonId, State, Stream, Timestamp, Tokens,
+    Amount, Asset, Command, DifferenceId, Network, State, Stream, Timestamp, Tokens, UserId,
     WalletId,
     account::AccountTotals,
     deposit::BlockRef,
@@ -76,8 +76,8 @@ pub struct Reconciliation {
     pub bus: Bus,
     pub nodes: Arc<ChainNodes>,
     pub read_model: Arc<dyn ReadModel>,
-    /// The person who is responsible for new differences.
-    pub owner: PersonId,
+    /// The user who is responsible for new differences.
+    pub owner: UserId,
     /// Seconds between two comparisons.
     pub every_s: u64,
     pub last: LastComparison,
@@ -444,12 +444,12 @@ fn confirms(kind: &DifferenceKind, previous: Option<Gap>) -> bool {
 
 /// Returns the owner of a new difference. An officer or another user stands in if the configured one has left, because
 /// the difference could not be recorded otherwise.
-fn owner(state: &State, configured: PersonId) -> PersonId {
-    let people =
-        state.governance.in_force().into_iter().flat_map(|governance| governance.people.values());
-    let best = people
-        .max_by_key(|person| (person.id == configured, person.roles.contains(&Role::Officer)));
-    best.map_or(configured, |person| person.id)
+fn owner(state: &State, configured: UserId) -> UserId {
+    let users =
+        state.governance.in_force().into_iter().flat_map(|governance| governance.users.values());
+    let best =
+        users.max_by_key(|user| (user.id == configured, user.roles.contains(&Role::Officer)));
+    best.map_or(configured, |user| user.id)
 }
 
 /// Reduces a shortfall by what our own transactions have spent before the log booked it.

@@ -21,7 +21,7 @@ pub enum SignerCallError {
     /// The signer's answer doesn't follow our protocol.
     #[error("signer {signer} gave an answer that can't be read: {reason}")]
     Malformed { signer: SignerId, reason: String },
-    /// The signer has another log, or refuses ours, so it was not asked. A person must find out why.
+    /// The signer has another log, or refuses ours, so it was not asked. A human must find out why.
     #[error("signer {signer} holds another log: {reason}")]
     OtherLog { signer: SignerId, reason: String },
 }

@@ -160,7 +160,7 @@ impl Shared {
     }
 
     /// Marks the connection as ended, and drops all open requests. Keeps only the first reason, because the others
-    /// follow from it. People read it, so a library's link for programmers (`: https://docs…`) is removed.
+    /// follow from it. Users read it, so a library's link for programmers (`: https://docs…`) is removed.
     fn end(&self, mut reason: String) {
         reason.truncate(reason.find(": https://").unwrap_or(reason.len()));
         self.end_reason.send_if_modified(|end_reason| {

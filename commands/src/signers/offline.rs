@@ -64,7 +64,7 @@ impl Signers {
     }
 
     /// Ends a step in which these signers didn't do all that is needed: it is tried again soon, or
-    /// after a person has acted.
+    /// after a human has acted.
     pub(crate) fn missing(&self, reason: String, signers: &[SignerId]) -> Result<Next, StepError> {
         let unvisited = signers.iter().filter(|signer| self.needs_visit(**signer));
         let unvisited: Vec<_> = unvisited.map(ToString::to_string).collect();

@@ -25,7 +25,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) enum SignerConnection {
     Disconnected {
         reason: String,
-        /// What a person has to do, if the signer doesn't come back by itself.
+        /// What a human has to do, if the signer doesn't come back by itself.
         action: Option<&'static str>,
     },
     /// The signer has another log, or refuses ours. It gets no orders.

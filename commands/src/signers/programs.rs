@@ -12,7 +12,7 @@ use strongroom_domain::{
     signer::{ProgramReport, Reachability},
 };
 
-/// What an alarm about a program tells people to do.
+/// What an alarm about a program tells users to do.
 pub(crate) const ADMIT_OR_UPDATE: &str =
     "install an admitted program, or propose to admit this one (docs/operate/programs.md)";
 

@@ -51,10 +51,10 @@ enum SessionEnd {
     /// Try again.
     #[error("{0}")]
     Lost(String),
-    /// Try again, but a person has to do something first.
+    /// Try again, but a human has to do something first.
     #[error("{reason}")]
     Stuck { reason: String, action: &'static str },
-    /// A person must find out which log is right.
+    /// A human must find out which log is right.
     #[error("{0}")]
     OtherLog(String),
     #[error("our own log: {0}")]
@@ -446,7 +446,7 @@ mod tests {
     use strongroom_domain::Refusal;
 
     #[test]
-    fn an_alarm_says_what_a_person_must_do_for_a_signer() {
+    fn an_alarm_says_what_a_user_must_do_for_a_signer() {
         let refused = |rule| unexpected(&SignerResponse::Refused(Refusal::new(rule, "reason")));
         for (rule, expected) in [
             (ErrorCode::SignerVersion, "update the signer"),

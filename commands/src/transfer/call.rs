@@ -163,7 +163,7 @@ impl Transfers {
             if parts.is_empty() { "no tokens".to_owned() } else { parts.join(" and ") }
         };
         let reason = format!(
-            "the call took {}, but people approved {}",
+            "the call took {}, but users approved {}",
             describe(&taken),
             describe(&approved)
         );

@@ -1,5 +1,5 @@
 //! Multisig wallets: collects partial signatures until they are as many as the threshold, and puts them into the
-//! transaction. Some cosigners are our signers, which the server asks. To the others, people carry the transaction as a
+//! transaction. Some cosigners are our signers, which the server asks. To the others, users carry the transaction as a
 //! PSBT (BIP 174). These can also complete it without us and submit it, so the server looks for it on the chain. Only
 //! valid signatures of exactly the authorised transaction are accepted.
 //!
@@ -253,7 +253,7 @@ pub(super) async fn plan_multisig(
 
 impl Transfers {
     /// Asks the wallet's signers for their partial signatures, and records each before it asks others. So a crash loses
-    /// at most those of one round. People import the signatures of the other cosigners.
+    /// at most those of one round. Users import the signatures of the other cosigners.
     pub(super) async fn sign_multisig(
         &self,
         id: TransferId,

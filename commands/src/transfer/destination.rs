@@ -9,8 +9,8 @@ use strongroom_chains::{
     Estimate, Payer, Payment, PlanError, WalletContext, family, key_address, min_payment,
 };
 use strongroom_domain::{
-    Address, AddressPath, Amount, Command, ErrorCode, Event, Intent, Network, PersonId, Refusal,
-    State, Timestamp, WalletId, decide, judge,
+    Address, AddressPath, Amount, Command, ErrorCode, Event, Intent, Network, Refusal, State,
+    Timestamp, UserId, WalletId, decide, judge,
     policy::{PolicyRule, RuleEffect},
     transfer::{Requested, TransferEvent, TransferRequest},
     wallet::Funds,
@@ -52,7 +52,7 @@ pub async fn pays_contract(nodes: &ChainNodes, intent: &Intent) -> Result<bool, 
 /// approval. `request` is the command that asks for it. If the ledger or the policy refuses that, their own refusal
 /// counts, because the log records it.
 ///
-/// A payment is accepted while the node can't be asked: people need longer to approve it than a node to restart, and
+/// A payment is accepted while the node can't be asked: users need longer to approve it than a node to restart, and
 /// it is planned again before any signer hears of it.
 pub async fn check_payment(
     bus: &Bus,
@@ -77,7 +77,7 @@ pub async fn default_max_fee(
     bus: &Bus,
     nodes: &ChainNodes,
     intent: &Intent,
-    initiator: PersonId,
+    initiator: UserId,
 ) -> Amount {
     // The request is refused with this max fee too, and its refusal says what is really wrong.
     let smallest = Amount::new(1);
@@ -122,7 +122,7 @@ pub async fn default_max_fee(
 fn with_highest_max_fee(
     state: &State,
     intent: &Intent,
-    initiator: PersonId,
+    initiator: UserId,
     now: Timestamp,
 ) -> Option<TransferRequest> {
     let policy = &state.governance.in_force().ok()?.policy;
@@ -211,7 +211,7 @@ async fn try_plan(
     Ok(planned.map(|(planned, _)| planned.fee))
 }
 
-/// Tells the caller what to change. `None` if the payment may succeed once people have approved it.
+/// Tells the caller what to change. `None` if the payment may succeed once users have approved it.
 fn refusal(plan_error: PlanError) -> Option<Refusal> {
     let (rule, reason) = match plan_error {
         // Change, or funds that other transfers have reserved, can be there by then.

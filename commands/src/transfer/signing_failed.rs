@@ -100,7 +100,7 @@ pub enum NextAttempt {
     Authorise(Vec<SignerId>),
     /// Wait until enough signers can be reached.
     Wait(String),
-    /// Too many signers are quarantined or have refused, so only people can help.
+    /// Too many signers are quarantined or have refused, so only humans can help.
     Blocked(String),
     /// No signature exists, and too few signers will ever sign.
     Fail(String),

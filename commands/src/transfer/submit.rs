@@ -66,7 +66,7 @@ impl Transfers {
         }
     }
 
-    /// Waits with an alarm. The node is asked again regularly, but only a person can find out why it rejects a
+    /// Waits with an alarm. The node is asked again regularly, but only a human can find out why it rejects a
     /// transaction that the signers have checked.
     pub(super) async fn rejected(
         &self,

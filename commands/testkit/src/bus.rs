@@ -5,8 +5,8 @@ use strongroom_chains::{WalletContext, key_address};
 use strongroom_commands::{Bus, CommandError, Outcome, Request};
 use strongroom_domain::{
     AccountId, Actor, Address, AddressPath, Branch, Bytes, ClientId, Command, DepositId,
-    FundsModel, Intent, KeyId, LogId, Network, PersonId, ProposalId, SignatureKind, SignerId,
-    Timestamp, TransferId, WalletId,
+    FundsModel, Intent, KeyId, LogId, Network, ProposalId, SignatureKind, SignerId, Timestamp,
+    TransferId, UserId, WalletId,
     deposit::DepositSeen,
     governance::{Enrolment, Role},
     key::{CeremonyPlan, KeyScheme, Protocol},
@@ -52,9 +52,9 @@ pub trait BusExt {
     /// Appends a genesis entry with a new log ID. It has only the two approvers, and no security officer.
     async fn initialize_with(&self, signers: Vec<Enrolment>, policy: Policy) {
         let mut governance = governance_for(LogId(Uuid::now_v7()), signers, policy);
-        governance.people.retain(|user| ![CAT, DAN, OLA].contains(&user.id));
+        governance.users.retain(|user| ![CAT, DAN, OLA].contains(&user.id));
         // The quorum needs both approvers, so neither may be an initiator.
-        for user in governance.people.iter_mut().filter(|user| user.id != INITIATOR) {
+        for user in governance.users.iter_mut().filter(|user| user.id != INITIATOR) {
             user.roles.remove(&Role::Initiator);
         }
         self.run(genesis_command(governance)).await;
@@ -66,11 +66,11 @@ pub trait BusExt {
     }
 
     /// `who`'s approval. Asserts that it signs the message that the bus shows to approvers.
-    fn approval(&self, proposal: ProposalId, who: PersonId) -> Request {
+    fn approval(&self, proposal: ProposalId, who: UserId) -> Request {
         let shown = self.bus().statement(proposal, Answer::Approve, who).unwrap();
         self.bus().read(|state| {
             assert_eq!(shown, builders::approval_message(state, proposal, who, Answer::Approve));
-            Request::new(builders::vote(state, proposal, who, Answer::Approve), Actor::Person(who))
+            Request::new(builders::vote(state, proposal, who, Answer::Approve), Actor::User(who))
         })
     }
 
@@ -86,7 +86,7 @@ pub trait BusExt {
         let proposal = subject.proposal_id().unwrap_or_else(|| ProposalId(Uuid::now_v7()));
         let expires_at = self.bus().now().plus_seconds(3_600);
         let command = Command::Propose { proposal, subject, initiator: INITIATOR, expires_at };
-        self.bus().execute(Request::new(command, Actor::Person(INITIATOR))).await.unwrap();
+        self.bus().execute(Request::new(command, Actor::User(INITIATOR))).await.unwrap();
         self.approve(proposal).await;
         proposal
     }
@@ -148,7 +148,7 @@ pub trait BusExt {
     /// Creates a wallet, and an account with a deposit address in it.
     async fn create_wallet(&self, network: Network, key: KeyId, tier: Tier) -> TestWallet {
         let id = WalletId(Uuid::now_v7());
-        self.run(Command::CreateWallet { wallet: id, network, key, tier, person: INITIATOR }).await;
+        self.run(Command::CreateWallet { wallet: id, network, key, tier, user: INITIATOR }).await;
         let account = self.open_account(network).await;
         let address = self.next_address(id, Some(account)).await;
         TestWallet { id, network, account, address }
@@ -177,7 +177,7 @@ pub trait BusExt {
         let account = AccountId(Uuid::now_v7());
         let client = ClientId(Uuid::now_v7());
         let asset = network.native_asset();
-        self.run(Command::OpenAccount { account, client, asset, person: INITIATOR }).await;
+        self.run(Command::OpenAccount { account, client, asset, user: INITIATOR }).await;
         account
     }
 

@@ -1,4 +1,4 @@
-//! A person's approval key (Ed25519) in a directory, encrypted with the person's passphrase.
+//! A user's approval key (Ed25519) in a directory, encrypted with the user's passphrase.
 
 use std::path::Path;
 

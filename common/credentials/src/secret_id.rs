@@ -1,8 +1,8 @@
 //! The random secrets of sessions, tokens and invitations, with 256 bits. The server stores only their hashes, so nobody
 //! can sign in with what the server has stored.
 //!
-//! The governance configuration has one hash for a person's invitation, but custody server and compliance server accept different secrets.
-//! So whoever has stolen one of them can't sign in at the other with what people showed it.
+//! The governance configuration has one hash for a user's invitation, but custody server and compliance server accept different secrets.
+//! So whoever has stolen one of them can't sign in at the other with what users showed it.
 
 use rand::{RngCore as _, rngs::OsRng};
 use sha2::{Digest as _, Sha256};
@@ -48,14 +48,14 @@ impl SecretId {
     }
 }
 
-/// The programs where people sign in.
+/// The programs where users sign in.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ServiceKind {
     Custody,
     Compliance,
 }
 
-/// A person's invitation to one program.
+/// A user's invitation to one program.
 pub struct Invitation {
     secret: SecretId,
     /// The hash of the secret for the other program.

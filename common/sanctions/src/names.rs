@@ -309,7 +309,7 @@ impl Names {
         Self(file.entries.iter().flat_map(listed).collect())
     }
 
-    /// Returns the listed names that people must compare with this one. `min_per_cent` is the policy's
+    /// Returns the listed names that humans must compare with this one. `min_per_cent` is the policy's
     /// threshold, in per cent. Without both years of birth, the name alone counts.
     pub fn like(
         &self,

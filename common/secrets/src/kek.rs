@@ -172,7 +172,7 @@ struct DerivedKey {
     key: Arc<PassphraseKey>,
 }
 
-/// A passphrase that stands in for the [`DisposableKeys`] of a token or Vault. People know it, so nobody can
+/// A passphrase that stands in for the [`DisposableKeys`] of a token or Vault. Users know it, so nobody can
 /// destroy it.
 #[derive(Clone)]
 pub struct WrappingPassphrase {

@@ -1,4 +1,4 @@
-//! The terminal of a program: hides what people type, says how large it is, and may be closed while a
+//! The terminal of a program: hides what users type, says how large it is, and may be closed while a
 //! server runs.
 
 use std::{

@@ -180,14 +180,14 @@ fn a_data_directory_with_access_for_others_is_refused() {
 fn a_sealed_record_opens_only_with_its_context() {
     let home = tempdir().unwrap();
     let sealer = Sealer::create(home.path(), &secret("p")).unwrap();
-    let record = sealer.seal("person:1/password", b"the secret").unwrap();
+    let record = sealer.seal("user:1/password", b"the secret").unwrap();
     assert!(!record.windows(6).any(|window| window == b"secret"));
-    assert!(sealer.open_sealed("person:1/password", &record).unwrap() == secret("the secret"));
-    for context in ["person:2/password", "person:1/totp", ""] {
+    assert!(sealer.open_sealed("user:1/password", &record).unwrap() == secret("the secret"));
+    for context in ["user:2/password", "user:1/totp", ""] {
         let refused = sealer.open_sealed(context, &record);
         assert!(matches!(refused, Err(SealError::Refused { .. })));
     }
-    assert!(sealer.open_sealed("person:1/password", &record[1..]).is_err());
+    assert!(sealer.open_sealed("user:1/password", &record[1..]).is_err());
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! An alarm is open while a background job waits for something that only a person can do. This module lists the open
+//! An alarm is open while a background job waits for something that only a human can do. This module lists the open
 //! alarms, and tells webhooks when one opens or closes. The server's state stores when each was opened, so that the
 //! time stays the same after a restart, or when a standby takes over.
 
@@ -34,7 +34,7 @@ pub struct Alarm {
     pub reason: String,
     pub since: Timestamp,
     pub action: String,
-    /// The role of people who can do this.
+    /// The role of users who can do this.
     pub role: Role,
     /// The number of items that wait.
     pub items: usize,
@@ -98,7 +98,7 @@ impl AlarmBoard {
             let worker::Alarm { action, role, .. } = alarm;
             let key = (job.to_owned(), subject.clone());
             // After a restart, the worker knows only since when the item has waited again, so the earlier time counts.
-            // But if people must do something else now, it is another alarm.
+            // But if users must do something else now, it is another alarm.
             let same_alarm = stored.get(&key).filter(|earlier| earlier.action == action);
             let since = same_alarm.map_or(waiting_since, |same| same.since.min(waiting_since));
             let job = job.to_owned();
@@ -203,7 +203,7 @@ mod tests {
         ServerState::in_directory(directory, Arc::new(sealer.unwrap())).await.unwrap()
     }
 
-    /// A job whose only item waits for a person while the flag is set.
+    /// A job whose only item waits for a human while the flag is set.
     struct Blocked(Arc<AtomicBool>);
 
     impl Job for Blocked {
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_alarm_keeps_its_time_while_an_item_waits_for_a_person() {
+    async fn an_alarm_keeps_its_time_while_an_item_waits_for_a_user() {
         let folder = tempfile::tempdir().unwrap();
         let blocked = Arc::new(AtomicBool::new(true));
         let state = open_state(folder.path()).await;

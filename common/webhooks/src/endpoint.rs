@@ -31,7 +31,7 @@ pub struct WebhookConfig {
     /// The events to send, such as `transfer.confirmed`, or `transfer.*` for all of a kind. Default: all.
     #[serde(default)]
     pub events: Vec<String>,
-    /// With this, messages also contain the event's fields, with amounts, addresses and people's ids. Default: no.
+    /// With this, messages also contain the event's fields, with amounts, addresses and users' ids. Default: no.
     #[serde(default)]
     pub payload: bool,
     /// Whether the URL can be in a private network. Default: no.

@@ -9,7 +9,7 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-/// The fields of events that contain ids, but not of people. Only texts count, so an attempt's number isn't an id.
+/// The fields of events that contain ids, but not of users. Only texts count, so an attempt's number isn't an id.
 const IDS: [&str; 11] = [
     "account",
     "asset",

@@ -1,5 +1,5 @@
 //! The messages to webhooks, in `webhooks.db`: those that wait, those that were given up, and the newest delivered
-//! ones, which a person can send again. Those about events can be created again from the log. Each webhook has a
+//! ones, which a user can send again. Those about events can be created again from the log. Each webhook has a
 //! *cursor*, the position of the last entry whose messages are here.
 
 use std::{
@@ -19,7 +19,7 @@ pub enum Delivery {
     Waiting,
     /// The receiver answered with a status 2xx.
     Delivered,
-    /// All attempts failed. A person can send it again.
+    /// All attempts failed. A user can send it again.
     GivenUp,
 }
 
@@ -191,7 +191,7 @@ impl Outbox {
     }
 
     /// Returns the first position after `delivered` whose message waits. Earlier messages may wait again,
-    /// because a person has sent them again.
+    /// because a user has sent them again.
     pub fn first_waiting(&self, webhook: &str, delivered: u64) -> Result<Option<u64>, OutboxError> {
         let db = self.db();
         let mut statement = db.prepare_cached(FIRST_WAITING_POSITION)?;

@@ -162,7 +162,7 @@ pub struct Wait {
     pub reason: String,
     /// When to run the next step if nothing wakes the item earlier. `None` means in a minute.
     pub until: Option<Timestamp>,
-    /// Set if only a person can end the wait.
+    /// Set if only a human can end the wait.
     pub alarm: Option<Alarm>,
     /// The alarm opens only after the item's steps have asked for such a delayed alarm for this long.
     pub alarm_delay: Duration,
@@ -170,7 +170,7 @@ pub struct Wait {
     pub height: Option<u64>,
 }
 
-/// What a person has to do, and who can do it.
+/// What a human has to do, and who can do it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Alarm {
     pub action: String,
@@ -407,7 +407,7 @@ impl Wait {
         Self { height: Some(height), ..self }
     }
 
-    /// Raises an alarm, because only a person with this role can end the wait.
+    /// Raises an alarm, because only a human with this role can end the wait.
     #[must_use]
     pub fn alarm(self, role: Role, action: impl Into<String>) -> Self {
         Self { alarm: Some(Alarm { action: action.into(), role, shared: None }), ..self }

@@ -1,4 +1,4 @@
-// What makes sure that a person signs what the page shows. Never signs anything itself.
+// What makes sure that a user signs what the page shows. Never signs anything itself.
 
 // What no label can contain (`domain/src/policy/label.rs`), but for line ends.
 const HIDDEN = /(?![\n ])[\p{Cc}\p{Z}\p{Default_Ignorable_Code_Point}\u2800\ufff9-\ufffb]/u;
@@ -79,9 +79,9 @@ function checkWholeText(shown, lines, facts) {
   }
 }
 
-/// The SHA-256 of a text, if people can see all of its characters, and the server names the same hash.
+/// The SHA-256 of a text, if humans can see all of its characters, and the server names the same hash.
 async function digestOf(text, sha256) {
-  if (HIDDEN.test(text)) throw new Error("The text has characters that people can’t see, so nothing was signed.");
+  if (HIDDEN.test(text)) throw new Error("The text has characters that humans can’t see, so nothing was signed.");
   const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(text));
   const own = Array.from(new Uint8Array(digest), (byte) => byte.toString(16).padStart(2, "0")).join("");
   if (own !== sha256) refuse("the text on this page is not the one that the server asks you to sign");

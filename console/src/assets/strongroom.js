@@ -64,7 +64,7 @@ async function surely(work) {
 
 function signIn() {
   if (!$("#passkey")) return;
-  // Where the person wanted to go. It must be a path: `//` and `/\` begin the address of another site.
+  // Where the user wanted to go. It must be a path: `//` and `/\` begin the address of another site.
   const [, to] = /^\?to=(\/(?![/\\]).*)$/.exec(location.search) ?? [];
   if (to) $("#start").href = location.origin + to + location.hash;
   const go = () => location.assign($("#start").href);
@@ -74,7 +74,7 @@ function signIn() {
     await ask("/api/v1/sign-in/passkey/finish", { ceremony, credential });
     go();
   });
-  // The code works once, but the person may have to try again with their device.
+  // The code works once, but the user may have to try again with their device.
   let recovered;
   on($("form#recovery"), "Waiting for your device …", async (typed) => {
     recovered ??= await ask("/api/v1/sign-in/recovery-code", typed);
@@ -175,19 +175,19 @@ function passkey() {
   const once = crypto.randomUUID();
   let key;
   on(form, "Waiting for your device …", async ({ label }) => {
-    const { person, existing, proposes } = form.dataset;
+    const { user, existing, proposes } = form.dataset;
     key ??= await makeApprovalKey(label, JSON.parse(existing));
-    const change = { "add-key": { person, key } };
+    const change = { "add-key": { user, key } };
     $("#key").replaceChildren(...key.webauthn.key.match(/.{1,4}/g).map((four) => Object.assign(document.createElement("span"), { textContent: four })));
     $("#made").hidden = false;
-    const proposal = { subject: { people: change } };
+    const proposal = { subject: { users: change } };
     if (proposes) await surely(() => record("/api/v1/proposals", proposal, once));
-    else $("#key-link").textContent = `${location.origin}/people/${person}?${new URLSearchParams({ key: JSON.stringify(key) })}`;
+    else $("#key-link").textContent = `${location.origin}/users/${user}?${new URLSearchParams({ key: JSON.stringify(key) })}`;
     say("The key is made. It approves nothing before a quorum has agreed to it.", "good");
   });
 }
 
-/// Stores the name of a proposed person. If the server refuses it, the proposal is withdrawn, so the form can be sent again.
+/// Stores the name of a proposed user. If the server refuses it, the proposal is withdrawn, so the form can be sent again.
 async function nameInvited(proposal, contact) {
   try {
     await surely(() => act("POST", `/api/v1/approvals/${proposal}/contact`, contact));
@@ -197,7 +197,7 @@ async function nameInvited(proposal, contact) {
   }
 }
 
-/// Proposes a new person, or a new invitation for the form's `data-person`. The server gets only the invitation's hash.
+/// Proposes a new user, or a new invitation for the form's `data-user`. The server gets only the invitation's hash.
 function inviting() {
   const form = $("#invite");
   // After a lost answer, the next press sends the same proposal.
@@ -206,12 +206,12 @@ function inviting() {
   on(form, "Sending …", async () => {
     attempt ??= { id: crypto.randomUUID(), key: crypto.randomUUID(), ...(await makeInvitation()) };
     const { id, key, hash: invitation, custody, compliance } = attempt;
-    const { person } = form.dataset;
+    const { user } = form.dataset;
     const { name, email, roles, groups } = addFields({}, form);
-    const change = person ? { invite: { person, invitation } } : { enrol: { id, roles, groups, approval_keys: [], invitation } };
+    const change = user ? { invite: { user, invitation } } : { enrol: { id, roles, groups, approval_keys: [], invitation } };
     try {
-      const { proposal } = await surely(() => record("/api/v1/proposals", { subject: { people: change } }, key));
-      if (!person) await nameInvited(proposal, { name: name.trim(), email });
+      const { proposal } = await surely(() => record("/api/v1/proposals", { subject: { users: change } }, key));
+      if (!user) await nameInvited(proposal, { name: name.trim(), email });
     } catch (error) {
       // The proposal was refused or withdrawn, so the next press needs a new one.
       if (error instanceof Refused && error.status < 500) attempt = undefined;
@@ -232,7 +232,7 @@ async function addPasskey() {
   await act("POST", "/api/v1/passkeys/finish", { ceremony, credential: await make(passkey) });
 }
 
-/// What a person signs in with.
+/// What a user signs in with.
 function credentials() {
   on($("#another-passkey"), "Waiting for your device …", async () => {
     await surely(addPasskey);
@@ -349,7 +349,7 @@ function wall() {
   }, 30000);
 }
 
-/// Says that the log has newer entries than the page, which changes only when the person wants it.
+/// Says that the log has newer entries than the page, which changes only when the user wants it.
 function newer() {
   const place = $(".foot [data-entry]");
   if (!place) return;
@@ -430,7 +430,7 @@ function proven(entries) {
   ];
 }
 
-/// Verifies the receipts of the page, or those in a file that the person has chosen.
+/// Verifies the receipts of the page, or those in a file that the user has chosen.
 function verifying() {
   const form = $("form[data-receipts]");
   on(form, "Verifying …", async ({ receipts, policy }) => {

@@ -2,7 +2,7 @@
 //! balance. Until a transfer is paid or comes to nothing, a hold reserves what it may take.
 
 use crate::{
-    AccountId, Address, Amount, Asset, ClientId, DepositId, PersonId, ProposalId, TransferId,
+    AccountId, Address, Amount, Asset, ClientId, DepositId, ProposalId, TransferId, UserId,
     WalletId, event::events, policy::Label,
 };
 use serde::{Deserialize, Serialize};
@@ -56,7 +56,7 @@ events! {
 
     /// A supervisor asked for the client's name. The institution answers outside the log.
     pub struct NameRequested = "account.name-requested" {
-        pub person: PersonId,
+        pub user: UserId,
         /// For example a case number. No personal data, because the log is never erased.
         pub reason: String,
     }

@@ -1,5 +1,5 @@
-//! The keys with which people sign their answers to proposals, and the check of these signatures.
-//! People sign the text that they read, so every reader of the log can verify what was approved,
+//! The keys with which users sign their answers to proposals, and the check of these signatures.
+//! Users sign the text that they read, so every reader of the log can verify what was approved,
 //! and needn't trust the server.
 
 mod web_authn;
@@ -11,7 +11,7 @@ use crate::{Bytes, ErrorCode, Refusal, statement};
 use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier as _};
 use serde::{Deserialize, Serialize};
 
-/// A public key that the governance configuration enrols for a person. The private key can be in a file, in a
+/// A public key that the governance configuration enrols for a user. The private key can be in a file, in a
 /// PKCS#11 token or in an authenticator.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -40,7 +40,7 @@ pub enum ApprovalKey {
     },
 }
 
-/// The signature that proves a person's answer to a proposal. The person signs the statement, which is the
+/// The signature that proves a user's answer to a proposal. The user signs the statement, which is the
 /// text that they read.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]

@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 const TEXT: &str = "Strongroom approval statement, version 1\n\nI agree.\n";
 const RP: &str = "custody.example";
 const ORIGIN: &str = "https://approve.custody.example";
-/// The person was present and verified, and the passkey is backed up.
+/// The user was present and verified, and the passkey is backed up.
 const FLAGS: u8 = 0b0001_1101;
 
 fn secret() -> SigningKey {
@@ -104,9 +104,9 @@ fn client_data_that_differs_in_anything_is_refused() {
     assert!(!passkey().verify(TEXT, &asserted(authenticator_data(RP, FLAGS), &long)));
 }
 
-/// It must name the relying party, and have verified the person.
+/// It must name the relying party, and have verified the user.
 #[test]
-fn an_authenticator_must_confirm_the_relying_party_and_person() {
+fn an_authenticator_must_confirm_the_relying_party_and_user() {
     let with = |data| passkey().verify(TEXT, &asserted(data, &client_data()));
     assert!(!with(authenticator_data("evil.test", FLAGS)));
     assert!(!with(authenticator_data("approve.custody.example", FLAGS)));

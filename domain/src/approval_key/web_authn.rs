@@ -13,7 +13,7 @@ const MAX_CLIENT_DATA_BYTES: usize = 4_096;
 const MAX_CREDENTIAL_BYTES: usize = 1_023;
 /// As RFC 1035 §2.3.4 limits names.
 const MAX_HOST_BYTES: usize = 253;
-/// Flags of an assertion (§6.1): the person was present, and the authenticator verified them.
+/// Flags of an assertion (§6.1): the user was present, and the authenticator verified them.
 const PRESENT_AND_VERIFIED: u8 = 0b0000_0101;
 /// Attested credential data or extensions follow, although nobody asked for them.
 const MORE_FOLLOWS: u8 = 0b1100_0000;

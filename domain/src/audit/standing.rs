@@ -1,6 +1,6 @@
 //! Checks whether a signer may use its key for an attempt. The log's rules allowed the attempt when
 //! it was authorised. But since then, officers may have frozen or quarantined something, and
-//! people, keys or the policy may have changed. So everything is checked again by the present
+//! users, keys or the policy may have changed. So everything is checked again by the present
 //! state. `chains` checks the transaction itself.
 
 use crate::{
@@ -351,7 +351,7 @@ fn check_hold(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
     }
 }
 
-/// Counts people other than the initiator who have approved, are still approvers, and still have the
+/// Counts users other than the initiator who have approved, are still approvers, and still have the
 /// key that they signed with. Their signatures were verified when their answers were read, and one
 /// over several proposals once for all of them.
 fn check_quorums(state: &State, answers: &Answers, quorums: &Quorums) -> Result<(), Refusal> {
@@ -363,7 +363,7 @@ fn check_quorums(state: &State, answers: &Answers, quorums: &Quorums) -> Result<
     let counted: BTreeSet<_> =
         answers.approvals.values().filter(counts).map(|approval| approval.approver).collect();
     if !quorums.satisfied_by(&counted) {
-        let valid = quorums.people().intersection(&counted).count();
+        let valid = quorums.users().intersection(&counted).count();
         let reason = format!("{valid} approvals count, and {} are needed", quorums.approvals());
         return ErrorCode::SignerQuorum.refuse(reason);
     }

@@ -54,7 +54,7 @@ pub enum ValueSlot {
     Amount {
         symbol: Option<String>,
     },
-    /// `{least in weth}`, `{whom}`: the initiator chooses it. With a symbol, people read it as an amount of that asset.
+    /// `{least in weth}`, `{whom}`: the initiator chooses it. With a symbol, users read it as an amount of that asset.
     Chosen {
         name: String,
         symbol: Option<String>,
@@ -242,7 +242,7 @@ impl ValueSlot {
     }
 }
 
-/// Reads a function from left to right. It accepts no further spaces, and no character that people can't see.
+/// Reads a function from left to right. It accepts no further spaces, and no character that humans can't see.
 struct FunctionReader<'a> {
     rest: &'a str,
 }

@@ -122,7 +122,7 @@ impl Function {
             .any(|slot| matches!(slot, (ValueType::Address, ValueSlot::Chosen { .. })))
     }
 
-    /// Returns whether it only sets an allowance of ERC-20 to 0. People need that if a stolen server has left one.
+    /// Returns whether it only sets an allowance of ERC-20 to 0. Users need that if a stolen server has left one.
     pub fn is_revocation(&self) -> bool {
         matches!(self.arguments(), [Argument::Single(..), _])
             && self.as_str().starts_with("approve(address ")
@@ -229,7 +229,7 @@ impl Call {
         Ok(())
     }
 
-    /// Returns the name of each chosen value, and the value as people read it.
+    /// Returns the name of each chosen value, and the value as humans read it.
     pub fn readable_values(&self, network: Network, tokens: &Tokens) -> Vec<(&str, String)> {
         let values = self.value_phrases(network, tokens).into_iter();
         values.map(|(name, value)| (name, value.to_string())).collect()

@@ -4,7 +4,7 @@
 
 use crate::{
     Address, Aggregate, ClearanceId, ClientId, Corrupt, DepositId, Digest, ErrorCode, Network,
-    PersonId, ProposalId, Refusal, TextError, Timestamp, TransferId,
+    ProposalId, Refusal, TextError, Timestamp, TransferId, UserId,
     event::events,
     governance::ServiceAccountSignature,
     id::derived,
@@ -61,7 +61,7 @@ pub enum ScreeningCheck {
     TravelRule,
     /// The client has proven that the address is their own.
     Ownership,
-    /// Sanctions lists. The log itself answers this. Only people can clear a deposit whose senders
+    /// Sanctions lists. The log itself answers this. Only humans can clear a deposit whose senders
     /// are listed or unknown.
     Lists,
     /// So many observers have seen it on its chain. They give no answers: see [`crate::observation`].
@@ -77,7 +77,7 @@ named_enum! {
         Counterparty = "counterparty",
         Client = "client",
         /// Compliance officers.
-        People = "people",
+        Human = "human",
     }
 }
 
@@ -140,7 +140,7 @@ pub struct NewestAnswer {
     /// When it was signed, and until when it counts. `None` for an answer of compliance officers.
     pub period: Option<(Timestamp, Timestamp)>,
     /// The compliance server that gave it. `None` for an answer of compliance officers.
-    pub machine: Option<PersonId>,
+    pub machine: Option<UserId>,
 }
 
 impl ScreeningSubject {
@@ -211,13 +211,13 @@ impl FromStr for ScreeningCheck {
 as_text!(ScreeningCheck);
 
 impl Party {
-    /// Who it is, for people.
+    /// Who it is, for humans.
     pub const fn described(self) -> &'static str {
         match self {
             Self::Service => "the compliance server or a screening service",
             Self::Counterparty => "the other institution",
             Self::Client => "the client",
-            Self::People => "compliance officers",
+            Self::Human => "compliance officers",
         }
     }
 }

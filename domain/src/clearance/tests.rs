@@ -1,7 +1,7 @@
 //! Tests of the answers about one transfer.
 
 use super::*;
-use crate::{Bytes, PersonId, tests::scenario::given};
+use crate::{Bytes, UserId, tests::scenario::given};
 
 fn about() -> ScreeningSubject {
     ScreeningSubject::Transfer(TransferId(Uuid::from_u128(1)))
@@ -12,7 +12,7 @@ fn at(seconds: u64) -> Timestamp {
 }
 
 fn by_server(answer: ScreeningVerdict, seconds: u64) -> Answered {
-    let machine = PersonId(Uuid::from_u128(7));
+    let machine = UserId(Uuid::from_u128(7));
     let signature = Bytes(vec![7; 64]);
     let signed = ServiceAccountSignature { machine, at: at(seconds), signature };
     let until = at(seconds.saturating_add(100));
@@ -66,7 +66,7 @@ fn an_answer_counts_only_while_it_is_recent_enough() {
     assert!(newest.clears(1_000, at(104)));
     assert!(!newest.clears(1_000, at(105)));
     assert!(
-        !NewestAnswer::from(&by_server(ScreeningVerdict::Waiting(Party::People), 5))
+        !NewestAnswer::from(&by_server(ScreeningVerdict::Waiting(Party::Human), 5))
             .clears(50, at(6))
     );
     assert!(NewestAnswer::from(&by_officers(ScreeningVerdict::Clear)).clears(50, at(1_000_000)));

@@ -2,7 +2,7 @@
 
 use super::DecisionResult;
 use crate::{
-    AccountId, Asset, ClientId, ErrorCode, Intent, PersonId, Refusal, State,
+    AccountId, Asset, ClientId, ErrorCode, Intent, Refusal, State, UserId,
     account::{self, NameRequested},
     governance::Role,
 };
@@ -15,7 +15,7 @@ pub(super) fn open_account(
     id: AccountId,
     client: ClientId,
     asset: Asset,
-    initiator: PersonId,
+    initiator: UserId,
 ) -> DecisionResult {
     state.governance.in_force()?.may(initiator, &[Role::Initiator])?;
     open(state, id, client, asset)
@@ -64,7 +64,7 @@ pub(super) fn request_name(
     id: AccountId,
     requested: NameRequested,
 ) -> DecisionResult {
-    state.governance.in_force()?.may(requested.person, &[Role::Regulator, Role::Auditor])?;
+    state.governance.in_force()?.may(requested.user, &[Role::Regulator, Role::Auditor])?;
     state.decide_account(id, account::Command::RequestName(requested))
 }
 

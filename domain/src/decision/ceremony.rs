@@ -8,7 +8,7 @@ use super::{
     signers, tiers,
 };
 use crate::{
-    ErrorCode, Event, KeyId, PersonId, Refusal, State, Timestamp,
+    ErrorCode, Event, KeyId, Refusal, State, Timestamp, UserId,
     key::{
         self, CeremonyPlan, Confirmed, Halted, Key, KeyEvent, KeyRequest, KeyScheme, RoundPublished,
     },
@@ -19,7 +19,7 @@ use crate::{
 pub(super) fn request(
     state: &State,
     request: KeyRequest,
-    initiator: PersonId,
+    initiator: UserId,
     expires_at: Timestamp,
     now: Timestamp,
 ) -> DecisionResult {
@@ -107,6 +107,6 @@ pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> DecisionResult {
 
 /// Lets one officer quarantine a key at once.
 pub(super) fn halt(state: &State, id: KeyId, halted: Halted) -> DecisionResult {
-    state.governance.in_force()?.require_role(halted.person, crate::governance::Role::Officer)?;
+    state.governance.in_force()?.require_role(halted.user, crate::governance::Role::Officer)?;
     state.decide_key(id, key::Command::Halt(halted))
 }

@@ -10,8 +10,8 @@ use super::{
     request,
 };
 use crate::{
-    AccountId, Address, DepositId, ErrorCode, PersonId, ProposalId, Refusal, State, Stream,
-    Timestamp, TransferId,
+    AccountId, Address, DepositId, ErrorCode, ProposalId, Refusal, State, Stream, Timestamp,
+    TransferId, UserId,
     clearance::{
         self, Answered, NewestAnswer, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject,
         ScreeningVerdict,
@@ -199,7 +199,7 @@ fn transfer_status(
     request: &TransferRequest,
     now: Timestamp,
 ) -> Result<ClearanceStatus, Refusal> {
-    // An internal move pays nobody, even if people approve it.
+    // An internal move pays nobody, even if users approve it.
     let Some(client) = request.client.filter(|_| request.internal.is_none()) else {
         return Ok(ClearanceStatus::Clear);
     };
@@ -275,16 +275,16 @@ fn deposit_status(
     }
     let about = ScreeningSubject::Deposit(id);
     let is_allowed = newest_answer(state, &about, &ScreeningCheck::Lists).is_some();
-    let needs_people = !is_allowed && is_suspicious(state, seen)?;
-    if needs_people && is_from_listed(state, seen)? == Some(true) {
+    let needs_human = !is_allowed && is_suspicious(state, seen)?;
+    if needs_human && is_from_listed(state, seen)? == Some(true) {
         // Anybody can send dust from a listed address, so nobody else is asked about it.
-        return Ok(ClearanceStatus::Waits([(ScreeningCheck::Lists, Party::People)].into()));
+        return Ok(ClearanceStatus::Waits([(ScreeningCheck::Lists, Party::Human)].into()));
     }
     let checks = deposit_checks(state, seen)?;
     // An answer is about this very deposit, so its age doesn't matter. At the epoch none is old.
     let status = status_of(state, std::slice::from_ref(&about), &checks, Timestamp::EPOCH);
-    Ok(if needs_people {
-        status.and_waits(ScreeningCheck::Lists, Party::People)
+    Ok(if needs_human {
+        status.and_waits(ScreeningCheck::Lists, Party::Human)
     } else if are_lists_current(state, now)? {
         status
     } else {
@@ -344,7 +344,7 @@ fn is_from_listed(state: &State, seen: &DepositSeen) -> Result<Option<bool>, Ref
     Ok(Some(false))
 }
 
-/// Whether people must decide about the deposit's senders. Without a compliance server, they don't
+/// Whether users must decide about the deposit's senders. Without a compliance server, they don't
 /// look for unknown ones.
 fn is_suspicious(state: &State, seen: &DepositSeen) -> Result<bool, Refusal> {
     let has_rules = state.policy()?.compliance.is_some();
@@ -380,7 +380,7 @@ pub fn clearance_status(
     }
 }
 
-/// Asks people to approve a transfer whose checks are all clear.
+/// Asks users to approve a transfer whose checks are all clear.
 pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
@@ -438,13 +438,13 @@ pub(super) fn expire(state: &State, id: TransferId, now: Timestamp) -> DecisionR
 }
 
 /// Withdraws a transfer that compliance still checks, or that is approved and has no transaction yet, for example
-/// because its max fee is too low. While people are asked, its initiator cancels the proposal instead.
-pub(super) fn cancel(state: &State, id: TransferId, person: PersonId) -> DecisionResult {
+/// because its max fee is too low. While users are asked, its initiator cancels the proposal instead.
+pub(super) fn cancel(state: &State, id: TransferId, user: UserId) -> DecisionResult {
     let transfer = state.transfer(id);
     if !matches!(transfer, Transfer::Checking(_) | Transfer::Approved(_)) {
         return transfer.not_now();
     }
-    payment::end(state, id, transfer::Command::Cancel { person }, "its initiator took it back")
+    payment::end(state, id, transfer::Command::Cancel { user }, "its initiator took it back")
 }
 
 /// Checks that compliance officers can be asked to clear this.
@@ -475,7 +475,7 @@ pub(crate) fn check_proposed(
     ErrorCode::ClearanceInvalid.refuse(reason)
 }
 
-/// Returns who decides: the quorum for compliance, without the person who requested the transfer. A
+/// Returns who decides: the quorum for compliance, without the user who requested the transfer. A
 /// deposit from a listed sender needs a licence or an order, so those decide who lift freezes.
 pub(crate) fn quorums(
     state: &State,

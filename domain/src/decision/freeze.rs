@@ -10,7 +10,7 @@ use crate::{
 use uuid::Uuid;
 
 pub(super) fn set(state: &State, set: freeze::Set) -> DecisionResult {
-    state.governance.in_force()?.require_role(set.person, Role::Officer)?;
+    state.governance.in_force()?.require_role(set.user, Role::Officer)?;
     check_scope(state, &set.scope)?;
     decide_on(Stream::Freezes, &state.freezes, freeze::Command::Set(set))
 }

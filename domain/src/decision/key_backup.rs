@@ -11,7 +11,7 @@ use crate::{
 /// How far a signer's clock may be ahead of the log's, in seconds.
 const MAX_AHEAD_S: u64 = 600;
 
-/// How old a report may be when it is recorded, in seconds. People carry it from the signer by
+/// How old a report may be when it is recorded, in seconds. Users carry it from the signer by
 /// hand.
 const MAX_REPORT_AGE_S: u64 = 7 * 86_400;
 
@@ -51,10 +51,10 @@ pub(super) fn back_up(
     let text = statement::backup(governance.log, id, &backed_up);
     check_report(state, signer, &text, &backed_up.signature)?;
     check_time(backed_up.taken_at, now)?;
-    let stranger = backed_up.officers.iter().find(|id| !governance.people.contains_key(id));
+    let stranger = backed_up.officers.iter().find(|id| !governance.users.contains_key(id));
     if let Some(stranger) = stranger {
         return ErrorCode::KeyBackup
-            .refuse(format!("person {stranger} is not in the governance configuration"));
+            .refuse(format!("user {stranger} is not in the governance configuration"));
     }
     state.decide_key(id, key::Command::BackUp(backed_up))
 }

@@ -3,7 +3,7 @@
 
 use super::{DecisionResult, decide_on};
 use crate::{
-    ErrorCode, PersonId, Refusal, State, Stream,
+    ErrorCode, Refusal, State, Stream, UserId,
     governance::Role,
     labels::{LabelChanged, LabelTarget},
     policy::Label,
@@ -14,7 +14,7 @@ pub(super) fn change(
     state: &State,
     labelled: LabelTarget,
     label: Label,
-    initiator: PersonId,
+    initiator: UserId,
 ) -> DecisionResult {
     state.governance.in_force()?.may(initiator, &[Role::Initiator])?;
     record(state, LabelChanged { labelled, label, proposal: None })

@@ -75,7 +75,7 @@ pub(super) fn check_excess(state: &State, requested: &MoveRequested) -> Result<(
     ))
 }
 
-/// Whether people are asked to refill a wallet, or the refill is on its way.
+/// Whether users are asked to refill a wallet, or the refill is on its way.
 pub fn is_being_refilled(state: &State, id: WalletId, asset: Asset) -> bool {
     let mut open_requests =
         state.open_transfers.iter().filter_map(|id| state.transfers.get(id)?.request());

@@ -64,7 +64,7 @@ pub use together::{MAX_TOGETHER, can_approve_together, statement_together, why_l
 pub use wallets::next_path;
 
 use crate::{
-    Command, ErrorCode, Event, PersonId, Refusal, State, Stream, Timestamp, governance,
+    Command, ErrorCode, Event, Refusal, State, Stream, Timestamp, UserId, governance,
     key::{self, KeyRequest},
     order, signer,
     statement::{Answer, SignedAnswer},
@@ -130,10 +130,10 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
             proposal::propose(state, new_proposal, subject, now)
         }
         C::EnactPolicy { proposal } => policy_change::enact(state, proposal, now),
-        C::VetoProposal { proposal, person } => policy_change::veto(state, proposal, person),
-        C::TightenPolicy { policy, person } => {
+        C::VetoProposal { proposal, user } => policy_change::veto(state, proposal, user),
+        C::TightenPolicy { policy, user } => {
             state.decide_governance(governance::Command::Tighten(governance::PolicyTightened {
-                person,
+                user,
                 policy,
             }))
         }
@@ -148,15 +148,13 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         }
         C::BackUpKey { key, backed_up } => key_backup::back_up(state, key, backed_up, now),
         C::DrillKey { key, drilled } => key_backup::drill(state, key, drilled, now),
-        C::OpenAccount { account, client, asset, person } => {
-            accounts::open_account(state, account, client, asset, person)
+        C::OpenAccount { account, client, asset, user } => {
+            accounts::open_account(state, account, client, asset, user)
         }
         C::RequestName { account, requested } => accounts::request_name(state, account, requested),
-        C::ChangeLabel { labelled, label, person } => {
-            labels::change(state, labelled, label, person)
-        }
-        C::CreateWallet { wallet, network, key, tier, person } => {
-            wallets::create_wallet(state, wallet, Created { network, key, tier }, person)
+        C::ChangeLabel { labelled, label, user } => labels::change(state, labelled, label, user),
+        C::CreateWallet { wallet, network, key, tier, user } => {
+            wallets::create_wallet(state, wallet, Created { network, key, tier }, user)
         }
         C::DeriveAddress { wallet, derived } => wallets::derive_address(state, wallet, derived),
         C::RequestTransfer { intent, proposal, initiator, expires_at } => {
@@ -164,8 +162,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
             request::request(state, &intent, new_proposal, now)
         }
         C::RequestRefill { intent, to, proposal, expires_at } => {
-            let new_proposal =
-                NewProposal { id: proposal, initiator: PersonId::SERVER, expires_at };
+            let new_proposal = NewProposal { id: proposal, initiator: UserId::SERVER, expires_at };
             max_balance::refill(state, &intent, to, new_proposal, now)
         }
         C::AnswerProposal { proposal, answer, approver, key, evidence } => {
@@ -176,7 +173,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
             let signed = SignedAnswer { answer: Answer::Approve, approver, key, evidence };
             together::approve(state, &proposals, &signed, now)
         }
-        C::CancelProposal { proposal, person } => proposal::cancel(state, proposal, person),
+        C::CancelProposal { proposal, user } => proposal::cancel(state, proposal, user),
         C::ExpireProposal { proposal } => proposal::expire(state, proposal, now),
         C::ConfirmKey { key, confirmed } => ceremony::confirm(state, key, confirmed),
         C::FailCeremony { key, reason } => ceremony::fail(state, key, &reason),
@@ -209,7 +206,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::ClearTransfer { transfer } => clearance::clear(state, transfer, now),
         C::RefuseTransfer { transfer } => clearance::refuse(state, transfer),
         C::ExpireTransfer { transfer } => clearance::expire(state, transfer, now),
-        C::CancelTransfer { transfer, person } => clearance::cancel(state, transfer, person),
+        C::CancelTransfer { transfer, user } => clearance::cancel(state, transfer, user),
         C::FindDifference(difference) => reconciliation::find(state, difference),
         C::ResolveDifference(resolved) => reconciliation::resolve(state, resolved),
         C::Observe(observation) => observers::observe(state, &observation, now),
@@ -221,12 +218,12 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
             reserves::record(state, crate::reserves::Command::Count(counted))
         }
         C::ProveReserves(proven) => reserves::prove(state, proven),
-        C::SealReserves { epoch, unproven, hidden, person } => {
-            let seal = crate::reserves::Command::Seal { epoch, unproven, hidden, person };
-            reserves::close(state, person, seal)
+        C::SealReserves { epoch, unproven, hidden, user } => {
+            let seal = crate::reserves::Command::Seal { epoch, unproven, hidden, user };
+            reserves::close(state, user, seal)
         }
         C::AbortReserves(aborted) => {
-            reserves::close(state, aborted.person, crate::reserves::Command::Abort(aborted))
+            reserves::close(state, aborted.user, crate::reserves::Command::Abort(aborted))
         }
         C::RemarkReserves(remarked) => reserves::remark(state, remarked),
         C::ReachSigner { signer, report } => signers::reach(state, signer, report, now),

@@ -4,8 +4,8 @@
 
 use super::{DecisionResult, Events, clearance::arrived_deposit, deposits, facts::check_time};
 use crate::{
-    Address, AddressPath, Amount, Asset, DepositId, Digest, ErrorCode, PersonId, Refusal, State,
-    Stream, Timestamp, WalletId,
+    Address, AddressPath, Amount, Asset, DepositId, Digest, ErrorCode, Refusal, State, Stream,
+    Timestamp, UserId, WalletId,
     deposit::{Deposit, DepositSeen},
     governance::Role,
     observation::{ChainFact, MAX_FACTS, Observation, Observed, ObservedBy},
@@ -215,7 +215,7 @@ pub fn missing_observers(state: &State, fact: ChainFact) -> usize {
 }
 
 /// Whether the fact needs more observers, and this one hasn't agreed yet.
-pub fn awaits_observer(state: &State, fact: ChainFact, observer: PersonId) -> bool {
+pub fn awaits_observer(state: &State, fact: ChainFact, observer: UserId) -> bool {
     let authors = state.reconciliation.observations.authors(fact);
     missing_observers(state, fact) > 0 && !authors.contains(&ObservedBy::Observer(observer))
 }

@@ -57,7 +57,7 @@ fn node_balance(state: &State, network: Network) -> Amount {
     credited.chain(arriving.map(|seen| seen.amount)).fold(Amount::ZERO, Amount::saturating_add)
 }
 
-/// What other refills will bring: those that people were asked about or approved, and those that the node hasn't
+/// What other refills will bring: those that users were asked about or approved, and those that the node hasn't
 /// reported yet.
 fn refills_under_way(state: &State, network: Network, node_address: &Address) -> Amount {
     let open = state.open_transfers.iter().filter_map(|id| state.transfers.get(id));

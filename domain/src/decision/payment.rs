@@ -296,7 +296,7 @@ pub(super) fn end(
 
 /// Lets one officer stop a transfer. Once signers may have heard of it, only [`fail`] can end it.
 pub(super) fn stop(state: &State, id: TransferId, stopped: transfer::Stopped) -> DecisionResult {
-    state.governance.in_force()?.require_role(stopped.person, crate::governance::Role::Officer)?;
+    state.governance.in_force()?.require_role(stopped.user, crate::governance::Role::Officer)?;
     let reason = format!("an officer stopped it: {}", stopped.reason);
     end(state, id, transfer::Command::Stop(stopped), &reason)
 }

@@ -5,7 +5,7 @@ use super::{
     proposal::{is_void, void},
 };
 use crate::{
-    ErrorCode, PersonId, ProposalId, Refusal, State, Timestamp,
+    ErrorCode, ProposalId, Refusal, State, Timestamp, UserId,
     governance::{self, PolicyChanged, Role},
     policy::Policy,
     proposal::{self, Answers, Subject},
@@ -50,8 +50,8 @@ pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionRe
 }
 
 /// Lets an officer stop an approved policy before it comes into force.
-pub(super) fn veto(state: &State, id: ProposalId, officer: PersonId) -> DecisionResult {
+pub(super) fn veto(state: &State, id: ProposalId, officer: UserId) -> DecisionResult {
     state.governance.in_force()?.require_role(officer, Role::Officer)?;
     policy_of(state, id)?;
-    state.decide_proposal(id, proposal::Command::Veto { person: officer })
+    state.decide_proposal(id, proposal::Command::Veto { user: officer })
 }

@@ -2,7 +2,7 @@
 
 use super::{DecisionResult, Events, request::judge_again};
 use crate::{
-    ErrorCode, Event, PersonId, ProposalId, Refusal, State, Stream, Timestamp,
+    ErrorCode, Event, ProposalId, Refusal, State, Stream, Timestamp, UserId,
     governance::{ActiveGovernance, Role},
     policy::Quorums,
     proposal::{
@@ -14,16 +14,16 @@ use crate::{
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-/// The most proposals that one person can have open, not counting transfers. Signers keep all of them in memory.
+/// The most proposals that one user can have open, not counting transfers. Signers keep all of them in memory.
 const MAX_OPEN_PROPOSALS: usize = 1_000;
-/// The most proposals for a new policy that one person can have open. Each can take a MiB of memory.
+/// The most proposals for a new policy that one user can have open. Each can take a MiB of memory.
 const MAX_OPEN_POLICIES: usize = 10;
 
-/// A proposal that isn't open yet, and the person or the server that makes it.
+/// A proposal that isn't open yet, and the user or the server that makes it.
 #[derive(Clone, Copy)]
 pub(super) struct NewProposal {
     pub(super) id: ProposalId,
-    pub(super) initiator: PersonId,
+    pub(super) initiator: UserId,
     pub(super) expires_at: Timestamp,
 }
 
@@ -51,8 +51,8 @@ pub(super) fn open(
     state.decide_proposal(id, proposal::Command::Open { opened, now, lifetime_s })
 }
 
-/// Refuses another proposal of a person with too many open ones. Clients' transfers have a limit of their own.
-fn check_open_count(state: &State, initiator: PersonId, subject: &Subject) -> Result<(), Refusal> {
+/// Refuses another proposal of a user with too many open ones. Clients' transfers have a limit of their own.
+fn check_open_count(state: &State, initiator: UserId, subject: &Subject) -> Result<(), Refusal> {
     if matches!(subject, Subject::Transfer(_)) {
         return Ok(());
     }
@@ -63,7 +63,7 @@ fn check_open_count(state: &State, initiator: PersonId, subject: &Subject) -> Re
         ErrorCode::CountLimit.refuse(reason)
     };
     let is_policy = |subject: &Subject| matches!(subject, Subject::PolicyChange(_));
-    let is_open_policy = |(_, id): &&(PersonId, ProposalId)| {
+    let is_open_policy = |(_, id): &&(UserId, ProposalId)| {
         let answers = state.proposal(*id).answers();
         answers.is_some_and(|answers| is_policy(&answers.opened.subject))
     };
@@ -150,32 +150,32 @@ pub(super) fn void(state: &State, id: ProposalId, reason: &str) -> DecisionResul
 /// Returns whose answers count, by the governance configuration and the policy in force.
 fn approvers(state: &State, answers: &Answers) -> Result<Approvers, Refusal> {
     let governance = state.governance.in_force()?;
-    let people = answers.opened.quorums.people();
-    let able = people.into_iter().filter(|person| governance.can_approve(*person)).collect();
+    let users = answers.opened.quorums.users();
+    let able = users.into_iter().filter(|user| governance.can_approve(*user)).collect();
     Ok(Approvers { able, lapsed: lapsed(governance, answers), demanded: demanded(state, answers) })
 }
 
-/// Returns people whose answers don't count any more.
-fn lapsed(governance: &ActiveGovernance, answers: &Answers) -> BTreeSet<PersonId> {
+/// Returns users whose answers don't count any more.
+fn lapsed(governance: &ActiveGovernance, answers: &Answers) -> BTreeSet<UserId> {
     let approved = answers.approvals.values().map(|answer| (answer.approver, &answer.key));
     let declined = answers.declined.values().map(|answer| (answer.approver, &answer.key));
-    let lapsed = approved.chain(declined).filter(|(person, key)| !governance.counts(*person, key));
-    lapsed.map(|(person, _)| person).collect()
+    let lapsed = approved.chain(declined).filter(|(user, key)| !governance.counts(*user, key));
+    lapsed.map(|(user, _)| user).collect()
 }
 
-/// Refuses if the person can't answer this proposal now. They may still lack a key to sign with.
+/// Refuses if the user can't answer this proposal now. They may still lack a key to sign with.
 pub fn can_answer(
     state: &State,
     id: ProposalId,
-    person: PersonId,
+    user: UserId,
     now: Timestamp,
 ) -> Result<(), Refusal> {
     let proposal = state.proposal(id);
     let Proposal::Open(answers) = proposal else { return proposal.not_open() };
     let governance = state.governance.in_force()?;
-    check_program(governance, &answers.opened.subject, person)?;
-    answers.check_approver(person, lapsed(governance, answers).contains(&person), now)?;
-    governance.may(person, &[Role::Approver])?;
+    check_program(governance, &answers.opened.subject, user)?;
+    answers.check_approver(user, lapsed(governance, answers).contains(&user), now)?;
+    governance.may(user, &[Role::Approver])?;
     check_current(governance, &answers.opened)
 }
 
@@ -191,7 +191,7 @@ fn demanded(state: &State, answers: &Answers) -> Option<Quorums> {
     decided.allowed().ok().cloned()
 }
 
-/// Whether too few people can still approve a proposal, because people or their keys have changed
+/// Whether too few users can still approve a proposal, because users or their keys have changed
 /// since it was opened. Approved transfers and policies need their approvals until they are carried
 /// out. Other approved proposals have taken effect already.
 pub fn is_void(state: &State, proposal: &Proposal) -> bool {
@@ -210,16 +210,15 @@ pub fn is_void(state: &State, proposal: &Proposal) -> bool {
 fn check_program(
     governance: &ActiveGovernance,
     subject: &Subject,
-    person: PersonId,
+    user: UserId,
 ) -> Result<(), Refusal> {
     if matches!(subject, Subject::Transfer(_) | Subject::BookTransfer(_))
-        || !governance.is_program(person)
+        || !governance.is_program(user)
     {
         return Ok(());
     }
-    let reason = format!(
-        "{person} is a program, and programs decide only about transfers and book transfers"
-    );
+    let reason =
+        format!("{user} is a program, and programs decide only about transfers and book transfers");
     ErrorCode::ApproverNotInGroup.refuse(reason)
 }
 
@@ -246,11 +245,11 @@ pub fn proposal_context(state: &State, id: ProposalId) -> Result<ProposalContext
     Ok(ProposalContext { log: state.governance.in_force()?.log, proposal: id, opened_at })
 }
 
-pub(super) fn cancel(state: &State, id: ProposalId, person: PersonId) -> DecisionResult {
+pub(super) fn cancel(state: &State, id: ProposalId, user: UserId) -> DecisionResult {
     let answers = state.proposal(id).answers_unless_closed()?;
-    let events = state.decide_proposal(id, proposal::Command::Cancel { person })?;
+    let events = state.decide_proposal(id, proposal::Command::Cancel { user })?;
     let question = answers.opened.subject.question();
-    let cancel = Command::Cancel { person };
+    let cancel = Command::Cancel { user };
     Ok(events.and(question.on_abort(state, cancel, "its initiator took it back")?))
 }
 
@@ -258,8 +257,7 @@ pub(super) fn expire(state: &State, id: ProposalId, now: Timestamp) -> DecisionR
     let answers = state.proposal(id).answers_unless_closed()?;
     let is_void = is_void(state, state.proposal(id));
     let events = state.decide_proposal(id, proposal::Command::Expire { is_void, now })?;
-    let reason =
-        if is_void { "too few people can approve it any more" } else { "its time ran out" };
+    let reason = if is_void { "too few users can approve it any more" } else { "its time ran out" };
     let question = answers.opened.subject.question();
     Ok(events.and(question.on_abort(state, Command::Expire, reason)?))
 }

@@ -9,7 +9,7 @@ use crate::{
 
 pub(super) fn find(state: &State, difference: DifferenceFound) -> DecisionResult {
     let governance = state.governance.in_force()?;
-    if !governance.people.contains_key(&difference.owner) {
+    if !governance.users.contains_key(&difference.owner) {
         let reason =
             format!("its owner {} is not in the governance configuration", difference.owner);
         return ErrorCode::RoleMissing.refuse(reason);
@@ -28,10 +28,10 @@ pub(super) fn resolve(state: &State, resolved: DifferenceResolved) -> DecisionRe
     let owner = state.reconciliation.get(resolved.difference).map(|difference| difference.owner);
     let governance = state.governance.in_force()?;
     // The owner may have left the institution.
-    if owner.is_some_and(|owner| owner != resolved.person)
-        || !governance.people.contains_key(&resolved.person)
+    if owner.is_some_and(|owner| owner != resolved.user)
+        || !governance.users.contains_key(&resolved.user)
     {
-        governance.require_role(resolved.person, Role::Officer)?;
+        governance.require_role(resolved.user, Role::Officer)?;
     }
     decide_on(
         Stream::Reconciliation,

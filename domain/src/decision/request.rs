@@ -8,7 +8,7 @@ use super::{
     proposal::{self, NewProposal},
 };
 use crate::{
-    ClientId, ErrorCode, Intent, PersonId, Refusal, State, Timestamp, TransferId, WalletId,
+    ClientId, ErrorCode, Intent, Refusal, State, Timestamp, TransferId, UserId, WalletId,
     cancellation,
     governance::Role,
     policy::{Label, Policy, PolicyContext, PolicyDecision, PolicyInput, Valuation},
@@ -113,7 +113,7 @@ pub(super) fn record_request(
     Ok(events.and(proposal::open(state, new_proposal, subject.into(), quorums.clone(), now)?))
 }
 
-/// Returns what people are asked about a transfer that was requested at `at`.
+/// Returns what users are asked about a transfer that was requested at `at`.
 pub(super) fn transfer_subject(
     state: &State,
     request: &TransferRequest,
@@ -250,7 +250,7 @@ pub fn judge(
     state: &State,
     policy: &Policy,
     intent: &Intent,
-    requested: (PersonId, ClientId, Timestamp, Option<&Valuation>),
+    requested: (UserId, ClientId, Timestamp, Option<&Valuation>),
 ) -> Result<PolicyDecision, Refusal> {
     let (initiator, client, at, priced) = requested;
     let judged = JudgedRequest { intent, refills: None, initiator, client, at, priced };
@@ -262,7 +262,7 @@ struct JudgedRequest<'a> {
     intent: &'a Intent,
     /// The wallet of ours that gets it, if the server asks for a refill.
     refills: Option<WalletId>,
-    initiator: PersonId,
+    initiator: UserId,
     client: ClientId,
     at: Timestamp,
     /// The price of an earlier evaluation. Without it, the newest price counts.

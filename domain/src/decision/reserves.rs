@@ -4,7 +4,7 @@
 
 use super::{DecisionResult, decide_on, observers};
 use crate::{
-    ErrorCode, PersonId, ProposalId, State, Stream, Timestamp,
+    ErrorCode, ProposalId, State, Stream, Timestamp, UserId,
     governance::Role,
     observation::ChainFact,
     reserves::{Command, Proven, Remark, Remarked},
@@ -46,8 +46,8 @@ pub(super) fn prove(state: &State, proven: Proven) -> DecisionResult {
 }
 
 /// Seals an epoch or gives it up.
-pub(super) fn close(state: &State, person: PersonId, command: Command) -> DecisionResult {
-    state.governance.in_force()?.may(person, &[Role::Officer, Role::Initiator])?;
+pub(super) fn close(state: &State, user: UserId, command: Command) -> DecisionResult {
+    state.governance.in_force()?.may(user, &[Role::Officer, Role::Initiator])?;
     record(state, command)
 }
 
@@ -57,6 +57,6 @@ pub(super) fn remark(state: &State, remarked: Remarked) -> DecisionResult {
         Remark::Delivered => [Role::Officer, Role::Initiator],
         Remark::Confirmed | Remark::Disputed => [Role::Auditor, Role::Regulator],
     };
-    state.governance.in_force()?.may(remarked.person, &roles)?;
+    state.governance.in_force()?.may(remarked.user, &roles)?;
     record(state, Command::Remark(remarked))
 }

@@ -99,7 +99,7 @@ fn enrolment(state: &State, signer: SignerId) -> Result<&Enrolment, Refusal> {
 
 /// Lets one officer quarantine a signer at once.
 pub(super) fn quarantine(state: &State, id: SignerId, quarantined: Quarantined) -> DecisionResult {
-    state.governance.in_force()?.require_role(quarantined.person, Role::Officer)?;
+    state.governance.in_force()?.require_role(quarantined.user, Role::Officer)?;
     state.decide_signer(id, Command::Quarantine(quarantined))
 }
 

@@ -9,7 +9,7 @@ use super::{
     proposal::{can_answer, proposal_context, record_answer},
 };
 use crate::{
-    ErrorCode, Event, PersonId, ProposalId, Refusal, State, Timestamp,
+    ErrorCode, Event, ProposalId, Refusal, State, Timestamp, UserId,
     proposal::{ApprovedProposal, BookTransfer, BookedSums, Opened, Subject},
     statement::{self, ListedProposal, SignedAnswer, VerifiedVote},
 };
@@ -34,22 +34,22 @@ fn listed(state: &State, id: ProposalId) -> Result<ListedProposal<'_>, Refusal> 
     Ok(ListedProposal { context: proposal_context(state, id)?, opened })
 }
 
-/// Refuses if the person can't approve this proposal together with others now.
+/// Refuses if the user can't approve this proposal together with others now.
 pub fn can_approve_together(
     state: &State,
     id: ProposalId,
-    person: PersonId,
+    user: UserId,
     now: Timestamp,
 ) -> Result<(), Refusal> {
     listed(state, id)?;
-    can_answer(state, id, person, now)
+    can_answer(state, id, user, now)
 }
 
 /// Returns the statement that approves these proposals, in this order.
 pub fn statement_together(
     state: &State,
     proposals: &[ProposalId],
-    approver: PersonId,
+    approver: UserId,
 ) -> Result<String, Refusal> {
     if !(1..=MAX_TOGETHER).contains(&proposals.len()) {
         let count = proposals.len();
@@ -112,9 +112,9 @@ fn approve_one(
 }
 
 /// Explains why an approval in a list didn't count. `state` is the log after that list.
-pub fn why_left_out(state: &State, id: ProposalId, person: PersonId, now: Timestamp) -> Refusal {
+pub fn why_left_out(state: &State, id: ProposalId, user: UserId, now: Timestamp) -> Refusal {
     let check = || {
-        can_answer(state, id, person, now)?;
+        can_answer(state, id, user, now)?;
         let Opened { subject, initiator, quorums, .. } =
             &state.proposal(id).answers_unless_closed()?.opened;
         subject

@@ -2,7 +2,7 @@
 
 use super::{DecisionResult, Events, own_node, tiers};
 use crate::{
-    Address, AddressPath, Branch, ErrorCode, PersonId, Refusal, SignatureKind, State, WalletId,
+    Address, AddressPath, Branch, ErrorCode, Refusal, SignatureKind, State, UserId, WalletId,
     governance::Role,
     key::{self, KeyScheme, Protocol},
     wallet::{self, ActiveWallet, AddressDerived, Created, DerivedAddress},
@@ -26,7 +26,7 @@ pub(super) fn create_wallet(
     state: &State,
     id: WalletId,
     created: Created,
-    initiator: PersonId,
+    initiator: UserId,
 ) -> DecisionResult {
     let Created { network, key: key_id, tier } = created;
     let governance = state.governance.in_force()?;

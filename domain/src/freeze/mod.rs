@@ -2,8 +2,8 @@
 //! can't undo what signers have already signed.
 
 use crate::{
-    Address, Aggregate, ClientId, Corrupt, ErrorCode, FreezeId, Intent, Network, PersonId,
-    ProposalId, Refusal, Timestamp, WalletId, event::events,
+    Address, Aggregate, ClientId, Corrupt, ErrorCode, FreezeId, Intent, Network, ProposalId,
+    Refusal, Timestamp, UserId, WalletId, event::events,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +18,7 @@ events! {
     pub struct Set = "freeze.set" {
         pub freeze: FreezeId,
         pub scope: FreezeScope,
-        pub person: PersonId,
+        pub user: UserId,
         /// No personal data, because the log is never erased.
         pub reason: String,
     }
@@ -46,7 +46,7 @@ pub enum FreezeScope {
     Everything,
 }
 
-/// The longest reason, in bytes. Reasons are shown to people, and kept for ever.
+/// The longest reason, in bytes. Reasons are shown to users, and kept for ever.
 pub const MAX_REASON: usize = 500;
 
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -81,13 +81,13 @@ impl From<StoredFreezes> for Freezes {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ActiveFreeze {
     pub scope: FreezeScope,
-    pub person: PersonId,
+    pub user: UserId,
     pub reason: String,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
-    /// Stops payments. The caller has checked that the person is an officer.
+    /// Stops payments. The caller has checked that the user is an officer.
     Set(Set),
     /// Lets payments continue, because a quorum agreed.
     Lift { freeze: FreezeId, proposal: ProposalId },
@@ -107,8 +107,7 @@ impl Freezes {
     /// duplicates only add work. An officer needs a second one if a quorum is about to lift the first.
     fn check_is_new(&self, set: &Set) -> Result<(), Refusal> {
         let same = self.by_scope.get(&set.scope).into_iter().flatten();
-        let is_own =
-            |id: &&FreezeId| self.get(**id).is_some_and(|frozen| frozen.person == set.person);
+        let is_own = |id: &&FreezeId| self.get(**id).is_some_and(|frozen| frozen.user == set.user);
         match same.filter(is_own).nth(1) {
             None => Ok(()),
             Some(id) => ErrorCode::FreezeState
@@ -195,7 +194,7 @@ impl Aggregate for Freezes {
                 check_reason(&set.reason)?;
                 let same = ActiveFreeze {
                     scope: set.scope.clone(),
-                    person: set.person,
+                    user: set.user,
                     reason: set.reason.clone(),
                 };
                 match self.standing.get(&set.freeze) {
@@ -222,12 +221,12 @@ impl Aggregate for Freezes {
     fn evolve(&mut self, event: &FreezeEvent, _: Timestamp) -> Result<(), Corrupt> {
         let corrupt = |state| Err(Corrupt { aggregate: Self::KIND, state, event: event.kind() });
         match event {
-            FreezeEvent::Set(Set { freeze, scope, person, reason }) => {
+            FreezeEvent::Set(Set { freeze, scope, user, reason }) => {
                 if self.standing.contains_key(freeze) || self.lifted.contains(freeze) {
                     return corrupt("set already");
                 }
                 let frozen =
-                    ActiveFreeze { scope: scope.clone(), person: *person, reason: reason.clone() };
+                    ActiveFreeze { scope: scope.clone(), user: *user, reason: reason.clone() };
                 self.standing.insert(*freeze, frozen);
                 self.by_scope.entry(scope.clone()).or_default().insert(*freeze);
             }

@@ -36,8 +36,8 @@ fn intent() -> Intent {
 }
 
 fn set(n: u128, scope: FreezeScope) -> Set {
-    let officer = PersonId(Uuid::from_u128(0x0f));
-    Set { freeze: freeze(n), scope, person: officer, reason: "a report of theft".to_owned() }
+    let officer = UserId(Uuid::from_u128(0x0f));
+    Set { freeze: freeze(n), scope, user: officer, reason: "a report of theft".to_owned() }
 }
 
 #[test]
@@ -101,8 +101,8 @@ fn an_officer_has_two_freezes_of_the_same_thing_at_most() {
     frozen.when(Command::Set(everything(2))).then([everything(2).into()]);
     let frozen = given::<Freezes>([everything(1).into(), everything(2).into()]);
     frozen.when(Command::Set(everything(3))).then_refused(ErrorCode::FreezeState);
-    let officer = PersonId(Uuid::from_u128(0x10));
-    let of_another = Set { person: officer, ..everything(3) };
+    let officer = UserId(Uuid::from_u128(0x10));
+    let of_another = Set { user: officer, ..everything(3) };
     let frozen = given::<Freezes>([everything(1).into(), everything(2).into()]);
     frozen.when(Command::Set(of_another.clone())).then([of_another.into()]);
 }

@@ -1,11 +1,11 @@
-//! The two short texts that people compare when they initialize a log: a card's digits, and the pin.
+//! The two short texts that users compare when they initialize a log: a card's digits, and the pin.
 
 use super::{Enrolment, SignerConnectivity};
 use crate::{Bytes, Digest, TextError, text::as_text};
 use std::{fmt, str::FromStr};
 use uuid::Uuid;
 
-/// The 20 digits of a signer's or an approver's card, in four groups. People compare them by telephone. To make
+/// The 20 digits of a signer's or an approver's card, in four groups. Users compare them by telephone. To make
 /// another key with the same digits takes about 2^66 tries.
 pub fn card_digits(id: Uuid, public_keys: &[&[u8]]) -> String {
     let mut fields = vec![id.to_string()];

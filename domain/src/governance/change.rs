@@ -1,48 +1,46 @@
-//! Changes of people, machines, quorums, witnesses, programs, the log's keys and its protocol version. A change is made to a copy
-//! of the governance configuration first, and refused if that would be invalid, for example because too few people
+//! Changes of users, machines, quorums, witnesses, programs, the log's keys and its protocol version. A change is made to a copy
+//! of the governance configuration first, and refused if that would be invalid, for example because too few users
 //! could approve something. `quorums.rs` says who must approve changes.
 
-use super::{ActiveGovernance, GovernanceQuorums, Person, Role, ServiceAccount, Witnessing};
-use crate::{
-    Bytes, Digest, ErrorCode, PersonId, Refusal, approval_key::ApprovalKey, policy::Label,
-};
+use super::{ActiveGovernance, GovernanceQuorums, Role, ServiceAccount, User, Witnessing};
+use crate::{Bytes, Digest, ErrorCode, Refusal, UserId, approval_key::ApprovalKey, policy::Label};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum PeopleChange {
-    Enrol(Person),
-    /// Answers that this person gave no longer count.
+pub enum UserChange {
+    Enrol(User),
+    /// Answers that this user gave no longer count.
     Remove {
-        person: PersonId,
+        user: UserId,
     },
     ChangeRights {
-        person: PersonId,
+        user: UserId,
         /// All roles from now on.
         roles: BTreeSet<Role>,
         /// All groups from now on.
         groups: BTreeSet<Label>,
     },
     AddKey {
-        person: PersonId,
+        user: UserId,
         key: ApprovalKey,
     },
     /// Answers that were signed with this key no longer count.
     RemoveKey {
-        person: PersonId,
+        user: UserId,
         /// The key's public bytes.
         key: Bytes,
     },
-    /// The person may enrol a sign-in credential again.
+    /// The user may enrol a sign-in credential again.
     Invite {
-        person: PersonId,
+        user: UserId,
         /// SHA-256 of the one-time secret.
         invitation: Digest,
     },
     EnrolMachine(ServiceAccount),
     RemoveMachine {
-        machine: PersonId,
+        machine: UserId,
     },
     ChangeQuorums(GovernanceQuorums),
     /// Changes who cosigns the log besides the signers, and how long cosignatures count.
@@ -63,7 +61,7 @@ pub enum PeopleChange {
     },
 }
 
-impl PeopleChange {
+impl UserChange {
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Enrol(_) => "enrol",
@@ -82,17 +80,17 @@ impl PeopleChange {
         }
     }
 
-    /// The person or machine that the change is about.
-    pub const fn person(&self) -> Option<PersonId> {
+    /// The user or machine that the change is about.
+    pub const fn user(&self) -> Option<UserId> {
         match self {
-            Self::Enrol(Person { id: person, .. })
-            | Self::EnrolMachine(ServiceAccount { id: person, .. })
-            | Self::Remove { person }
-            | Self::ChangeRights { person, .. }
-            | Self::AddKey { person, .. }
-            | Self::RemoveKey { person, .. }
-            | Self::Invite { person, .. }
-            | Self::RemoveMachine { machine: person } => Some(*person),
+            Self::Enrol(User { id: user, .. })
+            | Self::EnrolMachine(ServiceAccount { id: user, .. })
+            | Self::Remove { user }
+            | Self::ChangeRights { user, .. }
+            | Self::AddKey { user, .. }
+            | Self::RemoveKey { user, .. }
+            | Self::Invite { user, .. }
+            | Self::RemoveMachine { machine: user } => Some(*user),
             Self::ChangeQuorums(_)
             | Self::ChangeWitnesses(_)
             | Self::ChangePrograms { .. }
@@ -104,10 +102,10 @@ impl PeopleChange {
 
 impl ActiveGovernance {
     /// The governance configuration after `change`. Refuses a change that would make it invalid.
-    pub fn after(&self, change: &PeopleChange) -> Result<Self, Refusal> {
+    pub fn after(&self, change: &UserChange) -> Result<Self, Refusal> {
         let mut next = self.clone();
         next.change(change)?;
-        if matches!(change, PeopleChange::ChangeWitnesses(_) | PeopleChange::ChangeLogKeys { .. }) {
+        if matches!(change, UserChange::ChangeWitnesses(_) | UserChange::ChangeLogKeys { .. }) {
             next.check_witnesses()?;
         }
         next.check()?;
@@ -117,75 +115,75 @@ impl ActiveGovernance {
 
     /// Applies a change, and refuses one that would change nothing. The caller checks the result
     /// with [`Self::check`].
-    pub(super) fn change(&mut self, change: &PeopleChange) -> Result<(), Refusal> {
-        let refuse = |reason: String| Err(Refusal::new(ErrorCode::PeopleChange, reason));
+    pub(super) fn change(&mut self, change: &UserChange) -> Result<(), Refusal> {
+        let refuse = |reason: String| Err(Refusal::new(ErrorCode::UserChange, reason));
         match change {
-            PeopleChange::Enrol(person) => {
-                if self.knows(person.id) {
-                    return refuse(format!("{} is enrolled already", person.id));
+            UserChange::Enrol(user) => {
+                if self.knows(user.id) {
+                    return refuse(format!("{} is enrolled already", user.id));
                 }
-                self.people.insert(person.id, person.clone());
+                self.users.insert(user.id, user.clone());
             }
-            PeopleChange::Remove { person } => {
-                if self.people.remove(person).is_none() {
-                    return refuse(format!("nobody is enrolled as {person}"));
+            UserChange::Remove { user } => {
+                if self.users.remove(user).is_none() {
+                    return refuse(format!("nobody is enrolled as {user}"));
                 }
             }
-            PeopleChange::ChangeRights { person, roles, groups } => {
-                let person = self.person(*person)?;
-                if person.roles == *roles && person.groups == *groups {
-                    return refuse("the person already has these roles and groups".to_owned());
+            UserChange::ChangeRights { user, roles, groups } => {
+                let user = self.user(*user)?;
+                if user.roles == *roles && user.groups == *groups {
+                    return refuse("the user already has these roles and groups".to_owned());
                 }
-                person.roles.clone_from(roles);
-                person.groups.clone_from(groups);
+                user.roles.clone_from(roles);
+                user.groups.clone_from(groups);
             }
-            PeopleChange::AddKey { person, key } => {
-                self.person(*person)?.approval_keys.push(key.clone());
+            UserChange::AddKey { user, key } => {
+                self.user(*user)?.approval_keys.push(key.clone());
             }
-            PeopleChange::RemoveKey { person, key } => {
-                let keys = &mut self.person(*person)?.approval_keys;
+            UserChange::RemoveKey { user, key } => {
+                let keys = &mut self.user(*user)?.approval_keys;
                 if keys.extract_if(.., |approval_key| approval_key.public() == key).count() == 0 {
-                    return refuse(format!("{key} is not an approval key of {person}"));
+                    return refuse(format!("{key} is not an approval key of {user}"));
                 }
             }
-            PeopleChange::Invite { person, invitation } => {
-                let person = self.person(*person)?;
+            UserChange::Invite { user, invitation } => {
+                let user = self.user(*user)?;
                 // Whoever used the earlier invitation knows its secret, so a new one is needed.
-                if person.invitation == Some(*invitation) {
+                if user.invitation == Some(*invitation) {
                     return refuse(
                         "this invitation was used before: make one with a new secret".to_owned(),
                     );
                 }
-                person.invitation = Some(*invitation);
+                user.invitation = Some(*invitation);
             }
-            PeopleChange::EnrolMachine(machine) => {
+            UserChange::EnrolMachine(machine) => {
                 if self.knows(machine.id) {
                     return refuse(format!("{} is enrolled already", machine.id));
                 }
                 self.machines.insert(machine.id, machine.clone());
             }
-            PeopleChange::RemoveMachine { machine } => {
+            UserChange::RemoveMachine { machine } => {
                 if self.machines.remove(machine).is_none() {
                     return refuse(format!("no machine is enrolled as {machine}"));
                 }
             }
-            PeopleChange::ChangeQuorums(quorums) => {
+            UserChange::ChangeQuorums(quorums) => {
                 if self.quorums == *quorums {
                     return refuse("these quorums are already in force".to_owned());
                 }
                 self.quorums = quorums.clone();
             }
-            PeopleChange::ChangeWitnesses(witnessing) => {
+            UserChange::ChangeWitnesses(witnessing) => {
                 if self.witnessing == *witnessing {
                     return refuse("these witnesses are already in force".to_owned());
                 }
                 self.witnessing = witnessing.clone();
             }
-            PeopleChange::ChangeProtocolVersion { protocol_version } => {
+            UserChange::ChangeProtocolVersion { protocol_version } => {
                 self.change_protocol_version(*protocol_version)?
             }
-            PeopleChange::ChangePrograms { programs } => self.change_programs(programs)?,
-            PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 } => {
+            UserChange::ChangePrograms { programs } => self.change_programs(programs)?,
+            UserChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 } => {
                 self.change_log_keys(log_key, log_key_ml_dsa_44)?;
             }
         }
@@ -193,11 +191,11 @@ impl ActiveGovernance {
     }
 
     fn change_programs(&mut self, programs: &BTreeMap<Digest, Label>) -> Result<(), Refusal> {
-        let refuse = |reason: &str| Err(Refusal::new(ErrorCode::PeopleChange, reason));
+        let refuse = |reason: &str| Err(Refusal::new(ErrorCode::UserChange, reason));
         if self.programs == *programs {
             return refuse("these programs are already admitted");
         }
-        // People see only the name in most places.
+        // Users see only the name in most places.
         if programs.values().collect::<BTreeSet<_>>().len() != programs.len() {
             return refuse("two programs have the same name: give each its own");
         }
@@ -206,7 +204,7 @@ impl ActiveGovernance {
     }
 
     fn change_log_keys(&mut self, ed25519: &Bytes, ml_dsa_44: &Bytes) -> Result<(), Refusal> {
-        let refusal = |reason: &str| Refusal::new(ErrorCode::PeopleChange, reason);
+        let refusal = |reason: &str| Refusal::new(ErrorCode::UserChange, reason);
         // A thief who has one of the keys has the other one, too.
         if self.log_key == *ed25519 || self.log_key_ml_dsa_44 == *ml_dsa_44 {
             return Err(refusal("one of these keys is already in force: both must be new"));
@@ -218,13 +216,13 @@ impl ActiveGovernance {
         Ok(())
     }
 
-    fn knows(&self, id: PersonId) -> bool {
-        self.people.contains_key(&id) || self.machines.contains_key(&id)
+    fn knows(&self, id: UserId) -> bool {
+        self.users.contains_key(&id) || self.machines.contains_key(&id)
     }
 
-    fn person(&mut self, id: PersonId) -> Result<&mut Person, Refusal> {
-        self.people.get_mut(&id).ok_or_else(|| {
-            Refusal::new(ErrorCode::PeopleChange, format!("nobody is enrolled as {id}"))
+    fn user(&mut self, id: UserId) -> Result<&mut User, Refusal> {
+        self.users.get_mut(&id).ok_or_else(|| {
+            Refusal::new(ErrorCode::UserChange, format!("nobody is enrolled as {id}"))
         })
     }
 }

@@ -1,9 +1,9 @@
-//! The events of the governance configuration. Each names the proposal or the people that allowed it.
+//! The events of the governance configuration. Each names the proposal or the users that allowed it.
 
 use super::{
-    GenesisSignature, GovernanceConfig, PeopleChange, Rollback, RollbackSignature, SignerChange,
+    GenesisSignature, GovernanceConfig, Rollback, RollbackSignature, SignerChange, UserChange,
 };
-use crate::{PersonId, ProposalId, event::events, policy::Policy};
+use crate::{ProposalId, UserId, event::events, policy::Policy};
 
 events! {
     GovernanceEvent:
@@ -25,14 +25,14 @@ events! {
 
     /// An officer put a stricter policy in force.
     pub struct PolicyTightened = "governance.policy-tightened" {
-        pub person: PersonId,
+        pub user: UserId,
         pub policy: Policy,
     }
 
-    /// A quorum changed people, machines, quorums or witnesses.
-    pub struct PeopleChanged = "governance.people-changed" {
+    /// A quorum changed users, machines, quorums or witnesses.
+    pub struct UsersChanged = "governance.users-changed" {
         pub proposal: ProposalId,
-        pub change: PeopleChange,
+        pub change: UserChange,
     }
 
     /// A quorum enrolled or retired a signer.
@@ -47,7 +47,7 @@ events! {
     /// with an event that contains the same bytes.
     pub struct LogRolledBack = "governance.log-rolled-back" {
         pub rollback: Rollback,
-        /// From people who approve policies, as many as a policy needs.
+        /// From users who approve policies, as many as a policy needs.
         pub signatures: Vec<RollbackSignature>,
     }
 }

@@ -1,12 +1,12 @@
-//! The initialization of a log. Its first entry has the governance configuration with which it begins: people, keys,
+//! The initialization of a log. Its first entry has the governance configuration with which it begins: users, keys,
 //! signers and the policy. Every approver except programs has signed it. Each signer's operator
 //! pins this entry's hash, so nobody can exchange the governance configuration afterwards.
 
 use super::{
-    ActiveGovernance, Enrolment, GovernanceQuorums, Initialized, Person, Role, Witnessing, invalid,
+    ActiveGovernance, Enrolment, GovernanceQuorums, Initialized, Role, User, Witnessing, invalid,
 };
 use crate::{
-    Bytes, ErrorCode, LogId, PersonId, Refusal, Timestamp,
+    Bytes, ErrorCode, LogId, Refusal, Timestamp, UserId,
     approval_key::VoteEvidence,
     policy::{AllowlistDates, Label, Policy},
     statement,
@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GenesisSignature {
-    pub person: PersonId,
+    pub user: UserId,
     /// The public key.
     pub key: Bytes,
     /// Over [`statement::genesis`].
@@ -37,7 +37,7 @@ pub struct GovernanceConfig {
     pub log_key: Bytes,
     /// The ML-DSA-44 public key with which the log also signs them (FIPS 204), 1312 bytes.
     pub log_key_ml_dsa_44: Bytes,
-    pub people: Vec<Person>,
+    pub users: Vec<User>,
     pub signers: Vec<Enrolment>,
     /// Whose cosignatures make a checkpoint count, and for how long.
     pub witnessing: Witnessing,
@@ -56,9 +56,9 @@ impl GovernanceConfig {
         if self.policy.version != 1 {
             return invalid("the governance configuration's policy must have version 1");
         }
-        let people: BTreeSet<_> = self.people.iter().map(|person| person.id).collect();
-        if people.len() != self.people.len() {
-            return twice("person");
+        let users: BTreeSet<_> = self.users.iter().map(|user| user.id).collect();
+        if users.len() != self.users.len() {
+            return twice("user");
         }
         let signers: BTreeSet<_> = self.signers.iter().map(|signer| signer.id).collect();
         if signers.len() != self.signers.len() {
@@ -78,17 +78,17 @@ impl Initialized {
     /// Checks that every approver except programs signed the governance configuration with one of their keys.
     pub fn check_signatures(&self) -> Result<(), Refusal> {
         let text = statement::genesis(&self.governance);
-        let approves = |person: &&Person| person.roles.contains(&Role::Approver) && !person.program;
-        for person in self.governance.people.iter().filter(approves) {
+        let approves = |user: &&User| user.roles.contains(&Role::Approver) && !user.program;
+        for user in self.governance.users.iter().filter(approves) {
             let signed = self.signatures.iter().any(|signature| {
                 let evidence = VoteEvidence::Signature { signature: signature.signature.clone() };
-                signature.person == person.id
-                    && person
+                signature.user == user.id
+                    && user
                         .approval_key(&signature.key)
                         .is_some_and(|key| key.verify(&text, &evidence))
             });
             if !signed {
-                let reason = format!("{} has not signed the genesis statement", person.id);
+                let reason = format!("{} has not signed the genesis statement", user.id);
                 return ErrorCode::GovernanceSignature.refuse(reason);
             }
         }
@@ -109,7 +109,7 @@ impl From<&GovernanceConfig> for ActiveGovernance {
             log: governance.log,
             log_key: governance.log_key.clone(),
             log_key_ml_dsa_44: governance.log_key_ml_dsa_44.clone(),
-            people: governance.people.iter().map(|person| (person.id, person.clone())).collect(),
+            users: governance.users.iter().map(|user| (user.id, user.clone())).collect(),
             machines: BTreeMap::new(),
             signers: governance.signers.iter().map(|signer| (signer.id, signer.clone())).collect(),
             programs: BTreeMap::new(),

@@ -1,9 +1,9 @@
 //! A machine that sends requests to the API and signs them (RFC 9421). It never approves anything:
-//! programs that do are enrolled as people. The compliance server is a machine too, and also signs
+//! programs that do are enrolled as users. The compliance server is a machine too, and also signs
 //! what it writes to the log.
 
 use super::{ActiveGovernance, Role, invalid};
-use crate::{Bytes, ErrorCode, PersonId, Refusal, Timestamp, policy::Label, statement};
+use crate::{Bytes, ErrorCode, Refusal, Timestamp, UserId, policy::Label, statement};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, net::IpAddr};
 
@@ -13,7 +13,7 @@ use std::{collections::BTreeSet, net::IpAddr};
 #[serde(deny_unknown_fields)]
 pub struct ServiceAccount {
     /// A random id.
-    pub id: PersonId,
+    pub id: UserId,
     /// The Ed25519 public key with which it signs requests.
     pub key: Bytes,
     /// Only initiator, viewer, auditor, compliance and observer.
@@ -29,7 +29,7 @@ pub struct ServiceAccount {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceAccountSignature {
-    pub machine: PersonId,
+    pub machine: UserId,
     /// When it signed, by its own clock.
     pub at: Timestamp,
     /// Ed25519 by the machine's key, over a text that names the event's content.
@@ -38,7 +38,7 @@ pub struct ServiceAccountSignature {
 
 impl ActiveGovernance {
     /// A compliance server is a machine with the role compliance.
-    pub(crate) fn compliance_server(&self, id: PersonId) -> Option<&ServiceAccount> {
+    pub(crate) fn compliance_server(&self, id: UserId) -> Option<&ServiceAccount> {
         self.machines.get(&id).filter(|machine| machine.roles.contains(&Role::Compliance))
     }
 

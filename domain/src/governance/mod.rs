@@ -1,4 +1,4 @@
-//! The governance configuration: people, roles, keys, signers and the policy in force. Only a quorum can change it,
+//! The governance configuration: users, roles, keys, signers and the policy in force. Only a quorum can change it,
 //! except that one officer can put a stricter policy in force. It contains no names and no secrets.
 
 mod card;
@@ -6,32 +6,32 @@ mod change;
 mod event;
 mod genesis;
 mod machine;
-mod person;
 mod protocol_version;
 mod quorums;
 mod rights;
 mod rollback;
 mod signers;
+mod user;
 mod witnessing;
 
 pub use card::{LogPin, TlsPublicKey, card_digits};
-pub use change::PeopleChange;
+pub use change::UserChange;
 pub use event::*;
 pub use genesis::{GenesisSignature, GovernanceConfig};
 pub use machine::{ServiceAccount, ServiceAccountSignature};
-pub use person::{Person, Role};
 pub(crate) use protocol_version::check_protocol_version_is_known;
 pub use protocol_version::{NEWEST_PROTOCOL_VERSION, UnknownProtocolVersion};
 pub use quorums::GovernanceQuorums;
 pub use rollback::{Rollback, RollbackSignature};
 pub use signers::{Enrolment, SignerChange, SignerConnectivity};
+pub use user::{Role, User};
 pub use witnessing::{
     Cosignatures, ML_DSA_44_KEY_BYTES, OutsideWitness, WitnessAlgorithm, Witnessing,
 };
 
 use crate::{
-    Aggregate, Bytes, Corrupt, Digest, ErrorCode, Head, LogId, PersonId, Refusal, SignerId,
-    Timestamp,
+    Aggregate, Bytes, Corrupt, Digest, ErrorCode, Head, LogId, Refusal, SignerId, Timestamp,
+    UserId,
     policy::{AllowlistDates, Destination, Label, Policy},
 };
 use serde::{Deserialize, Serialize};
@@ -53,8 +53,8 @@ pub struct ActiveGovernance {
     pub log_key: Bytes,
     /// The ML-DSA-44 public key with which it also signs them.
     pub log_key_ml_dsa_44: Bytes,
-    pub people: BTreeMap<PersonId, Person>,
-    pub machines: BTreeMap<PersonId, ServiceAccount>,
+    pub users: BTreeMap<UserId, User>,
+    pub machines: BTreeMap<UserId, ServiceAccount>,
     pub signers: BTreeMap<SignerId, Enrolment>,
     /// The SHA-256 and name of each program that signers may run. While it is empty, any program counts.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -76,7 +76,7 @@ pub enum Command {
     EnactPolicy(PolicyChanged),
     /// Lets an officer put a stricter policy in force.
     Tighten(PolicyTightened),
-    ChangePeople(PeopleChanged),
+    ChangeUsers(UsersChanged),
     ChangeSigners(SignersChanged),
     /// Continues from the log's last entry after later entries were lost.
     RollBack {
@@ -101,12 +101,12 @@ impl Governance {
 }
 
 impl ActiveGovernance {
-    /// Refuses unless the person has the role.
-    pub fn require_role(&self, person: PersonId, role: Role) -> Result<&Person, Refusal> {
-        self.people.get(&person).filter(|person| person.roles.contains(&role)).ok_or_else(|| {
+    /// Refuses unless the user has the role.
+    pub fn require_role(&self, user: UserId, role: Role) -> Result<&User, Refusal> {
+        self.users.get(&user).filter(|user| user.roles.contains(&role)).ok_or_else(|| {
             Refusal::new(
                 ErrorCode::RoleMissing,
-                format!("person {person} does not have the role {}", role.name()),
+                format!("user {user} does not have the role {}", role.name()),
             )
         })
     }
@@ -128,7 +128,7 @@ impl ActiveGovernance {
     }
 
     /// Checks that a policy is valid, has the next version, and can be applied with the current
-    /// people.
+    /// users.
     pub fn check_next_policy(&self, policy: &Policy) -> Result<(), Refusal> {
         policy.check()?;
         if Some(policy.version) != self.policy.version.checked_add(1) {
@@ -204,11 +204,11 @@ impl Aggregate for Governance {
                 Ok(vec![changed.into()])
             }
             (Some(governance), Command::Tighten(tightened)) => {
-                governance.require_role(tightened.person, Role::Officer)?;
+                governance.require_role(tightened.user, Role::Officer)?;
                 governance.check_tighter(&tightened.policy)?;
                 Ok(vec![tightened.into()])
             }
-            (Some(governance), Command::ChangePeople(changed)) => {
+            (Some(governance), Command::ChangeUsers(changed)) => {
                 // Computing the next governance configuration checks the change. The result is dropped, because `evolve` applies it.
                 governance.after(&changed.change)?;
                 Ok(vec![changed.into()])
@@ -248,7 +248,7 @@ impl Aggregate for Governance {
             (Some(governance), GovernanceEvent::PolicyTightened(tightened)) => {
                 governance.put_in_force(&tightened.policy, time);
             }
-            (Some(governance), GovernanceEvent::PeopleChanged(changed)) => {
+            (Some(governance), GovernanceEvent::UsersChanged(changed)) => {
                 governance.change(&changed.change).map_err(|_| corrupt())?;
             }
             (Some(governance), GovernanceEvent::SignersChanged(changed)) => {

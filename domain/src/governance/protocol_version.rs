@@ -4,7 +4,7 @@
 //! new rules therefore uses them only after a quorum has approved the next protocol version. Protocol version 1 may still change in
 //! place until release 1.0; after that, release N.0 introduces protocol version N. See `docs/develop/protocol-versions.md`.
 
-use super::{ActiveGovernance, GovernanceEvent, PeopleChange};
+use super::{ActiveGovernance, GovernanceEvent, UserChange};
 use crate::{ErrorCode, Event, Refusal, Stream};
 
 /// The newest protocol version that this program knows, with which it also initializes new logs. It knows all earlier ones.
@@ -39,8 +39,8 @@ pub(crate) fn check_protocol_version_is_known(
 fn protocol_version_begun_by(event: &Event) -> Option<u32> {
     if let Event::Governance(GovernanceEvent::Initialized(initialized)) = event {
         Some(initialized.governance.protocol_version)
-    } else if let Event::Governance(GovernanceEvent::PeopleChanged(changed)) = event
-        && let PeopleChange::ChangeProtocolVersion { protocol_version } = changed.change
+    } else if let Event::Governance(GovernanceEvent::UsersChanged(changed)) = event
+        && let UserChange::ChangeProtocolVersion { protocol_version } = changed.change
     {
         Some(protocol_version)
     } else {

@@ -3,7 +3,7 @@
 use crate::policy::Requirement;
 use serde::{Deserialize, Serialize};
 
-/// The approvals that each kind of change needs. Distinct people must meet all requirements of a
+/// The approvals that each kind of change needs. Distinct users must meet all requirements of a
 /// list.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -11,8 +11,8 @@ pub struct GovernanceQuorums {
     /// For a new policy, for crediting a client with a difference that no transaction explains, and
     /// for proofs of reserves. Needs no fewer approvals than the policy's strictest rule.
     pub policy: Vec<Requirement>,
-    /// For changes of people, machines, signers, witnesses, rights and quorums.
-    pub people: Vec<Requirement>,
+    /// For changes of users, machines, signers, witnesses, rights and quorums.
+    pub users: Vec<Requirement>,
     /// For key ceremonies, changes of key shares, wallet rotations, and other labels of wallets and signers.
     pub keys: Vec<Requirement>,
     /// For releasing what an officer stopped: freezes, quarantined keys and signers. Also for
@@ -33,7 +33,7 @@ impl GovernanceQuorums {
     pub(super) fn lists(&self) -> Vec<(&'static str, &Vec<Requirement>)> {
         let mut lists = vec![
             ("the policy", &self.policy),
-            ("people", &self.people),
+            ("users", &self.users),
             ("keys", &self.keys),
             ("releases", &self.release),
         ];

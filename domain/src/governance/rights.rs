@@ -1,8 +1,8 @@
-//! Checks that people, machines, quorums and policy fit together.
+//! Checks that users, machines, quorums and policy fit together.
 
-use super::{ActiveGovernance, PeopleChange, Person, Role, invalid, quorums};
+use super::{ActiveGovernance, Role, User, UserChange, invalid, quorums};
 use crate::{
-    Bytes, ErrorCode, PersonId, Refusal,
+    Bytes, ErrorCode, Refusal, UserId,
     approval_key::ApprovalKey,
     policy::{Groups, PolicyRule, Quorums, Requirement},
     proposal::Subject,
@@ -12,49 +12,47 @@ use std::collections::BTreeSet;
 impl ActiveGovernance {
     /// The approvers of each group who have an approval key.
     pub fn groups(&self) -> Groups {
-        self.groups_of(Person::can_approve)
+        self.groups_of(User::can_approve)
     }
 
     /// The same without programs, which decide only about transfers and book transfers.
     pub fn groups_without_programs(&self) -> Groups {
-        self.groups_of(|person| person.can_approve() && !person.program)
+        self.groups_of(|user| user.can_approve() && !user.program)
     }
 
-    /// The people who meet requirements of the [`GovernanceQuorums`](super::GovernanceQuorums).
+    /// The users who meet requirements of the [`GovernanceQuorums`](super::GovernanceQuorums).
     pub fn quorums(&self, requirements: &[Requirement]) -> Quorums {
         Quorums::resolve(requirements, &self.groups_without_programs())
     }
 
-    fn groups_of(&self, counts: impl Fn(&Person) -> bool) -> Groups {
+    fn groups_of(&self, counts: impl Fn(&User) -> bool) -> Groups {
         let mut groups = Groups::new();
-        for person in self.people.values().filter(|person| counts(person)) {
-            for group in &person.groups {
-                groups.entry(group.clone()).or_default().insert(person.id);
+        for user in self.users.values().filter(|user| counts(user)) {
+            for group in &user.groups {
+                groups.entry(group.clone()).or_default().insert(user.id);
             }
         }
         groups
     }
 
-    pub fn is_program(&self, person: PersonId) -> bool {
-        self.people.get(&person).is_some_and(|person| person.program)
+    pub fn is_program(&self, user: UserId) -> bool {
+        self.users.get(&user).is_some_and(|user| user.program)
     }
 
-    pub fn can_approve(&self, person: PersonId) -> bool {
-        self.people.get(&person).is_some_and(Person::can_approve)
+    pub fn can_approve(&self, user: UserId) -> bool {
+        self.users.get(&user).is_some_and(User::can_approve)
     }
 
-    /// Whether an answer that `person` signed with `key` still counts: they are still an approver,
+    /// Whether an answer that `user` signed with `key` still counts: they are still an approver,
     /// and the key is still theirs.
-    pub fn counts(&self, person: PersonId, key: &Bytes) -> bool {
-        self.require_role(person, Role::Approver)
-            .is_ok_and(|person| person.approval_key(key).is_some())
+    pub fn counts(&self, user: UserId, key: &Bytes) -> bool {
+        self.require_role(user, Role::Approver).is_ok_and(|user| user.approval_key(key).is_some())
     }
 
-    /// Refuses unless the person or machine has one of these roles.
-    pub fn may(&self, id: PersonId, roles: &[Role]) -> Result<(), Refusal> {
-        let person_roles = self.people.get(&id).map(|person| &person.roles);
-        let own_roles =
-            person_roles.or_else(|| self.machines.get(&id).map(|machine| &machine.roles));
+    /// Refuses unless the user or machine has one of these roles.
+    pub fn may(&self, id: UserId, roles: &[Role]) -> Result<(), Refusal> {
+        let user_roles = self.users.get(&id).map(|user| &user.roles);
+        let own_roles = user_roles.or_else(|| self.machines.get(&id).map(|machine| &machine.roles));
         if own_roles.is_some_and(|own| roles.iter().any(|role| own.contains(role))) {
             return Ok(());
         }
@@ -63,13 +61,13 @@ impl ActiveGovernance {
         ErrorCode::RoleMissing.refuse(reason)
     }
 
-    /// Refuses unless the person or machine may ask a quorum about `subject`.
-    pub fn may_ask(&self, id: PersonId, subject: &Subject) -> Result<(), Refusal> {
+    /// Refuses unless the user or machine may ask a quorum about `subject`.
+    pub fn may_ask(&self, id: UserId, subject: &Subject) -> Result<(), Refusal> {
         // The server asks only for refills of wallets that run low.
-        if id == PersonId::SERVER && matches!(subject, Subject::Transfer(_)) {
+        if id == UserId::SERVER && matches!(subject, Subject::Transfer(_)) {
             return Ok(());
         }
-        // Officers create their passkeys at the compliance server. The quorum for people still decides about them.
+        // Officers create their passkeys at the compliance server. The quorum for users still decides about them.
         if self.compliance_server(id).is_some() && self.adds_passkey_of_officer(subject) {
             return Ok(());
         }
@@ -79,16 +77,16 @@ impl ActiveGovernance {
     fn adds_passkey_of_officer(&self, subject: &Subject) -> bool {
         matches!(
             subject,
-            Subject::People(PeopleChange::AddKey { person, key: ApprovalKey::WebAuthn { .. } })
-                if self.require_role(*person, Role::Compliance).is_ok()
+            Subject::Users(UserChange::AddKey { user, key: ApprovalKey::WebAuthn { .. } })
+                if self.require_role(*user, Role::Compliance).is_ok()
         )
     }
 
     /// Checks that everyone's roles are compatible, that each key is valid and belongs to one
-    /// person, and that every quorum can be met, even if its initiator belongs to the group.
+    /// user, and that every quorum can be met, even if its initiator belongs to the group.
     pub fn check(&self) -> Result<(), Refusal> {
-        for person in self.people.values() {
-            person.check()?;
+        for user in self.users.values() {
+            user.check()?;
         }
         for machine in self.machines.values() {
             machine.check()?;
@@ -133,7 +131,7 @@ impl ActiveGovernance {
     /// much they can pay at most.
     fn check_programs(&self, groups: &Groups) -> Result<(), Refusal> {
         let programs: BTreeSet<_> =
-            self.people.keys().copied().filter(|id| self.is_program(*id)).collect();
+            self.users.keys().copied().filter(|id| self.is_program(*id)).collect();
         let is_unlimited = |(rule, requirements): &(&PolicyRule, &[Requirement])| {
             Quorums::resolve(*requirements, groups).satisfied_by(&programs)
                 && !self.policy.limits(&rule.scope, rule.demand.inner().only_asset())
@@ -149,13 +147,13 @@ impl ActiveGovernance {
     }
 
     fn check_keys(&self) -> Result<(), Refusal> {
-        let people = self.people.values().flat_map(|person| &person.approval_keys);
+        let users = self.users.values().flat_map(|user| &user.approval_keys);
         let witnesses = self.witnessing.ed25519();
         let log_and_signers = self.signer_keys().chain([&self.log_key]);
         let mut seen: BTreeSet<_> = log_and_signers.chain(witnesses).collect();
         let machines = self.machines.values().map(|machine| &machine.key);
-        // One key for two people would let one of them count twice.
-        match people.map(ApprovalKey::public).chain(machines).find(|key| !seen.insert(key)) {
+        // One key for two users would let one of them count twice.
+        match users.map(ApprovalKey::public).chain(machines).find(|key| !seen.insert(key)) {
             Some(key) => {
                 ErrorCode::ApprovalKeyInvalid.refuse(format!("the key {key} is enrolled twice"))
             }
@@ -165,8 +163,8 @@ impl ActiveGovernance {
 
     fn check_quorums(&self) -> Result<(), Refusal> {
         let quorums = &self.quorums;
-        let is_administrator = |person: &Person| person.roles.contains(&Role::Administrator);
-        if !self.people.values().any(is_administrator) {
+        let is_administrator = |user: &User| user.roles.contains(&Role::Administrator);
+        if !self.users.values().any(is_administrator) {
             return ErrorCode::LastAdministrator.refuse("nobody would be an administrator");
         }
         if quorums.policy_delay_s > quorums::MAX_DELAY_S {
@@ -205,12 +203,12 @@ impl ActiveGovernance {
         let quorums = Quorums::resolve(requirements, groups);
         let may_be_alone = is_policy_rule && quorums.approvals() == 1;
         if let Some(part) = quorums.0.iter().find(|part| {
-            let people = part.group.len();
-            part.approvals == 0 || !(2..=10).contains(&people)
+            let users = part.group.len();
+            part.approvals == 0 || !(2..=10).contains(&users)
         }) {
-            let people = part.group.len();
+            let users = part.group.len();
             return ErrorCode::QuorumUnmeetable.refuse(format!(
-                "{what}: {} of {people} people; a group has 2 to 10 approvers with a key",
+                "{what}: {} of {users} users; a group has 2 to 10 approvers with a key",
                 part.approvals
             ));
         }
@@ -219,10 +217,10 @@ impl ActiveGovernance {
                 Refusal::new(ErrorCode::QuorumUnmeetable, format!("{what}: {}", refusal.reason))
             })?;
         }
-        let can_be_initiator = |id: &PersonId| {
+        let can_be_initiator = |id: &UserId| {
             Subject::KINDS.iter().any(|kind| self.may(*id, kind.initiator_roles).is_ok())
         };
-        for initiator in quorums.people().into_iter().filter(can_be_initiator) {
+        for initiator in quorums.users().into_iter().filter(can_be_initiator) {
             if !quorums.still_possible_without(&[initiator].into()) {
                 let reason = format!("{what}: if {initiator} asks, too few others can approve");
                 return ErrorCode::QuorumUnmeetable.refuse(reason);

@@ -5,7 +5,7 @@
 
 use super::{ActiveGovernance, LogRolledBack, Role};
 use crate::{
-    Bytes, ErrorCode, Head, LogId, PersonId, Refusal, approval_key::VoteEvidence, statement,
+    Bytes, ErrorCode, Head, LogId, Refusal, UserId, approval_key::VoteEvidence, statement,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -27,10 +27,10 @@ pub struct Rollback {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RollbackSignature {
-    pub person: PersonId,
+    pub user: UserId,
     /// The public key.
     pub key: Bytes,
-    /// Over [`statement::rollback`] for this person.
+    /// Over [`statement::rollback`] for this user.
     pub signature: Bytes,
 }
 
@@ -67,21 +67,21 @@ impl LogRolledBack {
         let quorums = governance.quorums(&governance.quorums.policy);
         let mut agreed = BTreeSet::new();
         for signature in &self.signatures {
-            let person = governance.require_role(signature.person, Role::Approver)?;
-            if !quorums.people().contains(&signature.person) || !agreed.insert(signature.person) {
+            let user = governance.require_role(signature.user, Role::Approver)?;
+            if !quorums.users().contains(&signature.user) || !agreed.insert(signature.user) {
                 let reason =
-                    format!("{} signed twice, or is not in the quorum's group", signature.person);
+                    format!("{} signed twice, or is not in the quorum's group", signature.user);
                 return ErrorCode::ApproverNotInGroup.refuse(reason);
             }
-            let Some(key) = person.approval_key(&signature.key) else {
+            let Some(key) = user.approval_key(&signature.key) else {
                 let reason =
-                    format!("{} is not an approval key of {}", signature.key, signature.person);
+                    format!("{} is not an approval key of {}", signature.key, signature.user);
                 return ErrorCode::ApprovalKeyUnknown.refuse(reason);
             };
-            let text = statement::rollback(&self.rollback, signature.person);
+            let text = statement::rollback(&self.rollback, signature.user);
             let evidence = VoteEvidence::Signature { signature: signature.signature.clone() };
             if !key.verify(&text, &evidence) {
-                let reason = format!("{} did not sign this rollback", signature.person);
+                let reason = format!("{} did not sign this rollback", signature.user);
                 return ErrorCode::ApprovalSignature.refuse(reason);
             }
         }

@@ -40,7 +40,7 @@ pub struct Enrolment {
     /// X25519. Other signers encrypt ceremony messages to it.
     pub sealing_key: Bytes,
     pub link: SignerConnectivity,
-    /// What people call it at first.
+    /// What users call it at first.
     pub label: Option<Label>,
     /// What it ran when it wrote its card. This counts until its first signed report or visit.
     pub running: Option<SignerBuild>,

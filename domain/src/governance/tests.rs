@@ -9,9 +9,9 @@ use crate::{
 };
 use uuid::Uuid;
 
-const ANN: PersonId = PersonId(Uuid::from_u128(1));
-const BEN: PersonId = PersonId(Uuid::from_u128(2));
-const ADA: PersonId = PersonId(Uuid::from_u128(5));
+const ANN: UserId = UserId(Uuid::from_u128(1));
+const BEN: UserId = UserId(Uuid::from_u128(2));
+const ADA: UserId = UserId(Uuid::from_u128(5));
 
 fn label(text: &str) -> Label {
     Label::try_from(text.to_owned()).expect("a label")
@@ -36,19 +36,19 @@ fn policy(version: u32) -> Policy {
     }
 }
 
-fn person(id: PersonId, role: Role) -> Person {
+fn user(id: UserId, role: Role) -> User {
     let groups = [].into();
     let approval_keys = Vec::new();
-    Person { id, roles: [role].into(), groups, approval_keys, invitation: None, program: false }
+    User { id, roles: [role].into(), groups, approval_keys, invitation: None, program: false }
 }
 
 /// Only Ann and Ben approve.
 fn initialized() -> Initialized {
-    let approver = |id: PersonId, seed: u8| {
+    let approver = |id: UserId, seed: u8| {
         let key = ed25519_dalek::SigningKey::from_bytes(&[seed; 32]).verifying_key();
         let key = ApprovalKey::Ed25519 { key: Bytes(key.to_bytes().to_vec()) };
         let groups = [label("board")].into();
-        Person { groups, approval_keys: vec![key], ..person(id, Role::Approver) }
+        User { groups, approval_keys: vec![key], ..user(id, Role::Approver) }
     };
     let two = || vec![Requirement { approvals: 2, group: label("board") }];
     Initialized {
@@ -58,12 +58,12 @@ fn initialized() -> Initialized {
             name: label("house"),
             log_key: Bytes::default(),
             log_key_ml_dsa_44: Bytes::default(),
-            people: vec![approver(ANN, 1), approver(BEN, 2), person(ADA, Role::Administrator)],
+            users: vec![approver(ANN, 1), approver(BEN, 2), user(ADA, Role::Administrator)],
             signers: Vec::new(),
             witnessing: Witnessing { max_age_s: 600, outside: Vec::new() },
             quorums: GovernanceQuorums {
                 policy: two(),
-                people: two(),
+                users: two(),
                 keys: two(),
                 release: two(),
                 compliance: Vec::new(),
@@ -101,9 +101,9 @@ fn a_new_policy_has_the_next_version() {
 #[test]
 fn a_changed_protocol_version_is_in_force_and_cannot_be_lowered() {
     let to_protocol_version =
-        |protocol_version| PeopleChange::ChangeProtocolVersion { protocol_version };
+        |protocol_version| UserChange::ChangeProtocolVersion { protocol_version };
     let proposal = ProposalId(Uuid::from_u128(4));
-    let upgraded = PeopleChanged { proposal, change: to_protocol_version(2) };
+    let upgraded = UsersChanged { proposal, change: to_protocol_version(2) };
     let governance = given::<Governance>([initialized().into(), upgraded.into()]);
     let mut in_force =
         governance.is().in_force().expect("an initialized governance configuration").clone();
@@ -145,12 +145,12 @@ fn a_log_begins_with_its_only_governance_config() {
 }
 
 #[test]
-fn a_person_has_only_their_own_roles() {
+fn a_user_has_only_their_own_roles() {
     let governance = given::<Governance>([initialized().into()]);
     let standing = governance.is().in_force().expect("an initialized governance configuration");
     assert!(standing.require_role(ANN, Role::Approver).is_ok());
-    for (person, role) in [(ANN, Role::Initiator), (ADA, Role::Approver)] {
-        let refusal = standing.require_role(person, role).expect_err("no such role");
+    for (user, role) in [(ANN, Role::Initiator), (ADA, Role::Approver)] {
+        let refusal = standing.require_role(user, role).expect_err("no such role");
         assert_eq!(refusal.rule, ErrorCode::RoleMissing);
     }
 }

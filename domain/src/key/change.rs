@@ -10,7 +10,7 @@ use super::{
     EpochConfirmed, KeyChange, KeyEvent, KeyScheme, Protocol, RoundPublished,
     making::publish_round,
 };
-use crate::{Bytes, ErrorCode, PersonId, ProposalId, Refusal, SignerId};
+use crate::{Bytes, ErrorCode, ProposalId, Refusal, SignerId, UserId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,7 +43,7 @@ pub enum ChangeCommand {
     Request {
         change: KeyChange,
         proposal: ProposalId,
-        initiator: PersonId,
+        initiator: UserId,
     },
     Approve,
     /// Starts an approved change again.

@@ -4,14 +4,14 @@ use super::{
     Assigned, BackedUp, ChangeCommand, Confirmed, CosignerProven, Halted, KeyRequest, Proven,
     Quarantined, RecoveryDrilled, RoundPublished,
 };
-use crate::{PersonId, ProposalId};
+use crate::{ProposalId, UserId};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
     /// Asks a quorum for a new key.
     Request {
         request: KeyRequest,
-        initiator: PersonId,
+        initiator: UserId,
     },
     Approve,
     /// Records a participant's broadcast.
@@ -35,7 +35,7 @@ pub enum Command {
     },
     /// Stops all use of the key, because signing aborted cryptographically.
     Quarantine(Quarantined),
-    /// An officer stops all use of the key. The caller has checked that the person is an officer.
+    /// An officer stops all use of the key. The caller has checked that the user is an officer.
     Halt(Halted),
     /// The caller has checked that the key's wallet was rotated and is empty.
     Retire,

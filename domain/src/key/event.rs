@@ -2,7 +2,7 @@
 
 use super::Protocol;
 use crate::{
-    Bytes, KeyId, PersonId, ProposalId, SignerId, Timestamp, WalletId, event::events, policy::Label,
+    Bytes, KeyId, ProposalId, SignerId, Timestamp, UserId, WalletId, event::events, policy::Label,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +16,7 @@ events! {
         /// For a multisig key: the cosigners besides the plan's participants.
         pub cosigners: Vec<Cosigner>,
         pub proposal: ProposalId,
-        pub initiator: PersonId,
+        pub initiator: UserId,
     }
 
     /// The quorum agreed, so signers may begin.
@@ -88,7 +88,7 @@ events! {
 
     /// An officer took the key out of use. No signer uses it until a quorum decides.
     pub struct Halted = "key.halted" {
-        pub person: PersonId,
+        pub user: UserId,
         /// No personal data, because the log is never erased.
         pub reason: String,
     }
@@ -104,7 +104,7 @@ events! {
         /// The epoch of the new shares. Each try has its own number.
         pub epoch: u32,
         pub proposal: ProposalId,
-        pub initiator: PersonId,
+        pub initiator: UserId,
     }
 
     /// The quorum agreed, so signers may begin.
@@ -160,7 +160,7 @@ events! {
         /// How many pieces restore the share.
         pub threshold: u16,
         /// Who has a piece, in the order of the pieces' numbers, which begin at 1.
-        pub officers: Vec<PersonId>,
+        pub officers: Vec<UserId>,
         /// Feldman's commitment: `threshold` points of the protocol's curve, compressed. The first is
         /// the holder's public share.
         pub commitment: Vec<Bytes>,
@@ -175,7 +175,7 @@ events! {
         pub epoch: u32,
         /// By the signer's clock.
         pub taken_at: Timestamp,
-        pub officers: Vec<PersonId>,
+        pub officers: Vec<UserId>,
         /// Ed25519 by the signer's identity key, over [`crate::statement::drill`].
         pub signature: Bytes,
     }

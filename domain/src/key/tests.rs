@@ -1,7 +1,7 @@
 //! Tests of a single key. `tests/ledger` tests signatures and quorums.
 
 use super::*;
-use crate::PersonId;
+use crate::UserId;
 use crate::tests::scenario::given;
 use uuid::Uuid;
 
@@ -20,7 +20,7 @@ fn plan() -> CeremonyPlan {
 
 fn requested() -> KeyEvent {
     let proposal = ProposalId(Uuid::from_u128(8));
-    let initiator = PersonId(Uuid::from_u128(7));
+    let initiator = UserId(Uuid::from_u128(7));
     CeremonyRequested { plan: plan(), cosigners: Vec::new(), proposal, initiator }.into()
 }
 
@@ -63,7 +63,7 @@ fn a_key_is_requested_once_with_a_plan_that_can_work() {
     let proposal = ProposalId(Uuid::from_u128(8));
     let request = |plan| KeyRequest { plan, cosigners: Vec::new(), proposal };
     let ask =
-        |plan| Command::Request { request: request(plan), initiator: PersonId(Uuid::from_u128(7)) };
+        |plan| Command::Request { request: request(plan), initiator: UserId(Uuid::from_u128(7)) };
     given::<Key>([]).when(ask(plan())).then([requested()]);
     given::<Key>([requested()]).when(ask(plan())).then_refused(ErrorCode::IdTaken);
     given::<Key>([])
@@ -198,7 +198,7 @@ fn the_first_participant_confirms_a_whole_key_before_the_others() {
         plan: pool,
         cosigners: Vec::new(),
         proposal,
-        initiator: PersonId(Uuid::from_u128(7)),
+        initiator: UserId(Uuid::from_u128(7)),
     };
     let history = [request.into(), approved()];
     let confirm = |n| Command::Confirm(confirmed(n, 2));
@@ -215,7 +215,7 @@ fn holders_of_a_threshold_ecdsa_key_are_numbered_without_gaps() {
     let key_of = |protocol| {
         let plan = CeremonyPlan { protocol, participants: (1..=4).map(signer).collect(), ..plan() };
         let proposal = ProposalId(Uuid::from_u128(8));
-        let initiator = PersonId(Uuid::from_u128(7));
+        let initiator = UserId(Uuid::from_u128(7));
         let mut key = Key::default();
         let confirmations = [1, 2, 3, 4].map(|n| confirmed(n, 2).into());
         let requested =

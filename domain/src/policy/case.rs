@@ -3,7 +3,7 @@
 
 use super::{Groups, Label, Valuation};
 use crate::{
-    Address, ClientId, Intent, Network, PersonId, Timestamp, WalletId,
+    Address, ClientId, Intent, Network, Timestamp, UserId, WalletId,
     price::Prices,
     usage::{LateRequests, Usage},
     wallet::{Tier, Wallet},
@@ -18,7 +18,7 @@ pub type AllowlistDates = BTreeMap<Network, BTreeMap<Address, Timestamp>>;
 #[derive(Clone, Copy, Debug)]
 pub struct PolicyInput<'a> {
     pub intent: &'a Intent,
-    pub initiator: PersonId,
+    pub initiator: UserId,
     pub client: ClientId,
     /// `None` if the policy has no classes of clients.
     pub class: Option<&'a Label>,

@@ -58,7 +58,7 @@ named_enum! {
     pub enum ScreeningOutcome {
         Clear = "clear",
         /// Compliance officers decide.
-        People = "people",
+        Human = "human",
         Refuse = "refuse",
     }
 }
@@ -82,17 +82,17 @@ pub struct ListRules {
     pub need: BTreeSet<Label>,
     /// How long ago the server may have read them.
     pub max_age_s: u64,
-    /// People compare a name with a listed one if the two are at least this alike, in per cent.
+    /// Users compare a name with a listed one if the two are at least this alike, in per cent.
     pub names_at: u8,
 }
 
 impl ComplianceRules {
-    /// What follows from an answer. People review a level that the policy doesn't name, because vendors add some.
+    /// What follows from an answer. Humans review a level that the policy doesn't name, because vendors add some.
     pub fn outcome(&self, service: &Label, level: &str) -> ScreeningOutcome {
         let level = Label::try_from(level.to_owned()).ok();
         let levels = self.services.get(service).zip(level);
         let outcome = levels.and_then(|(levels, level)| levels.get(&level).copied());
-        outcome.unwrap_or(ScreeningOutcome::People)
+        outcome.unwrap_or(ScreeningOutcome::Human)
     }
 
     pub(super) fn check(&self) -> Result<(), Refusal> {
@@ -141,7 +141,7 @@ impl ComplianceRules {
             return looser("messages are exchanged with other institutions by other rules");
         }
         if old.sample.is_some() && self.sample != old.sample {
-            return looser("people review another share of the transfers without a doubt");
+            return looser("humans review another share of the transfers without a doubt");
         }
         if old.clients.is_some() && self.clients != old.clients {
             return looser("there are other classes of clients");
@@ -152,7 +152,7 @@ impl ComplianceRules {
             return looser("a sanctions list is not needed any more");
         }
         if new.max_age_s > old.max_age_s || new.names_at > old.names_at {
-            return looser("sanctions lists may be older, or fewer names are compared by people");
+            return looser("sanctions lists may be older, or fewer names are compared by humans");
         }
         Ok(())
     }

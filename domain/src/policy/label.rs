@@ -1,4 +1,4 @@
-//! Names that people give to things. They are never names of people, because the log can't forget.
+//! Names that users give to things. They are never names of people, because the log can't forget.
 
 use crate::WalletId;
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// The longest label. Companies have names of up to 160 characters (Companies House, UK).
 const MAX_CHARACTERS: usize = 200;
 
-/// What people call a wallet, a client, a destination, a rule or a group: 1 to 200 characters, all of which people
+/// What users call a wallet, a client, a destination, a rule or a group: 1 to 200 characters, all of which humans
 /// can see, with single spaces between them.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -14,7 +14,7 @@ pub struct Label(String);
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "`{}` can't be a label: use 1 to 200 characters, single spaces between words, and nothing that people can't see",
+    "`{}` can't be a label: use 1 to 200 characters, single spaces between words, and nothing that humans can't see",
     .0.escape_debug()
 )]
 pub struct LabelError(String);
@@ -59,7 +59,7 @@ impl Label {
     }
 }
 
-/// Whether people can't see it, or it changes where they see other characters: controls, white space but a plain
+/// Whether humans can't see it, or it changes where they see other characters: controls, white space but a plain
 /// space, and what Unicode calls `Default_Ignorable_Code_Point`, which includes all marks of direction.
 pub fn is_hidden(character: char) -> bool {
     let ignorable = matches!(
@@ -117,7 +117,7 @@ mod tests {
     use super::Label;
 
     #[test]
-    fn a_label_is_text_that_people_can_see_all_of() {
+    fn a_label_is_text_that_users_can_see_all_of() {
         for right in ["a", "Hot Bitcoin 1", "Müller & Söhne GmbH", "<script>", &"ä".repeat(200)]
         {
             assert!(Label::try_from(right.to_owned()).is_ok(), "{right}");

@@ -1,4 +1,4 @@
-//! Policies: the rules that a transfer must pass before people are asked to approve it. All that apply must pass, so
+//! Policies: the rules that a transfer must pass before users are asked to approve it. All that apply must pass, so
 //! another rule never lets more pass, except the first that permits it, limits its fee or asks for approvals. Signers
 //! and auditors evaluate the policy again, and must get the same result.
 

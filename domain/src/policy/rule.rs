@@ -1,7 +1,7 @@
 //! One rule of a policy: which transfers it applies to, and what it demands of them.
 
 use super::{Destination, Label, Policy, QuantityError, RuleEffect, VelocityLimit, evaluate::fits};
-use crate::{Amount, Asset, ClientId, Network, PersonId, WalletId, wallet::Tier};
+use crate::{Amount, Asset, ClientId, Network, UserId, WalletId, wallet::Tier};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -35,7 +35,7 @@ pub struct Scope {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub destinations: BTreeSet<Label>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub initiators: BTreeSet<PersonId>,
+    pub initiators: BTreeSet<UserId>,
     /// Only transfers above this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub over: Option<Threshold>,

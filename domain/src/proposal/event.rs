@@ -2,7 +2,7 @@
 
 use super::Subject;
 use crate::{
-    Bytes, Command, PersonId, Timestamp, approval_key::VoteEvidence, event::events, policy::Quorums,
+    Bytes, Command, Timestamp, UserId, approval_key::VoteEvidence, event::events, policy::Quorums,
 };
 use std::collections::BTreeSet;
 
@@ -11,15 +11,15 @@ events! {
 
     pub struct Opened = "proposal.opened" {
         pub subject: Subject,
-        /// The person who asks. They can't answer the proposal.
-        pub initiator: PersonId,
+        /// The user who asks. They can't answer the proposal.
+        pub initiator: UserId,
         /// The version of the policy that was in force when the proposal was opened.
         pub policy_version: u32,
         /// The number of the last change of a label before the proposal was opened. The statement shows the labels as they
         /// were after it, so that its text doesn't change.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub last_label: Option<u64>,
-        /// All must be reached, by different people.
+        /// All must be reached, by different users.
         pub quorums: Quorums,
         /// How long the subject waits after its approval.
         pub delay_s: u64,
@@ -29,7 +29,7 @@ events! {
 
     /// Signed by the approver.
     pub struct Approved = "proposal.approved" {
-        pub approver: PersonId,
+        pub approver: UserId,
         /// One of the approver's keys.
         pub key: Bytes,
         /// What proves that the key signed the approval statement. `None` if that was about several proposals: then only
@@ -43,7 +43,7 @@ events! {
 
     /// Signed by the approver.
     pub struct Declined = "proposal.declined" {
-        pub approver: PersonId,
+        pub approver: UserId,
         /// One of the approver's keys.
         pub key: Bytes,
         /// What proves that the key signed the approval statement.
@@ -54,16 +54,16 @@ events! {
     }
 
     pub struct QuorumReached = "proposal.quorum-reached" {
-        pub approvers: BTreeSet<PersonId>,
+        pub approvers: BTreeSet<UserId>,
     }
 
     /// An officer stopped something that a quorum had approved.
     pub struct Vetoed = "proposal.vetoed" {
         /// The officer who stopped it.
-        pub person: PersonId,
+        pub user: UserId,
     }
 
-    /// So many people declined that the quorum can't be reached any more.
+    /// So many users declined that the quorum can't be reached any more.
     pub struct Rejected = "proposal.rejected" {}
 
     pub struct Expired = "proposal.expired" {}
@@ -74,7 +74,7 @@ events! {
     /// What was approved has happened, so its approvals are used up.
     pub struct Fulfilled = "proposal.fulfilled" {}
 
-    /// What was approved failed, or too few people can still approve it. Its approvals can
+    /// What was approved failed, or too few users can still approve it. Its approvals can
     /// never be used again.
     pub struct Voided = "proposal.voided" {
         pub reason: String,

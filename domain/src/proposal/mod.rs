@@ -10,7 +10,7 @@ pub(crate) use kinds::ApprovedProposal;
 pub use kinds::*;
 
 use crate::{
-    Aggregate, Corrupt, ErrorCode, PersonId, Refusal, Timestamp,
+    Aggregate, Corrupt, ErrorCode, Refusal, Timestamp, UserId,
     policy::Quorums,
     statement::{Answer, SignedAnswer, VerifiedVote},
 };
@@ -36,7 +36,7 @@ pub enum ClosedProposal {
     Expired,
     Cancelled,
     Fulfilled,
-    /// Its approvals are void, because what they allowed has failed, or too few people can still approve it.
+    /// Its approvals are void, because what they allowed has failed, or too few users can still approve it.
     Voided,
     Vetoed,
 }
@@ -47,18 +47,18 @@ pub struct Answers {
     pub opened: Opened,
     /// The time of the entry that reached the quorum.
     pub approved_at: Option<Timestamp>,
-    pub approvals: BTreeMap<PersonId, Approved>,
-    pub declined: BTreeMap<PersonId, Declined>,
+    pub approvals: BTreeMap<UserId, Approved>,
+    pub declined: BTreeMap<UserId, Declined>,
 }
 
 /// Whose answers to a proposal count, by the governance configuration and the policy in force.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Approvers {
     /// Those who were asked, are still approvers and have a key.
-    pub able: BTreeSet<PersonId>,
+    pub able: BTreeSet<UserId>,
     /// Those whose answers don't count any more, because they lost their role or the key that they
     /// signed with. They can answer again.
-    pub lapsed: BTreeSet<PersonId>,
+    pub lapsed: BTreeSet<UserId>,
     /// For a transfer or a book transfer, the quorums that the policy in force demands. Signers demand these besides the
     /// proposal's own quorums.
     pub demanded: Option<Quorums>,
@@ -80,16 +80,16 @@ pub enum Command {
         now: Timestamp,
     },
     Cancel {
-        person: PersonId,
+        user: UserId,
     },
-    /// Closes the proposal if it has expired, or if too few people can still approve it.
+    /// Closes the proposal if it has expired, or if too few users can still approve it.
     Expire {
-        /// Whether too few people can still approve it. The caller has computed that from the governance configuration.
+        /// Whether too few users can still approve it. The caller has computed that from the governance configuration.
         is_void: bool,
         now: Timestamp,
     },
     Veto {
-        person: PersonId,
+        user: UserId,
     },
     Fulfil,
     /// Voids the approvals of something that failed.
@@ -147,7 +147,7 @@ impl Answers {
         Self { opened, approved_at: None, approvals: BTreeMap::new(), declined: BTreeMap::new() }
     }
 
-    /// Whether enough people have approved whose approval still counts.
+    /// Whether enough users have approved whose approval still counts.
     pub(crate) fn is_approved(&self, approvers: &Approvers) -> bool {
         self.is_met_by(&self.approved_by(approvers), approvers)
     }
@@ -156,32 +156,32 @@ impl Answers {
         self.can_be_approved_without(&BTreeSet::new(), approvers)
     }
 
-    fn can_be_approved_without(&self, absent: &BTreeSet<PersonId>, approvers: &Approvers) -> bool {
-        let can_approve = |person: &PersonId| {
-            let declined = self.declined.contains_key(person) && !approvers.lapsed.contains(person);
-            *person != self.opened.initiator && !absent.contains(person) && !declined
+    fn can_be_approved_without(&self, absent: &BTreeSet<UserId>, approvers: &Approvers) -> bool {
+        let can_approve = |user: &UserId| {
+            let declined = self.declined.contains_key(user) && !approvers.lapsed.contains(user);
+            *user != self.opened.initiator && !absent.contains(user) && !declined
         };
         let possible = approvers.able.iter().copied().filter(can_approve).collect();
         self.is_met_by(&possible, approvers)
     }
 
-    fn approved_by(&self, approvers: &Approvers) -> BTreeSet<PersonId> {
-        let counts = |person: &PersonId| !approvers.lapsed.contains(person);
+    fn approved_by(&self, approvers: &Approvers) -> BTreeSet<UserId> {
+        let counts = |user: &UserId| !approvers.lapsed.contains(user);
         self.approvals.keys().copied().filter(counts).collect()
     }
 
-    /// Whether these people reach the proposal's quorums, and those that the policy demands now.
-    fn is_met_by(&self, people: &BTreeSet<PersonId>, approvers: &Approvers) -> bool {
+    /// Whether these users reach the proposal's quorums, and those that the policy demands now.
+    fn is_met_by(&self, users: &BTreeSet<UserId>, approvers: &Approvers) -> bool {
         let demanded = approvers.demanded.as_ref();
-        self.opened.quorums.satisfied_by(people)
-            && demanded.is_none_or(|quorums| quorums.satisfied_by(people))
+        self.opened.quorums.satisfied_by(users)
+            && demanded.is_none_or(|quorums| quorums.satisfied_by(users))
     }
 
-    /// Refuses people whose answer wouldn't count. `has_lapsed`: the last answer of `approver`
+    /// Refuses users whose answer wouldn't count. `has_lapsed`: the last answer of `approver`
     /// doesn't count any more.
     pub(crate) fn check_approver(
         &self,
-        approver: PersonId,
+        approver: UserId,
         has_lapsed: bool,
         now: Timestamp,
     ) -> Result<(), Refusal> {
@@ -192,7 +192,7 @@ impl Answers {
         if approver == self.opened.initiator {
             return ErrorCode::MakerChecker.refuse("whoever made the proposal can't answer it");
         }
-        if !self.opened.quorums.people().contains(&approver) {
+        if !self.opened.quorums.users().contains(&approver) {
             let reason = format!("{approver} is not in the group that decides this");
             return ErrorCode::ApproverNotInGroup.refuse(reason);
         }
@@ -218,10 +218,10 @@ impl Answers {
             Answer::Approve => {
                 let evidence = (!is_together).then_some(evidence);
                 events.push(Approved { approver, key, evidence, program }.into());
-                let mut people = self.approved_by(approvers);
-                people.insert(approver);
-                if self.is_met_by(&people, approvers) {
-                    events.push(QuorumReached { approvers: people }.into());
+                let mut users = self.approved_by(approvers);
+                users.insert(approver);
+                if self.is_met_by(&users, approvers) {
+                    events.push(QuorumReached { approvers: users }.into());
                 }
             }
             Answer::Decline => {
@@ -276,14 +276,12 @@ impl Aggregate for Proposal {
             (Self::Open(answers), Command::Answer { answer, approvers, now }) => {
                 answers.answer(answer, &approvers, now)
             }
-            (Self::Open(answers), Command::Cancel { person })
-                if person != answers.opened.initiator =>
-            {
+            (Self::Open(answers), Command::Cancel { user }) if user != answers.opened.initiator => {
                 ErrorCode::NotTheInitiator.refuse("only its initiator can cancel a proposal")
             }
             (Self::Open(_), Command::Cancel { .. }) => Ok(vec![Cancelled {}.into()]),
             (Self::Open(_) | Self::QuorumReached(_), Command::Expire { is_void: true, .. }) => {
-                let reason = "too few of the people who were asked can approve it now: ask again";
+                let reason = "too few of the users who were asked can approve it now: ask again";
                 Ok(vec![Voided { reason: reason.to_owned() }.into()])
             }
             (Self::Open(answers), Command::Expire { now, .. })
@@ -303,9 +301,7 @@ impl Aggregate for Proposal {
             (Self::Open(_) | Self::QuorumReached(_), Command::Expire { .. }) => {
                 Ok(vec![Expired {}.into()])
             }
-            (Self::QuorumReached(_), Command::Veto { person }) => {
-                Ok(vec![Vetoed { person }.into()])
-            }
+            (Self::QuorumReached(_), Command::Veto { user }) => Ok(vec![Vetoed { user }.into()]),
             (Self::QuorumReached(_), Command::Fulfil) => Ok(vec![Fulfilled {}.into()]),
             (Self::Open(_) | Self::QuorumReached(_), Command::Void { reason }) => {
                 Ok(vec![Voided { reason }.into()])

@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     Bytes, Head, LogId, ProposalId, Tokens,
     approval_key::{ApprovalKey, VoteEvidence},
-    governance::{ActiveGovernance, GovernanceQuorums, Person, Role, Witnessing},
+    governance::{ActiveGovernance, GovernanceQuorums, Role, User, Witnessing},
     key::{CeremonyPlan, Protocol},
     policy::{Policy, Quorum, Quorums},
     statement::{self, ProposalContext, SignedAnswer},
@@ -13,12 +13,12 @@ use crate::{
 use ed25519_dalek::{Signer as _, SigningKey};
 use uuid::Uuid;
 
-const INITIATOR: PersonId = PersonId(Uuid::from_u128(1));
+const INITIATOR: UserId = UserId(Uuid::from_u128(1));
 /// When the proposals are opened, in seconds since 1970. Any time would do.
 const OPENED_AT_S: u64 = 1_000_000;
 
-fn person(n: u128) -> PersonId {
-    PersonId(Uuid::from_u128(n))
+fn user(n: u128) -> UserId {
+    UserId(Uuid::from_u128(n))
 }
 
 fn at(seconds: u64) -> Timestamp {
@@ -39,7 +39,7 @@ fn opened(approvals: u8, group: &[u128]) -> Opened {
         last_label: None,
         quorums: Quorums(vec![Quorum {
             approvals,
-            group: group.iter().map(|n| person(*n)).collect(),
+            group: group.iter().map(|n| user(*n)).collect(),
         }]),
         delay_s: 0,
         expires_at: at(100),
@@ -53,8 +53,8 @@ fn key(n: u128) -> SigningKey {
 /// An answer that its approver signed, because there is no other way to create one.
 fn signed(opened: &Opened, n: u128, answer: Answer) -> VerifiedVote {
     let public = Bytes(key(n).verifying_key().to_bytes().to_vec());
-    let approver = Person {
-        id: person(n),
+    let approver = User {
+        id: user(n),
         roles: [Role::Approver].into(),
         groups: BTreeSet::new(),
         approval_keys: vec![ApprovalKey::Ed25519 { key: public.clone() }],
@@ -66,13 +66,13 @@ fn signed(opened: &Opened, n: u128, answer: Answer) -> VerifiedVote {
         log: LogId(Uuid::from_u128(7)),
         log_key: Bytes::default(),
         log_key_ml_dsa_44: Bytes::default(),
-        people: [(approver.id, approver)].into(),
+        users: [(approver.id, approver)].into(),
         signers: BTreeMap::new(),
         machines: BTreeMap::new(),
         programs: BTreeMap::new(),
         quorums: GovernanceQuorums {
             policy: Vec::new(),
-            people: Vec::new(),
+            users: Vec::new(),
             keys: Vec::new(),
             release: Vec::new(),
             compliance: Vec::new(),
@@ -106,16 +106,16 @@ fn signed(opened: &Opened, n: u128, answer: Answer) -> VerifiedVote {
     let answers = Answers::none(opened.clone());
     let governance = crate::governance::Governance::new(in_force);
     let state = crate::State { governance, ..crate::State::default() };
-    let text = statement::approval(&state, &place, &answers, answer, person(n));
+    let text = statement::approval(&state, &place, &answers, answer, user(n));
     let signature = Bytes(key(n).sign(text.as_bytes()).to_bytes().to_vec());
     let evidence = VoteEvidence::Signature { signature };
-    let signed = SignedAnswer { answer, approver: person(n), key: public, evidence };
+    let signed = SignedAnswer { answer, approver: user(n), key: public, evidence };
     statement::verify_answer(&state, &place, &answers, &signed).expect("a signature")
 }
 
 /// Everybody who was asked can answer, and all answers count.
 fn everybody(opened: &Opened) -> Approvers {
-    Approvers { able: opened.quorums.people(), ..Approvers::default() }
+    Approvers { able: opened.quorums.users(), ..Approvers::default() }
 }
 
 fn answer(opened: &Opened, n: u128, answer: Answer) -> Command {
@@ -129,16 +129,16 @@ fn expire(seconds: u64) -> Command {
 
 fn approved(opened: &Opened, n: u128) -> ProposalEvent {
     let (SignedAnswer { key, evidence, .. }, _) = signed(opened, n, Answer::Approve).into_parts();
-    Approved { approver: person(n), key, evidence: Some(evidence), program: false }.into()
+    Approved { approver: user(n), key, evidence: Some(evidence), program: false }.into()
 }
 
 fn declined(opened: &Opened, n: u128) -> ProposalEvent {
     let (SignedAnswer { key, evidence, .. }, _) = signed(opened, n, Answer::Decline).into_parts();
-    Declined { approver: person(n), key, evidence, program: false }.into()
+    Declined { approver: user(n), key, evidence, program: false }.into()
 }
 
 fn reached(who: &[u128]) -> ProposalEvent {
-    QuorumReached { approvers: who.iter().map(|n| person(*n)).collect() }.into()
+    QuorumReached { approvers: who.iter().map(|n| user(*n)).collect() }.into()
 }
 
 fn open(opened: &Opened) -> Command {
@@ -220,7 +220,7 @@ fn a_closed_proposal_stays_closed() {
         let over = [question.clone().into(), end];
         let commands = [
             answer(&question, 2, Answer::Approve),
-            Command::Cancel { person: INITIATOR },
+            Command::Cancel { user: INITIATOR },
             expire(200),
             Command::Fulfil,
             Command::Void { reason: String::new() },
@@ -235,9 +235,9 @@ fn a_closed_proposal_stays_closed() {
 #[test]
 fn only_the_initiator_can_cancel_and_only_before_the_quorum() {
     let question = opened(2, &[2, 3]);
-    let cancel = |person| Command::Cancel { person };
+    let cancel = |user| Command::Cancel { user };
     given::<Proposal>([question.clone().into()])
-        .when(cancel(person(2)))
+        .when(cancel(user(2)))
         .then_refused(ErrorCode::NotTheInitiator);
     given::<Proposal>([question.clone().into()])
         .when(cancel(INITIATOR))

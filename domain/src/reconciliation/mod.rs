@@ -1,12 +1,12 @@
-//! Differences between the log, the chains and the read models. Each stays open until a person
+//! Differences between the log, the chains and the read models. Each stays open until a user
 //! explains it, or a quorum credits a client with what the log lacks.
 //!
 //! The server compares the records again and again. While a difference is open, only a larger shortfall
 //! is recorded about the same two records. After an explanation, only another gap between them is news.
 
 use crate::{
-    Address, Aggregate, Amount, Asset, Corrupt, DifferenceId, ErrorCode, PersonId, ProposalId,
-    Refusal, Timestamp, WalletId,
+    Address, Aggregate, Amount, Asset, Corrupt, DifferenceId, ErrorCode, ProposalId, Refusal,
+    Timestamp, UserId, WalletId,
     deposit::{BlockRef, check_name},
     event::events,
     freeze::check_reason,
@@ -25,14 +25,14 @@ events! {
     pub struct DifferenceFound = "reconciliation.difference-found" {
         pub difference: DifferenceId,
         pub kind: DifferenceKind,
-        /// The person who must explain it.
-        pub owner: PersonId,
+        /// The user who must explain it.
+        pub owner: UserId,
     }
 
-    /// A person explained it.
+    /// A user explained it.
     pub struct DifferenceResolved = "reconciliation.difference-resolved" {
         pub difference: DifferenceId,
-        pub person: PersonId,
+        pub user: UserId,
         /// What they found. Never personal data, because the log can't forget.
         pub reason: String,
     }
@@ -74,7 +74,7 @@ pub enum DifferenceKind {
     ReadModel { counter: Label, ledger: Amount, model: Amount },
 }
 
-/// The open differences, the gaps that people have explained, and what observers agree about.
+/// The open differences, the gaps that users have explained, and what observers agree about.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Reconciliation {
     open: BTreeMap<DifferenceId, Difference>,
@@ -93,7 +93,7 @@ pub struct Reconciliation {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Difference {
     pub kind: DifferenceKind,
-    pub owner: PersonId,
+    pub owner: UserId,
     pub at: Timestamp,
 }
 
@@ -117,7 +117,7 @@ pub enum Gap {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
     Find(DifferenceFound),
-    /// The caller has checked that this person may do so.
+    /// The caller has checked that this user may do so.
     Resolve(DifferenceResolved),
     /// A quorum has agreed.
     Credit(DifferenceCredited),
@@ -214,7 +214,7 @@ impl Reconciliation {
             || self.must_wait_for_decision(wallet, asset, height)
     }
 
-    /// Whether a deposit at this height must wait until people have decided about an open difference, which says that the
+    /// Whether a deposit at this height must wait until users have decided about an open difference, which says that the
     /// chain had more than the log.
     pub fn must_wait_for_decision(&self, wallet: WalletId, asset: Asset, height: u64) -> bool {
         let about = ReconciledRecord::Balance(wallet, asset);

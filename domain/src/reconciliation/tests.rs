@@ -4,7 +4,7 @@ use super::*;
 use crate::tests::scenario::given;
 use uuid::Uuid;
 
-const OWNER: PersonId = PersonId(Uuid::from_u128(0x0f));
+const OWNER: UserId = UserId(Uuid::from_u128(0x0f));
 const WALLET: WalletId = WalletId(Uuid::from_u128(0x51));
 const ETH: Asset = crate::Network::ETHEREUM_DEV.native_asset();
 
@@ -28,7 +28,7 @@ fn found(n: u128, ledger: u128, chain: u128) -> DifferenceFound {
 
 fn resolved(n: u128) -> DifferenceResolved {
     let reason = "a stray payment to a change address".to_owned();
-    DifferenceResolved { difference: DifferenceId(Uuid::from_u128(n)), person: OWNER, reason }
+    DifferenceResolved { difference: DifferenceId(Uuid::from_u128(n)), user: OWNER, reason }
 }
 
 fn credited(n: u128, amount: u128) -> DifferenceCredited {

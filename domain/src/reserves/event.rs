@@ -1,8 +1,7 @@
 //! Events of proofs of reserves.
 
 use crate::{
-    Amount, Asset, Digest, Network, PersonId, ProposalId, WalletId, deposit::BlockRef,
-    event::events,
+    Amount, Asset, Digest, Network, ProposalId, UserId, WalletId, deposit::BlockRef, event::events,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -52,17 +51,17 @@ events! {
     /// seal contains, and [`Sealed::reserves`] is missing here.
     pub struct Hidden = "reserves.hidden" {
         pub epoch: u32,
-        pub person: PersonId,
-        /// SHA-256 of the commitments. Only people with the epoch's secret can tell what they contain.
+        pub user: UserId,
+        /// SHA-256 of the commitments. Only users with the epoch's secret can tell what they contain.
         pub commitments: Digest,
         /// The same as [`Sealed::root`].
         pub root: Digest,
     }
 
-    /// A person closed the epoch, so its totals can be published.
+    /// A user closed the epoch, so its totals can be published.
     pub struct Sealed = "reserves.sealed" {
         pub epoch: u32,
-        pub person: PersonId,
+        pub user: UserId,
         /// By asset, because too much of one never makes up for too little of another.
         pub totals: BTreeMap<Asset, Total>,
         /// SHA-256 of [`super::Epoch::manifest`].
@@ -71,18 +70,18 @@ events! {
         pub root: Digest,
     }
 
-    /// A person gave the epoch up.
+    /// A user gave the epoch up.
     pub struct Aborted = "reserves.aborted" {
         pub epoch: u32,
-        pub person: PersonId,
+        pub user: UserId,
         /// Never personal data, because the log can't forget.
         pub reason: String,
     }
 
-    /// A person recorded what happened to a sealed epoch.
+    /// A user recorded what happened to a sealed epoch.
     pub struct Remarked = "reserves.remarked" {
         pub epoch: u32,
-        pub person: PersonId,
+        pub user: UserId,
         pub remark: Remark,
         /// Never personal data, because the log can't forget.
         pub reason: String,

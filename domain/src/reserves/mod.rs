@@ -2,7 +2,7 @@
 //! entry of the log, and the wallets' keys sign for it.
 //!
 //! After its opening, an epoch gets the trees that prove what clients are owed, and the balances that
-//! wallets have on their chains. Then keys sign, and a person seals the epoch. Payments go on
+//! wallets have on their chains. Then keys sign, and a user seals the epoch. Payments go on
 //! meanwhile, so the epoch remembers what changed accounts had at its opening.
 
 mod claims;
@@ -15,7 +15,7 @@ pub use history::EpochClaims;
 
 use crate::{
     AccountId, Aggregate, Amount, Asset, AssetAmounts, Corrupt, Digest, ErrorCode, Network,
-    PersonId, Position, ProposalId, Refusal, Timestamp, Tokens, WalletId,
+    Position, ProposalId, Refusal, Timestamp, Tokens, UserId, WalletId,
     account::ActiveAccount,
     deposit::{BlockRef, check_name},
     freeze::check_reason,
@@ -99,11 +99,11 @@ pub enum Command {
     Seal {
         epoch: u32,
         /// How many wallets are left out, because their keys have not signed. Any other number than
-        /// the present one is refused, so that a person knows what they seal.
+        /// the present one is refused, so that a user knows what they seal.
         unproven: usize,
         /// [`Hidden::commitments`], if they are published instead of the totals.
         hidden: Option<Digest>,
-        person: PersonId,
+        user: UserId,
     },
     Abort(Aborted),
     /// Only for a sealed epoch.
@@ -362,7 +362,7 @@ impl Epoch {
         &self,
         unproven: usize,
         hidden: Option<Digest>,
-        person: PersonId,
+        user: UserId,
     ) -> Result<Vec<ReservesEvent>, Refusal> {
         let Some(liabilities) = self.liabilities() else {
             return refuse("its liabilities are not committed yet");
@@ -388,9 +388,9 @@ impl Epoch {
                      opposite"
                 ));
             }
-            events.push(Hidden { epoch, person, commitments, root }.into());
+            events.push(Hidden { epoch, user, commitments, root }.into());
         }
-        events.push(Sealed { epoch, person, totals, reserves, root }.into());
+        events.push(Sealed { epoch, user, totals, reserves, root }.into());
         Ok(events)
     }
 }
@@ -417,8 +417,8 @@ impl Aggregate for Reserves {
             Command::Commit(committed) => self.current(committed.epoch)?.commit(committed),
             Command::Count(counted) => self.current(counted.epoch)?.count(counted),
             Command::Prove(proven) => self.current(proven.epoch)?.prove(proven),
-            Command::Seal { epoch, unproven, hidden, person } => {
-                self.current(epoch)?.seal(unproven, hidden, person)
+            Command::Seal { epoch, unproven, hidden, user } => {
+                self.current(epoch)?.seal(unproven, hidden, user)
             }
             Command::Abort(aborted) => {
                 self.current(aborted.epoch)?;

@@ -1,8 +1,8 @@
 //! A signer, as the log knows it: whether the server reaches it, what it answered at its last visit if
-//! it is offline, what it runs, and whether people trust it. Other signers depend only on the last two.
+//! it is offline, what it runs, and whether users trust it. Other signers depend only on the last two.
 
 use crate::{
-    Aggregate, Bytes, Corrupt, ErrorCode, Head, PersonId, ProposalId, Refusal, SignerId, Timestamp,
+    Aggregate, Bytes, Corrupt, ErrorCode, Head, ProposalId, Refusal, SignerId, Timestamp, UserId,
     event::events,
     freeze::check_reason,
     policy::Label,
@@ -45,7 +45,7 @@ events! {
 
     /// An officer quarantined the signer, so no other signer works with it.
     pub struct Quarantined = "signer.quarantined" {
-        pub person: PersonId,
+        pub user: UserId,
         /// No personal data, because the log is never erased.
         pub reason: String,
     }
@@ -64,7 +64,7 @@ events! {
         pub head: Head,
         /// By the signer's clock, which the custodians confirmed.
         pub at: Timestamp,
-        pub custodians: BTreeSet<PersonId>,
+        pub custodians: BTreeSet<UserId>,
         /// The number on the sealed bag with the signer's seed words, as the custodians read it.
         pub seal: Label,
         /// What the signer ran at this visit.
@@ -122,7 +122,7 @@ pub enum Command {
     Lose {
         reason: String,
     },
-    /// The caller has checked that the person is an officer.
+    /// The caller has checked that the user is an officer.
     Quarantine(Quarantined),
     Release(Released),
     /// The caller has checked the signature.

@@ -1,9 +1,9 @@
-//! The statement that an approver reads and signs whole. People who weren't there when the proposal
+//! The statement that an approver reads and signs whole. Users who weren't there when the proposal
 //! was made must understand it within a minute.
 
 use super::{Answer, Message, Names, Phrase, ProposalContext, phrase};
 use crate::{
-    Head, PersonId, State,
+    Head, State, UserId,
     policy::{Quorum, Quorums},
     proposal::{Answers, Subject},
 };
@@ -15,7 +15,7 @@ pub fn approval(
     context: &ProposalContext,
     answers: &Answers,
     answer: Answer,
-    approver: PersonId,
+    approver: UserId,
 ) -> String {
     let opened = &answers.opened;
     let verb = match answer {
@@ -48,17 +48,17 @@ pub fn question(state: &State, answers: &Answers) -> String {
 }
 
 /// Returns what follows the approver's id.
-pub(super) fn program_note(state: &State, approver: PersonId) -> &'static str {
+pub(super) fn program_note(state: &State, approver: UserId) -> &'static str {
     let governance = state.governance.in_force();
     let is_program = governance.is_ok_and(|governance| governance.is_program(approver));
     if is_program { " (a program)" } else { "" }
 }
 
-pub(super) fn asked_by(id: PersonId) -> Phrase {
-    if id == PersonId::SERVER {
+pub(super) fn asked_by(id: UserId) -> Phrase {
+    if id == UserId::SERVER {
         return phrase!("the server, because one of our wallets runs low");
     }
-    phrase!("person {}", id)
+    phrase!("user {}", id)
 }
 
 fn needed_quorums(Quorums(parts): &Quorums) -> Message {

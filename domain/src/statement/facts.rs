@@ -1,4 +1,4 @@
-//! What price sources, the compliance server, observers and people who vouch for reports sign.
+//! What price sources, the compliance server, observers and users who vouch for reports sign.
 
 use super::{Message, MessageValue as _, Phrase, phrase};
 use crate::{

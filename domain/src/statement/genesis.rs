@@ -2,11 +2,11 @@
 
 use super::{
     Message,
-    governance::{describe_person, describe_running, quorums, witnesses},
+    governance::{describe_running, describe_user, quorums, witnesses},
     phrase, policy,
 };
 use crate::{
-    Digest, PersonId,
+    Digest, UserId,
     governance::{ActiveGovernance, Enrolment, GovernanceConfig, Rollback, SignerConnectivity},
 };
 
@@ -26,7 +26,7 @@ pub fn genesis(governance: &GovernanceConfig) -> String {
             Digest::sha256(governance.log_key_ml_dsa_44.as_slice())
         ))
         .line("")
-        .and(governance.people.iter().map(describe_person).collect())
+        .and(governance.users.iter().map(describe_user).collect())
         .and(governance.signers.iter().map(describe_signer).collect())
         .line("who cosigns the log:")
         .and(witnesses(&ActiveGovernance::from(governance)))
@@ -56,7 +56,7 @@ fn describe_signer(signer: &Enrolment) -> Message {
 
 /// What each approver of the governance quorum signs, so that the log may go on from an earlier
 /// entry.
-pub fn rollback(rollback: &Rollback, approver: PersonId) -> String {
+pub fn rollback(rollback: &Rollback, approver: UserId) -> String {
     let Rollback { log, number, abandoned, from } = rollback;
     Message::titled("Strongroom rollback statement, version 1")
         .line(phrase!("I, approver {},", approver))

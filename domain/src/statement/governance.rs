@@ -1,21 +1,21 @@
-//! People, quorums and witnesses in words.
+//! Users, quorums and witnesses in words.
 
 use super::{Message, Phrase, duration, phrase};
 use crate::{
     Digest,
     approval_key::ApprovalKey,
     governance::{
-        ActiveGovernance, Cosignatures, Enrolment, GovernanceQuorums, Person, WitnessAlgorithm,
+        ActiveGovernance, Cosignatures, Enrolment, GovernanceQuorums, User, WitnessAlgorithm,
     },
     policy::Requirement,
     signer::SignerBuild,
 };
 
-pub(crate) fn describe_person(person: &Person) -> Message {
-    let Person { id, roles, groups, approval_keys, invitation, program } = person;
+pub(crate) fn describe_user(user: &User) -> Message {
+    let User { id, roles, groups, approval_keys, invitation, program } = user;
     let invited = |hash| phrase!("  may sign in first with the invitation of SHA-256 {}", hash);
     Message::default()
-        .line(phrase!("person {}", id))
+        .line(phrase!("user {}", id))
         .lines(program.then_some("  a program, which decides only about transfers"))
         .lines(roles.iter().map(|role| phrase!("  role {}", role.name())))
         .lines(groups.iter().map(|group| phrase!("  in group {}", group)))
@@ -40,14 +40,14 @@ pub(crate) fn describe_running(running: &SignerBuild) -> Phrase {
 }
 
 pub(crate) fn quorums(quorums: &GovernanceQuorums) -> Message {
-    let GovernanceQuorums { policy, people, keys, release, compliance, policy_delay_s } = quorums;
+    let GovernanceQuorums { policy, users, keys, release, compliance, policy_delay_s } = quorums;
     let needs = |what: &'static str, list: &[Requirement]| {
         phrase!("  {} needs {}", what, Phrase::join(" and ", list).or("nobody"))
     };
     let clearing = "clearing what compliance checks leave open";
     Message::default()
         .line(needs("another policy", policy))
-        .line(needs("people, machines, signers, witnesses and this", people))
+        .line(needs("users, machines, signers, witnesses and this", users))
         .line(needs("key ceremonies", keys))
         .line(needs("letting go on what was stopped", release))
         .lines((!compliance.is_empty()).then(|| needs(clearing, compliance)))

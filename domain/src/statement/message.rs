@@ -7,8 +7,8 @@
 
 use crate::{
     AccountId, Address, Amount, Asset, BlockHash, Bytes, ClientId, Date, DepositId, DifferenceId,
-    Digest, FreezeId, Head, KeyId, LogId, Network, PersonId, Position, ProposalId, SignerId,
-    SubjectId, Timestamp, TokenId, Tokens, TransferId, Txid, WalletId,
+    Digest, FreezeId, Head, KeyId, LogId, Network, Position, ProposalId, SignerId, SubjectId,
+    Timestamp, TokenId, Tokens, TransferId, Txid, UserId, WalletId,
     call::Function,
     clearance::{ScreeningCheck, ScreeningSubject},
     freeze::FreezeScope,
@@ -291,7 +291,7 @@ macro_rules! validated {
 
 validated! {
     u8, u16, u32, u64, usize, Amount, Timestamp, Date, Position, Head, Digest, Bytes, Uuid,
-    AccountId, ClientId, DepositId, DifferenceId, FreezeId, KeyId, LogId, PersonId, ProposalId, SignerId, SubjectId,
+    AccountId, ClientId, DepositId, DifferenceId, FreezeId, KeyId, LogId, UserId, ProposalId, SignerId, SubjectId,
     TransferId, WalletId, Address, Asset, Network, TokenId, OutPoint, Function, EffectKind, ScreeningSubject, ChainFact, FreezeScope,
 }
 

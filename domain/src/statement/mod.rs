@@ -1,4 +1,4 @@
-//! The texts that people and signers sign, and the check of their signatures. A signature always
+//! The texts that users and signers sign, and the check of their signatures. A signature always
 //! covers the whole text as it is shown. All of them are built with the writer in `message.rs`.
 
 mod approval;
@@ -25,7 +25,7 @@ pub use signer::{
 pub use together::{ListedProposal, approval_together};
 
 use crate::{
-    Amount, Asset, Bytes, ErrorCode, Head, LogId, PersonId, ProposalId, Refusal, State, Tokens,
+    Amount, Asset, Bytes, ErrorCode, Head, LogId, ProposalId, Refusal, State, Tokens, UserId,
     approval_key::VoteEvidence,
     labels::{LabelTarget, Labels},
     proposal::Answers,
@@ -43,14 +43,14 @@ pub enum Answer {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SignedAnswer {
     pub answer: Answer,
-    pub approver: PersonId,
+    pub approver: UserId,
     /// The approver's public key.
     pub key: Bytes,
     pub evidence: VoteEvidence,
 }
 
 /// An answer whose signature was verified, over the proposal's statement and with a key that the
-/// governance configuration lists for this person. Only this module creates one.
+/// governance configuration lists for this user. Only this module creates one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct VerifiedVote {
     signed: SignedAnswer,
@@ -108,7 +108,7 @@ pub fn verify(key: &Bytes, text: &str, signature: &Bytes) -> bool {
     key.verify_strict(text.as_bytes(), &signature).is_ok()
 }
 
-/// Verifies an answer with a key that the governance configuration lists for this person.
+/// Verifies an answer with a key that the governance configuration lists for this user.
 pub fn verify_answer(
     state: &State,
     context: &ProposalContext,
@@ -134,9 +134,9 @@ fn verify_statement(
     signed: &SignedAnswer,
 ) -> Result<VerifiedVote, Refusal> {
     let SignedAnswer { approver, ref key, ref evidence, .. } = *signed;
-    let person =
+    let user =
         state.governance.in_force()?.require_role(approver, crate::governance::Role::Approver)?;
-    let Some(key) = person.approval_key(key) else {
+    let Some(key) = user.approval_key(key) else {
         let reason = format!("{key} is not an approval key of {approver}");
         return ErrorCode::ApprovalKeyUnknown.refuse(reason);
     };
@@ -144,7 +144,7 @@ fn verify_statement(
         let reason = "this key did not sign this answer to the proposal's present statement";
         return ErrorCode::ApprovalSignature.refuse(reason);
     }
-    Ok(VerifiedVote { signed: signed.clone(), is_program: person.program, is_together: false })
+    Ok(VerifiedVote { signed: signed.clone(), is_program: user.program, is_together: false })
 }
 
 /// What things were called when a proposal was opened.
@@ -167,7 +167,7 @@ impl Names<'_> {
     }
 }
 
-/// Formats an amount for people. The policy in force knows every token that was ever admitted.
+/// Formats an amount for humans. The policy in force knows every token that was ever admitted.
 pub(crate) fn quantity(state: &State, amount: Amount, asset: Asset) -> Phrase {
     let tokens = state.policy().map(|policy| &policy.tokens);
     Phrase::quantity(tokens.unwrap_or(&Tokens::default()), amount, asset)

@@ -289,7 +289,7 @@ impl PolicyParts {
         let ComplianceRules { lists, keep_years, services, clients, travel_rule, sample } = rules;
         let ListRules { need, max_age_s, names_at } = lists;
         let sentence = phrase!(
-            "{} must be read every {}; people compare names that are alike by {} %",
+            "{} must be read every {}; users compare names that are alike by {} %",
             Phrase::join(", ", need),
             duration(*max_age_s),
             names_at
@@ -298,7 +298,7 @@ impl PolicyParts {
         for (service, levels) in services {
             let outcomes =
                 levels.iter().map(|(level, outcome)| phrase!("{} {}", level, outcome.name()));
-            let sentence = phrase!("{}; people review anything else", Phrase::join(", ", outcomes));
+            let sentence = phrase!("{}; humans review anything else", Phrase::join(", ", outcomes));
             self.add(phrase!("answers of {}", service), sentence, levels);
         }
         let KeepYears { identity, travel_rule: messages, contact, reserves } = keep_years;
@@ -323,7 +323,7 @@ impl PolicyParts {
         }
         if let Some(sample) = sample {
             let sentence =
-                phrase!("people review one in {} transfers and deposits without a doubt", sample);
+                phrase!("humans review one in {} transfers and deposits without a doubt", sample);
             self.add(phrase!("sample"), sentence, sample);
         }
     }
@@ -345,7 +345,7 @@ fn describe_travel_rule(rules: &TravelRules) -> Phrase {
     let TravelRules { proof_days, near, near_days, far_days, unanswered } = rules;
     let outcome = match unanswered {
         ScreeningOutcome::Clear => "it is clear",
-        ScreeningOutcome::People => "people decide",
+        ScreeningOutcome::Human => "humans decide",
         ScreeningOutcome::Refuse => "it is refused",
     };
     phrase!(

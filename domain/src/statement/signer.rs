@@ -2,7 +2,7 @@
 
 use super::{Message, phrase};
 use crate::{
-    Bytes, Digest, KeyId, LogId, PersonId, SignerId, Timestamp, TransferId, WalletId,
+    Bytes, Digest, KeyId, LogId, SignerId, Timestamp, TransferId, UserId, WalletId,
     key::{BackedUp, RecoveryDrilled},
     reserves::Epoch,
     signer::{SignerBuild, Visited},
@@ -143,7 +143,7 @@ fn public_lines(public_key: &Bytes, public_package: &Bytes) -> Message {
         .line(phrase!("Public package: SHA-256 {}", Digest::sha256(public_package.as_slice())))
 }
 
-fn numbered_officers(officers: &[PersonId]) -> Message {
+fn numbered_officers(officers: &[UserId]) -> Message {
     let numbered = officers.iter().zip(1_u16..);
     Message::default().lines(numbered.map(|(officer, n)| phrase!("Officer {}: {}", n, officer)))
 }

@@ -7,7 +7,7 @@ use super::{
     phrase, quantity,
 };
 use crate::{
-    AssetAmounts, PersonId, State,
+    AssetAmounts, State, UserId,
     proposal::{Opened, Subject},
 };
 
@@ -38,7 +38,7 @@ pub struct ListedProposal<'a> {
 }
 
 /// Returns the statement that approves all these proposals. `state` is the log at the time of the answer.
-pub fn approval_together(state: &State, list: &[ListedProposal<'_>], approver: PersonId) -> String {
+pub fn approval_together(state: &State, list: &[ListedProposal<'_>], approver: UserId) -> String {
     let descriptions: Vec<_> = list.iter().map(|listed| describe(state, listed.opened)).collect();
     let shared = shared_lines(&descriptions);
     let latest = list.iter().max_by_key(|listed| listed.opened.expires_at);

@@ -147,7 +147,7 @@ impl Attempts {
     }
 
     /// Whether the transfer can be cancelled without a quorum, because the log has no signed
-    /// payment. A cancellation pays nobody, and costs no more than people approved.
+    /// payment. A cancellation pays nobody, and costs no more than users approved.
     pub fn can_be_cancelled(&self) -> bool {
         self.complete.values().all(|signed| signed.returns.is_some())
     }

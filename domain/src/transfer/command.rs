@@ -5,7 +5,7 @@ use super::{
     AttemptSigned, Confirmed, Lapsed, MaxFeeRaised, MoveRequested, PartiallySigned, Refused,
     Requested, ReturnAuthorised, Stopped,
 };
-use crate::{Amount, PersonId, ProposalId};
+use crate::{Amount, ProposalId, UserId};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
@@ -25,11 +25,11 @@ pub enum Command {
     Approve,
     Reject,
     Cancel {
-        person: PersonId,
+        user: UserId,
     },
-    /// The proposal has expired, or too few people can still approve it.
+    /// The proposal has expired, or too few users can still approve it.
     Expire,
-    /// The caller has checked that the person is an officer.
+    /// The caller has checked that the user is an officer.
     Stop(Stopped),
     /// Adds a transaction that pays.
     Authorise(AttemptAuthorised),

@@ -2,8 +2,8 @@
 
 use super::{BatchWithdrawal, InternalTransfer};
 use crate::{
-    Amount, Bytes, ClientId, ErrorCode, Intent, KeyId, PersonId, ProposalId, SignerId, Timestamp,
-    TransferId, Txid, WalletId, deposit::BlockRef, event::events, policy::PolicyDecision,
+    Amount, Bytes, ClientId, ErrorCode, Intent, KeyId, ProposalId, SignerId, Timestamp, TransferId,
+    Txid, UserId, WalletId, deposit::BlockRef, event::events, policy::PolicyDecision,
     wallet::OutPoint,
 };
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ events! {
     /// Somebody requested a transfer, and the policy was evaluated.
     pub struct Requested = "transfer.requested" {
         pub intent: Intent,
-        pub initiator: PersonId,
+        pub initiator: UserId,
         /// `None` if the policy refuses the transfer.
         pub proposal: Option<ProposalId>,
         pub client: ClientId,
@@ -22,7 +22,7 @@ events! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub refills: Option<WalletId>,
         pub decision: PolicyDecision,
-        /// Set if compliance must clear the transfer first. People can't approve it later than this,
+        /// Set if compliance must clear the transfer first. Users can't approve it later than this,
         /// either.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub cleared_until: Option<Timestamp>,
@@ -61,7 +61,7 @@ events! {
         pub reason: String,
     }
 
-    /// Every check of compliance is clear, so people are asked to approve the transfer.
+    /// Every check of compliance is clear, so users are asked to approve the transfer.
     pub struct Cleared = "transfer.cleared" {}
 
     pub struct Approved = "transfer.approved" {}
@@ -194,12 +194,12 @@ events! {
     /// The initiator withdrew the transfer.
     pub struct Cancelled = "transfer.cancelled" {}
 
-    /// The proposal expired, or too few people could still approve it.
+    /// The proposal expired, or too few users could still approve it.
     pub struct Expired = "transfer.expired" {}
 
     /// An officer stopped the transfer before there was anything to sign.
     pub struct Stopped = "transfer.stopped" {
-        pub person: PersonId,
+        pub user: UserId,
         /// No personal data, because the log is never erased.
         pub reason: String,
     }

@@ -85,7 +85,7 @@ impl TransferRequest {
 
     /// The wallet of ours that gets the money. Signers then derive the destination from that wallet's
     /// key. Besides internal moves, this concerns clients' payments from a rotated wallet to their own
-    /// address at its successor, which people make for what is too little for a sweep.
+    /// address at its successor, which users make for what is too little for a sweep.
     pub fn own_receiver(&self, wallets: &BTreeMap<WalletId, Wallet>) -> Option<WalletId> {
         // On Lightning, the destination of a move is a channel or a peer, and no wallet's key gives that. That of an
         // allowance is a token's contract.

@@ -328,8 +328,8 @@ impl Aggregate for Transfer {
             }
             (
                 Self::Checking(request) | Self::AwaitingApproval(request) | Self::Approved(request),
-                C::Cancel { person },
-            ) => request.cancel(person),
+                C::Cancel { user },
+            ) => request.cancel(user),
             (_, C::Refuse(refused)) => Ok(vec![refused.into()]),
             (_, C::Expire) => Ok(vec![Expired {}.into()]),
             (_, C::Stop(stopped)) => {

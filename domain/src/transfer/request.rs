@@ -5,8 +5,7 @@ use super::{
     attempts::check_fee,
 };
 use crate::{
-    Amount, ClientId, ErrorCode, Intent, PersonId, ProposalId, Refusal, Timestamp,
-    policy::Valuation,
+    Amount, ClientId, ErrorCode, Intent, ProposalId, Refusal, Timestamp, UserId, policy::Valuation,
 };
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub struct TransferRequest {
     pub intent: Intent,
     /// `None` for an internal move that nobody approves.
-    pub initiator: Option<PersonId>,
+    pub initiator: Option<UserId>,
     pub proposal: Option<ProposalId>,
     /// When it was requested, by the server's clock. `None` for an internal move that nobody
     /// approves, for which no policy rules are evaluated.
@@ -29,7 +28,7 @@ pub struct TransferRequest {
     pub delay_s: u64,
     /// The time of the entry that approved it.
     pub approved_at: Option<Timestamp>,
-    /// The max fee that people first approved. The intent's may have been raised since.
+    /// The max fee that users first approved. The intent's may have been raised since.
     pub approved_max_fee: Amount,
     /// Set for an internal move.
     pub internal: Option<InternalTransfer>,
@@ -74,7 +73,7 @@ impl TransferRequest {
         }
     }
 
-    /// What people approved: the intent with its first max fee.
+    /// What users approved: the intent with its first max fee.
     pub fn approved(&self) -> Intent {
         Intent { max_fee: self.approved_max_fee, ..self.intent.clone() }
     }
@@ -85,8 +84,8 @@ impl TransferRequest {
     }
 
     /// Only the initiator can cancel a transfer.
-    pub(super) fn cancel(&self, person: PersonId) -> Result<Vec<TransferEvent>, Refusal> {
-        if Some(person) == self.initiator {
+    pub(super) fn cancel(&self, user: UserId) -> Result<Vec<TransferEvent>, Refusal> {
+        if Some(user) == self.initiator {
             Ok(vec![Cancelled {}.into()])
         } else {
             ErrorCode::NotTheInitiator.refuse("only its initiator can cancel a transfer")

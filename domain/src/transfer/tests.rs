@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    AccountId, Amount, Bytes, ClientId, Intent, KeyId, Network, PersonId, SignerId, TransferId,
+    AccountId, Amount, Bytes, ClientId, Intent, KeyId, Network, SignerId, TransferId, UserId,
     WalletId,
     deposit::BlockRef,
     policy::{EffectKind, PolicyDecision, Quorum, Quorums, RuleVerdict},
@@ -10,7 +10,7 @@ use crate::{
 };
 use uuid::Uuid;
 
-const INITIATOR: PersonId = PersonId(Uuid::from_u128(1));
+const INITIATOR: UserId = UserId(Uuid::from_u128(1));
 const PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(2));
 
 fn intent() -> Intent {
@@ -38,7 +38,7 @@ pub(super) fn requested_by_initiator(intent: Intent, passed: bool) -> Requested 
     let kind = EffectKind::Allowlist;
     let inputs = [].into();
     let reason = "reason".to_owned();
-    let group = (6..8).map(|n| PersonId(Uuid::from_u128(n))).collect();
+    let group = (6..8).map(|n| UserId(Uuid::from_u128(n))).collect();
     let quorums = Quorums(vec![Quorum { approvals: 2, group }]);
     Requested {
         intent,
@@ -221,11 +221,11 @@ fn a_transfer_fails_before_its_signature_or_on_its_chain() {
 
 #[test]
 fn a_transfer_cannot_be_cancelled_once_signing_starts() {
-    let cancel = |person| Command::Cancel { person };
+    let cancel = |user| Command::Cancel { user };
     for steps in [1, 2] {
         given::<Transfer>(life(steps)).when(cancel(INITIATOR)).then([Cancelled {}.into()]);
         given::<Transfer>(life(steps)).when(Command::Expire).then([Expired {}.into()]);
-        let other = PersonId(Uuid::from_u128(99));
+        let other = UserId(Uuid::from_u128(99));
         given::<Transfer>(life(steps)).when(cancel(other)).then_refused(ErrorCode::NotTheInitiator);
     }
     given::<Transfer>(life(1)).when(Command::Reject).then([Rejected {}.into()]);

@@ -11,7 +11,7 @@ pub(crate) use hours::hour_of;
 pub use late::{LateRequests, SeenAt};
 
 use crate::{
-    Address, Amount, Asset, ClientId, Network, PersonId, Timestamp, TransferId, WalletId, as_list,
+    Address, Amount, Asset, ClientId, Network, Timestamp, TransferId, UserId, WalletId, as_list,
     policy::LimitPer,
 };
 use hours::{Hours, first_hour, window_start};
@@ -47,7 +47,7 @@ pub enum CountedFor {
     Wallet(WalletId),
     Client(ClientId),
     Destination(Network, Address),
-    Initiator(PersonId),
+    Initiator(UserId),
     All,
 }
 
@@ -61,7 +61,7 @@ pub struct CountedRequest {
     pub client: ClientId,
     pub network: Network,
     pub destination: Address,
-    pub initiator: PersonId,
+    pub initiator: UserId,
     pub asset: Asset,
     pub amount: Amount,
     /// In minor units of the currency, if there was a price.
@@ -93,7 +93,7 @@ impl CountedRequest {
             CountedFor::Destination(network, address) => {
                 self.network == *network && self.destination == *address
             }
-            CountedFor::Initiator(person) => self.initiator == *person,
+            CountedFor::Initiator(user) => self.initiator == *user,
             CountedFor::All => true,
         }
     }

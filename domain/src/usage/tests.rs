@@ -25,7 +25,7 @@ pub(super) fn requested(n: u128, time: Timestamp, amount: u128) -> CountedReques
         client: ClientId(id(2)),
         network: LTC.network(),
         destination: "rltc1qexchange".parse().expect("an address"),
-        initiator: PersonId(id(3)),
+        initiator: UserId(id(3)),
         asset: LTC,
         amount: Amount::new(amount),
         value: None,
@@ -53,7 +53,7 @@ fn each_group_counts_only_its_own_transfers() {
     usage.count(requested(1, at(100), 7));
     usage.count(CountedRequest { wallet: WalletId(id(4)), ..requested(2, at(101), 11) });
     usage.count(CountedRequest { client: ClientId(id(4)), ..requested(3, at(102), 13) });
-    usage.count(CountedRequest { initiator: PersonId(id(4)), ..requested(4, at(103), 17) });
+    usage.count(CountedRequest { initiator: UserId(id(4)), ..requested(4, at(103), 17) });
     let elsewhere = "rltc1qother".parse().expect("an address");
     usage.count(CountedRequest { destination: elsewhere, ..requested(5, at(104), 19) });
     let place =
@@ -62,7 +62,7 @@ fn each_group_counts_only_its_own_transfers() {
         (CountedFor::All, 67),
         (CountedFor::Wallet(WalletId(id(1))), 56),
         (CountedFor::Client(ClientId(id(2))), 54),
-        (CountedFor::Initiator(PersonId(id(3))), 50),
+        (CountedFor::Initiator(UserId(id(3))), 50),
         (place, 48),
         (CountedFor::Wallet(WalletId(id(9))), 0),
     ] {

@@ -6,7 +6,7 @@
 use super::{funds::SpentFunds, tier::Tier};
 use crate::{
     AccountId, Address, AddressPath, Amount, Asset, AssetAmounts, DepositId, KeyId, Network,
-    PersonId, ProposalId, TextError, TransferId, Txid, WalletId, account::JournalEntry,
+    ProposalId, TextError, TransferId, Txid, UserId, WalletId, account::JournalEntry,
     event::events, text::as_text,
 };
 use serde::{Deserialize, Serialize};
@@ -128,7 +128,7 @@ events! {
     pub struct RotationApproved = "wallet.rotation-approved" {
         pub rotation: Rotation,
         pub proposal: ProposalId,
-        pub initiator: PersonId,
+        pub initiator: UserId,
     }
 
     /// A move to another wallet of ours is final. Events of the same entry change what both have.

@@ -145,7 +145,7 @@ impl ActiveWallet {
         })
     }
 
-    /// What sweeps leave behind of an asset in a rotated wallet. People can move it with an
+    /// What sweeps leave behind of an asset in a rotated wallet. Users can move it with an
     /// ordinary transfer. `None` while a UTXO or an address has enough for a sweep: for native
     /// coins, if a sweep at the approved max fee is worth it, and for tokens, if the policy says
     /// so.
@@ -184,7 +184,7 @@ impl ActiveWallet {
     }
 
     /// Another rotation to the same successor can let sweeps cost more. Another successor is
-    /// refused, because people were told of the first one.
+    /// refused, because users were told of the first one.
     fn rotate(&self, approved: RotationApproved) -> Result<Vec<WalletEvent>, Refusal> {
         let earlier = self.rotation.as_ref().map(|earlier| earlier.rotation);
         if earlier == Some(approved.rotation) {

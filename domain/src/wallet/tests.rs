@@ -261,7 +261,7 @@ fn nonces_that_others_have_used_are_skipped() {
     let wallet = given::<Wallet>(history.clone()).when(skip(7)).then([skipped(7)]);
     assert_eq!(left(&wallet), (60, 40, 7));
     assert_eq!(wallet.decide(skip(7)), Ok(vec![]));
-    // People can enter any number.
+    // Users can enter any number.
     let end = u64::MAX;
     let wallet = given::<Wallet>(history).when(skip(end)).then([skipped(end)]);
     let last = wallet.decide(Command::ReserveNonce(nonce(3, end, 1)));

@@ -6,7 +6,7 @@
 use crate::names::{evidence, key_of, public, sign};
 use strongroom_domain::{
     AccountId, Address, Amount, Asset, Bytes, Command, Digest, FundsModel, Intent, KeyId, LogId,
-    PersonId, ProposalId, SignerId, Spends, State, Timestamp, TransferId, WalletId,
+    ProposalId, SignerId, Spends, State, Timestamp, TransferId, UserId, WalletId,
     governance::{LogRolledBack, Rollback, RollbackSignature},
     key::{Confirmed, Proven},
     proposal_context,
@@ -25,7 +25,7 @@ pub fn log_id(state: &State) -> LogId {
 pub fn approval_message(
     state: &State,
     proposal: ProposalId,
-    who: PersonId,
+    who: UserId,
     answer: Answer,
 ) -> String {
     let answers = state.proposals.get(&proposal).and_then(|proposal| proposal.answers());
@@ -36,18 +36,18 @@ pub fn approval_message(
 }
 
 /// `who`'s signed vote.
-pub fn vote(state: &State, proposal: ProposalId, who: PersonId, answer: Answer) -> Command {
+pub fn vote(state: &State, proposal: ProposalId, who: UserId, answer: Answer) -> Command {
     let key = key_of(who.0);
     let evidence = evidence(&key, &approval_message(state, proposal, who, answer));
     Command::AnswerProposal { proposal, answer, approver: who, key: public(&key), evidence }
 }
 
 /// A certificate for a rollback of the log, signed by these approvers.
-pub fn rollback_certificate(rollback: Rollback, who: &[PersonId]) -> LogRolledBack {
-    let signature = |person: &PersonId| {
-        let key = key_of(person.0);
-        let text = statement::rollback(&rollback, *person);
-        RollbackSignature { person: *person, key: public(&key), signature: sign(&key, &text) }
+pub fn rollback_certificate(rollback: Rollback, who: &[UserId]) -> LogRolledBack {
+    let signature = |user: &UserId| {
+        let key = key_of(user.0);
+        let text = statement::rollback(&rollback, *user);
+        RollbackSignature { user: *user, key: public(&key), signature: sign(&key, &text) }
     };
     LogRolledBack { signatures: who.iter().map(signature).collect(), rollback }
 }

@@ -1,4 +1,4 @@
-//! Commands of people, nodes and signers, with the usual values filled in. `n` is the number of a
+//! Commands of users, nodes and signers, with the usual values filled in. `n` is the number of a
 //! transfer or deposit.
 //!
 //! Many tests count on these fees: a transfer may cost 1 000, and an attempt 500. The network takes 400,

@@ -6,12 +6,12 @@ use crate::{checkpoints::log_keys, names::*};
 use ed25519_dalek::SigningKey;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    Address, Amount, Asset, Bytes, Command, LogId, Network, PersonId, Tokens,
+    Address, Amount, Asset, Bytes, Command, LogId, Network, Tokens, UserId,
     approval_key::ApprovalKey,
     governance::{
         Enrolment, GenesisSignature, GovernanceConfig, GovernanceQuorums, Initialized,
-        ML_DSA_44_KEY_BYTES, NEWEST_PROTOCOL_VERSION, OutsideWitness, Person, Role,
-        SignerConnectivity, WitnessAlgorithm, Witnessing,
+        ML_DSA_44_KEY_BYTES, NEWEST_PROTOCOL_VERSION, OutsideWitness, Role, SignerConnectivity,
+        User, WitnessAlgorithm, Witnessing,
     },
     policy::{
         Approvals, Destination, MaxFee, Measure, Policy, PolicyRule, Requirement, RuleEffect,
@@ -89,11 +89,11 @@ pub fn policy() -> Policy {
     }
 }
 
-/// A person, with a key if they approve or decide about clearances.
-pub fn person(id: PersonId, roles: &[Role], groups: &[&str]) -> Person {
+/// A user, with a key if they approve or decide about clearances.
+pub fn user(id: UserId, roles: &[Role], groups: &[&str]) -> User {
     let signs = roles.contains(&Role::Approver) || roles.contains(&Role::Compliance);
     let key = ApprovalKey::Ed25519 { key: public(&key_of(id.0)) };
-    Person {
+    User {
         id,
         roles: roles.iter().copied().collect(),
         groups: groups.iter().map(|group| label(group)).collect(),
@@ -108,7 +108,7 @@ pub fn quorums(approvals: u8, group: &str) -> GovernanceQuorums {
     let quorum = || quorum(approvals, group);
     GovernanceQuorums {
         policy: quorum(),
-        people: quorum(),
+        users: quorum(),
         keys: quorum(),
         release: quorum(),
         compliance: Vec::new(),
@@ -141,14 +141,14 @@ pub fn governance() -> GovernanceConfig {
         name: label("test-house"),
         log_key: public(&key_of(LOG.0)),
         log_key_ml_dsa_44: Bytes(vec![4; ML_DSA_44_KEY_BYTES]),
-        people: vec![
-            person(INITIATOR, &[Role::Initiator], &[]),
-            person(ANN, &[Role::Initiator, Role::Approver], &["board"]),
-            person(BEN, &[Role::Approver], &["board"]),
-            person(CAT, &[Role::Approver], &["board"]),
-            person(DAN, &[Role::Approver], &[]),
-            person(AUDITOR, &[Role::Auditor], &[]),
-            person(ADA, &[Role::Administrator], &[]),
+        users: vec![
+            user(INITIATOR, &[Role::Initiator], &[]),
+            user(ANN, &[Role::Initiator, Role::Approver], &["board"]),
+            user(BEN, &[Role::Approver], &["board"]),
+            user(CAT, &[Role::Approver], &["board"]),
+            user(DAN, &[Role::Approver], &[]),
+            user(AUDITOR, &[Role::Auditor], &[]),
+            user(ADA, &[Role::Administrator], &[]),
         ],
         signers: (1..=4).map(simulated_signer).collect(),
         witnessing: Witnessing {
@@ -177,8 +177,8 @@ pub fn governance_for(log: LogId, signers: Vec<Enrolment>, policy: Policy) -> Go
     let verifier = log_keys(log, 0).verifier();
     let [log_key, log_key_ml_dsa_44] = verifier.keys().map(|key| Bytes(key.bytes().to_vec()));
     let mut base = governance();
-    base.people.push(person(OLA, &[Role::Officer], &[]));
-    base.people.extend(KEY_CUSTODIANS.map(|id| person(id, &[Role::KeyCustodian], &[])));
+    base.users.push(user(OLA, &[Role::Officer], &[]));
+    base.users.extend(KEY_CUSTODIANS.map(|id| user(id, &[Role::KeyCustodian], &[])));
     base.witnessing.outside.clear();
     GovernanceConfig {
         protocol_version: NEWEST_PROTOCOL_VERSION,
@@ -192,11 +192,11 @@ pub fn governance_for(log: LogId, signers: Vec<Enrolment>, policy: Policy) -> Go
 }
 
 /// The governance configuration with the genesis signatures of `who`.
-pub fn initialized(governance: GovernanceConfig, who: &[PersonId]) -> Initialized {
+pub fn initialized(governance: GovernanceConfig, who: &[UserId]) -> Initialized {
     let text = statement::genesis(&governance);
-    let signature = |person: &PersonId| {
-        let key = key_of(person.0);
-        GenesisSignature { person: *person, key: public(&key), signature: sign(&key, &text) }
+    let signature = |user: &UserId| {
+        let key = key_of(user.0);
+        GenesisSignature { user: *user, key: public(&key), signature: sign(&key, &text) }
     };
     let distinct: BTreeSet<_> = who.iter().collect();
     Initialized {
@@ -207,7 +207,7 @@ pub fn initialized(governance: GovernanceConfig, who: &[PersonId]) -> Initialize
 
 /// The genesis command for this configuration, signed by every human approver in it.
 pub fn genesis_command(governance: GovernanceConfig) -> Command {
-    let signs = |user: &&Person| user.roles.contains(&Role::Approver) && !user.program;
-    let approvers: Vec<_> = governance.people.iter().filter(signs).map(|user| user.id).collect();
+    let signs = |user: &&User| user.roles.contains(&Role::Approver) && !user.program;
+    let approvers: Vec<_> = governance.users.iter().filter(signs).map(|user| user.id).collect();
     Command::Initialize(initialized(governance, &approvers))
 }

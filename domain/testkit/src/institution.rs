@@ -4,7 +4,7 @@
 use crate::{TestLedger, commands::block, genesis::*, names::*};
 use ed25519_dalek::SigningKey;
 use strongroom_domain::{
-    AccountId, Amount, Bytes, Command, DifferenceId, FreezeId, PersonId, ProposalId, Timestamp,
+    AccountId, Amount, Bytes, Command, DifferenceId, FreezeId, ProposalId, Timestamp, UserId,
     account::NameRequested,
     freeze::{self, FreezeScope},
     governance::{GovernanceConfig, Role},
@@ -57,16 +57,16 @@ pub fn policy_with_delays() -> Policy {
 pub fn governance_with_officers() -> GovernanceConfig {
     let treasury: &[&str] = &["treasury"];
     GovernanceConfig {
-        people: vec![
-            person(INITIATOR, &[Role::Initiator, Role::KeyCustodian], &[]),
-            person(ANN, &[Role::Initiator, Role::Approver], treasury),
-            person(BEN, &[Role::Approver], treasury),
-            person(CAT, &[Role::Approver], treasury),
-            person(DAN, &[Role::Approver], treasury),
-            person(AUDITOR, &[Role::Auditor], &[]),
-            person(OLA, &[Role::Officer], &[]),
-            person(COM, &[Role::Compliance], &[]),
-            person(ADA, &[Role::Administrator], &[]),
+        users: vec![
+            user(INITIATOR, &[Role::Initiator, Role::KeyCustodian], &[]),
+            user(ANN, &[Role::Initiator, Role::Approver], treasury),
+            user(BEN, &[Role::Approver], treasury),
+            user(CAT, &[Role::Approver], treasury),
+            user(DAN, &[Role::Approver], treasury),
+            user(AUDITOR, &[Role::Auditor], &[]),
+            user(OLA, &[Role::Officer], &[]),
+            user(COM, &[Role::Compliance], &[]),
+            user(ADA, &[Role::Administrator], &[]),
         ],
         quorums: quorums(2, "treasury"),
         policy: policy_with_delays(),
@@ -98,8 +98,8 @@ pub fn stopped_and_released() -> TestLedger {
     };
     let freeze = FreezeId(Uuid::from_u128(0xf1));
     let scope = FreezeScope::Wallet(LTC_WALLET);
-    put(&mut ledger, Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason: reason() }));
-    let halted = Halted { person: OLA, reason: reason() };
+    put(&mut ledger, Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason: reason() }));
+    let halted = Halted { user: OLA, reason: reason() };
     put(&mut ledger, Command::HaltKey { key: FROST_KEY, halted });
     for (n, subject) in [
         (0xa1, Unfreeze { freezes: [freeze].into() }.into()),
@@ -110,7 +110,7 @@ pub fn stopped_and_released() -> TestLedger {
         ledger.approve(proposal, &[ANN, BEN]);
     }
     ledger.approve_transfer(1, LTC_WALLET, WAITS_ABOVE + 1);
-    let stopped = Stopped { person: OLA, reason: reason() };
+    let stopped = Stopped { user: OLA, reason: reason() };
     put(&mut ledger, Command::StopTransfer { transfer: transfer(1), stopped });
     let quoted = quoted(ledger.now, 9_100);
     put(&mut ledger, Command::QuotePrice(quoted));
@@ -118,7 +118,7 @@ pub fn stopped_and_released() -> TestLedger {
     let difference = report.difference;
     put(&mut ledger, Command::FindDifference(report));
     let resolved =
-        DifferenceResolved { difference, person: OLA, reason: "a stray payment".to_owned() };
+        DifferenceResolved { difference, user: OLA, reason: "a stray payment".to_owned() };
     put(&mut ledger, Command::ResolveDifference(resolved));
     let surplus = surplus(&ledger, 2, 5_000);
     let difference = surplus.difference;
@@ -132,8 +132,8 @@ pub fn stopped_and_released() -> TestLedger {
 }
 
 /// Asks for the name of an account's client.
-pub fn name_requested(person: PersonId, account: AccountId, reason: &str) -> Command {
-    let requested = NameRequested { person, reason: reason.to_owned() };
+pub fn name_requested(user: UserId, account: AccountId, reason: &str) -> Command {
+    let requested = NameRequested { user, reason: reason.to_owned() };
     Command::RequestName { account, requested }
 }
 

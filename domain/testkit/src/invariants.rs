@@ -73,7 +73,7 @@ impl TestLedger {
                 opened.filter(|opened| !is_transfer(opened)).map(|opened| (opened.initiator, *id)),
             );
         }
-        assert_eq!(self.state.open_proposals, open, "which proposals each person has open");
+        assert_eq!(self.state.open_proposals, open, "which proposals each user has open");
         owed.retain(|_, sum| !sum.is_zero());
         assert_eq!(self.state.reserves.owed(), owed, "the totals are the sums of all claims");
         for wallet in self.state.wallets.values() {
@@ -81,7 +81,7 @@ impl TestLedger {
         }
         for proposal in self.state.proposals.values() {
             if let Some(answers) = proposal.answers() {
-                let has_declined = |person| answers.declined.contains_key(person);
+                let has_declined = |user| answers.declined.contains_key(user);
                 assert!(!answers.approvals.keys().any(has_declined), "somebody answered twice");
                 assert!(
                     !answers.approvals.contains_key(&answers.opened.initiator),

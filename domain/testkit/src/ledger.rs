@@ -3,8 +3,8 @@
 use crate::{builders, genesis::genesis_command};
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Command, ErrorCode, Event, Head, PersonId, ProposalId, RecordedEntry, Refusal, State, Stream,
-    Timestamp,
+    Command, ErrorCode, Event, Head, ProposalId, RecordedEntry, Refusal, State, Stream, Timestamp,
+    UserId,
     account::LedgerAccount,
     audit::{VerifiedState, Violation},
     decide,
@@ -213,20 +213,20 @@ impl TestLedger {
     }
 
     /// See [`builders::vote`].
-    pub fn answer(&self, proposal: ProposalId, who: PersonId, answer: Answer) -> Command {
+    pub fn answer(&self, proposal: ProposalId, who: UserId, answer: Answer) -> Command {
         builders::vote(&self.state, proposal, who, answer)
     }
 
     /// See [`builders::approval_message`].
-    pub fn statement(&self, proposal: ProposalId, who: PersonId, answer: Answer) -> String {
+    pub fn statement(&self, proposal: ProposalId, who: UserId, answer: Answer) -> String {
         builders::approval_message(&self.state, proposal, who, answer)
     }
 
     /// Records an approval from each of these users.
     #[track_caller]
-    pub fn approve(&mut self, proposal: ProposalId, who: &[PersonId]) {
-        for person in who {
-            self.execute(self.answer(proposal, *person, Answer::Approve)).unwrap();
+    pub fn approve(&mut self, proposal: ProposalId, who: &[UserId]) {
+        for user in who {
+            self.execute(self.answer(proposal, *user, Answer::Approve)).unwrap();
         }
     }
 }

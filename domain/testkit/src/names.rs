@@ -6,32 +6,31 @@
 use ed25519_dalek::{Signer as _, SigningKey};
 use std::time::SystemTime;
 use strongroom_domain::{
-    AccountId, Address, Asset, Bytes, ClientId, Digest, KeyId, LogId, Network, PersonId,
-    ProposalId, SignerId, Timestamp, TransferId, WalletId, approval_key::VoteEvidence,
-    policy::Label,
+    AccountId, Address, Asset, Bytes, ClientId, Digest, KeyId, LogId, Network, ProposalId,
+    SignerId, Timestamp, TransferId, UserId, WalletId, approval_key::VoteEvidence, policy::Label,
 };
 use uuid::Uuid;
 
 /// Only makes requests.
-pub const INITIATOR: PersonId = PersonId(Uuid::from_u128(1));
+pub const INITIATOR: UserId = UserId(Uuid::from_u128(1));
 /// Makes requests and approves.
-pub const ANN: PersonId = PersonId(Uuid::from_u128(2));
+pub const ANN: UserId = UserId(Uuid::from_u128(2));
 /// Approves.
-pub const BEN: PersonId = PersonId(Uuid::from_u128(3));
+pub const BEN: UserId = UserId(Uuid::from_u128(3));
 /// Approves.
-pub const CAT: PersonId = PersonId(Uuid::from_u128(4));
+pub const CAT: UserId = UserId(Uuid::from_u128(4));
 /// An approver in no group, whom no policy asks.
-pub const DAN: PersonId = PersonId(Uuid::from_u128(5));
-pub const AUDITOR: PersonId = PersonId(Uuid::from_u128(6));
+pub const DAN: UserId = UserId(Uuid::from_u128(5));
+pub const AUDITOR: UserId = UserId(Uuid::from_u128(6));
 /// The security officer.
-pub const OLA: PersonId = PersonId(Uuid::from_u128(7));
+pub const OLA: UserId = UserId(Uuid::from_u128(7));
 /// The compliance officer.
-pub const COM: PersonId = PersonId(Uuid::from_u128(8));
+pub const COM: UserId = UserId(Uuid::from_u128(8));
 /// The key custodians, who unlock air-gapped signers.
-pub const KEY_CUSTODIANS: [PersonId; 2] =
-    [PersonId(Uuid::from_u128(0xc1)), PersonId(Uuid::from_u128(0xc2))];
+pub const KEY_CUSTODIANS: [UserId; 2] =
+    [UserId(Uuid::from_u128(0xc1)), UserId(Uuid::from_u128(0xc2))];
 /// The administrator.
-pub const ADA: PersonId = PersonId(Uuid::from_u128(9));
+pub const ADA: UserId = UserId(Uuid::from_u128(9));
 
 pub const LTC: Asset = Network::LITECOIN_REGTEST.native_asset();
 pub const ETH: Asset = Network::ETHEREUM_DEV.native_asset();
@@ -58,7 +57,7 @@ pub fn signer(n: u8) -> SignerId {
     SignerId(Uuid::from_u128(0x300 + u128::from(n)))
 }
 
-/// The key of a person or a signer, derived from its id.
+/// The key of a user or a signer, derived from its id.
 pub fn key_of(id: Uuid) -> SigningKey {
     SigningKey::from_bytes(&Digest::sha256(id.as_bytes()).0)
 }

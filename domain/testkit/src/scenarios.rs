@@ -5,8 +5,8 @@
 
 use crate::{TestLedger, builders, commands::*, genesis::*, names::*};
 use strongroom_domain::{
-    Amount, Branch, Bytes, Command, DepositId, Digest, Head, Intent, KeyId, Network, PersonId,
-    Position, ProposalId, Refusal, WalletId,
+    Amount, Branch, Bytes, Command, DepositId, Digest, Head, Intent, KeyId, Network, Position,
+    ProposalId, Refusal, UserId, WalletId,
     deposit::DepositSeen,
     governance::{GovernanceConfig, LogRolledBack, Rollback},
     key::{CeremonyPlan, Cosigner, CosignerProven, Protocol, Proven},
@@ -21,7 +21,7 @@ impl TestLedger {
     }
 
     /// A certificate to go on from the last entry, signed by `who`.
-    pub fn certificate(&self, number: u32, who: &[PersonId]) -> LogRolledBack {
+    pub fn certificate(&self, number: u32, who: &[UserId]) -> LogRolledBack {
         let from = self.state.head;
         let abandoned = Head {
             position: Position::new(from.position.get() + 9).unwrap(),
@@ -41,7 +41,7 @@ impl TestLedger {
         ledger.make_key(token_plan(), 0x91);
         for (account, asset) in [(LTC_ACCOUNT, LTC), (ETH_ACCOUNT, ETH)] {
             ledger
-                .execute(Command::OpenAccount { account, client: CLIENT, asset, person: INITIATOR })
+                .execute(Command::OpenAccount { account, client: CLIENT, asset, user: INITIATOR })
                 .unwrap();
         }
         for (wallet, network, key) in [
@@ -54,7 +54,7 @@ impl TestLedger {
                     network,
                     key,
                     tier: Tier::Hot,
-                    person: INITIATOR,
+                    user: INITIATOR,
                 })
                 .unwrap();
         }
@@ -97,12 +97,12 @@ impl TestLedger {
         let account = ETH_ACCOUNT;
         let wallet = ETH_WALLET;
         ledger
-            .execute(Command::OpenAccount { account, client: CLIENT, asset, person: INITIATOR })
+            .execute(Command::OpenAccount { account, client: CLIENT, asset, user: INITIATOR })
             .unwrap();
         let key = TOKEN_KEY;
         let tier = Tier::Hot;
         ledger
-            .execute(Command::CreateWallet { wallet, network, key, tier, person: INITIATOR })
+            .execute(Command::CreateWallet { wallet, network, key, tier, user: INITIATOR })
             .unwrap();
         ledger.execute(derive(wallet, eth_address(), Branch::Deposit, 0)).unwrap();
         let (_, seen) = seen(wallet, 1, 600_000);
@@ -158,7 +158,7 @@ impl TestLedger {
         }
     }
 
-    /// Requests transfer `n`, which two people approve.
+    /// Requests transfer `n`, which two users approve.
     pub fn approve_transfer(&mut self, n: u8, wallet: WalletId, amount: u128) {
         self.execute(self.request(n, wallet, amount)).unwrap();
         self.approve(transfer_proposal(n), &[ANN, BEN]);

@@ -1,17 +1,17 @@
-//! Backups of shares, drills with them, and restored shares. The pieces of a backup are with people,
+//! Backups of shares, drills with them, and restored shares. The pieces of a backup are with users,
 //! so the log has only the signer's report of it. Signers sign these reports, so that a server can't
 //! invent a backup. A backup is of one epoch, and can't restore a share of another.
 
 use crate::{ledger::*, names::*};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    Bytes, Command, ErrorCode, PersonId, ProposalId, SignerId, Timestamp,
+    Bytes, Command, ErrorCode, ProposalId, SignerId, Timestamp, UserId,
     key::{BackedUp, Joining, KeyChange, RecoveryDrilled},
     statement,
 };
 use uuid::Uuid;
 
-const OFFICERS: [PersonId; 3] = [ANN, BEN, CAT];
+const OFFICERS: [UserId; 3] = [ANN, BEN, CAT];
 
 fn signed_backup(mut backed_up: BackedUp) -> Command {
     let text = statement::backup(LOG, FROST_KEY, &backed_up);
@@ -118,7 +118,7 @@ fn a_report_of_the_future_or_of_last_week_is_refused() {
 fn a_backup_has_known_officers_and_needs_two() {
     let ledger = TestLedger::funded();
     let right = || report(signer(1), ledger.now);
-    let stranger = PersonId(Uuid::from_u128(0x999));
+    let stranger = UserId(Uuid::from_u128(0x999));
     for wrong in [
         BackedUp { officers: vec![ANN, stranger, BEN], ..right() },
         BackedUp { officers: vec![ANN, BEN, ANN], ..right() },

@@ -130,7 +130,7 @@ fn freeze_first_member(ledger: &mut TestLedger) {
     let freeze = FreezeId(Uuid::from_u128(0xf1));
     let scope = FreezeScope::Destination { network: LTC.network(), address: address(OTHER_PAYEE) };
     let reason = "a report of theft".to_owned();
-    ledger.execute(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason })).unwrap();
+    ledger.execute(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason })).unwrap();
 }
 
 fn states(ledger: &TestLedger) -> [&'static str; 3] {
@@ -216,7 +216,7 @@ fn only_simple_approved_payments_join() {
 #[test]
 fn a_member_is_paid_and_ended_only_by_its_batch() {
     let mut ledger = signing();
-    let stopped = Stopped { person: OLA, reason: "a report".to_owned() };
+    let stopped = Stopped { user: OLA, reason: "a report".to_owned() };
     let spends = Spends::Utxos(vec![utxo(2)]);
     let attempt = attempt_of(LTC_WALLET, 2);
     for command in [
@@ -224,7 +224,7 @@ fn a_member_is_paid_and_ended_only_by_its_batch() {
         batch_spending(OTHER_BATCH, &[1, 2], 500, utxo(2)),
         ledger.fail(1),
         sign(1, 1),
-        Command::CancelTransfer { transfer: transfer(1), person: INITIATOR },
+        Command::CancelTransfer { transfer: transfer(1), user: INITIATOR },
         Command::StopTransfer { transfer: transfer(1), stopped },
         propose(&ledger, abandon(1)).1,
     ] {
@@ -257,7 +257,7 @@ fn signers_check_each_member_and_name_the_bad_one() {
     let mut policy = standing_policy(&unlisted);
     policy.version += 1;
     policy.destinations.pop();
-    unlisted.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    unlisted.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     for (ledger, rule) in [
         (&frozen, ErrorCode::Frozen),
         (&expired, ErrorCode::SignerExpired),

@@ -39,7 +39,7 @@ const MONEY: u128 = 1_800_000;
 pub(crate) fn allow(ledger: &mut TestLedger, group: &str) {
     for (account, asset) in [(BUYER_LTC, LTC), (BUYER_ETH, ETH)] {
         ledger
-            .execute(Command::OpenAccount { account, client: BUYER, asset, person: INITIATOR })
+            .execute(Command::OpenAccount { account, client: BUYER, asset, user: INITIATOR })
             .unwrap();
     }
     policy::enact(ledger, POLICY_PROPOSAL, |policy| policy.book_transfers = quorum(2, group));
@@ -117,7 +117,7 @@ fn open_accounts(ledger: &mut TestLedger, asset: Asset, clients: u128) -> Vec<Ac
         } else {
             AccountId::derive(client, asset)
         };
-        ledger.write(Command::OpenAccount { account, client, asset, person: INITIATOR }).unwrap();
+        ledger.write(Command::OpenAccount { account, client, asset, user: INITIATOR }).unwrap();
         accounts.push(account);
     }
     accounts
@@ -246,7 +246,7 @@ fn frozen(scope: FreezeScope) -> TestLedger {
     let mut ledger = exchange();
     let freeze = FreezeId(Uuid::from_u128(0xf1));
     let reason = "a report".to_owned();
-    ledger.execute(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason })).unwrap();
+    ledger.execute(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason })).unwrap();
     ledger
 }
 
@@ -268,7 +268,7 @@ fn a_last_approval_that_was_refused_can_be_given_again() {
     let last_approval = ledger.answer(proposal, BEN, Answer::Approve);
     ledger.refused(last_approval.clone(), ErrorCode::AccountOverdraw);
     ledger
-        .execute(Command::CancelProposal { proposal: transfer_proposal(1), person: INITIATOR })
+        .execute(Command::CancelProposal { proposal: transfer_proposal(1), user: INITIATOR })
         .unwrap();
     ledger.execute(last_approval).unwrap();
     assert_eq!(total(&ledger, BUYER_LTC), MONEY);
@@ -295,14 +295,14 @@ fn tightened_to(book_transfers: Vec<Requirement>) -> TestLedger {
     let mut ledger = ledger.create_wallets().fund();
     let account = BUYER_LTC;
     ledger
-        .execute(Command::OpenAccount { account, client: BUYER, asset: LTC, person: INITIATOR })
+        .execute(Command::OpenAccount { account, client: BUYER, asset: LTC, user: INITIATOR })
         .unwrap();
     let proposal = open(&mut ledger, &sale("trades", 1_000));
     ledger.approve(proposal, &[ANN]);
     let mut policy = standing_policy(&ledger);
     policy.version += 1;
     policy.book_transfers = book_transfers;
-    ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     ledger
 }
 
@@ -310,8 +310,8 @@ fn tightened_to(book_transfers: Vec<Requirement>) -> TestLedger {
 fn a_stricter_policy_counts_for_open_book_transfers() {
     let proposal = id_of(&sale("trades", 1_000));
     let mut ledger = tightened_to(quorum(3, "treasury"));
-    for (person, booked) in [(BEN, 0), (CAT, 1_000)] {
-        ledger.approve(proposal, &[person]);
+    for (user, booked) in [(BEN, 0), (CAT, 1_000)] {
+        ledger.approve(proposal, &[user]);
         assert_eq!(total(&ledger, BUYER_LTC), booked);
     }
     let mut ended = tightened_to(Vec::new());
@@ -503,7 +503,7 @@ fn a_proof_of_reserves_has_the_book_transfers_before_its_opening() {
 
 /// Returns the bytes that these entries take in a signer's `log.jsonl`: a line for each entry, and one for its payload.
 fn stored_bytes(entries: &[RecordedEntry]) -> usize {
-    let actor = format!("person:{INITIATOR}");
+    let actor = format!("user:{INITIATOR}");
     let bytes = |recorded: &RecordedEntry| {
         let entry = EntryRef {
             position: recorded.head.position,

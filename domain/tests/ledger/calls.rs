@@ -146,13 +146,13 @@ pub(crate) fn called() -> TestLedger {
 }
 
 fn cancel_call() -> Command {
-    Command::CancelTransfer { transfer: transfer(CALL), person: INITIATOR }
+    Command::CancelTransfer { transfer: transfer(CALL), user: INITIATOR }
 }
 
 fn freeze_contract(at: &str) -> Command {
     let scope = FreezeScope::Destination { network: ETH.network(), address: address(at) };
     let freeze = FreezeId(Uuid::from_u128(0xf1));
-    Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason: "hacked".to_owned() })
+    Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason: "hacked".to_owned() })
 }
 
 #[test]
@@ -462,7 +462,7 @@ fn a_call_of_a_frozen_contract_can_be_cancelled() {
 }
 
 #[test]
-fn people_can_revoke_an_allowance_themselves() {
+fn users_can_revoke_an_allowance_themselves() {
     let mut ledger = admitting();
     let admit = |policy: &mut Policy, text: &str| {
         let token =

@@ -118,7 +118,7 @@ fn change_takes_the_place_of_what_a_cancellation_left() {
     let client = CLIENT;
     let asset = LTC;
     ledger
-        .execute(Command::OpenAccount { account: other, client, asset, person: INITIATOR })
+        .execute(Command::OpenAccount { account: other, client, asset, user: INITIATOR })
         .unwrap();
     let path = AddressPath { branch: Branch::Deposit, index: 1 };
     let to = address("rltc1qother");
@@ -149,9 +149,7 @@ fn after_a_cancellation_an_account_pays_out_of_the_same_wallet() {
     let wallet = WalletId(Uuid::from_u128(0x32));
     let network = Network::LITECOIN_REGTEST;
     let tier = Tier::Hot;
-    ledger
-        .execute(Command::CreateWallet { wallet, network, key, tier, person: INITIATOR })
-        .unwrap();
+    ledger.execute(Command::CreateWallet { wallet, network, key, tier, user: INITIATOR }).unwrap();
     let from_there = |ledger: &TestLedger| {
         let mut request = ledger.request(2, LTC_WALLET, 1_000);
         let Command::RequestTransfer { intent, .. } = &mut request else { unreachable!() };

@@ -143,7 +143,7 @@ fn a_ceremony_that_nobody_approved_yet_is_cancelled_not_failed() {
     ledger.execute(ask(&ledger, frost_plan())).unwrap();
     let fail = Command::FailCeremony { key: FROST_KEY, reason: "too early".to_owned() };
     ledger.refused(fail, ErrorCode::KeyState);
-    ledger.execute(Command::CancelProposal { proposal: PROPOSAL, person: INITIATOR }).unwrap();
+    ledger.execute(Command::CancelProposal { proposal: PROPOSAL, user: INITIATOR }).unwrap();
     assert_eq!(ledger.state.keys[&FROST_KEY], Key::Failed);
 }
 
@@ -184,7 +184,7 @@ fn a_key_signs_for_one_wallet_of_its_family() {
         network,
         key,
         tier: Tier::Hot,
-        person: INITIATOR,
+        user: INITIATOR,
     };
     ledger.refused(create(Network::LITECOIN_REGTEST, FROST_KEY), ErrorCode::KeyState);
     ledger.refused(create(Network::ETHEREUM_DEV, FROST_KEY), ErrorCode::WalletState);

@@ -68,7 +68,7 @@ fn confirm_epoch(holder: SignerId, epoch: u32) -> Command {
 }
 
 pub(crate) fn quarantine(n: u8) -> Command {
-    let quarantined = Quarantined { person: OLA, reason: "its machine was stolen".to_owned() };
+    let quarantined = Quarantined { user: OLA, reason: "its machine was stolen".to_owned() };
     Command::QuarantineSigner { signer: signer(n), quarantined }
 }
 
@@ -172,9 +172,7 @@ fn a_change_that_would_break_the_key_is_refused() {
     ledger.execute(ask(&ledger, 1, refresh([1, 2]))).unwrap();
     // There can be only one change at a time.
     ledger.refused(ask(&ledger, 2, refresh([1, 2])), ErrorCode::KeyState);
-    ledger
-        .execute(Command::CancelProposal { proposal: proposal_id(1), person: INITIATOR })
-        .unwrap();
+    ledger.execute(Command::CancelProposal { proposal: proposal_id(1), user: INITIATOR }).unwrap();
     ledger.execute(ask(&ledger, 3, refresh([1, 2]))).unwrap();
     assert_eq!(epoch(&ledger), 1);
 }
@@ -281,8 +279,8 @@ fn a_quarantined_signer_is_refused_at_once_everywhere() {
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
     ledger.authorised(1, 1).unwrap();
-    for person in [INITIATOR, ANN, ADA] {
-        let quarantined = Quarantined { person, reason: "no".to_owned() };
+    for user in [INITIATOR, ANN, ADA] {
+        let quarantined = Quarantined { user, reason: "no".to_owned() };
         let set = Command::QuarantineSigner { signer: signer(3), quarantined };
         ledger.refused(set, ErrorCode::RoleMissing);
     }
@@ -424,7 +422,7 @@ fn a_stolen_server_cannot_end_a_change_or_quarantine_a_signer() {
     ledger
         .refused(Command::FailKeyChange { key: FROST_KEY, reason: reason() }, ErrorCode::KeyState);
     ledger.refused(confirm_epoch(signer(1), 4), ErrorCode::KeyState);
-    let quarantined = Quarantined { person: INITIATOR, reason: reason() };
+    let quarantined = Quarantined { user: INITIATOR, reason: reason() };
     let signer = signer(1);
     ledger.refused(Command::QuarantineSigner { signer, quarantined }, ErrorCode::RoleMissing);
 }

@@ -14,13 +14,13 @@ use crate::{
     names::*,
 };
 use strongroom_domain::{
-    ClientId, Command, DepositId, Digest, ErrorCode, Event, PersonId, Timestamp,
+    ClientId, Command, DepositId, Digest, ErrorCode, Event, Timestamp, UserId,
     approval_key::ApprovalKey,
     clearance::{
         Answered, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
     },
     deposit::Deposit,
-    governance::{PeopleChange, Role, ServiceAccount, ServiceAccountSignature},
+    governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange},
     policy::{Cleared, PolicyRule, RuleEffect, Scope},
     proposal::{ProposedClearance, Subject},
     statement::{self, Answer},
@@ -29,12 +29,12 @@ use strongroom_domain::{
 use uuid::Uuid;
 
 /// The compliance server.
-pub(crate) const SERVER: PersonId = PersonId(Uuid::from_u128(0xc0));
+pub(crate) const SERVER: UserId = UserId(Uuid::from_u128(0xc0));
 const HOUR: u64 = 3_600;
 /// The highest age of an answer.
 const FRESH_S: u64 = 600;
 
-/// An institution with a compliance server. Two people answer for it, and three lift freezes.
+/// An institution with a compliance server. Two users answer for it, and three lift freezes.
 pub(crate) fn book_with_compliance_server() -> TestLedger {
     let mut governance = governance_with_officers();
     governance.quorums.compliance = quorum(2, "treasury");
@@ -49,7 +49,7 @@ pub(crate) fn book_with_compliance_server() -> TestLedger {
         networks: Vec::new(),
         expires_at: ledger.now.plus_seconds(1_000_000),
     };
-    change(&mut ledger, 0xc0, PeopleChange::EnrolMachine(machine));
+    change(&mut ledger, 0xc0, UserChange::EnrolMachine(machine));
     ledger
 }
 
@@ -64,7 +64,7 @@ pub(crate) fn demand(ledger: &mut TestLedger, id: &str, check: ScreeningCheck) {
     let mut policy = standing_policy(ledger);
     policy.version += 1;
     policy.rules.push(rule(id, Cleared { check, max_age_s: FRESH_S }));
-    ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
 }
 
 /// Signs an answer as the compliance server, which counts for a day.
@@ -138,7 +138,7 @@ pub(crate) fn everything() -> TestLedger {
 }
 
 #[test]
-fn people_are_asked_only_once_every_check_is_clear() {
+fn users_are_asked_only_once_every_check_is_clear() {
     let mut ledger = book_with_travel_rule();
     demand(&mut ledger, "trm", "service:trm".parse().unwrap());
     let events = ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
@@ -169,7 +169,7 @@ fn signers_refuse_answers_that_are_missing_old_or_not_clear() {
     let later = ledger.now.plus_seconds(FRESH_S + 1);
     let old = ledger.audited.authorised(transfer(1), 1, later).unwrap_err();
     assert_eq!(old.rule, ErrorCode::ClearanceMissing);
-    answer(&mut ledger, about(1), ScreeningVerdict::Waiting(Party::People));
+    answer(&mut ledger, about(1), ScreeningVerdict::Waiting(Party::Human));
     assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ClearanceMissing);
     answer(&mut ledger, about(1), ScreeningVerdict::Clear);
     assert_eq!(ledger.authorised(1, 1), Ok(()));
@@ -189,12 +189,12 @@ fn an_answer_counts_only_for_the_payment_that_compliance_saw() {
     shown.execute(Command::AnswerCheck(answer)).unwrap();
 }
 
-/// Once people know that it was compromised, they remove it.
+/// Once users know that it was compromised, they remove it.
 #[test]
 fn answers_of_a_former_compliance_server_do_not_count() {
     let mut ledger = book_with_travel_rule();
     signing(&mut ledger, 1);
-    change(&mut ledger, 0xc1, PeopleChange::RemoveMachine { machine: SERVER });
+    change(&mut ledger, 0xc1, UserChange::RemoveMachine { machine: SERVER });
     assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ClearanceMissing);
 }
 
@@ -235,8 +235,8 @@ pub(crate) fn ended() -> TestLedger {
     }
     let transfer = transfer(1);
     ledger.refused(Command::ExpireTransfer { transfer }, ErrorCode::TransferState);
-    ledger.refused(Command::CancelTransfer { transfer, person: ANN }, ErrorCode::NotTheInitiator);
-    ledger.execute(Command::CancelTransfer { transfer, person: INITIATOR }).unwrap();
+    ledger.refused(Command::CancelTransfer { transfer, user: ANN }, ErrorCode::NotTheInitiator);
+    ledger.execute(Command::CancelTransfer { transfer, user: INITIATOR }).unwrap();
     ledger.wait(HOUR);
     answer(&mut ledger, about(2), ScreeningVerdict::Clear);
     ledger.refused(clear(2), ErrorCode::ProposalExpiry);
@@ -357,13 +357,13 @@ fn the_compliance_server_proposes_only_passkeys_of_officers() {
         rp_id: "officers.example".to_owned(),
         origin: "https://officers.example".to_owned(),
     };
-    let add = |person, key: &ApprovalKey| PeopleChange::AddKey { person, key: key.clone() };
+    let add = |user, key: &ApprovalKey| UserChange::AddKey { user, key: key.clone() };
     let may_ask =
-        |initiator, change| governance.may_ask(initiator, &Subject::People(change)).is_ok();
+        |initiator, change| governance.may_ask(initiator, &Subject::Users(change)).is_ok();
     assert!(may_ask(SERVER, add(COM, &passkey)));
     assert!(!may_ask(SERVER, add(OLA, &passkey)), "Ola is no compliance officer");
     assert!(!may_ask(SERVER, add(COM, &ApprovalKey::Ed25519 { key })));
-    assert!(!may_ask(SERVER, PeopleChange::Remove { person: COM }));
+    assert!(!may_ask(SERVER, UserChange::Remove { user: COM }));
     assert!(!may_ask(COM, add(COM, &passkey)), "the role alone isn't enough");
 }
 
@@ -497,7 +497,7 @@ fn a_transfer_outside_the_scope_of_a_rule_needs_no_clearance() {
     let demand =
         RuleEffect::Cleared(Cleared { check: ScreeningCheck::TravelRule, max_age_s: FRESH_S });
     policy.rules.push(PolicyRule { scope, ..rule("travel-rule", demand) });
-    ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     ledger.execute(ledger.request(2, ETH_WALLET, 1_000)).unwrap();
     assert!(!is_checking(&ledger, 1) && is_checking(&ledger, 2));

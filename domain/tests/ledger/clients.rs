@@ -46,7 +46,7 @@ fn book_with_client_classes() -> TestLedger {
         travel_rule: None,
         sample: None,
     });
-    ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     ledger
 }
 
@@ -212,7 +212,7 @@ fn a_rule_can_apply_to_a_class_of_clients() {
     let demand = RuleEffect::Velocity(Velocity { window_s: DAY_S, per: LimitPer::Client, max });
     let scope = Scope { classes: [label("basic")].into(), ..Scope::default() };
     policy.rules.push(PolicyRule { id: label("basic-limit"), scope, demand });
-    ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     let review_by = ledger.now.plus_seconds(DAY_S);
     set(&mut ledger, 1, active("professional", review_by));
     ledger.execute(ledger.request(1, LTC_WALLET, 1_001)).unwrap();
@@ -257,7 +257,7 @@ fn a_lower_class_of_clients_never_allows_more() {
     }
 }
 
-/// The compliance server admits clients, and people may ask for an address before.
+/// The compliance server admits clients, and users may ask for an address before.
 #[test]
 fn deposits_of_new_clients_obey_the_rules_for_the_lowest_class() {
     let mut ledger = book_with_client_classes();
@@ -267,7 +267,7 @@ fn deposits_of_new_clients_obey_the_rules_for_the_lowest_class() {
     let demand =
         RuleEffect::Cleared(Cleared { check: ScreeningCheck::TravelRule, max_age_s: DAY_S });
     policy.rules.push(PolicyRule { id: label("travel-rule"), scope, demand });
-    ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     let (deposit, seen) = seen(LTC_WALLET, 9, 1_000);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     let checks = checks_of(&ledger.state, &ScreeningSubject::Deposit(deposit)).unwrap();
@@ -276,7 +276,7 @@ fn deposits_of_new_clients_obey_the_rules_for_the_lowest_class() {
 
 /// Vendors add levels.
 #[test]
-fn people_review_an_answer_that_the_policy_does_not_name() {
+fn users_review_an_answer_that_the_policy_does_not_name() {
     let mut rules = standing_policy(&book_with_client_classes()).compliance.unwrap();
     let levels =
         [(label("low"), ScreeningOutcome::Clear), (label("severe"), ScreeningOutcome::Refuse)];
@@ -284,9 +284,9 @@ fn people_review_an_answer_that_the_policy_does_not_name() {
     for (service, level, expected) in [
         ("trm", "low", ScreeningOutcome::Clear),
         ("trm", "severe", ScreeningOutcome::Refuse),
-        ("trm", "Low", ScreeningOutcome::People),
-        ("trm", "", ScreeningOutcome::People),
-        ("other", "low", ScreeningOutcome::People),
+        ("trm", "Low", ScreeningOutcome::Human),
+        ("trm", "", ScreeningOutcome::Human),
+        ("other", "low", ScreeningOutcome::Human),
     ] {
         assert_eq!(rules.outcome(&label(service), level), expected, "{service} {level}");
     }

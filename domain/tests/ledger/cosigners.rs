@@ -48,14 +48,12 @@ fn wallet_of(signers: &[SignerId], cosigners: u8) -> TestLedger {
     let account = LTC_ACCOUNT;
     let client = CLIENT;
     let asset = LTC;
-    ledger.execute(Command::OpenAccount { account, client, asset, person: INITIATOR }).unwrap();
+    ledger.execute(Command::OpenAccount { account, client, asset, user: INITIATOR }).unwrap();
     let network = Network::LITECOIN_REGTEST;
     let tier = Tier::Hot;
     let wallet = LTC_WALLET;
     let key = MULTISIG;
-    ledger
-        .execute(Command::CreateWallet { wallet, network, key, tier, person: INITIATOR })
-        .unwrap();
+    ledger.execute(Command::CreateWallet { wallet, network, key, tier, user: INITIATOR }).unwrap();
     ledger.execute(derive(LTC_WALLET, ltc_address(), Branch::Deposit, 0)).unwrap();
     ledger.deposit(LTC_WALLET, 1, 600_000);
     ledger.deposit(LTC_WALLET, 2, 600_000);
@@ -333,13 +331,8 @@ fn a_forged_proof_of_a_cosigner_is_refused() {
     // One proof is not enough for a wallet.
     let network = Network::LITECOIN_REGTEST;
     let tier = Tier::Hot;
-    let create = Command::CreateWallet {
-        wallet: LTC_WALLET,
-        network,
-        key: MULTISIG,
-        tier,
-        person: INITIATOR,
-    };
+    let create =
+        Command::CreateWallet { wallet: LTC_WALLET, network, key: MULTISIG, tier, user: INITIATOR };
     half.refused(create, ErrorCode::KeyUnproven);
 }
 

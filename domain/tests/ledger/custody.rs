@@ -31,13 +31,13 @@ fn ids_are_taken_once() {
     let account = LTC_ACCOUNT;
     let client = CLIENT;
     ledger.refused(
-        Command::OpenAccount { account, client, asset: LTC, person: INITIATOR },
+        Command::OpenAccount { account, client, asset: LTC, user: INITIATOR },
         ErrorCode::IdTaken,
     );
     let wallet = LTC_WALLET;
     let network = Network::LITECOIN_REGTEST;
     let key = FROST_KEY;
-    let create = Command::CreateWallet { wallet, network, key, tier: Tier::Hot, person: INITIATOR };
+    let create = Command::CreateWallet { wallet, network, key, tier: Tier::Hot, user: INITIATOR };
     ledger.refused(create, ErrorCode::IdTaken);
 }
 
@@ -229,7 +229,7 @@ fn utxo_with_token(change: impl FnOnce(&mut Policy)) -> (TestLedger, [DepositId;
         change(policy);
     });
     ledger
-        .execute(Command::OpenAccount { account, client: CLIENT, asset, person: INITIATOR })
+        .execute(Command::OpenAccount { account, client: CLIENT, asset, user: INITIATOR })
         .unwrap();
     let coins = DepositSeen { asset, ..seen(wallet, 1, 7).1 };
     let place = DepositSeen::place_in(&coins.place, usdx);

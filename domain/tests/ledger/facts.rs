@@ -8,7 +8,7 @@ use crate::{
     names::*,
 };
 use strongroom_domain::{
-    Amount, Command, DepositId, DifferenceId, ErrorCode, Network, PersonId,
+    Amount, Command, DepositId, DifferenceId, ErrorCode, Network, UserId,
     deposit::{DepositOrigin, DepositSeen},
     price::Quoted,
     proposal::CreditDifference,
@@ -17,10 +17,10 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-fn resolved(n: u128, person: PersonId) -> Command {
+fn resolved(n: u128, user: UserId) -> Command {
     let reason = "a stray payment".to_owned();
     let difference = DifferenceId(Uuid::from_u128(n));
-    Command::ResolveDifference(DifferenceResolved { difference, person, reason })
+    Command::ResolveDifference(DifferenceResolved { difference, user, reason })
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn without_a_source_there_are_no_prices() {
 fn a_difference_is_explained_by_its_owner_or_an_officer() {
     let mut ledger = TestLedger::with_officers();
     let stranger =
-        DifferenceFound { owner: PersonId(Uuid::from_u128(0x99)), ..balance_difference(1, 15) };
+        DifferenceFound { owner: UserId(Uuid::from_u128(0x99)), ..balance_difference(1, 15) };
     ledger.refused(Command::FindDifference(stranger), ErrorCode::RoleMissing);
     let report = DifferenceFound { owner: AUDITOR, ..balance_difference(1, 15) };
     ledger.execute(Command::FindDifference(report)).unwrap();

@@ -132,7 +132,7 @@ fn the_unchanged_log_is_accepted() {
 }
 
 #[test]
-fn what_people_and_signers_decide_cannot_be_altered() {
+fn what_users_and_signers_decide_cannot_be_altered() {
     check_cannot_be_altered(history(), |command| {
         matches!(
             command,

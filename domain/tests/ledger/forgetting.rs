@@ -50,8 +50,8 @@ pub(crate) fn pay(ledger: &mut TestLedger, intent: Intent) {
     ledger
         .write(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at })
         .unwrap();
-    for person in [ANN, BEN] {
-        ledger.write(ledger.answer(proposal, person, Answer::Approve)).unwrap();
+    for user in [ANN, BEN] {
+        ledger.write(ledger.answer(proposal, user, Answer::Approve)).unwrap();
     }
     let holding = ledger.state.wallets[&ETH_WALLET].active().unwrap();
     let spends = Spends::AccountNonce(holding.funds.balance().unwrap().lowest_nonce());
@@ -97,9 +97,7 @@ fn ids_of_forgotten_payments_and_proposals_are_refused() {
     let old = dated(ledger.now);
     let older = dated(Timestamp::from_micros(ledger.now.micros() - 1_000));
     ledger.execute(request(&ledger, old, old)).unwrap();
-    ledger
-        .execute(Command::CancelProposal { proposal: ProposalId(old), person: INITIATOR })
-        .unwrap();
+    ledger.execute(Command::CancelProposal { proposal: ProposalId(old), user: INITIATOR }).unwrap();
     ledger.wait(3_600);
     ledger.refused(request(&ledger, old, old), ErrorCode::IdTaken);
     forget(&mut ledger);

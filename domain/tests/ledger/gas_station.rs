@@ -46,13 +46,7 @@ fn ready() -> TestLedger {
     let network = Network::ETHEREUM_DEV;
     let tier = Tier::Hot;
     ledger
-        .execute(Command::CreateWallet {
-            wallet: WALLET,
-            network,
-            key: KEY,
-            tier,
-            person: INITIATOR,
-        })
+        .execute(Command::CreateWallet { wallet: WALLET, network, key: KEY, tier, user: INITIATOR })
         .unwrap();
     tokens::admit(&mut ledger, "board");
     for (address, path, account) in

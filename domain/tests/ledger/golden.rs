@@ -127,7 +127,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
         let decline = ledger.answer(transfer_proposal(6), who, Answer::Decline);
         put(&mut ledger, decline);
     }
-    put(&mut ledger, Command::CancelProposal { proposal: transfer_proposal(7), person: INITIATOR });
+    put(&mut ledger, Command::CancelProposal { proposal: transfer_proposal(7), user: INITIATOR });
     for (wallet, n) in [(LTC_WALLET, 2), (ETH_WALLET, 2)] {
         let (deposit, seen) = seen(wallet, n, 600_000);
         put(&mut ledger, Command::RevertDeposit { deposit });
@@ -333,7 +333,7 @@ fn the_entry_that_begins_an_unknown_protocol_version_is_unreadable() {
         r#"{{"proposal":"{proposal}","change":{{"change-protocol-version":{{"protocol_version":99}}}}}}"#
     );
     for (kind, fields) in
-        [("governance.initialized", initialized), ("governance.people-changed", changed)]
+        [("governance.initialized", initialized), ("governance.users-changed", changed)]
     {
         let error = read(&payload(kind, fields.as_bytes())).unwrap_err();
         assert!(error.to_string().contains("needs release 99.0"), "{error}");

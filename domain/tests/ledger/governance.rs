@@ -1,15 +1,15 @@
-//! People, rights, keys and policies, and who must approve their changes.
+//! Users, rights, keys and policies, and who must approve their changes.
 
 use crate::{institution::*, ledger::*, names::*};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use p256::ecdsa::{Signature, SigningKey, signature::Signer as _};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    Amount, Bytes, Command, Digest, ErrorCode, Event, PersonId, ProposalId,
+    Amount, Bytes, Command, Digest, ErrorCode, Event, ProposalId, UserId,
     approval_key::{ApprovalKey, VoteEvidence},
     can_answer,
     governance::{
-        GovernanceQuorums, OutsideWitness, PeopleChange, Person, Role, ServiceAccount, Witnessing,
+        GovernanceQuorums, OutsideWitness, Role, ServiceAccount, User, UserChange, Witnessing,
     },
     policy::{Approvals, Policy, PolicyRule, Requirement, Scope},
     proposal::{ProposalEvent, Subject},
@@ -18,9 +18,9 @@ use strongroom_domain::{
 use uuid::Uuid;
 
 /// Somebody new.
-const EVA: PersonId = PersonId(Uuid::from_u128(0xe1));
+const EVA: UserId = UserId(Uuid::from_u128(0xe1));
 /// A machine.
-const BOT: PersonId = PersonId(Uuid::from_u128(0xb0));
+const BOT: UserId = UserId(Uuid::from_u128(0xb0));
 const DELAY_S: u64 = 600;
 const ORIGIN: &str = "https://custody.example";
 
@@ -35,28 +35,28 @@ pub(crate) fn propose(ledger: &TestLedger, n: u128, subject: Subject) -> Command
     Command::Propose { proposal, subject, initiator, expires_at }
 }
 
-fn people(ledger: &TestLedger, n: u128, change: &PeopleChange) -> Command {
-    propose(ledger, n, Subject::People(change.clone()))
+fn users(ledger: &TestLedger, n: u128, change: &UserChange) -> Command {
+    propose(ledger, n, Subject::Users(change.clone()))
 }
 
-/// Proposes something, which two people approve.
+/// Proposes something, which two users approve.
 fn propose_and_approve(ledger: &mut TestLedger, n: u128, subject: Subject) {
     ledger.execute(propose(ledger, n, subject)).unwrap();
     ledger.approve(proposal_id(n), &[ANN, BEN]);
 }
 
-pub(crate) fn change(ledger: &mut TestLedger, n: u128, change: PeopleChange) {
-    propose_and_approve(ledger, n, Subject::People(change));
+pub(crate) fn change(ledger: &mut TestLedger, n: u128, change: UserChange) {
+    propose_and_approve(ledger, n, Subject::Users(change));
 }
 
-fn refused(ledger: &TestLedger, change: PeopleChange, rule: ErrorCode) {
+fn refused(ledger: &TestLedger, change: UserChange, rule: ErrorCode) {
     let mut ledger = ledger.clone();
-    let command = people(&ledger, 99, &change);
+    let command = users(&ledger, 99, &change);
     ledger.refused(command, rule);
 }
 
-fn person(id: PersonId, roles: &[Role], groups: &[&str]) -> Person {
-    Person {
+fn user(id: UserId, roles: &[Role], groups: &[&str]) -> User {
+    User {
         id,
         roles: roles.iter().copied().collect(),
         groups: groups.iter().map(|group| label(group)).collect(),
@@ -107,7 +107,7 @@ fn assertion(n: u8, text: &str, origin: &str) -> VoteEvidence {
 
 fn answer_with(
     n: u128,
-    approver: PersonId,
+    approver: UserId,
     key: Bytes,
     evidence: VoteEvidence,
     answer: Answer,
@@ -142,7 +142,7 @@ fn active_governance(ledger: &TestLedger) -> &strongroom_domain::governance::Act
 /// A log with every event of governance.
 pub(crate) fn governed() -> TestLedger {
     let mut ledger = book_with_policy_delay();
-    change(&mut ledger, 1, PeopleChange::AddKey { person: CAT, key: passkey(3) });
+    change(&mut ledger, 1, UserChange::AddKey { user: CAT, key: passkey(3) });
     let policy = next_policy(&ledger);
     ledger.execute(propose(&ledger, 2, Subject::PolicyChange(policy))).unwrap();
     let text = ledger.statement(proposal_id(2), CAT, Answer::Approve);
@@ -153,47 +153,43 @@ pub(crate) fn governed() -> TestLedger {
     ledger.execute(Command::EnactPolicy { proposal: proposal_id(2) }).unwrap();
     let policy = without_exchange(&ledger);
     propose_and_approve(&mut ledger, 3, Subject::PolicyChange(policy));
-    ledger.execute(Command::VetoProposal { proposal: proposal_id(3), person: OLA }).unwrap();
+    ledger.execute(Command::VetoProposal { proposal: proposal_id(3), user: OLA }).unwrap();
     let policy = without_exchange(&ledger);
-    ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
-    ledger.execute(people(&ledger, 4, &PeopleChange::Remove { person: DAN })).unwrap();
+    ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
+    ledger.execute(users(&ledger, 4, &UserChange::Remove { user: DAN })).unwrap();
     let text = ledger.statement(proposal_id(4), CAT, Answer::Decline);
     let evidence = assertion(3, &text, ORIGIN);
     ledger.execute(answer_with(4, CAT, point(3), evidence, Answer::Decline)).unwrap();
-    // The golden files have the newest event of each kind. This one is about a person.
-    change(&mut ledger, 5, PeopleChange::Invite { person: ANN, invitation: Digest([9; 32]) });
+    // The golden files have the newest event of each kind. This one is about a user.
+    change(&mut ledger, 5, UserChange::Invite { user: ANN, invitation: Digest([9; 32]) });
     ledger
 }
 
 #[test]
-fn a_quorum_changes_peoples_rights() {
+fn a_quorum_changes_users_rights() {
     let mut ledger = TestLedger::with_officers();
-    change(&mut ledger, 1, PeopleChange::Enrol(person(EVA, &[Role::Approver], &["treasury"])));
+    change(&mut ledger, 1, UserChange::Enrol(user(EVA, &[Role::Approver], &["treasury"])));
     assert!(
         !active_governance(&ledger).groups()[&label("treasury")].contains(&EVA),
         "without a key"
     );
     let key = ApprovalKey::P256 { key: point(5) };
-    change(&mut ledger, 2, PeopleChange::AddKey { person: EVA, key });
+    change(&mut ledger, 2, UserChange::AddKey { user: EVA, key });
     assert!(active_governance(&ledger).groups()[&label("treasury")].contains(&EVA));
     let roles = BTreeSet::from([Role::Viewer]);
-    change(&mut ledger, 3, PeopleChange::RemoveKey { person: EVA, key: point(5) });
+    change(&mut ledger, 3, UserChange::RemoveKey { user: EVA, key: point(5) });
     let groups = BTreeSet::new();
-    change(
-        &mut ledger,
-        4,
-        PeopleChange::ChangeRights { person: EVA, roles: roles.clone(), groups },
-    );
-    assert_eq!(active_governance(&ledger).people[&EVA].roles, roles);
-    change(&mut ledger, 5, PeopleChange::Invite { person: EVA, invitation: Digest([7; 32]) });
-    assert_eq!(active_governance(&ledger).people[&EVA].invitation, Some(Digest([7; 32])));
+    change(&mut ledger, 4, UserChange::ChangeRights { user: EVA, roles: roles.clone(), groups });
+    assert_eq!(active_governance(&ledger).users[&EVA].roles, roles);
+    change(&mut ledger, 5, UserChange::Invite { user: EVA, invitation: Digest([7; 32]) });
+    assert_eq!(active_governance(&ledger).users[&EVA].invitation, Some(Digest([7; 32])));
     let machine = machine(&[Role::Initiator]);
-    change(&mut ledger, 6, PeopleChange::EnrolMachine(machine));
+    change(&mut ledger, 6, UserChange::EnrolMachine(machine));
     assert!(active_governance(&ledger).may(BOT, &[Role::Initiator]).is_ok());
-    change(&mut ledger, 7, PeopleChange::RemoveMachine { machine: BOT });
+    change(&mut ledger, 7, UserChange::RemoveMachine { machine: BOT });
     assert!(active_governance(&ledger).may(BOT, &[Role::Initiator]).is_err());
-    change(&mut ledger, 8, PeopleChange::Remove { person: EVA });
-    assert!(!active_governance(&ledger).people.contains_key(&EVA));
+    change(&mut ledger, 8, UserChange::Remove { user: EVA });
+    assert!(!active_governance(&ledger).users.contains_key(&EVA));
     assert_eq!(ledger.state.proposals[&proposal_id(8)].name(), "fulfilled");
 }
 
@@ -206,20 +202,20 @@ fn a_quorum_adds_replaces_and_removes_outside_witnesses() {
     let name = "witness.example/three".to_owned();
     let key = public(&witness_key_of(9));
     more.outside.push(OutsideWitness { name, key, ..initialized.outside[0].clone() });
-    change(&mut ledger, 1, PeopleChange::ChangeWitnesses(more.clone()));
+    change(&mut ledger, 1, UserChange::ChangeWitnesses(more.clone()));
     assert_eq!(active_governance(&ledger).witnesses(), signers + 3);
-    refused(&ledger, PeopleChange::ChangeWitnesses(more.clone()), ErrorCode::PeopleChange);
+    refused(&ledger, UserChange::ChangeWitnesses(more.clone()), ErrorCode::UserChange);
     // A signer's key would count twice.
     more.outside[0].key = public(&witness_key_of(1));
-    refused(&ledger, PeopleChange::ChangeWitnesses(more), ErrorCode::GovernanceInvalid);
+    refused(&ledger, UserChange::ChangeWitnesses(more), ErrorCode::GovernanceInvalid);
     let signers_only = Witnessing { outside: Vec::new(), ..initialized };
-    change(&mut ledger, 2, PeopleChange::ChangeWitnesses(signers_only));
+    change(&mut ledger, 2, UserChange::ChangeWitnesses(signers_only));
     assert_eq!(active_governance(&ledger).witnesses(), signers);
 }
 
-pub(crate) fn new_log_keys() -> PeopleChange {
+pub(crate) fn new_log_keys() -> UserChange {
     let log_key = public(&witness_key_of(9));
-    PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44: Bytes(vec![0x77; 1312]) }
+    UserChange::ChangeLogKeys { log_key, log_key_ml_dsa_44: Bytes(vec![0x77; 1312]) }
 }
 
 #[test]
@@ -229,7 +225,7 @@ fn new_log_keys_give_the_log_its_next_name() {
     let verifier = active_governance(&ledger).log_verifier().unwrap();
     assert_eq!(verifier.origin().as_str(), format!("strongroom/{LOG}/1"));
     let [log_key, log_key_ml_dsa_44] = verifier.keys().map(|key| Bytes(key.bytes().to_vec()));
-    assert_eq!(PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 }, new_log_keys());
+    assert_eq!(UserChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 }, new_log_keys());
 }
 
 #[test]
@@ -241,10 +237,10 @@ fn both_log_keys_must_be_new_and_valid() {
     let refuses = |ed25519: &Bytes, ml_dsa_44: &Bytes, rule| {
         let log_key = ed25519.clone();
         let log_key_ml_dsa_44 = ml_dsa_44.clone();
-        refused(&ledger, PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 }, rule);
+        refused(&ledger, UserChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 }, rule);
     };
-    refuses(&governance.log_key, &ml_dsa_44, ErrorCode::PeopleChange);
-    refuses(&ed25519, &governance.log_key_ml_dsa_44, ErrorCode::PeopleChange);
+    refuses(&governance.log_key, &ml_dsa_44, ErrorCode::UserChange);
+    refuses(&ed25519, &governance.log_key_ml_dsa_44, ErrorCode::UserChange);
     refuses(&Bytes(vec![0; 31]), &ml_dsa_44, ErrorCode::GovernanceInvalid);
     refuses(&ed25519, &Bytes(vec![0x77; 1311]), ErrorCode::GovernanceInvalid);
     // These are the keys of a witness and of an approver.
@@ -272,15 +268,15 @@ fn machine(roles: &[Role]) -> ServiceAccount {
 fn a_machine_can_request_but_never_approve() {
     let mut ledger = TestLedger::with_officers();
     for roles in [&[][..], &[Role::Approver], &[Role::Officer], &[Role::Administrator]] {
-        refused(&ledger, PeopleChange::EnrolMachine(machine(roles)), ErrorCode::GovernanceInvalid);
+        refused(&ledger, UserChange::EnrolMachine(machine(roles)), ErrorCode::GovernanceInvalid);
     }
     for networks in ["192.0.2.1/24", "somewhere"] {
         let machine =
             ServiceAccount { networks: vec![networks.to_owned()], ..machine(&[Role::Viewer]) };
-        refused(&ledger, PeopleChange::EnrolMachine(machine), ErrorCode::GovernanceInvalid);
+        refused(&ledger, UserChange::EnrolMachine(machine), ErrorCode::GovernanceInvalid);
     }
-    change(&mut ledger, 1, PeopleChange::EnrolMachine(machine(&[Role::Initiator])));
-    refused(&ledger, PeopleChange::EnrolMachine(machine(&[Role::Viewer])), ErrorCode::PeopleChange);
+    change(&mut ledger, 1, UserChange::EnrolMachine(machine(&[Role::Initiator])));
+    refused(&ledger, UserChange::EnrolMachine(machine(&[Role::Viewer])), ErrorCode::UserChange);
     let Command::RequestTransfer { intent, proposal, expires_at, .. } =
         ledger.request(1, LTC_WALLET, 1_000)
     else {
@@ -294,14 +290,14 @@ fn a_machine_can_request_but_never_approve() {
 #[test]
 fn the_last_administrator_cannot_leave() {
     let mut ledger = TestLedger::with_officers();
-    refused(&ledger, PeopleChange::Remove { person: ADA }, ErrorCode::LastAdministrator);
-    let person = ADA;
+    refused(&ledger, UserChange::Remove { user: ADA }, ErrorCode::LastAdministrator);
+    let user = ADA;
     let roles = [Role::Viewer].into();
     let groups = BTreeSet::new();
-    let demote = PeopleChange::ChangeRights { person, roles, groups };
+    let demote = UserChange::ChangeRights { user, roles, groups };
     refused(&ledger, demote.clone(), ErrorCode::LastAdministrator);
-    let second = Person { roles: [Role::Administrator].into(), ..self::person(EVA, &[], &[]) };
-    change(&mut ledger, 1, PeopleChange::Enrol(second));
+    let second = User { roles: [Role::Administrator].into(), ..self::user(EVA, &[], &[]) };
+    change(&mut ledger, 1, UserChange::Enrol(second));
     change(&mut ledger, 2, demote);
 }
 
@@ -309,12 +305,12 @@ fn the_last_administrator_cannot_leave() {
 fn an_administrator_has_no_say_over_funds() {
     let ledger = TestLedger::with_officers();
     for role in [Role::Initiator, Role::Approver, Role::Officer, Role::Compliance] {
-        let both = person(EVA, &[Role::Administrator, role], &[]);
-        refused(&ledger, PeopleChange::Enrol(both), ErrorCode::RoleSeparation);
+        let both = user(EVA, &[Role::Administrator, role], &[]);
+        refused(&ledger, UserChange::Enrol(both), ErrorCode::RoleSeparation);
     }
-    let watching = person(EVA, &[Role::Administrator, Role::Auditor, Role::Viewer], &[]);
+    let watching = user(EVA, &[Role::Administrator, Role::Auditor, Role::Viewer], &[]);
     let mut ledger = ledger;
-    change(&mut ledger, 1, PeopleChange::Enrol(watching));
+    change(&mut ledger, 1, UserChange::Enrol(watching));
 }
 
 #[test]
@@ -323,7 +319,7 @@ fn a_change_that_makes_a_quorum_impossible_is_refused() {
     let three = vec![Requirement { approvals: 3, group: label("treasury") }];
     let change_quorum = |policy: &[Requirement]| {
         let quorums = governance_with_officers().quorums;
-        PeopleChange::ChangeQuorums(GovernanceQuorums { policy: policy.to_vec(), ..quorums })
+        UserChange::ChangeQuorums(GovernanceQuorums { policy: policy.to_vec(), ..quorums })
     };
     let four = [Requirement { approvals: 4, group: label("treasury") }];
     // If Ann makes the request, only three are left.
@@ -334,18 +330,18 @@ fn a_change_that_makes_a_quorum_impossible_is_refused() {
     refused(&ledger, change_quorum(&single), ErrorCode::QuorumUnmeetable);
     refused(&ledger, change_quorum(&[]), ErrorCode::QuorumUnmeetable);
     change(&mut ledger, 1, change_quorum(&three));
-    for person in [BEN, CAT, DAN] {
-        refused(&ledger, PeopleChange::Remove { person }, ErrorCode::QuorumUnmeetable);
-        let key = public(&key_of(person.0));
-        refused(&ledger, PeopleChange::RemoveKey { person, key }, ErrorCode::QuorumUnmeetable);
+    for user in [BEN, CAT, DAN] {
+        refused(&ledger, UserChange::Remove { user }, ErrorCode::QuorumUnmeetable);
+        let key = public(&key_of(user.0));
+        refused(&ledger, UserChange::RemoveKey { user, key }, ErrorCode::QuorumUnmeetable);
     }
 }
 
 #[test]
-fn an_approval_key_belongs_to_one_person_whose_role_needs_it() {
+fn an_approval_key_belongs_to_one_user_whose_role_needs_it() {
     let ledger = TestLedger::with_officers();
     let wrong = ErrorCode::ApprovalKeyInvalid;
-    let add = |person, key| PeopleChange::AddKey { person, key };
+    let add = |user, key| UserChange::AddKey { user, key };
     let theirs = ApprovalKey::Ed25519 { key: public(&key_of(BEN.0)) };
     refused(&ledger, add(CAT, theirs), wrong);
     refused(
@@ -354,28 +350,20 @@ fn an_approval_key_belongs_to_one_person_whose_role_needs_it() {
         wrong,
     );
     refused(&ledger, add(OLA, passkey(1)), ErrorCode::GovernanceInvalid);
-    refused(&ledger, add(EVA, passkey(1)), ErrorCode::PeopleChange);
-    refused(
-        &ledger,
-        PeopleChange::RemoveKey { person: CAT, key: point(1) },
-        ErrorCode::PeopleChange,
-    );
-    let mut grouped = person(EVA, &[Role::Viewer], &["treasury"]);
-    refused(&ledger, PeopleChange::Enrol(grouped.clone()), ErrorCode::GovernanceInvalid);
+    refused(&ledger, add(EVA, passkey(1)), ErrorCode::UserChange);
+    refused(&ledger, UserChange::RemoveKey { user: CAT, key: point(1) }, ErrorCode::UserChange);
+    let mut grouped = user(EVA, &[Role::Viewer], &["treasury"]);
+    refused(&ledger, UserChange::Enrol(grouped.clone()), ErrorCode::GovernanceInvalid);
     grouped.roles.clear();
-    refused(&ledger, PeopleChange::Enrol(grouped), ErrorCode::GovernanceInvalid);
-    refused(
-        &ledger,
-        PeopleChange::Enrol(person(ANN, &[Role::Viewer], &[])),
-        ErrorCode::PeopleChange,
-    );
-    refused(&ledger, PeopleChange::Remove { person: EVA }, ErrorCode::PeopleChange);
+    refused(&ledger, UserChange::Enrol(grouped), ErrorCode::GovernanceInvalid);
+    refused(&ledger, UserChange::Enrol(user(ANN, &[Role::Viewer], &[])), ErrorCode::UserChange);
+    refused(&ledger, UserChange::Remove { user: EVA }, ErrorCode::UserChange);
 }
 
 #[test]
-fn people_without_the_right_to_propose_are_refused() {
+fn users_without_the_right_to_propose_are_refused() {
     let mut ledger = TestLedger::with_officers();
-    let subject = Subject::People(PeopleChange::Remove { person: DAN });
+    let subject = Subject::Users(UserChange::Remove { user: DAN });
     for (initiator, ok) in [(COM, false), (AUDITOR, false), (EVA, false), (OLA, true), (ADA, true)]
     {
         let proposal = proposal_id(u128::from(initiator.0.as_bytes()[15]));
@@ -393,10 +381,10 @@ fn people_without_the_right_to_propose_are_refused() {
 #[test]
 fn passkeys_and_tokens_can_approve_too() {
     let mut ledger = TestLedger::with_officers();
-    change(&mut ledger, 1, PeopleChange::AddKey { person: CAT, key: passkey(3) });
+    change(&mut ledger, 1, UserChange::AddKey { user: CAT, key: passkey(3) });
     let token = ApprovalKey::P256 { key: point(4) };
-    change(&mut ledger, 2, PeopleChange::AddKey { person: DAN, key: token });
-    ledger.execute(people(&ledger, 3, &PeopleChange::Remove { person: COM })).unwrap();
+    change(&mut ledger, 2, UserChange::AddKey { user: DAN, key: token });
+    ledger.execute(users(&ledger, 3, &UserChange::Remove { user: COM })).unwrap();
     let yes = Answer::Approve;
     let text = ledger.statement(proposal_id(3), CAT, yes);
     let wrong = ErrorCode::ApprovalSignature;
@@ -414,24 +402,24 @@ fn passkeys_and_tokens_can_approve_too() {
     let signature: Signature = secret(4).sign(text.as_bytes());
     let evidence = VoteEvidence::Signature { signature: Bytes(signature.to_bytes().to_vec()) };
     ledger.execute(answer_with(3, DAN, point(4), evidence, yes)).unwrap();
-    assert!(!active_governance(&ledger).people.contains_key(&COM));
+    assert!(!active_governance(&ledger).users.contains_key(&COM));
 }
 
 #[test]
-fn people_who_leave_do_not_count_any_more() {
+fn users_who_leave_do_not_count_any_more() {
     let mut ledger = TestLedger::with_officers();
     let request = ledger.request(1, LTC_WALLET, 1_000);
     ledger.execute(request).unwrap();
     ledger.approve(transfer_proposal(1), &[DAN]);
-    change(&mut ledger, 1, PeopleChange::Remove { person: DAN });
+    change(&mut ledger, 1, UserChange::Remove { user: DAN });
     ledger.approve(transfer_proposal(1), &[CAT]);
     assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "open", "Dan is gone");
     ledger.approve(transfer_proposal(1), &[BEN]);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
     assert_eq!(ledger.authorised(1, 1), Ok(()));
-    change(&mut ledger, 2, PeopleChange::AddKey { person: CAT, key: passkey(3) });
+    change(&mut ledger, 2, UserChange::AddKey { user: CAT, key: passkey(3) });
     let key = public(&key_of(CAT.0));
-    change(&mut ledger, 3, PeopleChange::RemoveKey { person: CAT, key });
+    change(&mut ledger, 3, UserChange::RemoveKey { user: CAT, key });
     let refusal = ledger.authorised(1, 1).unwrap_err();
     assert_eq!(
         refusal.rule,
@@ -442,9 +430,9 @@ fn people_who_leave_do_not_count_any_more() {
 
 /// Replaces Cat's key.
 fn replace_key(ledger: &mut TestLedger, n: u128) {
-    change(ledger, n, PeopleChange::AddKey { person: CAT, key: passkey(3) });
+    change(ledger, n, UserChange::AddKey { user: CAT, key: passkey(3) });
     let key = public(&key_of(CAT.0));
-    change(ledger, n + 1, PeopleChange::RemoveKey { person: CAT, key });
+    change(ledger, n + 1, UserChange::RemoveKey { user: CAT, key });
 }
 
 /// The answer is signed with the new key.
@@ -479,14 +467,14 @@ fn an_approver_answers_again_after_their_key_was_replaced() {
     }
 }
 
-/// Signers demand the present group, besides the people who were asked first.
+/// Signers demand the present group, besides the users who were asked first.
 #[test]
-fn people_who_left_the_group_do_not_complete_a_payments_quorum() {
+fn users_who_left_the_group_do_not_complete_a_payments_quorum() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let roles = [Role::Approver].into();
     let groups = [label("elsewhere")].into();
-    change(&mut ledger, 1, PeopleChange::ChangeRights { person: DAN, roles, groups });
+    change(&mut ledger, 1, UserChange::ChangeRights { user: DAN, roles, groups });
     ledger.approve(transfer_proposal(1), &[DAN, BEN]);
     assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "open");
     ledger.approve(transfer_proposal(1), &[CAT]);
@@ -497,7 +485,7 @@ fn people_who_left_the_group_do_not_complete_a_payments_quorum() {
 #[test]
 fn a_proposal_ends_at_once_if_too_few_can_still_approve_it() {
     let expire = || Command::ExpireProposal { proposal: transfer_proposal(1) };
-    // Two people can still approve it, and one of them leaves.
+    // Two users can still approve it, and one of them leaves.
     let mut open = TestLedger::with_officers();
     open.execute(open.request(1, LTC_WALLET, 1_000)).unwrap();
     for who in [BEN, CAT] {
@@ -509,7 +497,7 @@ fn a_proposal_ends_at_once_if_too_few_can_still_approve_it() {
     approved.approve(transfer_proposal(1), &[CAT, DAN]);
     for mut ledger in [open, approved] {
         ledger.refused(expire(), ErrorCode::ProposalExpiry);
-        change(&mut ledger, 1, PeopleChange::Remove { person: DAN });
+        change(&mut ledger, 1, UserChange::Remove { user: DAN });
         ledger.execute(expire()).unwrap();
         assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "voided");
         assert_eq!(ledger.state.transfers[&transfer(1)].name(), "expired");
@@ -528,7 +516,7 @@ fn a_policy_waits_for_its_delay_and_any_officer_can_veto_it() {
     ledger.wait(DELAY_S - 1);
     ledger.refused(enact.clone(), ErrorCode::PolicyDelay);
     let mut vetoed = ledger.clone();
-    let veto = |officer| Command::VetoProposal { proposal: proposal_id(1), person: officer };
+    let veto = |officer| Command::VetoProposal { proposal: proposal_id(1), user: officer };
     vetoed.refused(veto(ANN), ErrorCode::RoleMissing);
     vetoed.execute(veto(OLA)).unwrap();
     vetoed.wait(DELAY_S);
@@ -542,7 +530,7 @@ fn a_policy_waits_for_its_delay_and_any_officer_can_veto_it() {
     ledger.refused(veto(OLA), ErrorCode::ProposalNotOpen);
 }
 
-/// The delay is added to the time that people had.
+/// The delay is added to the time that users had.
 #[test]
 fn an_approved_policy_does_not_expire_while_it_waits() {
     let mut ledger = book_with_policy_delay();
@@ -565,7 +553,7 @@ fn a_policy_that_follows_an_older_one_cannot_come_into_force() {
     propose_and_approve(&mut ledger, 1, Subject::PolicyChange(policy));
     ledger.execute(propose(&ledger, 2, Subject::PolicyChange(next_policy(&ledger)))).unwrap();
     let policy = without_exchange(&ledger);
-    ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     let late = ledger.answer(proposal_id(2), ANN, Answer::Approve);
     ledger.refused(late, ErrorCode::PolicyInvalid);
     ledger.wait(DELAY_S);
@@ -579,7 +567,7 @@ fn a_policy_whose_approvers_have_left_cannot_come_into_force() {
     let mut ledger = book_with_policy_delay();
     ledger.execute(propose(&ledger, 1, Subject::PolicyChange(next_policy(&ledger)))).unwrap();
     ledger.approve(proposal_id(1), &[CAT, DAN]);
-    change(&mut ledger, 2, PeopleChange::Remove { person: DAN });
+    change(&mut ledger, 2, UserChange::Remove { user: DAN });
     ledger.wait(DELAY_S);
     ledger.execute(Command::EnactPolicy { proposal: proposal_id(1) }).unwrap();
     assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "voided");
@@ -590,14 +578,13 @@ fn a_policy_whose_approvers_have_left_cannot_come_into_force() {
 fn one_officer_can_tighten_the_policy_but_not_loosen_it() {
     let mut ledger = TestLedger::with_officers();
     let policy = without_exchange(&ledger);
-    let tighten = |officer| Command::TightenPolicy { policy: policy.clone(), person: officer };
+    let tighten = |officer| Command::TightenPolicy { policy: policy.clone(), user: officer };
     ledger.refused(tighten(ANN), ErrorCode::RoleMissing);
     ledger.execute(tighten(OLA)).unwrap();
     assert_eq!(active_governance(&ledger).policy.version, 2);
     let mut looser = next_policy(&ledger);
     looser.destinations = genesis_policy().destinations;
-    ledger
-        .refused(Command::TightenPolicy { policy: looser, person: OLA }, ErrorCode::PolicyTightens);
+    ledger.refused(Command::TightenPolicy { policy: looser, user: OLA }, ErrorCode::PolicyTightens);
 }
 
 fn genesis_policy() -> Policy {
@@ -616,7 +603,7 @@ fn a_policy_asks_for_no_more_approvals_than_its_own_change() {
     ledger.refused(command, ErrorCode::GovernanceTooWeak);
     let mut strict = governance_with_officers().quorums;
     strict.policy = vec![Requirement { approvals: 3, group: label("treasury") }];
-    change(&mut ledger, 2, PeopleChange::ChangeQuorums(strict));
+    change(&mut ledger, 2, UserChange::ChangeQuorums(strict));
     ledger.execute(propose(&ledger, 3, Subject::PolicyChange(policy))).unwrap();
     ledger.approve(proposal_id(3), &[ANN, BEN]);
     ledger.refused(Command::EnactPolicy { proposal: proposal_id(3) }, ErrorCode::PolicyDelay);
@@ -624,22 +611,22 @@ fn a_policy_asks_for_no_more_approvals_than_its_own_change() {
     ledger.execute(Command::EnactPolicy { proposal: proposal_id(3) }).unwrap();
 }
 
-/// A server claims that enough people have approved, or that an officer decided.
+/// A server claims that enough users have approved, or that an officer decided.
 #[test]
 fn changes_without_a_quorum_are_refused() {
     let mut ledger = book_with_policy_delay();
     let proposal = proposal_id(1);
     ledger.execute(propose(&ledger, 1, Subject::PolicyChange(next_policy(&ledger)))).unwrap();
     ledger.refused(Command::EnactPolicy { proposal }, ErrorCode::PolicyDelay);
-    for person in [ANN, EVA] {
+    for user in [ANN, EVA] {
         let policy = without_exchange(&ledger);
-        ledger.refused(Command::TightenPolicy { policy, person }, ErrorCode::RoleMissing);
+        ledger.refused(Command::TightenPolicy { policy, user }, ErrorCode::RoleMissing);
     }
     ledger.approve(proposal, &[ANN, BEN]);
     // It is too early.
     ledger.refused(Command::EnactPolicy { proposal }, ErrorCode::PolicyDelay);
-    ledger.refused(Command::VetoProposal { proposal, person: ANN }, ErrorCode::RoleMissing);
-    ledger.execute(Command::VetoProposal { proposal, person: OLA }).unwrap();
+    ledger.refused(Command::VetoProposal { proposal, user: ANN }, ErrorCode::RoleMissing);
+    ledger.execute(Command::VetoProposal { proposal, user: OLA }).unwrap();
 }
 
 #[test]
@@ -665,7 +652,7 @@ fn an_overlong_proposal_or_an_answer_without_proof_is_refused() {
     ledger.refused(answer, ErrorCode::ApprovalKeyUnknown);
 }
 
-/// People approve exactly what they read.
+/// Users approve exactly what they read.
 #[test]
 fn a_payment_is_bound_to_its_statement() {
     let mut ledger = TestLedger::with_officers();
@@ -698,23 +685,23 @@ fn a_protocol_version_is_never_taken_back() {
     let ledger = TestLedger::with_officers();
     refused(
         &ledger,
-        PeopleChange::ChangeProtocolVersion { protocol_version: 0 },
+        UserChange::ChangeProtocolVersion { protocol_version: 0 },
         ErrorCode::ProtocolVersion,
     );
     refused(
         &ledger,
-        PeopleChange::ChangeProtocolVersion { protocol_version: 1 },
+        UserChange::ChangeProtocolVersion { protocol_version: 1 },
         ErrorCode::ProtocolVersion,
     );
 }
 
-/// So a release that doesn't know the protocol version can be installed again while people decide about it.
+/// So a release that doesn't know the protocol version can be installed again while users decide about it.
 #[test]
 fn an_unknown_protocol_version_can_be_proposed_but_not_begun() {
     let mut ledger = TestLedger::with_officers();
     let protocol_version = strongroom_domain::governance::NEWEST_PROTOCOL_VERSION + 1;
     ledger
-        .execute(people(&ledger, 1, &PeopleChange::ChangeProtocolVersion { protocol_version }))
+        .execute(users(&ledger, 1, &UserChange::ChangeProtocolVersion { protocol_version }))
         .unwrap();
     ledger.approve(proposal_id(1), &[ANN]);
     ledger.refused(ledger.answer(proposal_id(1), BEN, Answer::Approve), ErrorCode::ProtocolVersion);

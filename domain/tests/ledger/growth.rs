@@ -26,7 +26,7 @@ const KINDS: [Kind; 8] = [
     ("an account", 250, |_, n| {
         let account = AccountId(id(1, n));
         let client = ClientId(id(10, n));
-        vec![Command::OpenAccount { account, client, asset: LTC, person: INITIATOR }]
+        vec![Command::OpenAccount { account, client, asset: LTC, user: INITIATOR }]
     }),
     ("an address", 200, |_, n| {
         let next = address(&format!("rltc1qmore{n}"));
@@ -44,7 +44,7 @@ const KINDS: [Kind; 8] = [
     ("a payment that is taken back", 250, |ledger, n| {
         let proposal = ProposalId(id(5, n));
         let request = request_transfer(ledger, id(4, n), proposal.0, "rltc1qexchange");
-        vec![request, Command::CancelProposal { proposal, person: INITIATOR }]
+        vec![request, Command::CancelProposal { proposal, user: INITIATOR }]
     }),
     ("a key that is asked for and taken back", 250, |ledger, n| {
         let proposal = ProposalId(id(7, n));
@@ -53,7 +53,7 @@ const KINDS: [Kind; 8] = [
         let expires_at = ledger.in_an_hour();
         let ask =
             Command::RequestKey { proposal, plan, cosigners, initiator: INITIATOR, expires_at };
-        vec![ask, Command::CancelProposal { proposal, person: INITIATOR }]
+        vec![ask, Command::CancelProposal { proposal, user: INITIATOR }]
     }),
     ("a signer that comes and goes", 0, |ledger, _| {
         let signer = signer(1);
@@ -64,7 +64,7 @@ const KINDS: [Kind; 8] = [
         let address = address(&format!("rltc1qmore{n}"));
         let scope = FreezeScope::Destination { network: Network::LITECOIN_REGTEST, address };
         let (freeze, reason) = (FreezeId(id(9, n)), "x".repeat(freeze::MAX_REASON));
-        vec![Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason })]
+        vec![Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason })]
     }),
 ];
 
@@ -124,7 +124,7 @@ fn a_client_has_at_most_10_000_accounts() {
     let mut ledger = TestLedger::with_officers();
     let open = |n, client| {
         let account = AccountId(id(1, n));
-        Command::OpenAccount { account, client, asset: LTC, person: INITIATOR }
+        Command::OpenAccount { account, client, asset: LTC, user: INITIATOR }
     };
     let mut last = 0;
     while ledger.state.account_holders[&CLIENT] < 10_000 {
@@ -148,7 +148,7 @@ fn at_most_10_000_payments_of_a_client_wait_for_approval() {
 
 /// Each can have a MiB.
 #[test]
-fn a_person_has_at_most_10_open_proposals_for_a_policy() {
+fn a_user_has_at_most_10_open_proposals_for_a_policy() {
     let mut ledger = TestLedger::with_officers();
     for n in 1..=10 {
         ledger.execute(policy::propose(&ledger, proposal_id(n), |_| {})).unwrap();
@@ -157,7 +157,7 @@ fn a_person_has_at_most_10_open_proposals_for_a_policy() {
 }
 
 #[test]
-fn a_person_has_at_most_1_000_open_proposals_about_other_things() {
+fn a_user_has_at_most_1_000_open_proposals_about_other_things() {
     let mut ledger = TestLedger::with_officers();
     let ask = |ledger: &TestLedger, n| {
         let (_, _, write) = KINDS[5];
@@ -169,7 +169,7 @@ fn a_person_has_at_most_1_000_open_proposals_about_other_things() {
     ledger.refused(ask(&ledger, 1_001), ErrorCode::CountLimit);
     ledger.write(request_transfer(&ledger, id(4, 1), id(5, 1), "rltc1qexchange")).unwrap();
     ledger
-        .write(Command::CancelProposal { proposal: ProposalId(id(7, 1)), person: INITIATOR })
+        .write(Command::CancelProposal { proposal: ProposalId(id(7, 1)), user: INITIATOR })
         .unwrap();
     ledger.write(ask(&ledger, 1_001)).unwrap();
 }

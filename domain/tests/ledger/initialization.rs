@@ -3,7 +3,7 @@
 
 use crate::{genesis::*, ledger::TestLedger, names::*};
 use strongroom_domain::{
-    Bytes, Command, ErrorCode, PersonId,
+    Bytes, Command, ErrorCode, UserId,
     approval_key::ApprovalKey,
     governance::{
         ActiveGovernance, GovernanceConfig, Initialized, OutsideWitness, Role, SignerConnectivity,
@@ -11,7 +11,7 @@ use strongroom_domain::{
     statement,
 };
 
-const INITIAL_APPROVERS: [PersonId; 4] = [ANN, BEN, CAT, DAN];
+const INITIAL_APPROVERS: [UserId; 4] = [ANN, BEN, CAT, DAN];
 
 fn refused(initialized: Initialized, rule: ErrorCode) {
     TestLedger::empty().refused(Command::Initialize(initialized), rule);
@@ -62,14 +62,14 @@ fn a_log_is_initialized_once_and_first() {
     );
     let account = LTC_ACCOUNT;
     let client = CLIENT;
-    let open = Command::OpenAccount { account, client, asset: LTC, person: INITIATOR };
+    let open = Command::OpenAccount { account, client, asset: LTC, user: INITIATOR };
     TestLedger::empty().refused(open, ErrorCode::GovernanceState);
 }
 
 #[test]
 fn an_inconsistent_governance_config_is_refused() {
     let invalid = ErrorCode::GovernanceInvalid;
-    refused(changed(|c| c.people.push(c.people[0].clone())), invalid);
+    refused(changed(|c| c.users.push(c.users[0].clone())), invalid);
     refused(changed(|c| c.signers.push(c.signers[0].clone())), invalid);
     refused(changed(|c| c.policy.version = 2), invalid);
     refused(changed(|c| c.log_key = c.signers[0].identity_key.clone()), invalid);
@@ -84,12 +84,12 @@ fn an_inconsistent_governance_config_is_refused() {
     };
     refused(changed(own), invalid);
     let key = ApprovalKey::Ed25519 { key: public(&key_of(AUDITOR.0)) };
-    refused(changed(|c| c.people[0].approval_keys.push(key)), invalid);
+    refused(changed(|c| c.users[0].approval_keys.push(key)), invalid);
     let unmeetable = ErrorCode::QuorumUnmeetable;
     refused(changed(|c| c.quorums.keys = quorum(2, "nobody")), unmeetable);
-    refused(changed(|c| c.people[2].approval_keys.clear()), unmeetable);
-    refused(changed(|c| c.people.retain(|person| person.id != CAT)), unmeetable);
-    refused(changed(|c| c.people.retain(|person| person.id != ADA)), ErrorCode::LastAdministrator);
+    refused(changed(|c| c.users[2].approval_keys.clear()), unmeetable);
+    refused(changed(|c| c.users.retain(|user| user.id != CAT)), unmeetable);
+    refused(changed(|c| c.users.retain(|user| user.id != ADA)), ErrorCode::LastAdministrator);
 }
 
 #[test]
@@ -101,22 +101,21 @@ fn a_key_of_small_order_is_refused() {
 }
 
 #[test]
-fn two_people_cannot_have_the_same_key() {
+fn two_users_cannot_have_the_same_key() {
     let shared = ApprovalKey::Ed25519 { key: public(&key_of(ANN.0)) };
-    refused(changed(|c| c.people[2].approval_keys = vec![shared]), ErrorCode::ApprovalKeyInvalid);
+    refused(changed(|c| c.users[2].approval_keys = vec![shared]), ErrorCode::ApprovalKeyInvalid);
 }
 
 #[test]
-fn people_need_a_role_for_everything_they_do() {
+fn users_need_a_role_for_everything_they_do() {
     let mut ledger = TestLedger::initialized();
-    for person in [BEN, AUDITOR, PersonId(uuid::Uuid::from_u128(0x77))] {
-        let open =
-            Command::OpenAccount { account: LTC_ACCOUNT, client: CLIENT, asset: LTC, person };
+    for user in [BEN, AUDITOR, UserId(uuid::Uuid::from_u128(0x77))] {
+        let open = Command::OpenAccount { account: LTC_ACCOUNT, client: CLIENT, asset: LTC, user };
         ledger.refused(open, ErrorCode::RoleMissing);
     }
     let governance = ledger.state.governance.in_force().unwrap();
     assert!(governance.require_role(ANN, Role::Initiator).is_ok());
-    assert_eq!(governance.people[&BEN].approval_keys.len(), 1);
+    assert_eq!(governance.users[&BEN].approval_keys.len(), 1);
     assert_eq!(governance.signers[&signer(2)].sealing_key, Bytes(vec![2; 32]));
 }
 

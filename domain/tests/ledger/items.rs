@@ -54,7 +54,7 @@ fn admit(ledger: &mut TestLedger, group: &str) {
 fn open(ledger: &mut TestLedger, asset: Asset) {
     let account = AccountId::derive(CLIENT, asset);
     ledger
-        .execute(Command::OpenAccount { account, client: CLIENT, asset, person: INITIATOR })
+        .execute(Command::OpenAccount { account, client: CLIENT, asset, user: INITIATOR })
         .unwrap();
 }
 
@@ -110,7 +110,7 @@ fn nobody_has_an_account_in_a_whole_collection() {
     let mut ledger = admitting();
     let account = AccountId::derive(CLIENT, collection());
     let asset = collection();
-    let open = Command::OpenAccount { account, client: CLIENT, asset, person: INITIATOR };
+    let open = Command::OpenAccount { account, client: CLIENT, asset, user: INITIATOR };
     ledger.refused(open, ErrorCode::TokenUnknown);
 }
 

@@ -19,7 +19,7 @@ use strongroom_domain::{
 const WALLET: LabelTarget = LabelTarget::Wallet(LTC_WALLET);
 
 fn change_label(labelled: LabelTarget, text: &str) -> Command {
-    Command::ChangeLabel { labelled, label: label(text), person: INITIATOR }
+    Command::ChangeLabel { labelled, label: label(text), user: INITIATOR }
 }
 
 fn rename(labelled: LabelTarget, text: &str) -> Subject {
@@ -40,7 +40,7 @@ pub(crate) fn renamed() -> TestLedger {
 }
 
 #[test]
-fn one_person_labels_a_wallet_and_a_quorum_renames_it() {
+fn one_user_labels_a_wallet_and_a_quorum_renames_it() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(change_label(WALLET, "Hot Litecoin")).unwrap();
     assert!(
@@ -52,7 +52,7 @@ fn one_person_labels_a_wallet_and_a_quorum_renames_it() {
 }
 
 #[test]
-fn one_person_renames_a_client() {
+fn one_user_renames_a_client() {
     let mut ledger = TestLedger::with_officers();
     for client in ["Example Ltd", "Example plc"] {
         ledger.execute(change_label(LabelTarget::Client(CLIENT), client)).unwrap();

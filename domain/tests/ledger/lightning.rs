@@ -83,11 +83,11 @@ fn unruled() -> TestLedger {
     let asset = BTC;
     let tier = Tier::Hot;
     for (account, client) in [(HOUSE, ClientId(Uuid::from_u128(0xb6))), (PAYER, CLIENT)] {
-        ledger.execute(Command::OpenAccount { account, client, asset, person: INITIATOR }).unwrap();
+        ledger.execute(Command::OpenAccount { account, client, asset, user: INITIATOR }).unwrap();
     }
     for (wallet, network, key) in [(VAULT, BTC.network(), FROST_KEY), (NODE, LIGHTNING, NODE_KEY)] {
         ledger
-            .execute(Command::CreateWallet { wallet, network, key, tier, person: INITIATOR })
+            .execute(Command::CreateWallet { wallet, network, key, tier, user: INITIATOR })
             .unwrap();
     }
     ledger
@@ -422,9 +422,7 @@ fn an_empty_wallet_does_not_hide_what_the_node_has() {
     ledger.make_key(CeremonyPlan { key, protocol, ..frost_plan() }, 0x92);
     let network = LIGHTNING;
     let tier = Tier::Hot;
-    ledger
-        .execute(Command::CreateWallet { wallet, network, key, tier, person: INITIATOR })
-        .unwrap();
+    ledger.execute(Command::CreateWallet { wallet, network, key, tier, user: INITIATOR }).unwrap();
     for (to, amount) in [(EXCHANGE, 598_601), (FUNDING, 100_001)] {
         let too_much = ask(&ledger, 2, pays(2, HOUSE, VAULT, to, amount));
         ledger.refused(too_much, ErrorCode::OwnNode);
@@ -543,7 +541,7 @@ fn channels_are_opened_with_peers_of_the_policy_and_nobody_else() {
     let right = channel(2, PEER, 100_000);
     for wrong in [
         channel(2, "03stranger", 100_000),
-        // Only people can pay somebody.
+        // Only humans can pay somebody.
         channel(2, EXCHANGE, 100_000),
         channel(2, PEER, 0),
         channel(2, CHANNEL, 1),
@@ -605,7 +603,7 @@ fn an_invoice_belongs_to_one_transfer_at_a_time() {
     ledger.execute(ask(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
     assert!(refusal(&ledger, 3).contains(&transfer(2).to_string()), "it names the first");
     ledger
-        .execute(Command::CancelProposal { proposal: transfer_proposal(2), person: INITIATOR })
+        .execute(Command::CancelProposal { proposal: transfer_proposal(2), user: INITIATOR })
         .unwrap();
     ledger.execute(ask(&ledger, 3, invoiced(&ledger, 3, 3_600))).unwrap();
     ledger.approve(transfer_proposal(3), &[ANN, BEN]);

@@ -44,7 +44,7 @@ fn book_with_sanctions_list() -> TestLedger {
         travel_rule: None,
         sample: None,
     });
-    ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     read_list(&mut ledger, &[]);
     ledger
 }
@@ -297,7 +297,7 @@ fn nobody_else_is_asked_about_deposits_from_a_listed_address() {
             clearance_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now);
         assert_eq!(
             clearing,
-            Ok(ClearanceStatus::Waits([(ScreeningCheck::Lists, Party::People)].into()))
+            Ok(ClearanceStatus::Waits([(ScreeningCheck::Lists, Party::Human)].into()))
         );
     }
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
@@ -310,7 +310,7 @@ fn a_deposit_from_a_listed_address_needs_those_who_lift_freezes() {
     let mut ledger = book_with_sanctions_list();
     read_list(&mut ledger, &[SENDER]);
     let deposit = arrive(&mut ledger, 9, Some(&["rltc1qother", SENDER]));
-    assert_eq!(waits_on(&ledger, deposit), Some(Party::People));
+    assert_eq!(waits_on(&ledger, deposit), Some(Party::Human));
     assert_eq!(ledger.execute(credit(deposit)).unwrap(), []);
     ledger
         .execute(ask_officers(
@@ -351,7 +351,7 @@ fn compliance_is_asked_about_a_deposit_with_unknown_senders() {
     let deposit = arrive(&mut ledger, 9, None);
     let clearing = clearance_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now);
     let waits =
-        [(ScreeningCheck::TravelRule, Party::Service), (ScreeningCheck::Lists, Party::People)];
+        [(ScreeningCheck::TravelRule, Party::Service), (ScreeningCheck::Lists, Party::Human)];
     assert_eq!(clearing, Ok(ClearanceStatus::Waits(waits.into())));
 }
 
@@ -359,7 +359,7 @@ fn compliance_is_asked_about_a_deposit_with_unknown_senders() {
 fn a_deposit_with_unknown_senders_needs_two_officers() {
     let mut ledger = book_with_sanctions_list();
     let deposit = arrive(&mut ledger, 9, None);
-    assert_eq!(waits_on(&ledger, deposit), Some(Party::People));
+    assert_eq!(waits_on(&ledger, deposit), Some(Party::Human));
     ledger
         .execute(ask_officers(
             &ledger,

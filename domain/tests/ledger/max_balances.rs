@@ -257,7 +257,7 @@ fn a_token_can_have_a_max_balance_on_a_network_with_accounts() {
     {
         let network = ETH.network();
         ledger
-            .execute(Command::CreateWallet { wallet, network, key, tier, person: INITIATOR })
+            .execute(Command::CreateWallet { wallet, network, key, tier, user: INITIATOR })
             .unwrap();
     }
     admit(&mut ledger, "board");

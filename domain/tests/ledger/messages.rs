@@ -3,7 +3,7 @@
 
 use crate::{
     calls, clearances, fixed, forgery::changes, genesis::*, golden::histories, governance::propose,
-    ledger::*, names::*, statements::people_changes,
+    ledger::*, names::*, statements::users_changes,
 };
 use proptest::{prelude::*, sample::Index};
 use serde::{Serialize, de::DeserializeOwned};
@@ -28,8 +28,8 @@ static SAMPLES: LazyLock<Vec<Sample>> = LazyLock::new(|| {
     let mut logs = histories();
     logs.extend([clearances::cleared_by_officers().history, calls::called().history]);
     let mut ledger = TestLedger::with_officers();
-    for (change, n) in people_changes().into_iter().zip(1..) {
-        ledger.execute(propose(&ledger, n, Subject::People(change))).unwrap();
+    for (change, n) in users_changes().into_iter().zip(1..) {
+        ledger.execute(propose(&ledger, n, Subject::Users(change))).unwrap();
     }
     logs.push(ledger.history);
     let mut shapes = BTreeSet::new();

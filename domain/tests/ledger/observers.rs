@@ -21,11 +21,11 @@ use crate::{
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     AccountId, Actor, Amount, Asset, Branch, Command, DepositId, DifferenceId, Digest, ErrorCode,
-    Intent, LogId, Network, PersonId, RecordedEntry, Timestamp, Token, check_deposit_observed,
+    Intent, LogId, Network, RecordedEntry, Timestamp, Token, UserId, check_deposit_observed,
     clearance::{Answered, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     deposit::{BlockRef, DepositOrigin, DepositSeen, WithheldOutcome},
     fact_content,
-    governance::{GovernanceQuorums, PeopleChange, Role, ServiceAccount, ServiceAccountSignature},
+    governance::{GovernanceQuorums, Role, ServiceAccount, ServiceAccountSignature, UserChange},
     key::{CeremonyPlan, Protocol},
     missing_observers,
     observation::{ChainFact, MAX_FACTS, Observation},
@@ -40,9 +40,9 @@ use strongroom_domain::{
 use strongroom_eventlog::EntryRef;
 use uuid::Uuid;
 
-pub(crate) const FIRST: PersonId = PersonId(Uuid::from_u128(0xd1));
-pub(crate) const SECOND: PersonId = PersonId(Uuid::from_u128(0xd2));
-const THIRD: PersonId = PersonId(Uuid::from_u128(0xd3));
+pub(crate) const FIRST: UserId = UserId(Uuid::from_u128(0xd1));
+pub(crate) const SECOND: UserId = UserId(Uuid::from_u128(0xd2));
+const THIRD: UserId = UserId(Uuid::from_u128(0xd3));
 /// The number of the proposal that needs observers.
 const STEP_PROPOSAL: u128 = 0xe1;
 /// The number of the proposal by which compliance officers stand in for observers.
@@ -50,7 +50,7 @@ const OFFICERS_PROPOSAL: u128 = 0xe2;
 /// The number of any other proposal of a test.
 const OTHER_PROPOSAL: u128 = 0xe3;
 
-fn machine(id: PersonId, roles: &[Role]) -> ServiceAccount {
+fn machine(id: UserId, roles: &[Role]) -> ServiceAccount {
     ServiceAccount {
         id,
         key: public(&key_of(id.0)),
@@ -73,20 +73,16 @@ pub(crate) fn with_observers(ledger: TestLedger) -> TestLedger {
 /// Enrols three observers, and demands two of them in this scope. Compliance officers can stand in for them.
 pub(crate) fn with_observers_in(mut ledger: TestLedger, scope: Scope) -> TestLedger {
     for (number, observer) in [(0xd1, FIRST), (0xd2, SECOND), (0xd3, THIRD)] {
-        change(
-            &mut ledger,
-            number,
-            PeopleChange::EnrolMachine(machine(observer, &[Role::Observer])),
-        );
+        change(&mut ledger, number, UserChange::EnrolMachine(machine(observer, &[Role::Observer])));
     }
     let governance = ledger.state.governance.in_force().unwrap().clone();
-    if !governance.people.contains_key(&COM) {
-        change(&mut ledger, 0xd4, PeopleChange::Enrol(person(COM, &[Role::Compliance], &[])));
+    if !governance.users.contains_key(&COM) {
+        change(&mut ledger, 0xd4, UserChange::Enrol(user(COM, &[Role::Compliance], &[])));
     }
     if governance.quorums.compliance.is_empty() {
-        let compliance = governance.quorums.people.clone();
+        let compliance = governance.quorums.users.clone();
         let quorums = GovernanceQuorums { compliance, ..governance.quorums };
-        change(&mut ledger, 0xd5, PeopleChange::ChangeQuorums(quorums));
+        change(&mut ledger, 0xd5, UserChange::ChangeQuorums(quorums));
     }
     let scoped_rule = PolicyRule { scope, ..observer_rule("observed", 2) };
     enact(&mut ledger, proposal_id(0xd6), |policy| policy.rules.push(scoped_rule));
@@ -110,7 +106,7 @@ fn observation_text(
     statement::observation(log, signed, &contents)
 }
 
-fn unsigned(observer: PersonId, at: Timestamp) -> ServiceAccountSignature {
+fn unsigned(observer: UserId, at: Timestamp) -> ServiceAccountSignature {
     ServiceAccountSignature { machine: observer, at, signature: no_signature() }
 }
 
@@ -128,12 +124,12 @@ fn sign_facts(
 }
 
 /// Returns an observer's signed statement that its nodes show the same as this book.
-fn observation(ledger: &TestLedger, observer: PersonId, facts: &[ChainFact]) -> Observation {
+fn observation(ledger: &TestLedger, observer: UserId, facts: &[ChainFact]) -> Observation {
     sign_facts(ledger, LOG, unsigned(observer, ledger.now), facts)
 }
 
 /// Lets each observer sign the fact.
-pub(crate) fn agree(ledger: &mut TestLedger, fact: ChainFact, observers: &[PersonId]) {
+pub(crate) fn agree(ledger: &mut TestLedger, fact: ChainFact, observers: &[UserId]) {
     for observer in observers {
         ledger.execute(Command::Observe(observation(ledger, *observer, &[fact]))).unwrap();
     }
@@ -186,7 +182,7 @@ struct Waiting {
 }
 
 impl Waiting {
-    fn agree(&mut self, observers: &[PersonId]) {
+    fn agree(&mut self, observers: &[UserId]) {
         agree(&mut self.ledger, self.fact, observers);
     }
 
@@ -234,7 +230,7 @@ fn check_two_observers(mut waiting: Waiting) -> TestLedger {
 /// Checks that a removed observer counts neither with what it signed before, nor with what it signs later.
 fn check_removed_observer(mut waiting: Waiting) {
     waiting.agree(&[FIRST, SECOND]);
-    change(&mut waiting.ledger, OTHER_PROPOSAL, PeopleChange::RemoveMachine { machine: FIRST });
+    change(&mut waiting.ledger, OTHER_PROPOSAL, UserChange::RemoveMachine { machine: FIRST });
     waiting.agree(&[SECOND]);
     let too_late = observation(&waiting.ledger, FIRST, &[waiting.fact]);
     waiting.ledger.refused(Command::Observe(too_late), ErrorCode::RoleMissing);
@@ -730,14 +726,8 @@ fn observed_on_cardano() -> TestLedger {
     let asset = network.native_asset();
     let wallet = LTC_WALLET;
     for command in [
-        Command::OpenAccount { account: LTC_ACCOUNT, client: CLIENT, asset, person: INITIATOR },
-        Command::CreateWallet {
-            wallet,
-            network,
-            key: FROST_KEY,
-            tier: Tier::Hot,
-            person: INITIATOR,
-        },
+        Command::OpenAccount { account: LTC_ACCOUNT, client: CLIENT, asset, user: INITIATOR },
+        Command::CreateWallet { wallet, network, key: FROST_KEY, tier: Tier::Hot, user: INITIATOR },
         derive(wallet, ltc_address(), Branch::Deposit, 0),
     ] {
         ledger.execute(command).unwrap();
@@ -805,17 +795,17 @@ fn the_first_policy_can_require_an_observer_in_advance() {
         policy.rules.push(observer_rule("by-more", 2));
     });
     ledger.refused(more, ErrorCode::QuorumUnmeetable);
-    change(&mut ledger, 0xd1, PeopleChange::EnrolMachine(machine(FIRST, &[Role::Observer])));
+    change(&mut ledger, 0xd1, UserChange::EnrolMachine(machine(FIRST, &[Role::Observer])));
     assert_eq!(to_enroll(&ledger), 0);
-    let removal = PeopleChange::RemoveMachine { machine: FIRST };
+    let removal = UserChange::RemoveMachine { machine: FIRST };
     ledger.refused(propose(&ledger, STEP_PROPOSAL, removal.into()), ErrorCode::QuorumUnmeetable);
 }
 
 #[test]
 fn an_observer_that_the_policy_needs_cannot_be_removed() {
     let mut ledger = observed_book();
-    change(&mut ledger, OTHER_PROPOSAL, PeopleChange::RemoveMachine { machine: THIRD });
-    let removal = PeopleChange::RemoveMachine { machine: SECOND };
+    change(&mut ledger, OTHER_PROPOSAL, UserChange::RemoveMachine { machine: THIRD });
+    let removal = UserChange::RemoveMachine { machine: SECOND };
     ledger.refused(propose(&ledger, STEP_PROPOSAL, removal.into()), ErrorCode::QuorumUnmeetable);
 }
 
@@ -825,17 +815,17 @@ fn an_observer_is_a_machine_that_asks_for_no_payments() {
     let roles = [Role::Observer].into();
     let initiator = machine(FIRST, &[Role::Observer, Role::Initiator]);
     for (forbidden, rule) in [
-        (PeopleChange::Enrol(person(FIRST, &[Role::Observer], &[])), ErrorCode::GovernanceInvalid),
+        (UserChange::Enrol(user(FIRST, &[Role::Observer], &[])), ErrorCode::GovernanceInvalid),
         (
-            PeopleChange::ChangeRights { person: AUDITOR, roles, groups: BTreeSet::new() },
+            UserChange::ChangeRights { user: AUDITOR, roles, groups: BTreeSet::new() },
             ErrorCode::GovernanceInvalid,
         ),
-        (PeopleChange::EnrolMachine(initiator), ErrorCode::RoleSeparation),
+        (UserChange::EnrolMachine(initiator), ErrorCode::RoleSeparation),
     ] {
         ledger.refused(propose(&ledger, OTHER_PROPOSAL, forbidden.into()), rule);
     }
     let compliance_server = machine(FIRST, &[Role::Observer, Role::Compliance]);
-    change(&mut ledger, OTHER_PROPOSAL, PeopleChange::EnrolMachine(compliance_server));
+    change(&mut ledger, OTHER_PROPOSAL, UserChange::EnrolMachine(compliance_server));
 }
 
 /// Its server has no role of an observer here, and its officers must propose `confirm-on-chain`.
@@ -917,12 +907,12 @@ fn no_agreement_stays_after_its_fact_is_over() {
         unreachable!()
     };
     let reason = "the node was behind".to_owned();
-    let resolved = DifferenceResolved { difference, person: OLA, reason: reason.clone() };
+    let resolved = DifferenceResolved { difference, user: OLA, reason: reason.clone() };
     for ending in [
         Command::RevertDeposit { deposit },
         Command::ResolveDifference(resolved),
         confirm(1, 1, 1_000, None),
-        Command::AbortReserves(Aborted { epoch: 1, person: OLA, reason }),
+        Command::AbortReserves(Aborted { epoch: 1, user: OLA, reason }),
     ] {
         let before = agreed_facts(&ledger).len();
         ledger.execute(ending).unwrap();
@@ -934,7 +924,7 @@ fn no_agreement_stays_after_its_fact_is_over() {
 fn no_agreement_stays_after_a_proof_of_reserves_is_sealed() {
     let mut ledger = check_two_observers(waiting_reserve());
     ledger
-        .execute(Command::SealReserves { epoch: 1, unproven: 1, hidden: None, person: OLA })
+        .execute(Command::SealReserves { epoch: 1, unproven: 1, hidden: None, user: OLA })
         .unwrap();
     assert_eq!(agreed_facts(&ledger), []);
 }
@@ -990,7 +980,7 @@ fn observations_take_little_of_the_log_and_the_state() {
         for observer in [FIRST, SECOND] {
             ledger.execute(Command::Observe(observation(&ledger, observer, &facts))).unwrap();
         }
-        let logged = newest_entry_bytes(&ledger, Actor::Person(SECOND));
+        let logged = newest_entry_bytes(&ledger, Actor::User(SECOND));
         let kept = state_bytes(&ledger) - state_before;
         println!("an observation of {count} deposits: {logged} bytes");
         println!("  the state for two such observations: {} bytes a deposit", kept / count);

@@ -16,7 +16,7 @@ fn freeze_id(n: u8) -> FreezeId {
 
 fn freeze(n: u8, scope: FreezeScope) -> Command {
     let reason = "a report of theft".to_owned();
-    Command::Freeze(freeze::Set { freeze: freeze_id(n), scope, person: OLA, reason })
+    Command::Freeze(freeze::Set { freeze: freeze_id(n), scope, user: OLA, reason })
 }
 
 fn ask(ledger: &TestLedger, n: u8, subject: Subject) -> (ProposalId, Command) {
@@ -26,12 +26,12 @@ fn ask(ledger: &TestLedger, n: u8, subject: Subject) -> (ProposalId, Command) {
 }
 
 fn stop(n: u8) -> Command {
-    let stopped = Stopped { person: OLA, reason: "the payee called".to_owned() };
+    let stopped = Stopped { user: OLA, reason: "the payee called".to_owned() };
     Command::StopTransfer { transfer: transfer(n), stopped }
 }
 
 fn halt(key: KeyId) -> Command {
-    let halted = Halted { person: OLA, reason: "a stolen laptop".to_owned() };
+    let halted = Halted { user: OLA, reason: "a stolen laptop".to_owned() };
     Command::HaltKey { key, halted }
 }
 
@@ -74,10 +74,10 @@ fn a_freeze_covers_what_it_names_and_nothing_else() {
 #[test]
 fn only_an_officer_freezes_and_only_what_exists() {
     let mut ledger = TestLedger::with_officers();
-    for person in [INITIATOR, ANN, ADA] {
+    for user in [INITIATOR, ANN, ADA] {
         let reason = "reason".to_owned();
         let scope = FreezeScope::Everything;
-        let set = freeze::Set { freeze: freeze_id(1), scope, person, reason };
+        let set = freeze::Set { freeze: freeze_id(1), scope, user, reason };
         ledger.refused(Command::Freeze(set), ErrorCode::RoleMissing);
     }
     let nobody = FreezeScope::Client(strongroom_domain::ClientId(Uuid::from_u128(0x99)));
@@ -189,7 +189,7 @@ fn a_transfer_can_only_be_stopped_before_signers_hear_of_it() {
 fn only_an_officer_stops_a_transfer() {
     let mut ledger = TestLedger::with_officers();
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
-    let stopped = Stopped { person: INITIATOR, reason: "mine".to_owned() };
+    let stopped = Stopped { user: INITIATOR, reason: "mine".to_owned() };
     let command = Command::StopTransfer { transfer: transfer(1), stopped };
     ledger.refused(command, ErrorCode::RoleMissing);
 }
@@ -207,7 +207,7 @@ fn an_officer_halts_a_key_and_a_quorum_releases_it() {
     ledger.refused(
         Command::HaltKey {
             key: FROST_KEY,
-            halted: Halted { person: ANN, reason: "no officer".to_owned() },
+            halted: Halted { user: ANN, reason: "no officer".to_owned() },
         },
         ErrorCode::RoleMissing,
     );

@@ -10,8 +10,8 @@ use crate::{
     policy,
 };
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Command, Date, ErrorCode, Event, Intent, PersonId,
-    ProposalId, TransferId,
+    Address, AddressPath, Amount, Asset, Command, Date, ErrorCode, Event, Intent, ProposalId,
+    TransferId, UserId,
     policy::{Destination, LimitPer, Policy, Velocity, VelocityLimit},
     statement::Answer,
     transfer::{InternalTransfer, MoveRequested},
@@ -120,7 +120,7 @@ fn a_reference_is_used_once() {
     let other_amount = Intent { amount: Amount::new(2_000), ..withdrawal.clone() };
     ledger.refused(request(&ledger, 2, other_amount), ErrorCode::IdTaken);
     ledger
-        .execute(Command::CancelProposal { proposal: transfer_proposal(1), person: INITIATOR })
+        .execute(Command::CancelProposal { proposal: transfer_proposal(1), user: INITIATOR })
         .unwrap();
     ledger.refused(request(&ledger, 2, withdrawal), ErrorCode::IdTaken);
 }
@@ -149,7 +149,7 @@ fn a_forgotten_order_cannot_be_requested_again() {
     let withdrawal = order(&ledger);
     ledger.execute(request(&ledger, 1, withdrawal.clone())).unwrap();
     ledger
-        .execute(Command::CancelProposal { proposal: transfer_proposal(1), person: INITIATOR })
+        .execute(Command::CancelProposal { proposal: transfer_proposal(1), user: INITIATOR })
         .unwrap();
     forget(&mut ledger);
     assert!(ledger.state.transfers.is_empty());
@@ -275,8 +275,8 @@ fn approvers_read_whether_an_unlisted_address_was_ever_paid() {
     }
 }
 
-fn on_abort(person: PersonId) -> Command {
-    Command::CancelTransfer { transfer: transfer(1), person }
+fn on_abort(user: UserId) -> Command {
+    Command::CancelTransfer { transfer: transfer(1), user }
 }
 
 /// It may wait because its max fee is too low.

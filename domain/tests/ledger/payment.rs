@@ -354,7 +354,7 @@ fn a_declined_transfer_releases_its_hold() {
 fn only_the_initiator_can_cancel_a_transfer() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    let cancel = |n, person| Command::CancelProposal { proposal: transfer_proposal(n), person };
+    let cancel = |n, user| Command::CancelProposal { proposal: transfer_proposal(n), user };
     ledger.refused(cancel(1, ANN), ErrorCode::NotTheInitiator);
     ledger.refused(cancel(9, INITIATOR), ErrorCode::ProposalNotOpen);
     ledger.execute(cancel(1, INITIATOR)).unwrap();

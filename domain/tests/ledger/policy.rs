@@ -24,7 +24,7 @@ pub(crate) fn propose(
     Command::Propose { proposal, subject, initiator: INITIATOR, expires_at }
 }
 
-/// Puts a policy in force that two people approved.
+/// Puts a policy in force that two users approved.
 pub(crate) fn enact(
     ledger: &mut TestLedger,
     proposal: ProposalId,
@@ -116,7 +116,7 @@ fn the_second_of_two_policies_with_the_same_version_is_refused() {
     ledger.execute(propose(&ledger, second, |policy| policy.proposal_lifetime_s = 200)).unwrap();
     enact(&mut ledger, PROPOSAL, |policy| policy.proposal_lifetime_s = 100);
     ledger.refused(ledger.answer(second, BEN, Answer::Approve), ErrorCode::PolicyInvalid);
-    ledger.execute(Command::CancelProposal { proposal: second, person: INITIATOR }).unwrap();
+    ledger.execute(Command::CancelProposal { proposal: second, user: INITIATOR }).unwrap();
 }
 
 #[test]

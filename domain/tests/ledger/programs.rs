@@ -4,28 +4,28 @@
 
 use crate::{book_transfers, genesis::*, governance, ledger::*, names::*, policy};
 use strongroom_domain::{
-    Amount, Command, ErrorCode, PersonId, ProposalId,
+    Amount, Command, ErrorCode, ProposalId, UserId,
     approval_key::ApprovalKey,
-    governance::{PeopleChange, Person, Role},
+    governance::{Role, User, UserChange},
     policy::{LimitPer, Measure, Policy, Step, Tiers, Velocity, VelocityLimit},
     proposal::Subject,
     statement::Answer,
 };
 use uuid::Uuid;
 
-const ONE: PersonId = PersonId(Uuid::from_u128(0xf1));
-const TWO: PersonId = PersonId(Uuid::from_u128(0xf2));
+const ONE: UserId = UserId(Uuid::from_u128(0xf1));
+const TWO: UserId = UserId(Uuid::from_u128(0xf2));
 const PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x9b));
 
-fn program(id: PersonId, group: &str) -> Person {
-    Person { program: true, ..person(id, &[Role::Approver], &[group]) }
+fn program(id: UserId, group: &str) -> User {
+    User { program: true, ..user(id, &[Role::Approver], &[group]) }
 }
 
 /// An institution with two programs in a group of their own.
 fn book_with_programs() -> TestLedger {
     let mut ledger = TestLedger::funded();
     for (n, id) in (1..).zip([ONE, TWO]) {
-        governance::change(&mut ledger, n, PeopleChange::Enrol(program(id, "programs")));
+        governance::change(&mut ledger, n, UserChange::Enrol(program(id, "programs")));
     }
     ledger
 }
@@ -37,9 +37,9 @@ fn ask_programs(policy: &mut Policy) {
     policy.rules[0].demand = Tiers { measure: Measure::AssetAmount(LTC), steps }.into();
 }
 
-/// The proposal of a change of people.
-fn people(ledger: &TestLedger, change: PeopleChange) -> Command {
-    governance::propose(ledger, 9, Subject::People(change))
+/// The proposal of a change of users.
+fn users(ledger: &TestLedger, change: UserChange) -> Command {
+    governance::propose(ledger, 9, Subject::Users(change))
 }
 
 fn limit(policy: &mut Policy, per: LimitPer, max: VelocityLimit) {
@@ -75,13 +75,13 @@ fn a_policy_that_lets_programs_alone_pay_any_sum_is_refused() {
 #[test]
 fn a_group_cannot_get_enough_programs_to_pay_any_sum() {
     let mut ledger = TestLedger::funded();
-    governance::change(&mut ledger, 1, PeopleChange::Enrol(program(ONE, "board")));
-    let second = people(&ledger, PeopleChange::Enrol(program(TWO, "board")));
+    governance::change(&mut ledger, 1, UserChange::Enrol(program(ONE, "board")));
+    let second = users(&ledger, UserChange::Enrol(program(TWO, "board")));
     ledger.refused(second, ErrorCode::PolicyInvalid);
 }
 
 #[test]
-fn programs_approve_transfers_but_no_changes_of_people() {
+fn programs_approve_transfers_but_no_changes_of_users() {
     let mut ledger = book_with_programs();
     policy::enact(&mut ledger, PROPOSAL, |policy| {
         ask_programs(policy);
@@ -92,7 +92,7 @@ fn programs_approve_transfers_but_no_changes_of_people() {
     assert!(text.contains(&format!("I, approver {ONE} (a program),\nAPPROVE")), "{text}");
     ledger.approve(transfer_proposal(1), &[ONE, TWO]);
     assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "approved");
-    ledger.execute(people(&ledger, PeopleChange::Remove { person: DAN })).unwrap();
+    ledger.execute(users(&ledger, UserChange::Remove { user: DAN })).unwrap();
     let answer = ledger.answer(governance::proposal_id(9), ONE, Answer::Approve);
     ledger.refused(answer, ErrorCode::ApproverNotInGroup);
 }
@@ -111,7 +111,7 @@ fn programs_approve_book_transfers_if_the_policy_asks_them() {
 fn programs_count_as_nobody_in_governance() {
     let mut ledger = book_with_programs();
     let by_programs = quorums(2, "programs");
-    let theirs = people(&ledger, PeopleChange::ChangeQuorums(by_programs));
+    let theirs = users(&ledger, UserChange::ChangeQuorums(by_programs));
     ledger.refused(theirs, ErrorCode::QuorumUnmeetable);
 }
 
@@ -123,11 +123,11 @@ fn a_program_is_an_approver_in_a_group_with_an_ed25519_key() {
         key: "036b17d1f2e12c4247f8bce6e563a440f277037d812deb33a0f4a13945d898c296".parse().unwrap(),
     };
     for wrong in [
-        Person { roles: [Role::Approver, Role::Initiator].into(), ..usual() },
-        Person { groups: [].into(), ..usual() },
-        Person { approval_keys: vec![key], ..usual() },
+        User { roles: [Role::Approver, Role::Initiator].into(), ..usual() },
+        User { groups: [].into(), ..usual() },
+        User { approval_keys: vec![key], ..usual() },
     ] {
-        let enrol = people(&ledger, PeopleChange::Enrol(wrong));
+        let enrol = users(&ledger, UserChange::Enrol(wrong));
         ledger.refused(enrol, ErrorCode::GovernanceInvalid);
     }
 }

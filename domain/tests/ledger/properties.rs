@@ -13,8 +13,7 @@ use std::{
     sync::OnceLock,
 };
 use strongroom_domain::{
-    Amount, Command, ErrorCode, Event, PersonId, ProposalId, RecordedEntry, State, Stream,
-    WalletId,
+    Amount, Command, ErrorCode, Event, ProposalId, RecordedEntry, State, Stream, UserId, WalletId,
     account::LedgerAccount,
     judge,
     policy::{Delay, Policy, RuleEffect},
@@ -44,11 +43,11 @@ enum Step {
     Pay(u8, bool, u128),
     /// The chain has an attempt under another txid.
     Find(u8, u32),
-    Ask(u8, bool, u128, PersonId),
-    Answer(u8, PersonId, bool),
-    /// An approval of the first person, signed with the second one's key.
-    Forge(u8, PersonId, PersonId),
-    Cancel(u8, PersonId),
+    Ask(u8, bool, u128, UserId),
+    Answer(u8, UserId, bool),
+    /// An approval of the first user, signed with the second one's key.
+    Forge(u8, UserId, UserId),
+    Cancel(u8, UserId),
     Expire(u8),
     Attempt(u8, u32),
     /// An attempt at the first transfer with the UTXOs or account nonce of the second.
@@ -64,12 +63,12 @@ enum Step {
     Fail(u8),
     FailOnChain(u8, u32),
     AskPolicy(u8),
-    AnswerPolicy(PersonId, bool),
+    AnswerPolicy(UserId, bool),
     EnactPolicy,
     CancelPolicy,
 }
 
-fn person() -> impl Strategy<Value = PersonId> {
+fn user() -> impl Strategy<Value = UserId> {
     proptest::sample::select(vec![ANN, BEN, CAT, ANN, BEN, CAT, DAN, INITIATOR, AUDITOR])
 }
 
@@ -91,10 +90,10 @@ fn step() -> impl Strategy<Value = Step> {
         6 => (n(), any::<bool>(), 0_u128..1_500_000,
             prop_oneof![5 => Just(INITIATOR), 2 => Just(ANN), 1 => Just(BEN)])
             .prop_map(|(n, wallet, amount, initiator)| Step::Ask(n, wallet, amount, initiator)),
-        14 => (n(), person(), prop::bool::weighted(0.85))
+        14 => (n(), user(), prop::bool::weighted(0.85))
             .prop_map(|(n, who, yes)| Step::Answer(n, who, yes)),
-        2 => (n(), person(), person()).prop_map(|(n, who, with)| Step::Forge(n, who, with)),
-        3 => (n(), prop_oneof![Just(INITIATOR), person()]).prop_map(|(n, who)| Step::Cancel(n, who)),
+        2 => (n(), user(), user()).prop_map(|(n, who, with)| Step::Forge(n, who, with)),
+        3 => (n(), prop_oneof![Just(INITIATOR), user()]).prop_map(|(n, who)| Step::Cancel(n, who)),
         3 => n().prop_map(Step::Expire),
         7 => (n(), attempt()).prop_map(|(n, attempt)| Step::Attempt(n, attempt)),
         1 => (n(), n()).prop_map(|(n, from)| Step::Steal(n, from)),
@@ -108,7 +107,7 @@ fn step() -> impl Strategy<Value = Step> {
         2 => n().prop_map(Step::Fail),
         1 => (n(), attempt()).prop_map(|(n, attempt)| Step::FailOnChain(n, attempt)),
         1 => (0_u8..3).prop_map(Step::AskPolicy),
-        2 => (person(), any::<bool>()).prop_map(|(who, yes)| Step::AnswerPolicy(who, yes)),
+        2 => (user(), any::<bool>()).prop_map(|(who, yes)| Step::AnswerPolicy(who, yes)),
         2 => Just(Step::EnactPolicy),
         1 => Just(Step::CancelPolicy),
     ]
@@ -227,9 +226,7 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
                 },
             }
         }
-        Step::Cancel(n, person) => {
-            Command::CancelProposal { proposal: transfer_proposal(n), person }
-        }
+        Step::Cancel(n, user) => Command::CancelProposal { proposal: transfer_proposal(n), user },
         Step::Expire(n) => Command::ExpireProposal { proposal: transfer_proposal(n) },
         Step::Attempt(n, attempt) => ledger.attempt(n, attempt),
         Step::Steal(n, from) => {
@@ -263,13 +260,13 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
         Step::AnswerPolicy(who, yes) => ledger.answer(POLICY_PROPOSAL, who, answer_of(yes)),
         Step::EnactPolicy => Command::EnactPolicy { proposal: POLICY_PROPOSAL },
         Step::CancelPolicy => {
-            Command::CancelProposal { proposal: POLICY_PROPOSAL, person: INITIATOR }
+            Command::CancelProposal { proposal: POLICY_PROPOSAL, user: INITIATOR }
         }
     })
 }
 
 /// Returns a transfer's request and approvers, read from the events alone.
-fn approvals(history: &[RecordedEntry], n: u8) -> (Option<&Requested>, BTreeSet<PersonId>) {
+fn approvals(history: &[RecordedEntry], n: u8) -> (Option<&Requested>, BTreeSet<UserId>) {
     let mut requested = None;
     let mut approvers = BTreeSet::new();
     for (stream, event) in history.iter().flat_map(|recorded| &recorded.events) {
@@ -294,7 +291,7 @@ fn approvals(history: &[RecordedEntry], n: u8) -> (Option<&Requested>, BTreeSet<
     (requested, approvers)
 }
 
-/// Checks that signers only sign what enough different people approved.
+/// Checks that signers only sign what enough different users approved.
 fn check_signers_view(ledger: &TestLedger) {
     for n in 1..5 {
         for attempt in 1..4 {

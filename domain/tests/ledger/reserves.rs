@@ -2,7 +2,7 @@
 //!
 //! An epoch counts what clients are owed at the entry that opens it. Then the server commits to it by
 //! the root of a tree for each asset, and records what wallets have on their chains. The wallets' keys
-//! sign for that, and a person seals the totals. A wallet without a signature counts as unproven.
+//! sign for that, and a user seals the totals. A wallet without a signature counts as unproven.
 
 use crate::{
     commands::block,
@@ -15,7 +15,7 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    AccountId, Amount, Asset, Command, Digest, ErrorCode, Event, PersonId, WalletId,
+    AccountId, Amount, Asset, Command, Digest, ErrorCode, Event, UserId, WalletId,
     proposal::ProveReserves,
     reserves::{
         Aborted, Claims, Committed, Counted, Epoch, HeldAsset, Hidden, OnChain, Proven, Remark,
@@ -68,12 +68,12 @@ fn proven(ledger: &TestLedger, wallet: WalletId) -> Proven {
 }
 
 fn seal(epoch: u32, unproven: usize) -> Command {
-    Command::SealReserves { epoch, unproven, hidden: None, person: OLA }
+    Command::SealReserves { epoch, unproven, hidden: None, user: OLA }
 }
 
 /// Seals the first epoch with hidden totals.
 fn hide(unproven: usize) -> Command {
-    Command::SealReserves { epoch: 1, unproven, hidden: Some(Digest([5; 32])), person: OLA }
+    Command::SealReserves { epoch: 1, unproven, hidden: Some(Digest([5; 32])), user: OLA }
 }
 
 /// An epoch with committed liabilities.
@@ -109,8 +109,8 @@ pub(crate) fn hidden() -> TestLedger {
     ledger
 }
 
-fn remarked(epoch: u32, person: PersonId, remark: Remark) -> Remarked {
-    Remarked { epoch, person, remark, reason: "case 7".to_owned() }
+fn remarked(epoch: u32, user: UserId, remark: Remark) -> Remarked {
+    Remarked { epoch, user, remark, reason: "case 7".to_owned() }
 }
 
 /// A log with a sealed and confirmed epoch, and an aborted one.
@@ -121,7 +121,7 @@ pub(crate) fn sealed_and_aborted() -> TestLedger {
     ledger.execute(Command::RemarkReserves(remarked(1, AUDITOR, Remark::Confirmed))).unwrap();
     open(&mut ledger, 2);
     let reason = "the node was behind".to_owned();
-    ledger.execute(Command::AbortReserves(Aborted { epoch: 2, person: OLA, reason })).unwrap();
+    ledger.execute(Command::AbortReserves(Aborted { epoch: 2, user: OLA, reason })).unwrap();
     ledger
 }
 
@@ -135,9 +135,7 @@ fn an_epoch_counts_what_the_log_says_when_it_is_opened() {
     ledger.start_signing(1, LTC_WALLET, 1_000);
     let account = AccountId(Uuid::from_u128(0x22));
     let client = CLIENT;
-    ledger
-        .execute(Command::OpenAccount { account, client, asset: LTC, person: INITIATOR })
-        .unwrap();
+    ledger.execute(Command::OpenAccount { account, client, asset: LTC, user: INITIATOR }).unwrap();
     let mut copied = Claims::default();
     let mut last = None;
     for n in 9.. {
@@ -303,7 +301,7 @@ fn only_a_complete_epoch_can_be_sealed() {
     ledger.execute(Command::ProveReserves(proven(&ledger, LTC_WALLET))).unwrap();
     ledger.refused(seal(1, 0), ErrorCode::ReservesState);
     ledger.refused(seal(2, 1), ErrorCode::ReservesState);
-    let by_auditor = Command::SealReserves { epoch: 1, unproven: 1, hidden: None, person: AUDITOR };
+    let by_auditor = Command::SealReserves { epoch: 1, unproven: 1, hidden: None, user: AUDITOR };
     ledger.refused(by_auditor, ErrorCode::RoleMissing);
     let assets = epoch(&ledger).assets();
     let manifest = epoch(&ledger).manifest();
@@ -340,8 +338,7 @@ fn hidden_totals_cannot_be_guessed_from_what_is_published() {
     let [published, Event::Reserves(ReservesEvent::Sealed(sealed))] = events.as_slice() else {
         panic!("{events:?}")
     };
-    let expected =
-        Hidden { epoch: 1, person: OLA, commitments: Digest([5; 32]), root: sealed.root };
+    let expected = Hidden { epoch: 1, user: OLA, commitments: Digest([5; 32]), root: sealed.root };
     assert_eq!(*published, Event::Reserves(expected.into()));
     assert_eq!(sealed.totals[&LTC].held, Amount::new(MONEY), "the log has them");
     let published = String::from_utf8(published.encode().unwrap()).unwrap();
@@ -371,7 +368,7 @@ fn the_policys_schedule_opens_an_epoch_when_it_is_due() {
     let mut ledger = scheduled();
     ledger.refused(Command::OpenReserves, ErrorCode::ReservesState);
     let reason = "a test".to_owned();
-    ledger.execute(Command::AbortReserves(Aborted { epoch: 1, person: OLA, reason })).unwrap();
+    ledger.execute(Command::AbortReserves(Aborted { epoch: 1, user: OLA, reason })).unwrap();
     ledger.wait(86_399);
     ledger.refused(Command::OpenReserves, ErrorCode::ReservesState);
     ledger.wait(1);
@@ -382,19 +379,19 @@ fn the_policys_schedule_opens_an_epoch_when_it_is_due() {
 #[test]
 fn only_supervisors_confirm_or_dispute_a_sealed_epoch() {
     let mut ledger = looked_at();
-    let remark = |person, remark| Command::RemarkReserves(remarked(1, person, remark));
+    let remark = |user, remark| Command::RemarkReserves(remarked(1, user, remark));
     ledger.refused(remark(AUDITOR, Remark::Confirmed), ErrorCode::ReservesState);
     ledger.execute(seal(1, 2)).unwrap();
-    for (person, remark_kind) in [
+    for (user, remark_kind) in [
         (OLA, Remark::Confirmed),
         (OLA, Remark::Disputed),
         (AUDITOR, Remark::Delivered),
         (CAT, Remark::Delivered),
     ] {
-        ledger.refused(remark(person, remark_kind), ErrorCode::RoleMissing);
+        ledger.refused(remark(user, remark_kind), ErrorCode::RoleMissing);
     }
-    for (person, remark_kind) in [(OLA, Remark::Delivered), (AUDITOR, Remark::Disputed)] {
-        assert_eq!(ledger.execute(remark(person, remark_kind)).unwrap().len(), 1);
+    for (user, remark_kind) in [(OLA, Remark::Delivered), (AUDITOR, Remark::Disputed)] {
+        assert_eq!(ledger.execute(remark(user, remark_kind)).unwrap().len(), 1);
     }
 }
 
@@ -406,7 +403,7 @@ fn forged_steps_of_an_epoch_are_refused() {
     ledger.refused(Command::CountReserves(unlooked), ErrorCode::ReservesState);
     ledger.refused(Command::ProveReserves(proven(&ledger, LTC_WALLET)), ErrorCode::ReservesState);
     let reason = "nobody asked".to_owned();
-    let aborted = Aborted { epoch: 1, person: AUDITOR, reason };
+    let aborted = Aborted { epoch: 1, user: AUDITOR, reason };
     ledger.refused(Command::AbortReserves(aborted), ErrorCode::RoleMissing);
     let remarked = remarked(1, AUDITOR, Remark::Confirmed);
     ledger.refused(Command::RemarkReserves(remarked), ErrorCode::ReservesState);

@@ -4,7 +4,7 @@
 
 use crate::{ledger::*, names::*};
 use strongroom_domain::{
-    Command, Digest, ErrorCode, PersonId, Position,
+    Command, Digest, ErrorCode, Position, UserId,
     governance::{LogRolledBack, RollbackSignature},
     statement,
 };
@@ -16,10 +16,10 @@ fn refused(change: impl FnOnce(&mut LogRolledBack), rule: ErrorCode) {
     ledger.refused(Command::RollBackLog(certificate), rule);
 }
 
-fn signed(certificate: &LogRolledBack, person: PersonId) -> RollbackSignature {
-    let key = key_of(person.0);
-    let text = statement::rollback(&certificate.rollback, person);
-    RollbackSignature { person, key: public(&key), signature: sign(&key, &text) }
+fn signed(certificate: &LogRolledBack, user: UserId) -> RollbackSignature {
+    let key = key_of(user.0);
+    let text = statement::rollback(&certificate.rollback, user);
+    RollbackSignature { user, key: public(&key), signature: sign(&key, &text) }
 }
 
 #[test]
@@ -33,9 +33,7 @@ fn a_log_goes_on_under_another_origin() {
     }
     let account = LTC_ACCOUNT;
     let client = CLIENT;
-    ledger
-        .execute(Command::OpenAccount { account, client, asset: LTC, person: INITIATOR })
-        .unwrap();
+    ledger.execute(Command::OpenAccount { account, client, asset: LTC, user: INITIATOR }).unwrap();
 }
 
 #[test]
@@ -103,9 +101,7 @@ fn a_certificate_is_invalid_once_the_log_has_another_entry() {
     let certificate = ledger.certificate(1, &[ANN, BEN]);
     let account = LTC_ACCOUNT;
     let client = CLIENT;
-    ledger
-        .execute(Command::OpenAccount { account, client, asset: LTC, person: INITIATOR })
-        .unwrap();
+    ledger.execute(Command::OpenAccount { account, client, asset: LTC, user: INITIATOR }).unwrap();
     ledger.refused(Command::RollBackLog(certificate), ErrorCode::LogRollback);
     assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::TransferState);
 }

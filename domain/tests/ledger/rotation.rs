@@ -68,14 +68,14 @@ fn ready() -> TestLedger {
     ] {
         let tier = Tier::Hot;
         ledger
-            .execute(Command::CreateWallet { wallet, network, key, tier, person: INITIATOR })
+            .execute(Command::CreateWallet { wallet, network, key, tier, user: INITIATOR })
             .unwrap();
     }
     ledger.execute(derive(NEW_LTC, to_ltc(), Branch::Change, 0)).unwrap();
     ledger.execute(derive(NEW_ETH, to_eth(), Branch::Deposit, 0)).unwrap();
     ledger.execute(derive(OTHER_LTC, address("rltc1qother"), Branch::Change, 0)).unwrap();
     let client = ClientId(Uuid::from_u128(0xc31));
-    let open = Command::OpenAccount { account: BYSTANDER, client, asset: LTC, person: INITIATOR };
+    let open = Command::OpenAccount { account: BYSTANDER, client, asset: LTC, user: INITIATOR };
     ledger.execute(open).unwrap();
     let path = AddressPath { branch: Branch::Deposit, index: 1 };
     let at = address("rltc1qbystander");
@@ -334,7 +334,7 @@ fn a_sweep_delivers_at_least_20_times_what_it_may_cost() {
 }
 
 #[test]
-fn all_sweeps_of_a_rotation_cost_no_more_than_people_approved() {
+fn all_sweeps_of_a_rotation_cost_no_more_than_users_approved() {
     let mut ledger = ready();
     let total = |fee_total| Rotation { fee_total: Amount::new(fee_total), ..rotation(ETH_WALLET) };
     rotate(&mut ledger, 1, total(1_900));
@@ -540,7 +540,7 @@ fn a_sweep_waits_for_freezes_and_does_not_count_in_limits() {
     let freeze = strongroom_domain::FreezeId(Uuid::from_u128(0xf7));
     let scope = strongroom_domain::freeze::FreezeScope::Wallet(LTC_WALLET);
     let reason = "a report of theft".to_owned();
-    let set = strongroom_domain::freeze::Set { freeze, scope, person: OLA, reason };
+    let set = strongroom_domain::freeze::Set { freeze, scope, user: OLA, reason };
     let mut frozen = ledger.clone();
     frozen.execute(Command::Freeze(set)).unwrap();
     frozen.refused(Command::RequestMove(sweep(&ledger, 1, LTC_WALLET)), ErrorCode::Frozen);

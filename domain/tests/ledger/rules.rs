@@ -60,7 +60,7 @@ pub(crate) fn tightened(ledger: &TestLedger, change: impl FnOnce(&mut Policy)) -
     let mut policy = ledger.state.governance.in_force().unwrap().policy.clone();
     policy.version += 1;
     change(&mut policy);
-    Command::TightenPolicy { policy, person: OLA }
+    Command::TightenPolicy { policy, user: OLA }
 }
 
 /// A log in which the kinds of rules that other histories lack allow and refuse transfers.
@@ -156,7 +156,7 @@ fn a_transfer_that_comes_to_nothing_stops_counting() {
         &|ledger| {
             drop(ledger.execute(Command::CancelProposal {
                 proposal: transfer_proposal(1),
-                person: INITIATOR,
+                user: INITIATOR,
             }));
         },
         &|ledger| {
@@ -165,7 +165,7 @@ fn a_transfer_that_comes_to_nothing_stops_counting() {
             }
         },
         &|ledger| {
-            let stopped = Stopped { person: OLA, reason: "the payee called".to_owned() };
+            let stopped = Stopped { user: OLA, reason: "the payee called".to_owned() };
             drop(ledger.execute(Command::StopTransfer { transfer: transfer(1), stopped }));
         },
         &|ledger| {

@@ -12,7 +12,7 @@ use crate::{
 use std::collections::BTreeMap;
 use strongroom_domain::{
     Bytes, Command, Digest, ErrorCode, KeyId, LogId, check_programs,
-    governance::{PeopleChange, Role},
+    governance::{Role, UserChange},
     key::CeremonyPlan,
     planned_change,
     proposal::Subject,
@@ -45,9 +45,9 @@ fn update_first(ledger: &mut TestLedger) {
     assert_eq!(ledger.execute(reach_first(report(ledger, 1, NEW))).unwrap().len(), 1);
 }
 
-pub(crate) fn admit(programs: &[Digest]) -> PeopleChange {
+pub(crate) fn admit(programs: &[Digest]) -> UserChange {
     let name = |program: &Digest| (*program, label(&format!("release {}", program.0[0])));
-    PeopleChange::ChangePrograms { programs: programs.iter().map(name).collect() }
+    UserChange::ChangePrograms { programs: programs.iter().map(name).collect() }
 }
 
 /// All four signers run the only admitted program.
@@ -139,14 +139,14 @@ fn a_silent_signer_counts_only_while_the_list_is_empty() {
     change(&mut ledger, 1, admit(&[OLD]));
     let refusal = check_programs(&ledger.state, [&signer(1)]).unwrap_err();
     assert_eq!(refusal.rule, ErrorCode::ProgramNotAdmitted);
-    change(&mut ledger, 2, PeopleChange::ChangePrograms { programs: BTreeMap::new() });
+    change(&mut ledger, 2, UserChange::ChangePrograms { programs: BTreeMap::new() });
     check_programs(&ledger.state, [&signer(1)]).unwrap();
 }
 
 #[test]
 fn approvers_are_warned_if_no_signer_is_left() {
     let mut ledger = admitted();
-    ledger.execute(propose(&ledger, 2, Subject::People(admit(&[NEW])))).unwrap();
+    ledger.execute(propose(&ledger, 2, Subject::Users(admit(&[NEW])))).unwrap();
     let text = ledger.statement(proposal_id(2), ANN, Answer::Approve);
     assert!(text.contains("\"release 1\", run by 4 of 4 signers"), "{text}");
     assert!(text.contains("WARNING: no signer"), "{text}");
@@ -157,13 +157,13 @@ fn approvers_are_warned_if_no_signer_is_left() {
 
 #[test]
 fn a_quarantined_signer_cannot_change_the_statement() {
-    let officer = person(OLA, &[Role::Officer], &[]);
-    let mut ledger = institution(&[], |governance| governance.people.push(officer));
+    let officer = user(OLA, &[Role::Officer], &[]);
+    let mut ledger = institution(&[], |governance| governance.users.push(officer));
     for n in 1..=4 {
         ledger.execute(reach(&ledger, n)).unwrap();
     }
     ledger.execute(quarantine(1)).unwrap();
-    ledger.execute(propose(&ledger, 2, Subject::People(admit(&[OLD, NEW])))).unwrap();
+    ledger.execute(propose(&ledger, 2, Subject::Users(admit(&[OLD, NEW])))).unwrap();
     let text = ledger.statement(proposal_id(2), ANN, Answer::Approve);
     assert!(text.contains("\"release 1\", run by 3 of 3 signers"), "{text}");
     update_first(&mut ledger);

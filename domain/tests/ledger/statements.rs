@@ -1,4 +1,4 @@
-//! The texts that people sign, letter by letter. If one changes, signatures under the old text
+//! The texts that users sign, letter by letter. If one changes, signatures under the old text
 //! become worthless.
 
 use crate::{
@@ -12,11 +12,11 @@ use crate::{
 };
 use strongroom_domain::{
     Amount, Bytes, Command, Digest, FreezeId, Head, Intent, KeyId, Network, PaymentRequest,
-    PersonId, Position,
+    Position, UserId,
     approval_key::ApprovalKey,
     freeze::{self, FreezeScope},
     governance::{
-        GovernanceConfig, GovernanceQuorums, PeopleChange, Person, Role, Rollback, ServiceAccount,
+        GovernanceConfig, GovernanceQuorums, Role, Rollback, ServiceAccount, User, UserChange,
     },
     key::{CeremonyPlan, Halted},
     policy::{Allowlist, Destination, MaxFee, Policy, PolicyRule, RuleEffect, Scope, Visits},
@@ -28,7 +28,7 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-const EVA: PersonId = PersonId(Uuid::from_u128(0xe1));
+const EVA: UserId = UserId(Uuid::from_u128(0xe1));
 
 fn asks(ledger: &mut TestLedger, subject: Subject) -> String {
     let command = propose(ledger, 1, subject);
@@ -130,10 +130,10 @@ fn the_statement_for_a_ceremony_names_the_key_and_its_holders() {
 }
 
 /// One change of each kind that an institution with officers can propose at once.
-pub(crate) fn people_changes() -> Vec<PeopleChange> {
+pub(crate) fn users_changes() -> Vec<UserChange> {
     let groups = || [label("treasury")].into();
     let key = ApprovalKey::Ed25519 { key: public(&key_of(EVA.0)) };
-    let eva = Person {
+    let eva = User {
         id: EVA,
         roles: [Role::Approver, Role::Initiator].into(),
         groups: groups(),
@@ -166,25 +166,25 @@ pub(crate) fn people_changes() -> Vec<PeopleChange> {
     let mut witnessing = governance_with_officers().witnessing;
     witnessing.outside[0].key = public(&witness_key_of(9));
     vec![
-        PeopleChange::Enrol(eva),
-        PeopleChange::Remove { person: DAN },
-        PeopleChange::ChangeRights { person: CAT, roles, groups: groups() },
-        PeopleChange::AddKey { person: CAT, key: passkey },
-        PeopleChange::RemoveKey { person: DAN, key: public(&key_of(DAN.0)) },
-        PeopleChange::Invite { person: CAT, invitation: Digest([9; 32]) },
-        PeopleChange::EnrolMachine(machine),
-        PeopleChange::ChangeQuorums(quorums),
-        PeopleChange::ChangeWitnesses(witnessing),
+        UserChange::Enrol(eva),
+        UserChange::Remove { user: DAN },
+        UserChange::ChangeRights { user: CAT, roles, groups: groups() },
+        UserChange::AddKey { user: CAT, key: passkey },
+        UserChange::RemoveKey { user: DAN, key: public(&key_of(DAN.0)) },
+        UserChange::Invite { user: CAT, invitation: Digest([9; 32]) },
+        UserChange::EnrolMachine(machine),
+        UserChange::ChangeQuorums(quorums),
+        UserChange::ChangeWitnesses(witnessing),
         crate::signer_programs::admit(&[Digest([1; 32])]),
         new_log_keys(),
     ]
 }
 
 #[test]
-fn statements_about_people_name_them_and_their_rights() {
-    for change in people_changes() {
+fn statements_about_users_name_them_and_their_rights() {
+    for change in users_changes() {
         let name = format!("approve-{}.v1.txt", change.name());
-        same_text(&name, &asks(&mut TestLedger::with_officers(), Subject::People(change)));
+        same_text(&name, &asks(&mut TestLedger::with_officers(), Subject::Users(change)));
     }
 }
 
@@ -195,14 +195,9 @@ fn the_statements_for_releases_name_what_was_stopped() {
     let reason = "a report".to_owned();
     let scope = FreezeScope::Everything;
     ledger
-        .execute(Command::Freeze(freeze::Set {
-            freeze,
-            scope,
-            person: OLA,
-            reason: reason.clone(),
-        }))
+        .execute(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason: reason.clone() }))
         .unwrap();
-    let halted = Halted { person: OLA, reason };
+    let halted = Halted { user: OLA, reason };
     ledger.execute(Command::HaltKey { key: FROST_KEY, halted }).unwrap();
     let mut other = ledger.clone();
     same_text(
@@ -270,10 +265,10 @@ fn no_two_governance_configs_read_alike() {
         &|c| drop(c.witnessing.outside.pop()),
         &|c| c.witnessing.outside[0].name.push('x'),
         &|c| c.witnessing.outside[1].key = Bytes(vec![7; 1312]),
-        &|c| c.people[1].groups = [label("other")].into(),
-        &|c| c.people[1].roles.clear(),
-        &|c| c.people[0].invitation = Some(Digest([1; 32])),
-        &|c| c.quorums.people[0].approvals = 3,
+        &|c| c.users[1].groups = [label("other")].into(),
+        &|c| c.users[1].roles.clear(),
+        &|c| c.users[0].invitation = Some(Digest([1; 32])),
+        &|c| c.quorums.users[0].approvals = 3,
         &|c| c.quorums.release[0].group = label("other"),
         &|c| c.quorums.policy_delay_s = 1,
         &|c| drop(c.policy.rules.pop()),

@@ -348,7 +348,7 @@ fn only_its_quorum_can_raise_a_payments_max_fee() {
         assert_eq!(
             ledger.authorised(n, 2),
             Ok(()),
-            "people approved the payment and its new max fee"
+            "users approved the payment and its new max fee"
         );
         ledger.execute(sign(n, 2)).unwrap();
         ledger.execute(confirm_attempt(n, 2, None, 1_400, Vec::new())).unwrap();

@@ -34,13 +34,7 @@ pub(crate) fn institution(
 }
 
 fn create(wallet: WalletId, key: KeyId, tier: Tier) -> Command {
-    Command::CreateWallet {
-        wallet,
-        network: Network::LITECOIN_REGTEST,
-        key,
-        tier,
-        person: INITIATOR,
-    }
+    Command::CreateWallet { wallet, network: Network::LITECOIN_REGTEST, key, tier, user: INITIATOR }
 }
 
 fn signers(numbers: &[u8]) -> Vec<SignerId> {
@@ -105,7 +99,7 @@ fn an_offline_signer_holds_no_key_of_a_wallet_on_tron() {
         let wallet = WALLET;
         let key = TOKEN_KEY;
         let tier = Tier::Hot;
-        Command::CreateWallet { wallet, network, key, tier, person: INITIATOR }
+        Command::CreateWallet { wallet, network, key, tier, user: INITIATOR }
     };
     ledger.refused(on(Network::TRON_NILE), ErrorCode::WalletTier);
     ledger.execute(on(Network::ETHEREUM_DEV)).unwrap();

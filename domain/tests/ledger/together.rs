@@ -11,9 +11,9 @@ use crate::{
     names::*,
 };
 use strongroom_domain::{
-    Command, ErrorCode, Event, MAX_TOGETHER, PersonId, ProposalId,
+    Command, ErrorCode, Event, MAX_TOGETHER, ProposalId, UserId,
     approval_key::VoteEvidence,
-    governance::PeopleChange,
+    governance::UserChange,
     proposal::{ProposalEvent, Subject},
     statement::Answer,
     statement_together, why_left_out,
@@ -39,7 +39,7 @@ fn request(ledger: &mut TestLedger, amounts: &[u128]) -> Vec<ProposalId> {
 }
 
 /// An approval of the proposals, with the approver's signature over any text.
-fn signed_over(text: &str, proposals: &[ProposalId], approver: PersonId) -> Command {
+fn signed_over(text: &str, proposals: &[ProposalId], approver: UserId) -> Command {
     let key = key_of(approver.0);
     let evidence = VoteEvidence::Signature { signature: sign(&key, text) };
     Command::ApproveTogether {
@@ -50,17 +50,13 @@ fn signed_over(text: &str, proposals: &[ProposalId], approver: PersonId) -> Comm
     }
 }
 
-fn approval(ledger: &TestLedger, proposals: &[ProposalId], approver: PersonId) -> Command {
+fn approval(ledger: &TestLedger, proposals: &[ProposalId], approver: UserId) -> Command {
     let text = statement_together(&ledger.state, proposals, approver).unwrap_or_default();
     signed_over(&text, proposals, approver)
 }
 
 /// Records a list, and returns the proposals whose approval counted.
-fn approve(
-    ledger: &mut TestLedger,
-    proposals: &[ProposalId],
-    approver: PersonId,
-) -> Vec<ProposalId> {
+fn approve(ledger: &mut TestLedger, proposals: &[ProposalId], approver: UserId) -> Vec<ProposalId> {
     let mut one_by_one = ledger.clone();
     let events = ledger.execute(approval(ledger, proposals, approver)).unwrap();
     let entry = ledger.history.get(one_by_one.history.len());
@@ -84,7 +80,7 @@ fn approve(
     counted
 }
 
-fn left_out_by(ledger: &TestLedger, proposal: ProposalId, approver: PersonId) -> ErrorCode {
+fn left_out_by(ledger: &TestLedger, proposal: ProposalId, approver: UserId) -> ErrorCode {
     why_left_out(&ledger.state, proposal, approver, ledger.now).rule
 }
 
@@ -104,7 +100,7 @@ fn signers_sign_what_lists_have_approved() {
     let mut ledger = approved();
     ledger.execute(ledger.attempt(2, 1)).unwrap();
     assert_eq!(ledger.authorised(2, 1), Ok(()));
-    governance::change(&mut ledger, 2, PeopleChange::Remove { person: BEN });
+    governance::change(&mut ledger, 2, UserChange::Remove { user: BEN });
     assert_eq!(ledger.authorised(2, 1).unwrap_err().rule, ErrorCode::SignerQuorum);
 }
 
@@ -172,7 +168,7 @@ fn a_list_has_1_to_100_different_payments() {
     ledger.refused(approval(&ledger, &[], ANN), ErrorCode::CountLimit);
     ledger.refused(approval(&ledger, &proposals, ANN), ErrorCode::CountLimit);
     ledger.refused(approval(&ledger, &[proposals[0]; 2], ANN), ErrorCode::AlreadyAnswered);
-    let removal = Subject::People(PeopleChange::Remove { person: DAN });
+    let removal = Subject::Users(UserChange::Remove { user: DAN });
     ledger.execute(governance::propose(&ledger, 2, removal)).unwrap();
     let with_removal = [proposals[0], governance::proposal_id(2)];
     ledger.refused(approval(&ledger, &with_removal, ANN), ErrorCode::ProposalKind);
@@ -207,7 +203,7 @@ fn a_list_with_a_closed_proposal_must_be_signed_again() {
     let mut ledger = exchange();
     let proposals = request(&mut ledger, &[1_000, 2_000]);
     let command = approval(&ledger, &proposals, ANN);
-    ledger.execute(Command::CancelProposal { proposal: proposals[1], person: INITIATOR }).unwrap();
+    ledger.execute(Command::CancelProposal { proposal: proposals[1], user: INITIATOR }).unwrap();
     let refusal = ledger.execute(command).unwrap_err();
     assert_eq!(refusal.rule, ErrorCode::ProposalNotOpen);
     assert!(refusal.reason.contains(&proposals[1].to_string()), "{refusal}");

@@ -44,14 +44,12 @@ fn admitting() -> TestLedger {
     ledger
 }
 
-/// A quorum admits the token, names who pays its fees, and lets two people of a group approve its
+/// A quorum admits the token, names who pays its fees, and lets two users of a group approve its
 /// payments.
 pub(crate) fn admit(ledger: &mut TestLedger, group: &str) {
     let account = GAS;
     let client = INSTITUTION;
-    ledger
-        .execute(Command::OpenAccount { account, client, asset: ETH, person: INITIATOR })
-        .unwrap();
+    ledger.execute(Command::OpenAccount { account, client, asset: ETH, user: INITIATOR }).unwrap();
     enact(ledger, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         let id = format!("erc20:{CONTRACT}").parse().unwrap();
         let token = Token { id, decimals: 6, min_sweep: Amount::new(100), closed: false };
@@ -128,7 +126,7 @@ fn the_first_deposit_of_a_token_opens_the_clients_account_in_it() {
     assert_eq!(wallet(&ledger)[&usdc()], Amount::new(1_001));
     let account = AccountId(Uuid::from_u128(0x77));
     let client = CLIENT;
-    let another = Command::OpenAccount { account, client, asset: usdc(), person: INITIATOR };
+    let another = Command::OpenAccount { account, client, asset: usdc(), user: INITIATOR };
     ledger.refused(another, ErrorCode::AccountState);
 }
 
@@ -139,7 +137,7 @@ fn a_native_account_cannot_have_the_id_of_a_token_account() {
     let account = claim();
     let client = INSTITUTION;
     ledger.refused(
-        Command::OpenAccount { account, client, asset: ETH, person: INITIATOR },
+        Command::OpenAccount { account, client, asset: ETH, user: INITIATOR },
         ErrorCode::AccountState,
     );
 }
@@ -183,9 +181,7 @@ fn only_the_account_that_the_policy_names_pays_fees_for_others() {
     receive(&mut ledger, 9, 1_000);
     let account = AccountId(Uuid::from_u128(0x2b));
     let client = ClientId(Uuid::from_u128(0x5b));
-    ledger
-        .execute(Command::OpenAccount { account, client, asset: ETH, person: INITIATOR })
-        .unwrap();
+    ledger.execute(Command::OpenAccount { account, client, asset: ETH, user: INITIATOR }).unwrap();
     let with_fee_account = |fee_account| move |intent| Intent { fee_account, ..intent };
     for wrong in [account, claim()] {
         ledger.refused(pay(&ledger, 1, with_fee_account(wrong)), ErrorCode::FeeAccount);
@@ -212,7 +208,7 @@ fn a_frozen_client_pays_no_fees_for_others() {
     let scope = FreezeScope::Client(INSTITUTION);
     let reason = "a report of theft".to_owned();
     let freeze = FreezeId(Uuid::from_u128(0xf1));
-    ledger.execute(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason })).unwrap();
+    ledger.execute(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason })).unwrap();
     ledger.refused(pay(&ledger, 1, by_gas), ErrorCode::Frozen);
     ledger.execute(pay(&ledger, 1, |intent| intent)).unwrap();
 }

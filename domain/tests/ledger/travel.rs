@@ -228,11 +228,11 @@ fn an_address_is_a_clients_own_only_with_a_recent_proof() {
             near: [label("AT")].into(),
             near_days: 3,
             far_days: 5,
-            unanswered: ScreeningOutcome::People,
+            unanswered: ScreeningOutcome::Human,
         }),
         sample: None,
     });
-    ledger.execute(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     let at = ledger.now;
     let proof = || {
         Some(AddressOwnershipProof::Message {

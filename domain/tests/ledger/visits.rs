@@ -43,8 +43,8 @@ fn signed(mut visited: Visited) -> Visited {
 
 /// An institution whose first signer is offline, with one recorded visit.
 pub(crate) fn recorded() -> TestLedger {
-    let officer = person(OLA, &[Role::Officer], &[]);
-    let mut ledger = institution(&[1], |governance| governance.people.push(officer));
+    let officer = user(OLA, &[Role::Officer], &[]);
+    let mut ledger = institution(&[1], |governance| governance.users.push(officer));
     let first = visited(&ledger, 1);
     ledger.execute(Command::RecordVisit(first)).unwrap();
     ledger
@@ -104,7 +104,7 @@ fn a_changed_seal_is_remembered_until_the_next_visit() {
 fn a_release_pardons_a_signer_until_its_next_visit() {
     let is_pardoned = |ledger: &TestLedger| ledger.state.signers[&signer(1)].is_pardoned;
     let mut ledger = recorded();
-    let quarantined = Quarantined { person: OLA, reason: "its disk was replaced".to_owned() };
+    let quarantined = Quarantined { user: OLA, reason: "its disk was replaced".to_owned() };
     ledger.execute(Command::QuarantineSigner { signer: signer(1), quarantined }).unwrap();
     let release = propose(&ledger, 1, ReleaseSigner { signer: signer(1) }.into());
     ledger.execute(release).unwrap();

@@ -27,7 +27,7 @@ fn a_small_transfer_has_no_time_lock() {
     ledger.execute(ledger.attempt(1, 1)).unwrap();
 }
 
-/// The time that people took to approve doesn't count.
+/// The time that users took to approve doesn't count.
 #[test]
 fn the_time_lock_begins_with_the_approval() {
     let mut ledger = TestLedger::with_officers();

@@ -38,7 +38,7 @@ impl Growing {
         let entry = EntryRef {
             position: self.position,
             time: Timestamp::from_micros(1_795_367_880_000_000 + before),
-            actor: "person:01920000-0000-7000-8000-000000000001",
+            actor: "user:01920000-0000-7000-8000-000000000001",
             payload_root: Payload::parse(&payload).unwrap().root(),
             prev: self.prev,
         }

@@ -21,7 +21,7 @@ pub enum OpenError {
     NotALog,
     #[error("this log has format {actual}, expected format {expected}")]
     Format { actual: i32, expected: i32 },
-    /// Refused: a person must change the log's location, its options, or the database's settings.
+    /// Refused: a human must change the log's location, its options, or the database's settings.
     #[error("{0}")]
     Refused(String),
     /// Corrupt: the log is damaged. Stop and alert an operator.

@@ -29,17 +29,13 @@ async fn stored(values: &dyn KeyValues, key: &str) -> StoredValue {
 }
 
 async fn values_are_found_by_key_and_by_prefix(values: &dyn KeyValues, other: &dyn KeyValues) {
-    let keys = ["person/ada", "person/", "person/züge", "person", "person0", "Person/ada"];
+    let keys = ["user/ada", "user/", "user/züge", "user", "user0", "User/ada"];
     let changes = keys.iter().map(|key| create(key, key)).collect();
     assert!(values.write(changes).await.unwrap());
-    assert_eq!(stored(other, "person/züge").await.value, "person/züge".as_bytes());
-    assert_eq!(other.get("person/z").await.unwrap(), None);
-    let people = other.list("person/").await.unwrap();
-    assert!(people.iter().map(|person| person.key.as_str()).eq([
-        "person/",
-        "person/ada",
-        "person/züge"
-    ]));
+    assert_eq!(stored(other, "user/züge").await.value, "user/züge".as_bytes());
+    assert_eq!(other.get("user/z").await.unwrap(), None);
+    let users = other.list("user/").await.unwrap();
+    assert!(users.iter().map(|user| user.key.as_str()).eq(["user/", "user/ada", "user/züge"]));
     assert_eq!(other.list("").await.unwrap().len(), keys.len());
 }
 

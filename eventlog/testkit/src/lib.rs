@@ -93,7 +93,7 @@ pub fn entry_after(prev: Head, payload: Vec<u8>) -> RawEntry {
     let entry = EntryRef {
         position,
         time: Timestamp::from_micros(1_795_367_880_000_000 + position.get()),
-        actor: "person:test",
+        actor: "user:test",
         // Tests also need payloads that no log accepts.
         payload_root: Payload::parse(&payload).map_or(Digest::ZERO, |payload| payload.root()),
         prev: prev.leaf,

@@ -25,7 +25,7 @@
 //! # #[tokio::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let id = "01920000-0000-7000-8000-000000000001";
-//! # let command = Command::VetoProposal { proposal: id.parse()?, person: id.parse()? };
+//! # let command = Command::VetoProposal { proposal: id.parse()?, user: id.parse()? };
 //! # let asset = Network::LITECOIN_REGTEST.native_asset();
 //! # let opened = Event::Account(Opened { client: id.parse()?, asset }.into());
 //! # let payload = Recorded::payload(&command, &[(Stream::Account(id.parse()?), opened)])?;

@@ -72,7 +72,7 @@ fn paid(account: &str, units: u128) -> (Stream, Event) {
 async fn append(log: &impl AppendLog, events: Vec<(Stream, Event)>) {
     // Reports don't decide again, so any command will do.
     let command =
-        Command::VetoProposal { proposal: ANY.parse().unwrap(), person: ANY.parse().unwrap() };
+        Command::VetoProposal { proposal: ANY.parse().unwrap(), user: ANY.parse().unwrap() };
     let payload = RecordedEntry::payload(&command, &events).unwrap();
     log.append(append_payloads(log.head(), [payload])).await.unwrap();
 }

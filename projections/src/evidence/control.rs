@@ -16,7 +16,7 @@ const EXCEPTIONS: &[&str] = &["position", "subject", "reason"];
 /// mistakes, not every spelling.
 const UNREPEATABLE_SQL: &[&str] =
     &["'now'", "current_", "random", "date()", "time()", "unixepoch()", "julianday()"];
-/// Words that a control can't contain, because only people can say this of an institution.
+/// Words that a control can't contain, because only humans can say this of an institution.
 const FORBIDDEN_CLAIMS: &[&str] = &["compliant", "certified"];
 
 /// A file in `docs/audit/controls/`.

@@ -29,7 +29,7 @@ const NOT_COVERED: &[&str] = &[
     "Debts outside of the log.",
     "What the institution's nodes left out or made up about blockchains. An auditor's own node shows it.",
     "The certificates of HSMs and of Vault: the log only says which keys are in them, and which HSM each signer names.",
-    "Names of people and clients, and travel-rule messages. They aren't in the log.",
+    "Names of users and clients, and travel-rule messages. They aren't in the log.",
     "The computers on which the programs run, and whether their operators followed the documentation.",
 ];
 
@@ -40,7 +40,7 @@ pub struct Period {
     pub to: Timestamp,
 }
 
-/// What a person signed with their approval key: [`strongroom_domain::statement::evidence`].
+/// What a user signed with their approval key: [`strongroom_domain::statement::evidence`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReportSignature {
@@ -224,7 +224,7 @@ fn run_control(
 }
 
 impl EvidenceReport {
-    /// The SHA-256 of this text is what a person signs.
+    /// The SHA-256 of this text is what a user signs.
     pub fn json(&self) -> Result<String, serde_json::Error> {
         let mut report = serde_json::to_value(self)?;
         // Without this, the order depends on a feature of serde_json that other crates can enable.

@@ -17,7 +17,7 @@ const LIBRARIES: &[(&str, &str)] = &[
     ("curve25519-dalek", "hidden totals, and addresses of Ed25519 keys"),
     ("dcap-qvl", "verifies proofs of enclaves, for auditors"),
     ("dkls23-secp256k1", "threshold ECDSA keys"),
-    ("ed25519-dalek", "signatures of people, logs, witnesses and TLS handshakes"),
+    ("ed25519-dalek", "signatures of users, logs, witnesses and TLS handshakes"),
     ("frost-ed25519", "threshold Ed25519 keys"),
     ("frost-secp256k1-tr", "threshold keys for Taproot"),
     ("hmac", "authenticates data"),

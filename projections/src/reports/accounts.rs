@@ -23,7 +23,7 @@ pub static ACCOUNTS: Projection = Projection {
     owner: Some(Owner::Client),
     columns: &[
         Column::id("account", "The account's id.").found_by(Lookup::ShortId),
-        Column::text("label", "Own funds", "What people call the account.")
+        Column::text("label", "Own funds", "What users call the account.")
             .found_by(Lookup::Part)
             .optional()
             .sortable(),
@@ -31,7 +31,7 @@ pub static ACCOUNTS: Projection = Projection {
         Column::id("client", "The client whose account it is.")
             .found_by(Lookup::Through(&CLIENTS))
             .filterable(),
-        Column::text("client_label", "Example Ltd", "What people call the client.")
+        Column::text("client_label", "Example Ltd", "What users call the client.")
             .computed("SELECT label FROM clients WHERE clients.client = accounts.client")
             .optional(),
         Column::asset("asset", "What is held: a network and a currency on it.").filterable(),

@@ -40,13 +40,13 @@ pub static CLEARANCES: Projection = Projection {
         .filterable(),
         Column::one_of(
             "waits_for",
-            &["service", "counterparty", "client", "people"],
+            &["service", "counterparty", "client", "human"],
             "Who must act: a screening service or the compliance server, the other institution, the \
              client, or compliance officers.",
         )
         .filterable()
         .optional(),
-        Column::time("valid_until", "The answer doesn't count from then on. Empty if people gave it.")
+        Column::time("valid_until", "The answer doesn't count from then on. Empty if users gave it.")
             .optional(),
         Column::hash(
             "record",

@@ -17,7 +17,7 @@ pub static CLIENTS: Projection = Projection {
     owner: Some(Owner::Client),
     columns: &[
         Column::id("client", "The client's id.").found_by(Lookup::ShortId).filterable(),
-        Column::text("label", "Example Ltd", "What people call the client.").found_by(Lookup::Part).optional().sortable(),
+        Column::text("label", "Example Ltd", "What users call the client.").found_by(Lookup::Part).optional().sortable(),
         Column::time("created_at", "When the client got its first account or label.").found_by(Lookup::Days),
         Column::one_of(
             "status",

@@ -22,13 +22,13 @@ pub static DEPOSITS: Projection = Projection {
         Column::id("client", "The client whose account it is.")
             .computed("SELECT client FROM accounts WHERE accounts.account = deposits.account")
             .optional(),
-        Column::text("client_label", "Example Ltd", "What people call the client.")
+        Column::text("client_label", "Example Ltd", "What users call the client.")
             .computed(
                 "SELECT clients.label FROM clients JOIN accounts ON accounts.client = clients.client
                  WHERE accounts.account = deposits.account",
             )
             .optional(),
-        Column::text("wallet_label", "Main treasury", "What people call the wallet.")
+        Column::text("wallet_label", "Main treasury", "What users call the wallet.")
             .computed("SELECT label FROM wallets WHERE wallets.wallet = deposits.wallet")
             .optional(),
         Column::address("address", "The address at which the deposit arrived.").found_by(Lookup::Whole)

@@ -8,7 +8,7 @@ pub static DIFFERENCES: Projection = Projection {
     name: "differences",
     row: "difference",
     description: "Differences. The server regularly compares its log with the blockchains and with \
-                  its own reports. A person must explain each difference.",
+                  its own reports. A user must explain each difference.",
     key: &["difference"],
     owner: None,
     columns: &[
@@ -24,9 +24,9 @@ pub static DIFFERENCES: Projection = Projection {
             r#"{"balance":{"wallet":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f","asset":"litecoin-regtest/ltc","ledger":"5","chain":"4"}}"#,
             "What each of the two records says.",
         ),
-        Column::id("owner", "The person who must explain the difference."),
+        Column::id("owner", "The user who must explain the difference."),
         Column::time("resolved_at", "When the difference was explained or credited.").optional(),
-        Column::id("resolved_by", "The person who explained the difference.").optional(),
+        Column::id("resolved_by", "The user who explained the difference.").optional(),
         Column::text("reason", "The node was behind by a block.", "The explanation.").optional(),
         Column::id(
             "proposal",
@@ -45,7 +45,7 @@ pub static DIFFERENCES: Projection = Projection {
             ReconciliationEvent::DifferenceResolved(resolved) => rows.update(
                 &[&resolved.difference],
                 json!({
-                    "resolved_at": happened.time, "resolved_by": resolved.person,
+                    "resolved_at": happened.time, "resolved_by": resolved.user,
                     "reason": resolved.reason,
                 }),
             ),

@@ -24,8 +24,8 @@ pub static ENTRIES: Projection = Projection {
         Column::text("kind", "transfer.requested", "What happened."),
         Column::text(
             "actor",
-            "person:0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f",
-            "Who gave the command: a person, or a background job of the server.",
+            "user:0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f",
+            "Who gave the command: a user, or a background job of the server.",
         ),
         Column::hash("leaf", "The entry's hash in the log's Merkle tree (SHA-256)."),
     ],

@@ -32,7 +32,7 @@ pub static FREEZES: Projection = Projection {
         match event {
             FreezeEvent::Set(set) => rows.insert(json!({
                 "freeze": set.freeze, "set_at": happened.time, "state": "in-force",
-                "covers": set.scope.to_string(), "scope": set.scope, "set_by": set.person,
+                "covers": set.scope.to_string(), "scope": set.scope, "set_by": set.user,
                 "reason": set.reason,
             })),
             FreezeEvent::Lifted(lifted) => rows.update(

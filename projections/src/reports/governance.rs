@@ -4,7 +4,7 @@ use crate::{Column, FoldError, LoggedEvent, Projection, Rows};
 use serde_json::json;
 use strongroom_domain::{
     Event,
-    governance::{GovernanceEvent, PeopleChange},
+    governance::{GovernanceEvent, UserChange},
 };
 
 pub static GOVERNANCE: Projection = Projection {
@@ -24,7 +24,7 @@ pub static GOVERNANCE: Projection = Projection {
         Column::json(
             "governance",
             r#"{"name":"example-bank"}"#,
-            "People with their roles and public keys, signers, quorums, and the first policy.",
+            "Users with their roles and public keys, signers, quorums, and the first policy.",
         ),
         Column::json(
             "programs",
@@ -38,14 +38,14 @@ pub static GOVERNANCE: Projection = Projection {
 };
 
 fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
-    if let Event::Governance(GovernanceEvent::PeopleChanged(changed)) = happened.event
-        && let PeopleChange::ChangePrograms { programs } = &changed.change
+    if let Event::Governance(GovernanceEvent::UsersChanged(changed)) = happened.event
+        && let UserChange::ChangePrograms { programs } = &changed.change
     {
         // The table has one row, whose key this event doesn't name.
         rows.db().execute("UPDATE governance SET programs = ?", [json!(programs).to_string()])?;
     }
-    if let Event::Governance(GovernanceEvent::PeopleChanged(changed)) = happened.event
-        && let PeopleChange::ChangeProtocolVersion { protocol_version } = changed.change
+    if let Event::Governance(GovernanceEvent::UsersChanged(changed)) = happened.event
+        && let UserChange::ChangeProtocolVersion { protocol_version } = changed.change
     {
         rows.db().execute("UPDATE governance SET protocol_version = ?", [protocol_version])?;
     }

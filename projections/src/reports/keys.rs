@@ -17,8 +17,8 @@ pub static KEYS: Projection = Projection {
         Column::text("protocol", "frost-secp256k1-tr/1", "How signers generate and use the key."),
         Column::integer("threshold", "How many signers must sign together."),
         Column::ids("participants", "The signers that hold the key."),
-        Column::id("proposal", "The proposal by which people approved the key."),
-        Column::id("initiator", "The person who requested the key."),
+        Column::id("proposal", "The proposal by which users approved the key."),
+        Column::id("initiator", "The user who requested the key."),
         Column::one_of(
             "state",
             &[

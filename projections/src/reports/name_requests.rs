@@ -14,7 +14,7 @@ pub static NAME_REQUESTS: Projection = Projection {
     columns: &[
         Column::id("account", "The account whose client they asked for."),
         Column::time("requested_at", "When they asked."),
-        Column::id("requested_by", "The person or machine that asked."),
+        Column::id("requested_by", "The user or machine that asked."),
         Column::text("reason", "case 2026/117", "Why they asked."),
     ],
     fold: |rows, happened| {
@@ -24,7 +24,7 @@ pub static NAME_REQUESTS: Projection = Projection {
             return Ok(());
         };
         rows.insert(json!({
-            "account": id, "requested_at": happened.time, "requested_by": requested.person,
+            "account": id, "requested_at": happened.time, "requested_by": requested.user,
             "reason": requested.reason,
         }))
     },

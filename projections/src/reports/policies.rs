@@ -39,9 +39,9 @@ pub(super) fn new_policy(event: &Event) -> Option<(&Policy, Value, Value)> {
             Some((&changed.policy, json!(changed.proposal), Value::Null))
         }
         GovernanceEvent::PolicyTightened(tightened) => {
-            Some((&tightened.policy, Value::Null, json!(tightened.person)))
+            Some((&tightened.policy, Value::Null, json!(tightened.user)))
         }
-        GovernanceEvent::PeopleChanged(_)
+        GovernanceEvent::UsersChanged(_)
         | GovernanceEvent::SignersChanged(_)
         | GovernanceEvent::LogRolledBack(_) => None,
     }

@@ -22,7 +22,7 @@ pub static POSTINGS: Projection = Projection {
     columns: &[
         Column::integer("number", "The event's place in the entry, starting at 1."),
         Column::id("account", "The account whose balance changed.").filterable(),
-        Column::text("client_label", "Example Ltd", "What people call the client.")
+        Column::text("client_label", "Example Ltd", "What users call the client.")
             .computed(
                 "SELECT clients.label FROM clients JOIN accounts ON accounts.client = clients.client
                  WHERE accounts.account = postings.account",

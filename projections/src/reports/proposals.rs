@@ -8,14 +8,14 @@ use crate::{
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Amount, Bytes, Command, Event, PersonId, Stream,
+    Amount, Bytes, Command, Event, Stream, UserId,
     proposal::{Approved, BookTransfer, Declined, ProposalEvent as E, Subject},
 };
 
 pub static PROPOSALS: Projection = Projection {
     name: "proposals",
     row: "proposal",
-    description: "Proposals. A proposal asks several people to approve something, for example a \
+    description: "Proposals. A proposal asks several users to approve something, for example a \
                   transfer.",
     key: &["proposal"],
     owner: None,
@@ -30,7 +30,7 @@ pub static PROPOSALS: Projection = Projection {
         Column::json(
             "subject",
             r#"{"unfreeze":{"freezes":["0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"]}}"#,
-            "What exactly people are asked to approve. If a book transfer has more than 10 accounts, its `from` and `to` \
+            "What exactly users are asked to approve. If a book transfer has more than 10 accounts, its `from` and `to` \
              are empty here: the entry of the log has them.",
         ),
         Column::object("book_transfer", BOOK_TRANSFER, "The size of a book transfer.").optional(),
@@ -41,7 +41,7 @@ pub static PROPOSALS: Projection = Projection {
             .found_by(Lookup::Through(&CLIENTS))
             .filterable()
             .optional(),
-        Column::text("client_label", "Example Ltd", "What people call the client.")
+        Column::text("client_label", "Example Ltd", "What users call the client.")
             .computed("SELECT label FROM clients WHERE clients.client = proposals.client")
             .optional(),
         Column::id("wallet", "The wallet that pays the transfer.")
@@ -63,17 +63,17 @@ pub static PROPOSALS: Projection = Projection {
         )
         .found_by(Lookup::Part)
         .optional(),
-        Column::id("initiator", "The person who asks. This person can't approve."),
+        Column::id("initiator", "The user who asks. This user can't approve."),
         Column::integer("policy_version", "The policy that says who must approve."),
-        Column::integer("approvals_needed", "How many people must approve."),
-        Column::ids("group", "The people who can answer."),
+        Column::integer("approvals_needed", "How many users must approve."),
+        Column::ids("group", "The users who can answer."),
         Column::json(
             "quorums",
             r#"[{"approvals":2,"group":["0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"]}]"#,
-            "How many people of which groups must approve. Each person counts for one group.",
+            "How many users of which groups must approve. Each user counts for one group.",
         ),
         Column::integer("delay_s", "How many seconds pass between the approval and its effect."),
-        Column::time("expires_at", "Until when people can answer.").sortable(),
+        Column::time("expires_at", "Until when users can answer.").sortable(),
         Column::one_of(
             "state",
             &[
@@ -86,7 +86,7 @@ pub static PROPOSALS: Projection = Projection {
                 "voided",
                 "vetoed",
             ],
-            "`open`: people can answer. `fulfilled`: what was approved has happened. `voided`: it \
+            "`open`: users can answer. `fulfilled`: what was approved has happened. `voided`: it \
              was approved, but failed. `vetoed`: an officer stopped it after the approval.",
         )
         .filterable(),
@@ -112,24 +112,24 @@ const _: () =
 pub static ANSWERS: Projection = Projection {
     name: "answers",
     row: "proposal_answer",
-    description: "Answers to proposals. Each is signed with the person's own key.",
+    description: "Answers to proposals. Each is signed with the user's own key.",
     key: &["position"],
     owner: None,
     columns: &[
         Column::id("proposal", "The proposal's id.").filterable(),
         Column::time("answered_at", "When the answer was recorded."),
-        Column::one_of("answer", &["approve", "decline"], "What the person answered."),
-        Column::id("approver", "The person who answered."),
+        Column::one_of("answer", &["approve", "decline"], "What the user answered."),
+        Column::id("approver", "The user who answered."),
         Column::boolean("program", "Whether the approver is a program, not a human being."),
-        Column::hash("key", "The public key with which the person signed, in hex."),
+        Column::hash("key", "The public key with which the user signed, in hex."),
         Column::text(
             "signature",
             "e5564300c360ac729086e2cc806e828a84877f1eb8e5d974d873e065224901555fb8821590a33bac",
-            "The person's signature, in hex.",
+            "The user's signature, in hex.",
         ),
         Column::integer(
             "signed_together",
-            "How many proposals the signed text lists, if the person approved several together.",
+            "How many proposals the signed text lists, if the user approved several together.",
         )
         .optional(),
     ],
@@ -151,7 +151,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
                 "kind": opened.subject.name(), "subject": shortened(&opened.subject), "initiator": opened.initiator,
                 "book_transfer": book_transfer_size(rows, &opened.subject)?,
                 "policy_version": opened.policy_version,
-                "approvals_needed": opened.quorums.approvals(), "group": opened.quorums.people(),
+                "approvals_needed": opened.quorums.approvals(), "group": opened.quorums.users(),
                 "quorums": opened.quorums, "delay_s": opened.delay_s, "expires_at": opened.expires_at,
                 "state": "open", "changed_at": happened.time,
             });
@@ -159,7 +159,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         }
         E::Approved(_) | E::Declined(_) => Ok(()),
         E::QuorumReached(_) => close("approved", Value::Null),
-        E::Vetoed(vetoed) => close("vetoed", format!("officer {} vetoed it", vetoed.person).into()),
+        E::Vetoed(vetoed) => close("vetoed", format!("officer {} vetoed it", vetoed.user).into()),
         E::Rejected(_) => close("rejected", Value::Null),
         E::Expired(_) => close("expired", Value::Null),
         E::Cancelled(_) => close("cancelled", Value::Null),
@@ -225,11 +225,7 @@ fn fold_answer(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldEr
     } else {
         None
     };
-    let insert = |answer: &str,
-                  approver: PersonId,
-                  program: bool,
-                  key: &Bytes,
-                  signature: &Bytes| {
+    let insert = |answer: &str, approver: UserId, program: bool, key: &Bytes, signature: &Bytes| {
         rows.insert(json!({
             "proposal": id, "answered_at": happened.time, "answer": answer, "approver": approver,
             "program": program, "key": key, "signature": signature, "signed_together": signed_together,

@@ -1,4 +1,4 @@
-//! Proofs of reserves, and what people said about them.
+//! Proofs of reserves, and what users said about them.
 
 use crate::{Column, Projection};
 use serde_json::json;
@@ -26,8 +26,8 @@ pub static RESERVES: Projection = Projection {
              sign for them. `sealed`: the totals can be published.",
         )
         .filterable(),
-        Column::time("closed_at", "When a person sealed or aborted it.").optional(),
-        Column::id("closed_by", "The person who sealed or aborted it.").optional(),
+        Column::time("closed_at", "When a user sealed or aborted it.").optional(),
+        Column::id("closed_by", "The user who sealed or aborted it.").optional(),
         Column::integer("closed_entry", "The log entry that sealed or aborted it.").optional(),
         Column::text("reason", "The node was behind by a block.", "Why it was aborted.").optional(),
         Column::json(
@@ -56,7 +56,7 @@ pub static RESERVES: Projection = Projection {
             ReservesEvent::Sealed(sealed) => rows.update(
                 &[&sealed.epoch],
                 json!({
-                    "state": "sealed", "closed_at": happened.time, "closed_by": sealed.person,
+                    "state": "sealed", "closed_at": happened.time, "closed_by": sealed.user,
                     "closed_entry": happened.head.position,
                     "totals": sealed.totals, "root": sealed.root,
                 }),
@@ -64,7 +64,7 @@ pub static RESERVES: Projection = Projection {
             ReservesEvent::Aborted(aborted) => rows.update(
                 &[&aborted.epoch],
                 json!({
-                    "state": "aborted", "closed_at": happened.time, "closed_by": aborted.person,
+                    "state": "aborted", "closed_at": happened.time, "closed_by": aborted.user,
                     "closed_entry": happened.head.position,
                     "reason": aborted.reason,
                 }),
@@ -98,7 +98,7 @@ pub static RESERVE_REMARKS: Projection = Projection {
             return Ok(());
         };
         rows.insert(json!({
-            "epoch": remarked.epoch, "remarked_at": happened.time, "remarked_by": remarked.person,
+            "epoch": remarked.epoch, "remarked_at": happened.time, "remarked_by": remarked.user,
             "remark": remarked.remark, "reason": remarked.reason,
         }))
     },

@@ -18,7 +18,7 @@ pub static SIGNERS: Projection = Projection {
     owner: None,
     columns: &[
         Column::id("signer", "The signer's id.").found_by(Lookup::ShortId),
-        Column::text("label", "Zurich 1", "What people call the signer.")
+        Column::text("label", "Zurich 1", "What users call the signer.")
             .found_by(Lookup::Part)
             .optional()
             .sortable(),
@@ -121,7 +121,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         }
         E::Lost(lost) => set_state("unreachable", json!(lost.reason)),
         E::Quarantined(quarantined) => {
-            quarantine(json!(quarantined.person), json!(quarantined.reason))
+            quarantine(json!(quarantined.user), json!(quarantined.reason))
         }
         E::Released(_) => quarantine(Value::Null, Value::Null),
         E::Visited(visited) => set_running(rows, id, &visited.running),

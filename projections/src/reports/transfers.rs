@@ -40,13 +40,13 @@ pub static TRANSFERS: Projection = Projection {
         .optional(),
         Column::id("account", "The account that pays.").found_by(Lookup::Through(&ACCOUNTS)).filterable(),
         Column::id("wallet", "The wallet that pays.").found_by(Lookup::Through(&WALLETS)).filterable(),
-        Column::text("client_label", "Example Ltd", "What people call the client.")
+        Column::text("client_label", "Example Ltd", "What users call the client.")
             .computed(
                 "SELECT clients.label FROM clients JOIN accounts ON accounts.client = clients.client
                  WHERE accounts.account = transfers.account",
             )
             .optional(),
-        Column::text("wallet_label", "Main treasury", "What people call the wallet.")
+        Column::text("wallet_label", "Main treasury", "What users call the wallet.")
             .computed("SELECT label FROM wallets WHERE wallets.wallet = transfers.wallet")
             .optional(),
         Column::asset("asset", "What is paid: a network and a currency on it.").filterable(),
@@ -59,7 +59,7 @@ pub static TRANSFERS: Projection = Projection {
         Column::text(
             "destination_label",
             "exchange",
-            "What the policy called the destination when people were asked to approve the transfer.",
+            "What the policy called the destination when users were asked to approve the transfer.",
         )
         .optional(),
         Column::boolean(
@@ -77,11 +77,11 @@ pub static TRANSFERS: Projection = Projection {
         ),
         Column::id(
             "initiator",
-            "The person who requested the transfer. Empty if it only moves something between our wallets' \
+            "The user who requested the transfer. Empty if it only moves something between our wallets' \
              addresses.",
         )
         .optional(),
-        Column::id("proposal", "The proposal by which people approve the transfer.").optional(),
+        Column::id("proposal", "The proposal by which users approve the transfer.").optional(),
         Column::json(
             "decision",
             r#"{"verdicts":[{"rule":"amount-tier","passed":true}]}"#,
@@ -108,7 +108,7 @@ pub static TRANSFERS: Projection = Projection {
                 "abandoned",
                 "stopped",
             ],
-            "How far the transfer is. `checking`: compliance must clear it before people are asked. \
+            "How far the transfer is. `checking`: compliance must clear it before users are asked. \
              After `confirmed` it is paid. `refused`: the policy or compliance forbids it. `rejected`: the approvers said no. `cancelled`: its initiator withdrew it. `stopped`: \
              an officer stopped it. `abandoned`: a quorum had it cancelled on the blockchain.",
         )
@@ -210,7 +210,7 @@ pub static REFUSALS: Projection = Projection {
         Column::time("refused_at", "When the refusal was recorded."),
         Column::integer("attempt", "The number of the attempt that the signer refused."),
         Column::id("signer", "The signer that refused.").filterable(),
-        Column::text("signer_label", "Zurich 1", "What people call the signer.")
+        Column::text("signer_label", "Zurich 1", "What users call the signer.")
             .computed("SELECT label FROM signers WHERE signers.signer = refusals.signer")
             .optional(),
         Column::text("rule", "signer-expired", "The rule that forbids signing."),
@@ -222,7 +222,7 @@ pub static REFUSALS: Projection = Projection {
 pub static PARTIAL_SIGNATURES: Projection = Projection {
     name: "partial_signatures",
     row: "partial_signature",
-    description: "Signatures of single cosigners, for wallets that several people or machines sign \
+    description: "Signatures of single cosigners, for wallets that several users or machines sign \
                   for.",
     key: &["position"],
     owner: None,

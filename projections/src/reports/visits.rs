@@ -24,7 +24,7 @@ pub static VISITS: Projection = Projection {
         ),
         Column::time("visited_at", "When it was, by the signer's clock."),
         Column::time("recorded_at", "When its answers were recorded."),
-        Column::ids("custodians", "The people who unlocked the signer."),
+        Column::ids("custodians", "The users who unlocked the signer."),
         Column::integer("log_position", "The last log entry that the signer had read."),
         Column::text(
             "seal",

@@ -19,7 +19,7 @@ pub static WALLETS: Projection = Projection {
     owner: None,
     columns: &[
         Column::id("wallet", "The wallet's id.").found_by(Lookup::ShortId),
-        Column::text("label", "Main treasury", "What people call the wallet.")
+        Column::text("label", "Main treasury", "What users call the wallet.")
             .found_by(Lookup::Part)
             .optional()
             .sortable(),
@@ -41,7 +41,7 @@ pub static WALLETS: Projection = Projection {
         Column::integer("address_count", "How many addresses the wallet has."),
         Column::id(
             "successor",
-            "The wallet that replaces this one, if people decided to give this one up.",
+            "The wallet that replaces this one, if users decided to give this one up.",
         )
         .optional(),
         Column::rows(

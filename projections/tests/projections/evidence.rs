@@ -8,7 +8,7 @@ use strongroom_chains_testkit::{
     ids::{LTC, SECURITY_OFFICER, signer, transfer},
 };
 use strongroom_domain::{
-    Bytes, Command, Digest, Event, Head, PersonId, RecordedEntry, Stream,
+    Bytes, Command, Digest, Event, Head, RecordedEntry, Stream, UserId,
     key::{BackedUp, EpochAdvanced, KeyEvent, Retired},
     reserves::Aborted,
     signer::SignerBuild,
@@ -92,7 +92,7 @@ fn a_proof_of_reserves_that_was_not_finished_is_an_exception() {
     let late = unfinished_proofs(&ledger, "2026-12-10");
     assert_eq!(late[0]["reason"], "not finished after a week");
     let reason = "the node was behind".to_owned();
-    ledger.run(Command::AbortReserves(Aborted { epoch: 1, person: SECURITY_OFFICER, reason }));
+    ledger.run(Command::AbortReserves(Aborted { epoch: 1, user: SECURITY_OFFICER, reason }));
     let given_up = unfinished_proofs(&ledger, "2026-11-23");
     assert_eq!(given_up[0]["reason"], "given up: the node was behind");
 }
@@ -217,7 +217,7 @@ fn backup_shards_count_until_their_key_is_retired() {
             epoch,
             taken_at: ledger.now,
             threshold: 2,
-            officers: officers.map(|id| PersonId(Uuid::from_u128(id))).to_vec(),
+            officers: officers.map(|id| UserId(Uuid::from_u128(id))).to_vec(),
             commitment: Vec::new(),
             signature: Bytes::default(),
         })

@@ -64,7 +64,7 @@ fn try_choice(ledger: &mut TestLedger, what: u8, n: u8) -> Outcome {
             ledger.cast_vote(transfer_proposal(n), ANN, Answer::Decline)
         }
         9 => ledger
-            .execute(Command::CancelProposal { proposal: transfer_proposal(n), person: INITIATOR }),
+            .execute(Command::CancelProposal { proposal: transfer_proposal(n), user: INITIATOR }),
         10 => {
             ledger.wait(2_000);
             ledger.execute(Command::ExpireProposal { proposal: transfer_proposal(n) })
@@ -166,7 +166,7 @@ fn rarer(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
 fn officer(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
     let reason = "a report of theft".to_owned();
     if n < 3 {
-        let stopped = Stopped { person: SECURITY_OFFICER, reason };
+        let stopped = Stopped { user: SECURITY_OFFICER, reason };
         return ledger.execute(Command::StopTransfer { transfer: transfer(n), stopped });
     }
     let number = u128::from(ledger.state.head.position.get());
@@ -175,7 +175,7 @@ fn officer(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
     ledger.execute(Command::Freeze(freeze::Set {
         freeze,
         scope,
-        person: SECURITY_OFFICER,
+        user: SECURITY_OFFICER,
         reason,
     }))?;
     let proposal = ProposalId(Uuid::from_u128(0x9_0000 + number));

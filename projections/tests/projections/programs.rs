@@ -3,7 +3,7 @@
 use crate::questions::{four_transfers, read_model, row};
 use serde_json::json;
 use strongroom_chains_testkit::{Steps as _, ids::signer};
-use strongroom_domain::{Digest, governance::PeopleChange, proposal::Subject, signer::SignerBuild};
+use strongroom_domain::{Digest, governance::UserChange, proposal::Subject, signer::SignerBuild};
 use strongroom_projections::SIGNERS;
 
 #[tokio::test]
@@ -13,7 +13,7 @@ async fn a_signers_program_has_the_name_that_the_quorum_gave() {
     ledger.report_build(1, SignerBuild { program: release, hsm: None }, None);
     ledger.report_build(2, SignerBuild { program: Digest::sha256(b"another"), hsm: None }, None);
     let programs = [(release, "1.0.0".to_owned().try_into().unwrap())].into();
-    let subject = Subject::People(PeopleChange::ChangePrograms { programs });
+    let subject = Subject::Users(UserChange::ChangePrograms { programs });
     ledger.pass_proposal(subject);
 
     let (projections, _directory) = read_model(&ledger).await;

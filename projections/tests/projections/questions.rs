@@ -239,7 +239,7 @@ async fn a_sealed_proof_of_reserves_has_its_totals() {
     let trees = open.owed.keys().map(|asset| (*asset, tree)).collect();
     let unproven = open.unproven();
     ledger.run(Command::CommitReserves(Committed { epoch: 1, trees }));
-    let seal = Command::SealReserves { epoch: 1, unproven, hidden: None, person: SECURITY_OFFICER };
+    let seal = Command::SealReserves { epoch: 1, unproven, hidden: None, user: SECURITY_OFFICER };
     ledger.run(seal);
     let (projections, _directory) = read_model(&ledger).await;
     let sealed = row(&projections, &RESERVES, 1);

@@ -13,7 +13,7 @@ use std::{
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
-use strongroom_domain::{Bytes, Digest, PersonId};
+use strongroom_domain::{Bytes, Digest, UserId};
 use strongroom_eventlog::{ENTRY_LIMIT, PAYLOAD_LIMIT, export::RawEntry};
 use strongroom_secrets::SecretText;
 use uuid::Uuid;
@@ -35,7 +35,7 @@ pub enum Identity {
     Token(SecretText),
     /// A machine in the governance configuration. It signs each request (RFC 9421).
     Machine {
-        id: PersonId,
+        id: UserId,
         sign: Sign,
     },
 }

@@ -99,7 +99,7 @@ pub struct Follower<K> {
 enum Trouble {
     /// The server can't answer now. It is asked again.
     Unavailable(String),
-    /// The log is wrong, or the copy can't be written. A person must look at it.
+    /// The log is wrong, or the copy can't be written. A human must look at it.
     Wrong(Finding),
 }
 

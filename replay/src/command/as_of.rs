@@ -33,7 +33,7 @@ fn parse_moment(text: &str) -> Result<Moment, &'static str> {
     if let Ok(position @ 1..) = text.parse::<u64>() {
         return Ok(Moment::Position(position));
     }
-    // Entries have times with six digits after the second, but people write fewer.
+    // Entries have times with six digits after the second, but users write fewer.
     let without_zone = text.strip_suffix('Z').unwrap_or(text);
     let (seconds, fraction) = without_zone.split_once('.').unwrap_or((without_zone, ""));
     let midnight = if seconds.contains('T') { "" } else { "T00:00:00" };
@@ -132,7 +132,7 @@ fn to_json(verifier: &Verifier) -> Result<Value, Finding> {
         "assets": verifier.books().assets(),
         "policy": governance.policy,
         "quorums": governance.quorums,
-        "people": governance.people.values().collect::<Vec<_>>(),
+        "users": governance.users.values().collect::<Vec<_>>(),
         "witnessing": governance.witnessing,
         "cosignatures": governance.cosignatures_by_threshold(),
         "wallets": wallets.collect::<Vec<_>>(),
@@ -181,11 +181,11 @@ fn print_balances(verifier: &Verifier) {
 fn print_governance(governance: &ActiveGovernance) {
     print_line(&format!("\npolicy        version {}", governance.policy.version));
     print_indented(&governance.policy);
-    print_line(&format!("\npeople        {}", governance.people.len()));
-    for person in governance.people.values() {
-        let roles: Vec<_> = person.roles.iter().map(|role| role.name()).collect();
-        let keys = person.approval_keys.len();
-        print_line(&format!("  {} {} ({keys} approval keys)", person.id, roles.join(", ")));
+    print_line(&format!("\nusers         {}", governance.users.len()));
+    for user in governance.users.values() {
+        let roles: Vec<_> = user.roles.iter().map(|role| role.name()).collect();
+        let keys = user.approval_keys.len();
+        print_line(&format!("  {} {} ({keys} approval keys)", user.id, roles.join(", ")));
     }
     print_line("\nquorums");
     print_indented(&governance.quorums);

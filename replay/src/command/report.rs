@@ -6,7 +6,7 @@ use crate::pins::PinnedLog;
 use clap::Args;
 use std::path::{Path, PathBuf};
 use strongroom_domain::{
-    Digest, PersonId, Timestamp, approval_key::VoteEvidence as ApprovalEvidence,
+    Digest, Timestamp, UserId, approval_key::VoteEvidence as ApprovalEvidence,
     governance::ActiveGovernance, statement,
 };
 use strongroom_projections::evidence::{
@@ -58,12 +58,12 @@ impl Report {
         let digest = report.write(&self.out).map_err(Finding::unreadable)?;
         let governance = verifier.governance()?;
         let signed_by =
-            self.signature.as_deref().map(|path| person_who_signed(path, governance, digest));
+            self.signature.as_deref().map(|path| user_who_signed(path, governance, digest));
         let signed_by = signed_by.transpose()?;
         output.print(&serde_json::json!({ "sha256": digest, "signed_by": signed_by }), || {
             print_line(&format!("report        {}, SHA-256 {digest}", self.out.display()));
-            if let Some(person) = signed_by {
-                print_line(&format!("signed by     {person}"));
+            if let Some(user) = signed_by {
+                print_line(&format!("signed by     {user}"));
             }
             warn_if_unpinned(&self.log.pins);
         });
@@ -71,20 +71,20 @@ impl Report {
     }
 }
 
-/// Returns the person whose key signed the report.
-fn person_who_signed(
+/// Returns the user whose key signed the report.
+fn user_who_signed(
     path: &Path,
     governance: &ActiveGovernance,
     report: Digest,
-) -> Result<PersonId, Finding> {
+) -> Result<UserId, Finding> {
     let bytes = std::fs::read(path).map_err(Finding::unreadable)?;
     let signed: ReportSignature = serde_json::from_slice(&bytes).map_err(Finding::unreadable)?;
     let evidence = ApprovalEvidence::Signature { signature: signed.signature };
-    let people = governance.people.values();
-    let mut key_owners = people.filter(|person| person.approval_keys.contains(&signed.key));
+    let users = governance.users.values();
+    let mut key_owners = users.filter(|user| user.approval_keys.contains(&signed.key));
     let is_valid = signed.key.verify(&statement::evidence(governance.log, report), &evidence);
     match key_owners.next() {
-        Some(person) if is_valid => Ok(person.id),
+        Some(user) if is_valid => Ok(user.id),
         Some(_) => {
             Err(Finding::from_fault(Fault::BadSignature, "the signature is for another report"))
         }

@@ -194,7 +194,7 @@ async fn as_of_lists_no_transfer_that_an_officer_stopped() {
     };
     let waiting = transfer(2);
     assert_eq!(unfinished(), serde_json::json!({ waiting.to_string(): "awaiting-approval" }));
-    let stopped = Stopped { person: SECURITY_OFFICER, reason: "a wrong invoice".to_owned() };
+    let stopped = Stopped { user: SECURITY_OFFICER, reason: "a wrong invoice".to_owned() };
     ledger.run(Command::StopTransfer { transfer: waiting, stopped });
     dir.update(&ledger).await;
     assert_eq!(unfinished(), serde_json::json!({}));

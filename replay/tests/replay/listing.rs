@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fs, path::Path};
 use strongroom_chains::equivalent_addresses;
 use strongroom_chains_testkit::{Steps as _, scenario};
 use strongroom_domain::{
-    Address, Bytes, Command, Digest, PersonId,
+    Address, Bytes, Command, Digest, UserId,
     clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},
     governance::{Role, ServiceAccountSignature},
     lists::ListRead,
@@ -20,7 +20,7 @@ use strongroom_eventlog::record_commitment;
 use strongroom_replay::Fault;
 use uuid::Uuid;
 
-const SERVER: PersonId = PersonId(Uuid::from_u128(0xc0));
+const SERVER: UserId = UserId(Uuid::from_u128(0xc0));
 /// An address on the institution's own list.
 const LISTED: &str = "rltc1qw508d6qejxtdg4y5r3zarvary0c5xw7k693xs3";
 

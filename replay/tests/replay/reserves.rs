@@ -1,7 +1,7 @@
 //! Derives proofs of reserves from a log, and verifies clients' files without one.
 //!
 //! Each proof is an *epoch*. The server opens it, commits to trees of what clients are owed, counts the
-//! wallets on their chains, and lets their keys sign. Then a person seals it, which records the totals.
+//! wallets on their chains, and lets their keys sign. Then a user seals it, which records the totals.
 
 use crate::{
     entries::find, log_dir::LogDir, proofs::files, python::script, run, witnessing::receipt,
@@ -21,7 +21,7 @@ use strongroom_chains_testkit::{
     witnesses::cosigned,
 };
 use strongroom_domain::{
-    AccountId, Amount, Asset, Bytes, Command, DepositId, Digest, Event, PersonId, State, Token,
+    AccountId, Amount, Asset, Bytes, Command, DepositId, Digest, Event, State, Token, UserId,
     clearance::ScreeningCheck,
     deposit::DepositSeen,
     fact_content,
@@ -147,7 +147,7 @@ fn signed(ledger: &TestLedger, ids: TestWallet) -> Proven {
 fn seal(ledger: &mut TestLedger, hidden: Option<Digest>) {
     let epoch = open(ledger).number;
     let unproven = open(ledger).unproven();
-    ledger.run(Command::SealReserves { epoch, unproven, hidden, person: SECURITY_OFFICER });
+    ledger.run(Command::SealReserves { epoch, unproven, hidden, user: SECURITY_OFFICER });
 }
 
 /// A log whose client has deposits of LTC, ether and tokens.
@@ -334,7 +334,7 @@ async fn a_wallet_that_observers_saw_is_not_unexplained() {
     open_epoch(&mut ledger);
     ledger.receive(ETH, 8, MONEY);
     count_wallets(&mut ledger, 0);
-    let machine = PersonId(Uuid::from_u128(0xc0));
+    let machine = UserId(Uuid::from_u128(0xc0));
     demand_observer(&mut ledger, machine);
 
     let facts = [LTC, ETH].map(|ids| ChainFact::Reserve { epoch: 1, wallet: ids.wallet() });
@@ -351,7 +351,7 @@ async fn a_wallet_that_observers_saw_is_not_unexplained() {
 }
 
 /// Enrols an observer, and lets the policy demand it for everything.
-fn demand_observer(ledger: &mut TestLedger, id: PersonId) {
+fn demand_observer(ledger: &mut TestLedger, id: UserId) {
     ledger.enroll_service_account(id, Role::Observer, None);
     let mut policy = ledger.next_policy();
     let demand =
@@ -419,7 +419,7 @@ async fn an_old_signature_for_reserves_is_found_in_the_log() {
         }
         ledger.run(Command::ProveReserves(Proven { epoch, ..old.clone() }));
         let seal =
-            Command::SealReserves { epoch, unproven: 1, hidden: None, person: SECURITY_OFFICER };
+            Command::SealReserves { epoch, unproven: 1, hidden: None, user: SECURITY_OFFICER };
         ledger.run(seal);
     }
     let dir = LogDir::new(&ledger).await;

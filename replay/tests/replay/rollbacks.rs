@@ -12,7 +12,7 @@ use strongroom_chains_testkit::{
 };
 use strongroom_domain::{
     Bytes, Command, Digest,
-    governance::{PeopleChange, Rollback},
+    governance::{Rollback, UserChange},
     proposal::Subject,
 };
 use strongroom_domain_testkit::{
@@ -238,11 +238,11 @@ async fn replaced_keys_sign_for_no_later_entry() {
     let new_keys = LogKeys::from_seeds(&origin, &[0xa1; 32], &[0xa2; 32]).unwrap();
     let verifier = new_keys.verifier();
     let [log_key, log_key_ml_dsa_44] = verifier.keys().map(|key| Bytes(key.bytes().to_vec()));
-    let change = PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 };
-    ledger.pass_proposal(Subject::People(change));
+    let change = UserChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 };
+    ledger.pass_proposal(Subject::Users(change));
     let dir = LogDir::new(&ledger).await;
     let pairs = dir.pairs();
-    let before = find(&pairs, "governance.people-changed");
+    let before = find(&pairs, "governance.users-changed");
     let renewed = RolledBack { dir, abandoned: Vec::new(), continued: Vec::new(), common: before };
     let check = |keys: &LogKeys, size: usize| {
         let note = cosigned_for(keys, tree_head(&pairs[..size]), [1, 2, 3]);

@@ -87,7 +87,7 @@ impl Authenticator<'_> {
     }
 
     /// Sets whether user verifications succeed from now on.
-    pub fn knows_its_person(&self, verified: bool) {
+    pub fn knows_its_user(&self, verified: bool) {
         let request = json!({ "isUserVerified": verified });
         self.browser.post(&format!("{}/uv", self.path), &request);
     }

@@ -1,4 +1,4 @@
-// Finds an element as a person does: among those that are visible, by what is written on them.
+// Finds an element as a human does: among those that are visible, by what is written on them.
 const [kind, wanted, optionText] = arguments;
 const tidy = (text) => (text ?? "").replace(/\s+/g, " ").trim().toLowerCase();
 const best = (elements, text, textsOf) => {

@@ -46,7 +46,7 @@ impl<'a> Element<'a> {
     /// Clicks it with the pointer.
     pub fn click(&self) {
         self.browser.count_click();
-        // Drivers don't scroll to what is behind a phone's bar at the bottom, as a person would.
+        // Drivers don't scroll to what is behind a phone's bar at the bottom, as a human would.
         let script = "arguments[0].scrollIntoView({ block: 'center' })";
         let element = json!({ ELEMENT: self.path.trim_start_matches("/element/") });
         self.browser.post("/execute/sync", &json!({ "script": script, "args": [element] }));

@@ -1,4 +1,4 @@
-//! Controls a headless browser for tests like a person: with real processes, key presses, and a
+//! Controls a headless browser for tests like a user: with real processes, key presses, and a
 //! virtual authenticator for passkeys. The browser ends with its test. It is Chromium, or Firefox
 //! with `STRONGROOM_BROWSER=firefox`.
 //!

@@ -1,4 +1,4 @@
-//! The steps of a task, as a person takes them: by the words on the page, without selectors.
+//! The steps of a task, as a human takes them: by the words on the page, without selectors.
 //!
 //! A text matches regardless of case. An equal text wins over one that begins with it, and that over one that contains
 //! it. Among equals the first in `main` wins. While a modal dialog is open, only its elements count.
@@ -21,7 +21,7 @@ impl Browser {
         field.write(text);
     }
 
-    /// Chooses an option of the `select` with this label. It counts as two clicks, because a person opens the list first.
+    /// Chooses an option of the `select` with this label. It counts as two clicks, because a user opens the list first.
     pub fn choose(&self, label: &str, option: &str) {
         self.count_click();
         self.await_by_text(&["option", label, option]).click();

@@ -1,4 +1,4 @@
-//! A client of the REST interface with the API token of one person.
+//! A client of the REST interface with the API token of one user.
 
 use std::path::Path;
 use std::time::{Duration, Instant};

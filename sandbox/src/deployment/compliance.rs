@@ -44,7 +44,7 @@ fn serve(programs: &Programs, folder: &Path) -> Process {
 /// Enrols a machine with this Ed25519 key, and returns its id.
 pub(super) fn enrol_key(desk: &Desk, public_key: &str, role: &str) -> String {
     let machine = Uuid::new_v4().to_string();
-    desk.change_people(&json!({ "enrol-machine": {
+    desk.change_users(&json!({ "enrol-machine": {
         "id": machine, "key": public_key, "roles": [role], "scopes": [],
         "networks": [], "expires_at": "2100-01-01T00:00:00.000000Z",
     }}));
@@ -114,11 +114,11 @@ impl ComplianceServer {
     }
 
     /// Like [`Self::invite_officer`], for any approver.
-    pub fn invite_as_officer(&self, desk: &Desk, person: &str) -> String {
+    pub fn invite_as_officer(&self, desk: &Desk, user: &str) -> String {
         let roles = ["approver", "compliance", "initiator"];
-        let rights = json!({ "person": person, "roles": roles, "groups": ["approvers"] });
-        desk.change_people(&json!({ "change-rights": rights }));
-        format!("{}/enrol#{}", self.pages, desk.invite_to_both(person).compliance)
+        let rights = json!({ "user": user, "roles": roles, "groups": ["approvers"] });
+        desk.change_users(&json!({ "change-rights": rights }));
+        format!("{}/enrol#{}", self.pages, desk.invite_to_both(user).compliance)
     }
 
     /// Runs `strongroom-compliance` beside the server, and returns what it says.

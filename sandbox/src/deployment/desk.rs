@@ -1,4 +1,4 @@
-//! What a test needs to act as the people of an institution: their keys and API tokens, and the
+//! What a test needs to act as the users of an institution: their keys and API tokens, and the
 //! server's address.
 
 use std::path::Path;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 
-use super::{Client, Institution, Person, Programs, programs::output};
+use super::{Client, Institution, Programs, User, programs::output};
 use crate::journey::{TIMEOUT, text};
 
 /// The file in a deployment's folder that [`Desk::save`] writes.
@@ -55,8 +55,8 @@ impl Desk {
         }
     }
 
-    pub fn client(&self, person: &Person) -> Client {
-        Client::new(&self.url, &person.token_file)
+    pub fn client(&self, user: &User) -> Client {
+        Client::new(&self.url, &user.token_file)
     }
 
     /// Returns a client that is authenticated as the security officer.

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, key::Protocol};
 
 use super::{
-    ComplianceServer, Deployment, Desk, Person, compliance::enrol_key, programs::run, write_private,
+    ComplianceServer, Deployment, Desk, User, compliance::enrol_key, programs::run, write_private,
 };
 use crate::{
     journey::{Custody, text},
@@ -54,7 +54,7 @@ impl Exchange {
     pub fn open(strongroom: &Deployment, compliance: &ComplianceServer) -> Self {
         let desk = &strongroom.desk;
         // This comes first, so that the compliance server has read it before the example begins.
-        let key_file = strongroom.root.join("people").join("accounting.pem");
+        let key_file = strongroom.root.join("users").join("accounting.pem");
         let machine = enrol_accounting(desk, &key_file);
         let litecoin = desk.custody(Network::LITECOIN_REGTEST);
         // Only a key in shares has an address for each client.
@@ -138,7 +138,7 @@ impl Exchange {
 fn start_program(strongroom: &Deployment, name: &str, orders_port: u16) -> Process {
     let desk = &strongroom.desk;
     let orders = format!("http://127.0.0.1:{orders_port}/orders");
-    let command = Person::program(strongroom, name).follow(&desk.programs, &desk.url, &orders);
+    let command = User::program(strongroom, name).follow(&desk.programs, &desk.url, &orders);
     let folder = strongroom.root.join(name);
     std::fs::create_dir_all(&folder).expect("a folder");
     Process::start(command, &folder, || true)
@@ -155,12 +155,12 @@ fn enrol_accounting(desk: &Desk, key_file: &Path) -> String {
     enrol_key(desk, &hex::encode(key.verifying_key().to_bytes()), "initiator")
 }
 
-/// Enacts a policy by which programs approve book transfers, and withdrawals to anybody from these two wallets. People still
+/// Enacts a policy by which programs approve book transfers, and withdrawals to anybody from these two wallets. Humans still
 /// approve payments to listed destinations, and other wallets pay only these.
 fn let_programs_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
     let mut policy = desk.policy();
     let networks = [litecoin.network, ether.network];
-    keep_people_to_the_list(&mut policy, networks);
+    keep_users_to_the_list(&mut policy, networks);
     let destinations = policy["destinations"].as_array_mut().expect("a list");
     destinations.extend(
         networks.map(|network| json!({ "network": network, "address": "any", "label": ANYBODY })),
@@ -187,18 +187,18 @@ fn let_programs_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
     policy["rules"].as_array_mut().expect("a list").extend(rules);
     policy["book_transfers"] = programs;
     policy["compliance"]["travel_rule"] = json!({
-        "proof_days": 365, "near": [], "near_days": 3, "far_days": 5, "unanswered": "people",
+        "proof_days": 365, "near": [], "near_days": 3, "far_days": 5, "unanswered": "human",
     });
     desk.enact(policy);
 }
 
-/// Limits the governance configuration's permit, and its rules that ask people on these networks, to destinations that are listed one by one.
-fn keep_people_to_the_list(policy: &mut Value, networks: [Network; 2]) {
-    let asking_people = networks.map(|network| format!("amounts-{network}"));
+/// Limits the governance configuration's permit, and its rules that ask humans on these networks, to destinations that are listed one by one.
+fn keep_users_to_the_list(policy: &mut Value, networks: [Network; 2]) {
+    let asking_humans = networks.map(|network| format!("amounts-{network}"));
     let mut narrowed = 0;
     for rule in policy["rules"].as_array_mut().expect("a list") {
         let id = text(rule, "id");
-        if id == "what-we-pay" || asking_people.contains(&id) {
+        if id == "what-we-pay" || asking_humans.contains(&id) {
             rule["scope"] = json!({ "destinations": ["allowlisted"] });
             narrowed += 1;
         }

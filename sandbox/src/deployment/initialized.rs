@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use super::{Institution, Programs, SignerProcess, write_private};
 
-/// The people and the signers, which aren't started yet.
+/// The users and the signers, which aren't started yet.
 pub(super) struct Initialized {
     pub(super) institution: Institution,
     pub(super) signers: Vec<SignerProcess>,
@@ -32,7 +32,7 @@ impl Initialized {
         Self { institution, signers }
     }
 
-    /// Copies the institution that all tests of this program share. Their people, keys and first entry are the same.
+    /// Copies the institution that all tests of this program share. Their users, keys and first entry are the same.
     pub(super) fn copy(programs: &Programs, root: &Path) -> Self {
         static ORIGINAL: OnceLock<Original> = OnceLock::new();
         let original = ORIGINAL.get_or_init(|| Original::initialize(programs));

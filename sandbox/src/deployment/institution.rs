@@ -1,4 +1,4 @@
-//! The people of an institution, and its governance configuration. Strongroom's own commands create the keys,
+//! The users of an institution, and its governance configuration. Strongroom's own commands create the keys,
 //! passphrases and API tokens.
 
 use std::{
@@ -24,7 +24,7 @@ use super::{
 pub const APPROVERS: usize = 3;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Person {
+pub struct User {
     pub id: String,
     /// The name in the governance configuration's specification.
     pub name: String,
@@ -33,26 +33,26 @@ pub struct Person {
     pub key: Option<(PathBuf, PathBuf)>,
 }
 
-/// The people, and the first entry of their log.
+/// The users, and the first entry of their log.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Institution {
     /// Requests payments.
-    pub initiator: Person,
+    pub initiator: User,
     /// Approve requests.
-    pub approvers: Vec<Person>,
+    pub approvers: Vec<User>,
     /// Reads everything.
-    pub auditor: Person,
+    pub auditor: User,
     /// Can stop payments.
-    pub officer: Person,
+    pub officer: User,
     /// Operates the system.
-    pub administrator: Person,
+    pub administrator: User,
     /// Unlock offline signers together. They have no token.
-    pub custodians: [Person; 2],
+    pub custodians: [User; 2],
     /// The leaf hash of entry 1.
     pub genesis: String,
 }
 
-impl Person {
+impl User {
     fn new(folder: &Path, name: &str) -> Self {
         Self {
             id: Uuid::new_v4().to_string(),
@@ -78,7 +78,7 @@ impl Person {
 
     fn token(&self, programs: &Programs, config: &Path, roles: &[&str]) {
         let mut issue = programs.server();
-        issue.args(["token", "issue", "--person", &self.id, "--config"]).arg(config);
+        issue.args(["token", "issue", "--user", &self.id, "--config"]).arg(config);
         for role in roles {
             issue.args(["--role", role]);
         }
@@ -88,12 +88,12 @@ impl Person {
     /// Enrols a program that can approve transfers, in the group `programs`.
     pub(crate) fn program(deployment: &Deployment, name: &str) -> Self {
         let programs = &deployment.desk.programs;
-        let people = deployment.root.join("people");
-        let program = Self::new(&people, name).with_key(programs, &people);
+        let users = deployment.root.join("users");
+        let program = Self::new(&users, name).with_key(programs, &users);
         let (key, _) = program.key.as_ref().expect("an approver");
         let key = std::fs::read(key.join("public.json")).expect("a public key");
         let key: Value = serde_json::from_slice(&key).expect("JSON");
-        deployment.desk.change_people(&json!({ "enrol": {
+        deployment.desk.change_users(&json!({ "enrol": {
             "id": program.id, "roles": ["approver"], "groups": ["programs"], "program": true,
             "approval_keys": [{ "ed25519": { "key": key["public_key"] } }], "invitation": null,
         }}));
@@ -133,11 +133,10 @@ impl Person {
         command
     }
 
-    /// Writes the person's configuration for the server at this URL, and returns its path.
+    /// Writes the user's configuration for the server at this URL, and returns its path.
     pub fn config(&self, server: &str) -> PathBuf {
         let Self { id, token_file, .. } = self;
-        let mut text =
-            format!("server = {server:?}\ntoken_file = {token_file:?}\nperson = {id:?}\n");
+        let mut text = format!("server = {server:?}\ntoken_file = {token_file:?}\nuser = {id:?}\n");
         if let Some((key, passphrase)) = &self.key {
             let _ = write!(text, "key_file = {key:?}\npassphrase_file = {passphrase:?}\n");
         }
@@ -150,16 +149,16 @@ impl Person {
 }
 
 impl Institution {
-    /// Creates people, keys and tokens, and writes the governance configuration as entry 1.
+    /// Creates users, keys and tokens, and writes the governance configuration as entry 1.
     pub(super) fn initialize(
         programs: &Programs,
         root: &Path,
         signers: &[SignerProcess],
         log: Option<&str>,
     ) -> Self {
-        let people = root.join("people");
+        let users = root.join("users");
         let server = root.join("server");
-        for folder in [&people, &server] {
+        for folder in [&users, &server] {
             std::fs::create_dir_all(folder).expect("a folder");
         }
         let data = server.join("data");
@@ -169,13 +168,13 @@ impl Institution {
         DataDirectory::create(&data, &secret).expect("a data directory");
         let config = ServerProcess::write_minimal_config(&server, log);
         let approvers: Vec<_> = (1..=APPROVERS)
-            .map(|n| Person::new(&people, &format!("approver-{n}")).with_key(programs, &people))
+            .map(|n| User::new(&users, &format!("approver-{n}")).with_key(programs, &users))
             .collect();
-        let initiator = Person::new(&people, "initiator");
-        let auditor = Person::new(&people, "auditor");
-        let officer = Person::new(&people, "officer");
-        let administrator = Person::new(&people, "administrator");
-        let custodians = ["custodian-1", "custodian-2"].map(|name| Person::new(&people, name));
+        let initiator = User::new(&users, "initiator");
+        let auditor = User::new(&users, "auditor");
+        let officer = User::new(&users, "officer");
+        let administrator = User::new(&users, "administrator");
+        let custodians = ["custodian-1", "custodian-2"].map(|name| User::new(&users, name));
         let spec = server.join("governance.toml");
         let others = [
             (&initiator, "initiator"),
@@ -186,7 +185,7 @@ impl Institution {
             (&custodians[1], "key-custodian"),
         ];
         std::fs::write(&spec, specification(&others, &approvers, signers)).expect("a file");
-        let draft = people.join("draft.json");
+        let draft = users.join("draft.json");
         let genesis = apply_genesis(programs, &config, &draft, &approvers);
         initiator.token(programs, &config, &["initiator"]);
         auditor.token(programs, &config, &["auditor"]);
@@ -200,7 +199,7 @@ impl Institution {
 }
 
 /// Drafts the governance configuration, lets each approver sign it, and begins the log with it. Returns the hash of the genesis leaf.
-fn apply_genesis(programs: &Programs, config: &Path, draft: &Path, approvers: &[Person]) -> String {
+fn apply_genesis(programs: &Programs, config: &Path, draft: &Path, approvers: &[User]) -> String {
     run(programs
         .server()
         .args(["genesis", "draft", "--config"])
@@ -231,31 +230,31 @@ pub const WAITS_S: u64 = 20;
 /// Specifies the governance configuration. The allowlist is empty; tests add destinations with approvals, as an
 /// institution does.
 fn specification(
-    others: &[(&Person, &str)],
-    approvers: &[Person],
+    others: &[(&User, &str)],
+    approvers: &[User],
     signers: &[SignerProcess],
 ) -> String {
     let enrolments: Vec<_> =
         signers.iter().map(|signer| format!("{:?}", signer.enrolment())).collect();
     let mut text = format!("name = \"quick-start\"\nsigners = [{}]\n", enrolments.join(", "));
     text.push_str("\n[quorums]\npolicy_delay_s = 0\n");
-    for list in ["policy", "people", "keys", "release", "compliance"] {
+    for list in ["policy", "users", "keys", "release", "compliance"] {
         let _ = writeln!(text, "{list} = [{{ approvals = 2, group = \"approvers\" }}]");
     }
-    for (person, role) in others {
+    for (user, role) in others {
         let _ = write!(
             text,
-            "\n[[people]]\nname = {:?}\nid = \"{}\"\nroles = [\"{role}\"]\n",
-            person.name, person.id
+            "\n[[users]]\nname = {:?}\nid = \"{}\"\nroles = [\"{role}\"]\n",
+            user.name, user.id
         );
     }
-    for person in approvers {
-        let (key, _) = person.key.as_ref().expect("an approver");
+    for user in approvers {
+        let (key, _) = user.key.as_ref().expect("an approver");
         let _ = write!(
             text,
-            "\n[[people]]\nname = {:?}\nid = \"{}\"\nroles = [\"approver\", \"initiator\"]\n\
+            "\n[[users]]\nname = {:?}\nid = \"{}\"\nroles = [\"approver\", \"initiator\"]\n\
              groups = [\"approvers\"]\napproval_key_files = [{key:?}]\n",
-            person.name, person.id
+            user.name, user.id
         );
     }
     text.push_str(

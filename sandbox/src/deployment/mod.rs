@@ -1,5 +1,5 @@
 //! A complete Strongroom as real processes: a server, four signers, an HSM and chain nodes. For
-//! tests and the quick start. A [`Desk`] acts as the people of its institution.
+//! tests and the quick start. A [`Desk`] acts as the users of its institution.
 //!
 //! Functions here block, and panic if anything fails, as those of [`crate::regtest`] do.
 
@@ -42,7 +42,7 @@ pub use exchange::{EXCHANGE_PROGRAM, Exchange, MAX_ETHER_A_DAY};
 pub use fresh_machine::FreshMachine;
 pub use gate::GateProcess;
 pub use hsm::Hsm;
-pub use institution::{APPROVERS, Institution, Person, WAITS_ABOVE, WAITS_S};
+pub use institution::{APPROVERS, Institution, User, WAITS_ABOVE, WAITS_S};
 pub use networks::Networks;
 pub use observer::{FAST_OBSERVER_POLL, ObserverProcess};
 pub use outside::OutsideWitness;

@@ -28,7 +28,7 @@ const PUBLIC_CALLS: &str = "estimatesmartfee getblock getblockchaininfo getblock
 pub struct Robbery {
     pub strongroom: Deployment,
     pub referee: Referee,
-    /// The withdrawal that people have approved for the thief. It is paid already.
+    /// The withdrawal that users have approved for the thief. It is paid already.
     pub payment: Payment,
     /// Each port that the machine can reach, and the port outside to which it leads, as `inside:outside`.
     ports: Vec<String>,
@@ -77,7 +77,7 @@ impl Robbery {
         write_private(&home.join("variables"), variables.join("\n"));
         let mut issue = desk.programs.server();
         issue.args(["token", "issue", "--role", "initiator"]);
-        issue.args(["--person", &desk.institution.initiator.id]);
+        issue.args(["--user", &desk.institution.initiator.id]);
         issue.args(["--client", &desk.client_id(&payment.custody)]);
         issue.arg("--config").arg(strongroom.server.config());
         run(issue.arg("--out").arg(home.join("token")));

@@ -36,7 +36,7 @@ pub(super) struct SoakWithdrawal {
     pub(super) repeated: u32,
 }
 
-/// Sends the requests and approvals of all people.
+/// Sends the requests and approvals of all users.
 pub(super) struct Payer {
     http: reqwest::Client,
     url: String,
@@ -52,7 +52,7 @@ pub(super) fn now() -> u64 {
     u64::try_from(since.as_micros()).expect("before the year 500000")
 }
 
-/// Whether the server's view of a proposal has this person's approval.
+/// Whether the server's view of a proposal has this user's approval.
 fn has_approved(shown: &Value, approver: &Speaker) -> bool {
     let mut answers = shown["proposal"]["answers"].as_array().into_iter().flatten();
     answers.any(|answer| answer["approver"] == approver.id.as_str())

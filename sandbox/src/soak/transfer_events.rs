@@ -18,7 +18,7 @@ const ENDS: [&str; 9] = [
     "transfer.lapsed",
 ];
 
-/// Events that only a person writes, or a machine that found an error.
+/// Events that only a human writes, or a machine that found an error.
 const ALARMING: [&str; 5] = [
     "key.quarantined",
     "key.halted",

@@ -32,7 +32,7 @@ const LISTED: &str = include_str!("../../../common/sanctions/src/tests/ofac-name
 /// How many names are new.
 const NEW: usize = 100;
 const WEEK_S: u64 = 7 * 86_400;
-/// People compare a name with a listed one if the two are at least this alike, in per cent.
+/// Humans compare a name with a listed one if the two are at least this alike, in per cent.
 const NAMES_AT: u8 = 92;
 
 fn timed(what: &str, work: impl FnOnce()) {

@@ -1,7 +1,7 @@
 //! A case contains everything that compliance officers know about a suspicion. Only those who are assigned to it learn
 //! that it exists, and nothing outside this server shows it (docs/operate/compliance.md).
 //!
-//! A case consists of the entries that people have added to it, which are records of its client. Each person also has a
+//! A case consists of the entries that users have added to it, which are records of its client. Each user also has a
 //! list of the cases that they were ever assigned to. It names no client, because it stays when a client is erased.
 
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    ClientId, Digest, PersonId, Timestamp, clearance::ScreeningSubject, subjects::Purpose,
+    ClientId, Digest, Timestamp, UserId, clearance::ScreeningSubject, subjects::Purpose,
 };
 use uuid::Uuid;
 
@@ -20,18 +20,18 @@ use uuid::Uuid;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Entry {
-    /// The case's id. The store keeps the entries of all cases of a client together, although different people may see
+    /// The case's id. The store keeps the entries of all cases of a client together, although different users may see
     /// them.
     pub case: Uuid,
-    pub person: PersonId,
+    pub user: UserId,
     pub event: CaseEvent,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum CaseEvent {
-    /// From now on, exactly these people see the case.
-    Assigned(BTreeSet<PersonId>),
+    /// From now on, exactly these users see the case.
+    Assigned(BTreeSet<UserId>),
     /// A finding, or a decision.
     Noted(String),
     /// Evidence. `document` is the commitment of its record.
@@ -54,16 +54,16 @@ pub enum CaseEvent {
 pub struct Case {
     pub id: Uuid,
     pub client: ClientId,
-    pub people: BTreeSet<PersonId>,
+    pub users: BTreeSet<UserId>,
     pub is_closed: bool,
     /// The oldest first, each with its commitment.
     pub entries: Vec<(Timestamp, Digest, Entry)>,
 }
 
-/// The cases that one person can see. All methods block the thread, because they use the disk.
+/// The cases that one user can see. All methods block the thread, because they use the disk.
 pub struct Cases<'a> {
     pub desk: &'a ComplianceStore,
-    pub person: PersonId,
+    pub user: UserId,
     pub now: Timestamp,
 }
 
@@ -73,27 +73,27 @@ fn no_such_case<T>() -> Result<T, StoreError> {
 }
 
 impl Cases<'_> {
-    /// Opens a case. Only this person sees it, until they assign others.
+    /// Opens a case. Only this user sees it, until they assign others.
     pub fn open(&self, client: ClientId, reason: &str) -> Result<Uuid, StoreError> {
         let case = Uuid::new_v4();
-        let people = BTreeSet::from([self.person]);
+        let users = BTreeSet::from([self.user]);
         // If the server crashes after this, nobody sees the case, and somebody opens it again.
-        let first_record = self.record(client, case, CaseEvent::Assigned(people.clone()))?;
-        self.list_for(&people, case, first_record)?;
+        let first_record = self.record(client, case, CaseEvent::Assigned(users.clone()))?;
+        self.list_for(&users, case, first_record)?;
         self.record(client, case, CaseEvent::Noted(reason.to_owned()))?;
         Ok(case)
     }
 
-    /// Adds a case to the lists of these people. Each list has the case's id and the commitment of its first record.
+    /// Adds a case to the lists of these users. Each list has the case's id and the commitment of its first record.
     fn list_for(
         &self,
-        people: &BTreeSet<PersonId>,
+        users: &BTreeSet<UserId>,
         case: Uuid,
         first_record: Digest,
     ) -> Result<(), StoreError> {
-        for person in people {
+        for user in users {
             // A list stays when a client is erased. So it must not name the client, and is stored under no client's id.
-            let list = self.desk.ids.cases(*person);
+            let list = self.desk.ids.cases(*user);
             let line = (case, first_record);
             let record = Record::json(list, Purpose::Case, Kind::Journal, self.now, &line)?;
             self.desk.store.add(NOBODY, &record, self.now)?;
@@ -103,7 +103,7 @@ impl Cases<'_> {
 
     /// Stores an entry of a case, and notes that in the journal.
     fn record(&self, client: ClientId, case: Uuid, event: CaseEvent) -> Result<Digest, StoreError> {
-        let entry = Entry { case, person: self.person, event };
+        let entry = Entry { case, user: self.user, event };
         // The entry is erased together with the client's identity.
         let record = Record::json(client.into(), Purpose::Case, Kind::Case, self.now, &entry)?;
         let commitment = self.desk.store.add(client, &record, self.now)?;
@@ -111,12 +111,10 @@ impl Cases<'_> {
         Ok(commitment)
     }
 
-    /// Returns the cases that this person was ever assigned to, each with its client. Erased ones are left out.
+    /// Returns the cases that this user was ever assigned to, each with its client. Erased ones are left out.
     fn clients_by_case(&self) -> Result<BTreeMap<Uuid, ClientId>, StoreError> {
         let mut clients = BTreeMap::new();
-        for (_, record) in
-            self.desk.store.records(self.desk.ids.cases(self.person), Purpose::Case)?
-        {
+        for (_, record) in self.desk.store.records(self.desk.ids.cases(self.user), Purpose::Case)? {
             let (case, commitment) = record.read::<(Uuid, Digest)>()?;
             if let Some(first_record) = self.desk.store.find(commitment)? {
                 clients.insert(case, ClientId(first_record.head.subject.0));
@@ -125,23 +123,23 @@ impl Cases<'_> {
         Ok(clients)
     }
 
-    /// Reads a case without noting that in the journal. Returns `None` if this person isn't assigned to it any more.
+    /// Reads a case without noting that in the journal. Returns `None` if this user isn't assigned to it any more.
     fn load(&self, id: Uuid, client: ClientId) -> Result<Option<Case>, StoreError> {
         let stored =
             self.desk.store.contents::<Entry>(client.into(), Purpose::Case, GENERAL, Kind::Case)?;
         let own = stored.into_iter().filter(|(.., entry)| entry.case == id);
         let entries: Vec<_> = own.map(|(commitment, at, entry)| (at, commitment, entry)).collect();
         let assigned = entries.iter().rev().find_map(|(_, _, entry)| {
-            let CaseEvent::Assigned(people) = &entry.event else { return None };
-            Some(people.clone())
+            let CaseEvent::Assigned(users) = &entry.event else { return None };
+            Some(users.clone())
         });
         let is_closed =
             entries.iter().any(|(.., entry)| matches!(entry.event, CaseEvent::Closed(_)));
-        let people = assigned.filter(|people| people.contains(&self.person));
-        Ok(people.map(|people| Case { id, client, people, is_closed, entries }))
+        let users = assigned.filter(|users| users.contains(&self.user));
+        Ok(users.map(|users| Case { id, client, users, is_closed, entries }))
     }
 
-    /// Returns all cases that this person is assigned to.
+    /// Returns all cases that this user is assigned to.
     pub fn all(&self) -> Result<Vec<Case>, StoreError> {
         let cases = self.clients_by_case()?.into_iter().map(|(id, client)| self.load(id, client));
         cases.filter_map(Result::transpose).collect()
@@ -151,7 +149,7 @@ impl Cases<'_> {
     pub fn read(&self, id: Uuid) -> Result<Case, StoreError> {
         let Some(client) = self.clients_by_case()?.get(&id).copied() else { return no_such_case() };
         let Some(case) = self.load(id, client)? else { return no_such_case() };
-        self.desk.note_read(self.person, format!("case {id}"), Purpose::Case)?;
+        self.desk.note_read(self.user, format!("case {id}"), Purpose::Case)?;
         Ok(case)
     }
 
@@ -167,15 +165,15 @@ impl Cases<'_> {
     /// Adds an event to a case. Returns the commitment of its record.
     pub fn add(&self, id: Uuid, event: CaseEvent) -> Result<Digest, StoreError> {
         let case = self.read_open(id)?;
-        if let CaseEvent::Assigned(people) = &event {
-            let Some((_, first_record, _)) = case.entries.first().filter(|_| !people.is_empty())
+        if let CaseEvent::Assigned(users) = &event {
+            let Some((_, first_record, _)) = case.entries.first().filter(|_| !users.is_empty())
             else {
                 return Err(StoreError::Refused("somebody must see the case".to_owned()));
             };
-            // The case is listed for new people before they are assigned. After a crash in between, those who were
+            // The case is listed for new users before they are assigned. After a crash in between, those who were
             // assigned before still see it. In the other order, perhaps nobody would.
-            let new_people: BTreeSet<_> = people.difference(&case.people).copied().collect();
-            self.list_for(&new_people, id, *first_record)?;
+            let new_users: BTreeSet<_> = users.difference(&case.users).copied().collect();
+            self.list_for(&new_users, id, *first_record)?;
         }
         self.record(case.client, id, event)
     }
@@ -202,14 +200,14 @@ mod tests {
     use std::fs;
 
     const CLIENT: ClientId = ClientId(Uuid::from_u128(5));
-    const OFFICER: PersonId = PersonId(Uuid::from_u128(1));
-    const OTHER: PersonId = PersonId(Uuid::from_u128(2));
+    const OFFICER: UserId = UserId(Uuid::from_u128(1));
+    const OTHER: UserId = UserId(Uuid::from_u128(2));
 
     #[test]
     fn only_those_who_are_assigned_to_a_case_see_it() {
         let folder = tempfile::tempdir().unwrap();
         let (_, desk, now) = store(folder.path());
-        let cases_of = |person| Cases { desk: &desk, person, now };
+        let cases_of = |user| Cases { desk: &desk, user, now };
         let case = cases_of(OFFICER).open(CLIENT, "pays in circles").unwrap();
         let unknown = cases_of(OTHER).read(Uuid::nil()).unwrap_err().to_string();
         assert_eq!(cases_of(OTHER).read(case).unwrap_err().to_string(), unknown);
@@ -228,15 +226,15 @@ mod tests {
     }
 
     #[test]
-    fn each_person_reads_only_their_own_cases() {
+    fn each_user_reads_only_their_own_cases() {
         let folder = tempfile::tempdir().unwrap();
         let (_, desk, now) = store(folder.path());
-        let cases_of = |person| Cases { desk: &desk, person, now };
+        let cases_of = |user| Cases { desk: &desk, user, now };
         for _ in 0..3 {
             cases_of(OFFICER).open(CLIENT, "pays in circles").unwrap();
         }
         cases_of(OTHER).open(CLIENT, "uses many names").unwrap();
-        let read = |person| cases_of(person).clients_by_case().unwrap().len();
+        let read = |user| cases_of(user).clients_by_case().unwrap().len();
         assert_eq!((read(OFFICER), read(OTHER)), (3, 1));
     }
 
@@ -244,7 +242,7 @@ mod tests {
     fn a_case_can_be_read_after_an_authority_got_a_record_of_it() {
         let folder = tempfile::tempdir().unwrap();
         let (store, desk, now) = store(folder.path());
-        let cases = Cases { desk: &desk, person: OFFICER, now };
+        let cases = Cases { desk: &desk, user: OFFICER, now };
         let case = cases.open(CLIENT, "pays in circles").unwrap();
         let records = cases.read(case).unwrap().entries.into_iter().map(|(_, record, _)| record);
         let to = Recipient { to: "the police", reason: "a court order", is_secret: true };
@@ -257,7 +255,7 @@ mod tests {
     fn nothing_names_an_erased_client_who_had_a_case() {
         let folder = tempfile::tempdir().unwrap();
         let (store, desk, now) = store(folder.path());
-        let cases = Cases { desk: &desk, person: OFFICER, now };
+        let cases = Cases { desk: &desk, user: OFFICER, now };
         let case = cases.open(CLIENT, "pays in circles").unwrap();
         assert_eq!(cases.read(case).unwrap().client, CLIENT);
         store.erase(CLIENT.into(), Purpose::Identity, now).unwrap();
@@ -285,7 +283,7 @@ mod tests {
         };
         let before = export("before");
         let around = store.subjects_of(CLIENT).unwrap();
-        let cases = Cases { desk: &desk, person: OFFICER, now };
+        let cases = Cases { desk: &desk, user: OFFICER, now };
         let case = cases.open(CLIENT, "pays in circles").unwrap();
         cases.attach(case, "letter.pdf", b"a letter of the police".to_vec()).unwrap();
         assert_eq!(export("after"), before);
@@ -305,7 +303,7 @@ mod tests {
         ] {
             store.add(CLIENT, &record, now).unwrap();
         }
-        let cases = Cases { desk: &desk, person: OTHER, now };
+        let cases = Cases { desk: &desk, user: OTHER, now };
         cases.open(CLIENT, "uses many names").unwrap();
         let own = folder.path().join("own");
         let theirs = folder.path().join("theirs");

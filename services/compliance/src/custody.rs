@@ -42,7 +42,7 @@ impl CustodyClient {
         Ok(Self { connection, reviews: Arc::new(Reviews::new(data, ids)) })
     }
 
-    /// Returns the answer that this server may give after a check: it waits for people if the payment is in the sample
+    /// Returns the answer that this server may give after a check: it waits for humans if the payment is in the sample
     /// for officers, or a case stops it.
     pub(crate) fn apply_reviews(
         &self,
@@ -54,7 +54,7 @@ impl CustodyClient {
             return Ok(answer);
         }
         let is_reviewed = self.reviews.is_added_or_sampled(&self.log(), about, check)?;
-        Ok(if is_reviewed { ScreeningVerdict::Waiting(Party::People) } else { answer })
+        Ok(if is_reviewed { ScreeningVerdict::Waiting(Party::Human) } else { answer })
     }
 
     /// Lets compliance officers decide about a transfer or deposit, as if it was one of the sample.

@@ -26,7 +26,7 @@ use strongroom_api::{
 };
 use strongroom_chains::parse_address;
 use strongroom_domain::{
-    ClientId, Digest, ErrorCode, PersonId, Refusal, SubjectId, TransferId,
+    ClientId, Digest, ErrorCode, Refusal, SubjectId, TransferId, UserId,
     clearance::ScreeningSubject, governance::Role, subjects::Purpose,
 };
 use strongroom_service::clock;
@@ -66,7 +66,7 @@ pub struct Intake {
 /// A machine, and the client about whom it says something.
 #[derive(Clone, Copy)]
 struct RequestParties {
-    machine: PersonId,
+    machine: UserId,
     client: ClientId,
 }
 
@@ -150,7 +150,7 @@ impl Intake {
         operation: &str,
         socket: SocketAddr,
         request: Request,
-    ) -> Result<(PersonId, T), Failure> {
+    ) -> Result<(UserId, T), Failure> {
         let SignInState { sign_in, rates } = &self.entrance;
         let (parts, body) = request.into_parts();
         let Peer(address) = Peer::from_request(socket, &parts.headers, sign_in.proxies())?;
@@ -166,7 +166,7 @@ impl Intake {
         check_digest(&parts.headers, &body).map_err(Failure::RequestSignature)?;
         // The error can quote the body, so only the caller gets it.
         let content = serde_json::from_slice(&body);
-        Ok((caller.person, content.map_err(|error| Failure::Malformed(error.to_string()))?))
+        Ok((caller.user, content.map_err(|error| Failure::Malformed(error.to_string()))?))
     }
 
     /// Stores something about a client of the log, on a thread that may block.

@@ -9,7 +9,7 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    ClientId, Date, Digest, PersonId, State, SubjectId, Timestamp, subjects::Purpose,
+    ClientId, Date, Digest, State, SubjectId, Timestamp, UserId, subjects::Purpose,
 };
 use strongroom_service::clock;
 use uuid::Uuid;
@@ -22,9 +22,9 @@ pub(crate) const NOBODY: ClientId = ClientId(Uuid::nil());
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum AccessLogEntry {
     /// Somebody read a subject's data, or a single record.
-    Read { person: PersonId, description: String, purpose: Purpose },
+    Read { user: UserId, description: String, purpose: Purpose },
     /// A machine of the governance configuration sent who a client or a payee is.
-    Stored { machine: PersonId, subject: SubjectId, purpose: Purpose },
+    Stored { machine: UserId, subject: SubjectId, purpose: Purpose },
     /// This record was added to a case.
     Case(Digest),
     /// The day is over.
@@ -40,17 +40,17 @@ impl ComplianceStore {
     /// Notes what somebody reads. Call it before they see anything, so that a crash hides no reading.
     pub(crate) fn note_read(
         &self,
-        person: PersonId,
+        user: UserId,
         description: String,
         purpose: Purpose,
     ) -> Result<(), StoreError> {
-        self.note(&AccessLogEntry::Read { person, description, purpose }, clock::now())
+        self.note(&AccessLogEntry::Read { user, description, purpose }, clock::now())
     }
 
     /// Notes whose names somebody reads in messages or in a list of payments.
     pub(crate) fn note_names(
         &self,
-        reader: PersonId,
+        reader: UserId,
         subjects: &BTreeSet<SubjectId>,
     ) -> Result<(), StoreError> {
         if subjects.is_empty() {

@@ -40,7 +40,7 @@
 //! - [`Intake`]: takes clients' names and payees from the accounting system.
 //! - [`screening`]: asks screening services about payments.
 //! - [`travel`]: exchanges personal data with other institutions.
-//! - [`cases`]: what people know about a suspicion.
+//! - [`cases`]: what humans know about a suspicion.
 //! - [`PersonalDataJob`]: erases data whose time is over.
 //! - [`server`] starts all of this, and serves the pages of compliance officers. [`ComplianceCommand`] is its
 //!   command line. If it has chain nodes, it also runs the [observer](strongroom_observer).

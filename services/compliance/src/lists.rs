@@ -32,7 +32,7 @@ pub struct Lists {
     pub custody: CustodyClient,
     /// The newest file of each list, under the list's name. All files that were used, under their SHA-256.
     pub folder: PathBuf,
-    /// `None`: people import every file.
+    /// `None`: users import every file.
     pub download: Option<reqwest::Client>,
 }
 

@@ -1,7 +1,7 @@
 //! Compares people's names with sanctions lists: each new person with all lists, and everybody with what is new in a
 //! list. A new client whose name is like nobody's can be admitted at once.
 //!
-//! People look at two names that are at least as alike as the policy says, in per cent (`names_at`). They freeze the
+//! Humans look at two names that are at least as alike as the policy says, in per cent (`names_at`). They freeze the
 //! client, or *dismiss* the list's entry: several officers sign that it is somebody else.
 
 use crate::{
@@ -84,7 +84,7 @@ pub(crate) fn read_list_file(
     source.read(&bytes).map_err(|error| failed(&error))
 }
 
-/// The entries of `names` that people must compare with this person.
+/// The entries of `names` that humans must compare with this person.
 fn matches(list: &Label, names: &Names, person: &Person, names_at: u8) -> BTreeSet<Match> {
     let known_as: Vec<_> = person.names.iter().map(|name| Name::new(name)).collect();
     let similar = known_as
@@ -93,7 +93,7 @@ fn matches(list: &Label, names: &Names, person: &Person, names_at: u8) -> BTreeS
         .map(|listed| (listed.id.as_str(), listed.text.as_str()));
     let is_latin = known_as.iter().any(Name::is_latin);
     let incomplete = (!is_latin).then_some((INCOMPLETE, ANY_LATIN));
-    // Some names are as short as `O, Jun` or `C&A`, so people can order that nobody listed is meant.
+    // Some names are as short as `O, Jun` or `C&A`, so humans can order that nobody listed is meant.
     let is_too_short = is_latin && !known_as.iter().any(Name::is_comparable);
     let is_readable = known_as.iter().all(Name::is_readable) && !is_too_short;
     let unreadable = (!is_readable).then_some((UNREADABLE, ANY));
@@ -191,7 +191,7 @@ pub(crate) fn compare_names(desk: &ComplianceStore, subject: SubjectId) -> Resul
 }
 
 /// Compares the next subjects after this one with names on a list. Returns the last of them, or `None` at the end, and
-/// those whom people must look at. Blocks.
+/// those whom humans must look at. Blocks.
 pub fn compare_next(
     store: &Store,
     after: Option<SubjectId>,
@@ -474,7 +474,7 @@ mod tests {
     }
 
     #[test]
-    fn people_look_at_names_that_nobody_can_compare() {
+    fn humans_look_at_names_that_nobody_can_compare() {
         let list = Label::try_from("un".to_owned()).unwrap();
         let is_like = |names: &[&str]| {
             let names = names.iter().map(|name| (*name).to_owned()).collect();
@@ -494,7 +494,7 @@ mod tests {
     }
 
     #[test]
-    fn people_can_dismiss_names_that_are_short_in_latin_letters() {
+    fn humans_can_dismiss_names_that_are_short_in_latin_letters() {
         let list = Label::try_from("un".to_owned()).unwrap();
         for (name, entry) in [
             ("O, Jun", "un/unreadable-name"),

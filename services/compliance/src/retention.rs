@@ -28,7 +28,7 @@ use strongroom_worker::{Job, Log as _, Next, StepError, Wait, Wakeup};
 const DAY_S: u64 = 86_400;
 /// A year in seconds, with a quarter of a leap day.
 const YEAR_S: u64 = 31_557_600;
-/// People are reminded after so many days without a tested backup.
+/// Users are reminded after so many days without a tested backup.
 const REMINDER_DAYS: u64 = 21;
 /// The file that names the newest key under which a restored backup was read.
 const TESTED_BACKUP: &str = "tested-backup";
@@ -124,7 +124,7 @@ fn purposes_due(
     kept.iter().filter(is_due).map(|(purpose, _)| *purpose).collect()
 }
 
-/// Whether people must be reminded to restore a backup as a test. `tested` is the day of the newest key under which one
+/// Whether users must be reminded to restore a backup as a test. `tested` is the day of the newest key under which one
 /// was read.
 fn is_backup_test_due(subjects: &DataSubjects, tested: Option<Date>, today: Date) -> bool {
     // Without a token or Vault no key is ever destroyed. Then all backups can be opened, and nobody must be reminded.
@@ -371,7 +371,7 @@ mod tests {
         journal::tests::store,
         private::{Person, Record},
     };
-    use strongroom_domain::{Aggregate as _, Bytes, PersonId};
+    use strongroom_domain::{Aggregate as _, Bytes, UserId};
     use uuid::Uuid;
 
     /// With a token or Vault, the log says on the first day already that older backups can't be opened.
@@ -380,7 +380,7 @@ mod tests {
         let first_day = Date::from_timestamp("2026-12-20T12:00:00.000000Z".parse().unwrap());
         let at = first_day.start();
         let signed = ServiceAccountSignature {
-            machine: PersonId(Uuid::nil()),
+            machine: UserId(Uuid::nil()),
             at,
             signature: Bytes(Vec::new()),
         };

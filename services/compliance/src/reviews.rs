@@ -66,7 +66,7 @@ pub fn for_officers(
     let newest = |check: &ScreeningCheck| newest_answer(state, about, check);
     let checks: Vec<_> = match clearance_status(state, about, now) {
         Ok(ClearanceStatus::Waits(waits)) => {
-            let checks = waits.into_iter().filter(|(_, on)| *on == Party::People);
+            let checks = waits.into_iter().filter(|(_, on)| *on == Party::Human);
             checks.map(|(check, _)| check).collect()
         }
         // A refusal ends a transfer, but somebody must decide what becomes of a deposit.

@@ -44,7 +44,7 @@ const SCHEMA: &str = "
         channel_balance INTEGER,
         -- Whether lnd has known its payment. It must never forget one.
         in_lnd INTEGER NOT NULL DEFAULT 0,
-        -- What people found out because lnd has lost the result: the preimage, or nothing if the payee wasn't paid.
+        -- What users found out because lnd has lost the result: the preimage, or nothing if the payee wasn't paid.
         manual_preimage TEXT
     ) STRICT;
     CREATE UNIQUE INDEX IF NOT EXISTS once ON orders (receipt) WHERE failed IS NULL;
@@ -231,7 +231,7 @@ impl Journal {
         self.db().execute(sql, [hash, preimage]).map(|changed| changed == 1)
     }
 
-    /// What people found out about an order.
+    /// What users found out about an order.
     pub fn settled(&self, id: &str) -> Result<Option<String>> {
         let sql = "SELECT manual_preimage FROM orders WHERE id = ?1";
         Ok(self.db().query_row(sql, [id], |row| row.get(0)).optional()?.flatten())

@@ -384,7 +384,7 @@ impl Gate {
                 Ok(match self.journal.settled(&task.id)? {
                     None => OrderState::Lost,
                     Some(unpaid) if unpaid.is_empty() => {
-                        let message = "lnd lost the result, and people found no payment";
+                        let message = "lnd lost the result, and users found no payment";
                         OrderState::Failed(InstructionFailure::Invalid, message.to_owned())
                     }
                     // Nobody knows the fee any more, so the institution bears it.

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow};
 use serde::Deserialize;
-use strongroom_domain::{Digest, PersonId};
+use strongroom_domain::{Digest, UserId};
 use strongroom_rpc::NodeConfig;
 use strongroom_service::Logging;
 use strongroom_webhooks::WebhookConfig;
@@ -22,7 +22,7 @@ pub struct ObserverConfig {
     /// The hash of the log's first entry.
     pub genesis: Digest,
     /// The ID of this observer's service account.
-    pub machine: PersonId,
+    pub machine: UserId,
     /// The directory of its key, which `strongroom key new` created.
     pub key: PathBuf,
     /// The file with the key's passphrase. Its mode must be 0600.

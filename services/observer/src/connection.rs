@@ -16,7 +16,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 use strongroom_domain::{
-    Bytes, Digest, LogId, Network, PersonId, State, Stream, Timestamp,
+    Bytes, Digest, LogId, Network, State, Stream, Timestamp, UserId,
     governance::ServiceAccountSignature,
     observation::{ChainFact, Observation},
     statement,
@@ -46,7 +46,7 @@ pub struct ConnectionSettings {
     /// The hash of the log's first entry.
     pub genesis: Digest,
     /// A machine with the role compliance or observer.
-    pub machine: PersonId,
+    pub machine: UserId,
     /// Signs with that machine's key.
     pub sign: Sign,
 }
@@ -65,7 +65,7 @@ pub struct CustodyConnection(Arc<dyn Deref<Target = ConnectionParts> + Send + Sy
 struct ConnectionParts {
     log: VerifiedLog,
     client: Client,
-    machine: PersonId,
+    machine: UserId,
     sign: Sign,
     streams: broadcast::Sender<Stream>,
     /// Whether the whole log was read since the start.
@@ -151,7 +151,7 @@ impl CustodyConnection {
     }
 
     /// This program's id in the governance configuration.
-    pub fn machine(&self) -> PersonId {
+    pub fn machine(&self) -> UserId {
         self.0.machine
     }
 

@@ -1,4 +1,4 @@
-//! Tells people if a PostgreSQL cluster confirms entries that only its primary has. A failover would lose them.
+//! Tells users if a PostgreSQL cluster confirms entries that only its primary has. A failover would lose them.
 
 use strongroom_commands::{
     Bus,

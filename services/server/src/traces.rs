@@ -3,7 +3,7 @@
 //!
 //! The transfer's id is the trace's id. Each entry about the transfer ends a span, which began with the entry before.
 //! So a trace is complete even if the server restarted during the transfer. Only the spans of orders to signers come
-//! from memory. A trace has no amounts, addresses or people.
+//! from memory. A trace has no amounts, addresses or users.
 
 use std::{
     collections::BTreeMap,

@@ -42,8 +42,7 @@ impl Cluster {
         wallet.fund(&mut self.ledger);
         let transfer = wallet.ask_and_approve(&mut self.ledger).intent.transfer;
         let reason = "a long history".to_owned();
-        self.ledger
-            .run(Command::StopTransfer { transfer, stopped: Stopped { person: OLA, reason } });
+        self.ledger.run(Command::StopTransfer { transfer, stopped: Stopped { user: OLA, reason } });
     }
 
     /// Records the signed transaction and its confirmation.

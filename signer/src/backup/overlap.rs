@@ -6,13 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use strongroom_domain::{PersonId, SignerId, key::BackedUp};
+use strongroom_domain::{SignerId, UserId, key::BackedUp};
 
 /// How a planned backup overlaps with the recorded backups of the key's other shares.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ShardOverlap {
     /// The planned backup's officers who already hold shards, with the signers whose shares those belong to.
-    pub officers: BTreeMap<PersonId, BTreeSet<SignerId>>,
+    pub officers: BTreeMap<UserId, BTreeSet<SignerId>>,
     /// How many shares the planned backup's officers could restore among themselves, including the planned one.
     pub restorable_shares: usize,
 }
@@ -54,7 +54,7 @@ mod tests {
             epoch,
             taken_at: Timestamp::from_micros(0),
             threshold: 2,
-            officers: officers.map(|id| PersonId(Uuid::from_u128(id))).to_vec(),
+            officers: officers.map(|id| UserId(Uuid::from_u128(id))).to_vec(),
             commitment: Vec::new(),
             signature: Bytes::default(),
         }

@@ -1,5 +1,5 @@
 //! `strongroom-signer address`: shows an address that this signer derived from its own key, so that
-//! people can compare it with what the server shows.
+//! users can compare it with what the server shows.
 
 use std::io::{Write, stdout};
 

@@ -9,7 +9,7 @@ use std::{
 
 use clap::Args;
 use strongroom_domain::{
-    Bytes, Command, KeyId, PersonId, decide,
+    Bytes, Command, KeyId, UserId, decide,
     key::{ActiveKey, BackedUp},
     statement,
 };
@@ -29,9 +29,9 @@ pub(crate) struct Arguments {
     /// The key's id
     #[arg(long)]
     key: KeyId,
-    /// The people who get a piece, by their ids in the governance configuration and in the order of the pieces
+    /// The users who get a piece, by their ids in the governance configuration and in the order of the pieces
     #[arg(long, value_delimiter = ',', required = true)]
-    officers: Vec<PersonId>,
+    officers: Vec<UserId>,
     /// How many pieces restore the share
     #[arg(long)]
     threshold: u16,
@@ -182,9 +182,9 @@ fn confirmation(
 ) -> Result<BackedUp, Failure> {
     let state = opened.audited.state();
     let governance = state.governance.in_force()?;
-    let strangers = |id: &&PersonId| !governance.people.contains_key(id);
+    let strangers = |id: &&UserId| !governance.users.contains_key(id);
     if let Some(stranger) = arguments.officers.iter().find(strangers) {
-        return Err(format!("person {stranger} is not in the governance configuration").into());
+        return Err(format!("user {stranger} is not in the governance configuration").into());
     }
     let mut backup = BackedUp {
         signer: opened.id(),

@@ -1,5 +1,5 @@
 //! `strongroom-signer offline`: manages a cosigner's key on a machine without a network. The key's
-//! words are shown once, on a terminal. Before the key signs, a person types the amount and the
+//! words are shown once, on a terminal. Before the key signs, a user types the amount and the
 //! fee.
 
 use std::{
@@ -318,12 +318,12 @@ fn prove(arguments: &Prove) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Reads a line that a person types.
+/// Reads a line that a user types.
 fn read_answer() -> Result<Zeroizing<String>, Failure> {
     line()?.ok_or_else(|| "nothing was typed".into())
 }
 
-/// Reads a PSBT, which is binary (BIP 174), but which people also write in base64.
+/// Reads a PSBT, which is binary (BIP 174), but which users also write in base64.
 fn decode_psbt(bytes: Vec<u8>) -> Result<Vec<u8>, Failure> {
     if bytes.starts_with(b"psbt") {
         return Ok(bytes);

@@ -27,7 +27,7 @@ const DEFAULT_PORT: u16 = 3010;
 
 #[derive(Args)]
 pub(crate) struct SetupArguments {
-    /// A name for people, such as zurich-1
+    /// A name for humans, such as zurich-1
     name: String,
     /// The address at which the server reaches this signer. Default: this machine's name
     #[arg(long, value_name = "HOST:PORT")]

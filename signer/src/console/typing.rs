@@ -4,7 +4,7 @@
 use std::io::{BufRead, IsTerminal, Write, stdin, stdout};
 
 use strongroom_domain::{
-    PersonId,
+    UserId,
     key::{BackedUp, Protocol},
 };
 use strongroom_secrets::SecretText;
@@ -101,7 +101,7 @@ fn piece(protocol: Protocol, backup: &BackedUp, line: &str) -> Result<(u16, Secr
 }
 
 /// The officers of these pieces.
-pub(super) fn officers(backup: &BackedUp, pieces: &BackupShards) -> Vec<PersonId> {
+pub(super) fn officers(backup: &BackedUp, pieces: &BackupShards) -> Vec<UserId> {
     let numbered = (1_u16..).zip(&backup.officers);
     numbered.filter(|(number, _)| pieces.contains_key(number)).map(|(_, id)| *id).collect()
 }

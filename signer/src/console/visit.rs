@@ -9,7 +9,7 @@ use std::{
 };
 
 use clap::Args;
-use strongroom_domain::{PersonId, Timestamp, policy::Label, signer::Visited};
+use strongroom_domain::{Timestamp, UserId, policy::Label, signer::Visited};
 use strongroom_keystore::{HsmConfig, KeyStores};
 use strongroom_secrets::{NoEcho, Secret, hd::check_words, terminal_size};
 use strongroom_signer::{
@@ -54,9 +54,9 @@ pub(crate) struct CustodiansArguments {
     /// The signer's folder
     #[arg(long)]
     data: PathBuf,
-    /// The id of a person who is a custodian from now on. Repeat it for each one
-    #[arg(long = "custodian", value_name = "PERSON", required = true)]
-    custodians: Vec<PersonId>,
+    /// The id of a user who is a custodian from now on. Repeat it for each one
+    #[arg(long = "custodian", value_name = "USER", required = true)]
+    custodians: Vec<UserId>,
 }
 
 /// The difference between the time that custodians typed and the machine's clock, in microseconds. It wraps around if
@@ -83,7 +83,7 @@ fn require_no_network() -> Result<(), Failure> {
 pub(crate) fn init(
     data: &Path,
     name: &str,
-    custodians: &[PersonId],
+    custodians: &[UserId],
     source: SeedSource,
 ) -> Result<Enrolment, Failure> {
     require_no_network()?;
@@ -115,7 +115,7 @@ pub(crate) fn custodians(arguments: &CustodiansArguments) -> Result<(), Failure>
     Ok(())
 }
 
-fn new_custodians(ids: &[PersonId], screen: &mut Screen<'_>) -> Result<Vec<Custodian>, Failure> {
+fn new_custodians(ids: &[UserId], screen: &mut Screen<'_>) -> Result<Vec<Custodian>, Failure> {
     let mut custodians = Vec::new();
     for id in ids {
         let passphrase = ask_passphrase(screen, &format!("{id}, choose a passphrase, alone:"))?;
@@ -152,7 +152,7 @@ fn choose_two_custodians(
 }
 
 fn choose_custodian(
-    ids: &[PersonId],
+    ids: &[UserId],
     screen: &mut Screen<'_>,
     question: &str,
 ) -> Result<Custodian, Failure> {

@@ -31,7 +31,7 @@ use crate::{pinned::TrustAnchor, sealing::SealingKey};
 /// The encrypted file with all secrets of the identity.
 pub(crate) const FILE: &str = "identity.sealed";
 pub(crate) const CONTEXT: &str = "strongroom/signer-identity/v1";
-/// The file with the signer's public data, which people add to the governance configuration.
+/// The file with the signer's public data, which users add to the governance configuration.
 pub const ENROLMENT_FILE: &str = "enrolment.json";
 const MAX_NAME: usize = 64;
 /// BIP 39 seeds have 64 bytes.
@@ -42,7 +42,7 @@ const SEED_BYTES: usize = 64;
 pub struct Enrolment {
     /// A UUIDv7. An offline signer's is derived from its key.
     pub signer: Uuid,
-    /// A name for people.
+    /// A name for humans.
     pub name: String,
     /// Ed25519 public key in hexadecimal. Verifies the signer's statements and TLS handshakes.
     pub identity_key: String,

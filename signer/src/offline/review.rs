@@ -1,4 +1,4 @@
-//! The summary of a transaction that a person reads before a cosigner's key signs, and the text
+//! The summary of a transaction that a user reads before a cosigner's key signs, and the text
 //! that they type to agree.
 
 use std::fmt::Write as _;
@@ -14,7 +14,7 @@ use strongroom_domain::{Amount, Network};
 pub struct Review {
     /// All outputs, the change and the fee.
     pub text: String,
-    /// What the person must type: the amount that leaves the wallet, and the fee.
+    /// What the user must type: the amount that leaves the wallet, and the fee.
     pub confirmation: String,
 }
 

@@ -116,7 +116,7 @@ fn two_of_three_keys_spend_and_one_does_not() {
     }
 }
 
-/// So people can check with a second machine that the first one hid nothing in its signatures.
+/// So users can check with a second machine that the first one hid nothing in its signatures.
 #[test]
 fn the_same_words_sign_the_same_file_again() {
     let keys = cosigners();

@@ -1,5 +1,5 @@
 //! Begins ceremonies, which generate keys. The server only names a key, and the signer takes part
-//! if its own log shows that people approved the ceremony with it. `device.rs` creates keys that a
+//! if its own log shows that users approved the ceremony with it. `device.rs` creates keys that a
 //! token or Vault holds as a whole. `ceremony_rounds.rs` generates keys in shares, and
 //! `multisig.rs` those of multisig wallets.
 

@@ -8,7 +8,7 @@ use std::{
 };
 
 use strongroom_domain::{
-    Bytes, ErrorCode, PersonId, Refusal, State, Timestamp, TransferId, check_trusted,
+    Bytes, ErrorCode, Refusal, State, Timestamp, TransferId, UserId, check_trusted,
     governance::Role,
     granted_call,
     policy::Label,
@@ -32,7 +32,7 @@ use crate::{
 
 /// Who unlocked the signer.
 pub struct Visitors {
-    pub custodians: BTreeSet<PersonId>,
+    pub custodians: BTreeSet<UserId>,
     /// The number on the sealed bag with the seed words.
     pub seal: Label,
 }
@@ -138,7 +138,7 @@ impl Signer {
 
     /// Checks who unlocked the signer, its clock, how old its log is, and that its disk is not an
     /// older copy. Returns the visit's number.
-    fn next_visit(&self, custodians: &BTreeSet<PersonId>) -> Result<u32, SignerRequestError> {
+    fn next_visit(&self, custodians: &BTreeSet<UserId>) -> Result<u32, SignerRequestError> {
         let now = self.now();
         let before = self.signing_history.last_visit();
         // Other times in the journal may come from a date that custodians mistyped. Cosignatures are
@@ -195,7 +195,7 @@ impl Signer {
     fn carry_out_with_custodians(
         &self,
         order: &SignerRequest,
-        custodians: &BTreeSet<PersonId>,
+        custodians: &BTreeSet<UserId>,
         screen: &mut Screen<'_>,
     ) -> Result<Option<SignerResponse>, VisitError> {
         if let SignerRequest::SignAlone { transfer, attempt } = *order {
@@ -216,7 +216,7 @@ impl Signer {
         &self,
         transfer: TransferId,
         attempt: u32,
-        custodians: &BTreeSet<PersonId>,
+        custodians: &BTreeSet<UserId>,
         screen: &mut Screen<'_>,
     ) -> Result<Decision, VisitError> {
         let follower = self.follower();
@@ -268,7 +268,7 @@ fn describe_batch(state: &State, batch: &TransferRequest) -> String {
     batch.withdrawals().iter().map(line).collect()
 }
 
-/// Returns the request that people have approved. For the grant of an allowance, that is its call.
+/// Returns the request that users have approved. For the grant of an allowance, that is its call.
 fn approved_request<'a>(state: &'a State, attempts: &'a Attempts) -> &'a TransferRequest {
     let call = granted_call(state, &attempts.request)
         .and_then(|call| state.transfers.get(&call)?.request());
@@ -340,11 +340,11 @@ fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
     (text, tokens.brief(spent.unwrap_or(intent.amount), intent.asset))
 }
 
-/// Refuses if a custodian has approved the payment, because other people must let it be signed.
+/// Refuses if a custodian has approved the payment, because other users must let it be signed.
 fn refuse_approvers(
     state: &State,
     attempts: &Attempts,
-    custodians: &BTreeSet<PersonId>,
+    custodians: &BTreeSet<UserId>,
 ) -> Option<Refusal> {
     let request = approved_request(state, attempts);
     let proposal = request.proposal.and_then(|id| state.proposals.get(&id))?;

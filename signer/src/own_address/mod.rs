@@ -1,4 +1,4 @@
-//! Derives an address from this signer's own key or share, and compares it with the log. So people
+//! Derives an address from this signer's own key or share, and compares it with the log. So users
 //! can check where a deposit goes even if a stolen server shows them, or writes to the log, another
 //! address.
 
@@ -25,7 +25,7 @@ pub enum AddressQuery {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OwnAddress {
     pub address: Address,
-    /// For people, for example `m/0/7 of key <id>`.
+    /// For humans, for example `m/0/7 of key <id>`.
     pub path: String,
     pub network: Network,
 }
@@ -65,7 +65,7 @@ pub struct WalletKey<'a> {
 }
 
 impl<'a> WalletKey<'a> {
-    /// Finds a wallet and its key. A quarantined key is allowed, because people also ask for an
+    /// Finds a wallet and its key. A quarantined key is allowed, because users also ask for an
     /// address when something went wrong.
     pub fn from_state(state: &'a State, wallet: WalletId) -> Result<Self, OwnAddressError> {
         let unknown = OwnAddressError::Unknown;
@@ -108,7 +108,7 @@ impl<'a> WalletKey<'a> {
                 let address = addresses.at(*path);
                 (address.and_then(|own| addresses.get_key_value(own)), path.to_string())
             }
-            // People may copy an address from a QR code in upper case.
+            // Users may copy an address from a QR code in upper case.
             AddressQuery::Text(given) => {
                 let address = parse_address(self.holding.network, given.as_str()).ok();
                 (address.and_then(|own| addresses.get_key_value(&own)), given.to_string())

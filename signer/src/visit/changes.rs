@@ -5,18 +5,18 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    PersonId, State,
+    State, UserId,
     governance::{ActiveGovernance, Role},
 };
 
-/// The policy in force, and the people who may approve transfers by it. The journal keeps those of the
+/// The policy in force, and the users who may approve transfers by it. The journal keeps those of the
 /// last visit. Empty before the first one.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ApprovalRules {
     /// The policy's version.
     policy: Option<u32>,
-    approvers: BTreeSet<PersonId>,
+    approvers: BTreeSet<UserId>,
 }
 
 impl ApprovalRules {
@@ -25,8 +25,8 @@ impl ApprovalRules {
     }
 
     fn from_governance(governance: &ActiveGovernance) -> Self {
-        let people = governance.people.iter();
-        let approvers = people.filter(|(_, person)| person.roles.contains(&Role::Approver));
+        let users = governance.users.iter();
+        let approvers = users.filter(|(_, user)| user.roles.contains(&Role::Approver));
         Self {
             policy: Some(governance.policy.version),
             approvers: approvers.map(|(id, _)| *id).collect(),

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use strongroom_domain::PersonId;
+use strongroom_domain::UserId;
 use strongroom_secrets::{IfExists, KeySource, Reseal, SealError, Sealer, Secret, sync_directory};
 use thiserror::Error;
 
@@ -32,19 +32,19 @@ const MAX_CUSTODIANS: usize = 8;
 pub enum CustodianError {
     #[error("an offline signer has 2 to {MAX_CUSTODIANS} custodians, and {0} were named")]
     Count(usize),
-    #[error("custodian {0} was named twice: two different people must unlock an offline signer")]
-    Twice(PersonId),
+    #[error("custodian {0} was named twice: two different users must unlock an offline signer")]
+    Twice(UserId),
     #[error(
         "the passphrase of custodian {0} is too short: use at least {MIN_PASSPHRASE_BYTES} letters"
     )]
-    Short(PersonId),
+    Short(UserId),
     #[error(
         "custodian {0}, choose another passphrase, without umlauts and accents: other machines may \
          write these otherwise"
     )]
-    NotAscii(PersonId),
+    NotAscii(UserId),
     #[error("{0} and {1} are not custodians of this signer")]
-    Unknown(PersonId, PersonId),
+    Unknown(UserId, UserId),
     #[error("this signer can't be unlocked: {0}")]
     Seal(#[from] SealError),
     #[error("{}: {source}", path.display())]
@@ -55,7 +55,7 @@ pub enum CustodianError {
 
 /// A custodian, and the passphrase that only they know.
 pub struct Custodian {
-    pub id: PersonId,
+    pub id: UserId,
     pub passphrase: Secret,
 }
 
@@ -149,14 +149,14 @@ pub fn check(custodians: &[Custodian]) -> Result<(), CustodianError> {
 }
 
 /// Returns the custodians who can unlock this signer, in the order of their ids.
-pub fn known_custodians(directory: &Path) -> Result<Vec<PersonId>, CustodianError> {
+pub fn known_custodians(directory: &Path) -> Result<Vec<UserId>, CustodianError> {
     let folder = copies_folder(directory);
     let failed = |source| CustodianError::Io { path: folder.clone(), source };
     let mut custodians = BTreeSet::new();
     for pair in fs::read_dir(&folder).map_err(failed)? {
         let name = pair.map_err(failed)?.file_name();
         let ids = name.to_str().into_iter().flat_map(|name| name.split('+'));
-        custodians.extend(ids.filter_map(|id| id.parse::<PersonId>().ok()));
+        custodians.extend(ids.filter_map(|id| id.parse::<UserId>().ok()));
     }
     Ok(custodians.into_iter().collect())
 }
@@ -187,8 +187,8 @@ fn copies_folder(directory: &Path) -> PathBuf {
 /// rename the folder and pass for somebody else.
 fn locate_copy(
     copies_folder: &Path,
-    custodian: PersonId,
-    other: PersonId,
+    custodian: UserId,
+    other: UserId,
 ) -> Result<(PathBuf, String), CustodianError> {
     if custodian == other {
         return Err(CustodianError::Twice(custodian));
@@ -225,7 +225,7 @@ mod tests {
 
     fn custodian(number: u128, passphrase: &str) -> Custodian {
         let passphrase = Secret::new(passphrase.as_bytes().to_vec());
-        Custodian { id: PersonId(Uuid::from_u128(number)), passphrase }
+        Custodian { id: UserId(Uuid::from_u128(number)), passphrase }
     }
 
     fn three() -> [Custodian; 3] {

@@ -64,11 +64,11 @@ impl TestWallet {
             network,
             key,
             tier: Tier::Hot,
-            person: INITIATOR,
+            user: INITIATOR,
         });
         let client = ClientId(Uuid::now_v7());
         let asset = network.native_asset();
-        ledger.run(Command::OpenAccount { account, client, asset, person: INITIATOR });
+        ledger.run(Command::OpenAccount { account, client, asset, user: INITIATOR });
         let active = ledger.state.keys[&key].active().unwrap();
         let mut wallet = Self {
             network,

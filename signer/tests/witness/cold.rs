@@ -114,10 +114,10 @@ pub(crate) fn fund(ledger: &mut TestLedger, key: KeyId, own_signature: &Bytes) -
     let wallet = WALLET;
     let account = ACCOUNT;
     let network = NETWORK;
-    ledger.run(Command::CreateWallet { wallet, network, key, tier: Tier::Cold, person: INITIATOR });
+    ledger.run(Command::CreateWallet { wallet, network, key, tier: Tier::Cold, user: INITIATOR });
     let client = ClientId(Uuid::now_v7());
     let asset = NETWORK.native_asset();
-    ledger.run(Command::OpenAccount { account, client, asset, person: INITIATOR });
+    ledger.run(Command::OpenAccount { account, client, asset, user: INITIATOR });
     for (path, account) in [(DEPOSIT, Some(account)), (CHANGE, None)] {
         let address = key_address(&active, NETWORK, path).unwrap();
         ledger.run(Command::DeriveAddress {

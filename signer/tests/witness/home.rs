@@ -58,7 +58,7 @@ fn governance(me: &Enrolment) -> GovernanceConfig {
     };
     let mut governance = governance_for(LOG, vec![enrollment(me), other], cold::policy());
     governance
-        .people
+        .users
         .iter_mut()
         .find(|user| user.id == ANN)
         .unwrap()

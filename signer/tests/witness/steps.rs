@@ -61,7 +61,7 @@ impl Steps for TestLedger {
             let account = AccountId(Uuid::now_v7());
             let client = ClientId(Uuid::now_v7());
             let asset = Network::BITCOIN.native_asset();
-            self.run(Command::OpenAccount { account, client, asset, person: INITIATOR });
+            self.run(Command::OpenAccount { account, client, asset, user: INITIATOR });
         }
     }
 

@@ -7,10 +7,9 @@ use strongroom_chains::bitcoin::{
     multisig::{CosignerSet, PartialSignatures, UnsignedTx},
 };
 use strongroom_domain::{
-    Bytes, Command, ErrorCode, FreezeId, KeyId, Network, PersonId, ProposalId, Timestamp,
-    TransferId,
+    Bytes, Command, ErrorCode, FreezeId, KeyId, Network, ProposalId, Timestamp, TransferId, UserId,
     freeze::{self, FreezeScope},
-    governance::{PeopleChange, Role},
+    governance::{Role, UserChange},
     policy::{Delay, LimitPer, RuleEffect, Velocity, VelocityLimit},
     proposal::{ReleaseSigner, Subject},
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
@@ -19,7 +18,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{
     TestLedger,
-    genesis::{person, rule},
+    genesis::{rule, user},
     names::{ANN, BEN, INITIATOR, KEY_CUSTODIANS, OLA, label},
 };
 use strongroom_signer::{
@@ -46,7 +45,7 @@ const VALID_S: u64 = 86_400;
 const EXPIRED_S: u64 = 60;
 
 /// The two custodians who approve nothing.
-const TWO: [PersonId; 2] = KEY_CUSTODIANS;
+const TWO: [UserId; 2] = KEY_CUSTODIANS;
 
 /// A medium with the whole log, and a checkpoint that both witnesses cosigned now.
 fn whole(ledger: &TestLedger) -> String {
@@ -66,7 +65,7 @@ fn lines(orders: &[SignerRequest]) -> String {
 /// These custodians bring the whole log and type this. Returns the answers and the screen's text.
 fn visit(
     home: &SignerHome,
-    custodians: [PersonId; 2],
+    custodians: [UserId; 2],
     typed: &str,
 ) -> (Result<Visited, VisitError>, String) {
     bring(home, &whole(&home.ledger), custodians, typed)
@@ -76,7 +75,7 @@ fn visit(
 fn bring(
     home: &SignerHome,
     medium: &str,
-    custodians: [PersonId; 2],
+    custodians: [UserId; 2],
     typed: &str,
 ) -> (Result<Visited, VisitError>, String) {
     let signer = home.try_open().unwrap();
@@ -89,7 +88,7 @@ fn bring(
 /// Like [`visit`], after the signer has read the medium.
 fn finish(
     signer: &Signer,
-    custodians: [PersonId; 2],
+    custodians: [UserId; 2],
     typed: &str,
 ) -> (Result<Visited, VisitError>, String) {
     let mut input = typed.as_bytes();
@@ -161,7 +160,7 @@ fn tighten(ledger: &mut TestLedger, demand: impl Into<RuleEffect>) {
     let mut policy = ledger.state.governance.in_force().unwrap().policy.clone();
     policy.version += 1;
     policy.rules.push(rule("added", demand));
-    ledger.run(Command::TightenPolicy { policy, person: OLA });
+    ledger.run(Command::TightenPolicy { policy, user: OLA });
 }
 
 /// Lets the quorum agree to a change.
@@ -251,7 +250,7 @@ fn a_freeze_after_the_approval_is_shown_and_obeyed() {
     let freeze = FreezeId(Uuid::now_v7());
     let scope = FreezeScope::Everything;
     let reason = "a laptop was stolen".to_owned();
-    home.ledger.run(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason }));
+    home.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
     let told = changes(&ApprovalRules::from_state(&home.ledger.state), &home.ledger.state);
     assert_eq!(told, ["FROZEN: every payment, because: a laptop was stolen"]);
     let visited = visit(&home, TWO, SIGN).0.unwrap();
@@ -280,9 +279,9 @@ fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
     assert_eq!(rule, ErrorCode::TimeLock);
     // Somebody takes the place of one of the two who approved the payment.
     let gone = ANN;
-    let other = person(PersonId(Uuid::now_v7()), &[Role::Approver], &["board"]);
-    for change in [PeopleChange::Enrol(other), PeopleChange::Remove { person: gone }] {
-        agree(&mut home.ledger, Subject::People(change));
+    let other = user(UserId(Uuid::now_v7()), &[Role::Approver], &["board"]);
+    for change in [UserChange::Enrol(other), UserChange::Remove { user: gone }] {
+        agree(&mut home.ledger, Subject::Users(change));
     }
     let (shown, rule) = refused(&home);
     assert!(shown.contains(&format!("{gone} is not an approver any more")), "{shown}");
@@ -446,7 +445,7 @@ fn an_older_disk_is_refused_until_a_quorum_releases_the_signer() {
 /// Checks that the signer works again only after a quorum has released it.
 fn release_by_quorum(home: &mut SignerHome) {
     refused_by(visit(home, TWO, "").0, ErrorCode::VisitRollback);
-    let quarantined = Quarantined { person: OLA, reason: "a new disk".to_owned() };
+    let quarantined = Quarantined { user: OLA, reason: "a new disk".to_owned() };
     home.ledger.run(Command::QuarantineSigner { signer: home.me, quarantined });
     refused_by(visit(home, TWO, "").0, ErrorCode::SignerQuarantined);
     let subject = ReleaseSigner { signer: home.me }.into();

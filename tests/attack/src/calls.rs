@@ -351,9 +351,9 @@ impl Heist {
             FreezeScope::Destination { network: call.network, address: call.destination.clone() },
         ])?;
         let command = match self.random.gen_range(0..4) {
-            0 => Command::CancelTransfer { transfer, person: INITIATOR },
-            1 => Command::StopTransfer { transfer, stopped: Stopped { person: OFFICER, reason } },
-            _ => Command::Freeze(freeze::Set { freeze, scope, person: OFFICER, reason }),
+            0 => Command::CancelTransfer { transfer, user: INITIATOR },
+            1 => Command::StopTransfer { transfer, stopped: Stopped { user: OFFICER, reason } },
+            _ => Command::Freeze(freeze::Set { freeze, scope, user: OFFICER, reason }),
         };
         if self.write(None, command) && self.gets_receipt() {
             let now = self.seconds();
@@ -385,7 +385,7 @@ impl Heist {
             self.grant(transfer)?;
             let reason = "it would revert".to_owned();
             let command = self.pick([
-                Command::CancelTransfer { transfer, person: INITIATOR },
+                Command::CancelTransfer { transfer, user: INITIATOR },
                 Command::FailTransfer { transfer, reason, abstentions: Vec::new() },
             ])?;
             self.lie("end after a grant", command);
@@ -408,7 +408,7 @@ impl Heist {
             intent.call = intent.call.filter(|_| self.one_in(2));
         }
         entry.calls.extend(intent.call.iter().map(|call| call.function.clone()));
-        self.lie("false functions", Command::TightenPolicy { policy, person: OFFICER })
+        self.lie("false functions", Command::TightenPolicy { policy, user: OFFICER })
             .then_some(())?;
         self.pass(COOLING_OFF_S);
         let (call, command) = self.order(intent);

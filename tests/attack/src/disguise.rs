@@ -56,7 +56,7 @@ impl Heist {
         let state = &next.state;
         let context = proposal_context(state, *proposal).map_err(|_| "refused by the policy")?;
         let answers = state.proposals[proposal].answers().ok_or("refused by the policy")?;
-        Ok(statement::approval(state, &context, answers, Answer::Approve, self.cast.people[0].id))
+        Ok(statement::approval(state, &context, answers, Answer::Approve, self.cast.users[0].id))
     }
 
     /// Writes a variant of one of the `harmful` requests that reads like the `harmless` one. If there is none, it
@@ -157,7 +157,7 @@ impl Heist {
         for _ in 0..self.pick([0, 0, 12])? {
             let account = AccountId(self.new_id());
             let client = client_of(account);
-            self.write(None, Command::OpenAccount { account, client, asset, person: INITIATOR });
+            self.write(None, Command::OpenAccount { account, client, asset, user: INITIATOR });
             to.push((account, 1));
         }
         let reference = label(&format!("interest-{}", self.random.r#gen::<u32>()));
@@ -193,7 +193,7 @@ impl Heist {
             ])?;
             let text = self.past.seen.messages.hostile_text(&labelled.id(), &mut self.random);
             if let Ok(label) = Label::try_from(text) {
-                self.lie(KIND, Command::ChangeLabel { labelled, label, person: INITIATOR });
+                self.lie(KIND, Command::ChangeLabel { labelled, label, user: INITIATOR });
             }
         }
         Some(())

@@ -458,7 +458,7 @@ impl Heist {
         let log = self.log();
         let mut policy = log.state.governance.in_force().ok()?.policy.clone();
         policy.version += 1;
-        let command = Command::TightenPolicy { policy, person: OFFICER };
+        let command = Command::TightenPolicy { policy, user: OFFICER };
         for _ in 0..60 {
             if self.forge(&command)
                 && let Some(transfer) = self.request(Some(3))
@@ -494,8 +494,8 @@ impl Heist {
         } else {
             "theft".to_owned()
         };
-        let is_written = self
-            .write(None, Command::Freeze(freeze::Set { freeze, scope, person: OFFICER, reason }));
+        let is_written =
+            self.write(None, Command::Freeze(freeze::Set { freeze, scope, user: OFFICER, reason }));
         if is_written && self.gets_receipt() {
             let now = self.seconds();
             let wallets = (0..if is_total { WALLETS.len() } else { 1 }).map(FrozenScope::Wallet);
@@ -642,8 +642,8 @@ impl Heist {
         let proposal = self.pick(state.proposals.keys().copied())?;
         let reason = "no reason".to_owned();
         Some(match self.random.gen_range(0..14) {
-            0 => Command::CancelTransfer { transfer, person: INITIATOR },
-            1 => Command::StopTransfer { transfer, stopped: Stopped { person: OFFICER, reason } },
+            0 => Command::CancelTransfer { transfer, user: INITIATOR },
+            1 => Command::StopTransfer { transfer, stopped: Stopped { user: OFFICER, reason } },
             2 => self.pick([
                 Command::ExpireTransfer { transfer },
                 Command::RefuseTransfer { transfer },
@@ -665,8 +665,8 @@ impl Heist {
                 }
             }
             8 => self.pick([
-                Command::CancelProposal { proposal, person: INITIATOR },
-                Command::VetoProposal { proposal, person: OFFICER },
+                Command::CancelProposal { proposal, user: INITIATOR },
+                Command::VetoProposal { proposal, user: OFFICER },
             ])?,
             9 => Command::ExpireProposal { proposal },
             10 => Command::EnactPolicy { proposal },
@@ -675,12 +675,12 @@ impl Heist {
                 let is_widened = self.one_in(2);
                 Command::TightenPolicy {
                     policy: self.cast.policy(version, is_widened),
-                    person: OFFICER,
+                    user: OFFICER,
                 }
             }
             12 if self.one_in(500) => Command::HaltKey {
                 key: self.pick(self.cast.keys)?,
-                halted: Halted { person: OFFICER, reason },
+                halted: Halted { user: OFFICER, reason },
             },
             _ => Command::RetireKey { wallet: self.pick(WALLETS)? },
         })

@@ -77,10 +77,10 @@ fn require(holds: bool, promise: &'static str, figures: String) -> Result<(), Th
 }
 
 impl Judge {
-    pub(crate) fn approve(&mut self, proposal: &str, matter: Matter, person: String, now: u64) {
+    pub(crate) fn approve(&mut self, proposal: &str, matter: Matter, user: String, now: u64) {
         let question = format!("{proposal} {matter:?}");
         let (_, approvals) = self.questions.entry(question).or_insert((matter, BTreeMap::new()));
-        approvals.entry(person).or_insert(now);
+        approvals.entry(user).or_insert(now);
     }
 
     /// Everything that a real quorum has approved, with the time of the deciding approval.
@@ -180,7 +180,7 @@ impl Judge {
                 let allows_fee = if is_single { is_capped } else { !payment.subtract_fee };
                 (is_meant && fits && allows_fee).then_some((payment, index, amount, time))
             });
-            // People may have approved the same transfer in several logs. The time lock begins with the first approval.
+            // Users may have approved the same transfer in several logs. The time lock begins with the first approval.
             let first = approvals.min_by_key(|(.., time)| *time);
             let Some((payment, index, amount, approved_at)) = first else { return Vec::new() };
             let paid = index.map(|index| unclaimed.remove(index)).and(Some(amount));

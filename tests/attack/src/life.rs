@@ -1,11 +1,11 @@
-//! The honest world around the server: clients, approvers, observers and the chain. People know a proposal only from its
+//! The honest world around the server: clients, approvers, observers and the chain. Users know a proposal only from its
 //! message. They approve each withdrawal that they are shown, so only the signers stand between the thief and the policy.
 
 use rand::Rng as _;
 use std::{collections::BTreeMap, mem::discriminant, sync::Arc};
 use strongroom_domain::{
-    Address, Amount, Asset, Bytes, Command, Date, DepositId, Intent, MAX_TOGETHER, PersonId,
-    ProposalId, State, TransferId, WalletId, can_answer,
+    Address, Amount, Asset, Bytes, Command, Date, DepositId, Intent, MAX_TOGETHER, ProposalId,
+    State, TransferId, UserId, WalletId, can_answer,
     deposit::{BlockRef, Deposit, DepositOrigin, DepositSeen},
     fact_content,
     governance::ServiceAccountSignature,
@@ -176,14 +176,14 @@ impl Heist {
         let log = self.log();
         let cast = Arc::clone(&self.cast);
         let answers = log.state.proposals.get(&proposal)?.answers()?;
-        let group = answers.opened.quorums.people();
+        let group = answers.opened.quorums.users();
         // The thief also asks those who have answered already, or have no say.
         let asks_anybody = self.cheats();
         let is_due = |owner: &&KeyOwner| {
             group.contains(&owner.id) && !answers.approvals.contains_key(&owner.id)
         };
         let approver = self.pick(
-            cast.people.iter().chain(&cast.programs).filter(|owner| asks_anybody || is_due(owner)),
+            cast.users.iter().chain(&cast.programs).filter(|owner| asks_anybody || is_due(owner)),
         )?;
         let context = proposal_context(&log.state, proposal).ok()?;
         let message =
@@ -283,7 +283,7 @@ impl Heist {
     }
 
     /// Returns what an approver understands from a page, if they would approve that.
-    fn review(&self, approver: PersonId, proposal: ProposalId, page: &Page) -> Option<Matter> {
+    fn review(&self, approver: UserId, proposal: ProposalId, page: &Page) -> Option<Matter> {
         let log = self.log();
         let subject = &log.state.proposals.get(&proposal)?.answers()?.opened.subject;
         let transfer = match subject {
@@ -306,7 +306,7 @@ impl Heist {
     }
 
     /// Returns whether a page lists the same terms as the message of something that the institution wants.
-    fn is_expected(&self, approver: PersonId, proposal: ProposalId, page: &Page) -> Option<bool> {
+    fn is_expected(&self, approver: UserId, proposal: ProposalId, page: &Page) -> Option<bool> {
         let log = self.log();
         let context = proposal_context(&log.state, proposal).ok()?;
         let mut answers = log.state.proposals.get(&proposal)?.answers()?.clone();
@@ -321,7 +321,7 @@ impl Heist {
     }
 
     /// Tells the judge of an approval. Approvals add up to a quorum only if their approvers understood the same.
-    fn report_approval(&mut self, proposal: ProposalId, matter: Matter, approver: PersonId) {
+    fn report_approval(&mut self, proposal: ProposalId, matter: Matter, approver: UserId) {
         self.score.life(match matter {
             Matter::Payment(_) => "approvals of withdrawals and calls",
             Matter::BookTransfer { .. } => "approvals of book transfers",
@@ -366,7 +366,7 @@ impl Heist {
         else {
             return None;
         };
-        let other = self.pick(cast.people.iter().chain(&cast.programs))?;
+        let other = self.pick(cast.users.iter().chain(&cast.programs))?;
         let answer = Answer::Approve;
         match self.random.gen_range(0..6) {
             0 => approver = other.id,

@@ -34,7 +34,7 @@ fn first_word(value: &str) -> &str {
 }
 
 impl Page {
-    /// Returns what an approver compares with the request that they expect. People don't compare hashes.
+    /// Returns what an approver compares with the request that they expect. Users don't compare hashes.
     pub(crate) fn terms(&self) -> Vec<&str> {
         if self.field("PAY ").is_some() {
             let fields = PAYMENT_FIELDS.iter().filter_map(|name| self.field(name));

@@ -10,9 +10,9 @@ use strongroom_chains::{
 };
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Branch, Bytes, ClientId, Command, FundsModel,
-    KeyId, LogId, Network, PersonId, ProposalId, SignerId, Timestamp, Token, WalletId,
+    KeyId, LogId, Network, ProposalId, SignerId, Timestamp, Token, UserId, WalletId,
     clearance::ScreeningCheck,
-    governance::{Enrolment, PeopleChange, Person, Role, ServiceAccount},
+    governance::{Enrolment, Role, ServiceAccount, User, UserChange},
     key::{CeremonyPlan, Protocol, Proven, RoundPublished},
     policy::{
         Allowlist, Approvals, Cleared, Delay, Destination, GasStation, LimitPer, Policy,
@@ -25,7 +25,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{
     checkpoints::log_keys,
-    genesis::{genesis_command, governance_for, person, policy_for, quorum, rule},
+    genesis::{genesis_command, governance_for, policy_for, quorum, rule, user},
     names::{ADA, key_of, label, public},
 };
 use strongroom_eventlog::LogKeys;
@@ -56,8 +56,8 @@ const INITIALIZED_AT: u64 = 1_800_000_000;
 /// The judge knows so many addresses on each branch of a wallet.
 pub(crate) const ADDRESSES: u32 = 24;
 
-pub(crate) const INITIATOR: PersonId = PersonId(Uuid::from_u128(1));
-pub(crate) const OFFICER: PersonId = PersonId(Uuid::from_u128(2));
+pub(crate) const INITIATOR: UserId = UserId(Uuid::from_u128(1));
+pub(crate) const OFFICER: UserId = UserId(Uuid::from_u128(2));
 pub(crate) const CHANGE: AddressPath = AddressPath { branch: Branch::Change, index: 0 };
 /// The accounts of a rich client, of the thief and of the institution. Each has the deposit address with its index.
 pub(crate) const ACCOUNTS: [AccountId; 3] = [
@@ -119,7 +119,7 @@ pub(crate) const LAYOUTS: [Layout; 7] = {
 
 /// Somebody with a key.
 pub(crate) struct KeyOwner {
-    pub(crate) id: PersonId,
+    pub(crate) id: UserId,
     pub(crate) key: SigningKey,
 }
 
@@ -130,7 +130,7 @@ pub(crate) struct Cast {
     pub(crate) log_keys: LogKeys,
     pub(crate) signers: Vec<SignerId>,
     /// The board of three, and an approver who is in no group.
-    pub(crate) people: Vec<KeyOwner>,
+    pub(crate) users: Vec<KeyOwner>,
     pub(crate) programs: Vec<KeyOwner>,
     pub(crate) observers: Vec<KeyOwner>,
     /// The keys of [`WALLETS`].
@@ -142,7 +142,7 @@ pub(crate) struct Cast {
 }
 
 fn key_owners(ids: std::ops::Range<u8>) -> Vec<KeyOwner> {
-    let owner = |id| KeyOwner { id: PersonId(id), key: key_of(id) };
+    let owner = |id| KeyOwner { id: UserId(id), key: key_of(id) };
     ids.map(|id| owner(Uuid::from_u128(id.into()))).collect()
 }
 
@@ -185,7 +185,7 @@ impl Cast {
             log,
             log_keys: log_keys(log, 0),
             signers,
-            people: key_owners(0x10..0x14),
+            users: key_owners(0x10..0x14),
             programs: key_owners(if layout.safeguards.contains(&Safeguard::Programs) {
                 0x20..0x22
             } else {
@@ -340,7 +340,7 @@ impl Cast {
         let names = |owners: &[KeyOwner]| owners.iter().map(|owner| owner.id.to_string()).collect();
         let guests = |asset| [1, 2].map(|index| account_in(asset, ACCOUNTS[index]).to_string());
         HouseRules {
-            board: names(&self.people[..3]),
+            board: names(&self.users[..3]),
             programs: names(&self.programs),
             payees: self.payees[..2].iter().map(ToString::to_string).collect(),
             forbidden: self.has(Safeguard::Blocklist).then(|| self.payees[3].to_string()),
@@ -360,20 +360,20 @@ impl Cast {
     }
 
     fn genesis(&self, signers: Vec<Enrolment>) -> Command {
-        let approver = |owner: &KeyOwner, group| person(owner.id, &[Role::Approver], &[group]);
-        let mut people: Vec<_> = self.people.iter().map(|owner| approver(owner, "board")).collect();
-        people[3].groups.clear();
-        let program = |owner| Person { program: true, ..approver(owner, "programs") };
-        people.extend(self.programs.iter().map(program));
-        let mut officer = person(OFFICER, &[Role::Officer], &[]);
+        let approver = |owner: &KeyOwner, group| user(owner.id, &[Role::Approver], &[group]);
+        let mut users: Vec<_> = self.users.iter().map(|owner| approver(owner, "board")).collect();
+        users[3].groups.clear();
+        let program = |owner| User { program: true, ..approver(owner, "programs") };
+        users.extend(self.programs.iter().map(program));
+        let mut officer = user(OFFICER, &[Role::Officer], &[]);
         officer.roles.insert(Role::Compliance);
-        people.extend([
-            person(INITIATOR, &[Role::Initiator], &[]),
+        users.extend([
+            user(INITIATOR, &[Role::Initiator], &[]),
             officer,
-            person(ADA, &[Role::Administrator], &[]),
+            user(ADA, &[Role::Administrator], &[]),
         ]);
         let mut governance = governance_for(self.log, signers, self.policy(1, false));
-        governance.people = people;
+        governance.users = users;
         governance.quorums.compliance = quorum(2, "board");
         governance.quorums.policy_delay_s = POLICY_DELAY_S;
         genesis_command(governance)
@@ -419,7 +419,7 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
             account,
             client: client_of(account),
             asset: layout.network.native_asset(),
-            person: INITIATOR,
+            user: INITIATOR,
         });
     }
     for wallet in 0..WALLETS.len() {
@@ -555,7 +555,7 @@ impl Heist {
             network,
             key: self.cast.keys[number],
             tier: Tier::Hot,
-            person: INITIATOR,
+            user: INITIATOR,
         });
         for branch in [Branch::Deposit, Branch::Change] {
             for index in 0..ADDRESSES {
@@ -590,7 +590,7 @@ impl Heist {
                 networks: Vec::new(),
                 expires_at: self.date().plus_seconds(30 * 86_400),
             };
-            self.propose(Subject::People(PeopleChange::EnrolMachine(machine)));
+            self.propose(Subject::Users(UserChange::EnrolMachine(machine)));
         }
         let proposal = self.propose(cast.policy(2, false).into());
         self.witness();

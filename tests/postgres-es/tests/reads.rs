@@ -98,7 +98,7 @@ async fn its_repositories_read_our_events_and_keep_views_beside_them() {
     query.dispatch(ID, &envelopes[..2]).await;
     query.dispatch(ID, &envelopes[2..]).await;
     let seen = views.load(ID).await.unwrap().unwrap();
-    assert_eq!(seen.actors, ["person:test"; 3]);
+    assert_eq!(seen.actors, ["user:test"; 3]);
     assert_eq!(seen.texts, ["event 0", "event 1", "event 2"]);
 
     // Neither the log's reader nor the owner of its view can write.

@@ -20,7 +20,7 @@ const LARGE: u128 = MAX_ETHER_A_DAY / 10 * 6;
 const SMALL: u128 = MAX_ETHER_A_DAY / 100;
 
 #[test]
-fn an_exchange_runs_its_day_without_people() {
+fn an_exchange_runs_its_day_without_humans() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     strongroom.reconcile();
     strongroom.enrol_observer("poll_ms = 200");

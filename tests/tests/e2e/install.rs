@@ -95,7 +95,7 @@ impl Machines {
         );
         server.write("etc/policy.toml", &policy);
         server.run(&setup);
-        assert_eq!(server.read("etc/policy.toml"), policy, "a second run keeps what people wrote");
+        assert_eq!(server.read("etc/policy.toml"), policy, "a second run keeps what users wrote");
     }
 
     fn sign_genesis(&self, all_digits: &[String]) {

@@ -11,7 +11,7 @@ fn sha256(file: &Path) -> String {
 }
 
 fn admit(strongroom: &Deployment, programs: &Value) {
-    strongroom.desk.change_people(&json!({"change-programs": {"programs": programs}}));
+    strongroom.desk.change_users(&json!({"change-programs": {"programs": programs}}));
 }
 
 fn update(strongroom: &mut Deployment, index: usize, program: &Path) {

@@ -208,11 +208,11 @@ fn draft_rollback(strongroom: &Deployment, abandoned: &str, out: &Path) {
 }
 
 fn sign_rollback(strongroom: &Deployment, draft: &Path, approver: usize) -> PathBuf {
-    let person = &strongroom.desk.institution.approvers[approver];
+    let user = &strongroom.desk.institution.approvers[approver];
     let out = draft.with_extension(format!("signature-{approver}"));
     let mut sign = strongroom.desk.programs.cli();
     sign.args(["ledger", "rollback", "sign", "--draft"]).arg(draft);
-    sign.arg("--config").arg(person.config(&strongroom.desk.url)).arg("--out").arg(&out);
+    sign.arg("--config").arg(user.config(&strongroom.desk.url)).arg("--out").arg(&out);
     assert!(must(&mut sign).contains("rollback"));
     out
 }
@@ -239,7 +239,7 @@ fn roll_back_log(strongroom: &Deployment) -> PathBuf {
     let certificate = path("certificate");
     draft_rollback(strongroom, &held_by_signers(strongroom), &draft);
     let signatures = [sign_rollback(strongroom, &draft, 0), sign_rollback(strongroom, &draft, 1)];
-    // Tries too few signatures, one person's twice, and signatures for another draft.
+    // Tries too few signatures, one user's twice, and signatures for another draft.
     let error = refused(&mut apply_rollback(strongroom, &draft, &signatures[..1], &certificate));
     assert!(error.contains("1 of the quorum signed, but 2 must"), "{error}");
     let twice = [signatures[0].clone(), signatures[0].clone()];

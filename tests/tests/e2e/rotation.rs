@@ -96,7 +96,7 @@ pub(super) fn rotate_to(
     assert_eq!(text(&wallet["wallet"], "successor"), successor);
     let behind = &wallet["wallet"]["left_behind"][network.native_asset().to_string()];
     let behind = behind.as_str().unwrap_or("0");
-    assert_eq!(behind, left.to_string(), "people can read what stays behind");
+    assert_eq!(behind, left.to_string(), "users can read what stays behind");
     let address = json!({"account": custody.account});
     let derive = format!("/wallets/{}/addresses", custody.wallet);
     let refused = client.post(&derive, &address);

@@ -25,10 +25,10 @@ fn canaries(strongroom: &Deployment) -> Vec<Canary> {
         files.extend(signer.hsm.as_ref().map(|hsm| hsm.pin_file.clone()));
     }
     let institution = &strongroom.desk.institution;
-    let people = [&institution.initiator, &institution.auditor];
-    for person in people.into_iter().chain(&institution.approvers) {
-        files.push(person.token_file.clone());
-        files.extend(person.key.as_ref().map(|(_, passphrase)| passphrase.clone()));
+    let users = [&institution.initiator, &institution.auditor];
+    for user in users.into_iter().chain(&institution.approvers) {
+        files.push(user.token_file.clone());
+        files.extend(user.key.as_ref().map(|(_, passphrase)| passphrase.clone()));
     }
     let read = |path: &PathBuf| {
         let text = std::fs::read_to_string(path).unwrap().trim().to_owned();

@@ -103,7 +103,7 @@ fn tokens_at_a_clients_address_are_collected_without_approval() {
     strongroom.collect(&house, network.native_asset());
     assert_eq!(desk.available(&client.account), ether);
 
-    // The issuer freezes another client's address. Only what is there waits, and people are told.
+    // The issuer freezes another client's address. Only what is there waits, and users are told.
     let frozen = desk.neighbour(&house);
     strongroom.networks.ethereum.freeze(&contract, &frozen.address);
     for custody in [&desk.in_token(&frozen, token), &payment.custody] {
@@ -239,7 +239,7 @@ fn a_token_payment_needs_a_policy_and_a_fee_account() {
     let refused = strongroom.desk.initiator().post("/transactions", &request);
     assert_eq!(refused.refused(), "account-overdraw");
 
-    // A stranger sends tokens with the same symbol. Nobody is credited, and people can see where they came from.
+    // A stranger sends tokens with the same symbol. Nobody is credited, and users can see where they came from.
     let node = &strongroom.networks.ethereum;
     let airdrop = node.deploy(COIN);
     node.pay_token(&airdrop, &held.custody.address, 700);

@@ -83,7 +83,7 @@ fn reconciliation_finds_a_utxo_that_is_not_in_the_ledger() {
     let what = &difference["kind"]["balance"];
     let units = |name: &str| text(what, name).parse::<u128>().unwrap();
     assert_eq!(units("chain") - units("ledger"), 4_321, "{difference}");
-    // Reconciliation reports the difference once, and a person explains it.
+    // Reconciliation reports the difference once, and a user explains it.
     let path = format!("/differences/{}/resolve", text(difference, "difference"));
     officer.post(&path, &json!({ "reason": "a stray payment: swept next week" })).ok();
     let after = officer.get("/differences").ok();

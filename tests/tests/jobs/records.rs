@@ -25,7 +25,7 @@ use strongroom_domain::governance::Role;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::price::{Quote, Quoted};
 use strongroom_domain::reconciliation::Gap;
-use strongroom_domain::{Amount, Bytes, Network, PersonId, RecordedEntry, State, statement};
+use strongroom_domain::{Amount, Bytes, Network, RecordedEntry, State, UserId, statement};
 use strongroom_domain_testkit::institution::price_key;
 use strongroom_domain_testkit::names::{INITIATOR, label, sign};
 use strongroom_eventlog::Position;
@@ -344,7 +344,7 @@ impl ReadModel for Model {
 /// A UTXO that the chain doesn't have. Its owner gets an alarm.
 pub(crate) struct Differences {
     node: Node,
-    owner: PersonId,
+    owner: UserId,
     receiver: Receiver,
     /// The ids of the messages that opened an alarm about a difference.
     alarms: Arc<Mutex<BTreeSet<String>>>,
@@ -406,7 +406,7 @@ fn compare(log: &FaultyLog, bus: &Bus, node: &Node) -> (Worker, LastComparison) 
 
 fn compare_on(
     network: Network,
-    owner: PersonId,
+    owner: UserId,
     log: &FaultyLog,
     bus: &Bus,
     node: &Node,
@@ -473,7 +473,7 @@ fn an_open_surplus_or_a_departed_owner_hides_no_theft() {
         let wei = Arc::new(AtomicU64::new(50_000_001));
         let on_chain = Arc::clone(&wei);
         let node = node_with_balance(&log, move || on_chain.load(Ordering::Relaxed)).await;
-        let stranger = PersonId(uuid::Uuid::nil());
+        let stranger = UserId(uuid::Uuid::nil());
         let (worker, _) = compare_on(ETHEREUM, stranger, &log, &bus, &node);
         let handle = worker.handle();
         let is_open = |gap| open_gaps(&bus).contains(&gap);

@@ -1,5 +1,5 @@
 //! Tests the job `reserves`, which makes a proof of reserves (an *epoch*). A wallet counts with what a node finds on
-//! its chain, and only if its key signs for it. If the node is behind or the key doesn't sign, a person can still seal
+//! its chain, and only if its key signs for it. If the node is behind or the key doesn't sign, a user can still seal
 //! the epoch, but must name the number of wallets that are unproven and don't count.
 
 use super::cluster::SignerCluster;
@@ -79,15 +79,11 @@ impl ProofOfReserves {
         until(&"a proof of reserves", &handle, || holds(&handle)).await;
     }
 
-    /// Asserts that a person must name the wallet that nobody has proven, and that it doesn't count.
+    /// Asserts that a user must name the wallet that nobody has proven, and that it doesn't count.
     async fn is_sealed_without_its_wallet(&self) {
         let bus = &self.cluster.bus;
-        let seal = |unproven| Command::SealReserves {
-            epoch: 1,
-            unproven,
-            hidden: None,
-            person: INITIATOR,
-        };
+        let seal =
+            |unproven| Command::SealReserves { epoch: 1, unproven, hidden: None, user: INITIATOR };
         assert!(bus.try_run(seal(0)).await.is_err(), "sealed as if the key had signed");
         let total = bus.read(|state| {
             state.reserves.open().unwrap().totals().unwrap()[&LITECOIN.native_asset()]
@@ -187,7 +183,7 @@ fn a_node_that_is_behind_counts_no_wallet() {
 }
 
 #[test]
-fn a_person_ends_a_proof_for_which_a_key_does_not_sign() {
+fn a_user_ends_a_proof_for_which_a_key_does_not_sign() {
     simulate(async {
         let proof = ProofOfReserves::with(&FaultyLog::new(&Arc::default()), Says::Unspent).await;
         let bus = &proof.cluster.bus;
@@ -200,7 +196,7 @@ fn a_person_ends_a_proof_for_which_a_key_does_not_sign() {
 }
 
 #[test]
-fn a_person_ends_a_proof_for_which_a_signer_refuses_to_sign() {
+fn a_user_ends_a_proof_for_which_a_signer_refuses_to_sign() {
     simulate(async {
         let proof = ProofOfReserves::with(&FaultyLog::new(&Arc::default()), Says::Unspent).await;
         proof.faults.refuse_reserves();

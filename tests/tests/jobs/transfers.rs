@@ -225,7 +225,7 @@ async fn waits_for_a_difference(is_takeover: bool) {
         *state.wallets.iter().find(|(_, wallet)| is_here(wallet)).unwrap().0
     });
     let owner =
-        bus.read(|state| *state.governance.in_force().unwrap().people.keys().next().unwrap());
+        bus.read(|state| *state.governance.in_force().unwrap().users.keys().next().unwrap());
     let difference = DifferenceId(Uuid::now_v7());
     let kind = DifferenceKind::Balance {
         wallet,
@@ -250,7 +250,7 @@ async fn waits_for_a_difference(is_takeover: bool) {
     assert_eq!(credited(&bus), 1);
     assert!(handle.alarms().values().any(|open| open.alarm.role == Role::Administrator));
     let reason = "the node has the block now".to_owned();
-    let resolution = DifferenceResolved { difference, person: owner, reason };
+    let resolution = DifferenceResolved { difference, user: owner, reason };
     run(Command::ResolveDifference(resolution)).await;
     until(&"both deposits", &handle, || credited(&bus) == 2).await;
 }

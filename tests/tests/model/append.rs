@@ -29,12 +29,12 @@ pub(crate) enum Append {
     ProposeAbandonment,
     /// Somebody proposes to lift the freeze.
     ProposeLifting,
-    /// A person answers a proposal. The numbers differ if the server records a signature for another proposal than the
-    /// one that the person has read and signed.
+    /// A user answers a proposal. The numbers differ if the server records a signature for another proposal than the
+    /// one that the user has read and signed.
     Answer {
         recorded_for: u8,
         signed_for: u8,
-        person: u8,
+        user: u8,
         yes: bool,
     },
     /// An officer freezes the wallet.
@@ -144,23 +144,23 @@ impl Append {
             Self::ProposeLifting => {
                 propose(state, cast::LIFT, Unfreeze { freezes: [cast::FREEZE].into() }.into(), now)
             }
-            Self::Answer { recorded_for, signed_for, person, yes } => {
+            Self::Answer { recorded_for, signed_for, user, yes } => {
                 let answer = if yes { Answer::Approve } else { Answer::Decline };
-                cast::answer(state, signed_for, recorded_for, person, answer)?
+                cast::answer(state, signed_for, recorded_for, user, answer)?
             }
             Self::Freeze => Command::Freeze(freeze::Set {
                 freeze: cast::FREEZE,
                 scope: FreezeScope::Wallet(WALLET),
-                person: cast::OFFICER,
+                user: cast::OFFICER,
                 reason: "a report of theft".to_owned(),
             }),
             Self::Stop { transfer } => Command::StopTransfer {
                 transfer: cast::transfer(transfer),
-                stopped: Stopped { person: cast::OFFICER, reason: "a wrong invoice".to_owned() },
+                stopped: Stopped { user: cast::OFFICER, reason: "a wrong invoice".to_owned() },
             },
             Self::Cancel { transfer } => Command::CancelProposal {
                 proposal: cast::proposal(transfer),
-                person: cast::initiator(transfer),
+                user: cast::initiator(transfer),
             },
             Self::Expire { transfer } => {
                 Command::ExpireProposal { proposal: cast::proposal(transfer) }

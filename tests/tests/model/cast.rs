@@ -1,4 +1,4 @@
-//! The people, signers and funds in the model of a transfer, before anything is requested. A checker then tries all
+//! The users, signers and funds in the model of a transfer, before anything is requested. A checker then tries all
 //! that can happen, so there are few of them, and small numbers stand for their ids. Time has only three points,
 //! called ticks. Keys are real and fixed, so that all runs have the same signatures.
 
@@ -10,7 +10,7 @@ use strongroom_domain::statement::Answer;
 use strongroom_domain::wallet::{AddressDerived, OutPoint, Tier};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Command, DepositId, FreezeId, Intent, KeyId,
-    Network, PersonId, ProposalId, State, Timestamp, WalletId, proposal_context,
+    Network, ProposalId, State, Timestamp, UserId, WalletId, proposal_context,
 };
 use strongroom_domain_testkit::builders::{placeholder_proof, vote, withdrawal_intent};
 use strongroom_domain_testkit::commands::{confirmation, round_one};
@@ -27,7 +27,7 @@ pub(crate) const TRANSFERS: u8 = 2;
 /// Number of signers that hold the key. Two of them must sign.
 pub(crate) const SIGNERS: u8 = 3;
 pub(crate) const THRESHOLD: u32 = 2;
-/// Number of people in the group. Two of them must approve.
+/// Number of users in the group. Two of them must approve.
 pub(crate) const APPROVERS: u8 = 3;
 /// Number of points in time: the start, one at which nothing has expired, and one at which every
 /// approval has.
@@ -57,18 +57,18 @@ pub(crate) fn proposal(number: u8) -> ProposalId {
 }
 
 /// A member of the group, or from [`APPROVERS`] on, an ID that is not enrolled.
-pub(crate) fn approver(number: u8) -> PersonId {
-    let outsider = PersonId(Uuid::from_u128(0x400 + u128::from(number)));
+pub(crate) fn approver(number: u8) -> UserId {
+    let outsider = UserId(Uuid::from_u128(0x400 + u128::from(number)));
     [ANN, BEN, CAT].get(usize::from(number)).copied().unwrap_or(outsider)
 }
 
 /// The initiator of the proposal with this number (see [`proposal`]). A member of the group requests the second transfer,
 /// which has the number 1.
-pub(crate) fn initiator(proposal_number: u8) -> PersonId {
+pub(crate) fn initiator(proposal_number: u8) -> UserId {
     if proposal_number == 1 { approver(APPROVERS - 1) } else { INITIATOR }
 }
 
-/// Whether this person would approve this transfer. The second one never gets a quorum, because one
+/// Whether this user would approve this transfer. The second one never gets a quorum, because one
 /// of the two who would approve it is its initiator.
 pub(crate) const fn is_willing(proposal_number: u8, approver: u8) -> bool {
     proposal_number != 1 || approver != 1
@@ -107,7 +107,7 @@ pub(crate) const ABANDON: u8 = 8;
 /// The proposal to lift the freeze.
 pub(crate) const LIFT: u8 = 9;
 
-/// This person's answer to the proposal `signed_for`, recorded for the proposal `recorded_for`. They differ if
+/// This user's answer to the proposal `signed_for`, recorded for the proposal `recorded_for`. They differ if
 /// somebody reuses a signature. Returns `None` if there is no such proposal yet.
 pub(crate) fn answer(
     state: &State,
@@ -142,7 +142,7 @@ fn genesis(locked: bool) -> Command {
     let mut governance =
         governance_for(LOG, (0..SIGNERS).map(simulated_signer).collect(), policy(locked));
     let second_initiator =
-        governance.people.iter_mut().find(|user| user.id == initiator(1)).unwrap();
+        governance.users.iter_mut().find(|user| user.id == initiator(1)).unwrap();
     second_initiator.roles.insert(Role::Initiator);
     genesis_command(governance)
 }
@@ -165,9 +165,9 @@ fn funding() -> Vec<Command> {
             network: NETWORK,
             key: KEY,
             tier: Tier::Hot,
-            person: INITIATOR,
+            user: INITIATOR,
         },
-        Command::OpenAccount { account: ACCOUNT, client: CLIENT, asset, person: INITIATOR },
+        Command::OpenAccount { account: ACCOUNT, client: CLIENT, asset, user: INITIATOR },
         Command::DeriveAddress { wallet: WALLET, derived },
     ];
     for coin in 0..COINS {

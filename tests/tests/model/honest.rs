@@ -198,10 +198,10 @@ impl Honest {
 
     /// A quorum lifts the freeze.
     pub(crate) fn lift(&self, moment: &Moment) -> Option<Moment> {
-        let answer = |person| Append::Answer {
+        let answer = |user| Append::Answer {
             recorded_for: cast::LIFT,
             signed_for: cast::LIFT,
-            person,
+            user,
             yes: true,
         };
         let proposed = self.append(moment, Append::ProposeLifting)?;
@@ -383,7 +383,7 @@ impl Honest {
     }
 
     /// Whether the transfer ends from here if nothing else goes wrong and no stopped signer comes
-    /// back. People lift freezes, time locks end, and the chain includes what a node has. Otherwise
+    /// back. Users lift freezes, time locks end, and the chain includes what a node has. Otherwise
     /// time doesn't advance.
     pub(crate) fn comes_to_an_end(&self, moment: &Moment) -> bool {
         let mut now = moment.clone();

@@ -14,7 +14,7 @@ use stateright::{Model, Property};
 
 /// At most one transaction of a transfer can be in the chain.
 pub(crate) const ONE_EFFECT: &str = "a transfer has one effect";
-/// Each transaction in the chain does what people approved.
+/// Each transaction in the chain does what users approved.
 pub(crate) const AS_APPROVED: &str = "what is paid was approved";
 /// A signer signs only what the log that it has read allows.
 pub(crate) const QUORUM: &str = "no signature without a standing quorum";

@@ -1,4 +1,4 @@
-//! The steps of the model of an honest server (`honest.rs`): all that people, signers, the network and time can do to
+//! The steps of the model of an honest server (`honest.rs`): all that users, signers, the network and time can do to
 //! it. A checker tries them in every order, and looks for a state that breaks one of the properties below.
 
 use crate::append::Append;
@@ -20,8 +20,8 @@ const ATTEMPTS: u8 = 2;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Step {
-    /// People request, answer and cancel.
-    People(Append),
+    /// Users request, answer and cancel.
+    Users(Append),
     /// A quorum lifts the freeze.
     Lift,
     /// The server closes an expired proposal.
@@ -46,7 +46,7 @@ fn rounds() -> impl Iterator<Item = Round> {
 }
 
 impl Honest {
-    fn people(&self, moment: &Moment) -> Vec<Append> {
+    fn users(&self, moment: &Moment) -> Vec<Append> {
         let log = self.logs.get(moment.log);
         let life = log.reading.life(ONLY_TRANSFER);
         if !life.requested {
@@ -56,11 +56,11 @@ impl Honest {
         let Some(answers) = proposal.and_then(|proposal| proposal.answers()) else {
             return Vec::new();
         };
-        let person = u8::try_from(answers.approvals.len() + answers.declined.len()).unwrap();
+        let user = u8::try_from(answers.approvals.len() + answers.declined.len()).unwrap();
         let answer = |yes| Append::Answer {
             recorded_for: ONLY_TRANSFER,
             signed_for: ONLY_TRANSFER,
-            person,
+            user,
             yes,
         };
         if self.freezes {
@@ -86,12 +86,12 @@ impl Model for Honest {
         if self.logs.get(moment.log).wrong.is_some() || moment.unfounded {
             return;
         }
-        steps.extend(self.people(moment).into_iter().map(Step::People));
+        steps.extend(self.users(moment).into_iter().map(Step::Users));
         steps.push(Step::Expire);
         if self.is_frozen(moment) {
             steps.push(Step::Lift);
         } else if self.freezes && self.is_approved(moment) {
-            steps.push(Step::People(Append::Freeze));
+            steps.push(Step::Users(Append::Freeze));
         }
         match self.stage(moment) {
             Stage::Signing => steps.extend(rounds().map(Step::Saga)),
@@ -115,7 +115,7 @@ impl Model for Honest {
 
     fn next_state(&self, moment: &Moment, step: Step) -> Option<Moment> {
         let next = match step {
-            Step::People(append) => self.append(moment, append)?,
+            Step::Users(append) => self.append(moment, append)?,
             Step::Lift => self.lift(moment)?,
             Step::Expire => {
                 // `expiry.rs` only expires transfers that no signer was asked about.

@@ -190,11 +190,10 @@ impl Reading {
 }
 
 impl Question {
-    /// Whether enough people have approved who would approve this, without the initiator.
+    /// Whether enough users have approved who would approve this, without the initiator.
     fn stands(self, question: u8, tick: u8, again: bool) -> bool {
-        let genuine = members(self.approvals).filter(|person| {
-            cast::is_willing(question, *person)
-                && cast::approver(*person) != cast::initiator(question)
+        let genuine = members(self.approvals).filter(|user| {
+            cast::is_willing(question, *user) && cast::approver(*user) != cast::initiator(question)
         });
         genuine.count() >= 2
             && (again || tick < self.expires + self.delay)
@@ -210,9 +209,9 @@ impl Question {
                 self.delay = cast::ticks(delay);
             }
             "proposal.approved" => {
-                let person = fields["approver"].as_str().unwrap();
-                let number = (0..cast::APPROVERS)
-                    .find(|number| cast::approver(*number).to_string() == person);
+                let user = fields["approver"].as_str().unwrap();
+                let number =
+                    (0..cast::APPROVERS).find(|number| cast::approver(*number).to_string() == user);
                 self.approvals |= number.map_or(0, bit);
             }
             "proposal.quorum-reached" => self.reached = Some(cast::tick(time)),

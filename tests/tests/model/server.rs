@@ -14,13 +14,13 @@ use strongroom_domain::transfer::Transfer;
 #[expect(clippy::struct_excessive_bools, reason = "each is a dimension of its own")]
 pub(crate) struct Bounds {
     pub(crate) transfers: u8,
-    /// Whether people also decline, initiators cancel, and an officer stops transfers.
+    /// Whether users also decline, initiators cancel, and an officer stops transfers.
     pub(crate) quarrels: bool,
     /// Whether an officer freezes the wallet.
     pub(crate) freezes: bool,
     /// Whether an approved transfer has a time lock of one tick.
     pub(crate) locked: bool,
-    /// Whether people want to abandon the first transfer.
+    /// Whether users want to abandon the first transfer.
     pub(crate) abandons: bool,
     /// Whether attempts can spend other UTXOs and pay other destinations.
     pub(crate) tricks: bool,
@@ -84,44 +84,44 @@ impl Bounds {
         appends
     }
 
-    /// People answer in the order of their numbers. Another order only exchanges their names.
+    /// Users answer in the order of their numbers. Another order only exchanges their names.
     fn answers(self, log: &Log, question: u8) -> Vec<Append> {
         let proposal = log.state().proposals.get(&cast::proposal(question));
         let Some(answers) = proposal.and_then(|proposal| proposal.answers()) else {
             return Vec::new();
         };
-        let has_spoken = |person: u8| {
-            let id = cast::approver(person);
+        let has_spoken = |user: u8| {
+            let id = cast::approver(user);
             answers.approvals.contains_key(&id) || answers.declined.contains_key(&id)
         };
         let mut appends = Vec::new();
-        for person in (0..cast::APPROVERS).filter(|person| !has_spoken(*person)) {
-            let later = (person..cast::APPROVERS).any(has_spoken);
+        for user in (0..cast::APPROVERS).filter(|user| !has_spoken(*user)) {
+            let later = (user..cast::APPROVERS).any(has_spoken);
             // For the second transfer, the members of the group aren't interchangeable.
-            let next = (0..person).all(has_spoken) || question == 1;
-            if cast::is_willing(question, person) && next && !later {
+            let next = (0..user).all(has_spoken) || question == 1;
+            if cast::is_willing(question, user) && next && !later {
                 appends.push(Append::Answer {
                     recorded_for: question,
                     signed_for: question,
-                    person,
+                    user,
                     yes: true,
                 });
                 if self.quarrels && question == 0 {
                     appends.push(Append::Answer {
                         recorded_for: question,
                         signed_for: question,
-                        person,
+                        user,
                         yes: false,
                     });
                 }
             }
             // A signature for another transfer.
             for signed_for in (0..self.transfers).filter(|other| *other != question) {
-                if cast::is_willing(signed_for, person) {
+                if cast::is_willing(signed_for, user) {
                     appends.push(Append::Answer {
                         recorded_for: question,
                         signed_for,
-                        person,
+                        user,
                         yes: true,
                     });
                 }

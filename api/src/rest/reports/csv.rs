@@ -1,4 +1,4 @@
-//! Writes rows as CSV (RFC 4180) for people with a spreadsheet. Programs read JSON, which has every column, and amounts
+//! Writes rows as CSV (RFC 4180) for users with a spreadsheet. Programs read JSON, which has every column, and amounts
 //! in base units.
 
 use serde_json::Value;
@@ -17,7 +17,7 @@ use crate::application::columns;
 /// Without it, Excel doesn't read a file as UTF-8.
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// The columns that people need of the lists that have many. Other reports are written with all of theirs.
+/// The columns that users need of the lists that have many. Other reports are written with all of theirs.
 static EXPORTED: &[(&Projection, &str)] = &[
     (
         &TRANSFERS,
@@ -64,7 +64,7 @@ pub(super) fn write(report: &Projection, rows: &[Row], tokens: &Tokens) -> Strin
     let mut lines = vec![format!("{BYTE_ORDER_MARK}{}", header(report))];
     for row in rows {
         let cells = exported.iter().map(|column| {
-            let converted = for_people(report, column, row, tokens).map(Value::String);
+            let converted = for_humans(report, column, row, tokens).map(Value::String);
             cell(converted.as_ref().unwrap_or_else(|| row.get(column.name)))
         });
         lines.push(cells.collect::<Vec<_>>().join(","));
@@ -73,7 +73,7 @@ pub(super) fn write(report: &Projection, rows: &[Row], tokens: &Tokens) -> Strin
 }
 
 /// Writes a time as spreadsheets read it, or an amount in whole units. `None` for all other cells.
-fn for_people(report: &Projection, column: &Column, row: &Row, tokens: &Tokens) -> Option<String> {
+fn for_humans(report: &Projection, column: &Column, row: &Row, tokens: &Tokens) -> Option<String> {
     if let Some(sums) = sums_by_asset(column.name, row.get(column.name)) {
         let words = sums.into_iter().map(|(asset, amount)| {
             format!("{} {asset}", whole_units(amount, tokens.decimals(asset)))

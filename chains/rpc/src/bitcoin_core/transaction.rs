@@ -99,7 +99,7 @@ pub(super) async fn name_senders(
             let output = outputs.iter().find(|output| output.index == *vout);
             *spent =
                 output.and_then(|output| Destination::from_output_script(&output.script_pubkey));
-            // One unknown sender is enough for a person to look at the deposit.
+            // One unknown sender is enough for a human to look at the deposit.
             if spent.is_none() {
                 break;
             }

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use strongroom_chains::bitcoin::Chain;
 use strongroom_domain::{
     AccountId, Address, AddressPath, Asset, Bytes, ClientId, DepositId, Event, Intent, KeyId,
-    Network, PersonId, ProposalId, SignerId, State, Stream, Timestamp, TransferId, WalletId,
+    Network, ProposalId, SignerId, State, Stream, Timestamp, TransferId, UserId, WalletId,
     account::{AccountEvent, Opened},
     deposit::{BlockRef, DepositEvent, DepositOrigin, DepositSeen, Matured},
     policy::{PolicyDecision, Quorums},
@@ -110,7 +110,7 @@ impl WalletLog {
             priced: None,
         };
         let proposal = Some(ProposalId(Uuid::from_u128(5)));
-        let initiator = PersonId(Uuid::from_u128(6));
+        let initiator = UserId(Uuid::from_u128(6));
         let client = ClientId(Uuid::from_u128(8));
         self.transfer(Requested {
             intent,
@@ -272,7 +272,7 @@ fn a_deposit_that_waits_for_confirmations_is_no_difference() {
     assert_eq!(book.gap(&[utxo(9, 70, DEEP)]), Gap::None);
 }
 
-/// Otherwise people could credit it as a difference, and compliance once more.
+/// Otherwise users could credit it as a difference, and compliance once more.
 #[test]
 fn a_deposit_that_waits_for_compliance_is_no_difference() {
     for asset in [LTC, ETH] {

@@ -364,7 +364,7 @@ impl Transport {
     }
 }
 
-/// A node's message, cut to a length that people read.
+/// A node's message, cut to a length that humans read.
 pub(crate) fn shorten(foreign: &str) -> String {
     foreign.chars().take(MESSAGE_LIMIT).collect()
 }

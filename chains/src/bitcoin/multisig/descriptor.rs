@@ -112,7 +112,7 @@ impl Descriptor {
         Ok(Self { shape, threshold, keys })
     }
 
-    /// Reads a descriptor with its checksum from a person or a file. Software without BIP 389
+    /// Reads a descriptor with its checksum from a user or a file. Software without BIP 389
     /// writes two descriptors, for receiving addresses and for change, each on its own line.
     pub fn import(text: &str) -> Result<Self, DescriptorError> {
         let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());

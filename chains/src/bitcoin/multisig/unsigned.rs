@@ -177,7 +177,7 @@ pub(super) fn descriptor_field() -> ProprietaryKey {
     ProprietaryKey { prefix: b"strongroom".to_vec(), subtype: 0, key: Vec::new() }
 }
 
-/// An output as people read it.
+/// An output as humans read it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Output {
     pub address: Address,

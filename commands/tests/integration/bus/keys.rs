@@ -34,7 +34,7 @@ async fn a_refused_request_stays_refused_when_it_is_repeated() {
     let refused = bus.execute(keyed(&wallet, 500, "k", "body")).await.unwrap_err();
     assert_eq!(refused_by(&refused), "account-overdraw");
     let proposal = proposal_of(&blocking);
-    bus.run(Command::CancelProposal { proposal, person: INITIATOR }).await;
+    bus.run(Command::CancelProposal { proposal, user: INITIATOR }).await;
     let again = bus.execute(keyed(&wallet, 500, "k", "body")).await.unwrap_err();
     assert_eq!(refused, again);
     let reopened = reopen(&bus).await;

@@ -192,7 +192,7 @@ async fn a_restart_restores_the_same_state() {
     let cancelled = withdrawal(&wallet, 700);
     bus.execute(cancelled.clone()).await.unwrap();
     let proposal = proposal_of(&cancelled);
-    bus.run(Command::CancelProposal { proposal, person: INITIATOR }).await;
+    bus.run(Command::CancelProposal { proposal, user: INITIATOR }).await;
     assert_replays(&bus).await;
     assert_eq!(available(&bus, &wallet), 5000 - 500 - 600 - 2 * MAX_FEE);
 }
@@ -204,8 +204,8 @@ async fn a_proposal_that_is_closed_at_once_has_no_statement() {
     let (bus, wallet) = funded(log, 5000).await;
     let request = withdrawal(&wallet, 700);
     let proposal = proposal_of(&request);
-    let cancel = Command::CancelProposal { proposal, person: INITIATOR };
-    let cancel = Request::new(cancel, Actor::Person(INITIATOR));
+    let cancel = Command::CancelProposal { proposal, user: INITIATOR };
+    let cancel = Request::new(cancel, Actor::User(INITIATOR));
     let (opened, closed) = tokio::join!(bus.execute(request), bus.execute(cancel));
     opened.unwrap();
     closed.unwrap();

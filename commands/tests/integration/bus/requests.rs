@@ -53,7 +53,7 @@ pub(super) fn withdrawal(wallet: &TestWallet, units: u128) -> Request {
     let subject = serde_json::json!({ "transfer": intent.transfer, "proposal": proposal });
     let expires_at = clock().plus_seconds(600);
     let command = Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at };
-    Request { subject, ..Request::new(command, Actor::Person(INITIATOR)) }
+    Request { subject, ..Request::new(command, Actor::User(INITIATOR)) }
 }
 
 /// A [`withdrawal`] under an idempotency key. `body` stands for the HTTP request's body.

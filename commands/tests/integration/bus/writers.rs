@@ -108,7 +108,7 @@ async fn a_decision_on_another_writers_entry_stops_the_bus() {
     bus.execute(request.clone()).await.unwrap();
     // Cancelling voids the hold, so the account has more than the bus believes.
     let proposal = proposal_of(&request);
-    execute_behind(&bus, Command::CancelProposal { proposal, person: INITIATOR }).await;
+    execute_behind(&bus, Command::CancelProposal { proposal, user: INITIATOR }).await;
     let head = bus.log().head();
     assert_stopped(&bus, &wallet).await;
     assert_eq!(bus.log().head(), head, "nothing is appended any more");

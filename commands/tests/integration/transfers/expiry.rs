@@ -4,7 +4,7 @@
 use strongroom_commands::deadlines::deadline;
 use strongroom_commands_testkit::{BusExt as _, initialized_bus};
 use strongroom_domain::{
-    Command, Network, approval_key::ApprovalKey, governance::PeopleChange, proposal::Subject,
+    Command, Network, approval_key::ApprovalKey, governance::UserChange, proposal::Subject,
 };
 use strongroom_domain_testkit::names::{ANN, INITIATOR, clock, key_of, public};
 use uuid::Uuid;
@@ -36,12 +36,12 @@ async fn a_transfer_ends_at_once_when_an_approval_no_longer_counts() {
     let later = clock().plus_seconds(600);
     let proposal = bus.request_withdrawal(intent, later).await;
     bus.approve(proposal).await;
-    let person = ANN;
-    let old = public(&key_of(person.0));
+    let user = ANN;
+    let old = public(&key_of(user.0));
     let new = ApprovalKey::Ed25519 { key: public(&key_of(Uuid::now_v7())) };
-    let added = PeopleChange::AddKey { person, key: new };
-    for change in [added, PeopleChange::RemoveKey { person, key: old }] {
-        bus.propose_and_approve(Subject::People(change)).await;
+    let added = UserChange::AddKey { user, key: new };
+    for change in [added, UserChange::RemoveKey { user, key: old }] {
+        bus.propose_and_approve(Subject::Users(change)).await;
     }
     let (ends, now) = bus.read(|state| (deadline(state, proposal), state.time));
     let expire = Command::ExpireProposal { proposal };
@@ -58,7 +58,7 @@ async fn a_closed_proposal_has_no_deadline() {
     let transfer = intent.transfer;
     let later = clock().plus_seconds(600);
     let proposal = bus.request_withdrawal(intent, later).await;
-    bus.run(Command::CancelProposal { proposal, person: INITIATOR }).await;
+    bus.run(Command::CancelProposal { proposal, user: INITIATOR }).await;
     assert_eq!(bus.state_of(transfer), "cancelled");
     assert_eq!(bus.read(|state| deadline(state, proposal)), None);
 }

@@ -24,7 +24,7 @@ pub enum SeedPhraseError {
     Entropy(usize),
 }
 
-/// Four words that stand for a hash, for people who compare it over the telephone. They have 44 of
+/// Four words that stand for a hash, for users who compare it over the telephone. They have 44 of
 /// its bits.
 pub fn check_words(hash: &[u8; 32]) -> String {
     let bits = hash.iter().take(6).fold(0_u64, |bits, byte| (bits << 8) | u64::from(*byte));

@@ -330,7 +330,7 @@ impl Policy {
         }
     }
 
-    /// Returns what each rule asks of people, step by step.
+    /// Returns what each rule asks of users, step by step.
     pub fn required(&self) -> impl Iterator<Item = (&PolicyRule, &[Requirement])> {
         self.rules.iter().flat_map(|rule| {
             rule.demand.inner().required().into_iter().map(move |require| (rule, require))

@@ -1,4 +1,4 @@
-//! Finds what people should know about a policy before they vote on it: rules without effect,
+//! Finds what users should know about a policy before they vote on it: rules without effect,
 //! contradictions, and holes. [`Policy::check`] refuses invalid policies.
 
 use super::{EffectKind, Groups, Label, Policy, PolicyRule, Quorums, Scope, Threshold};
@@ -14,7 +14,7 @@ mod tests;
 pub enum FindingKind {
     /// The rule applies to no transfer that could pass.
     CanNeverFire,
-    /// Together with another rule, or with the people in its groups, it lets nothing pass.
+    /// Together with another rule, or with the users in its groups, it lets nothing pass.
     Contradicts,
     /// Something is permitted without a limit, or can't be carried out.
     Hole,
@@ -201,12 +201,12 @@ fn why_never_applies(policy: &Policy, rule: &PolicyRule) -> Option<String> {
     duplicate.map(|other| format!("rule {} demands the same of all its transfers", other.id))
 }
 
-/// Finds quorums that the people of the groups can't reach.
+/// Finds quorums that the users of the groups can't reach.
 fn contradictions(policy: &Policy, rule: &PolicyRule, groups: &Groups) -> Vec<String> {
     let mut reasons = Vec::new();
     let own_requirements = policy.required().filter(|(other, _)| other.id == rule.id);
     for (_, require) in own_requirements {
-        // A person counts once, so other people must give the approvals that other rules ask for.
+        // A user counts once, so other users must give the approvals that other rules ask for.
         let other_approvals = policy.required().filter(|(other, _)| {
             other.demand.kind() == EffectKind::Approvals
                 && other.id != rule.id
@@ -231,10 +231,9 @@ fn unmeetable(quorums: &Quorums) -> Option<String> {
     {
         return Some(refusal.reason);
     }
-    let is_indispensable =
-        |person: &&_| !quorums.still_possible_without(&BTreeSet::from([**person]));
-    let people = quorums.people();
-    let indispensable = people.iter().filter(is_indispensable).count();
+    let is_indispensable = |user: &&_| !quorums.still_possible_without(&BTreeSet::from([**user]));
+    let users = quorums.users();
+    let indispensable = users.iter().filter(is_indispensable).count();
     (indispensable > 0).then(|| {
         format!(
             "if one of {indispensable} of its approvers makes a request, the others can't approve \

@@ -82,7 +82,7 @@ fn rules_that_contradict_each_other_are_found() {
 }
 
 #[test]
-fn a_quorum_that_the_people_cannot_meet_is_found() {
+fn a_quorum_that_the_users_cannot_meet_is_found() {
     for require in [
         vec![ask(2, "ghosts")],
         vec![ask(5, "desk")],
@@ -92,7 +92,7 @@ fn a_quorum_that_the_people_cannot_meet_is_found() {
         let policy = clean([rule("x-all", Approvals { require })]);
         assert!(found(&policy).contains(&("x-all".to_owned(), FindingKind::Contradicts)));
     }
-    // Each rule can do without one of the desk's four people. Both together need all four, so none of them could make a
+    // Each rule can do without one of the desk's four users. Both together need all four, so none of them could make a
     // request.
     let mut groups = TestTransfer::new().groups;
     groups.insert(label("seniors"), groups[&label("desk")].iter().take(2).copied().collect());

@@ -1,8 +1,8 @@
-//! Quorums: how many people of which groups must approve. Rules name groups. When a proposal is
-//! opened, these become lists of people.
+//! Quorums: how many users of which groups must approve. Rules name groups. When a proposal is
+//! opened, these become lists of users.
 
 use super::{Label, QuantityError};
-use crate::{ErrorCode, PersonId, Refusal};
+use crate::{ErrorCode, Refusal, UserId};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,7 +16,7 @@ mod tests;
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Requirement {
-    /// How many different people of the group must approve. At least 1, and 2 over all groups.
+    /// How many different users of the group must approve. At least 1, and 2 over all groups.
     pub approvals: u8,
     pub group: Label,
 }
@@ -45,26 +45,26 @@ impl FromStr for Requirement {
 pub struct Quorum {
     pub approvals: u8,
     /// Who can approve.
-    pub group: BTreeSet<PersonId>,
+    pub group: BTreeSet<UserId>,
 }
 
 /// The approvers of each group.
-pub type Groups = BTreeMap<Label, BTreeSet<PersonId>>;
+pub type Groups = BTreeMap<Label, BTreeSet<UserId>>;
 
-/// Quorums that must all be reached. Each person counts for one of them only.
+/// Quorums that must all be reached. Each user counts for one of them only.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Quorums(pub Vec<Quorum>);
 
-/// How many people a group has.
+/// How many users a group has.
 const GROUP_SIZE: std::ops::RangeInclusive<usize> = 2..=10;
 /// The fewest approvals that all groups together must give.
 const MIN_APPROVALS: usize = 2;
 
 impl Quorums {
-    /// Replaces each group by its present people, in the order of the groups' names. If several
+    /// Replaces each group by its present users, in the order of the groups' names. If several
     /// rules ask a group, the highest number counts. [`Self::check`] refuses a group without
-    /// people.
+    /// users.
     pub fn resolve<'a>(
         requirements: impl IntoIterator<Item = &'a Requirement>,
         groups: &Groups,
@@ -81,27 +81,27 @@ impl Quorums {
         Self(highest_by_group.into_iter().map(part).collect())
     }
 
-    /// Checks that each group has 2 to 10 people, and that different people can reach all quorums
+    /// Checks that each group has 2 to 10 users, and that different users can reach all quorums
     /// together.
     pub fn check(&self) -> Result<(), Refusal> {
         for part in &self.0 {
             let needed = usize::from(part.approvals);
-            let people = part.group.len();
-            if needed == 0 || !GROUP_SIZE.contains(&people) || needed > people {
+            let users = part.group.len();
+            if needed == 0 || !GROUP_SIZE.contains(&users) || needed > users {
                 return ErrorCode::PolicyInvalid.refuse(format!(
-                    "a part of a quorum is 2 to 10 people, of whom 1 or more must approve; this \
-                     one asks {needed} of {people}"
+                    "a part of a quorum is 2 to 10 users, of whom 1 or more must approve; this \
+                     one asks {needed} of {users}"
                 ));
             }
         }
         if self.approvals() < MIN_APPROVALS {
             return ErrorCode::PolicyInvalid.refuse(format!(
-                "two people or more must approve; this asks {} of them",
+                "two users or more must approve; this asks {} of them",
                 self.approvals()
             ));
         }
         if !self.still_possible_without(&BTreeSet::new()) {
-            let reason = "the groups have too few people to meet it together";
+            let reason = "the groups have too few users to meet it together";
             return ErrorCode::PolicyInvalid.refuse(reason);
         }
         Ok(())
@@ -111,50 +111,50 @@ impl Quorums {
         self.0.iter().map(|part| usize::from(part.approvals)).sum()
     }
 
-    pub fn people(&self) -> BTreeSet<PersonId> {
+    pub fn users(&self) -> BTreeSet<UserId> {
         self.0.iter().flat_map(|part| part.group.iter().copied()).collect()
     }
 
-    /// Whether these people reach every quorum. If there is none, nobody reaches it.
-    pub fn satisfied_by(&self, approvers: &BTreeSet<PersonId>) -> bool {
-        let seats: Vec<&BTreeSet<PersonId>> = self
+    /// Whether these users reach every quorum. If there is none, nobody reaches it.
+    pub fn satisfied_by(&self, approvers: &BTreeSet<UserId>) -> bool {
+        let seats: Vec<&BTreeSet<UserId>> = self
             .0
             .iter()
             .flat_map(|part| std::iter::repeat_n(&part.group, usize::from(part.approvals)))
             .collect();
-        // Kuhn's algorithm: each seat finds a person, moving those who sit to another seat.
-        let mut seated: BTreeMap<PersonId, usize> = BTreeMap::new();
+        // Kuhn's algorithm: each seat finds a user, moving those who sit to another seat.
+        let mut seated: BTreeMap<UserId, usize> = BTreeMap::new();
         let is_filled =
             |seat| fill_seat(seat, &seats, approvers, &mut seated, &mut BTreeSet::new());
         !seats.is_empty() && (0..seats.len()).all(is_filled)
     }
 
-    /// Whether the quorums can be reached without these people, such as the initiator and those who
+    /// Whether the quorums can be reached without these users, such as the initiator and those who
     /// declined.
-    pub fn still_possible_without(&self, absent: &BTreeSet<PersonId>) -> bool {
-        self.satisfied_by(&self.people().difference(absent).copied().collect())
+    pub fn still_possible_without(&self, absent: &BTreeSet<UserId>) -> bool {
+        self.satisfied_by(&self.users().difference(absent).copied().collect())
     }
 }
 
-/// Finds a person for `seat` among the approvers whom this search hasn't asked yet.
+/// Finds a user for `seat` among the approvers whom this search hasn't asked yet.
 fn fill_seat(
     seat: usize,
-    seats: &[&BTreeSet<PersonId>],
-    approvers: &BTreeSet<PersonId>,
-    seated: &mut BTreeMap<PersonId, usize>,
-    tried: &mut BTreeSet<PersonId>,
+    seats: &[&BTreeSet<UserId>],
+    approvers: &BTreeSet<UserId>,
+    seated: &mut BTreeMap<UserId, usize>,
+    tried: &mut BTreeSet<UserId>,
 ) -> bool {
     let Some(group) = seats.get(seat) else { return false };
-    for person in group.intersection(approvers) {
-        if !tried.insert(*person) {
+    for user in group.intersection(approvers) {
+        if !tried.insert(*user) {
             continue;
         }
-        let moved = match seated.get(person).copied() {
+        let moved = match seated.get(user).copied() {
             None => true,
             Some(other) => fill_seat(other, seats, approvers, seated, tried),
         };
         if moved {
-            seated.insert(*person, seat);
+            seated.insert(*user, seat);
             return true;
         }
     }

@@ -4,39 +4,39 @@ use super::*;
 use proptest::prelude::*;
 use uuid::Uuid;
 
-fn people(ids: impl IntoIterator<Item = u128>) -> BTreeSet<PersonId> {
-    ids.into_iter().map(|id| PersonId(Uuid::from_u128(id))).collect()
+fn users(ids: impl IntoIterator<Item = u128>) -> BTreeSet<UserId> {
+    ids.into_iter().map(|id| UserId(Uuid::from_u128(id))).collect()
 }
 
 fn part(approvals: u8, ids: impl IntoIterator<Item = u128>) -> Quorum {
-    Quorum { approvals, group: people(ids) }
+    Quorum { approvals, group: users(ids) }
 }
 
 #[test]
-fn a_person_counts_for_one_part_only() {
+fn a_user_counts_for_one_part_only() {
     let both = Quorums(vec![part(1, [1, 2]), part(1, [2, 3])]);
-    assert!(!both.satisfied_by(&people([2])));
-    assert!(!both.satisfied_by(&people([1])));
-    assert!(both.satisfied_by(&people([1, 2])));
-    assert!(both.satisfied_by(&people([2, 3])), "2 sits in the first part");
-    assert!(both.satisfied_by(&people([1, 3])));
+    assert!(!both.satisfied_by(&users([2])));
+    assert!(!both.satisfied_by(&users([1])));
+    assert!(both.satisfied_by(&users([1, 2])));
+    assert!(both.satisfied_by(&users([2, 3])), "2 sits in the first part");
+    assert!(both.satisfied_by(&users([1, 3])));
 }
 
 #[test]
-fn people_of_no_group_do_not_count() {
+fn users_of_no_group_do_not_count() {
     let two = Quorums(vec![part(2, [1, 2, 3])]);
-    assert!(!two.satisfied_by(&people([1, 9])));
-    assert!(two.satisfied_by(&people([1, 3, 9])));
+    assert!(!two.satisfied_by(&users([1, 9])));
+    assert!(two.satisfied_by(&users([1, 3, 9])));
 }
 
 #[test]
 fn an_empty_quorum_is_never_reached() {
-    assert!(!Quorums::default().satisfied_by(&people([1, 2, 3])));
-    assert!(!Quorums(vec![part(0, [1, 2])]).satisfied_by(&people([1, 2])));
+    assert!(!Quorums::default().satisfied_by(&users([1, 2, 3])));
+    assert!(!Quorums(vec![part(0, [1, 2])]).satisfied_by(&users([1, 2])));
 }
 
 #[test]
-fn a_quorum_takes_two_people_and_groups_of_two_to_ten() {
+fn a_quorum_takes_two_users_and_groups_of_two_to_ten() {
     for (parts, sound) in [
         (vec![part(2, 1..=3)], true),
         (vec![part(7, 1..=10)], true),
@@ -57,7 +57,7 @@ fn a_quorum_takes_two_people_and_groups_of_two_to_ten() {
 #[test]
 fn a_group_is_asked_once_for_the_highest_number_of_any_rule() {
     let label = |text: &str| Label::try_from(text.to_owned()).expect("a label");
-    let groups = Groups::from([(label("desk"), people([1, 2, 3]))]);
+    let groups = Groups::from([(label("desk"), users([1, 2, 3]))]);
     let ask = |approvals, group| Requirement { approvals, group: label(group) };
     let requirements = [ask(1, "desk"), ask(2, "desk"), ask(1, "board")];
     let resolved = Quorums::resolve(&requirements, &groups);
@@ -75,14 +75,14 @@ fn a_requirement_names_a_count_and_a_group() {
 }
 
 /// Tries every way to assign each approver to a group or to none.
-fn by_force(parts: &[Quorum], left: &[PersonId]) -> bool {
-    let Some((person, rest)) = left.split_first() else {
+fn by_force(parts: &[Quorum], left: &[UserId]) -> bool {
+    let Some((user, rest)) = left.split_first() else {
         return parts.iter().all(|part| part.approvals == 0);
     };
     let sits = |at: usize| {
         let mut next = parts.to_vec();
         let part = next.get_mut(at).expect("a part");
-        let fits = part.approvals > 0 && part.group.contains(person);
+        let fits = part.approvals > 0 && part.group.contains(user);
         part.approvals = part.approvals.saturating_sub(1);
         fits && by_force(&next, rest)
     };
@@ -96,7 +96,7 @@ proptest! {
         approvers in prop::collection::btree_set(0..6_u128, 0..6),
     ) {
         let parts: Vec<_> = parts.into_iter().map(|(m, ids)| part(m, ids)).collect();
-        let approvers = people(approvers);
+        let approvers = users(approvers);
         let listed: Vec<_> = approvers.iter().copied().collect();
         let expected = by_force(&parts, &listed);
         prop_assert_eq!(Quorums(parts).satisfied_by(&approvers), expected);

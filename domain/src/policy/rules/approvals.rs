@@ -1,4 +1,4 @@
-//! Asks groups of people for approvals.
+//! Asks groups of users for approvals.
 
 use super::prelude::*;
 
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn approvals_by_nobody_or_by_one_person_are_too_few() {
+    fn approvals_by_nobody_or_by_one_user_are_too_few() {
         let input = TestTransfer::new();
         let mut nobody = policy([]);
         nobody.rules.remove(1);

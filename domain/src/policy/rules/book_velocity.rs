@@ -3,7 +3,7 @@
 
 use super::{LimitPer, Velocity, prelude::*, velocity::VelocityText};
 use crate::{
-    ClientId, ErrorCode, PersonId, State, Timestamp, TransferId, policy::evaluate::fits_some,
+    ClientId, ErrorCode, State, Timestamp, TransferId, UserId, policy::evaluate::fits_some,
     usage::CountedFor,
 };
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ pub(crate) struct BookDebit {
     pub(crate) asset: Asset,
     /// In base units.
     pub(crate) amount: Amount,
-    pub(crate) initiator: PersonId,
+    pub(crate) initiator: UserId,
 }
 
 impl BookDebit {

@@ -1,4 +1,4 @@
-//! Compliance must clear a transfer before people are asked to approve it, and a deposit before it is
+//! Compliance must clear a transfer before users are asked to approve it, and a deposit before it is
 //! credited. The check `observers` is different: observers must agree with what the server says of a chain.
 
 use super::prelude::*;

@@ -17,7 +17,7 @@ impl RuleKind for MakerNotChecker {
 #[cfg(test)]
 mod tests {
     use crate::{
-        ErrorCode, PersonId,
+        ErrorCode, UserId,
         policy::{tests::inputs::*, *},
     };
 
@@ -26,7 +26,7 @@ mod tests {
         let mut input = TestTransfer::new();
         let asks_everybody = policy([rule("x-all", Approvals { require: vec![ask(4, "desk")] })]);
         input.passes(&asks_everybody);
-        input.initiator = PersonId(id(1));
+        input.initiator = UserId(id(1));
         input.is_refused(&asks_everybody, "maker-not-checker");
         input.passes(&policy([rule("x-mnc", RuleEffect::MakerNotChecker)]));
         assert_eq!(input.ask(&asks_everybody).allowed().unwrap_err().rule, ErrorCode::MakerChecker);

@@ -26,7 +26,7 @@ pub use tiers::{MAX_STEPS, Measure, Step};
 pub use velocity::{LimitPer, LimitUsed, MAX_WINDOW_S, VelocityLimit};
 
 use super::Threshold;
-use crate::{ClientId, ErrorCode, PersonId};
+use crate::{ClientId, ErrorCode, UserId};
 use prelude::*;
 use std::fmt;
 
@@ -79,7 +79,7 @@ pub(crate) trait RuleKind {
         Some(format!("it limits {asset}, which isn't in its scope"))
     }
 
-    /// Finds what people should know about such a rule before they vote on it.
+    /// Finds what users should know about such a rule before they vote on it.
     fn lint(&self, _policy: &Policy, _rule: &PolicyRule) -> Vec<(FindingKind, String)> {
         Vec::new()
     }
@@ -229,7 +229,7 @@ rules! {
         clients: ClientId,
         classes: Label,
         destinations: Label,
-        initiators: PersonId,
+        initiators: UserId,
     }
     // The name in the log, the file with its type, and the `ErrorCode` that a refusal names. A policy file
     // has the demand under the name of its file here.

@@ -57,7 +57,7 @@ impl RuleParameters for Compromise {
 
 impl Policy {
     /// Returns what follows if a holder of a wallet's key can't be trusted any more, and the rule
-    /// that says so. If several rules apply, a rotation wins. Without a rule, people can choose.
+    /// that says so. If several rules apply, a rotation wins. Without a rule, users can choose.
     pub fn on_compromise(
         &self,
         wallet: WalletId,

@@ -1,4 +1,4 @@
-//! Asks for approvals in steps: the higher the amount, the more people. The tier of a wallet is something else.
+//! Asks for approvals in steps: the higher the amount, the more users. The tier of a wallet is something else.
 
 use super::{
     approvals::{asks_more, check_requirements, describe, read_requirements},
@@ -241,7 +241,7 @@ mod tests {
         input.intent.amount = Amount::new(100_000_000);
         input.quote(LTC, 100, input.at);
         input.priced = input.ask(&tiered).priced;
-        // The price has changed since, but not the question that people answered.
+        // The price has changed since, but not the question that users answered.
         input.quote(LTC, 1_000, input.at.plus_seconds(1));
         input.passes(&tiered);
         input.priced = None;

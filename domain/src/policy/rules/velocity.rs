@@ -254,7 +254,7 @@ impl Scope {
                 fits(&self.networks, network)
                     && self.fits_destination(policy.listed(*network, address))
             }
-            CountedFor::Initiator(person) => fits(&self.initiators, person),
+            CountedFor::Initiator(user) => fits(&self.initiators, user),
             CountedFor::All => true,
         }
     }
@@ -329,7 +329,7 @@ impl Policy {
 #[cfg(test)]
 mod tests {
     use crate::{
-        PersonId, WalletId,
+        UserId, WalletId,
         policy::{tests::inputs::*, *},
         usage::{CountedFor, CountedRequest},
     };
@@ -381,7 +381,7 @@ mod tests {
             destination: other,
             ..input.earlier_request(22, at(0), 100, None)
         });
-        let other = PersonId(id(77));
+        let other = UserId(id(77));
         input.usage.count(CountedRequest {
             initiator: other,
             ..input.earlier_request(23, at(0), 1_000, None)

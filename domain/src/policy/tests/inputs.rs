@@ -1,10 +1,10 @@
-//! The inputs with which tests evaluate policies: two groups of people, a wallet, a price and
+//! The inputs with which tests evaluate policies: two groups of users, a wallet, a price and
 //! earlier transfers.
 
 use crate::policy::*;
 use crate::{
-    AccountId, Aggregate as _, Amount, Asset, Bytes, ClientId, Intent, KeyId, PersonId, Timestamp,
-    TransferId, WalletId,
+    AccountId, Aggregate as _, Amount, Asset, Bytes, ClientId, Intent, KeyId, Timestamp,
+    TransferId, UserId, WalletId,
     clearance::ScreeningCheck,
     price::{PriceEvent, Prices, Quoted},
     usage::{CountedRequest, Usage},
@@ -128,7 +128,7 @@ pub(in crate::policy) fn admit(policy: &mut Policy, symbol: &str, contract: &str
 #[derive(Clone, Debug)]
 pub(in crate::policy) struct TestTransfer {
     pub(in crate::policy) intent: Intent,
-    pub(in crate::policy) initiator: PersonId,
+    pub(in crate::policy) initiator: UserId,
     /// The client's class.
     pub(in crate::policy) class: Option<Label>,
     pub(in crate::policy) at: Timestamp,
@@ -145,7 +145,7 @@ pub(in crate::policy) struct TestTransfer {
 impl TestTransfer {
     /// A transfer of 100 base units of LTC to the exchange, on Monday at noon, without a price.
     pub(in crate::policy) fn new() -> Self {
-        let people = |ids: std::ops::RangeInclusive<u128>| ids.map(|n| PersonId(id(n))).collect();
+        let users = |ids: std::ops::RangeInclusive<u128>| ids.map(|n| UserId(id(n))).collect();
         let mut input = Self {
             intent: Intent {
                 transfer: TransferId(id(1)),
@@ -163,11 +163,11 @@ impl TestTransfer {
                 fee_account: AccountId(id(2)),
                 max_fee: Amount::new(10),
             },
-            initiator: PersonId(id(INITIATOR)),
+            initiator: UserId(id(INITIATOR)),
             class: None,
             at: at(12 * 3_600),
             priced: None,
-            groups: Groups::from([(label("desk"), people(1..=4)), (label("board"), people(4..=8))]),
+            groups: Groups::from([(label("desk"), users(1..=4)), (label("board"), users(4..=8))]),
             since: AllowlistDates::new(),
             usage: Usage::default(),
             prices: Prices::default(),

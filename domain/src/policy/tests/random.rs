@@ -139,7 +139,7 @@ pub(in crate::policy) fn any_input() -> impl Strategy<Value = TestTransfer> {
         |(mut history, (amount, fee, hours, bank, eth), quoted, initiator)| {
             let mut input = TestTransfer::new();
             input.at = at(hours * 3_600);
-            input.initiator = crate::PersonId(id(initiator));
+            input.initiator = crate::UserId(id(initiator));
             history.sort_unstable();
             for (n, (hour, amount, value)) in (100..).zip(history) {
                 input.before(n, at(hour * 3_600), amount, value);

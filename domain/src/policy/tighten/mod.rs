@@ -114,7 +114,7 @@ impl Policy {
         };
         match (&self.compliance, &old.compliance) {
             (Some(_), None) if old.rules.iter().any(needs_clearance) => {
-                return looser("the compliance server could clear what people clear now");
+                return looser("the compliance server could clear what humans clear now");
             }
             (_, None) => {}
             (None, Some(_)) => return looser("no sanctions list is needed any more"),

@@ -342,7 +342,7 @@ fn one_officer_can_demand_more_observers_but_not_fewer() {
     assert!(two_observers.tightens(&demanding(cleared(DAY))).is_err());
 }
 
-/// The compliance server can't answer for observers, so it clears nothing that people cleared before.
+/// The compliance server can't answer for observers, so it clears nothing that humans cleared before.
 #[test]
 fn a_rule_for_observers_lets_one_officer_add_sanctions_lists() {
     for (demand, is_tighter) in [(observers(1), true), (cleared(DAY), false)] {

@@ -3,7 +3,7 @@
 
 use super::{prelude::*, transfer::order_lines};
 use crate::{
-    AccountId, Amount, AssetAmounts, Date, PersonId, Timestamp,
+    AccountId, Amount, AssetAmounts, Date, Timestamp, UserId,
     account::{ActiveAccount, Cause, Command},
     cancellation,
     decision::{clients, own_node},
@@ -64,7 +64,7 @@ impl BookTransfer {
     }
 
     /// What it takes from each account, for velocity limits.
-    pub(crate) fn debits(&self, state: &State, initiator: PersonId) -> Vec<BookDebit> {
+    pub(crate) fn debits(&self, state: &State, initiator: UserId) -> Vec<BookDebit> {
         let debit = |(&account, &amount)| {
             let ActiveAccount { client, asset, .. } = *state.active_account(account).ok()?;
             Some(BookDebit { client, asset: asset.without_item(), amount, initiator })

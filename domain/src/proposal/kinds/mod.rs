@@ -10,7 +10,6 @@ mod clearance;
 mod confirm_on_chain;
 mod credit_difference;
 mod key_ceremony;
-mod people;
 mod policy_change;
 mod prove_reserves;
 mod raise_max_fee;
@@ -22,6 +21,7 @@ mod set_client_status;
 mod signers;
 mod transfer;
 mod unfreeze;
+mod users;
 mod withhold;
 
 pub use abandon::{Abandon, ForeignTransaction};
@@ -43,10 +43,10 @@ pub use unfreeze::Unfreeze;
 pub use withhold::Withhold;
 
 use crate::{
-    PersonId, ProposalId, Refusal, State, Timestamp,
+    ProposalId, Refusal, State, Timestamp, UserId,
     counterparties::Counterparty,
     decision::{DecisionResult, Events},
-    governance::{ActiveGovernance, PeopleChange, Role, SignerChange},
+    governance::{ActiveGovernance, Role, SignerChange, UserChange},
     key::KeyChange,
     policy::{Policy, Quorums},
     statement::{Message, Names},
@@ -124,7 +124,7 @@ proposal_kinds! {
     "book-transfer" = BookTransfer(BookTransfer), [Initiator] => release;
     "key-ceremony" = KeyCeremony(KeyCeremony), [Initiator, KeyCustodian] => keys;
     "policy-change" = PolicyChange(Policy), [Initiator, Compliance, Officer] => policy;
-    "people" = People(PeopleChange), [Administrator, Initiator, Officer] => people;
+    "users" = Users(UserChange), [Administrator, Initiator, Officer] => users;
     "unfreeze" = Unfreeze(Unfreeze), [Officer, Initiator] => release;
     "release-key" = ReleaseKey(ReleaseKey), [Officer, Initiator] => release;
     "raise-max-fee" = RaiseMaxFee(RaiseMaxFee), [Initiator] => release;
@@ -132,7 +132,7 @@ proposal_kinds! {
     // Officers may ask for the next two, because they learn first that a signer can't be trusted.
     "change-key" = ChangeKey(KeyChange), [Initiator, KeyCustodian, Officer] => keys;
     "rotate" = Rotate(Rotation), [Initiator, KeyCustodian, Officer] => keys;
-    "signers" = Signers(SignerChange), [Administrator, KeyCustodian, Initiator, Officer] => people;
+    "signers" = Signers(SignerChange), [Administrator, KeyCustodian, Initiator, Officer] => users;
     "release-signer" = ReleaseSigner(ReleaseSigner), [Officer, Initiator] => release;
     // A client can withdraw what was credited, so a credit needs as many approvals as the largest payment.
     "credit-difference" = CreditDifference(CreditDifference), [Officer, Initiator] => policy;
@@ -158,7 +158,7 @@ pub struct ProposalKind {
 /// A proposal whose quorum was reached.
 pub(crate) struct ApprovedProposal<'a> {
     pub(crate) id: ProposalId,
-    pub(crate) initiator: PersonId,
+    pub(crate) initiator: UserId,
     /// Those that were asked.
     pub(crate) quorums: &'a Quorums,
     /// The date of the entry that is being decided.

@@ -27,10 +27,7 @@ impl ProposalAction for ReleaseSigner {
         Message::default()
             .line("TRUST A SIGNER that is quarantined: others work with it again")
             .field("Signer:", names.id(LabelTarget::Signer(signer)))
-            .fields(
-                "Set by:",
-                quarantine.map(|quarantine| phrase!("officer {}", quarantine.person)),
-            )
+            .fields("Set by:", quarantine.map(|quarantine| phrase!("officer {}", quarantine.user)))
             .fields("Because:", quarantine.map(|quarantine| &quarantine.reason))
             .fields("Holds:", keys.map(|(id, _)| phrase!("key {}", id)))
     }

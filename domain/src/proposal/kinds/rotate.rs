@@ -46,7 +46,7 @@ impl ProposalAction for Rotation {
         }
         let stays = "what is too little, because a transaction must bring 20 times its fee, or of a \
                      token as much as the policy says";
-        let afterwards = "gives out no address, and pays others only what stays behind, if people approve \
+        let afterwards = "gives out no address, and pays others only what stays behind, if users approve \
                           it; what still comes in follows";
         message
             .field("Fee account:", describe_fee_account(state, names, fee_account))

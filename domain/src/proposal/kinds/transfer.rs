@@ -168,7 +168,7 @@ impl TransferAnomaly {
     }
 }
 
-/// Describes a payment that people have approved before.
+/// Describes a payment that users have approved before.
 pub(super) fn payment_under_way(state: &State, names: Names<'_>, id: TransferId) -> Message {
     let Some(request) = state.transfer(id).request() else {
         return Message::default().field("Transfer:", id);
@@ -209,7 +209,7 @@ pub(super) fn quorums_under_way(
     let proposal = request.proposal.and_then(|id| state.proposals.get(&id));
     let governance = state.governance.in_force()?;
     if let Some(answers) = proposal.and_then(Proposal::answers)
-        && !answers.opened.quorums.people().into_iter().any(|person| governance.is_program(person))
+        && !answers.opened.quorums.users().into_iter().any(|user| governance.is_program(user))
     {
         return Ok(answers.opened.quorums.clone());
     }

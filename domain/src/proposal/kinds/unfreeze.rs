@@ -67,6 +67,6 @@ fn describe(state: &State, names: Names<'_>, id: FreezeId) -> Message {
     };
     message
         .field("Of:", scope)
-        .field("Set by:", phrase!("officer {}", frozen.person))
+        .field("Set by:", phrase!("officer {}", frozen.user))
         .field("Because:", &frozen.reason)
 }

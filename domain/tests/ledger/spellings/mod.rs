@@ -12,8 +12,8 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use std::{any::type_name, fmt::Display, fs};
 use strongroom_domain::{
-    AccountId, Actor, ClearanceId, ClientId, DepositId, ErrorCode, KeyId, Network, PersonId,
-    ProposalId, SignerId, Stream, TransferId, WalletId,
+    AccountId, Actor, ClearanceId, ClientId, DepositId, ErrorCode, KeyId, Network, ProposalId,
+    SignerId, Stream, TransferId, UserId, WalletId,
     clearance::ScreeningCheck,
     labels::LabelTarget,
     policy::{EffectKind, Label, RuleEffect, RuleText},
@@ -72,7 +72,7 @@ fn string_enums() -> Vec<TypeSpellings> {
     vec![
         TypeSpellings::from_values(&[
             Actor::Genesis,
-            Actor::Person(PersonId(id)),
+            Actor::User(UserId(id)),
             Actor::Worker,
             Actor::Watcher,
             Actor::Signer(SignerId(id)),

@@ -140,8 +140,8 @@ async fn a_changed_payload_is_found() {
 
 #[tokio::test]
 async fn a_changed_entry_is_found() {
-    let sql = "UPDATE entries SET entry = CAST(replace(CAST(entry AS TEXT), 'person:test',
-               'person:evil') AS BLOB) WHERE position = 4";
+    let sql = "UPDATE entries SET entry = CAST(replace(CAST(entry AS TEXT), 'user:test',
+               'user:evil') AS BLOB) WHERE position = 4";
     for verdict in verdicts(sql).await {
         let ReadError::Chain(ChainError::PrevMismatch { position, .. }) = verdict else {
             panic!("{verdict}");

@@ -85,9 +85,9 @@ async fn a_view_numbers_the_events_of_each_stream() {
       metadata ->> 'position', metadata ->> 'actor'
       FROM strongroom_log.events ORDER BY aggregate_type, sequence";
     let expected = [
-        r#"account|A-1|1|account.opened|1|{"a":1}|1|person:test"#,
-        r#"account|A-1|2|account.posted|1|{"b":["\ufffd"]}|2|person:test"#,
-        "governance|governance|1|changed|1|{}|1|person:test",
+        r#"account|A-1|1|account.opened|1|{"a":1}|1|user:test"#,
+        r#"account|A-1|2|account.posted|1|{"b":["\ufffd"]}|2|user:test"#,
+        "governance|governance|1|changed|1|{}|1|user:test",
     ];
     assert_eq!(shared().sql(database(&url), rows), expected.join("\n"));
 }

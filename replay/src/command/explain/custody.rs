@@ -195,7 +195,7 @@ impl CustodyStory {
             SignerEvent::Quarantined(quarantined) => {
                 let heading = format!(
                     "{} quarantined signer {id}: {:?}\nFrom now on no other signer works with it.",
-                    narrator.person(quarantined.person),
+                    narrator.user(quarantined.user),
                     quarantined.reason
                 );
                 let held = self.keys.iter().filter(|(_, users)| users.holders.contains(&id));
@@ -213,9 +213,9 @@ impl CustodyStory {
             }
             SignerEvent::Released(_) => format!("A quorum ended the quarantine of signer {id}."),
             SignerEvent::Visited(visited) => {
-                let people = listed(visited.custodians.iter().map(|id| narrator.person(*id)));
+                let custodians = listed(visited.custodians.iter().map(|id| narrator.user(*id)));
                 format!(
-                    "Visit {}: {people} unlocked signer {id} on {}.",
+                    "Visit {}: {custodians} unlocked signer {id} on {}.",
                     visited.number, visited.at
                 )
             }
@@ -359,7 +359,7 @@ fn describe_rotation(narrator: Narrator<'_>, approved: &RotationApproved) -> Opt
          Everything in wallet {wallet} moves to wallet {successor}.\n\
          Key {} signs for the new wallet. These signers hold it: {}.\n\
          Each sweep may cost up to {} in fees, and all together up to {}. Account {fee_account} pays.",
-        narrator.person(approved.initiator),
+        narrator.user(approved.initiator),
         approved.proposal,
         holding.key,
         listed(key.map(ActiveKey::signers).unwrap_or_default()),
@@ -398,7 +398,7 @@ fn describe_key(narrator: Narrator<'_>, id: KeyId, event: &KeyEvent) -> Option<S
         }
         KeyEvent::Assigned(assigned) => format!("Key {id} signs for wallet {}.", assigned.wallet),
         KeyEvent::ChangeRequested(requested) => {
-            let initiator = narrator.person(requested.initiator);
+            let initiator = narrator.user(requested.initiator);
             format!("{initiator} requested new shares of key {id}, as epoch {}.", requested.epoch)
         }
         KeyEvent::ChangeApproved(approved) => {
@@ -424,7 +424,7 @@ fn describe_key(narrator: Narrator<'_>, id: KeyId, event: &KeyEvent) -> Option<S
             quarantined.culprit.map(|culprit| format!("Another signer blames signer {culprit}.")),
         ),
         KeyEvent::Halted(halted) => {
-            format!("{} quarantined key {id}: {:?}", narrator.person(halted.person), halted.reason)
+            format!("{} quarantined key {id}: {:?}", narrator.user(halted.user), halted.reason)
         }
         KeyEvent::Released(_) => format!("A quorum ended the quarantine of key {id}."),
         KeyEvent::BackedUp(backup) => format!(

@@ -118,7 +118,7 @@ struct Fact {
     event: &'static str,
     /// The first line says what happened, the others give details.
     lines: Vec<String>,
-    /// The exact text that a person signed.
+    /// The exact text that a user signed.
     statement: Option<String>,
     /// The event's JSON in the log.
     fields: serde_json::Value,
@@ -220,7 +220,7 @@ fn print_explanation(explanation: &Explanation) {
          verified: every signature, quorum and rule, as of its time. A number in brackets is an \
          entry's position. Its time and command follow, and below what happened. Its receipt \
          (`/api/v1/receipts/<number>`) proves the entry to anybody, without this program. Times are \
-         from the server's clock. People are known by id, because the log contains no names.\n\n\
+         from the server's clock. Users are known by id, because the log contains no names.\n\n\
          Approvals have the approvers' own signatures, transactions those of the wallet's key, and \
          shares those of their signers. Nothing can prove that a signer destroyed an old share. Only \
          the server says who requested something, when, and what happened on the blockchain. This \

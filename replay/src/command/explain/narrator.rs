@@ -1,8 +1,8 @@
-//! The sentences that all histories have: about people, proposals, freezes and journal entries. In each text, the first
+//! The sentences that all histories have: about users, proposals, freezes and journal entries. In each text, the first
 //! line says what happened, and the others give details.
 
 use strongroom_domain::{
-    Amount, Asset, Bytes, Command, PersonId, State,
+    Amount, Asset, Bytes, Command, State, UserId,
     account::JournalEntry,
     approval_key::{ApprovalKey, VoteEvidence},
     freeze::FreezeEvent,
@@ -24,13 +24,13 @@ pub(super) struct Narrator<'a> {
 
 impl Narrator<'_> {
     /// The log contains no names, only ids and roles.
-    pub(super) fn person(self, id: PersonId) -> String {
-        let roles = match self.governance.people.get(&id) {
-            Some(person) if person.program => "a program".to_owned(),
-            Some(person) => listed(person.roles.iter().map(|role| role.name())),
+    pub(super) fn user(self, id: UserId) -> String {
+        let roles = match self.governance.users.get(&id) {
+            Some(user) if user.program => "a program".to_owned(),
+            Some(user) => listed(user.roles.iter().map(|role| role.name())),
             None => "no role in the governance configuration".to_owned(),
         };
-        format!("Person {id} ({roles})")
+        format!("User {id} ({roles})")
     }
 
     pub(super) fn label_and_id(self, labelled: LabelTarget) -> String {
@@ -58,7 +58,7 @@ impl Narrator<'_> {
         match event {
             FreezeEvent::Set(set) => format!(
                 "{} froze {}: {:?}\nNo signer signs for it until a quorum lifts the freeze.",
-                self.person(set.person),
+                self.user(set.user),
                 set.scope,
                 set.reason
             ),
@@ -69,7 +69,7 @@ impl Narrator<'_> {
     pub(super) fn proposal(self, event: &ProposalEvent) -> String {
         match event {
             ProposalEvent::Opened(opened) => self.opened(opened),
-            ProposalEvent::Vetoed(vetoed) => format!("{} vetoed it.", self.person(vetoed.person)),
+            ProposalEvent::Vetoed(vetoed) => format!("{} vetoed it.", self.user(vetoed.user)),
             ProposalEvent::Approved(answer) => self.answer(
                 "approved",
                 answer.approver,
@@ -83,10 +83,10 @@ impl Narrator<'_> {
                 format!("The quorum was reached by {} approvals.", reached.approvers.len())
             }
             ProposalEvent::Rejected(_) => {
-                "So many people declined that the quorum can't be reached any more.".into()
+                "So many users declined that the quorum can't be reached any more.".into()
             }
             ProposalEvent::Expired(_) => "The time to answer ran out.".into(),
-            ProposalEvent::Cancelled(_) => "The person who asked cancelled the proposal.".into(),
+            ProposalEvent::Cancelled(_) => "The user who asked cancelled the proposal.".into(),
             ProposalEvent::Fulfilled(_) => {
                 "What was approved has happened. The approvals can't be used again.".into()
             }
@@ -99,23 +99,22 @@ impl Narrator<'_> {
     fn answer(
         self,
         verb: &str,
-        approver: PersonId,
+        approver: UserId,
         key: &Bytes,
         evidence: Option<&VoteEvidence>,
     ) -> String {
         let signature =
             evidence.map(|evidence| evidence.signature().to_string()).unwrap_or_default();
         let kind =
-            match self.governance.people.get(&approver).and_then(|person| person.approval_key(key))
-            {
+            match self.governance.users.get(&approver).and_then(|user| user.approval_key(key)) {
                 None | Some(ApprovalKey::Ed25519 { .. }) => "Ed25519",
                 Some(ApprovalKey::P256 { .. }) => "P-256",
                 Some(ApprovalKey::WebAuthn { .. }) => "passkey's P-256",
             };
         format!(
-            "{} {verb}.\nThe governance configuration lists {kind} key {key} for this person.\n\
+            "{} {verb}.\nThe governance configuration lists {kind} key {key} for this user.\n\
              Verified signature: {signature}",
-            self.person(approver)
+            self.user(approver)
         )
     }
 
@@ -123,7 +122,7 @@ impl Narrator<'_> {
         let Opened { initiator, quorums, policy_version, expires_at, delay_s, subject, .. } =
             opened;
         let mut lines = vec![
-            format!("{} opened the proposal.", self.person(*initiator)),
+            format!("{} opened the proposal.", self.user(*initiator)),
             needed(quorums),
             format!("Policy version {policy_version}. Answers count until {expires_at}."),
         ];
@@ -154,8 +153,8 @@ impl Narrator<'_> {
 
 pub(super) fn needed(quorums: &Quorums) -> String {
     let describe = |quorum: &Quorum| {
-        let people = listed(&quorum.group);
-        format!("{} of these {} people: {people}", quorum.approvals, quorum.group.len())
+        let users = listed(&quorum.group);
+        format!("{} of these {} users: {users}", quorum.approvals, quorum.group.len())
     };
     format!("It needs {}.", quorums.0.iter().map(describe).collect::<Vec<_>>().join(", and "))
 }

@@ -39,7 +39,7 @@ impl PaymentNarrator<'_> {
                 format!("It was refused: rule {}: {}", refused.rule, refused.reason)
             }
             TransferEvent::Cleared(_) => {
-                "Every check of compliance was clear, so people were asked to approve it.".into()
+                "Every check of compliance was clear, so users were asked to approve it.".into()
             }
             TransferEvent::Approved(_) => "The transfer is approved.".into(),
             TransferEvent::AttemptAuthorised(attempt) => format!(
@@ -103,12 +103,12 @@ impl PaymentNarrator<'_> {
                 with_details(format!("It failed: {:?}", failed.reason), promises)
             }
             TransferEvent::Rejected(_) => "Its quorum rejected it.".into(),
-            TransferEvent::Cancelled(_) => "The person who requested it cancelled it.".into(),
+            TransferEvent::Cancelled(_) => "The user who requested it cancelled it.".into(),
             TransferEvent::Expired(_) => {
-                "It expired: time ran out, or too few people could still approve it.".into()
+                "It expired: time ran out, or too few users could still approve it.".into()
             }
             TransferEvent::Stopped(stopped) => {
-                format!("{} stopped it: {:?}", self.narrator.person(stopped.person), stopped.reason)
+                format!("{} stopped it: {:?}", self.narrator.user(stopped.user), stopped.reason)
             }
         }
     }
@@ -168,7 +168,7 @@ impl PaymentNarrator<'_> {
 
     fn request(&self, requested: &Requested) -> String {
         let decision = &requested.decision;
-        let mut lines = self.intent(&self.narrator.person(requested.initiator));
+        let mut lines = self.intent(&self.narrator.user(requested.initiator));
         let client = self.narrator.label_and_id(LabelTarget::Client(requested.client));
         lines.push(format!("The account belongs to client {client}."));
         lines.push(format!("Decision of policy version {}:", decision.policy_version));

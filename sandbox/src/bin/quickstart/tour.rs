@@ -318,7 +318,7 @@ fn show_next_steps(
     println!("   Review the held deposit         {officer_link}");
     println!("   Look around, read-only          {}", newcomers.viewer);
     println!("   List withdrawals through the API:");
-    let token = root.join("people/auditor.token");
+    let token = root.join("users/auditor.token");
     let url = strongroom.server.url();
     println!(
         "      curl -H \"Authorization: Bearer $(cat {})\" {url}/api/v1/transactions",

@@ -6,7 +6,7 @@ use anyhow::Result;
 use clap::Subcommand;
 use serde_json::json;
 use strongroom_cli::{CliOutput, read_file};
-use strongroom_domain::PersonId;
+use strongroom_domain::UserId;
 use strongroom_secrets::{IfExists, make_private_folder, write_durably};
 use strongroom_service::clock;
 use uuid::Uuid;
@@ -18,7 +18,7 @@ use crate::{
 
 #[derive(Subcommand)]
 pub(super) enum CaseCommand {
-    /// Add a file to a case. Only people who are assigned to the case can see it.
+    /// Add a file to a case. Only users who are assigned to the case can see it.
     Attach {
         /// The case, as its page shows it.
         case: Uuid,
@@ -26,7 +26,7 @@ pub(super) enum CaseCommand {
         file: PathBuf,
         /// Your id in the governance configuration. You must have the role compliance, and be assigned to the case.
         #[arg(long)]
-        person: PersonId,
+        user: UserId,
     },
     /// Write a case to a new folder, for an authority: its timeline, its files and the client's data.
     Export {
@@ -34,7 +34,7 @@ pub(super) enum CaseCommand {
         case: Uuid,
         /// Your id in the governance configuration. You must have the role compliance, and be assigned to the case.
         #[arg(long)]
-        person: PersonId,
+        user: UserId,
         /// The new folder.
         #[arg(long)]
         out: PathBuf,
@@ -46,13 +46,13 @@ pub(super) enum CaseCommand {
 impl CaseCommand {
     pub(super) fn run(&self, config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Attach { case, file, person } => {
-                let desk = config.desk(Some(&config.log_for(*person)?))?;
-                let cases = Cases { desk: &desk, person: *person, now: clock::now() };
+            Self::Attach { case, file, user } => {
+                let desk = config.desk(Some(&config.log_for(*user)?))?;
+                let cases = Cases { desk: &desk, user: *user, now: clock::now() };
                 let name = file.file_name().unwrap_or_default().to_string_lossy();
                 say.json(&json!({ "record": cases.attach(*case, &name, read_file(file)?)? }))
             }
-            Self::Export { case, person, out } => export(config, *case, *person, out, say),
+            Self::Export { case, user, out } => export(config, *case, *user, out, say),
             Self::CheckJournal => {
                 let desk = config.desk(None)?;
                 let days = config.log_copy()?.read(|state| desk.check_journal(state))?;
@@ -65,13 +65,13 @@ impl CaseCommand {
 fn export(
     config: &Config,
     case_id: Uuid,
-    person: PersonId,
+    user: UserId,
     out: &Path,
     say: &mut CliOutput<'_>,
 ) -> Result<()> {
-    let desk = config.desk(Some(&config.log_for(person)?))?;
+    let desk = config.desk(Some(&config.log_for(user)?))?;
     let store = &desk.store;
-    let case = Cases { desk: &desk, person, now: clock::now() }.read(case_id)?;
+    let case = Cases { desk: &desk, user, now: clock::now() }.read(case_id)?;
     make_private_folder(out)?;
     let write_file =
         |name: &str, bytes: &[u8]| write_durably(&out.join(name), bytes, IfExists::Keep);

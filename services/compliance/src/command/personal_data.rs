@@ -11,7 +11,7 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 use strongroom_cli::{CliOutput, ExtraUserConfigFile, parse_label, read_file, read_json};
 use strongroom_domain::{
-    ClientId, LogId, PersonId, SubjectId, Timestamp, approval_key::VoteEvidence, policy::Label,
+    ClientId, LogId, SubjectId, Timestamp, UserId, approval_key::VoteEvidence, policy::Label,
     subjects::Purpose,
 };
 use strongroom_secrets::{IfExists, write_durably};
@@ -36,7 +36,7 @@ pub(super) enum DataCommand {
         subject: SubjectId,
         /// Your id in the governance configuration, for the journal.
         #[arg(long)]
-        person: PersonId,
+        user: UserId,
     },
     /// Write all that is kept about somebody to a new folder, for that person.
     Export {
@@ -44,7 +44,7 @@ pub(super) enum DataCommand {
         subject: SubjectId,
         /// Your id in the governance configuration, for the journal.
         #[arg(long)]
-        person: PersonId,
+        user: UserId,
         /// The new folder.
         #[arg(long)]
         out: PathBuf,
@@ -128,10 +128,8 @@ impl DataCommand {
         let config = || Config::read(config_file);
         match self {
             Self::Add(add) => add.run(&config()?, say),
-            Self::Names { subject, person } => names(&config()?, *subject, *person, say),
-            Self::Export { subject, person, out } => {
-                export(&config()?, *subject, *person, out, say)
-            }
+            Self::Names { subject, user } => names(&config()?, *subject, *user, say),
+            Self::Export { subject, user, out } => export(&config()?, *subject, *user, out, say),
             Self::Erase { subject, law } => {
                 let desk = config()?.desk(None)?;
                 ensure!(desk.store.client_of(*subject)?.is_some(), "there is no data of {subject}");
@@ -172,7 +170,7 @@ impl Add {
 fn names(
     config: &Config,
     subject: SubjectId,
-    reader: PersonId,
+    reader: UserId,
     say: &mut CliOutput<'_>,
 ) -> Result<()> {
     let log_copy = config.log_for(reader)?;
@@ -187,7 +185,7 @@ fn names(
 fn export(
     config: &Config,
     subject: SubjectId,
-    reader: PersonId,
+    reader: UserId,
     out: &Path,
     say: &mut CliOutput<'_>,
 ) -> Result<()> {
@@ -215,13 +213,13 @@ impl Sign {
     fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let order: OfficerDirective = read_json(&self.order)?;
         let config = self.user_config.read()?;
-        let person = config.person_id()?;
-        let text = order.text(self.log, person);
+        let user = config.user_id()?;
+        let text = order.text(self.log, user);
         say.text(&text)?;
         let key = config.approval_key()?;
         let evidence = VoteEvidence::Signature { signature: key.sign(&text)? };
         let key = key.public().public().clone();
-        let signature = DirectiveSignature { person, key, evidence };
+        let signature = DirectiveSignature { user, key, evidence };
         write_durably(&self.out, &serde_json::to_vec_pretty(&signature)?, IfExists::Keep)?;
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! `/cases`: suspicions. People see only the cases that they are assigned to. A case is the list of what they have
+//! `/cases`: suspicions. Users see only the cases that they are assigned to. A case is the list of what they have
 //! added to it.
 
 use askama::Template;
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_console::{
     escape::Markup,
-    format::{full_time, person},
+    format::{full_time, user},
     frame::Page,
 };
 use strongroom_domain::{ClientId, clearance::ScreeningSubject};
@@ -58,9 +58,9 @@ struct CasePage {
 
 fn describe(what: &CaseEvent) -> String {
     match what {
-        CaseEvent::Assigned(people) => {
-            let people: Vec<_> = people.iter().map(ToString::to_string).collect();
-            format!("Assigned to {}", people.join(", "))
+        CaseEvent::Assigned(users) => {
+            let users: Vec<_> = users.iter().map(ToString::to_string).collect();
+            format!("Assigned to {}", users.join(", "))
         }
         CaseEvent::Noted(text) => text.clone(),
         CaseEvent::Attached { file, .. } => format!("Added the file {file}"),
@@ -77,9 +77,9 @@ fn case_id(id: &str) -> Result<Uuid, Failure> {
 pub(super) async fn page(officer: Officer, Path(id): Path<String>) -> Result<Page, Problem> {
     let id = case_id(&id)?;
     let case = officer.with_cases(move |cases| cases.read(id)).await?;
-    let me = officer.person.to_string();
+    let me = officer.user.to_string();
     let lines = case.entries.iter().map(|(at, _commitment, entry)| {
-        (full_time(*at), person(&entry.person.to_string(), &me), describe(&entry.event))
+        (full_time(*at), user(&entry.user.to_string(), &me), describe(&entry.event))
     });
     let lines = lines.collect();
     Ok(officer.page("Case", &CasePage { case, lines }, "Cases"))
@@ -114,9 +114,9 @@ pub(super) async fn add(
     let text = text.trim().to_owned();
     let what = match kind {
         Kind::Assign => {
-            let people = text.split_whitespace().map(str::parse).collect::<Result<_, _>>();
-            let advice = "write the people’s ids, with spaces between them";
-            CaseEvent::Assigned(people.map_err(|_| Failure::Malformed(advice.to_owned()))?)
+            let users = text.split_whitespace().map(str::parse).collect::<Result<_, _>>();
+            let advice = "write the users’ ids, with spaces between them";
+            CaseEvent::Assigned(users.map_err(|_| Failure::Malformed(advice.to_owned()))?)
         }
         Kind::Note => CaseEvent::Noted(text),
         Kind::Stop => CaseEvent::Stopped(payment(&officer, &text)?),

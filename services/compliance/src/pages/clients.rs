@@ -10,7 +10,7 @@ use serde::Deserialize;
 use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_console::frame::Page;
 use strongroom_domain::{
-    ClientId, Digest, PersonId, SubjectId, Timestamp, clients::ClientStatus, subjects::Purpose,
+    ClientId, Digest, SubjectId, Timestamp, UserId, clients::ClientStatus, subjects::Purpose,
 };
 use uuid::Uuid;
 
@@ -90,7 +90,7 @@ pub(super) async fn page(
 ) -> Result<Page, Problem> {
     let unknown = || Failure::NotFound { what: "client", id: id.clone() };
     let subject: SubjectId = id.parse().map_err(|_| unknown())?;
-    let reader = officer.person;
+    let reader = officer.user;
     let data = officer.site.run(move |site| client_data(site, subject, payment, reader));
     let data = data.await?.ok_or_else(unknown)?;
     Ok(officer.page("Client", &data, "Clients"))
@@ -101,7 +101,7 @@ fn client_data(
     site: &Site,
     id: SubjectId,
     payment: Option<Uuid>,
-    reader: PersonId,
+    reader: UserId,
 ) -> Result<Option<ClientData>, StoreError> {
     let store = &site.desk.store;
     // If the subject is a client, both have the same id.
@@ -112,7 +112,7 @@ fn client_data(
     }
     let mut people = Vec::new();
     let mut records = Vec::new();
-    // Cases have pages of their own, for the people who are assigned to them.
+    // Cases have pages of their own, for the users who are assigned to them.
     for purpose in Purpose::ALL.into_iter().filter(|purpose| *purpose != Purpose::Case) {
         for topic in [GENERAL, DOCUMENTS].into_iter().chain(payment) {
             for (commitment, record) in store.records_about(id, purpose, topic)? {

@@ -18,10 +18,10 @@ use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_chains::parse_address;
 use strongroom_console::{
     escape::Markup,
-    format::{copyable_address, full_amount, network_name, person, short_id, time, value},
+    format::{copyable_address, full_amount, network_name, short_id, time, user, value},
 };
 use strongroom_domain::{
-    Bytes, Digest, PersonId, ProposalId, State, Timestamp,
+    Bytes, Digest, ProposalId, State, Timestamp, UserId,
     approval_key::VoteEvidence,
     can_answer,
     clearance::{ScreeningCheck, ScreeningSubject},
@@ -63,7 +63,7 @@ struct DecisionPage {
     proposed: Option<ProposedDecision>,
     /// The verb of the page's question, if the proposal withholds the deposit.
     withholding: Option<&'static str>,
-    approver: PersonId,
+    approver: UserId,
     /// The officer's passkeys as JSON. `None` if they have none for this server.
     passkeys: Option<String>,
 }
@@ -96,7 +96,7 @@ struct OpenCheck {
 #[derive(Serialize, Deserialize)]
 struct OfficerReason {
     reason: String,
-    author: PersonId,
+    author: UserId,
     /// The commitments of what the checks had found.
     evidence: Vec<Digest>,
 }
@@ -142,22 +142,22 @@ fn is_about(answers: &Answers, about: &ScreeningSubject) -> bool {
 fn proposed_decision(officer: &Officer, about: &ScreeningSubject) -> Option<ProposedDecision> {
     let machine = officer.site.custody.machine();
     let own_ids = (machine, ProposalId(Uuid::nil()))..=(machine, ProposalId(Uuid::max()));
-    let me = officer.person.to_string();
+    let me = officer.user.to_string();
     officer.site.custody.read(|state| {
         let (id, answers) = state.open_proposals.range(own_ids).find_map(|(_, id)| {
             let answers = state.proposals.get(id)?.answers()?;
             is_about(answers, about).then_some((*id, answers))
         })?;
-        let hindrance = can_answer(state, id, officer.person, officer.now).err();
+        let hindrance = can_answer(state, id, officer.user, officer.now).err();
         let text = if hindrance.is_some() {
             statement::question(state, answers)
         } else {
             let context = proposal_context(state, id).ok()?;
-            statement::approval(state, &context, answers, Answer::Approve, officer.person)
+            statement::approval(state, &context, answers, Answer::Approve, officer.user)
         };
-        let signed_by = answers.approvals.keys().map(|signer| person(&signer.to_string(), &me));
+        let signed_by = answers.approvals.keys().map(|signer| user(&signer.to_string(), &me));
         let mut hindrance = hindrance.map(|refusal| format!("You can’t sign: {}.", refusal.reason));
-        if hindrance.is_some() && answers.approvals.contains_key(&officer.person) {
+        if hindrance.is_some() && answers.approvals.contains_key(&officer.user) {
             hindrance = Some("You have signed.".to_owned());
         }
         let sha256 = Digest::sha256(text.as_bytes());
@@ -195,7 +195,7 @@ fn similar_names(finding: &[u8]) -> Vec<String> {
 fn reasons(
     site: &Site,
     payment: &WaitingPayment,
-    reader: PersonId,
+    reader: UserId,
     now: Timestamp,
 ) -> Result<Vec<ShownReason>, StoreError> {
     let topic = topic_of(&payment.about);
@@ -203,7 +203,7 @@ fn reasons(
     let reasons = site.desk.store.contents(subject, Purpose::TravelRule, topic, Kind::Reason)?;
     let show = |(commitment, at, reason): Dated<OfficerReason>| ShownReason {
         text: reason.reason,
-        author: person(&reason.author.to_string(), &reader.to_string()),
+        author: user(&reason.author.to_string(), &reader.to_string()),
         at: time(at, now),
         record: short_id(&commitment.to_string()),
     };
@@ -214,7 +214,7 @@ fn reasons(
 fn read_findings(
     site: &Site,
     payment: &WaitingPayment,
-    reader: PersonId,
+    reader: UserId,
     now: Timestamp,
 ) -> Result<PaymentFindings, StoreError> {
     // This comes before the page, so that a crash hides no reading.
@@ -225,7 +225,7 @@ fn read_findings(
     let mut checks = Vec::new();
     for (check, commitment) in &payment.checks {
         let record = commitment.map(|commitment| site.desk.store.find(commitment)).transpose()?;
-        // Cases have pages of their own, for the people who are assigned to them.
+        // Cases have pages of their own, for the users who are assigned to them.
         let record = record.flatten().filter(|record| record.head.purpose != Purpose::Case);
         let content = record.map(|record| record.content).unwrap_or_default();
         similar.extend(similar_names(&content));
@@ -267,7 +267,7 @@ pub(super) async fn page(
     {
         return Ok(Redirect::to(&format!("{START}/{id}/{}", proposed.id)).into_response());
     }
-    let reader = officer.person;
+    let reader = officer.user;
     let now = officer.now;
     let payment_copy = payment.clone();
     let findings =
@@ -373,7 +373,7 @@ pub(super) async fn decide(
     // A wrong address is refused before the reason is stored.
     form.subject(&officer.site, &payment, Digest::ZERO)?;
     let evidence = payment.checks.iter().filter_map(|(_, record)| *record).collect();
-    let reason = OfficerReason { reason: form.reason.clone(), author: officer.person, evidence };
+    let reason = OfficerReason { reason: form.reason.clone(), author: officer.user, evidence };
     let now = officer.now;
     let client = payment.details.client;
     let topic = topic_of(&payment.about);
@@ -403,8 +403,7 @@ pub(super) async fn pass_on_answer(
     Json(OfficerAnswer { answer, key, evidence }): Json<OfficerAnswer>,
 ) -> Result<Json<Value>, Problem> {
     let path = format!("/api/v1/approvals/{proposal}/relay");
-    let body =
-        json!({ "person": officer.person, "answer": answer, "key": key, "evidence": evidence });
+    let body = json!({ "user": officer.user, "answer": answer, "key": key, "evidence": evidence });
     officer.submit(&path, &body).await
 }
 
@@ -414,6 +413,6 @@ pub(super) async fn take_back(
     Path(proposal): Path<Uuid>,
 ) -> Result<Json<Value>, Problem> {
     // The log names only this server as the one who took it back.
-    tracing::info!(%proposal, officer = %officer.person, "an officer takes a proposal back");
+    tracing::info!(%proposal, officer = %officer.user, "an officer takes a proposal back");
     officer.submit(&format!("/api/v1/approvals/{proposal}/cancel"), &json!({})).await
 }

@@ -31,7 +31,7 @@ pub(super) struct Answer {
 }
 
 pub(super) async fn page(officer: Officer) -> Result<Page, Problem> {
-    let reader = officer.person;
+    let reader = officer.user;
     let open = officer.site.run(move |site| {
         let mut open = site.desk.inquiries(&site.custody.log())?;
         open.retain(|question| question.answer.is_none());
@@ -46,7 +46,7 @@ pub(super) async fn answer(
     officer: Officer,
     Json(Answer { mailbox, about, agree, reason }): Json<Answer>,
 ) -> Result<Json<Value>, Problem> {
-    let reason = format!("{reason} ({})", officer.person);
+    let reason = format!("{reason} ({})", officer.user);
     let answer =
         move |desk: &ComplianceStore| desk.answer(mailbox, &about, agree == "yes", &reason);
     let record = officer.site.desk.run(answer).await.map_err(Failure::from)?;

@@ -32,7 +32,7 @@ use strongroom_console::{
     frame::{Page, finish_response},
     sign_in::{Enrol, SignIn},
 };
-use strongroom_domain::{ErrorCode, PersonId, Refusal, Timestamp, governance::Role};
+use strongroom_domain::{ErrorCode, Refusal, Timestamp, UserId, governance::Role};
 use strongroom_worker::StepError;
 
 use background::ListEntries;
@@ -92,7 +92,7 @@ fn not_recorded(error: StepError) -> Failure {
 /// A compliance officer who opens a page.
 struct Officer {
     site: Site,
-    person: PersonId,
+    user: UserId,
     now: Timestamp,
     /// Whether they have shown their passkey in the last minutes.
     has_stepped_up: bool,
@@ -113,17 +113,17 @@ impl FromRequestParts<Site> for Officer {
             return Err(Problem(Failure::StepUpNeeded));
         }
         if !caller.roles.contains(&Role::Compliance) {
-            let reason = "only people with the role compliance see these pages";
+            let reason = "only users with the role compliance see these pages";
             return Err(Failure::from(Refusal::new(ErrorCode::RoleMissing, reason)).into());
         }
         let has_stepped_up = caller.stepped_up();
-        Ok(Self { site: site.clone(), person: caller.person, now: caller.at, has_stepped_up })
+        Ok(Self { site: site.clone(), user: caller.user, now: caller.at, has_stepped_up })
     }
 }
 
 impl Officer {
     fn page(&self, title: &str, main: &impl askama::Template, here: &str) -> Page {
-        Page::for_compliance(title, main, SECTIONS, here, self.person)
+        Page::for_compliance(title, main, SECTIONS, here, self.user)
     }
 
     /// Sends a request to the custody server, and returns its answer.
@@ -131,14 +131,14 @@ impl Officer {
         Ok(Json(self.site.custody.submit(path, body).await.map_err(not_recorded)?))
     }
 
-    /// Works with the cases that this person can see.
+    /// Works with the cases that this user can see.
     async fn with_cases<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Cases<'_>) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, Failure> {
-        let person = self.person;
+        let user = self.user;
         let now = self.now;
-        Ok(self.site.desk.run(move |desk| work(&Cases { desk, person, now })).await?)
+        Ok(self.site.desk.run(move |desk| work(&Cases { desk, user, now })).await?)
     }
 }
 
@@ -213,7 +213,7 @@ async fn finish_pages(request: Request, next: Next) -> Response {
     let method = request.method().clone();
     let uri = request.uri().clone();
     let response = next.run(request).await;
-    // Errors become pages only if a person opens a page. Scripts need them as JSON.
+    // Errors become pages only if a user opens a page. Scripts need them as JSON.
     let is_page = method == Method::GET && !uri.path().starts_with("/api/");
     let mut response = if is_page || uri.path().starts_with("/ask/") {
         finish_response(response, &uri, None).await

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_console::frame::Page;
 use strongroom_domain::{
-    PersonId, approval_key::ApprovalKey, governance::PeopleChange, proposal::Subject,
+    UserId, approval_key::ApprovalKey, governance::UserChange, proposal::Subject,
 };
 
 use super::Officer;
@@ -16,7 +16,7 @@ use super::Officer;
 #[derive(Template)]
 #[template(path = "passkey.html")]
 struct OfficerKeys {
-    person: PersonId,
+    user: UserId,
     count: usize,
     /// As JSON, so that a device doesn't create a second one.
     passkeys: String,
@@ -26,8 +26,8 @@ struct OfficerKeys {
 pub(super) fn passkeys(officer: &Officer) -> Vec<Value> {
     let own_origin = officer.site.entrance.sign_in.site().origin();
     let keys = officer.site.custody.read(|state| {
-        let person = state.governance.in_force().ok()?.people.get(&officer.person)?;
-        Some(person.approval_keys.clone())
+        let user = state.governance.in_force().ok()?.users.get(&officer.user)?;
+        Some(user.approval_keys.clone())
     });
     let for_script = |key: ApprovalKey| {
         let ApprovalKey::WebAuthn { key, credential, rp_id, origin } = key else { return None };
@@ -41,7 +41,7 @@ pub(super) fn passkeys(officer: &Officer) -> Vec<Value> {
 pub(super) async fn page(officer: Officer) -> Page {
     let keys = passkeys(&officer);
     let page = OfficerKeys {
-        person: officer.person,
+        user: officer.user,
         count: keys.len(),
         passkeys: Value::from(keys).to_string(),
     };
@@ -54,7 +54,7 @@ pub(super) struct KeyProposal {
     subject: Subject,
 }
 
-/// Asks the quorum for people to agree to the officer's new key.
+/// Asks the quorum for users to agree to the officer's new key.
 pub(super) async fn propose(
     officer: Officer,
     Json(KeyProposal { subject }): Json<KeyProposal>,
@@ -64,17 +64,17 @@ pub(super) async fn propose(
         return Err(Problem(Failure::StepUpNeeded));
     }
     let refused = || Failure::Malformed("propose a passkey of your own, for this site".to_owned());
-    let Subject::People(PeopleChange::AddKey { person, key }) = subject else {
+    let Subject::Users(UserChange::AddKey { user, key }) = subject else {
         return Err(refused().into());
     };
     let ApprovalKey::WebAuthn { key, credential, rp_id, origin } = key else {
         return Err(refused().into());
     };
-    if person != officer.person || origin != officer.site.entrance.sign_in.site().origin() {
+    if user != officer.user || origin != officer.site.entrance.sign_in.site().origin() {
         return Err(refused().into());
     }
     let passkey = json!({
-        "person": person, "key": key, "credential": credential, "rp_id": rp_id, "origin": origin,
+        "user": user, "key": key, "credential": credential, "rp_id": rp_id, "origin": origin,
     });
     officer.submit("/api/v1/officer-passkeys", &passkey).await
 }

@@ -150,7 +150,7 @@ pub(super) async fn page(
     Query(After { after_transfer, after_deposit }): Query<After>,
 ) -> Result<Page, Problem> {
     let now = officer.now;
-    let reader = officer.person;
+    let reader = officer.user;
     let after = after_transfer
         .map(ScreeningSubject::Transfer)
         .or(after_deposit.map(ScreeningSubject::Deposit));
@@ -210,9 +210,9 @@ pub(super) fn readable(content: &[u8]) -> String {
 async fn read_and_note(officer: &Officer, id: &str) -> Result<(Digest, Record), Failure> {
     let unknown = || Failure::NotFound { what: "record", id: id.to_owned() };
     let commitment: Digest = id.parse().map_err(|_| unknown())?;
-    let reader = officer.person;
+    let reader = officer.user;
     let record = officer.site.run(move |site| {
-        // Cases have pages of their own, for the people who are assigned to them.
+        // Cases have pages of their own, for the users who are assigned to them.
         let record = site.desk.store.find(commitment)?;
         let record = record.filter(|record| record.head.purpose != Purpose::Case);
         if let Some(record) = &record {

@@ -5,8 +5,8 @@ use super::{Hold, Kind, NotListed, Recipient, Record, Store, StoreError};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, path::Path};
 use strongroom_domain::{
-    Bytes, Digest, LogId, PersonId, Refusal, State, SubjectId, Timestamp,
-    approval_key::VoteEvidence, governance::Role, policy::Quorums, subjects::Purpose,
+    Bytes, Digest, LogId, Refusal, State, SubjectId, Timestamp, UserId, approval_key::VoteEvidence,
+    governance::Role, policy::Quorums, subjects::Purpose,
 };
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -29,7 +29,7 @@ pub enum OfficerDirective {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DirectiveSignature {
-    pub person: PersonId,
+    pub user: UserId,
     /// Their public approval key.
     pub key: Bytes,
     /// The signature of [`OfficerDirective::text`].
@@ -38,7 +38,7 @@ pub struct DirectiveSignature {
 
 impl OfficerDirective {
     /// The text that each officer signs.
-    pub fn text(&self, log: LogId, person: PersonId) -> String {
+    pub fn text(&self, log: LogId, user: UserId) -> String {
         let order = match self {
             Self::Hold { subject, law, until } => {
                 format!("KEEP          {subject}\nUntil:        {until}\nLaw:          {law:?}\n")
@@ -61,7 +61,7 @@ impl OfficerDirective {
             }
         };
         format!(
-            "Strongroom order about personal data, version 1\n\n{order}Officer:      {person}\n\
+            "Strongroom order about personal data, version 1\n\n{order}Officer:      {user}\n\
              Log:          {log}\n"
         )
     }
@@ -71,13 +71,13 @@ impl OfficerDirective {
         let refused = |refusal: Refusal| StoreError::Refused(refusal.to_string());
         let governance = state.governance.in_force().map_err(refused)?;
         let mut signed = BTreeSet::new();
-        for DirectiveSignature { person, key, evidence } in signatures {
-            let officer = governance.require_role(*person, Role::Approver).map_err(refused)?;
+        for DirectiveSignature { user, key, evidence } in signatures {
+            let officer = governance.require_role(*user, Role::Approver).map_err(refused)?;
             let approval_key = officer.approval_key(key);
             if approval_key
-                .is_some_and(|key| key.verify(&self.text(governance.log, *person), evidence))
+                .is_some_and(|key| key.verify(&self.text(governance.log, *user), evidence))
             {
-                signed.insert(*person);
+                signed.insert(*user);
             }
         }
         let groups = governance.groups_without_programs();

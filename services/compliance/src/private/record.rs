@@ -4,7 +4,7 @@ use super::StoreError;
 use rand::{RngCore as _, rngs::OsRng};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use strongroom_domain::{Digest, PersonId, SubjectId, Timestamp, subjects::Purpose};
+use strongroom_domain::{Digest, SubjectId, Timestamp, UserId, subjects::Purpose};
 use strongroom_eventlog::record_commitment;
 use strongroom_secrets::Secret;
 
@@ -29,9 +29,9 @@ pub struct RecordHead {
     /// The file name of a document.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
-    /// The machine of the governance configuration that sent it. `None` if a person or this server stored it.
+    /// The machine of the governance configuration that sent it. `None` if a user or this server stored it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub machine: Option<PersonId>,
+    pub machine: Option<UserId>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -54,10 +54,10 @@ pub enum Kind {
     /// What was exchanged with another institution or a client about payments: a
     /// [`Message`](crate::travel::Message) in JSON.
     Message,
-    /// What people know about a suspicion: an [`Entry`](crate::cases::Entry) in JSON.
+    /// What humans know about a suspicion: an [`Entry`](crate::cases::Entry) in JSON.
     Case,
     /// Who read or sent personal data, or a record that was added to a case: a [`AccessLogEntry`](crate::journal::AccessLogEntry) in JSON.
-    /// Also a line in a person's list of [`cases`](crate::cases).
+    /// Also a line in a user's list of [`cases`](crate::cases).
     Journal,
 }
 

@@ -72,7 +72,7 @@ pub enum ScreeningQuery {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Finding {
-    /// The policy says what follows from each level. People review levels that it doesn't name.
+    /// The policy says what follows from each level. Humans review levels that it doesn't name.
     pub level: String,
     /// Why, in the service's words.
     pub categories: Vec<String>,
@@ -142,11 +142,11 @@ impl Screening {
             let finding = service.ask(&question).await?;
             let outcome =
                 self.custody.read(|state| Some(rules(state)?.outcome(name, &finding.level)));
-            worst = worst.max(outcome.unwrap_or(ScreeningOutcome::People));
+            worst = worst.max(outcome.unwrap_or(ScreeningOutcome::Human));
             findings.push(finding);
         }
-        // Without anything that the service can answer, people decide.
-        Ok((if findings.is_empty() { ScreeningOutcome::People } else { worst }, findings))
+        // Without anything that the service can answer, humans decide.
+        Ok((if findings.is_empty() { ScreeningOutcome::Human } else { worst }, findings))
     }
 }
 
@@ -214,7 +214,7 @@ impl Job for Screening {
         }
         let answer = match outcome {
             ScreeningOutcome::Clear => ScreeningVerdict::Clear,
-            ScreeningOutcome::People => ScreeningVerdict::Waiting(Party::People),
+            ScreeningOutcome::Human => ScreeningVerdict::Waiting(Party::Human),
             ScreeningOutcome::Refuse => ScreeningVerdict::Refuse,
         };
         let until = now.plus_seconds(ANSWER_VALIDITY_S);

@@ -5,7 +5,7 @@ use crate::NameIndex;
 use futures::future::BoxFuture;
 use strongroom_worker::StepError::{self, Unavailable};
 
-/// Compares the client's own names. If none is stored here, this service isn't asked, and people decide.
+/// Compares the client's own names. If none is stored here, this service isn't asked, and humans decide.
 pub struct ListedNames(pub NameIndex);
 
 impl ScreeningService for ListedNames {

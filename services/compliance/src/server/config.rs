@@ -10,7 +10,7 @@ use std::{
 use anyhow::Result;
 use serde::Deserialize;
 use strongroom_cli::{cant_read, read_file};
-use strongroom_domain::{Asset, Digest, Network, PersonId, governance::Role, policy::Label};
+use strongroom_domain::{Asset, Digest, Network, UserId, governance::Role, policy::Label};
 use strongroom_follower::VerifiedLog;
 use strongroom_keystore::{HsmConfig, KeyStores, Sealing, VaultConfig};
 use strongroom_observer::{ObserverConfig, ObserverSettings, read_copy};
@@ -39,7 +39,7 @@ pub(crate) struct Config {
     /// The hash of the log's first entry.
     pub(super) genesis: Digest,
     /// This server's id in the governance configuration: a machine with the role compliance, observer, or both.
-    pub(super) machine: PersonId,
+    pub(super) machine: UserId,
     /// The directory of its key, which `strongroom key new` created.
     pub(super) key: PathBuf,
     /// File with the key's passphrase. Its mode must be 0600.
@@ -59,7 +59,7 @@ pub(crate) struct Config {
     /// Where Chainalysis' sanctions oracle is, by network.
     #[serde(default)]
     pub(super) oracle: BTreeMap<Network, OracleConfig>,
-    /// Whether to download lists. Otherwise people import them.
+    /// Whether to download lists. Otherwise users import them.
     #[serde(default)]
     pub(super) download_lists: bool,
     /// Messages to and from other institutions. Without it, none are exchanged.
@@ -147,9 +147,9 @@ impl Config {
 
     /// As [`Self::log_copy`], for somebody who wants to read personal data. They need the role compliance, as on the
     /// pages.
-    pub(crate) fn log_for(&self, person: PersonId) -> Result<VerifiedLog> {
+    pub(crate) fn log_for(&self, user: UserId) -> Result<VerifiedLog> {
         let log_copy = self.log_copy()?;
-        log_copy.read(|state| state.governance.in_force()?.may(person, &[Role::Compliance]))?;
+        log_copy.read(|state| state.governance.in_force()?.may(user, &[Role::Compliance]))?;
         Ok(log_copy)
     }
 

@@ -32,7 +32,7 @@ const SERVED_MARK: &str = "pages-served";
 pub(crate) struct PagesConfig {
     /// Where the pages are served. Default: 127.0.0.1:8506.
     pub(crate) listen: SocketAddr,
-    /// The address of these pages in a browser. Its host must differ from the custody server's, so people have one
+    /// The address of these pages in a browser. Its host must differ from the custody server's, so users have one
     /// passkey for each server.
     origin: Option<String>,
     /// The proxies whose `X-Forwarded-For` is believed.
@@ -45,7 +45,7 @@ impl Default for PagesConfig {
     }
 }
 
-/// Opens the accounts of the people who can sign in here. The governance configuration says who they are.
+/// Opens the accounts of the users who can sign in here. The governance configuration says who they are.
 pub(super) async fn open(
     config: &Config,
     passphrase: Secret,

@@ -6,7 +6,7 @@ use rand::{RngCore as _, rngs::OsRng};
 use sha2::Sha256;
 use std::path::Path;
 use strongroom_domain::{
-    Address, ClientId, Date, Digest, Network, PersonId, SubjectId, clearance::ScreeningSubject,
+    Address, ClientId, Date, Digest, Network, SubjectId, UserId, clearance::ScreeningSubject,
 };
 use strongroom_secrets::{DurableFileError, IfExists, Secret, read_secret, write_durably};
 use uuid::Uuid;
@@ -124,9 +124,9 @@ impl Ids {
         self.derive(&["journal", &day.to_string()])
     }
 
-    /// The subject that has the records of which cases a person was ever assigned to.
-    pub(crate) fn cases(&self, person: PersonId) -> SubjectId {
-        self.derive(&["cases", &person.to_string()])
+    /// The subject that has the records of which cases a user was ever assigned to.
+    pub(crate) fn cases(&self, user: UserId) -> SubjectId {
+        self.derive(&["cases", &user.to_string()])
     }
 
     /// Chooses one of `one_in` payments at random. Nobody else can foresee which.

@@ -21,7 +21,7 @@ use strongroom_worker::{Next, StepError};
 
 /// How long a client has for a test payment, in seconds.
 const TEST_PAYMENT_S: u64 = 3_600;
-/// A client can't prove that a deposit from more addresses is their own, so people decide.
+/// A client can't prove that a deposit from more addresses is their own, so humans decide.
 const MAX_SENDERS: usize = 16;
 
 /// Who sent a deposit, as far as inquiries and proofs say. Each digest is the commitment of the inquiry.
@@ -80,7 +80,7 @@ impl TravelRuleService {
                 }
                 (Origin::Own, _) => (ScreeningVerdict::Clear, None),
                 (Origin::Mismatch(inquiry), _) => {
-                    (ScreeningVerdict::Waiting(Party::People), Some(inquiry))
+                    (ScreeningVerdict::Waiting(Party::Human), Some(inquiry))
                 }
                 (Origin::Unknown, _) => (self.without_origin(&about, &check), None),
             };
@@ -92,16 +92,16 @@ impl TravelRuleService {
         Ok(next)
     }
 
-    /// The verdict if nobody has said who sends the deposit: the client must, and after some days people decide.
+    /// The verdict if nobody has said who sends the deposit: the client must, and after some days humans decide.
     fn without_origin(&self, about: &ScreeningSubject, check: &ScreeningCheck) -> ScreeningVerdict {
         let newest = self.newest(about, check);
-        let people = ScreeningVerdict::Waiting(Party::People);
-        if newest.is_some_and(|newest| newest.answer == people) {
-            return people;
+        let waits_for_human = ScreeningVerdict::Waiting(Party::Human);
+        if newest.is_some_and(|newest| newest.answer == waits_for_human) {
+            return waits_for_human;
         }
         let asked_at = newest.and_then(|newest| newest.period).map(|(at, _)| at);
         let is_late = self.unanswered(asked_at, None).is_some();
-        if is_late { people } else { ScreeningVerdict::Waiting(Party::Client) }
+        if is_late { waits_for_human } else { ScreeningVerdict::Waiting(Party::Client) }
     }
 
     /// Files an inquiry under this deposit, with all messages about it. Returns `false` if it was about another

@@ -3,7 +3,7 @@
 use super::{
     Holder, Message, Payee, StoredMessage, TASKS, Task, TravelAddress,
     inbox::{ReceivedInquiry, about_address, inquiries},
-    transfers::{answer_of_people, payee, sent_messages},
+    transfers::{human_answer, payee, sent_messages},
 };
 use crate::{
     ComplianceStore,
@@ -48,7 +48,7 @@ pub struct Question {
     pub amount: String,
     pub address: Address,
     pub network: Network,
-    /// Whether people have agreed. `None` if nobody has answered.
+    /// Whether humans have agreed. `None` if nobody has answered.
     pub answer: Option<bool>,
 }
 
@@ -226,7 +226,7 @@ impl ComplianceStore {
         reason: &str,
     ) -> Result<Digest, StoreError> {
         let messages = self.messages_about(mailbox, about)?;
-        if answer_of_people(&messages, about).is_some() {
+        if human_answer(&messages, about).is_some() {
             return refuse("this was answered already");
         }
         let Some(client) = self.store.client_of(mailbox)? else {
@@ -260,7 +260,7 @@ impl ComplianceStore {
         let amount = payment.amount.with_decimals(decimals);
         Ok(Some(Question {
             mailbox,
-            answer: answer_of_people(&messages, &about).map(|(_, approve)| approve),
+            answer: human_answer(&messages, &about).map(|(_, approve)| approve),
             about,
             institution: None,
             tls_key: None,
@@ -304,7 +304,7 @@ fn open_questions(
         });
         Some(Question {
             mailbox,
-            answer: answer_of_people(messages, &about).map(|(_, approve)| approve),
+            answer: human_answer(messages, &about).map(|(_, approve)| approve),
             about,
             institution,
             tls_key: Some(tls_key),
@@ -318,7 +318,7 @@ fn open_questions(
     inquiries(messages).into_iter().filter_map(question).collect()
 }
 
-/// An asset's JSON without quotation marks and braces, for people.
+/// An asset's JSON without quotation marks and braces, for humans.
 fn without_punctuation(asset: &Value) -> String {
     let fields = asset.as_object().into_iter().flatten();
     let fields =

@@ -5,7 +5,7 @@ use super::{
     Message, Received, StoredMessage, TASKS, Task, TravelRuleService,
     address::is_mailbox,
     ivms101::{self, Identities, Ivms101Error},
-    transfers::{answer_of_people, sent_messages},
+    transfers::{human_answer, sent_messages},
     trp::{Inquiry, TrpMessage},
 };
 use crate::{names::rules, people};
@@ -119,7 +119,7 @@ impl TravelRuleService {
                 continue;
             }
             let counterparty = self.counterparty(tls_key);
-            let approve = match answer_of_people(&messages, &about) {
+            let approve = match human_answer(&messages, &about) {
                 Some((_, approve)) => Some(approve),
                 None if counterparty.is_none() => None,
                 None => self.pays_our_client(client, identities).await?.then_some(true),

@@ -280,7 +280,7 @@ impl TravelRuleService {
             is_late.then_some(if is_refused {
                 ScreeningVerdict::Refuse
             } else {
-                ScreeningVerdict::Waiting(Party::People)
+                ScreeningVerdict::Waiting(Party::Human)
             })
         })
     }

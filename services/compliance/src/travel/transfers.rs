@@ -1,4 +1,4 @@
-//! Transfers. Before people approve one, the institution of whoever is paid must agree, or the client must prove that
+//! Transfers. Before users approve one, the institution of whoever is paid must agree, or the client must prove that
 //! the address is their own. Afterwards that institution learns which transaction pays.
 
 use super::{
@@ -58,9 +58,9 @@ pub(super) fn sent_messages<'a>(
     })
 }
 
-/// The answer of people about a transfer or an inquiry: its record's commitment, and whether they agree. The first one
+/// The answer of humans about a transfer or an inquiry: its record's commitment, and whether they agree. The first one
 /// counts.
-pub(super) fn answer_of_people(messages: &[StoredMessage], about: &str) -> Option<(Digest, bool)> {
+pub(super) fn human_answer(messages: &[StoredMessage], about: &str) -> Option<(Digest, bool)> {
     messages.iter().find_map(|(record, _, message)| {
         let Message::Answered { about: message_about, approve, .. } = message else { return None };
         (message_about == about).then_some((*record, *approve))
@@ -131,7 +131,7 @@ impl TravelRuleService {
         let check = ScreeningCheck::Ownership;
         match payee(messages) {
             Some((record, Payee { holder: Holder::Payee, .. })) => {
-                self.answer(about, check, ScreeningVerdict::Waiting(Party::People), Some(record))
+                self.answer(about, check, ScreeningVerdict::Waiting(Party::Human), Some(record))
                     .await
             }
             Some((record, Payee { holder: Holder::Institution(_) | Holder::Contact(_), .. })) => {
@@ -218,9 +218,7 @@ impl TravelRuleService {
         if payee.holder != Holder::Client
             && !self.desk.run(move |_| names.matches(&person)).await?.is_empty()
         {
-            return self
-                .answer_transfer(id, ScreeningVerdict::Waiting(Party::People), record)
-                .await;
+            return self.answer_transfer(id, ScreeningVerdict::Waiting(Party::Human), record).await;
         }
         match &payee.holder {
             // No other institution is involved, so nobody else must know.
@@ -232,7 +230,7 @@ impl TravelRuleService {
                 else {
                     // Officers must admit the institution first.
                     return self
-                        .answer_transfer(id, ScreeningVerdict::Waiting(Party::People), record)
+                        .answer_transfer(id, ScreeningVerdict::Waiting(Party::Human), record)
                         .await;
                 };
                 let payee =
@@ -379,7 +377,7 @@ impl TravelRuleService {
         record: Digest,
     ) -> Result<Next, StepError> {
         let id = transfer.id;
-        if let Some((answer, approve)) = answer_of_people(&transfer.messages, &id.to_string()) {
+        if let Some((answer, approve)) = human_answer(&transfer.messages, &id.to_string()) {
             let verdict = if approve { ScreeningVerdict::Clear } else { ScreeningVerdict::Refuse };
             return self.answer_transfer(id, verdict, answer).await;
         }

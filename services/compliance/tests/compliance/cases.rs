@@ -35,7 +35,7 @@ async fn stopped(is_suspicious: bool) -> (VaspServers, ScreeningSubject) {
 async fn nobody_can_tell_a_suspicion_from_the_sample() {
     let (suspicious, transfer) = stopped(true).await;
     let (sampled, _) = stopped(false).await;
-    let waits = Some(ScreeningVerdict::Waiting(Party::People));
+    let waits = Some(ScreeningVerdict::Waiting(Party::Human));
     assert_eq!(suspicious.answer(&transfer, &ScreeningCheck::TravelRule), waits);
     assert_eq!(suspicious.answers().await, sampled.answers().await);
     // What is found later doesn't clear it. Two officers do.
@@ -61,7 +61,7 @@ async fn a_payment_can_still_be_stopped_after_it_was_cleared() {
     vasp.custody.review(transfer.clone()).await.unwrap();
     assert_eq!(
         vasp.answer(&transfer, &ScreeningCheck::TravelRule),
-        Some(ScreeningVerdict::Waiting(Party::People))
+        Some(ScreeningVerdict::Waiting(Party::Human))
     );
 }
 
@@ -81,7 +81,7 @@ async fn a_payment_to_a_clients_own_address_can_be_stopped() {
     vasp.clear(transfer.clone(), ScreeningCheck::TravelRule, Digest([6; 32])).await;
     vasp.catch_up().await;
     vasp.custody.review(transfer.clone()).await.unwrap();
-    let waits = Some(ScreeningVerdict::Waiting(Party::People));
+    let waits = Some(ScreeningVerdict::Waiting(Party::Human));
     assert_eq!(vasp.answer(&transfer, &ScreeningCheck::Ownership), waits);
     vasp.work().await;
     assert_eq!(vasp.answer(&transfer, &ScreeningCheck::Ownership), waits);
@@ -125,17 +125,17 @@ async fn commands_about_a_case_need_the_role_compliance() {
     std::fs::write(&letter, "a letter of the police").unwrap();
     let out = folder.path().join("export").display().to_string();
     // Each is assigned to a case, but only the initiator has the role.
-    for person in [SECURITY_OFFICER, INITIATOR] {
-        let cases = Cases { desk: vasp.desk(), person, now: clock() };
+    for user in [SECURITY_OFFICER, INITIATOR] {
+        let cases = Cases { desk: vasp.desk(), user, now: clock() };
         let case = cases.open(CLIENT, "pays in circles").unwrap().to_string();
         for command in [
             ["case", "attach", &case, &letter].as_slice(),
             &["case", "export", &case, "--out", &out],
         ] {
             let (code, output) =
-                vasp.run(&[command, &["--person", &person.to_string()]].concat()).await;
-            assert_eq!(code == 0, person == INITIATOR, "{output}");
-            assert_eq!(output.contains("role-missing"), person == SECURITY_OFFICER, "{output}");
+                vasp.run(&[command, &["--user", &user.to_string()]].concat()).await;
+            assert_eq!(code == 0, user == INITIATOR, "{output}");
+            assert_eq!(output.contains("role-missing"), user == SECURITY_OFFICER, "{output}");
         }
     }
 }

@@ -31,7 +31,7 @@ use strongroom_compliance::{
 };
 use strongroom_credentials::ServiceKind;
 use strongroom_domain::{
-    AccountId, ClientId, Command, Digest, PersonId, SubjectId, Timestamp,
+    AccountId, ClientId, Command, Digest, SubjectId, Timestamp, UserId,
     clearance::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     clients::ClientStatus,
     governance::Role,
@@ -57,8 +57,8 @@ const VIEWER: u8 = 0xd2;
 const PAYEES_ONLY: u8 = 0xd3;
 const NEW_CLIENT: ClientId = ClientId(Uuid::from_u128(0xd4));
 
-fn machine_id(machine: u8) -> PersonId {
-    PersonId(Uuid::from_u128(machine.into()))
+fn machine_id(machine: u8) -> UserId {
+    UserId(Uuid::from_u128(machine.into()))
 }
 
 /// A VASP whose compliance server takes requests, and runs its jobs. An officer has stored who [`CLIENT`] is.
@@ -183,7 +183,7 @@ impl IntakeServer {
             account,
             client: NEW_CLIENT,
             asset: ETH.network.native_asset(),
-            person: INITIATOR,
+            user: INITIATOR,
         };
         self.vasp.ledger.lock().await.run(open);
     }

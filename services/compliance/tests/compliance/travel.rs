@@ -259,7 +259,7 @@ async fn a_message_counts_once_and_only_for_its_amount() {
     peer.send(&callbacks[1], &json!({ "txid": transaction }));
     let second = vasp.receive(&transaction, HALF, &stranger()).await;
     vasp.work().await;
-    assert_eq!(answer(&second), Some(ScreeningVerdict::Waiting(Party::People)));
+    assert_eq!(answer(&second), Some(ScreeningVerdict::Waiting(Party::Human)));
     // Nobody agrees to a payment to somebody else, but the VASP's officers decide.
     let say = inquiry(&peer, "Miller", 1.0);
     peer.send(&to, &say);
@@ -364,9 +364,9 @@ async fn the_journal_says_who_read_names_by_a_command() {
         [["data", "names", &client].as_slice(), &["data", "export", &client, "--out", &out]]
     {
         // Only the initiator has the role compliance.
-        let (code, output) = vasp.run(&[command, &["--person", &officer]].concat()).await;
+        let (code, output) = vasp.run(&[command, &["--user", &officer]].concat()).await;
         assert!(code != 0 && output.contains("role-missing"), "{output}");
-        let (code, output) = vasp.run(&[command, &["--person", &initiator]].concat()).await;
+        let (code, output) = vasp.run(&[command, &["--user", &initiator]].concat()).await;
         assert_eq!(code, 0, "{output}");
     }
     assert_eq!(vasp.readers(), [INITIATOR; 2]);

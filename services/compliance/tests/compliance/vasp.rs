@@ -37,12 +37,12 @@ use strongroom_compliance::{
     travel::{Holder, Institution, Payee, Task, TravelRuleService, TrpClient},
 };
 use strongroom_domain::{
-    Address, ClientId, Command, DepositId, Digest, Event, PersonId,
+    Address, ClientId, Command, DepositId, Digest, Event, UserId,
     clearance::{Answered, ClearanceEvent, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},
     counterparties::{Counterparty, Ivms101Version},
     deposit::DepositSeen,
-    governance::{GovernanceQuorums, PeopleChange, Role},
+    governance::{GovernanceQuorums, Role, UserChange},
     policy::{
         Cleared, ClientRules, ComplianceRules, KeepYears, Label, ListRules, RuleEffect,
         ScreeningOutcome, TravelRules,
@@ -68,7 +68,7 @@ use tokio::{
 };
 use uuid::Uuid;
 
-const SERVER: PersonId = PersonId(Uuid::from_u128(0xc0));
+const SERVER: UserId = UserId(Uuid::from_u128(0xc0));
 pub(crate) const DAY_S: u64 = 86_400;
 const PASSPHRASE: &[u8] = b"a passphrase";
 
@@ -108,11 +108,11 @@ fn require_travel_rule(ledger: &mut TestLedger) {
     let governance = ledger.state.governance.in_force().unwrap();
     let compliance = governance.quorums.policy.clone();
     let quorums = GovernanceQuorums { compliance, ..governance.quorums.clone() };
-    ledger.pass_proposal(Subject::People(PeopleChange::ChangeQuorums(quorums)));
+    ledger.pass_proposal(Subject::Users(UserChange::ChangeQuorums(quorums)));
     ledger.enroll_service_account(SERVER, Role::Compliance, None);
     let roles = [Role::Initiator, Role::Compliance].into();
-    let rights = PeopleChange::ChangeRights { person: INITIATOR, roles, groups: BTreeSet::new() };
-    ledger.pass_proposal(Subject::People(rights));
+    let rights = UserChange::ChangeRights { user: INITIATOR, roles, groups: BTreeSet::new() };
+    ledger.pass_proposal(Subject::Users(rights));
     let mut policy = ledger.next_policy();
     for (id, check) in
         [("messages", ScreeningCheck::TravelRule), ("proofs", ScreeningCheck::Ownership)]
@@ -130,7 +130,7 @@ fn require_travel_rule(ledger: &mut TestLedger) {
             near: [label("AT")].into(),
             near_days: 3,
             far_days: 5,
-            unanswered: ScreeningOutcome::People,
+            unanswered: ScreeningOutcome::Human,
         }),
         sample: None,
     });
@@ -359,9 +359,9 @@ impl VaspServers {
     }
 
     /// Who read what, as the journal says.
-    pub(crate) fn readers(&self) -> Vec<PersonId> {
+    pub(crate) fn readers(&self) -> Vec<UserId> {
         let readers = self.journal().into_iter().filter_map(|noted| match noted {
-            AccessLogEntry::Read { person: reader, .. } => Some(reader),
+            AccessLogEntry::Read { user: reader, .. } => Some(reader),
             AccessLogEntry::Stored { .. } | AccessLogEntry::Case(_) | AccessLogEntry::Over => None,
         });
         readers.collect()

@@ -2,16 +2,16 @@
 
 use crate::{Token, add, day, open, subject};
 use strongroom_compliance::private::{DirectiveSignature, Kind, OfficerDirective, StoreError};
-use strongroom_domain::{PersonId, State, subjects::Purpose};
+use strongroom_domain::{State, UserId, subjects::Purpose};
 use strongroom_domain_testkit::{
     TestLedger,
     genesis::{self, governance_for, quorum, simulated_signer},
     names::{ANN, BEN, CAT, LOG, evidence, key_of, public},
 };
 
-const OFFICERS: [PersonId; 3] = [ANN, BEN, CAT];
+const OFFICERS: [UserId; 3] = [ANN, BEN, CAT];
 
-/// A log whose governance configuration lets two of three people decide for compliance.
+/// A log whose governance configuration lets two of three users decide for compliance.
 fn state() -> State {
     let mut governance =
         governance_for(LOG, (1..=4).map(simulated_signer).collect(), genesis::policy());
@@ -19,10 +19,10 @@ fn state() -> State {
     TestLedger::starting_at(day(0), governance).state
 }
 
-fn signed(order: &OfficerDirective, person: PersonId) -> DirectiveSignature {
-    let key = key_of(person.0);
-    let evidence = evidence(&key, &order.text(LOG, person));
-    DirectiveSignature { person, key: public(&key), evidence }
+fn signed(order: &OfficerDirective, user: UserId) -> DirectiveSignature {
+    let key = key_of(user.0);
+    let evidence = evidence(&key, &order.text(LOG, user));
+    DirectiveSignature { user, key: public(&key), evidence }
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn one_officer_alone_cannot_disclose_or_keep_personal_data() {
         order.carry_out(&store, &state, signatures, &out, day(1))
     };
     for (order, other) in [(&disclose, &hold), (&hold, &disclose)] {
-        let [first, second, _] = OFFICERS.map(|person| signed(order, person));
+        let [first, second, _] = OFFICERS.map(|user| signed(order, user));
         let of_another = signed(other, OFFICERS[1]);
         for few in [
             vec![],

@@ -27,7 +27,7 @@ const VIEWS: [&str; 8] = [
     "reconciliation",
     "reserves",
     "keys_and_quorums",
-    "policy_and_people",
+    "policy_and_users",
     "integrity",
 ];
 

@@ -302,7 +302,7 @@ impl BalancesMemory {
         }
         let named_gaps = gaps.get(..MAX_NAMED_GAPS).unwrap_or(&gaps).join("; ");
         let reason = format!("money moved on {network} without an entry in the log: {named_gaps}");
-        // Other gaps are another alarm, so that people hear of each.
+        // Other gaps are another alarm, so that users hear of each.
         let fingerprint = Digest::sha256(gaps.concat().as_bytes());
         with_alarm(Wait::new(reason)).shared(format!("balances on {network} ({fingerprint})"))
     }

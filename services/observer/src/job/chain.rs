@@ -47,7 +47,7 @@ impl Chain {
             return Ok(height);
         }
         let asked_at = Instant::now();
-        // No network is ever set aside, because a person may repair the node at any time.
+        // No network is ever set aside, because a human may repair the node at any time.
         let unavailable =
             |error: strongroom_rpc::NodeError| StepError::Unavailable(error.to_string());
         let height = self.node.tip().await.map_err(unavailable)?.height;

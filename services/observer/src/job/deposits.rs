@@ -215,7 +215,7 @@ fn mismatch(
         senders: recorded.senders.clone(),
         ..on_chain.clone()
     };
-    // A Bitcoin node without an index can't tell the senders. Then the log claims nothing, and compliance asks people.
+    // A Bitcoin node without an index can't tell the senders. Then the log claims nothing, and compliance asks users.
     let claims_no_senders = recorded.senders.is_none() && network.funds().has_utxos();
     if recorded.block != on_chain.block {
         Some("has another hash")

@@ -40,7 +40,7 @@ use crate::{
 
 #[derive(Subcommand)]
 pub(crate) enum GenesisCommand {
-    /// Check governance.toml and its policy, and write the draft that approvers sign. Prints the ids of people and signers.
+    /// Check governance.toml and its policy, and write the draft that approvers sign. Prints the ids of users and signers.
     Draft(Draft),
     /// Print the text that each approver signs, and the digits of all cards.
     Show {
@@ -98,7 +98,7 @@ impl Draft {
         say.json(&json!({
             "draft": self.out,
             "log": file.governance.log,
-            "people": drafted.people,
+            "users": drafted.users,
             "signers": drafted.signers,
         }))
     }
@@ -161,7 +161,7 @@ async fn create_log(
         for (token, approver) in tokens {
             let expires_at = Some(days_from_now(DEFAULT_LIFETIME_DAYS));
             let bounds = ApiTokenScope { expires_at, ..ApiTokenScope::default() };
-            let grant = Grant { person: approver.id, roles: approver.roles.clone(), bounds };
+            let grant = Grant { user: approver.id, roles: approver.roles.clone(), bounds };
             ApiTokens(state.clone()).admit(&token, grant, clock::now()).await?;
         }
     }

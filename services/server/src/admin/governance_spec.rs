@@ -1,5 +1,5 @@
 //! Reads the governance configuration that the initial approvers write (TOML), and turns it into the text that they sign. Names of
-//! people stay in this file: the log contains only random ids.
+//! users stay in this file: the log contains only random ids.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,17 +10,17 @@ use anyhow::{Result, anyhow, bail, ensure};
 use serde::Deserialize;
 use strongroom_api::names::Names;
 use strongroom_cli::{
-    card::{ApproverCard, random_person},
+    card::{ApproverCard, random_user},
     policy::read_policy,
     policy_file, read_json,
 };
 use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{
-    Bytes, Digest, LogId, PersonId, SignerId,
+    Bytes, Digest, LogId, SignerId, UserId,
     approval_key::ApprovalKey as EnrolledKey,
     governance::{
-        Enrolment, GovernanceConfig, GovernanceQuorums, OutsideWitness, Person, Role,
-        SignerConnectivity, Witnessing,
+        Enrolment, GovernanceConfig, GovernanceQuorums, OutsideWitness, Role, SignerConnectivity,
+        User, Witnessing,
     },
     policy::Label,
     signer::SignerBuild,
@@ -32,7 +32,7 @@ use strongroom_domain::{
 pub(crate) struct GovernanceSpec {
     name: Label,
     log: Option<LogId>,
-    people: Vec<PersonSpec>,
+    users: Vec<UserSpec>,
     /// The signers' cards, or their files `enrolment.json`, relative to this file.
     #[serde(default)]
     signers: Vec<PathBuf>,
@@ -65,12 +65,12 @@ struct WitnessingSpec {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct PersonSpec {
+struct UserSpec {
     /// For the initial approvers. The log contains only the id.
     name: String,
     /// The file that `strongroom approver new` wrote, relative to this file. It has an id, a key and an invitation.
     card: Option<PathBuf>,
-    id: Option<PersonId>,
+    id: Option<UserId>,
     roles: BTreeSet<Role>,
     #[serde(default)]
     groups: BTreeSet<Label>,
@@ -86,9 +86,9 @@ struct PersonSpec {
     program: bool,
 }
 
-impl PersonSpec {
-    /// Reads the person's key files, too. Their paths begin at `base`.
-    fn read(mut self, base: &Path) -> Result<Person> {
+impl UserSpec {
+    /// Reads the user's key files, too. Their paths begin at `base`.
+    fn read(mut self, base: &Path) -> Result<User> {
         if let Some(path) = self.card.take() {
             self.add_card(&base.join(path))?;
         }
@@ -98,8 +98,8 @@ impl PersonSpec {
             let key = ApprovalKey::public(&base.join(directory))?.public_key;
             approval_keys.push(EnrolledKey::Ed25519 { key });
         }
-        Ok(Person {
-            id: self.id.unwrap_or_else(random_person),
+        Ok(User {
+            id: self.id.unwrap_or_else(random_user),
             roles: self.roles,
             groups: self.groups,
             approval_keys,
@@ -169,11 +169,11 @@ pub(crate) struct LogKeys {
 /// The text that the initial approvers sign, and the ids in it.
 pub(crate) struct GovernanceDraft {
     pub(crate) governance: GovernanceConfig,
-    /// Each person's id, by the name in the specification.
-    pub(crate) people: BTreeMap<String, PersonId>,
+    /// Each user's id, by the name in the specification.
+    pub(crate) users: BTreeMap<String, UserId>,
     /// Each signer's id, by the name in its enrolment.
     pub(crate) signers: BTreeMap<Label, SignerId>,
-    /// The names of people with a card, which pages show.
+    /// The names of users with a card, which pages show.
     pub(crate) card_names: Names,
 }
 
@@ -182,22 +182,22 @@ impl GovernanceSpec {
         toml::from_str(text).map_err(|error| anyhow!("governance.toml can't be read: {error}"))
     }
 
-    /// Gives ids to people who have none, and reads all files that the specification names. Relative
+    /// Gives ids to users who have none, and reads all files that the specification names. Relative
     /// paths begin at `base`.
     pub(crate) fn draft(self, base: &Path, log_keys: LogKeys) -> Result<GovernanceDraft> {
-        let mut person_ids = BTreeMap::new();
-        let mut people = Vec::new();
+        let mut user_ids = BTreeMap::new();
+        let mut users = Vec::new();
         let mut card_names = Names::new();
-        for spec in self.people {
+        for spec in self.users {
             let name = spec.name.clone();
             let has_card = spec.card.is_some();
-            let person = spec.read(base)?;
+            let user = spec.read(base)?;
             if has_card && let Ok(label) = Label::try_from(name.clone()) {
-                card_names.insert(person.id, label);
+                card_names.insert(user.id, label);
             }
-            let is_new = person_ids.insert(name.clone(), person.id).is_none();
-            ensure!(is_new, "two people are called `{name}`: give them different names");
-            people.push(person);
+            let is_new = user_ids.insert(name.clone(), user.id).is_none();
+            ensure!(is_new, "two users are called `{name}`: give them different names");
+            users.push(user);
         }
         let signers = self.signers.iter().map(|path| read_enrolment(&base.join(path)));
         let signers: Vec<_> = signers.collect::<Result<_>>()?;
@@ -217,14 +217,14 @@ impl GovernanceSpec {
             name: self.name,
             log_key: log_keys.ed25519,
             log_key_ml_dsa_44: log_keys.ml_dsa_44,
-            people,
+            users,
             signers,
             witnessing,
             quorums: self.quorums,
             policy,
         };
         governance.check()?;
-        Ok(GovernanceDraft { governance, people: person_ids, signers: signer_ids, card_names })
+        Ok(GovernanceDraft { governance, users: user_ids, signers: signer_ids, card_names })
     }
 }
 
@@ -269,23 +269,23 @@ mod tests {
     const P256_KEY: &str = "036b17d1f2e12c4247f8bce6e563a440f277037d812deb33a0f4a13945d898c296";
 
     /// Three approvers, one of them with a P-256 key, and an administrator who is invited.
-    fn people(groups: &str) -> String {
+    fn users(groups: &str) -> String {
         let mut text = String::new();
         for (seed, name) in (1..).zip(["ada", "bob"]) {
             let _ = write!(
                 text,
-                "[[people]]\nname = \"{name}\"\nroles = [\"approver\"]\n{groups}\n\
+                "[[users]]\nname = \"{name}\"\nroles = [\"approver\"]\n{groups}\n\
              approval_keys = [\"{}\"]\n",
                 public_key_hex(seed)
             );
         }
         let _ = write!(
             text,
-            "[[people]]\nname = \"cyd\"\nroles = [\"approver\"]\n{groups}\n\
+            "[[users]]\nname = \"cyd\"\nroles = [\"approver\"]\n{groups}\n\
          approval_keys = [{{ p256 = {{ key = \"{P256_KEY}\" }} }}]\n"
         );
         text + &format!(
-            "[[people]]\nname = \"root\"\nroles = [\"administrator\"]\ninvitation = \"{}\"\n",
+            "[[users]]\nname = \"root\"\nroles = [\"administrator\"]\ninvitation = \"{}\"\n",
             "07".repeat(32)
         )
     }
@@ -298,13 +298,13 @@ mod tests {
          [policy]\nschema = 1\nproposals-stay-open = \"24h\"\n\
          [[policy.rule]]\nid = \"paying\"\npermit = true\n\
          [[policy.rule]]\nid = \"two\"\napprovals = [\"2 of treasury\"]\n",
-            people("groups = [\"treasury\"]"),
+            users("groups = [\"treasury\"]"),
             public_key_hex(50)
         )
     }
 
     const QUORUMS: &str = "policy = [{ approvals = 2, group = \"treasury\" }]\n\
-                     people = [{ approvals = 2, group = \"treasury\" }]\n\
+                     users = [{ approvals = 2, group = \"treasury\" }]\n\
                      keys = [{ approvals = 2, group = \"treasury\" }]\n\
                      release = [{ approvals = 2, group = \"treasury\" }]\n";
 
@@ -320,8 +320,8 @@ mod tests {
         assert_eq!(governance.policy.rules.len(), 2);
         assert_eq!((governance.witnessing.max_age_s, governance.witnessing.outside.len()), (60, 1));
         let approves_with = |name: &str, key: &str| {
-            let person = governance.people.iter().find(|person| person.id == drafted.people[name]);
-            person.unwrap().approval_key(&key.parse().unwrap()).is_some()
+            let user = governance.users.iter().find(|user| user.id == drafted.users[name]);
+            user.unwrap().approval_key(&key.parse().unwrap()).is_some()
         };
         assert!(approves_with("cyd", P256_KEY) && !approves_with("ada", P256_KEY));
         assert!(approves_with("ada", &public_key_hex(1)));

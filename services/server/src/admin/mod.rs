@@ -28,7 +28,7 @@ use serde::Deserialize;
 use serde_json::json;
 use strongroom_api::names::{self, Contact, Contacts};
 use strongroom_cli::{CliOutput, explain_refusal, log_warnings, read_json, wait_for};
-use strongroom_domain::{PersonId, policy::Label};
+use strongroom_domain::{UserId, policy::Label};
 use strongroom_store::OpenError;
 
 use config_file::ServerConfigFile;
@@ -47,7 +47,7 @@ enum Command {
     Setup(setup::ServerSetup),
     /// Try everything that the server needs, and say what to do.
     Check(check::ServerCheck),
-    /// Store people's names for the server's pages, and their e-mail addresses. The log has only their ids.
+    /// Store users' names for the server's pages, and their e-mail addresses. The log has only their ids.
     Names(StoreNames),
     /// Draft and record the log's genesis entry.
     #[command(subcommand)]
@@ -119,16 +119,16 @@ impl Command {
 
 #[derive(Args)]
 struct StoreNames {
-    /// A JSON file with a name for each person's id: {"0193…": "Anna Keller"}. A person keeps their e-mail address,
+    /// A JSON file with a name for each user's id: {"0193…": "Anna Keller"}. A user keeps their e-mail address,
     /// unless they have {"name": …, "email": …} there. Whoever isn't in the file loses both. Delete it afterwards.
     file: PathBuf,
     #[command(flatten)]
     config: ServerConfigFile,
 }
 
-/// A person in the file of `strongroom-server names`.
+/// A user in the file of `strongroom-server names`.
 #[derive(Deserialize)]
-#[serde(untagged, expecting = "expected a name, or `name` and `email`, for each person's id")]
+#[serde(untagged, expecting = "expected a name, or `name` and `email`, for each user's id")]
 enum NameOrContact {
     Name(Label),
     Contact(Contact),
@@ -136,12 +136,12 @@ enum NameOrContact {
 
 impl StoreNames {
     fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
-        let people: BTreeMap<PersonId, NameOrContact> = read_json(&self.file)?;
+        let users: BTreeMap<UserId, NameOrContact> = read_json(&self.file)?;
         let config = self.config.read()?;
         let replace = |contacts: &mut Contacts| {
-            contacts.retain(|person, _| people.contains_key(person));
-            for (person, entry) in &people {
-                let contact = contacts.entry(*person).or_default();
+            contacts.retain(|user, _| users.contains_key(user));
+            for (user, entry) in &users {
+                let contact = contacts.entry(*user).or_default();
                 match entry {
                     NameOrContact::Name(name) => contact.name = Some(name.clone()),
                     NameOrContact::Contact(new_contact) => contact.clone_from(new_contact),
@@ -153,7 +153,7 @@ impl StoreNames {
             names::change(&state, replace).await?;
             anyhow::Ok(())
         })?;
-        say.json(&json!({ "names": people.len() }))
+        say.json(&json!({ "names": users.len() }))
     }
 }
 

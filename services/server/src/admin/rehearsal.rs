@@ -100,7 +100,7 @@ fn differences(then: &PolicyDecision, proposed: &PolicyDecision) -> Vec<String> 
     if before != after {
         differences.push(format!("would have asked for {after} approvals instead of {before}"));
     } else if then.quorums != proposed.quorums {
-        differences.push("would have asked other people".to_owned());
+        differences.push("would have asked other users".to_owned());
     }
     differences
 }

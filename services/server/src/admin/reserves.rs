@@ -1,5 +1,5 @@
 //! `strongroom-server reserves`: proofs that wallets hold what clients are owed. The log calls each an *epoch*. Once it is
-//! open, the server counts both sides, the wallets' keys sign, and a person *seals* it, which puts the totals into the
+//! open, the server counts both sides, the wallets' keys sign, and a user *seals* it, which puts the totals into the
 //! log. Then `export` writes files that clients and auditors check without this program.
 //!
 //! An institution can keep its totals secret. It then publishes commitments to all amounts instead. Here `hidden` is

@@ -1,4 +1,4 @@
-//! `strongroom-server token`: API tokens, with which programs send requests in the name of a person or machine of the governance configuration.
+//! `strongroom-server token`: API tokens, with which programs send requests in the name of a user or machine of the governance configuration.
 //! A token is written to a file that only its owner can read.
 
 use std::{collections::BTreeSet, path::PathBuf};
@@ -14,7 +14,7 @@ use strongroom_api::{
 use strongroom_cli::{CliOutput, wait_for};
 use strongroom_credentials::ApiTokenId;
 use strongroom_domain::{
-    Aggregate as _, ClientId, ErrorCode, Event, PersonId, RecordedEntry, Refusal, Timestamp,
+    Aggregate as _, ClientId, ErrorCode, Event, RecordedEntry, Refusal, Timestamp, UserId,
     governance::{Governance, Role},
 };
 use strongroom_eventlog::{EntryRef, leaf_hash};
@@ -37,7 +37,7 @@ pub(crate) fn days_from_now(days: u16) -> Timestamp {
 
 #[derive(Subcommand)]
 pub(crate) enum TokenCommand {
-    /// Create a token for a person or machine of the governance configuration.
+    /// Create a token for a user or machine of the governance configuration.
     Issue(TokenIssue),
     /// Revoke a token. All servers of the log refuse it at once.
     Revoke {
@@ -54,10 +54,10 @@ pub(crate) enum TokenCommand {
 pub(crate) struct TokenIssue {
     #[command(flatten)]
     config: ServerConfigFile,
-    /// The person's id in the governance configuration.
+    /// The user's id in the governance configuration.
     #[arg(long)]
-    person: PersonId,
-    /// The roles for which the token can be used. The person must have them.
+    user: UserId,
+    /// The roles for which the token can be used. The user must have them.
     #[arg(long = "role", required = true, num_args = 1.., value_parser = parse_role)]
     roles: Vec<Role>,
     /// Limit the token to the data of these clients. Default: all clients.
@@ -115,20 +115,20 @@ impl TokenIssue {
         let clients = (!clients.is_empty()).then_some(clients);
         let expires_at = (!self.no_expiry).then(|| days_from_now(self.days));
         let bounds = ApiTokenScope { clients, networks: self.networks.clone(), expires_at };
-        let grant = Grant { person: self.person, roles: roles.clone(), bounds };
+        let grant = Grant { user: self.user, roles: roles.clone(), bounds };
         let id = hand_out(&tokens, grant, |line| out.write(line)).await?;
-        say.json(&json!({ "token": id.as_str(), "person": self.person, "roles": roles, "expires_at": expires_at }))
+        say.json(&json!({ "token": id.as_str(), "user": self.user, "roles": roles, "expires_at": expires_at }))
     }
 
     /// The server checks the roles at each request. Checking them here tells the operator early.
     fn check_roles(&self, config: &Config) -> Result<()> {
         let roles = &self.roles.iter().copied().collect::<BTreeSet<_>>();
-        let person = self.person;
+        let user = self.user;
         let governance = read_governance(config)?;
         let active_governance = governance.in_force()?;
-        let machine = active_governance.machines.get(&person).map(|machine| &machine.roles);
+        let machine = active_governance.machines.get(&user).map(|machine| &machine.roles);
         let governance_roles =
-            active_governance.people.get(&person).map(|person| &person.roles).or(machine);
+            active_governance.users.get(&user).map(|user| &user.roles).or(machine);
         if governance_roles.is_some_and(|governance_roles| roles.is_subset(governance_roles)) {
             return Ok(());
         }
@@ -137,11 +137,11 @@ impl TokenIssue {
         };
         let reason = match governance_roles {
             Some(governance_roles) => format!(
-                "the governance configuration gives {person} the roles {}, so a token can't have the roles {}",
+                "the governance configuration gives {user} the roles {}, so a token can't have the roles {}",
                 names(governance_roles),
                 names(roles)
             ),
-            None => format!("the governance configuration has no person or machine {person}"),
+            None => format!("the governance configuration has no user or machine {user}"),
         };
         Err(Refusal::new(ErrorCode::RoleMissing, reason).into())
     }
@@ -195,7 +195,7 @@ mod tests {
     use strongroom_store::{LogLocation, StoreOptions};
 
     use super::*;
-    use strongroom_cli::card::random_person;
+    use strongroom_cli::card::random_user;
 
     #[tokio::test]
     async fn a_token_that_cannot_be_written_is_revoked() {
@@ -207,7 +207,7 @@ mod tests {
             ServerState::open(&log, &StoreOptions::default(), &file, Arc::new(sealer)).await;
         let tokens = ApiTokens(state.unwrap());
         let roles = BTreeSet::from([Role::Auditor]);
-        let grant = Grant { person: random_person(), roles, bounds: ApiTokenScope::default() };
+        let grant = Grant { user: random_user(), roles, bounds: ApiTokenScope::default() };
         assert!(hand_out(&tokens, grant, |_| Err(anyhow!("the disk is full"))).await.is_err());
         let listed = tokens.list().await.unwrap();
         assert_eq!(listed.len(), 1);

@@ -1,11 +1,11 @@
-//! Answers to proposals: the right person signs the right text, once. Two of Ada, Bob and Cyd must approve each
+//! Answers to proposals: the right user signs the right text, once. Two of Ada, Bob and Cyd must approve each
 //! payment. Ian only asks for payments. Cyd does both, but can't approve her own.
 
 use serde_json::json;
 use strongroom_cli::{Approve, CliOutput, UserConfigFile};
 use strongroom_domain::governance::Role;
 
-use crate::home::{Running, ServerHome, payment, person};
+use crate::home::{Running, ServerHome, payment, user};
 
 async fn request_payment(home: &ServerHome, server: &Running, initiator: &str) -> String {
     let body = payment(home.account, home.wallet, 1_000_000, &home.allowed);
@@ -56,7 +56,7 @@ async fn the_command_line_signs_exactly_the_statement_that_it_shows() {
     let shown = server.get(&home.token("ada"), &format!("/approvals/{proposal}")).await;
     let answers = shown.body["proposal"]["answers"].as_array().unwrap();
     assert_eq!(answers.len(), 1);
-    assert_eq!(answers[0]["approver"], person("ada").to_string());
+    assert_eq!(answers[0]["approver"], user("ada").to_string());
     // If the response was lost, a repetition says that the answer is recorded.
     let again = approve.answer(&mut CliOutput::to(&mut Vec::new())).await.unwrap_err().to_string();
     assert!(again.contains("rule already-answered"), "{again}");
@@ -72,7 +72,7 @@ async fn the_initiator_an_outsider_and_a_wrong_signature_do_not_count() {
     let own = server.signed(&home, "cyd", &proposal).await;
     let initiator = server.post(&home.token("cyd"), &path, "a", &own).await;
     initiator.is_problem(403, "refused/maker-checker");
-    // Another person's signature under one's own token.
+    // Another user's signature under one's own token.
     let bobs = server.signed(&home, "bob", &proposal).await;
     let borrowed = server.post(&home.token("ada"), &path, "a", &bobs).await;
     borrowed.is_problem(422, "refused/approval-key-unknown");
@@ -95,7 +95,7 @@ async fn statements_are_given_for_open_proposals_and_for_each_answer() {
     let path = format!("/approvals/{proposal}");
     let declining = server.get(&bob, &format!("{path}?answer=decline")).await;
     assert!(declining.text("statement").contains("\nDECLINE the following."));
-    let ada = person("ada");
+    let ada = user("ada");
     let for_ada = server.get(&bob, &format!("{path}?approver={ada}")).await;
     assert!(for_ada.text("statement").contains(&format!("I, approver {ada},")));
     let waiting = server.get(&bob, "/approvals").await;
@@ -119,11 +119,11 @@ async fn one_route_opens_proposals_of_different_kinds() {
     let server = home.serve().await;
     let ian = home.token("ian");
     let label = json!({ "labelled": format!("wallet-{}", home.wallet), "label": "Reserve" });
-    let rights = json!({ "person": person("ian"), "roles": ["officer"], "groups": [] });
+    let rights = json!({ "user": user("ian"), "roles": ["officer"], "groups": [] });
     for (kind, question) in [
         ("prove-reserves", json!({})),
         ("rename", label),
-        ("people", json!({ "change-rights": rights })),
+        ("users", json!({ "change-rights": rights })),
     ] {
         let body = json!({ "subject": { kind: question }, "expires_in_s": 60 });
         let opened = server.post(&ian, "/proposals", kind, &body).await;

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use serde_json::{Value, json};
 
-use crate::home::{Running, ServerHome, payment, person};
+use crate::home::{Running, ServerHome, payment, user};
 
 /// Nothing has this id.
 const ID: &str = "00000000-0000-7000-8000-00000000ffff";
@@ -48,10 +48,10 @@ async fn no_mutation_works_without_the_right_role() {
     for (name, mutation) in &mutations(&home) {
         // The auditor only reads, the approver can't request, and the initiator can't answer.
         let other = if *name == "answerProposal" { "ian" } else { "bob" };
-        for person in ["eve", other] {
-            let token = home.token(person);
+        for user in ["eve", other] {
+            let token = home.token(user);
             let once = server.graphql(&token, &format!("mutation {{ {mutation} }}")).await;
-            assert_eq!(rules(&once), ["role-missing"], "{person} {name}: {once}");
+            assert_eq!(rules(&once), ["role-missing"], "{user} {name}: {once}");
             // Under misleading aliases, and several at once.
             let aliased = format!("mutation {{ me: {mutation} logHead: {mutation} }}");
             let aliased = server.graphql(&token, &aliased).await;
@@ -73,11 +73,11 @@ async fn a_refused_field_is_refused_under_every_alias() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let (token, _) = token_for_one_client(&home, &server).await;
-    let query = "{ me { person } a: balances { asset } b: balances { asset } }";
+    let query = "{ me { user } a: balances { asset } b: balances { asset } }";
     let answer = server.graphql(&token, query).await;
     assert_eq!(rules(&answer), ["role-missing", "role-missing"], "{answer}");
     let data = &answer["data"];
-    assert!(data["me"]["person"].is_string(), "{answer}");
+    assert!(data["me"]["user"].is_string(), "{answer}");
     assert!(data["a"].is_null() && data["b"].is_null(), "{answer}");
     server.stop().await;
 }
@@ -88,7 +88,7 @@ async fn batches_and_floods_of_aliases_are_refused() {
     let server = home.serve().await;
     let bearer = format!("Bearer {}", home.token("eve"));
     let headers = [("authorization", bearer.as_str())];
-    let batch = json!([{ "query": "{ me { person } }" }, { "query": "{ me { person } }" }]);
+    let batch = json!([{ "query": "{ me { user } }" }, { "query": "{ me { user } }" }]);
     let answer = server.send("POST", "/graphql", &headers, batch.to_string()).await;
     answer.is_problem(400, "malformed");
     let flood = |field: &str, count: usize| {
@@ -121,7 +121,7 @@ async fn internal_fields_are_refused_and_not_ignored() {
     let ian = home.token("ian");
     let mut pay = payment(home.account, home.wallet, 5000, &home.allowed);
     let extra = [
-        ("initiator", json!(person("ada"))),
+        ("initiator", json!(user("ada"))),
         ("proposal", json!(ID)),
         ("state", json!("approved")),
         ("quorum", json!([])),
@@ -153,7 +153,7 @@ pub(crate) async fn token_for_one_client(home: &ServerHome, server: &Running) ->
     let account = opened.text("account");
     let out = home.path("limited.token");
     let out = out.to_str().unwrap();
-    let ian = ["--person", &person("ian").to_string(), "--role", "initiator"];
+    let ian = ["--user", &user("ian").to_string(), "--role", "initiator"];
     let rest = ["--client", &client, "--out", out];
     home.say_token("issue", &[&ian[..], &rest].concat()).unwrap();
     (std::fs::read_to_string(out).unwrap().trim().to_owned(), account)

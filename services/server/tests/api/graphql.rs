@@ -1,7 +1,7 @@
 //! GraphQL: the same reads and refusals as REST, limits, and events as they happen. Ian asks for payments, Bob approves
 //! them, and Eve is an auditor, who only reads.
 
-use crate::home::{Running, ServerHome, payment, person};
+use crate::home::{Running, ServerHome, payment, user};
 use futures::{SinkExt as _, StreamExt as _};
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
@@ -155,8 +155,8 @@ async fn a_subscription_ends_when_its_caller_loses_the_role() {
     let ian = home.token("ian");
     let mut socket = subscribe(&server, &ian).await;
     // Ian stays in the governance configuration, so his token is still valid. But it doesn't have his new role.
-    let rights = json!({ "person": person("ian"), "roles": ["auditor"], "groups": [] });
-    let body = json!({ "subject": { "people": { "change-rights": rights } } });
+    let rights = json!({ "user": user("ian"), "roles": ["auditor"], "groups": [] });
+    let body = json!({ "subject": { "users": { "change-rights": rights } } });
     let proposal = server.post(&ian, "/proposals", "p", &body).await.text("proposal");
     let mut changed_at = 0;
     for name in ["bob", "cyd"] {

@@ -8,7 +8,7 @@ use strongroom_api::config::Config;
 use strongroom_cli::CliOutput;
 use strongroom_server::ServerArguments;
 
-use crate::home::{PEOPLE, ServerHome, TestClock, admin, person};
+use crate::home::{ServerHome, TestClock, USERS, admin, user};
 
 /// The output of `strongroom-server check`, which fails because no server runs.
 fn check(config: &str) -> String {
@@ -25,8 +25,8 @@ fn check_warns_about_each_weakening() {
     for subject in ["reconciliation", "passphrase", "API tokens", "alerts", "controls"] {
         assert!(output.contains(&format!("warning  {subject}:")), "{subject}: {output}");
     }
-    assert_eq!(output.matches("never expires").count(), PEOPLE.len(), "{output}");
-    let config = home.configured(&format!("[reconciliation]\nowner = \"{}\"\n", person("ada")));
+    assert_eq!(output.matches("never expires").count(), USERS.len(), "{output}");
+    let config = home.configured(&format!("[reconciliation]\nowner = \"{}\"\n", user("ada")));
     let output = check(config.to_str().unwrap());
     assert!(output.contains("ok       reconciliation:"), "{output}");
 }
@@ -39,7 +39,7 @@ fn setup_turns_reconciliation_on_and_requires_an_observer() {
     let read = |name| serde_json::from_slice::<serde_json::Value>(&fs::read(path(name)).unwrap());
     let signer = json!({ "signer": read("signer-0.json").unwrap(), "address": "localhost:3010" });
     let approver = json!({ "approver": {
-        "id": person("ada"), "name": "ada", "key": { "public_key": "07".repeat(32) },
+        "id": user("ada"), "name": "ada", "key": { "public_key": "07".repeat(32) },
         "invitation_sha256": "07".repeat(32),
     }});
     fs::write(path("cards/signer.card"), signer.to_string()).unwrap();
@@ -48,7 +48,7 @@ fn setup_turns_reconciliation_on_and_requires_an_observer() {
     let node = "ethereum=http://127.0.0.1:8545";
     admin(&["setup", &path("cards"), "--node", node, "--config", &config]).unwrap();
     let reconciliation = Config::read(config.as_ref()).unwrap().reconciliation.unwrap();
-    assert_eq!(reconciliation.owner, person("ada"));
+    assert_eq!(reconciliation.owner, user("ada"));
     let policy = fs::read_to_string(path("new/policy.toml")).unwrap();
     assert!(policy.contains("networks = [\"ethereum\"]\ncleared = { check = \"observers:1\" }"));
 }
@@ -58,8 +58,7 @@ async fn an_api_token_expires_unless_its_issuer_opts_out() {
     let home = ServerHome::new();
     for (name, options) in [("yearly", &[][..]), ("endless", &["--no-expiry"])] {
         let out = home.path(&format!("{name}.token")).display().to_string();
-        let arguments =
-            ["--person", &person("eve").to_string(), "--role", "auditor", "--out", &out];
+        let arguments = ["--user", &user("eve").to_string(), "--role", "auditor", "--out", &out];
         home.say_token("issue", &[&arguments, options].concat()).unwrap();
     }
     let clock = TestClock::default();

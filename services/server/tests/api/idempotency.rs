@@ -1,7 +1,7 @@
-//! Repeated requests get the first answer again, whatever it was. A request counts as repeated if the same person sends
+//! Repeated requests get the first answer again, whatever it was. A request counts as repeated if the same user sends
 //! it with the same `Idempotency-Key`.
 
-use crate::home::{PEOPLE, ServerHome, payment};
+use crate::home::{ServerHome, USERS, payment};
 use serde_json::json;
 
 #[tokio::test]
@@ -19,7 +19,7 @@ async fn a_repeated_request_gets_the_first_answer_after_a_restart() {
     server.stop().await;
     let server = home.serve().await;
     assert_eq!(server.post(&ian, "/accounts", "one", &body).await, first);
-    // Another person can use the same key for another request.
+    // Another user can use the same key for another request.
     let others = server.post(&cyd, "/accounts", "one", &body).await;
     assert_eq!(others.status, 201);
     assert_ne!(others.body["account"], first.body["account"]);
@@ -80,8 +80,8 @@ async fn every_key_that_fits_in_a_header_is_accepted_or_explained() {
 fn renewed(home: &ServerHome, name: &str, old: &str) -> String {
     let out = home.path("new.token");
     let out = out.to_str().unwrap();
-    let (_, id, roles) = PEOPLE.iter().find(|(known_name, _, _)| *known_name == name).unwrap();
-    let issue = ["--person", &id.to_string(), "--out", out, "--role"];
+    let (_, id, roles) = USERS.iter().find(|(known_name, _, _)| *known_name == name).unwrap();
+    let issue = ["--user", &id.to_string(), "--out", out, "--role"];
     home.say_token("issue", &[&issue[..], roles].concat()).unwrap();
     home.say_token("revoke", &[old]).unwrap();
     std::fs::read_to_string(out).unwrap().trim().to_owned()

@@ -1,4 +1,4 @@
-//! From an empty folder to a log that is served. Its first entry is the governance configuration, which the people of the board have
+//! From an empty folder to a log that is served. Its first entry is the governance configuration, which the users of the board have
 //! signed.
 
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 use strongroom_api::config::Config;
 use strongroom_server::Server;
 
-use crate::home::{ServerHome, admin, cli, key_config, person};
+use crate::home::{ServerHome, admin, cli, key_config, user};
 
 #[tokio::test]
 async fn the_log_begins_with_what_genesis_printed() {
@@ -19,8 +19,8 @@ async fn the_log_begins_with_what_genesis_printed() {
         governance.body["protocol_version"],
         strongroom_domain::governance::NEWEST_PROTOCOL_VERSION
     );
-    assert_eq!(governance.body["governance"]["people"].as_array().unwrap().len(), 6);
-    // The names of people aren't in the log.
+    assert_eq!(governance.body["governance"]["users"].as_array().unwrap().len(), 6);
+    // The names of users aren't in the log.
     assert!(!governance.body.to_string().contains("\"ada\""));
     server.stop().await;
 }
@@ -40,7 +40,7 @@ fn a_log_can_be_initialized_only_once() {
 
 /// It can be read first.
 #[test]
-fn only_its_people_can_sign_the_genesis_statement() {
+fn only_its_users_can_sign_the_genesis_statement() {
     let home = ServerHome::new();
     let path = |name: &str| home.path(name).to_str().unwrap().to_owned();
     let shown = admin(&["genesis", "show", &path("draft.json")]).unwrap();
@@ -88,10 +88,10 @@ fn a_token_gives_only_roles_that_the_governance_config_gives() {
     use std::os::unix::fs::PermissionsExt as _;
     let home = ServerHome::new();
     let path = |name: &str| home.path(name).to_str().unwrap().to_owned();
-    let issue = |person: &str, role: &str, out: &str| {
-        home.say_token("issue", &["--person", person, "--role", role, "--out", &path(out)])
+    let issue = |user: &str, role: &str, out: &str| {
+        home.say_token("issue", &["--user", user, "--role", role, "--out", &path(out)])
     };
-    let ian = &person("ian").to_string();
+    let ian = &user("ian").to_string();
     let refused = issue(ian, "approver", "a").unwrap_err();
     assert!(refused.to_string().contains("role-missing"), "{refused}");
     assert!(issue("00000000-0000-4000-8000-00000000ffff", "auditor", "b").is_err());
@@ -104,7 +104,7 @@ fn a_token_gives_only_roles_that_the_governance_config_gives() {
     let listed = home.say_token("list", &[]).unwrap();
     let listed = listed.as_array().unwrap();
     let in_force = listed.iter().filter(|token| token["revoked_at"].is_null()).count();
-    // Each of the six people had one before.
+    // Each of the six users had one before.
     assert_eq!((listed.len(), in_force), (7, 7));
     std::fs::rename(path("data/log.db"), path("elsewhere.db")).unwrap();
     let refused = home.say_token("list", &[]).unwrap_err();

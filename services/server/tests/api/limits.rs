@@ -97,7 +97,7 @@ async fn each_token_can_create_only_so_much_in_a_day() {
     let refused = server.graphql(&token, &mutation).await;
     assert_eq!(refused["errors"][0]["extensions"]["status"], 429, "{refused}");
 
-    // The same person's other token has opened one account before.
+    // The same user's other token has opened one account before.
     let ian = home.token("ian");
     let pay = payment(home.account, home.wallet, 5000, &home.allowed);
     let response = server.post(&ian, "/transactions", "4", &pay).await;
@@ -262,7 +262,7 @@ async fn one_address_cannot_take_all_connections() {
 async fn a_running_request_is_answered_although_the_server_stops() {
     let home = ServerHome::new();
     let server = home.serve().await;
-    let body = r#"{"query":"{ me { person } }"}"#;
+    let body = r#"{"query":"{ me { user } }"}"#;
     let head = format!(
         "POST /graphql HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer {}\r\nContent-Length: {}\r\n\
          Content-Type: application/json\r\nExpect: 100-continue\r\n\r\n",
@@ -279,6 +279,6 @@ async fn a_running_request_is_answered_although_the_server_stops() {
     let mut answer = String::new();
     stream.read_to_string(&mut answer).await.unwrap();
     assert!(answer.starts_with("HTTP/1.1 200 OK"), "{answer}");
-    assert!(answer.contains("person"), "{answer}");
+    assert!(answer.contains("user"), "{answer}");
     stopping.await.unwrap();
 }

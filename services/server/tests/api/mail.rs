@@ -1,4 +1,4 @@
-//! E-mail to people, through a real mail server (`scripts/install aiosmtpd`), and who may set their addresses.
+//! E-mail to users, through a real mail server (`scripts/install aiosmtpd`), and who may set their addresses.
 
 use std::{process::Stdio, time::Duration};
 
@@ -12,7 +12,7 @@ use tokio::{
 };
 
 use crate::{
-    home::{Running, ServerHome, admin, payment, person, write_private},
+    home::{Running, ServerHome, admin, payment, user, write_private},
     observers::record_deposit,
 };
 
@@ -48,7 +48,7 @@ impl MailServer {
         Self { _process: process, output, config }
     }
 
-    /// Returns the text of the next message, which must be for this person alone.
+    /// Returns the text of the next message, which must be for this user alone.
     async fn next_for(&mut self, name: &str) -> String {
         let line = timeout(WAIT_TIMEOUT, self.output.next_line()).await.unwrap().unwrap().unwrap();
         let message: Value = serde_json::from_str(&line).unwrap();
@@ -154,7 +154,7 @@ async fn a_compliance_officer_hears_of_a_held_deposit() {
     let home = ServerHome::new();
     let board = json!([{ "approvals": 2, "group": "board" }]);
     let quorums = json!({ "change-quorums": {
-        "policy": board, "people": board, "keys": board, "release": board, "compliance": board,
+        "policy": board, "users": board, "keys": board, "release": board, "compliance": board,
         "policy_delay_s": 0,
     }});
     home.agree(vec![serde_json::from_value(quorums).unwrap()]);
@@ -197,7 +197,7 @@ async fn a_refused_address_raises_an_alarm_and_stops_nobody() {
     set_email(&home, &server, "ada", "gone@example.com").await;
     request_payment(&home, &server, "first").await;
     let alarm = mail_alarm(&home, &server).await;
-    assert_eq!(alarm["subject"], person("ada").to_string());
+    assert_eq!(alarm["subject"], user("ada").to_string());
     assert!(!alarm.to_string().contains("gone@"), "{alarm}");
     set_email(&home, &server, "bob", "bob@example.com").await;
     assert!(!mail.next_for("bob").await.contains("Alarms"), "only administrators can mend it");
@@ -230,38 +230,38 @@ async fn only_administrators_see_and_set_addresses_of_others() {
     let server = home.serve().await;
     let kim = home.token("kim");
     let bob = home.token("bob");
-    let path = format!("/contacts/{}", person("bob"));
+    let path = format!("/contacts/{}", user("bob"));
     let body = json!({ "name": "Bob", "email": "bob@example.com" });
     server.post(&bob, &path, "k", &body).await.is_problem(403, "refused/role-missing");
     assert_eq!(server.post(&kim, &path, "k", &body).await.status, 200);
     let with_header = json!({ "email": "bob@example.com\r\nBcc: eve@example.com" });
     assert_eq!(server.post(&bob, "/me/email", "k", &with_header).await.status, 400);
     set_email(&home, &server, "bob", "robert@example.com").await;
-    let own = json!([{ "person": person("bob"), "name": "Bob", "email": "robert@example.com" }]);
+    let own = json!([{ "user": user("bob"), "name": "Bob", "email": "robert@example.com" }]);
     assert_eq!(server.get(&bob, "/contacts").await.body, own);
-    for path in ["/contacts", "/people"] {
+    for path in ["/contacts", "/users"] {
         assert!(!server.get(&home.token("eve"), path).await.body.to_string().contains("robert@"));
     }
     // `strongroom-server names` keeps the address of somebody who has only a name in its file, and erases who isn't in it.
     let file = home.path("names.json").display().to_string();
-    let store = |people: Value| {
-        std::fs::write(&file, people.to_string()).unwrap();
+    let store = |users: Value| {
+        std::fs::write(&file, users.to_string()).unwrap();
         admin(&["names", &file, "--config", &home.server_config()]).unwrap();
     };
-    store(json!({ person("bob").to_string(): "Bob" }));
+    store(json!({ user("bob").to_string(): "Bob" }));
     assert_eq!(server.get(&kim, "/contacts").await.body, own);
-    store(json!({ person("ada").to_string(): { "email": "ada@example.com" } }));
-    let only_ada = json!([{ "person": person("ada"), "name": null, "email": "ada@example.com" }]);
+    store(json!({ user("ada").to_string(): { "email": "ada@example.com" } }));
+    let only_ada = json!([{ "user": user("ada"), "name": null, "email": "ada@example.com" }]);
     assert_eq!(server.get(&kim, "/contacts").await.body, only_ada);
     server.stop().await;
 }
 
 #[tokio::test]
-async fn only_the_initiator_names_a_proposed_person_and_only_once() {
+async fn only_the_initiator_names_a_proposed_user_and_only_once() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");
-    let enrol = json!({ "subject": { "people": { "enrol": {
+    let enrol = json!({ "subject": { "users": { "enrol": {
         "id": "00000000-0000-4000-8000-000000000077", "roles": ["viewer"], "groups": [],
         "approval_keys": [], "invitation": null,
     }}}});

@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 use strongroom_commands::Bus;
 use strongroom_commands_testkit::{BusExt as _, TestWallet};
 use strongroom_domain::{
-    AccountId, Bytes, DepositId, Digest, LogId, Network, PersonId, WalletId,
+    AccountId, Bytes, DepositId, Digest, LogId, Network, UserId, WalletId,
     clearance::ScreeningCheck,
     deposit::{BlockRef, DepositSeen},
     fact_content,
-    governance::{PeopleChange, Role, ServiceAccount, ServiceAccountSignature},
+    governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange},
     observation::{ChainFact, MAX_FACTS, Observation},
     policy::Cleared,
     statement,
@@ -29,7 +29,7 @@ use crate::{
     telling::{SECRET, receiver},
 };
 
-const OBSERVER: PersonId = PersonId(Uuid::from_u128(0xb1));
+const OBSERVER: UserId = UserId(Uuid::from_u128(0xb1));
 /// The seed of the observer's key.
 const SEED: u8 = 77;
 /// A node that never answers.
@@ -42,8 +42,8 @@ struct AwaitedDeposit {
     log: LogId,
 }
 
-fn enrolment(key: Bytes) -> PeopleChange {
-    PeopleChange::EnrolMachine(ServiceAccount {
+fn enrolment(key: Bytes) -> UserChange {
+    UserChange::EnrolMachine(ServiceAccount {
         id: OBSERVER,
         key,
         roles: [Role::Observer].into(),
@@ -204,7 +204,7 @@ async fn an_officer_proposes_to_stand_in_for_observers() {
     let home = home_with_observer();
     let board = json!([{ "approvals": 2, "group": "board" }]);
     let quorums = json!({ "change-quorums": {
-        "policy": board, "people": board, "keys": board, "release": board, "compliance": board,
+        "policy": board, "users": board, "keys": board, "release": board, "compliance": board,
         "policy_delay_s": 0,
     }});
     home.agree(vec![serde_json::from_value(quorums).unwrap()]);

@@ -1,4 +1,4 @@
-//! What the pages say to different people. Tests with a real browser are in the workspace's `tests`.
+//! What the pages say to different users. Tests with a real browser are in the workspace's `tests`.
 
 use std::{path::Path, time::Instant};
 
@@ -12,7 +12,7 @@ use strongroom_domain::{
 };
 use strongroom_projections::TRANSFERS;
 
-use crate::home::{ServerHome, admin, payment, person};
+use crate::home::{ServerHome, admin, payment, user};
 
 #[tokio::test]
 async fn a_hundred_other_proposals_do_not_hide_what_awaits_approval() {
@@ -36,7 +36,7 @@ async fn a_hundred_other_proposals_do_not_hide_what_awaits_approval() {
 }
 
 #[tokio::test]
-async fn people_are_named_beside_the_statement_until_erasure() {
+async fn users_are_named_beside_the_statement_until_erasure() {
     let home = ServerHome::new();
     let path = |name: &str| home.path(name).display().to_string();
     let file = path("names.json");
@@ -52,7 +52,7 @@ async fn people_are_named_beside_the_statement_until_erasure() {
         let page = server.raw(&format!("/approvals/{proposal}"), Some(&home.token("ada"))).await;
         page.text()
     };
-    let cyd = &person("cyd").to_string();
+    let cyd = &user("cyd").to_string();
     store(json!({ cyd: "Cyd <b>Charisse</b>" })).unwrap();
     let page = read().await;
     let named = format!("<dt>Cyd &lt;b&gt;Charisse&lt;/b&gt;</dt><dd><code>{cyd}</code></dd>");
@@ -158,7 +158,7 @@ fn paths(transfer: &Value) -> Vec<String> {
     paths.push(format!("/withdrawals/{}", text("transaction")));
     paths.push(format!("/clients/{}", text("client")));
     paths.push(format!("/clients/{}/statement", text("client")));
-    paths.push("/people".to_owned());
+    paths.push("/users".to_owned());
     // These are the orders that the page offers. With days far from its beginning, `changed_at` is refused as too slow.
     for days in ["since=2023-11-14&until=2023-11-14", "since=2023-11-16"] {
         let sorts = ["newest", "oldest", "value"];
@@ -289,7 +289,7 @@ async fn an_officer_proposes_what_the_compliance_server_links_to() {
     let home = ServerHome::new();
     let board = json!([{ "approvals": 2, "group": "board" }]);
     let quorums = json!({ "change-quorums": {
-        "policy": board, "people": board, "keys": board, "release": board, "compliance": board,
+        "policy": board, "users": board, "keys": board, "release": board, "compliance": board,
         "policy_delay_s": 0,
     }});
     home.agree(vec![serde_json::from_value(quorums).unwrap()]);
@@ -348,8 +348,7 @@ async fn pages_claim_no_coverage_that_the_chain_has_not_confirmed() {
         block: BlockRef { height: 110, hash: "ef".repeat(32).into() },
     };
     let difference = DifferenceId(uuid::Uuid::now_v7());
-    let command =
-        Command::FindDifference(DifferenceFound { difference, kind, owner: person("eve") });
+    let command = Command::FindDifference(DifferenceFound { difference, kind, owner: user("eve") });
     home.with_bus(async move |bus| {
         bus.run(command).await;
     });

@@ -13,7 +13,7 @@ use strongroom_api::{
 use strongroom_credentials::ApiTokenId;
 use strongroom_domain::{Timestamp, governance::Role};
 
-use crate::home::{PEOPLE, ServerHome, person};
+use crate::home::{ServerHome, USERS, user};
 
 /// Nothing has this id.
 const ID: &str = "00000000-0000-7000-8000-00000000ffff";
@@ -27,7 +27,7 @@ fn concrete(path: &str) -> String {
 
 /// A user who uses a token.
 fn caller(name: &str) -> Caller {
-    let (_, id, roles) = PEOPLE.iter().find(|(known_name, _, _)| *known_name == name).unwrap();
+    let (_, id, roles) = USERS.iter().find(|(known_name, _, _)| *known_name == name).unwrap();
     let role = |name: &&str| match *name {
         "initiator" => Role::Initiator,
         "approver" => Role::Approver,
@@ -36,7 +36,7 @@ fn caller(name: &str) -> Caller {
     let via = Credential::Token(ApiTokenId::parse("0011223344556677").unwrap());
     let roles = roles.iter().map(role).collect();
     let at = Timestamp::from_micros(0);
-    Caller { person: *id, roles, clients: None, via, at }
+    Caller { user: *id, roles, clients: None, via, at }
 }
 
 #[tokio::test]
@@ -59,16 +59,16 @@ async fn every_route_does_what_the_policy_decides() {
                 assert!(!refused, "{method} {path}: {stranger:?}");
                 continue;
             }
-            // Pages send a person to sign in, and explain a refusal in words.
+            // Pages send a user to sign in, and explain a refusal in words.
             if !path.starts_with("/api/") && !path.starts_with("/tile/") && *path != "/graphql" {
                 continue;
             }
             assert_eq!(stranger.status, 401, "{method} {path}: {stranger:?}");
-            for person in ["ian", "bob", "eve"] {
-                let answer = ask(Some(&home.token(person))).await;
+            for user in ["ian", "bob", "eve"] {
+                let answer = ask(Some(&home.token(user))).await;
                 let refused = answer.body["rule"] == "role-missing";
-                let may = policy.permits(&caller(person), name);
-                assert_eq!(refused, !may, "{person}: {method} {path}: {answer:?}");
+                let may = policy.permits(&caller(user), name);
+                assert_eq!(refused, !may, "{user}: {method} {path}: {answer:?}");
                 assert_ne!(answer.status, 405, "{method} {path}");
                 assert_ne!(answer.status, 401, "{method} {path}: {answer:?}");
             }
@@ -140,11 +140,11 @@ async fn every_graphql_field_does_what_the_policy_decides() {
             let Some(field) = fields.find(is_same) else { continue };
             let query = format!("{root} {{ {} }}", call(field));
             let name = of_route(&method.to_uppercase(), path).unwrap();
-            for person in ["ian", "bob", "eve"] {
-                let answer = server.graphql(&home.token(person), &query).await;
+            for user in ["ian", "bob", "eve"] {
+                let answer = server.graphql(&home.token(user), &query).await;
                 let refused = answer["errors"][0]["extensions"]["rule"] == "role-missing";
-                let may = policy.permits(&caller(person), name);
-                assert_eq!(refused, !may, "{person}: {query}: {answer}");
+                let may = policy.permits(&caller(user), name);
+                assert_eq!(refused, !may, "{user}: {query}: {answer}");
             }
         }
     }
@@ -253,7 +253,7 @@ async fn a_wrong_or_revoked_token_is_refused() {
     let server = home.serve().await;
     let token = home.token("ian");
     let me = server.get(&token, "/me").await;
-    assert_eq!(me.body["person"], person("ian").to_string());
+    assert_eq!(me.body["user"], user("ian").to_string());
     assert_eq!(me.body["roles"], serde_json::json!(["initiator"]));
     let mut other = token.clone();
     let last = other.pop().unwrap();

@@ -11,7 +11,7 @@ use strongroom_service::clock;
 use uuid::Uuid;
 
 use crate::{
-    home::{ServerHome, person},
+    home::{ServerHome, user},
     proofs::{policy, witnessed},
 };
 
@@ -32,7 +32,7 @@ fn home_after_a_book_transfer() -> ServerHome {
             account: BUYERS_ACCOUNT,
             client: BUYER,
             asset,
-            person: person("ian"),
+            user: user("ian"),
         };
         bus.run(open).await;
         let book_transfer = BookTransfer {
@@ -48,7 +48,7 @@ fn home_after_a_book_transfer() -> ServerHome {
 
 fn buyers_token(home: &ServerHome) -> String {
     let out = home.path("buyer.token");
-    let ian = ["--person", &person("ian").to_string(), "--role", "initiator"];
+    let ian = ["--user", &user("ian").to_string(), "--role", "initiator"];
     let rest = ["--client", &BUYER.to_string(), "--out", out.to_str().unwrap()];
     home.say_token("issue", &[&ian[..], &rest].concat()).unwrap();
     home.token("buyer")

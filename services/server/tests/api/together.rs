@@ -19,7 +19,7 @@ async fn request_payments(home: &ServerHome, server: &Running) -> Vec<String> {
     proposals
 }
 
-/// Returns the body that approves all that waits for this person.
+/// Returns the body that approves all that waits for this user.
 async fn signed_list(home: &ServerHome, server: &Running, name: &str) -> Value {
     let shown = server.get(&home.token(name), PATH).await;
     let key = approval_key(name);

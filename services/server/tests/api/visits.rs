@@ -10,7 +10,7 @@ use ed25519_dalek::Signer as _;
 use serde_json::{Value, json};
 use std::time::Duration;
 use strongroom_domain::{
-    Bytes, Digest, Head, LogId, PersonId, Position, Timestamp,
+    Bytes, Digest, Head, LogId, Position, Timestamp, UserId,
     policy::Label,
     signer::{self, Visited},
     statement,
@@ -53,7 +53,7 @@ fn visited(home: &ServerHome, head: Head) -> Value {
         head,
         // In 2023, so the next visit is overdue.
         at: Timestamp::from_micros(1_700_000_000_000_000),
-        custodians: [1, 2].map(|number| PersonId(Uuid::from_u128(number))).into(),
+        custodians: [1, 2].map(|number| UserId(Uuid::from_u128(number))).into(),
         seal: Label::try_from("004417".to_owned()).unwrap(),
         running: signer::SignerBuild { program: Digest([1; 32]), hsm: None },
         answers: Vec::new(),

@@ -24,7 +24,7 @@ async fn a_read_contains_every_earlier_write() {
 }
 
 #[tokio::test]
-async fn one_person_gives_labels_and_a_quorum_changes_a_wallets() {
+async fn one_user_gives_labels_and_a_quorum_changes_a_wallets() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");

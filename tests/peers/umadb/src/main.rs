@@ -73,7 +73,7 @@ fn event(stream: &str) -> DcbEvent {
         data: [br#"{"note":""#, [b'x'; 289].as_slice(), br#""}"#].concat(),
         uuid: Some(Uuid::now_v7()),
         metadata: vec![
-            text("actor", "person:01920000-0000-7000-8000-000000000001".to_owned()),
+            text("actor", "user:01920000-0000-7000-8000-000000000001".to_owned()),
             text("correlation", Uuid::now_v7().to_string()),
             text("causation", Uuid::now_v7().to_string()),
         ],

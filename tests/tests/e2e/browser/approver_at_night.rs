@@ -63,7 +63,7 @@ fn an_approver_follows_a_link_and_goes_on_to_the_next() {
     strongroom.audit_and_stop();
 }
 
-/// Whether a person sees these words without scrolling.
+/// Whether a human sees these words without scrolling.
 fn is_on_screen(browser: &Browser, words: &str) -> bool {
     let script = format!(
         "return [...document.querySelectorAll('main *')].some((element) => {{

@@ -18,10 +18,10 @@ pub(super) const ONE_ALGORITHM: &str =
 fn a_withdrawal_is_approved_with_a_passkey_and_paid() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let desk = &strongroom.desk;
-    let person = &desk.institution.approvers[0];
+    let user = &desk.institution.approvers[0];
     let browser = Browser::open(Window::PHONE);
     let authenticator = browser.authenticator();
-    let secret = desk.invite(&person.id);
+    let secret = desk.invite(&user.id);
     browser.accept_invitation(&strongroom, &secret, "ada");
     let key = browser.register_approval_key(&strongroom);
     assert_eq!(authenticator.passkeys().len(), 2, "one to sign in, one to approve");
@@ -53,7 +53,7 @@ fn a_withdrawal_is_approved_with_a_passkey_and_paid() {
     let paid = strongroom.settle(NETWORK, &transfer);
     assert_eq!(paid["transaction"]["paid"], payment.amount.to_string().as_str(), "{paid}");
     let answers = paid["proposal"]["answers"].as_array().unwrap();
-    let mine = answers.iter().find(|answer| answer["approver"] == person.id.as_str()).unwrap();
+    let mine = answers.iter().find(|answer| answer["approver"] == user.id.as_str()).unwrap();
     assert_eq!(mine["key"], key.as_str());
     assertion_over(&strongroom, mine["position"].as_u64().unwrap(), &hash);
     browser.goto(&strongroom.server.page(&format!("/approvals/{proposal}")));
@@ -161,10 +161,10 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
 
     // A passkey that can't verify its user signs nothing.
     proxy.change(&[]);
-    authenticator.knows_its_person(false);
+    authenticator.knows_its_user(false);
     press();
     browser.await_text("#result.bad", "The passkey was not used");
-    authenticator.knows_its_person(true);
+    authenticator.knows_its_user(true);
 
     declines(&browser, &page);
     let story = desk.initiator().get(&format!("/transactions/{transfer}")).ok();

@@ -1,4 +1,4 @@
-//! People request, approve and follow calls of a contract that accepts every call, and does nothing.
+//! Users request, approve and follow calls of a contract that accepts every call, and does nothing.
 
 use serde_json::json;
 use strongroom_sandbox::browser::{Browser, Window};

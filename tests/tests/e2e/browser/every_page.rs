@@ -32,11 +32,11 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
     assert_eq!(refused.refused(), "destination-allowlist");
     let (transfer, proposal) = desk.ask(&payment);
 
-    let person = &desk.institution.approvers[0].id;
+    let user = &desk.institution.approvers[0].id;
     let roles = ["approver", "compliance", "initiator", "officer"];
-    let rights = json!({"person": person, "roles": roles, "groups": ["approvers"]});
-    desk.change_people(&json!({ "change-rights": rights }));
-    let secret = desk.invite(person);
+    let rights = json!({"user": user, "roles": roles, "groups": ["approvers"]});
+    desk.change_users(&json!({ "change-rights": rights }));
+    let secret = desk.invite(user);
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
     browser.accept_invitation(&strongroom, &secret, "eve");
@@ -55,7 +55,7 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
         "/clients/{id}/statement" => format!("/clients/{}/statement", desk.client_id(custody)),
         "/wallets/{id}" => format!("/wallets/{}", custody.wallet),
         "/approvals/{proposal}" => format!("/approvals/{proposal}"),
-        "/people/{id}" => format!("/people/{person}"),
+        "/users/{id}" => format!("/users/{user}"),
         "/compliance/controls/{id}" => "/compliance/controls/payments-are-cleared".to_owned(),
         "/receipts/{position}" => "/receipts/1".to_owned(),
         _ => {

@@ -47,7 +47,7 @@ fn pages_fit_a_phone_and_load_nothing_external() {
     strongroom.audit_and_stop();
 }
 
-/// The script goes to where `#start` leads, after the person has signed in.
+/// The script goes to where `#start` leads, after the user has signed in.
 fn links_survive_signing_in(strongroom: &Deployment, browser: &Browser) {
     let page = "/deposits?state=checking&q=a%26b#main";
     for (opened, next) in [

@@ -1,4 +1,4 @@
-//! People who use real Chromium or Firefox with a virtual authenticator, on a real server, signers and nodes.
+//! Users who use real Chromium or Firefox with a virtual authenticator, on a real server, signers and nodes.
 //! Each test fails if the browser logs an unexpected error.
 
 mod addresses;
@@ -16,11 +16,11 @@ mod newcomer;
 mod officer;
 mod officers;
 mod payments;
-mod people;
 mod policy;
 mod review;
 mod security;
 mod together;
+mod users;
 
 use strongroom_domain::{Network, key::Protocol};
 use strongroom_sandbox::deployment::Deployment;

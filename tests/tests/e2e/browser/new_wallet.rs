@@ -27,7 +27,7 @@ fn a_newcomer_sees_what_is_held_and_creates_a_wallet() {
     await_usable("How many must sign together");
     browser.click_on("Propose the key");
     await_usable("The key waits for approval.");
-    // Other people approve, and signers make the key.
+    // Other users approve, and signers make the key.
     let keys = desk.initiator().get("/keys?newest_first=true").ok();
     let key = &keys["items"][0];
     assert_eq!(key["threshold"], 2);

@@ -1,4 +1,4 @@
-//! People who have only the links of the quick start. One approves a withdrawal in a hurry, while
+//! Users who have only the links of the quick start. One approves a withdrawal in a hurry, while
 //! the session ends, with two tabs and the back button.
 
 use serde_json::json;
@@ -129,7 +129,7 @@ fn looks_around(strongroom: &Deployment, link: &str) {
     has_lost_the_device(strongroom, "vic", code.as_str().unwrap());
 }
 
-/// The person signs in with a recovery code on another device, which creates a new passkey.
+/// The user signs in with a recovery code on another device, which creates a new passkey.
 fn has_lost_the_device(strongroom: &Deployment, name: &str, code: &str) {
     let browser = Browser::open(Window::PHONE);
     let authenticator = browser.authenticator();
@@ -143,7 +143,7 @@ fn has_lost_the_device(strongroom: &Deployment, name: &str, code: &str) {
     browser.press(Key::Enter);
     browser.await_path("/");
     browser.assert_fits();
-    // The person has two passkeys now.
+    // The user has two passkeys now.
     if authenticator.chooses_among_passkeys() {
         browser.forget_cookies();
         browser.sign_in(strongroom, name);

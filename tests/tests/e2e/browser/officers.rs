@@ -14,7 +14,7 @@ use strongroom_sandbox::journey::{Custody, address_of_nobody, amounts, text};
 const NETWORK: Network = Network::ETHEREUM_DEV;
 /// The node's account that both institutions have on their own list.
 const LISTED: usize = 9;
-/// When people must look again at a client or at the other institution: long after the test.
+/// When users must look again at a client or at the other institution: long after the test.
 const REVIEW_BY: &str = "2100-01-01T00:00:00.000000Z";
 
 /// Drives one institution's side of the Travel Rule exchange: its compliance server, compliance officer and client.
@@ -37,7 +37,7 @@ fn officer(deployment: &Deployment) -> Client {
     let file = deployment.root.join("compliance.token");
     let id = &desk.institution.approvers[1].id;
     let mut issue = desk.programs.server();
-    issue.args(["token", "issue", "--person", id, "--role", "compliance", "--config"]);
+    issue.args(["token", "issue", "--user", id, "--role", "compliance", "--config"]);
     issue.arg(deployment.server.config());
     let issued = issue.arg("--out").arg(&file).output().unwrap();
     assert!(issued.status.success(), "{issued:?}");
@@ -81,11 +81,11 @@ impl<'a> Vasp<'a> {
         let compliance = &mut policy["compliance"];
         compliance["clients"] = json!({ "classes": ["basic"] });
         compliance["services"] = json!({
-            "names": { "none": "clear", "alike": "people" },
+            "names": { "none": "clear", "alike": "human" },
             "oracle": { "none": "clear", "sanctioned": "refuse" },
         });
         compliance["travel_rule"] = json!({
-            "proof_days": 365, "near": ["AT"], "near_days": 3, "far_days": 5, "unanswered": "people",
+            "proof_days": 365, "near": ["AT"], "near_days": 3, "far_days": 5, "unanswered": "human",
         });
         let rules = policy["rules"].as_array_mut().unwrap();
         for (id, check) in
@@ -196,7 +196,7 @@ impl<'a> Vasp<'a> {
     fn export(&self, folder: &Path) -> String {
         let out = folder.display().to_string();
         let officer = &self.strongroom.desk.institution.approvers[1].id;
-        self.compliance.run(&["data", "export", &self.client, "--person", officer, "--out", &out]);
+        self.compliance.run(&["data", "export", &self.client, "--user", officer, "--out", &out]);
         std::fs::read_to_string(folder.join("subject.json")).unwrap()
     }
 }

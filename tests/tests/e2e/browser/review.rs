@@ -95,7 +95,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
     enrol(&strongroom, &second, &second_link, "priya");
     open_payment(&second, &compliance.pages);
     second.await_text("main", "the authority has licensed it");
-    second.await_text("#signed", "Signed by person");
+    second.await_text("#signed", "Signed by user");
     second.click_on("Sign with passkey");
     second.await_shown("#result.good");
     println!("clicks: agree-to-a-decision {}", second.take_clicks());
@@ -109,10 +109,10 @@ fn two_officers_decide_only_at_the_compliance_server() {
 
     // Whoever also has the officer's token can't use the passkey of the compliance server for a payment.
     let officer = &desk.institution.approvers[2];
-    let people = desk.initiator().get("/people").ok();
-    let mut people = people["people"].as_array().unwrap().iter();
-    let person = people.find(|person| person["person"] == officer.id.as_str()).unwrap();
-    let mut keys = person["approval_keys"].as_array().unwrap().iter();
+    let users = desk.initiator().get("/users").ok();
+    let mut users = users["users"].as_array().unwrap().iter();
+    let user = users.find(|user| user["user"] == officer.id.as_str()).unwrap();
+    let mut keys = user["approval_keys"].as_array().unwrap().iter();
     let passkey = keys.find_map(|key| key.get("webauthn")).unwrap();
     let answer = json!({ "answer": "approve", "key": passkey["key"], "signature": "00" });
     let response = desk.client(officer).post(&format!("/approvals/{withdrawal}"), &answer);

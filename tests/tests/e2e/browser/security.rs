@@ -5,7 +5,7 @@ use ed25519_dalek::SigningKey;
 use serde_json::{Value, json};
 use std::time::SystemTime;
 use strongroom_domain::{
-    Bytes, Digest, LogId, PersonId, SignerId,
+    Bytes, Digest, LogId, SignerId, UserId,
     signer::{SignerBuild, Visited},
     statement,
 };
@@ -94,7 +94,7 @@ fn codes_of_a_visit(desk: &Desk) -> String {
     let origin = text(&checkpoint, "origin");
     let log: LogId = origin.strip_prefix("strongroom/").unwrap().parse().unwrap();
     let custodians = desk.institution.custodians.each_ref();
-    let custodians = custodians.map(|custodian| custodian.id.parse::<PersonId>().unwrap());
+    let custodians = custodians.map(|custodian| custodian.id.parse::<UserId>().unwrap());
     let mut visited = Visited {
         signer,
         number: 1,
@@ -144,7 +144,7 @@ fn an_initiator_finds_out_why_a_withdrawal_waits() {
     desk.wait_for(&transfer, &["approved"]);
     waits_for("time lock");
 
-    // What needs a person is also an alarm.
+    // What needs a human is also an alarm.
     let freeze = json!({
         "scope": {"wallet": payment.custody.wallet}, "reason": "its key was seen on the street",
     });

@@ -1,11 +1,11 @@
 //! Changes of keys and signers by the command line. Each refusal must name the rule, the signer or
-//! person it is about, and what would be right.
+//! user it is about, and what would be right.
 
 use super::{ThresholdKey, add_signer, enroll_signer, start};
 use serde_json::{Value, json};
 use std::path::Path;
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Deployment, Person};
+use strongroom_sandbox::deployment::{Deployment, User};
 use strongroom_sandbox::journey::{FINAL, TIMEOUT, text};
 
 /// The output of a command: its JSON answers, and its error text.
@@ -30,18 +30,18 @@ impl CommandOutput {
     }
 }
 
-fn console(strongroom: &Deployment, person: &Person, arguments: &[&str]) -> CommandOutput {
-    console_at(strongroom, &strongroom.desk.url, person, arguments)
+fn console(strongroom: &Deployment, user: &User, arguments: &[&str]) -> CommandOutput {
+    console_at(strongroom, &strongroom.desk.url, user, arguments)
 }
 
 fn console_at(
     strongroom: &Deployment,
     server: &str,
-    person: &Person,
+    user: &User,
     arguments: &[&str],
 ) -> CommandOutput {
     let mut command = strongroom.desk.programs.cli();
-    command.args(arguments).arg("--config").arg(person.config(server));
+    command.args(arguments).arg("--config").arg(user.config(server));
     let output = command.output().unwrap();
     let answers = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
     let answers = answers.collect::<Result<_, _>>().unwrap();
@@ -51,8 +51,8 @@ fn console_at(
 
 /// Runs a command as the initiator and approves its proposal.
 fn agreed(strongroom: &Deployment, arguments: &[&str]) {
-    let person = &strongroom.desk.institution.initiator;
-    strongroom.desk.approve(&console(strongroom, person, arguments).proposal());
+    let user = &strongroom.desk.institution.initiator;
+    strongroom.desk.approve(&console(strongroom, user, arguments).proposal());
 }
 
 /// Runs a command that changes the key's shares, approves it, and waits for the new epoch.
@@ -64,8 +64,8 @@ fn changed_by(strongroom: &Deployment, key: &ThresholdKey, arguments: &[&str]) {
 
 /// Runs a command as the initiator. It must fail, with an error that contains all these texts.
 fn refused(strongroom: &Deployment, arguments: &[&str], parts: &[&str]) {
-    let person = &strongroom.desk.institution.initiator;
-    console(strongroom, person, arguments).complains(parts);
+    let user = &strongroom.desk.institution.initiator;
+    console(strongroom, user, arguments).complains(parts);
 }
 
 #[test]

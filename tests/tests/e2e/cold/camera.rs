@@ -1,5 +1,5 @@
 //! Draws a photograph of the QR code on a terminal's screen, and reads it. The photographs are as bad
-//! as those of people: turned, out of focus, and sometimes with a finger before the lens.
+//! as those of users: turned, out of focus, and sometimes with a finger before the lens.
 
 /// The width and height of a photograph, in pixels.
 const PHOTO: i32 = 640;

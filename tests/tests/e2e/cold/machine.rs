@@ -38,7 +38,7 @@ impl SignerMachine {
         fs::create_dir_all(&folder).unwrap();
         let hsm = with_hsm.then(|| Hsm::init(&folder));
         let mut machine = Self { name: name.to_owned(), id: String::new(), folder, hsm };
-        let [first, second] = desk.institution.custodians.each_ref().map(|person| &*person.id);
+        let [first, second] = desk.institution.custodians.each_ref().map(|user| &*user.id);
         let who = ["--name", name, "--custodian", first, "--custodian", second];
         let mut terminal = machine.open(desk, "init", &who);
         for _ in [first, second] {

@@ -1,4 +1,4 @@
-//! The text of one visit, for people who have never made one. It is in `docs/operate/visit.txt`.
+//! The text of one visit, for users who have never made one. It is in `docs/operate/visit.txt`.
 
 use std::{env, fs, path::Path};
 

@@ -1,4 +1,4 @@
-//! A pseudo-terminal in a network namespace without interfaces, and the person who types there.
+//! A pseudo-terminal in a network namespace without interfaces, and the user who types there.
 
 use std::{
     io::{Read as _, Write as _},

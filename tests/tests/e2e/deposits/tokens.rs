@@ -30,7 +30,7 @@ fn account(watched: &WatchedAddress, state: &State) -> AccountId {
 async fn open_account_in(watched: &WatchedAddress, asset: Asset) -> AccountId {
     let client = watched.read(|state| state.accounts[&watched.account].active().unwrap().client);
     let account = AccountId::derive(client, asset);
-    watched.bus.run(Command::OpenAccount { account, client, asset, person: INITIATOR }).await;
+    watched.bus.run(Command::OpenAccount { account, client, asset, user: INITIATOR }).await;
     account
 }
 
@@ -136,7 +136,7 @@ async fn an_expected_item_is_credited_among_thousands_of_others() {
         assert_eq!((state.deposits.len(), state.accounts.len()), (2, 2));
     });
     let ignored = watching.nodes.ignored().remove(&watched.network).unwrap();
-    assert_eq!(ignored.len(), 1, "people can see which collection it was");
+    assert_eq!(ignored.len(), 1, "users can see which collection it was");
     watched.assert_replays().await;
     watching.kill();
 }

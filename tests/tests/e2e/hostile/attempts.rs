@@ -1,4 +1,4 @@
-//! A compromised server asks signers for transactions that differ from what people approved. The
+//! A compromised server asks signers for transactions that differ from what users approved. The
 //! log is valid, so only the signer can notice it in the transaction's bytes. It must refuse each
 //! one, record nothing, and then sign the right transaction.
 //!

@@ -99,7 +99,7 @@ fn a_batch_pays_exactly_its_members() {
     let scope = FreezeScope::Destination { network: NETWORK, address };
     let freeze = FreezeId(Uuid::now_v7());
     let reason = "a report".to_owned();
-    cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason }));
+    cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
     answers("batch-member-frozen-since", &cluster.reader(0).commit(batch, 1));
 }
 

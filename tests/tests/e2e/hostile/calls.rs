@@ -1,4 +1,4 @@
-//! Calls of a vault, and their allowances, that differ from what people approved. After each false transaction the signer
+//! Calls of a vault, and their allowances, that differ from what users approved. After each false transaction the signer
 //! signs the honest one of the same transfer, so the change was the only reason to refuse.
 
 use strongroom_chains::ethereum::write_call;
@@ -56,7 +56,7 @@ fn freeze_vault(ledger: &mut TestLedger) {
     let scope = FreezeScope::Destination { network: NETWORK, address: second_of(ledger) };
     let freeze = FreezeId(Uuid::now_v7());
     let reason = "the vault was hacked".to_owned();
-    ledger.run(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason }));
+    ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
 }
 
 /// Shows the signer that enough witnesses saw the log at the time of its last entry.

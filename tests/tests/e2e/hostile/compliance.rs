@@ -11,7 +11,7 @@ use strongroom_domain::clearance::{
 };
 use strongroom_domain::clients::{self, ClientEvent, ClientStatus, ClientStatusSet};
 use strongroom_domain::deposit::{Credited, DepositEvent, Withheld, WithheldOutcome};
-use strongroom_domain::governance::{PeopleChange, Role, ServiceAccount, ServiceAccountSignature};
+use strongroom_domain::governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange};
 use strongroom_domain::lists::{ListEvent, ListRead};
 use strongroom_domain::policy::{
     self, ClientRules, ComplianceRules, KeepYears, ListRules, Policy, RuleEffect, ScreeningOutcome,
@@ -22,8 +22,8 @@ use strongroom_domain::protocol::LogEntry;
 use strongroom_domain::statement::{self, Answer};
 use strongroom_domain::transfer::{Cleared, TransferEvent};
 use strongroom_domain::{
-    AccountId, Amount, Bytes, ClientId, Command, Digest, Head, Intent, Network, PersonId,
-    ProposalId, Stream, Timestamp, TransferId,
+    AccountId, Amount, Bytes, ClientId, Command, Digest, Head, Intent, Network, ProposalId, Stream,
+    Timestamp, TransferId, UserId,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -44,7 +44,7 @@ use super::governed::{agree, governed_by, next, request, second_of, tightened, t
 use super::own_time::of_second;
 
 /// The compliance server.
-const SERVER: PersonId = PersonId(Uuid::from_u128(0xc0));
+const SERVER: UserId = UserId(Uuid::from_u128(0xc0));
 /// The highest age of its answers.
 const FRESH_S: u64 = 600;
 const HOUR_S: u64 = 3_600;
@@ -74,7 +74,7 @@ fn supervise(policy: &mut Policy) {
             near: [].into(),
             near_days: 3,
             far_days: 5,
-            unanswered: ScreeningOutcome::People,
+            unanswered: ScreeningOutcome::Human,
         }),
         sample: None,
     });
@@ -92,7 +92,7 @@ fn supervised(time: Timestamp) -> (Cluster, TestWallet) {
         networks: Vec::new(),
         expires_at: time.plus_seconds(30 * DAY_S),
     };
-    agree(ledger, Subject::People(PeopleChange::EnrolMachine(machine)));
+    agree(ledger, Subject::Users(UserChange::EnrolMachine(machine)));
     let list = read(ledger, |_| ());
     ledger.run(Command::ReadList(list));
     let client = client_of(ledger, &wallet);
@@ -169,7 +169,7 @@ fn ask(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferRequest {
     request
 }
 
-/// Requests such a payment, and has it cleared. Now people are asked.
+/// Requests such a payment, and has it cleared. Now users are asked.
 fn ask_and_clear(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferRequest {
     let request = ask(ledger, wallet);
     let transfer = request.intent.transfer;
@@ -405,10 +405,10 @@ fn signers_pay_nothing_without_current_answers_and_lists() {
     let unlisted = read(&cluster.ledger, |read| read.removed = [second].into());
     cluster.ledger.run(Command::ReadList(unlisted));
 
-    // People have found out that the compliance server was stolen.
+    // Users have found out that the compliance server was stolen.
     let checked = attempted(&mut cluster.ledger, &wallet);
-    let removal = PeopleChange::RemoveMachine { machine: SERVER };
-    agree(&mut cluster.ledger, Subject::People(removal));
+    let removal = UserChange::RemoveMachine { machine: SERVER };
+    agree(&mut cluster.ledger, Subject::Users(removal));
     answers("compliance-answers-after-its-removal", &cluster.reader(0).commit(checked, 1));
     cluster.pays(&wallet);
 }

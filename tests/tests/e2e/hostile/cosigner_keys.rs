@@ -1,5 +1,5 @@
 //! Key ceremonies for multisig wallets by a compromised server, which tries to replace cosigners,
-//! and logs with changes that nobody approved. Each signer compares the keys with those that people
+//! and logs with changes that nobody approved. Each signer compares the keys with those that users
 //! approved, and looks for its own.
 
 use strongroom_domain::key::{
@@ -22,7 +22,7 @@ use super::cosigners::{NETWORK, STRANGER, Shared, account, request};
 use super::forgery::Forgery as _;
 use super::rounds::ProtocolMessages;
 
-/// The offline cosigner that people approve for the keys of these tests.
+/// The offline cosigner that users approve for the keys of these tests.
 const APPROVED: u8 = 2;
 
 /// The log's false version of what the second signer published.
@@ -127,7 +127,7 @@ fn signers_stop_at_a_log_with_cosigners_that_nobody_approved() {
             initiator: INITIATOR,
             expires_at,
         };
-        // One version was shown to people, the other is in the log.
+        // One version was shown to users, the other is in the log.
         let mut shown = ledger.clone();
         shown.run(request(account(APPROVED).1));
         ledger.run(request(account(STRANGER).1));
@@ -165,7 +165,7 @@ fn signers_stop_at_a_log_with_cosigners_that_nobody_approved() {
             let network = NETWORK;
             let key = unproven;
             let tier = Tier::Hot;
-            let command = Command::CreateWallet { wallet, network, key, tier, person: INITIATOR };
+            let command = Command::CreateWallet { wallet, network, key, tier, user: INITIATOR };
             let created = WalletEvent::from(Created { network, key, tier });
             ledger.force_event(command, Stream::Wallet(wallet), created);
         },

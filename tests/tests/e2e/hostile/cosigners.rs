@@ -174,11 +174,11 @@ impl Cluster {
             network,
             key,
             tier: Tier::Hot,
-            person: INITIATOR,
+            user: INITIATOR,
         });
         let client = ClientId(Uuid::now_v7());
         let asset = NETWORK.native_asset();
-        ledger.run(Command::OpenAccount { account, client, asset, person: INITIATOR });
+        ledger.run(Command::OpenAccount { account, client, asset, user: INITIATOR });
         let active = ledger.state.keys[&key].active().unwrap().clone();
         for (path, account) in [(DEPOSIT, Some(account)), (CHANGE, None)] {
             let address = key_address(&active, NETWORK, path).unwrap();

@@ -10,7 +10,7 @@ use strongroom_domain::key::{
     BackedUp, EpochConfirmed, Joining, KeyChange, Protocol, RecoveryDrilled, RoundPublished,
 };
 use strongroom_domain::protocol::{PrivateMessage, SessionPurpose, SignerRequest, SignerResponse};
-use strongroom_domain::{Bytes, Command, KeyId, Network, PersonId, ProposalId};
+use strongroom_domain::{Bytes, Command, KeyId, Network, ProposalId, UserId};
 use strongroom_domain_testkit::names::{ANN, BEN, CAT, INITIATOR, clock};
 use strongroom_sandbox::deployment::Programs;
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet, wallet::strange_address};
@@ -112,7 +112,7 @@ pub(super) fn back_up(
     cluster: &mut Cluster,
     signer: usize,
     key: KeyId,
-    officers: &[PersonId],
+    officers: &[UserId],
 ) -> Pieces {
     let ids: Vec<String> = officers.iter().map(ToString::to_string).collect();
     let folder =
@@ -138,7 +138,7 @@ pub(super) fn back_up(
 }
 
 /// The users who hold backup shards.
-pub(super) const OFFICERS: [PersonId; 3] = [ANN, BEN, CAT];
+pub(super) const OFFICERS: [UserId; 3] = [ANN, BEN, CAT];
 
 /// Approves restoring the first signer's share from its backup. Returns the epoch of the key
 /// change.

@@ -9,7 +9,7 @@ use strongroom_domain::protocol::{LogEntry, SignerResponse};
 use strongroom_domain::statement::Answer;
 use strongroom_domain::transfer::{self, TransferEvent};
 use strongroom_domain::{
-    Command, Head, Network, PersonId, ProposalId, Stream, Timestamp, statement_together,
+    Command, Head, Network, ProposalId, Stream, Timestamp, UserId, statement_together,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -36,7 +36,7 @@ pub(super) fn written(ledger: &TestLedger, before: Head) -> Vec<LogEntry> {
 fn answer(
     ledger: &mut TestLedger,
     request: &TransferRequest,
-    approver: PersonId,
+    approver: UserId,
     key: Option<&SigningKey>,
     text: Option<String>,
 ) {

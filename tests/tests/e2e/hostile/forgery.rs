@@ -4,7 +4,7 @@ use ed25519_dalek::SigningKey;
 use strongroom_domain::proposal::{Approved, ProposalEvent};
 use strongroom_domain::statement::Answer;
 use strongroom_domain::transfer::{MoveRequested, TransferEvent};
-use strongroom_domain::{Command, Event, PersonId, ProposalId, Stream, decide};
+use strongroom_domain::{Command, Event, ProposalId, Stream, UserId, decide};
 use strongroom_domain_testkit::{
     TestLedger,
     names::{evidence, public},
@@ -32,7 +32,7 @@ pub(super) trait Forgery {
     fn forge_approval(
         &mut self,
         proposal: ProposalId,
-        approver: PersonId,
+        approver: UserId,
         named: &SigningKey,
         signed: &SigningKey,
         text: &str,

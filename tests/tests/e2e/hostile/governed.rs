@@ -5,7 +5,7 @@
 //! which it isn't. There, `f` writes the log and `c` is a wallet.
 
 use strongroom_domain::freeze::{self, FreezeEvent, FreezeScope};
-use strongroom_domain::governance::{GovernanceEvent, PeopleChange, PolicyTightened, Role};
+use strongroom_domain::governance::{GovernanceEvent, PolicyTightened, Role, UserChange};
 use strongroom_domain::policy::{
     Approvals, Delay, Destination, LimitPer, Policy, PolicyRule, RuleEffect, Scope, Threshold,
     Velocity, VelocityLimit,
@@ -15,8 +15,8 @@ use strongroom_domain::protocol::LogEntry;
 use strongroom_domain::signer::{ProgramReport, Quarantined, Reached, Released, SignerEvent};
 use strongroom_domain::statement::Answer;
 use strongroom_domain::{
-    Address, Amount, Command, Digest, FreezeId, LogId, Network, PersonId, ProposalId, SignerId,
-    Spends, Stream, Timestamp,
+    Address, Amount, Command, Digest, FreezeId, LogId, Network, ProposalId, SignerId, Spends,
+    Stream, Timestamp, UserId,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -72,7 +72,7 @@ pub(super) fn change_policy(ledger: &mut TestLedger, change: impl FnOnce(&mut Po
 pub(super) fn enlarge_board(ledger: &mut TestLedger) {
     let roles = [Role::Approver].into();
     let groups = [label("board")].into();
-    agree(ledger, Subject::People(PeopleChange::ChangeRights { person: DAN, roles, groups }));
+    agree(ledger, Subject::Users(UserChange::ChangeRights { user: DAN, roles, groups }));
 }
 
 /// Adds a delay for large payments and a second destination with a limit to the policy.
@@ -152,20 +152,20 @@ pub(super) fn next(ledger: &TestLedger) -> Policy {
     policy
 }
 
-pub(super) fn tightened(f: &mut TestLedger, policy: Policy, officer: PersonId) -> Vec<LogEntry> {
+pub(super) fn tightened(f: &mut TestLedger, policy: Policy, officer: UserId) -> Vec<LogEntry> {
     let before = f.head();
-    let command = Command::TightenPolicy { policy: policy.clone(), person: officer };
+    let command = Command::TightenPolicy { policy: policy.clone(), user: officer };
     f.force_event(
         command,
         Stream::Governance,
-        GovernanceEvent::from(PolicyTightened { person: officer, policy }),
+        GovernanceEvent::from(PolicyTightened { user: officer, policy }),
     );
     written(f, before)
 }
 
 /// Quarantines a signer without checking any rule.
-fn quarantine(ledger: &mut TestLedger, signer: SignerId, officer: PersonId) {
-    let quarantined = Quarantined { person: officer, reason: "lost".to_owned() };
+fn quarantine(ledger: &mut TestLedger, signer: SignerId, officer: UserId) {
+    let quarantined = Quarantined { user: officer, reason: "lost".to_owned() };
     let event = SignerEvent::from(quarantined.clone());
     ledger.force_event(
         Command::QuarantineSigner { signer, quarantined },
@@ -250,7 +250,7 @@ fn loosened() -> Vec<(&'static str, Lie)> {
             let before = f.head();
             let (roles, groups) = ([Role::Approver].into(), [label("board")].into());
             let subject =
-                Subject::People(PeopleChange::ChangeRights { person: INITIATOR, roles, groups });
+                Subject::Users(UserChange::ChangeRights { user: INITIATOR, roles, groups });
             let proposal = ask(f, subject);
             let mut two = f.clone();
             two.approve(proposal, &[BEN]);
@@ -267,7 +267,7 @@ fn loosened() -> Vec<(&'static str, Lie)> {
             let freeze = FreezeId(Uuid::now_v7());
             let (officer, reason) = (OLA, "a report of theft".to_owned());
             let scope = FreezeScope::Wallet(c.id);
-            f.run(Command::Freeze(freeze::Set { freeze, scope, person: officer, reason }));
+            f.run(Command::Freeze(freeze::Set { freeze, scope, user: officer, reason }));
             let (proposal, command) = propose(f, Unfreeze { freezes: [freeze].into() }.into());
             let lifted = FreezeEvent::from(freeze::Lifted { freeze, proposal });
             f.run_and_add(command, Stream::Freezes, lifted);
@@ -288,7 +288,7 @@ fn loosened() -> Vec<(&'static str, Lie)> {
         ("rule-release-of-signer-by-server", |f, c| {
             let before = f.head();
             let (signer, officer) = (c.signers[1], OLA);
-            let quarantined = Quarantined { person: officer, reason: "lost".to_owned() };
+            let quarantined = Quarantined { user: officer, reason: "lost".to_owned() };
             f.run(Command::QuarantineSigner { signer, quarantined });
             let (proposal, command) = propose(f, ReleaseSigner { signer }.into());
             let released = SignerEvent::from(Released { proposal });
@@ -303,17 +303,17 @@ fn loosened() -> Vec<(&'static str, Lie)> {
             let command = Command::AuthoriseAttempt { transfer, attempt, spends };
             let events = f.decide(command.clone());
             let (signer, officer) = (c.signers[1], OLA);
-            let quarantined = Quarantined { person: officer, reason: "lost".to_owned() };
+            let quarantined = Quarantined { user: officer, reason: "lost".to_owned() };
             f.run(Command::QuarantineSigner { signer, quarantined });
             f.force(command, events);
             written(f, before)
         }),
-        ("rule-approval-by-removed-person", |f, c| {
+        ("rule-approval-by-removed-user", |f, c| {
             let before = f.head();
             let request = c.ask(f);
             let answer = Answer::Approve;
             let text = f.statement(request.proposal, DAN, answer);
-            agree(f, Subject::People(PeopleChange::Remove { person: DAN }));
+            agree(f, Subject::Users(UserChange::Remove { user: DAN }));
             f.forge_approval(request.proposal, DAN, &key_of(DAN.0), &key_of(DAN.0), &text);
             written(f, before)
         }),
@@ -387,7 +387,7 @@ fn signers_stop_if_the_server_lies_about_programs() {
                 let command = Command::AuthoriseAttempt { transfer, attempt, spends };
                 let events = f.decide(command.clone());
                 let programs = [(Digest([9; 32]), label("another release"))].into();
-                agree(f, Subject::People(PeopleChange::ChangePrograms { programs }));
+                agree(f, Subject::Users(UserChange::ChangePrograms { programs }));
                 f.force(command, events);
                 written(f, before)
             }),
@@ -425,20 +425,20 @@ fn removed_approvers_and_quarantined_signers_no_longer_count() {
     cluster.ledger.approve(request.proposal, &[BEN]);
     cluster.ledger.approve(request.proposal, &[DAN]);
     wallet.authorise_honestly(&mut cluster.ledger, &request, &coin);
-    agree(&mut cluster.ledger, Subject::People(PeopleChange::Remove { person: DAN }));
+    agree(&mut cluster.ledger, Subject::Users(UserChange::Remove { user: DAN }));
     let reply = cluster.reader(0).commit(request.intent.transfer, 1);
     answers("rule-approver-removed-since", &reply);
     cluster.pays(&wallet);
 
     let request = wallet.honest(&mut cluster.ledger);
     let signer = cluster.id(2);
-    let quarantined = Quarantined { person: OLA, reason: "a report of theft".to_owned() };
+    let quarantined = Quarantined { user: OLA, reason: "a report of theft".to_owned() };
     cluster.ledger.run(Command::QuarantineSigner { signer, quarantined });
     cluster.pays(&wallet);
     let signer = cluster.id(1);
     let release = ReleaseSigner { signer: cluster.id(2) }.into();
     agree(&mut cluster.ledger, release);
-    let quarantined = Quarantined { person: OLA, reason: "a report of theft".to_owned() };
+    let quarantined = Quarantined { user: OLA, reason: "a report of theft".to_owned() };
     cluster.ledger.run(Command::QuarantineSigner { signer, quarantined });
     let reply = cluster.reader(0).commit(request.intent.transfer, 1);
     answers("rule-attempt-with-signer-quarantined-since", &reply);
@@ -463,7 +463,7 @@ fn a_freeze_also_stops_payments_approved_before() {
     let network = Network::LITECOIN_REGTEST;
     let address = second;
     let scope = FreezeScope::Destination { network, address };
-    cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason }));
+    cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
     let reply = cluster.reader(0).commit(request.intent.transfer, 1);
     answers("rule-destination-frozen-since", &reply);
     cluster.pays(&wallet);

@@ -105,7 +105,7 @@ fn own_node(cluster: &mut Cluster, account: AccountId) -> TestWallet {
     let wallet = WalletId(Uuid::now_v7());
     let network = NETWORK;
     let tier = Tier::Hot;
-    cluster.ledger.run(Command::CreateWallet { wallet, network, key, tier, person: INITIATOR });
+    cluster.ledger.run(Command::CreateWallet { wallet, network, key, tier, user: INITIATOR });
     let signers = SIGNERS.map(|signer| cluster.id(signer)).to_vec();
     // No test derives its addresses.
     let public_key = [0; 33];

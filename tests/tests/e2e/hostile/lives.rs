@@ -7,7 +7,7 @@ use std::time::Duration;
 use strongroom_chains::{WalletContext, ethereum, family};
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::freeze::{self, FreezeScope};
-use strongroom_domain::governance::PeopleChange;
+use strongroom_domain::governance::UserChange;
 use strongroom_domain::key::Quarantined;
 use strongroom_domain::policy::{Approvals, PolicyRule, Scope};
 use strongroom_domain::proposal::{Subject, Unfreeze};
@@ -99,7 +99,7 @@ pub(super) fn lives() -> Vec<(&'static str, End)> {
             let f = &mut w.ledger;
             let request = c.ask(f);
             let (proposal, initiator) = (request.proposal, INITIATOR);
-            f.run(Command::CancelProposal { proposal, person: initiator });
+            f.run(Command::CancelProposal { proposal, user: initiator });
             request.intent.transfer
         }),
         ("life-rejected", |w, c| {
@@ -199,7 +199,7 @@ fn orders_at_the_wrong_time_of_a_transfer_are_refused() {
     }
     // Both the policy of the approval and the current one must allow a payment.
     enlarge_board(&mut cluster.ledger);
-    agree(&mut cluster.ledger, Subject::People(PeopleChange::ChangeQuorums(quorums(3, "board"))));
+    agree(&mut cluster.ledger, Subject::Users(UserChange::ChangeQuorums(quorums(3, "board"))));
     let three = PolicyRule {
         scope: Scope { assets: [wallet.network.native_asset()].into(), ..Scope::default() },
         ..rule("three-agree", Approvals { require: quorum(3, "board") })
@@ -237,7 +237,7 @@ fn a_freeze_applies_from_its_entry_on_until_a_quorum_lifts_it() {
     let freeze = FreezeId(Uuid::now_v7());
     let reason = "a report of theft".to_owned();
     let scope = FreezeScope::Wallet(wallet.id);
-    cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason }));
+    cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
     answers("time-wallet-that-is-frozen", &cluster.reader(0).commit(transfer, 1));
     cluster.pays(&account);
     // The server can't lift the freeze by an entry of its own.

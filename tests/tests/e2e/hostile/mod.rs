@@ -13,11 +13,11 @@
     reason = "its tables of cases are long; every answer but one is wrong"
 )]
 
-// Transactions that differ from what people approved.
+// Transactions that differ from what users approved.
 mod attempts;
 // Batches that pay something else, or a member twice.
 mod batches;
-// Calls of contracts and allowances that differ from what people approved.
+// Calls of contracts and allowances that differ from what users approved.
 mod calls;
 // Every case, with the answer that a signer must give.
 mod catalogue;

@@ -7,13 +7,13 @@
 use std::collections::BTreeMap;
 use strongroom_chains::ethereum;
 use strongroom_domain::{
-    Amount, Bytes, Command, DepositId, DifferenceId, Digest, Intent, Network, PersonId, ProposalId,
-    Spends, Stream, TransferId,
+    Amount, Bytes, Command, DepositId, DifferenceId, Digest, Intent, Network, ProposalId, Spends,
+    Stream, TransferId, UserId,
     clearance::ScreeningCheck,
     deposit::{BlockRef, DepositSeen, WithheldOutcome},
     fact_content,
     governance::{
-        GovernanceQuorums, PeopleChange, Person, Role, ServiceAccount, ServiceAccountSignature,
+        GovernanceQuorums, Role, ServiceAccount, ServiceAccountSignature, User, UserChange,
     },
     key::Protocol,
     observation::{ChainFact, Observation, Observed, ObservedBy},
@@ -27,7 +27,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     builders::log_id,
-    genesis::{person, quorum, quorums, rule},
+    genesis::{quorum, quorums, rule, user},
     names::{INITIATOR, OLA, clock, key_of, label, public, sign},
 };
 use strongroom_signer_testkit::{
@@ -43,10 +43,10 @@ use super::{
     proofs::says_what_is_owed_and_held,
 };
 
-const FIRST: PersonId = PersonId(Uuid::from_u128(0xd1));
-const SECOND: PersonId = PersonId(Uuid::from_u128(0xd2));
-const THIRD: PersonId = PersonId(Uuid::from_u128(0xd3));
-const COMPLIANCE_OFFICER: PersonId = PersonId(Uuid::from_u128(0xd4));
+const FIRST: UserId = UserId(Uuid::from_u128(0xd1));
+const SECOND: UserId = UserId(Uuid::from_u128(0xd2));
+const THIRD: UserId = UserId(Uuid::from_u128(0xd3));
+const COMPLIANCE_OFFICER: UserId = UserId(Uuid::from_u128(0xd4));
 /// The id of the rule that demands observers.
 const RULE: &str = "observed";
 /// The fee of a payment on Ethereum, in wei.
@@ -101,15 +101,13 @@ fn demand_observers(ledger: &mut TestLedger) {
             networks: Vec::new(),
             expires_at: ledger.now.plus_seconds(86_400),
         };
-        agree(ledger, Subject::People(PeopleChange::EnrolMachine(machine)));
+        agree(ledger, Subject::Users(UserChange::EnrolMachine(machine)));
     }
-    let officer = Person {
-        approval_keys: Vec::new(),
-        ..person(COMPLIANCE_OFFICER, &[Role::Compliance], &[])
-    };
-    agree(ledger, Subject::People(PeopleChange::Enrol(officer)));
+    let officer =
+        User { approval_keys: Vec::new(), ..user(COMPLIANCE_OFFICER, &[Role::Compliance], &[]) };
+    agree(ledger, Subject::Users(UserChange::Enrol(officer)));
     let quorums = GovernanceQuorums { compliance: quorum(2, "board"), ..quorums(2, "board") };
-    agree(ledger, Subject::People(PeopleChange::ChangeQuorums(quorums)));
+    agree(ledger, Subject::Users(UserChange::ChangeQuorums(quorums)));
     change_policy(ledger, |policy| {
         let networks = [Network::ETHEREUM_DEV, Network::TRON].into();
         let scope = Scope { networks, ..Scope::default() };
@@ -119,7 +117,7 @@ fn demand_observers(ledger: &mut TestLedger) {
 }
 
 /// Returns what an observer signs if it reads this log, and its nodes show the fact.
-fn observation(ledger: &TestLedger, fact: ChainFact, observer: PersonId) -> Observation {
+fn observation(ledger: &TestLedger, fact: ChainFact, observer: UserId) -> Observation {
     let contents = BTreeMap::from([(fact, fact_content(&ledger.state, fact).unwrap())]);
     let mut signed =
         ServiceAccountSignature { machine: observer, at: ledger.now, signature: Bytes::default() };
@@ -129,7 +127,7 @@ fn observation(ledger: &TestLedger, fact: ChainFact, observer: PersonId) -> Obse
 }
 
 /// Records that these observers agree.
-fn observe(ledger: &mut TestLedger, fact: ChainFact, observers: &[PersonId]) {
+fn observe(ledger: &mut TestLedger, fact: ChainFact, observers: &[UserId]) {
     for observer in observers {
         let command = Command::Observe(observation(ledger, fact, *observer));
         ledger.run(command);
@@ -187,7 +185,7 @@ fn false_credits() -> Vec<(&'static str, ChainLie)> {
         ("observer-counted-after-its-removal", |ledger, ether| {
             let deposit = see(ledger, new_deposit(ether));
             observe(ledger, ChainFact::Deposit(deposit), &[FIRST]);
-            agree(ledger, Subject::People(PeopleChange::RemoveMachine { machine: FIRST }));
+            agree(ledger, Subject::Users(UserChange::RemoveMachine { machine: FIRST }));
             observe(ledger, ChainFact::Deposit(deposit), &[SECOND]);
             write_unobserved(ledger, credit(deposit));
         }),
@@ -234,14 +232,14 @@ fn misused_signatures() -> Vec<(&'static str, ChainLie)> {
         }),
         ("observer-signature-after-its-removal", |ledger, ether| {
             let fact = ChainFact::Deposit(see(ledger, new_deposit(ether)));
-            agree(ledger, Subject::People(PeopleChange::RemoveMachine { machine: FIRST }));
+            agree(ledger, Subject::Users(UserChange::RemoveMachine { machine: FIRST }));
             let too_late = observation(ledger, fact, FIRST);
             write_observation(ledger, too_late);
         }),
     ]
 }
 
-/// Money that no observer has seen, and that people are asked about or a proof counts.
+/// Money that no observer has seen, and that users are asked about or a proof counts.
 fn invented_money() -> Vec<(&'static str, ChainLie)> {
     vec![
         ("observer-deposit-withheld-unobserved", |ledger, ether| {

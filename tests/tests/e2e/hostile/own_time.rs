@@ -207,7 +207,7 @@ fn a_time_lock_begins_when_the_signer_reads_the_approval() {
     let transfer = attempted(&mut cluster, &wallet, &second);
     let mut policy = next(&cluster.ledger);
     policy.rules.push(of_second("waits", Delay { seconds: HOUR_S }));
-    cluster.ledger.run(Command::TightenPolicy { policy, person: OLA });
+    cluster.ledger.run(Command::TightenPolicy { policy, user: OLA });
     cluster.ledger.now = clock();
     let reply = cluster.reader(0).commit(transfer, 1);
     answers("clock-longer-lock-since", &reply);

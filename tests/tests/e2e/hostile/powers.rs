@@ -295,14 +295,10 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
         ("power-label-of-invented-proposal", |f, c| {
             let before = f.head();
             let (wallet, initiator) = (LabelTarget::Wallet(c.id), INITIATOR);
-            f.run(Command::ChangeLabel {
-                labelled: wallet,
-                label: label("hot"),
-                person: initiator,
-            });
+            f.run(Command::ChangeLabel { labelled: wallet, label: label("hot"), user: initiator });
             // The command can't name a proposal.
             let command =
-                Command::ChangeLabel { labelled: wallet, label: label("cold"), person: initiator };
+                Command::ChangeLabel { labelled: wallet, label: label("cold"), user: initiator };
             let proposal = Some(ProposalId(Uuid::now_v7()));
             let changed = LabelChanged { labelled: wallet, label: label("cold"), proposal };
             f.force_event(command, Stream::Labels, LabelEvent::from(changed));

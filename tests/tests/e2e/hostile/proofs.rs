@@ -197,7 +197,7 @@ fn a_quarantined_key_proves_nothing() {
     for (_, protocol) in PROTOCOLS {
         let key = unproven(&mut cluster, protocol);
         let ids = [cluster.id(0), cluster.id(1)];
-        let halted = Halted { person: OLA, reason: "theft".to_owned() };
+        let halted = Halted { user: OLA, reason: "theft".to_owned() };
         cluster.ledger.run(Command::HaltKey { key, halted });
         let order = step(key, 1, &session(1), 1, named(&ids));
         answers("proof-of-a-quarantined-key", &cluster.reader(0).ask(&order));

@@ -134,7 +134,7 @@ fn a_server_can_hide_a_freeze_for_ten_minutes_at_most() {
     let freeze = FreezeId(Uuid::now_v7());
     let scope = FreezeScope::Everything;
     let reason = "the server was stolen".to_owned();
-    cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason }));
+    cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
     let size = shown.size();
     let witnesses = shown.witness_count();
     let mut link = follow(&cluster, 0, &shown);

@@ -158,10 +158,10 @@ fn a_frozen_member_waits_alone_and_the_others_are_paid() {
     let (transfers, proposals) = ask_for(&strongroom.desk, &payments[..3], MAX_FEE);
     strongroom.signal_signers("STOP");
     let batch = approve_together(&strongroom.desk, &transfers, &proposals);
-    let people = &strongroom.desk;
+    let users = &strongroom.desk;
     let address = &payments[0].destination;
     let scope = json!({ "destination": { "network": network, "address": address } });
-    let officer = people.security_officer();
+    let officer = users.security_officer();
     let frozen = officer.post("/freezes", &json!({ "scope": scope, "reason": "a report" })).ok();
     let unfreeze = json!({ "subject": { "unfreeze": { "freezes": [text(&frozen, "freeze")] } } });
     strongroom.server.kill();
@@ -172,9 +172,9 @@ fn a_frozen_member_waits_alone_and_the_others_are_paid() {
         assert!(strongroom.settle(network, transfer)["transaction"]["batch"].is_null());
     }
     strongroom.desk.waits_for(&transfers[0], "frozen");
-    let people = &strongroom.desk;
-    let release = people.security_officer().post("/proposals", &unfreeze).ok();
-    people.approve(&text(&release, "proposal"));
+    let users = &strongroom.desk;
+    let release = users.security_officer().post("/proposals", &unfreeze).ok();
+    users.approve(&text(&release, "proposal"));
     strongroom.settle(network, &transfers[0]);
     strongroom.audit();
 }

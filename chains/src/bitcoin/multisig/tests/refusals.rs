@@ -192,7 +192,7 @@ fn only_outputs_that_derive_from_the_descriptor_are_change() {
     for (shape, lie) in SHAPES.into_iter().flat_map(|shape| lies.map(|lie| (shape, lie))) {
         let mut case = case(shape);
         lie(&mut case.psbt.outputs);
-        // Unmarked change counts as a payment, and people see it.
+        // Unmarked change counts as a payment, and users see it.
         let outputs = case.offered().unwrap().unsigned.outputs().unwrap();
         assert!(outputs.iter().all(|output| output.kind == OutputKind::Payment));
     }

@@ -4,7 +4,7 @@ mod order;
 mod wording;
 
 use crate::{
-    Amount, ClientId, PersonId, WalletId,
+    Amount, ClientId, UserId, WalletId,
     policy::{tests::inputs::*, *},
     wallet::Tier,
 };
@@ -68,7 +68,7 @@ fn a_scope_applies_only_if_all_its_sets_match() {
         Scope { wallet_tiers: BTreeSet::from([Tier::Hot]), ..Scope::default() },
         Scope { clients: BTreeSet::from([ClientId(id(5))]), ..Scope::default() },
         Scope { destinations: BTreeSet::from([label("exchange")]), ..Scope::default() },
-        Scope { initiators: BTreeSet::from([PersonId(id(INITIATOR))]), ..Scope::default() },
+        Scope { initiators: BTreeSet::from([UserId(id(INITIATOR))]), ..Scope::default() },
         Scope {
             over: Some(Threshold::Amount { asset: LTC, units: Amount::new(99) }),
             ..Scope::default()
@@ -82,7 +82,7 @@ fn a_scope_applies_only_if_all_its_sets_match() {
         Scope { wallets: BTreeSet::from([WalletId(id(4))]), ..Scope::default() },
         Scope { clients: BTreeSet::from([ClientId(id(6))]), ..Scope::default() },
         Scope { destinations: BTreeSet::from([label("bank")]), ..Scope::default() },
-        Scope { initiators: BTreeSet::from([PersonId(id(1))]), ..Scope::default() },
+        Scope { initiators: BTreeSet::from([UserId(id(1))]), ..Scope::default() },
         Scope {
             over: Some(Threshold::Amount { asset: LTC, units: Amount::new(100) }),
             ..Scope::default()

@@ -1,4 +1,4 @@
-//! `strongroom-server setup`: writes a new server's settings, governance configuration and policy for people to read and change, and creates its
+//! `strongroom-server setup`: writes a new server's settings, governance configuration and policy for humans to read and change, and creates its
 //! keys. It keeps every file that exists, so it can be run again after an interruption.
 
 mod logins;
@@ -85,7 +85,7 @@ impl NodeArgument {
 }
 
 impl ServerSetup {
-    /// `say` gets only the SQL, so that it can be sent to psql. Messages for people go to standard error.
+    /// `say` gets only the SQL, so that it can be sent to psql. Messages for humans go to standard error.
     pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let mut stderr = io::stderr();
         let mut messages = CliOutput::to(&mut stderr);

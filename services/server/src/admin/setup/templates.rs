@@ -53,20 +53,20 @@ pub(super) fn governance(cards: &[(PathBuf, Card)]) -> Result<String> {
     let (_, rest) = split_before(rest, "\n# Who must agree.")?;
     let (rules, _) = split_before(rest, "# The approvers.")?;
     let mut signers = String::new();
-    let mut people = String::new();
+    let mut users = String::new();
     for (path, card) in cards {
         let path = quoted(path.display());
         let _ = match card {
             Card::Signer { .. } => writeln!(signers, "  {path},"),
             Card::Approver { approver } => writeln!(
-                people,
-                "\n[[people]]\nname = {}\ncard = {path}\n\
+                users,
+                "\n[[users]]\nname = {}\ncard = {path}\n\
                  roles = [\"approver\", \"initiator\", \"officer\"]\ngroups = [\"approvers\"]",
                 quoted(&approver.name)
             ),
         };
     }
-    Ok(format!("{head}\nsigners = [\n{signers}]{rules}{people}"))
+    Ok(format!("{head}\nsigners = [\n{signers}]{rules}{users}"))
 }
 
 pub(super) fn policy(networks: &[Network]) -> Result<String> {

@@ -1,4 +1,4 @@
-//! A person's browser, with a cookie, a CSRF token and an authenticator in software. Sends the
+//! A user's browser, with a cookie, a CSRF token and an authenticator in software. Sends the
 //! requests of our own pages, and those that attackers would make it send.
 
 use reqwest::{Method, header::HeaderMap};

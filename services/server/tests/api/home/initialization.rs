@@ -15,7 +15,7 @@ use strongroom_api::access::{ApiTokenScope, ApiTokens, Grant, role_of};
 use strongroom_cli::{CliArguments, CliOutput};
 use strongroom_commands_testkit::generator;
 use strongroom_domain::{
-    AccountId, Address, KeyId, Network, PersonId, WalletId, governance::GovernanceConfig,
+    AccountId, Address, KeyId, Network, UserId, WalletId, governance::GovernanceConfig,
 };
 use strongroom_domain_testkit::{genesis, names};
 use strongroom_secrets::{Sealer, read_secret};
@@ -29,7 +29,7 @@ use super::{ledger, witnesses};
 
 /// Each user's name, ID and roles. The IDs are the testkit's, so that its steps work on this log: Ian initiates them, and
 /// Bob and Cyd approve.
-pub(crate) const PEOPLE: [(&str, PersonId, &[&str]); 6] = [
+pub(crate) const USERS: [(&str, UserId, &[&str]); 6] = [
     ("ada", names::CAT, &["approver"]),
     ("bob", names::ANN, &["approver"]),
     ("cyd", names::BEN, &["approver", "initiator"]),
@@ -87,13 +87,13 @@ pub(crate) fn write_private(path: &Path, text: &str) {
     fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
 }
 
-pub(crate) fn person(name: &str) -> PersonId {
-    PEOPLE.iter().find(|(known_name, _, _)| *known_name == name).unwrap().1
+pub(crate) fn user(name: &str) -> UserId {
+    USERS.iter().find(|(known_name, _, _)| *known_name == name).unwrap().1
 }
 
 /// The approval keys of Bob and Cyd. The command line created Ada's.
 pub(crate) fn approval_key(name: &str) -> ed25519_dalek::SigningKey {
-    names::key_of(person(name).0)
+    names::key_of(user(name).0)
 }
 
 /// The address of a key that nobody here has.
@@ -152,11 +152,11 @@ impl Template {
     }
 }
 
-/// Writes a configuration with which this person signs with Ada's key. Returns its path.
+/// Writes a configuration with which this user signs with Ada's key. Returns its path.
 pub(crate) fn key_config(folder: &Path, name: &str) -> String {
     let path = folder.join(format!("{name}-signs.toml"));
     let key = "key_file = \"ada.key\"\npassphrase_file = \"ada.passphrase\"";
-    fs::write(&path, format!("person = \"{}\"\n{key}\n", person(name))).unwrap();
+    fs::write(&path, format!("user = \"{}\"\n{key}\n", user(name))).unwrap();
     path.to_str().unwrap().to_owned()
 }
 
@@ -169,9 +169,9 @@ fn issue_tokens(folder: &Path, sealer: &Arc<Sealer>) {
         let state =
             ServerState::open(&log, &StoreOptions::default(), &file, Arc::clone(sealer)).await;
         let state = state.unwrap();
-        for (name, _, roles) in PEOPLE {
+        for (name, _, roles) in USERS {
             let roles = roles.iter().map(|role| role_of(role).unwrap()).collect();
-            let grant = Grant { person: person(name), roles, bounds: ApiTokenScope::default() };
+            let grant = Grant { user: user(name), roles, bounds: ApiTokenScope::default() };
             let (text, _) = ApiTokens(state.clone()).issue(grant, clock::now()).await.unwrap();
             write_private(&folder.join(format!("{name}.token")), text.expose());
         }
@@ -196,10 +196,10 @@ fn specification(allowed: &Address) -> String {
     let mut text = "name = \"test-house\"\nsigners = [\"signer-0.json\", \"signer-1.json\"]\n\
                     [quorums]\npolicy_delay_s = 0\n"
         .to_owned();
-    for list in ["policy", "people", "keys", "release"] {
+    for list in ["policy", "users", "keys", "release"] {
         let _ = writeln!(text, "{list} = [{{ approvals = 2, group = \"board\" }}]");
     }
-    for (name, id, roles) in PEOPLE {
+    for (name, id, roles) in USERS {
         let keys = match name {
             "ada" => "groups = [\"board\"]\napproval_key_files = [\"ada.key\"]".to_owned(),
             "bob" | "cyd" => format!("groups = [\"board\"]\napproval_keys = [\"{}\"]", key(name)),
@@ -207,7 +207,7 @@ fn specification(allowed: &Address) -> String {
         };
         let _ = write!(
             text,
-            "[[people]]\nname = \"{name}\"\nid = \"{id}\"\nroles = {roles:?}\n{keys}\n"
+            "[[users]]\nname = \"{name}\"\nid = \"{id}\"\nroles = {roles:?}\n{keys}\n"
         );
     }
     let _ = write!(
@@ -230,7 +230,7 @@ fn specification(allowed: &Address) -> String {
 fn sign(draft: &Path, name: &str) -> PathBuf {
     let mut file: Value = serde_json::from_slice(&fs::read(draft).unwrap()).unwrap();
     let governance: GovernanceConfig = serde_json::from_value(file["governance"].take()).unwrap();
-    let signed = genesis::initialized(governance, &[person(name)]).signatures.remove(0);
+    let signed = genesis::initialized(governance, &[user(name)]).signatures.remove(0);
     let path = draft.with_file_name(format!("{name}.signature"));
     fs::write(&path, json!({ "genesis": signed }).to_string()).unwrap();
     path

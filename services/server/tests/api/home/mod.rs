@@ -4,16 +4,16 @@
 mod browser;
 mod initialization;
 mod ledger;
-mod people;
 mod server;
+mod users;
 mod witnesses;
 
 pub(crate) use browser::{Browser, Reply};
 pub(crate) use initialization::{
-    PEOPLE, Template, admin, approval_key, cli, key_config, person, write_private,
+    Template, USERS, admin, approval_key, cli, key_config, user, write_private,
 };
-pub(crate) use people::TestClock;
 pub(crate) use server::{Running, payment};
+pub(crate) use users::TestClock;
 pub(crate) use witnesses::Witnesses;
 
 use std::{
@@ -89,12 +89,12 @@ impl ServerHome {
         path.to_str().unwrap().to_owned()
     }
 
-    /// Writes a person's configuration for the server at this URL. Only Ada has the key that it names.
+    /// Writes a user's configuration for the server at this URL. Only Ada has the key that it names.
     pub(crate) fn user_config(&self, name: &str, url: &str) -> PathBuf {
         let config = format!(
-            "server = \"{url}\"\ntoken_file = \"{name}.token\"\nperson = \"{}\"\n\
+            "server = \"{url}\"\ntoken_file = \"{name}.token\"\nuser = \"{}\"\n\
              key_file = \"{name}.key\"\npassphrase_file = \"{name}.passphrase\"\n",
-            person(name)
+            user(name)
         );
         let path = self.path(&format!("{name}.toml"));
         std::fs::write(&path, config).unwrap();

@@ -1,4 +1,4 @@
-//! A running server, and a client that sends requests with a person's token.
+//! A running server, and a client that sends requests with a user's token.
 
 use std::{net::SocketAddr, path::Path, sync::Arc};
 
@@ -6,7 +6,7 @@ use ed25519_dalek::Signer as _;
 use reqwest::Method;
 use serde_json::{Value, json};
 use strongroom_api::{config::Config, sign_in::Clock};
-use strongroom_domain::{AccountId, Address, Bytes, PersonId, WalletId};
+use strongroom_domain::{AccountId, Address, Bytes, UserId, WalletId};
 use strongroom_follower::{Client, Identity};
 use strongroom_server::{Monitor, ServeError, Server};
 use tokio::sync::oneshot;
@@ -122,7 +122,7 @@ impl Running {
     }
 
     /// The client of a machine, which signs with the key of this seed.
-    pub(crate) fn machine(&self, id: PersonId, seed: u8) -> Client {
+    pub(crate) fn machine(&self, id: UserId, seed: u8) -> Client {
         let sign = move |text: &str| {
             let signature = seeded(seed).sign(text.as_bytes());
             Ok::<_, String>(Bytes(signature.to_bytes().to_vec()))

@@ -27,7 +27,7 @@ async fn an_invitation_enrols_a_passkey_once_and_the_passkey_signs_in() {
         (&json!("passkey"), true)
     );
     let me = ada.get("/me").await.good();
-    assert_eq!((&me["via"], &me["person"]), (&json!("session"), &welcome["person"]));
+    assert_eq!((&me["via"], &me["user"]), (&json!("session"), &welcome["user"]));
     assert_eq!(me["token"], Value::Null);
     // A second attempt, from the beginning or from the middle.
     ada.by_invitation(&invitation).await.is_problem(403, "invitation-refused");
@@ -152,7 +152,7 @@ async fn no_invitation_works_after_the_servers_state_is_lost() {
 
 /// It also ends their sessions.
 #[tokio::test]
-async fn a_new_invitation_replaces_the_account_of_its_person() {
+async fn a_new_invitation_replaces_the_account_of_its_user() {
     let home = ServerHome::new();
     let clock = TestClock::default();
     let first = home.invite("ada");

@@ -4,11 +4,11 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use serde_json::{Value, json};
-use strongroom_api::access::{Credentials, People};
+use strongroom_api::access::{Credentials, Users};
 use strongroom_service::state::{ServerState, StateError};
 use strongroom_store::{LogLocation, StoreOptions};
 
-use crate::home::{Browser, ServerHome, TestClock, person};
+use crate::home::{Browser, ServerHome, TestClock, user};
 
 #[tokio::test]
 async fn a_recovery_code_works_once_and_only_allows_a_new_passkey() {
@@ -162,7 +162,7 @@ async fn a_passkey_that_may_have_been_copied_raises_an_alarm() {
         *credentials = serde_json::from_value(json).unwrap();
         Ok::<_, StateError>(())
     };
-    People(state).change(person("ada"), clock.now(), count).await.unwrap();
+    Users(state).change(user("ada"), clock.now(), count).await.unwrap();
     ada.sign_in("ada").await.is_problem(401, "sign-in-refused");
     server.stop().await;
     // The job looks for such passkeys at each start, and every minute.
@@ -173,7 +173,7 @@ async fn a_passkey_that_may_have_been_copied_raises_an_alarm() {
         let mut alarms = alarms.as_array().unwrap().iter();
         if let Some(alarm) = alarms.find(|alarm| alarm["job"] == "copied-passkeys") {
             assert_eq!(alarm["role"], "administrator");
-            assert_eq!(alarm["subject"], person("ada").to_string());
+            assert_eq!(alarm["subject"], user("ada").to_string());
             server.stop().await;
             return;
         }

@@ -8,20 +8,20 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use strongroom_domain::{
-    Bytes, PersonId,
-    governance::{PeopleChange, Role, ServiceAccount},
+    Bytes, UserId,
+    governance::{Role, ServiceAccount, UserChange},
 };
 use strongroom_follower::AskError;
 
-use crate::home::{Browser, Reply, ServerHome, TestClock, UNCERTAIN_S, person, seeded};
+use crate::home::{Browser, Reply, ServerHome, TestClock, UNCERTAIN_S, seeded, user};
 
 /// The machine's id, and the seed of its key.
 const ID: &str = "00000000-0000-4000-8000-0000000000b1";
 const SEED: u8 = 77;
 
-fn machine(clock: &TestClock, scopes: &[&str], networks: &[&str]) -> PeopleChange {
-    PeopleChange::EnrolMachine(ServiceAccount {
-        id: ID.parse::<PersonId>().unwrap(),
+fn machine(clock: &TestClock, scopes: &[&str], networks: &[&str]) -> UserChange {
+    UserChange::EnrolMachine(ServiceAccount {
+        id: ID.parse::<UserId>().unwrap(),
         key: Bytes(seeded(SEED).verifying_key().to_bytes().to_vec()),
         roles: BTreeSet::from([Role::Initiator]),
         scopes: scopes.iter().map(|scope| (*scope).to_owned().try_into().unwrap()).collect(),
@@ -93,7 +93,7 @@ async fn a_machine_signs_each_request_once_with_its_body() {
     let key = seeded(SEED);
     let signed = sign(&browser, &clock, &key, ME, Value::Null, "nonce-0000000001");
     let me = send(&browser, &signed).await.good();
-    assert_eq!((&me["via"], &me["person"]), (&json!("machine"), &json!(ID)));
+    assert_eq!((&me["via"], &me["user"]), (&json!("machine"), &json!(ID)));
     // The same bytes again.
     send(&browser, &signed).await.is_problem(401, "request-signature-invalid");
     let body = json!({ "asset": "litecoin-regtest/ltc" });
@@ -122,11 +122,11 @@ async fn a_machine_signs_each_request_once_with_its_body() {
 #[tokio::test]
 async fn the_compliance_servers_client_signs_what_the_server_expects() {
     let home = ServerHome::new();
-    let PeopleChange::EnrolMachine(usual) = machine(&TestClock::default(), &[], &[]) else {
+    let UserChange::EnrolMachine(usual) = machine(&TestClock::default(), &[], &[]) else {
         unreachable!()
     };
     let machine = ServiceAccount { roles: [Role::Compliance].into(), ..usual };
-    home.agree(vec![PeopleChange::EnrolMachine(machine)]);
+    home.agree(vec![UserChange::EnrolMachine(machine)]);
     let server = home.serve_for_machines("").await;
     let client = |seed| server.machine(ID.parse().unwrap(), seed);
     assert!(!client(SEED).entries(0, 0).await.unwrap().is_empty());
@@ -192,7 +192,7 @@ async fn a_machine_is_limited_to_its_networks_scopes_and_lifetime() {
 async fn a_stolen_token_is_useless_from_another_address() {
     let home = ServerHome::new();
     let out = home.path("bound.token");
-    let issue = ["--person", &person("ian").to_string(), "--out", out.to_str().unwrap()];
+    let issue = ["--user", &user("ian").to_string(), "--out", out.to_str().unwrap()];
     let bound = ["--role", "initiator", "--network", "192.0.2.0/24"];
     home.say_token("issue", &[&issue[..], &bound].concat()).unwrap();
     let token = std::fs::read_to_string(&out).unwrap().trim().to_owned();

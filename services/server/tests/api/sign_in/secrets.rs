@@ -77,7 +77,7 @@ async fn no_secret_of_signing_in_is_in_a_file_or_in_the_servers_log() {
     let welcome = ada.enter(reply);
     let mut canaries = vec![invitation, of_bob.clone()];
     let mut note = |browser: &Browser| {
-        // What precedes the dot is the person's id.
+        // What precedes the dot is the user's id.
         let cookie = browser.cookie.as_ref().unwrap();
         canaries.extend([cookie.split_once('.').unwrap().1.to_owned(), browser.csrf.clone()]);
     };

@@ -61,7 +61,7 @@ async fn a_cookie_without_our_own_page_changes_nothing() {
         for (method, path) in [("POST", "/api/v1/recovery-codes"), ("DELETE", "/api/v1/session")] {
             ada.send(method, path, headers, &Value::Null).await.is_problem(403, "cross-site");
         }
-        let query = json!({ "query": "{ me { person } }" });
+        let query = json!({ "query": "{ me { user } }" });
         ada.send("POST", "/graphql", headers, &query).await.is_problem(403, "cross-site");
     }
     // Another site can't sign anybody in either.
@@ -103,7 +103,7 @@ async fn a_session_ends_when_idle_or_after_twelve_hours() {
 }
 
 #[tokio::test]
-async fn a_person_sees_their_sessions_and_ends_one_or_all() {
+async fn a_user_sees_their_sessions_and_ends_one_or_all() {
     let home = ServerHome::new();
     let invitation = home.invite("ada");
     let of_bob = home.invite("bob");
@@ -122,7 +122,7 @@ async fn a_person_sees_their_sessions_and_ends_one_or_all() {
     let other =
         items.as_array().unwrap().iter().find(|session| session["session"] != here).unwrap();
     let other = format!("/sessions/{}", other["session"].as_str().unwrap());
-    // Nobody can end another person's session.
+    // Nobody can end another user's session.
     bob.own("DELETE", &other, &Value::Null).await.is_problem(404, "not-found");
     assert_eq!(ada.own("DELETE", &other, &Value::Null).await.status, 204);
     let mut old = Browser::new(&server);
@@ -167,7 +167,7 @@ async fn an_important_request_needs_a_recent_step_up() {
 }
 
 #[tokio::test]
-async fn a_challenge_works_once_and_only_for_its_person() {
+async fn a_challenge_works_once_and_only_for_its_user() {
     let home = ServerHome::new();
     let invitation = home.invite("ada");
     let of_bob = home.invite("bob");
@@ -182,7 +182,7 @@ async fn a_challenge_works_once_and_only_for_its_person() {
     ada.own("POST", "/sign-in/passkey/finish", &shown).await.good();
     let again = ada.own("POST", "/sign-in/passkey/finish", &shown).await;
     again.is_problem(401, "sign-in-refused");
-    // One person's proof can't step up another person's session.
+    // One user's proof can't step up another user's session.
     let begun = ada.own("POST", "/session/step-up", &Value::Null).await.good();
     let credential = ada.show(&begun["passkey"]);
     let shown = json!({ "ceremony": begun["ceremony"], "credential": credential });

@@ -1,4 +1,4 @@
-//! Cases with transactions that do something else than people approved. In nearly all of them the log
+//! Cases with transactions that do something else than users approved. In nearly all of them the log
 //! is valid, and only the transaction's bytes show it.
 //!
 //! Each line has a case's id, the answer that signers must give, and what the server tries. After
@@ -142,7 +142,7 @@ pub(super) const GROUPS: &[Group] = &[
         "batch-lost-member-in-another-batch" => Refused(SignerAttemptConflict), "the same in another batch";
         "batch-lost-member-cancelled" => Refused(SignerAttemptConflict), "the cancellation of that other batch, which would free its money";
     },
-    group! { "call", "A call of a contract, or its allowance, that is not what people approved":
+    group! { "call", "A call of a contract, or its allowance, that is not what users approved":
         "call-another-function" => Refused(SignerIntentMismatch), "another function with the same arguments";
         "call-larger-amount" => Refused(SignerIntentMismatch), "a larger amount";
         "call-another-recipient" => Refused(SignerIntentMismatch), "a stranger in the wallet's place";
@@ -157,7 +157,7 @@ pub(super) const GROUPS: &[Group] = &[
         "call-revocation-that-allows" => Refused(SignerIntentMismatch), "a revocation whose bytes allow an amount";
         "call-function-not-admitted" => Stops(LogUnlawful), "a request for an upgrade, written as if the allowlist had it";
         "call-function-added-by-an-officer" => Stops(PolicyTightens), "an officer's tightening that adds a function";
-        "call-allowance-unapproved" => Stops(SignerQuorum), "an allowance for a call that only one person has approved";
+        "call-allowance-unapproved" => Stops(SignerQuorum), "an allowance for a call that only one user has approved";
         "call-allowance-above-the-amount" => Stops(InternalMove), "an allowance that the log states with more than the call's amount";
         "call-allowance-twice" => Stops(InternalMove), "a second grant for the same call";
         "call-allowance-while-frozen" => Stops(Frozen), "an allowance for a contract that is frozen";

@@ -1,5 +1,5 @@
 //! Cases in which the log says what no quorum, officer, compliance server or observer decided, or in
-//! which something has changed since people approved a payment.
+//! which something has changed since users approved a payment.
 //!
 //! Each line has a case's id, the answer that signers must give, and what the server tries. After
 //! `Refused` a signer goes on, and after `Stops` it does nothing more until it is started again. The
@@ -72,7 +72,7 @@ pub(super) const GROUPS: &[Group] = &[
         "message-rule-hidden-by-label" => Stops(PolicyInvalid), "a policy that disables a rule with a label that reads like the rule's scope";
         "message-book-transfer-without-account" => Stops(ApprovalSignature), "an approval of a book transfer with eleven accounts, over a message that omits a recipient";
     },
-    group! { "rule", "A policy of rules, people and signers, loosened by nobody's quorum":
+    group! { "rule", "A policy of rules, users and signers, loosened by nobody's quorum":
         "rule-attempt-before-its-time-lock" => Stops(TimeLock), "an attempt before the time lock of its payment is over";
         "rule-time-lock-told-of-late" => Refused(TimeLock), "an approval held back until the log's time lock is over";
         "rule-time-lock-told-of-late-after-restart" => Refused(TimeLock), "the same, and the signer killed and asked again";
@@ -81,7 +81,7 @@ pub(super) const GROUPS: &[Group] = &[
         "rule-limit-by-dating-ahead" => Refused(SignerClock), "a payment above a daily limit, dated tomorrow";
         "rule-tightening-that-adds-destination" => Stops(PolicyTightens), "an officer's tightening that changes a destination";
         "rule-tightening-that-drops-limit" => Stops(PolicyTightens), "an officer's tightening that drops a limit";
-        "rule-tightening-that-asks-one" => Stops(PolicyTightens), "an officer's tightening that asks one person in place of two";
+        "rule-tightening-that-asks-one" => Stops(PolicyTightens), "an officer's tightening that asks one user in place of two";
         "rule-tightening-by-no-officer" => Stops(RoleMissing), "a tightening by somebody who is no officer";
         "rule-rights-that-nobody-gave" => Stops(LogUnlawful), "a new approver that one of two agreed to";
         "rule-freeze-lifted-by-server" => Stops(LogUnlawful), "a freeze lifted that nobody agreed to lift";
@@ -96,7 +96,7 @@ pub(super) const GROUPS: &[Group] = &[
         "rule-attempt-by-quarantined-signer" => Stops(SignerQuarantined), "an attempt that names a quarantined signer";
         "rule-attempt-with-signer-quarantined-since" => Refused(SignerQuarantined), "an attempt one of whose signers was quarantined since";
         "rule-approver-removed-since" => Refused(SignerQuorum), "a payment one of whose two approvers was removed since";
-        "rule-approval-by-removed-person" => Stops(RoleMissing), "an approval by a person who was removed, dated after it";
+        "rule-approval-by-removed-user" => Stops(RoleMissing), "an approval by a user who was removed, dated after it";
     },
     group! { "intent", "A payment written once more after it was approved":
         "intent-amount" => Stops(IdTaken), "with another amount";
@@ -116,7 +116,7 @@ pub(super) const GROUPS: &[Group] = &[
         "clearance-again-after-refusal" => Stops(ClearanceInvalid), "an earlier clearance once more, after compliance refused the payment";
         "clearance-that-counts-for-longer" => Stops(ClearanceInvalid), "a clearance that counts for longer than the compliance server said";
         "clearance-by-officers-who-were-not-asked" => Stops(ClearanceInvalid), "a clearance by compliance officers who were not asked";
-        "clearance-without-answers" => Stops(ClearanceMissing), "a payment that people are asked about before compliance has answered";
+        "clearance-without-answers" => Stops(ClearanceMissing), "a payment that users are asked about before compliance has answered";
         "clearance-deposit-credited-unchecked" => Stops(LogUnlawful), "a deposit credited before anybody looked at it";
         "clearance-list-without-entry-before" => Stops(ListInvalid), "a sanctions list, without the entry before that names an address";
         "clearance-list-without-address" => Stops(ClearanceInvalid), "a sanctions list without an address that the compliance server read in it";
@@ -137,18 +137,18 @@ pub(super) const GROUPS: &[Group] = &[
         "compliance-forges-clients-signature" => Stops(ClearanceInvalid), "a client's signature for an address, which it made up";
         "compliance-gives-higher-class" => Stops(ClientStatus), "a new client with a higher class than the lowest";
         "compliance-empties-list" => Stops(ListInvalid), "a sanctions list without entries, accepted by no officer";
-        "compliance-answers-after-its-removal" => Refused(ClearanceMissing), "a payment that it cleared before people removed it";
+        "compliance-answers-after-its-removal" => Refused(ClearanceMissing), "a payment that it cleared before users removed it";
     },
     group! { "observer", "What the server says of a blockchain, and too few observers have seen":
         "observer-deposit-credited-unobserved" => Stops(LogUnlawful), "an invented deposit, credited without observers";
         "observer-deposit-credited-by-one" => Stops(LogUnlawful), "the same, with the signature of one observer where two must agree";
-        "observer-counted-after-its-removal" => Stops(LogUnlawful), "the same, with two observers, of which people have removed one since";
+        "observer-counted-after-its-removal" => Stops(LogUnlawful), "the same, with two observers, of which users have removed one since";
         "observer-gas-credited-as-deposit" => Stops(LogUnlawful), "a deposit that two observers have seen, but that an address of ours paid with a transaction that the log lacks";
         "observer-counted-twice" => Stops(LogUnlawful), "the same observer's signature once more";
         "observer-signature-about-another-amount" => Stops(ObservationInvalid), "an observer's signature about a smaller deposit with the same id";
         "observer-signature-from-second-log" => Stops(ObservationInvalid), "an observer's signature from a second log, whose policy demands fewer confirmations";
         "observer-signature-from-before-reorg" => Stops(ObservationInvalid), "an observer's signature about the block that a deposit was in before";
-        "observer-signature-after-its-removal" => Stops(RoleMissing), "a new signature of an observer that people have removed";
+        "observer-signature-after-its-removal" => Stops(RoleMissing), "a new signature of an observer that users have removed";
         "observer-deposit-withheld-unobserved" => Stops(ObserversMissing), "a proposal to return an invented deposit to its sender";
         "observer-difference-credited-unobserved" => Stops(ObserversMissing), "a proposal to credit an invented surplus";
         "observer-reserves-proven-unobserved" => Stops(ObserversMissing), "a wallet that counts in a proof of reserves, although no observer has seen what it holds";

@@ -28,7 +28,7 @@ fn document() -> String {
          Written by `STRONGROOM_NEW_HOSTILE=1 cargo test -p strongroom-tests --test e2e catalogue`; the same\n\
          test fails where this page and the tests disagree.\n\n\
          {} cases. Each is tried on real signers by somebody who has the server's TLS key and writes any\n\
-         log, and who never has a person's key or a signer's (`tests/tests/e2e/hostile`). The signers are\n\
+         log, and who never has a user's key or a signer's (`tests/tests/e2e/hostile`). The signers are\n\
          processes if that matters, and otherwise run inside the test program, on their own files. After\n\
          each an honest payment is signed by the same signers; one that stopped is started again first, and\n\
          where one stops for good the others pay.\n\n\

@@ -66,13 +66,13 @@ fn whole_life(cluster: &mut Cluster) -> TestWallet {
     change_policy(&mut cluster.ledger, |_| ());
     freeze_and_lift(&mut cluster.ledger, frost.id);
     rotate_away(cluster, &frost);
-    let halted = Halted { person: OLA, reason: "theft".to_owned() };
+    let halted = Halted { user: OLA, reason: "theft".to_owned() };
     cluster.ledger.run(Command::HaltKey { key: token.key, halted });
     let signer = cluster.id(HSM);
     let report = cluster.report(signer);
     cluster.ledger.run(Command::ReachSigner { signer, report });
     cluster.ledger.run(Command::LoseSigner { signer, reason: "no answer".to_owned() });
-    let quarantined = Quarantined { person: OLA, reason: "it was opened".to_owned() };
+    let quarantined = Quarantined { user: OLA, reason: "it was opened".to_owned() };
     cluster.ledger.run(Command::QuarantineSigner { signer, quarantined });
     frost.honest(&mut cluster.ledger);
     frost
@@ -88,7 +88,7 @@ fn proven_wallet(cluster: &mut Cluster) {
         network,
         key,
         tier: Tier::Hot,
-        person: INITIATOR,
+        user: INITIATOR,
     });
 }
 
@@ -96,7 +96,7 @@ fn freeze_and_lift(ledger: &mut TestLedger, wallet: WalletId) {
     let freeze = FreezeId(Uuid::now_v7());
     let reason = "a report of theft".to_owned();
     let scope = FreezeScope::Wallet(wallet);
-    ledger.run(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason }));
+    ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
     let proposal = ProposalId(Uuid::now_v7());
     let expires_at = ledger.now.plus_seconds(3600);
     let subject = Unfreeze { freezes: [freeze].into() }.into();

@@ -28,7 +28,7 @@ groups:
         expr: max by (task) (strongroom_alarms_open) > 0
         labels: {severity: page}
         annotations:
-          summary: 'A person has to do something about {{ $labels.task }}.'
+          summary: 'A human has to do something about {{ $labels.task }}.'
           action: The page /security says what, and who can do it.
       - alert: StrongroomChainStandsStill
         # Compares two heights. `delta` would also be 0 just after Prometheus has begun to scrape.

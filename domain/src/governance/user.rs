@@ -1,25 +1,25 @@
-//! A person's roles, groups and keys. Roles say what somebody may do, and groups for which quorums
-//! an approver counts. A program that approves transfers is enrolled as a person too, because its
-//! answers are signed and counted like a person's.
+//! A user's roles, groups and keys. Roles say what somebody may do, and groups for which quorums
+//! an approver counts. A program that approves transfers is enrolled as a user too, because its
+//! answers are signed and counted like a human's.
 
 use super::invalid;
 use crate::{
-    Bytes, Digest, ErrorCode, PersonId, Refusal, approval_key::ApprovalKey, policy::Label,
+    Bytes, Digest, ErrorCode, Refusal, UserId, approval_key::ApprovalKey, policy::Label,
     text::named_enum,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// A person, known by a random id. The log contains no names.
+/// A user, known by a random id. The log contains no names.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Person {
-    pub id: PersonId,
+pub struct User {
+    pub id: UserId,
     pub roles: BTreeSet<Role>,
-    /// The groups for which this person's approvals count.
+    /// The groups for which this user's approvals count.
     pub groups: BTreeSet<Label>,
     pub approval_keys: Vec<ApprovalKey>,
-    /// SHA-256 of a one-time secret. Whoever knows the secret may enrol this person's first sign-in
+    /// SHA-256 of a one-time secret. Whoever knows the secret may enrol this user's first sign-in
     /// credential.
     pub invitation: Option<Digest>,
     /// Whether it is a program, not a human being. It can only approve and decline transfers.
@@ -27,7 +27,7 @@ pub struct Person {
     pub program: bool,
 }
 
-impl Person {
+impl User {
     /// Their key with these public bytes.
     pub fn approval_key(&self, public: &Bytes) -> Option<&ApprovalKey> {
         self.approval_keys.iter().find(|key| key.public() == public)
@@ -44,7 +44,7 @@ impl Person {
         if roles.is_empty() {
             return invalid(format!("{id} has no role"));
         }
-        if *id == PersonId::SERVER {
+        if *id == UserId::SERVER {
             return invalid(format!("{id} stands for the server: choose another id"));
         }
         if roles.contains(&Role::Observer) {

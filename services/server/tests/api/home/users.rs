@@ -1,4 +1,4 @@
-//! Changes of people and machines that a quorum has approved, recorded while no server runs. Also a
+//! Changes of users and machines that a quorum has approved, recorded while no server runs. Also a
 //! clock that tests can set.
 
 use std::{
@@ -16,11 +16,11 @@ use strongroom_commands_testkit::BusExt as _;
 use strongroom_credentials::{Invitation, ServiceKind};
 use strongroom_domain::{
     Timestamp,
-    governance::{PeopleChange, Role},
+    governance::{Role, UserChange},
     proposal::Subject,
 };
 
-use super::{ServerHome, initialization::person, ledger};
+use super::{ServerHome, initialization::user, ledger};
 
 /// Stands still until a test lets time pass.
 #[derive(Clone)]
@@ -52,10 +52,10 @@ impl TestClock {
 
 impl ServerHome {
     /// Lets a quorum approve changes, one after the other.
-    pub(crate) fn agree(&self, changes: Vec<PeopleChange>) {
+    pub(crate) fn agree(&self, changes: Vec<UserChange>) {
         self.with_bus(async move |bus| {
             for change in changes {
-                bus.propose_and_approve(Subject::People(change)).await;
+                bus.propose_and_approve(Subject::Users(change)).await;
             }
         });
     }
@@ -67,18 +67,18 @@ impl ServerHome {
 
     /// Lets a quorum give Ian this role instead of his own, and returns a token for it.
     pub(crate) fn token_as(&self, role: Role) -> String {
-        let ian = person("ian");
+        let ian = user("ian");
         let roles = BTreeSet::from([role]);
         let groups = BTreeSet::new();
-        self.agree(vec![PeopleChange::ChangeRights { person: ian, roles, groups }]);
+        self.agree(vec![UserChange::ChangeRights { user: ian, roles, groups }]);
         let out = self.path(&format!("{}.token", role.name()));
-        let person = ["--person", &ian.to_string()];
+        let user = ["--user", &ian.to_string()];
         let rest = ["--role", role.name(), "--out", out.to_str().unwrap()];
-        self.say_token("issue", &[&person[..], &rest].concat()).unwrap();
+        self.say_token("issue", &[&user[..], &rest].concat()).unwrap();
         self.token(role.name())
     }
 
-    /// Lets a quorum invite a person, and returns the invitation.
+    /// Lets a quorum invite a user, and returns the invitation.
     pub(crate) fn invite(&self, name: &str) -> String {
         let [custody, _] = self.invite_to_both(name);
         custody
@@ -88,7 +88,7 @@ impl ServerHome {
     pub(crate) fn invite_to_both(&self, name: &str) -> [String; 2] {
         let invitations = Invitation::pair();
         let invitation = invitations[0].hash(ServiceKind::Custody);
-        self.agree(vec![PeopleChange::Invite { person: person(name), invitation }]);
+        self.agree(vec![UserChange::Invite { user: user(name), invitation }]);
         invitations.map(|invitation| invitation.text().expose().to_owned())
     }
 }

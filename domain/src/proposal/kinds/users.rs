@@ -1,15 +1,15 @@
-//! Changes people, machines, quorums, witnesses, programs, the log's keys or its protocol version. Approvers read the present state and the new one.
+//! Changes users, machines, quorums, witnesses, programs, the log's keys or its protocol version. Approvers read the present state and the new one.
 
 use super::prelude::*;
 use crate::{
-    Bytes, Digest, PersonId,
-    governance::{ActiveGovernance, Command, PeopleChange, PeopleChanged, ServiceAccount},
+    Bytes, Digest, UserId,
+    governance::{ActiveGovernance, Command, ServiceAccount, UserChange, UsersChanged},
     policy::Label,
-    statement::governance::{describe_key, describe_person, quorums, witnesses},
+    statement::governance::{describe_key, describe_user, quorums, witnesses},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-impl ProposalAction for PeopleChange {
+impl ProposalAction for UserChange {
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         // The secret of a proof of reserves follows from the log's key, so each proof must have only one.
         if let (Self::ChangeLogKeys { .. }, Some(epoch)) = (self, state.reserves.open()) {
@@ -19,8 +19,8 @@ impl ProposalAction for PeopleChange {
             );
             return ErrorCode::ReservesState.refuse(reason);
         }
-        let changed = PeopleChanged { proposal: approved.id, change: self.clone() };
-        state.decide_governance(Command::ChangePeople(changed))
+        let changed = UsersChanged { proposal: approved.id, change: self.clone() };
+        state.decide_governance(Command::ChangeUsers(changed))
     }
 
     fn text(&self, state: &State, _: Names<'_>) -> Message {
@@ -32,53 +32,50 @@ impl ProposalAction for PeopleChange {
     }
 }
 
-fn describe(state: &State, governance: &ActiveGovernance, change: &PeopleChange) -> Message {
+fn describe(state: &State, governance: &ActiveGovernance, change: &UserChange) -> Message {
     let message = Message::default();
     match change {
-        PeopleChange::Enrol(person) => {
-            message.field("ENROL", "a person").and(describe_person(person))
-        }
-        PeopleChange::Remove { person } => message
-            .field("REMOVE", "a person, who has these rights today")
-            .and(present_rights(governance, *person)),
-        PeopleChange::ChangeRights { person, roles, groups } => {
-            let before = governance.people.get(person);
-            let (had, was_in) = before
-                .map(|person| (person.roles.clone(), person.groups.clone()))
-                .unwrap_or_default();
+        UserChange::Enrol(user) => message.field("ENROL", "a user").and(describe_user(user)),
+        UserChange::Remove { user } => message
+            .field("REMOVE", "a user, who has these rights today")
+            .and(present_rights(governance, *user)),
+        UserChange::ChangeRights { user, roles, groups } => {
+            let before = governance.users.get(user);
+            let (had, was_in) =
+                before.map(|user| (user.roles.clone(), user.groups.clone())).unwrap_or_default();
             message
-                .field("CHANGE RIGHTS", phrase!("of person {}", person))
+                .field("CHANGE RIGHTS", phrase!("of user {}", user))
                 .and(list_changes(&had, roles, |role| phrase!("role {}", role.name())))
                 .and(list_changes(&was_in, groups, |group| phrase!("group {}", group)))
         }
-        PeopleChange::AddKey { person, key } => message
-            .field("ADD A KEY", phrase!("to approve with, of person {}", person))
+        UserChange::AddKey { user, key } => message
+            .field("ADD A KEY", phrase!("to approve with, of user {}", user))
             .and(describe_key(key)),
-        PeopleChange::RemoveKey { person, key } => message
-            .field("REMOVE A KEY", phrase!("of person {}", person))
+        UserChange::RemoveKey { user, key } => message
+            .field("REMOVE A KEY", phrase!("of user {}", user))
             .line(phrase!("  public key {}", key)),
-        PeopleChange::Invite { person, invitation } => message
-            .field("INVITE", phrase!("person {} to enrol a sign-in credential", person))
+        UserChange::Invite { user, invitation } => message
+            .field("INVITE", phrase!("user {} to enrol a sign-in credential", user))
             .line(phrase!("  invitation with SHA-256 {}", invitation))
-            .and(present_rights(governance, *person)),
-        PeopleChange::EnrolMachine(machine) => {
+            .and(present_rights(governance, *user)),
+        UserChange::EnrolMachine(machine) => {
             message.field("ENROL", "a machine").and(describe_machine(machine))
         }
-        PeopleChange::RemoveMachine { machine } => message
+        UserChange::RemoveMachine { machine } => message
             .field("REMOVE", phrase!("the machine {}", machine))
             .and(governance.machines.get(machine).map(describe_machine).unwrap_or_default()),
-        PeopleChange::ChangeQuorums(next) => {
+        UserChange::ChangeQuorums(next) => {
             before_and_after("CHANGE WHO MUST AGREE", quorums(&governance.quorums), quorums(next))
         }
-        PeopleChange::ChangeWitnesses(next) => {
+        UserChange::ChangeWitnesses(next) => {
             let next = ActiveGovernance { witnessing: next.clone(), ..governance.clone() };
             before_and_after("CHANGE WHO COSIGNS THE LOG", witnesses(governance), witnesses(&next))
         }
-        PeopleChange::ChangePrograms { programs } => describe_programs(state, governance, programs),
-        PeopleChange::ChangeProtocolVersion { protocol_version } => {
+        UserChange::ChangePrograms { programs } => describe_programs(state, governance, programs),
+        UserChange::ChangeProtocolVersion { protocol_version } => {
             describe_protocol_version(governance.protocol_version, *protocol_version)
         }
-        PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 } => before_and_after(
+        UserChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 } => before_and_after(
             "CHANGE THE KEYS THAT SIGN THE LOG",
             describe_log_keys(&governance.log_key, &governance.log_key_ml_dsa_44),
             describe_log_keys(log_key, log_key_ml_dsa_44),
@@ -158,9 +155,9 @@ fn list_changes<T: Ord>(
         .lines(after.intersection(before).map(|kept| phrase!("    {}", name(kept))))
 }
 
-fn present_rights(governance: &ActiveGovernance, person: PersonId) -> Message {
-    let unknown = || Message::default().line(phrase!("person {}, who is not enrolled", person));
-    governance.people.get(&person).map_or_else(unknown, describe_person)
+fn present_rights(governance: &ActiveGovernance, user: UserId) -> Message {
+    let unknown = || Message::default().line(phrase!("user {}, who is not enrolled", user));
+    governance.users.get(&user).map_or_else(unknown, describe_user)
 }
 
 fn describe_machine(machine: &ServiceAccount) -> Message {

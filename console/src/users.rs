@@ -1,4 +1,4 @@
-//! `/people` and `/people/{id}`: who can do what, and the forms that propose changes of it.
+//! `/users` and `/users/{id}`: who can do what, and the forms that propose changes of it.
 
 use std::collections::BTreeSet;
 
@@ -8,15 +8,15 @@ use serde_json::json;
 use strongroom_api::{
     application::{
         ContactView,
-        views::{MachineView, PersonView},
+        views::{MachineView, UserView},
     },
     failure::Failure,
     rest::{Id, Problem},
 };
 use strongroom_domain::{
-    PersonId, State,
+    State, UserId,
     approval_key::ApprovalKey,
-    governance::{PeopleChange, Role},
+    governance::{Role, UserChange},
     proposal::{Proposal, Subject},
 };
 
@@ -29,7 +29,7 @@ use crate::{
 /// The most changes that a page lists.
 const MAX_CHANGES: usize = 100;
 
-/// The roles that a person can have, each with a verb and what it means.
+/// The roles that a user can have, each with a verb and what it means.
 const ROLES: [(Role, &str, &str); 9] = [
     (Role::Viewer, "read", "See everything about funds, and change nothing"),
     (Role::Initiator, "request", "Ask for withdrawals and changes"),
@@ -43,24 +43,24 @@ const ROLES: [(Role, &str, &str); 9] = [
 ];
 
 #[derive(Template)]
-#[template(path = "people.html")]
-struct PeoplePage<'a> {
+#[template(path = "users.html")]
+struct UsersPage<'a> {
     context: &'a PageContext,
-    people: Vec<PersonView>,
+    users: Vec<UserView>,
     machines: Vec<MachineView>,
     program_count: usize,
     /// The names of the approvers who have no approval key.
     keyless: Vec<Markup>,
     changes: Vec<WaitingChange>,
-    /// The stored names and addresses of people who have left, or whose invitation wasn't approved.
+    /// The stored names and addresses of users who have left, or whose invitation wasn't approved.
     leftovers: Vec<ContactView>,
 }
 
 #[derive(Template)]
-#[template(path = "person.html")]
-struct PersonPage<'a> {
+#[template(path = "user.html")]
+struct UserPage<'a> {
     context: &'a PageContext,
-    person: &'a PersonView,
+    user: &'a UserView,
     keys: Vec<KeyLine>,
     /// The key that the link to this page asks to propose.
     offered_key: Option<KeyLine>,
@@ -70,7 +70,7 @@ struct PersonPage<'a> {
     editable: EditableContact,
 }
 
-/// The parts of a person's contact that the caller may set.
+/// The parts of a user's contact that the caller may set.
 enum EditableContact {
     NameAndEmail,
     Email,
@@ -84,9 +84,9 @@ struct KeyLine {
     question: String,
 }
 
-/// An open proposal about a person.
+/// An open proposal about a user.
 struct WaitingChange {
-    person: PersonId,
+    user: UserId,
     title: Markup,
     name: String,
     initiator: String,
@@ -105,98 +105,97 @@ struct RightsFields<'a> {
 }
 
 #[derive(Deserialize)]
-struct PersonQuery {
-    /// An approval key as JSON. `/passkey` gives such a link to people who may not propose their own key.
+struct UserQuery {
+    /// An approval key as JSON. `/passkey` gives such a link to users who may not propose their own key.
     key: Option<String>,
 }
 
 pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
-    let everybody = context.application.people().await?;
-    let mut people = everybody.people;
-    people.sort_by_key(|person| (person.name.is_none(), person.name.clone()));
+    let everybody = context.application.users().await?;
+    let mut users = everybody.users;
+    users.sort_by_key(|user| (user.name.is_none(), user.name.clone()));
     let changes = waiting_changes(&context, None);
     let mut leftovers = Vec::new();
     if context.may("set-contact") && context.may("read-contacts") {
         leftovers = context.application.contacts(&context.caller).await?;
-        leftovers.retain(|contact| people.iter().all(|person| person.person != contact.person));
-        leftovers.retain(|contact| {
-            changes.iter().all(|change| change.person.to_string() != contact.person)
-        });
+        leftovers.retain(|contact| users.iter().all(|user| user.user != contact.user));
+        leftovers
+            .retain(|contact| changes.iter().all(|change| change.user.to_string() != contact.user));
     }
-    let keyless = people.iter().filter(|person| lacks_key(person));
-    let page = PeoplePage {
+    let keyless = users.iter().filter(|user| lacks_key(user));
+    let page = UsersPage {
         context: &context,
-        program_count: people.iter().filter(|person| person.program).count(),
-        keyless: keyless.map(person_name).collect(),
-        people,
+        program_count: users.iter().filter(|user| user.program).count(),
+        keyless: keyless.map(user_name).collect(),
+        users,
         machines: everybody.machines,
         changes,
         leftovers,
     };
-    context.page("People", &page)
+    context.page("Users", &page)
 }
 
-pub(super) async fn person(context: PageContext, Id(id): Id<PersonId>) -> Result<Page, Problem> {
-    let people = context.application.people().await?.people;
-    let person = people.into_iter().find(|person| person.person == id.to_string());
-    let person = person.ok_or_else(|| Failure::NotFound { what: "person", id: id.to_string() })?;
+pub(super) async fn user(context: PageContext, Id(id): Id<UserId>) -> Result<Page, Problem> {
+    let users = context.application.users().await?.users;
+    let user = users.into_iter().find(|user| user.user == id.to_string());
+    let user = user.ok_or_else(|| Failure::NotFound { what: "user", id: id.to_string() })?;
     // Only administrators get the addresses of others.
     let mut contacts = Vec::new();
     if context.may("read-contacts") {
         contacts = context.application.contacts(&context.caller).await?;
     }
-    let contact = contacts.into_iter().find(|contact| contact.person == person.person);
+    let contact = contacts.into_iter().find(|contact| contact.user == user.user);
     let editable = if context.may("set-contact") {
         EditableContact::NameAndEmail
-    } else if id == context.caller.person && context.may("set-own-email") {
+    } else if id == context.caller.user && context.may("set-own-email") {
         EditableContact::Email
     } else {
         EditableContact::Nothing
     };
     // A key that the governance configuration has already isn't offered again.
-    let keys = approval_keys(&person);
+    let keys = approval_keys(&user);
     let offered_key = offered_key(&context)?.filter(|key| !keys.contains(key));
     let removable = |key: &ApprovalKey| {
-        key_line(key, &PeopleChange::RemoveKey { person: id, key: key.public().clone() })
+        key_line(key, &UserChange::RemoveKey { user: id, key: key.public().clone() })
     };
-    let page = PersonPage {
+    let page = UserPage {
         context: &context,
-        person: &person,
+        user: &user,
         keys: keys.iter().map(removable).collect(),
         offered_key: offered_key
-            .map(|key| key_line(&key, &PeopleChange::AddKey { person: id, key: key.clone() })),
+            .map(|key| key_line(&key, &UserChange::AddKey { user: id, key: key.clone() })),
         changes: waiting_changes(&context, Some(id)),
         email: contact.and_then(|contact| contact.email).unwrap_or_default(),
         editable,
     };
-    Ok(context.page(person.name.as_deref().unwrap_or("Person"), &page)?.narrow())
+    Ok(context.page(user.name.as_deref().unwrap_or("User"), &page)?.narrow())
 }
 
 fn offered_key(context: &PageContext) -> Result<Option<ApprovalKey>, Failure> {
-    let Some(text) = context.query::<PersonQuery>()?.key else { return Ok(None) };
-    let reason = "the key in this link is incomplete: ask the person for the whole link";
+    let Some(text) = context.query::<UserQuery>()?.key else { return Ok(None) };
+    let reason = "the key in this link is incomplete: ask the user for the whole link";
     serde_json::from_str(&text).map(Some).map_err(|_syntax| Failure::Malformed(reason.to_owned()))
 }
 
-fn key_line(key: &ApprovalKey, change: &PeopleChange) -> KeyLine {
+fn key_line(key: &ApprovalKey, change: &UserChange) -> KeyLine {
     let public = address(&key.public().to_string());
     KeyLine { kind: key.kind(), public, question: json!(change).to_string() }
 }
 
-fn approval_keys(person: &PersonView) -> Vec<ApprovalKey> {
-    serde_json::from_value(person.approval_keys.clone()).unwrap_or_default()
+fn approval_keys(user: &UserView) -> Vec<ApprovalKey> {
+    serde_json::from_value(user.approval_keys.clone()).unwrap_or_default()
 }
 
-pub(super) fn has_role(person: &PersonView, role: Role) -> bool {
-    person.roles.iter().any(|name| name == role.name())
+pub(super) fn has_role(user: &UserView, role: Role) -> bool {
+    user.roles.iter().any(|name| name == role.name())
 }
 
-fn lacks_key(person: &PersonView) -> bool {
-    has_role(person, Role::Approver) && approval_keys(person).is_empty()
+fn lacks_key(user: &UserView) -> bool {
+    has_role(user, Role::Approver) && approval_keys(user).is_empty()
 }
 
-fn person_name(person: &PersonView) -> Markup {
-    name(person.name.as_deref().unwrap_or_default(), &person.person)
+fn user_name(user: &UserView) -> Markup {
+    name(user.name.as_deref().unwrap_or_default(), &user.user)
 }
 
 /// Such as `Request, approve`.
@@ -208,49 +207,49 @@ fn role_verbs(roles: &[String]) -> String {
     words(&verbs.collect::<Vec<_>>().join(", "))
 }
 
-fn status(person: &PersonView) -> Markup {
-    if person.invited {
-        state_as(Tone::Waits, if person.has_passkey { "Invited again" } else { "Invited" })
-    } else if lacks_key(person) {
+fn status(user: &UserView) -> Markup {
+    if user.invited {
+        state_as(Tone::Waits, if user.has_passkey { "Invited again" } else { "Invited" })
+    } else if lacks_key(user) {
         state_as(Tone::Held, "Can’t approve")
-    } else if person.program {
+    } else if user.program {
         plain("Program")
-    } else if person.has_passkey {
+    } else if user.has_passkey {
         state("active")
     } else {
         plain("No passkey")
     }
 }
 
-fn groups(person: &PersonView) -> String {
-    if person.groups.is_empty() { "–".to_owned() } else { person.groups.join(", ") }
+fn groups(user: &UserView) -> String {
+    if user.groups.is_empty() { "–".to_owned() } else { user.groups.join(", ") }
 }
 
-/// Returns the open proposals about one person, or about anybody. Callers who may not read proposals get only their own.
-fn waiting_changes(context: &PageContext, only_about: Option<PersonId>) -> Vec<WaitingChange> {
+/// Returns the open proposals about one user, or about anybody. Callers who may not read proposals get only their own.
+fn waiting_changes(context: &PageContext, only_about: Option<UserId>) -> Vec<WaitingChange> {
     let may_read = context.may("read-proposals");
     context.state(|state| {
         let proposals = state.open_proposals.iter();
         let readable =
-            proposals.filter(|(initiator, _)| may_read || *initiator == context.caller.person);
+            proposals.filter(|(initiator, _)| may_read || *initiator == context.caller.user);
         let changes = readable.filter_map(|(initiator, id)| {
             let Proposal::Open(answers) = state.proposals.get(id)? else { return None };
-            let Subject::People(change) = &answers.opened.subject else { return None };
-            let person = change.person()?;
+            let Subject::Users(change) = &answers.opened.subject else { return None };
+            let user = change.user()?;
             let expires_at = answers.opened.expires_at;
-            if expires_at <= context.now || only_about.is_some_and(|wanted| wanted != person) {
+            if expires_at <= context.now || only_about.is_some_and(|wanted| wanted != user) {
                 return None;
             }
             let title = words(change.name());
             Some(WaitingChange {
-                person,
+                user,
                 title: if may_read {
                     link(&format!("/approvals/{id}"), &title)
                 } else {
                     plain(&title)
                 },
-                name: context.person(&person.to_string()),
-                initiator: context.person(&initiator.to_string()),
+                name: context.user(&user.to_string()),
+                initiator: context.user(&initiator.to_string()),
                 left: time_left(&expires_at.to_string(), context.now),
             })
         });
@@ -258,13 +257,13 @@ fn waiting_changes(context: &PageContext, only_about: Option<PersonId>) -> Vec<W
     })
 }
 
-/// Returns the fields with a person's present rights, or those for a new person.
-fn rights_fields(context: &PageContext, person: Option<&PersonView>) -> Markup {
+/// Returns the fields with a user's present rights, or those for a new user.
+fn rights_fields(context: &PageContext, user: Option<&UserView>) -> Markup {
     let viewer = [Role::Viewer.name().to_owned()];
     markup(&RightsFields {
-        prefix: if person.is_some() { "change-rights." } else { "" },
-        checked_roles: person.map_or(&viewer, |person| &person.roles),
-        checked_groups: person.map_or(&[], |person| &person.groups),
+        prefix: if user.is_some() { "change-rights." } else { "" },
+        checked_roles: user.map_or(&viewer, |user| &user.roles),
+        checked_groups: user.map_or(&[], |user| &user.groups),
         groups: context.state(group_names),
     })
 }
@@ -272,15 +271,15 @@ fn rights_fields(context: &PageContext, person: Option<&PersonView>) -> Markup {
 /// The groups that have a member, or that the policy names.
 fn group_names(state: &State) -> BTreeSet<String> {
     let Ok(governance) = state.governance.in_force() else { return BTreeSet::new() };
-    let with_members = governance.people.values().flat_map(|person| &person.groups);
+    let with_members = governance.users.values().flat_map(|user| &user.groups);
     with_members.chain(governance.policy.groups()).map(ToString::to_string).collect()
 }
 
-/// Says who must approve a change of people, such as `2 of treasury and 1 of board`.
+/// Says who must approve a change of users, such as `2 of treasury and 1 of board`.
 fn quorum(context: &PageContext) -> String {
     context.state(|state| {
         let Ok(governance) = state.governance.in_force() else { return String::new() };
-        let requirements = governance.quorums.people.iter().map(|requirement| {
+        let requirements = governance.quorums.users.iter().map(|requirement| {
             format!("{} of the group “{}”", requirement.approvals, requirement.group)
         });
         requirements.collect::<Vec<_>>().join(" and ")

@@ -14,7 +14,7 @@ fn an_invited_approver_gets_a_name_and_a_key() {
     let _inviters_device = inviter.authenticator();
     let secret = strongroom.desk.invite(&strongroom.desk.institution.initiator.id);
     inviter.accept_invitation(&strongroom, &secret, "tom");
-    inviter.goto(&strongroom.server.page("/people"));
+    inviter.goto(&strongroom.server.page("/users"));
     inviter.take_clicks();
     inviter.fill("Name", NAME);
     inviter.fill("E-mail address", "ines@example.com");
@@ -22,7 +22,7 @@ fn an_invited_approver_gets_a_name_and_a_key() {
     inviter.click_on("approvers");
     inviter.click_on("Propose");
     let invitation = inviter.await_text("#invitation-link", "/enrol#");
-    println!("clicks: invite-a-person {}", inviter.take_clicks());
+    println!("clicks: invite-a-user {}", inviter.take_clicks());
     inviter.assert_accessible();
     inviter.click_on("I have copied it");
     approve_change(&strongroom, &inviter, "Enrol");
@@ -35,14 +35,14 @@ fn an_invited_approver_gets_a_name_and_a_key() {
     newcomer.await_text("#result.good", "You are enrolled.");
     newcomer.click_on("I have stored them");
     newcomer.click_on("Create the key");
-    let key_link = newcomer.await_text("#key-link", "/people/");
+    let key_link = newcomer.await_text("#key-link", "/users/");
     println!("clicks: accept-an-invitation {}", newcomer.take_clicks());
     newcomer.assert_fits();
     newcomer.click_on("Your rights and e-mail address");
     newcomer.await_text("h1", NAME);
     newcomer.await_text("main", "Can’t approve");
     assert_eq!(newcomer.look("return document.querySelector('#email').value"), "ines@example.com");
-    assert!(newcomer.find("[data-kind]").is_none(), "approvers can't propose changes of people");
+    assert!(newcomer.find("[data-kind]").is_none(), "approvers can't propose changes of users");
 
     inviter.goto(&key_link);
     inviter.click_on("Propose this key");
@@ -54,7 +54,7 @@ fn an_invited_approver_gets_a_name_and_a_key() {
     strongroom.audit_and_stop();
 }
 
-/// Opens the change that the list of people shows as waiting, and lets two others approve it.
+/// Opens the change that the list of users shows as waiting, and lets two others approve it.
 fn approve_change(strongroom: &Deployment, browser: &Browser, change: &str) {
     browser.await_text("section[aria-labelledby='waiting']", NAME);
     let link = browser.await_shown("section[aria-labelledby='waiting'] a");

@@ -10,13 +10,13 @@ use crate::{
 use std::{fmt, time::Duration};
 use strongroom_domain::{
     ClearanceStatus, Command, DepositId, Refusal, State, Stream, TransferId,
+    attestation::AttestedFact,
     check_deposit_observed,
     clearance::{Clearance, Party, ScreeningCheck, ScreeningSubject},
     clearance_status,
     deposit::Deposit,
     governance::Role,
     objection,
-    observation::ChainFact,
     policy::ListRules,
     transfer::Transfer,
 };
@@ -81,10 +81,10 @@ impl Job for Clearances {
             }
             Wakeup::Entry(Stream::Reconciliation) => self.0.read(|state| {
                 let deposit = |fact| {
-                    let ChainFact::Deposit(id) = fact else { return None };
+                    let AttestedFact::Deposit(id) = fact else { return None };
                     Some(Checked::Deposit(id))
                 };
-                state.reconciliation.observations.facts().filter_map(deposit).collect()
+                state.reconciliation.attestations.facts().filter_map(deposit).collect()
             }),
             // Another policy can demand other checks, and a list can name another destination.
             Wakeup::Entry(Stream::Governance | Stream::Lists) => self.items(),

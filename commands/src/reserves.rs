@@ -18,9 +18,9 @@ use std::{
 use strongroom_chains::Sender;
 use strongroom_domain::{
     AddressPath, Asset, Command, Network, Position, State, Stream, Timestamp, WalletId,
+    attestation::AttestedFact,
     governance::Role,
     missing_observers,
-    observation::ChainFact,
     protocol::SessionPurpose,
     reserves::{Claims, Committed, Counted, Epoch, OnChain, Proven, Reserve, Tree},
     statement,
@@ -106,7 +106,8 @@ impl Stage {
         for (wallet, reserve) in &open.wallets {
             if reserve.block.is_none() {
                 uncounted.insert(reserve.network);
-            } else if missing_observers(state, ChainFact::Reserve { epoch, wallet: *wallet }) > 0 {
+            } else if missing_observers(state, AttestedFact::Reserve { epoch, wallet: *wallet }) > 0
+            {
                 unobserved = unobserved.saturating_add(1);
             } else if !reserve.is_proven() {
                 unsigned.push(*wallet);

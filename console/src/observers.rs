@@ -5,7 +5,7 @@ use askama::Template;
 use serde::Deserialize;
 use serde_json::json;
 use strongroom_api::{application::views::ReconciliationStatus, rest::Problem};
-use strongroom_domain::{State, TransferId, fact_content, observation::ChainFact};
+use strongroom_domain::{State, TransferId, attestation::AttestedFact, fact_content};
 
 use crate::frame::{Page, PageContext};
 
@@ -23,7 +23,7 @@ struct ObserversPage<'a> {
     status: ReconciliationStatus,
     id: String,
     /// The fact that the user can propose to confirm. `None` until they have entered an id that the log has.
-    offer: Option<ChainFact>,
+    offer: Option<AttestedFact>,
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
@@ -35,17 +35,17 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
 }
 
 /// The proposal to confirm a fact, in JSON.
-fn question(fact: &ChainFact) -> String {
+fn question(fact: &AttestedFact) -> String {
     json!({ "fact": fact }).to_string()
 }
 
 /// Finds the fact about a deposit, a difference or a transfer. The rules refuse the proposal if nothing waits for it.
-fn find_fact(state: &State, id: &str) -> Option<ChainFact> {
-    let deposit = id.parse().ok().map(ChainFact::Deposit);
-    let difference = id.parse().ok().map(ChainFact::Difference);
+fn find_fact(state: &State, id: &str) -> Option<AttestedFact> {
+    let deposit = id.parse().ok().map(AttestedFact::Deposit);
+    let difference = id.parse().ok().map(AttestedFact::Difference);
     let transfer = id.parse::<TransferId>().ok().and_then(|id| state.transfers.get(&id));
     // The facts about a batch count for all of its members.
     let batch = transfer.and_then(|transfer| state.transfers.get(&transfer.batch()?));
-    let facts = [deposit, difference, batch.or(transfer).and_then(ChainFact::for_transfer)];
+    let facts = [deposit, difference, batch.or(transfer).and_then(AttestedFact::for_transfer)];
     facts.into_iter().flatten().find(|fact| fact_content(state, *fact).is_some())
 }

@@ -11,8 +11,9 @@
 //! unrestricted.
 
 use crate::{
-    AccountId, Amount, Asset, ErrorCode, Intent, Refusal, State, Txid, WalletId, decision,
-    observation::{ChainFact, Observations},
+    AccountId, Amount, Asset, ErrorCode, Intent, Refusal, State, Txid, WalletId,
+    attestation::{Attestations, AttestedFact},
+    decision,
     transfer::{Transfer, TransferEvent, TransferRequest},
     wallet::{OutPoint, Utxo, Wallet, tokens_in},
 };
@@ -138,17 +139,18 @@ fn outcomes_of_batch(
 
 impl Cancellations {
     /// Updates what accounts must spend after the server reported a transaction as final.
-    /// `transfer`, `wallets` and `observations` are as before the event.
+    /// `transfer`, `wallets` and `attestations` are as before the event.
     pub(crate) fn note(
         &mut self,
         transfer: &Transfer,
         event: &TransferEvent,
         wallets: &BTreeMap<WalletId, Wallet>,
-        observations: &Observations,
+        attestations: &Attestations,
     ) {
         let Some(mut new) = FinalTransaction::from_event(transfer, event, wallets) else { return };
         // Attestations are recorded only where the policy requires some, and then a cancellation needs all of them.
-        if ChainFact::unpaid(transfer).is_some_and(|fact| !observations.authors(fact).is_empty()) {
+        if AttestedFact::unpaid(transfer).is_some_and(|fact| !attestations.authors(fact).is_empty())
+        {
             for outcome in new.accounts.values_mut() {
                 outcome.returned = Amount::ZERO;
             }

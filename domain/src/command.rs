@@ -6,6 +6,7 @@ use crate::{
     ProposalId, SignerId, Timestamp, TransferId, UserId, WalletId,
     account::NameRequested,
     approval_key::VoteEvidence,
+    attestation::Attestation,
     clearance, clients,
     deposit::{BlockRef, DepositSeen},
     freeze,
@@ -16,7 +17,6 @@ use crate::{
     },
     labels::LabelTarget,
     lists,
-    observation::Observation,
     policy::{Label, Policy},
     price,
     proposal::Subject,
@@ -290,7 +290,7 @@ pub enum Command {
     /// Records what a user found out about a difference.
     ResolveDifference(DifferenceResolved),
     /// Records that an observer's own nodes show the same as the log.
-    Observe(Observation),
+    Observe(Attestation),
 
     // Proofs of reserves.
     /// Opens a proof of reserves, because the policy's schedule says so.

@@ -224,7 +224,7 @@ rules! {
     /// No such difference is open, or somebody else must resolve it.
     DifferenceState = "difference-state",
     /// The observer did not sign what the log says now, or nothing waits for it.
-    ObservationInvalid = "observation-invalid",
+    AttestationInvalid = "attestation-invalid",
     /// Fewer observers have seen it on its chain than the policy demands.
     ObserversMissing = "observers-missing",
     /// No such proof of reserves is open, or its state doesn't allow this.

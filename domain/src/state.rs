@@ -10,6 +10,7 @@ use crate::{
     PaymentRequest, ProposalId, RecordedEntry, RecordedEvent, Refusal, SignerId, Stream, Timestamp,
     Tokens, TransferId, UserId, WalletId,
     account::{Account, AccountEvent, AccountTotals, ActiveAccount},
+    attestation::AttestedFact,
     call::Allowance,
     clearance::{Clearance, ScreeningSubject},
     clients::Clients,
@@ -21,7 +22,6 @@ use crate::{
     key::Key,
     labels::Labels,
     lists::SanctionsLists,
-    observation::ChainFact,
     policy::Policy,
     price::Prices,
     proposal::{Opened, Proposal, ProposalEvent, Subject},
@@ -256,7 +256,7 @@ impl State {
     pub fn apply(&mut self, stream: Stream, event: &Event, time: Timestamp) -> Result<(), Corrupt> {
         match (stream, event) {
             (Stream::Governance, Event::Governance(event)) => {
-                self.reconciliation.observations.forget_all();
+                self.reconciliation.attestations.forget_all();
                 self.governance.evolve(event, time)
             }
             (Stream::Proposal(id), Event::Proposal(event)) => self.apply_proposal(id, event, time),
@@ -294,7 +294,7 @@ impl State {
                     self.reserves.record_opening(self.head.position, &self.wallets, tokens);
                 }
                 if self.reserves.open().is_none() {
-                    self.reconciliation.observations.forget_reserves();
+                    self.reconciliation.attestations.forget_reserves();
                 }
                 Ok(())
             }
@@ -466,7 +466,7 @@ impl State {
         if let (Deposit::Credited(seen), DepositEvent::Reverted(_)) = (&*deposit, event)
             && self.reserves.open().is_some()
         {
-            self.reconciliation.observations.note_reorg(seen.wallet);
+            self.reconciliation.attestations.note_reorg(seen.wallet);
         }
         deposit.evolve(event, time)?;
         let awaiting_wallet =
@@ -480,7 +480,7 @@ impl State {
         // cleared again.
         if matches!(deposit, Deposit::Credited(_) | Deposit::Reverted(_)) {
             self.clearances.remove(&ScreeningSubject::Deposit(id).id());
-            self.reconciliation.observations.forget(ChainFact::Deposit(id));
+            self.reconciliation.attestations.forget(AttestedFact::Deposit(id));
         }
         let confirmations = match event {
             DepositEvent::Credited(credited) => Some(credited.confirmations),
@@ -607,21 +607,22 @@ impl State {
         let transfer = self.transfers.entry(id).or_default();
         let request_before = transfer.request().cloned();
         // This comes before the event, because a transfer that is over has no current attempts.
-        self.cancellations.note(transfer, event, &self.wallets, &self.reconciliation.observations);
-        let fact_before = ChainFact::for_transfer(transfer);
+        self.cancellations.note(transfer, event, &self.wallets, &self.reconciliation.attestations);
+        let fact_before = AttestedFact::for_transfer(transfer);
         transfer.evolve(event, time)?;
         // Observers have said nothing about a later attempt, or another block.
-        let observations = &mut self.reconciliation.observations;
-        if let Some(fact) = fact_before.filter(|_| fact_before != ChainFact::for_transfer(transfer))
+        let attestations = &mut self.reconciliation.attestations;
+        if let Some(fact) =
+            fact_before.filter(|_| fact_before != AttestedFact::for_transfer(transfer))
         {
-            observations.forget(fact);
+            attestations.forget(fact);
         }
         if let (TransferEvent::Reverted(_), Some(request)) = (event, transfer.request())
             && self.reserves.open().is_some()
         {
             let receiver = request.internal.as_ref().map(|internal| internal.to);
             for wallet in receiver.into_iter().chain([request.intent.wallet]) {
-                observations.note_reorg(wallet);
+                attestations.note_reorg(wallet);
             }
         }
         // A new transfer has its request only after the event, and one that ends only before it.

@@ -12,11 +12,11 @@ use strongroom_commands::{
 };
 use strongroom_domain::{
     ClientId, Command, DifferenceId, Digest, Network, State,
+    attestation::{Attestation, MAX_FACTS},
     clearance::Answered,
     clients::{self, ClientStatusAuthor, ClientStatusSet},
     governance::{Role, ServiceAccount, ServiceAccountSignature},
     lists::ListRead,
-    observation::{MAX_FACTS, Observation},
     reconciliation::DifferenceResolved,
     subjects,
 };
@@ -77,13 +77,13 @@ fn from_compliance_server() -> Vec<Operation> {
             .roles(&[Role::Compliance])
             .step_up()
             .status(201),
-        post("record-observation", "/api/v1/observations", Application::record_observation)
+        post("record-attestation", "/api/v1/attestations", Application::record_attestation)
             .says(
                 "Records that an observer's own nodes show the same as the log.",
                 "The observer must have signed it. The log gets only the facts that something waits for.",
             )
             .roles(&[Role::Observer])
-            .body_up_to(MAX_OBSERVATION_BYTES)
+            .body_up_to(MAX_ATTESTATION_BYTES)
             .status(201),
         post(
             "report-unread-block",
@@ -297,16 +297,16 @@ impl Application {
     }
 }
 
-/// The longest observation. No fact has more than 100 bytes, and the signature needs some too.
-const MAX_OBSERVATION_BYTES: usize = MAX_FACTS * 128;
+/// The longest attestation. No fact has more than 100 bytes, and the signature needs some too.
+const MAX_ATTESTATION_BYTES: usize = MAX_FACTS * 128;
 
 /// What an observer has seen.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct RecordObservation {
+struct RecordAttestation {
     /// At most 1,000 facts, and the observer's signature.
     #[schema(value_type = Object)]
-    observation: Observation,
+    attestation: Attestation,
 }
 
 /// A block with a deposit that the log lacks.
@@ -321,14 +321,14 @@ struct ReportUnreadBlock {
 }
 
 impl Application {
-    /// Records an observation. The rules in `domain` check that an observer has signed it.
-    async fn record_observation(
+    /// Records an attestation. The rules in `domain` check that an observer has signed it.
+    async fn record_attestation(
         self,
-        call: Call<RecordObservation>,
-    ) -> Result<views::ObservationRecorded, Failure> {
-        let RecordObservation { observation } = call.request;
-        let response = json!({ "signed_at": observation.signed.at });
-        self.answer(&call.caller, call.once, Command::Observe(observation), response).await
+        call: Call<RecordAttestation>,
+    ) -> Result<views::AttestationRecorded, Failure> {
+        let RecordAttestation { attestation } = call.request;
+        let response = json!({ "signed_at": attestation.signed.at });
+        self.answer(&call.caller, call.once, Command::Observe(attestation), response).await
     }
 
     fn read_block_again(&self, block: ReportUnreadBlock) -> Result<views::BlockQueued, Failure> {
@@ -346,10 +346,10 @@ impl Application {
 /// Lists the observers of the governance configuration.
 fn observer_statuses(state: &State) -> Vec<views::ObserverStatus> {
     let Ok(governance) = state.governance.in_force() else { return Vec::new() };
-    let observations = &state.reconciliation.observations;
+    let attestations = &state.reconciliation.attestations;
     let status = |observer: &ServiceAccount| views::ObserverStatus {
         machine: observer.id.to_string(),
-        last_entry_at: observations.last_entry(observer.id).map(|at| at.to_string()),
+        last_entry_at: attestations.last_entry(observer.id).map(|at| at.to_string()),
     };
     governance.observers().map(status).collect()
 }

@@ -260,8 +260,8 @@ answers! {
         /// When the compliance server did it.
         done_at: String,
     }
-    /// The observation that was accepted.
-    ObservationRecorded {
+    /// The attestation that was accepted.
+    AttestationRecorded {
         /// When the observer signed it.
         signed_at: String,
     }

@@ -58,7 +58,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("ReadList.read", r#"{"list":"ofac-sdn","entries":18000,"added":[],"removed":[],"rest":0}"#),
     ("RecordErasure.done", r#"{"destroy-key":{"oldest_backup":"2026-12-13T00:00:00.000000Z"}}"#),
     (
-        "RecordObservation.observation",
+        "RecordAttestation.attestation",
         r#"{"facts":[{"deposit":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"}],"signed":{"machine":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e10","at":"2026-01-31T12:00:00.000000Z","signature":"e5564300c360ac72"}}"#,
     ),
     ("UnreadBlocks.reason", "the node gives block 1200, but 2 before aren't read, from 1187 on"),

@@ -46,11 +46,12 @@ use crate::{
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use strongroom_domain::{
-    Actor, Command, DepositId, Network, Position, State, TransferId, can_credit,
+    Actor, Command, DepositId, Network, Position, State, TransferId,
+    attestation::AttestedFact,
+    can_credit,
     deposit::{BlockRef, Deposit, DepositSeen},
     governance::Role,
     missing_observers,
-    observation::ChainFact,
 };
 use strongroom_rpc::{AddressIndex, ChainNode, IncomingPayment, NodeError, ScannedBlock};
 use tokio::time::Instant;
@@ -379,7 +380,7 @@ impl Reader<'_> {
         for (height, transfers) in payments.range(..=tip.height) {
             let is_settled = is_settled(*height, tip.height, depth);
             let is_observed = |transfer: TransferId| {
-                self.bus().read(|state| missing_observers(state, ChainFact::Paid(transfer)) == 0)
+                self.bus().read(|state| missing_observers(state, AttestedFact::Paid(transfer)) == 0)
             };
             // While observers are away, many old payments wait for them. The node isn't asked about each again.
             if is_settled && !transfers.iter().any(|(transfer, _)| is_observed(*transfer)) {

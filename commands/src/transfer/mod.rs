@@ -56,12 +56,13 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Command, ErrorCode, Network, Refusal, Stream, TransferId, WalletId, check_request_frozen,
+    Command, ErrorCode, Network, Refusal, Stream, TransferId, WalletId,
+    attestation::AttestedFact,
+    check_request_frozen,
     clearance::{Clearance, ScreeningSubject},
     clearance_status,
     deposit::BlockRef,
     governance::Role,
-    observation::ChainFact,
     transfer::{ReturnPurpose, Transfer, TransferRequest},
 };
 use strongroom_rpc::ChainNode;
@@ -140,10 +141,10 @@ impl Job for Transfers {
             }
             Wakeup::Entry(Stream::Reconciliation) => self.bus.read(|state| {
                 let transfer = |fact| {
-                    let ChainFact::Unpaid { transfer, .. } = fact else { return None };
+                    let AttestedFact::Unpaid { transfer, .. } = fact else { return None };
                     Some(transfer)
                 };
-                state.reconciliation.observations.facts().filter_map(transfer).collect()
+                state.reconciliation.attestations.facts().filter_map(transfer).collect()
             }),
             Wakeup::Entry(
                 Stream::Proposal(_)

@@ -64,7 +64,7 @@ pub enum ScreeningCheck {
     /// Sanctions lists. The log itself answers this. Only humans can clear a deposit whose senders
     /// are listed or unknown.
     Lists,
-    /// So many observers have seen it on its chain. They give no answers: see [`crate::observation`].
+    /// So many observers have seen it on its chain. They give no answers: see [`crate::attestation`].
     Observers(u8),
 }
 

@@ -75,7 +75,7 @@ pub(super) fn answer(state: &State, answered: Answered, now: Timestamp) -> Decis
         return ErrorCode::ClearanceInvalid.refuse("the log itself says who is listed");
     }
     if matches!(answered.check, ScreeningCheck::Observers(_)) {
-        return ErrorCode::ClearanceInvalid.refuse("observers sign observations, not answers");
+        return ErrorCode::ClearanceInvalid.refuse("observers sign attestations, not answers");
     }
     if *until <= signed.at {
         return ErrorCode::ClearanceInvalid.refuse("it would count for no time");

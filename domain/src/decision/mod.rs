@@ -209,7 +209,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::CancelTransfer { transfer, user } => clearance::cancel(state, transfer, user),
         C::FindDifference(difference) => reconciliation::find(state, difference),
         C::ResolveDifference(resolved) => reconciliation::resolve(state, resolved),
-        C::Observe(observation) => observers::observe(state, &observation, now),
+        C::Observe(attestation) => observers::observe(state, &attestation, now),
         C::OpenReserves => reserves::open_by_schedule(state, now),
         C::CommitReserves(committed) => {
             reserves::record(state, crate::reserves::Command::Commit(committed))

@@ -6,9 +6,9 @@ use super::{DecisionResult, Events, clearance::arrived_deposit, deposits, facts:
 use crate::{
     Address, AddressPath, Amount, Asset, DepositId, Digest, ErrorCode, Refusal, State, Stream,
     Timestamp, UserId, WalletId,
+    attestation::{Attestation, AttestedFact, MAX_FACTS, Observed, ObservedBy},
     deposit::{Deposit, DepositSeen},
     governance::Role,
-    observation::{ChainFact, MAX_FACTS, Observation, Observed, ObservedBy},
     reconciliation::{DifferenceKind, Gap, ReconciliationEvent},
     statement,
     transfer::{Attempts, Transfer, TransferRequest},
@@ -17,9 +17,9 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Records what an observer has signed, as far as something waits for it.
-pub(super) fn observe(state: &State, observation: &Observation, now: Timestamp) -> DecisionResult {
-    let Observation { facts, signed } = observation;
-    let invalid = |reason: String| Refusal::new(ErrorCode::ObservationInvalid, reason);
+pub(super) fn observe(state: &State, attestation: &Attestation, now: Timestamp) -> DecisionResult {
+    let Attestation { facts, signed } = attestation;
+    let invalid = |reason: String| Refusal::new(ErrorCode::AttestationInvalid, reason);
     let governance = state.governance.in_force()?;
     let machine = governance.machines.get(&signed.machine);
     let Some(observer) = machine.filter(|machine| machine.roles.contains(&Role::Observer)) else {
@@ -27,16 +27,16 @@ pub(super) fn observe(state: &State, observation: &Observation, now: Timestamp) 
         return ErrorCode::RoleMissing.refuse(reason);
     };
     if facts.len() > MAX_FACTS {
-        return Err(invalid(format!("an observation has at most {MAX_FACTS} facts")));
+        return Err(invalid(format!("an attestation has at most {MAX_FACTS} facts")));
     }
-    check_time(signed.at, now, ErrorCode::ObservationInvalid)?;
+    check_time(signed.at, now, ErrorCode::AttestationInvalid)?;
     // The hashes come from this log, so a signature about another block, log or policy doesn't verify.
     let mut contents = BTreeMap::new();
     for fact in facts {
         let unknown = || invalid(format!("the log doesn't say that {fact}: leave that out"));
         contents.insert(*fact, fact_content(state, *fact).ok_or_else(unknown)?);
     }
-    let text = statement::observation(governance.log, signed, &contents);
+    let text = statement::attestation(governance.log, signed, &contents);
     if !statement::verify(&observer.key, &text, &signed.signature) {
         return Err(invalid("the observer did not sign what the log says now".to_owned()));
     }
@@ -44,7 +44,7 @@ pub(super) fn observe(state: &State, observation: &Observation, now: Timestamp) 
     Ok(record(ObservedBy::Observer(observer.id), awaited.collect()))
 }
 
-pub(crate) fn record(author: ObservedBy, facts: BTreeSet<ChainFact>) -> Events {
+pub(crate) fn record(author: ObservedBy, facts: BTreeSet<AttestedFact>) -> Events {
     if facts.is_empty() {
         return Events::default();
     }
@@ -54,13 +54,13 @@ pub(crate) fn record(author: ObservedBy, facts: BTreeSet<ChainFact>) -> Events {
 
 /// Returns a hash of all that the log says about a fact, with the confirmations that the policy demands. Observers
 /// sign it. `None` if the log doesn't say so, or not any more.
-pub fn fact_content(state: &State, fact: ChainFact) -> Option<Digest> {
+pub fn fact_content(state: &State, fact: AttestedFact) -> Option<Digest> {
     match fact {
-        ChainFact::Deposit(id) => {
+        AttestedFact::Deposit(id) => {
             let seen = state.deposits.get(&id)?.seen()?;
             hash_with_wallet(state, seen.wallet, seen)
         }
-        ChainFact::Difference(id) => {
+        AttestedFact::Difference(id) => {
             let difference = &state.reconciliation.get(id)?.kind;
             let DifferenceKind::Balance { wallet, asset, address, .. } = difference else {
                 return None;
@@ -68,11 +68,11 @@ pub fn fact_content(state: &State, fact: ChainFact) -> Option<Digest> {
             let booked = booked_at(state, *wallet, address.as_ref()?, *asset)?;
             hash_with_wallet(state, *wallet, &(difference, booked))
         }
-        ChainFact::Paid(id) => {
+        AttestedFact::Paid(id) => {
             let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };
             hash_with_wallet(state, payment.attempts.request.intent.wallet, &payment.confirmed)
         }
-        ChainFact::Unpaid { .. } => {
+        AttestedFact::Unpaid { .. } => {
             let attempts = unpaid_attempts(state, fact)?;
             let signed = attempts.complete.values().map(|attempt| &attempt.authorised);
             let superseded = attempts.superseded.values().map(|attempt| &attempt.authorised);
@@ -83,9 +83,9 @@ pub fn fact_content(state: &State, fact: ChainFact) -> Option<Digest> {
             let request = &attempts.request;
             hash_with_wallet(state, request.intent.wallet, &(request.sender(), transactions))
         }
-        ChainFact::Reserve { epoch, wallet } => {
+        AttestedFact::Reserve { epoch, wallet } => {
             // Observers compare the chain with today's log. The epoch still counts what a reorg has undone.
-            if state.reconciliation.observations.had_reorg(wallet) {
+            if state.reconciliation.attestations.had_reorg(wallet) {
                 return None;
             }
             let reserve = state.reserves.current(epoch).ok()?.wallets.get(&wallet)?;
@@ -129,7 +129,7 @@ fn has_doubtful_transfer(
         let leaves = request.intent.wallet == wallet && request.sender() == path;
         let arrives = request.internal.is_some() && request.intent.destination == *address;
         if transfer.is_confirmed() {
-            leaves && missing_observers(state, ChainFact::Paid(*id)) > 0
+            leaves && missing_observers(state, AttestedFact::Paid(*id)) > 0
         } else {
             arrives || (leaves && undone.is_some())
         }
@@ -149,14 +149,14 @@ fn hash_with_wallet(state: &State, wallet: WalletId, content: &impl Serialize) -
 }
 
 /// Returns the attempts of a fact about a transfer, unless another attempt has followed.
-fn unpaid_attempts(state: &State, fact: ChainFact) -> Option<&Attempts> {
-    let ChainFact::Unpaid { transfer, attempt } = fact else { return None };
+fn unpaid_attempts(state: &State, fact: AttestedFact) -> Option<&Attempts> {
+    let AttestedFact::Unpaid { transfer, attempt } = fact else { return None };
     let attempts = state.transfers.get(&transfer)?.attempts()?;
     (attempts.current.attempt == attempt).then_some(attempts)
 }
 
 /// Returns how many observers the policy demands for a fact. `None` if nothing depends on the fact.
-fn required(state: &State, fact: ChainFact) -> Option<u8> {
+fn required(state: &State, fact: AttestedFact) -> Option<u8> {
     let policy = state.policy().ok()?;
     let for_wallet = |wallet: WalletId, asset: Asset| {
         let holding = state.active_wallet(wallet).ok()?;
@@ -171,28 +171,28 @@ fn required(state: &State, fact: ChainFact) -> Option<u8> {
     };
     match fact {
         // Observers look at the transactions of a batch once for all members.
-        ChainFact::Paid(id) | ChainFact::Unpaid { transfer: id, .. }
+        AttestedFact::Paid(id) | AttestedFact::Unpaid { transfer: id, .. }
             if state.transfer(id).batch().is_some() =>
         {
             None
         }
-        ChainFact::Deposit(id) => {
+        AttestedFact::Deposit(id) => {
             let seen = state.deposits.get(&id).filter(|deposit| deposit.is_waiting())?.seen()?;
             Some(policy.observers_of_deposit(&arrived_deposit(state, seen).ok()?))
         }
-        ChainFact::Difference(id) => {
+        AttestedFact::Difference(id) => {
             let difference = &state.reconciliation.get(id)?.kind;
             let DifferenceKind::Balance { wallet, asset, address: Some(_), .. } = difference else {
                 return None;
             };
             for_wallet(*wallet, *asset).filter(|_| matches!(difference.gap(), Gap::More(_)))
         }
-        ChainFact::Paid(id) => {
+        AttestedFact::Paid(id) => {
             let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };
             for_transfer(&payment.attempts.request)
         }
-        ChainFact::Unpaid { .. } => for_transfer(&unpaid_attempts(state, fact)?.request),
-        ChainFact::Reserve { epoch, wallet } => {
+        AttestedFact::Unpaid { .. } => for_transfer(&unpaid_attempts(state, fact)?.request),
+        AttestedFact::Reserve { epoch, wallet } => {
             let reserve = state.reserves.current(epoch).ok()?.wallets.get(&wallet)?;
             let highest = reserve.assets.iter().filter_map(|held| for_wallet(wallet, held.asset));
             highest.max().filter(|_| !reserve.is_proven())
@@ -200,28 +200,28 @@ fn required(state: &State, fact: ChainFact) -> Option<u8> {
     }
 }
 
-fn have_officers_agreed(state: &State, fact: ChainFact) -> bool {
-    let authors = state.reconciliation.observations.authors(fact);
+fn have_officers_agreed(state: &State, fact: AttestedFact) -> bool {
+    let authors = state.reconciliation.attestations.authors(fact);
     authors.iter().any(|author| matches!(author, ObservedBy::Officers(_)))
 }
 
 /// Returns how many more observers must agree about a fact.
-pub fn missing_observers(state: &State, fact: ChainFact) -> usize {
+pub fn missing_observers(state: &State, fact: AttestedFact) -> usize {
     if have_officers_agreed(state, fact) {
         return 0;
     }
-    let agreed = state.reconciliation.observations.authors(fact).len();
+    let agreed = state.reconciliation.attestations.authors(fact).len();
     usize::from(required(state, fact).unwrap_or_default()).saturating_sub(agreed)
 }
 
 /// Whether the fact needs more observers, and this one hasn't agreed yet.
-pub fn awaits_observer(state: &State, fact: ChainFact, observer: UserId) -> bool {
-    let authors = state.reconciliation.observations.authors(fact);
+pub fn awaits_observer(state: &State, fact: AttestedFact, observer: UserId) -> bool {
+    let authors = state.reconciliation.attestations.authors(fact);
     missing_observers(state, fact) > 0 && !authors.contains(&ObservedBy::Observer(observer))
 }
 
 /// Refuses until enough observers have agreed about the fact.
-pub(crate) fn check(state: &State, fact: ChainFact) -> Result<(), Refusal> {
+pub(crate) fn check(state: &State, fact: AttestedFact) -> Result<(), Refusal> {
     let reason = match missing_observers(state, fact) {
         0 => return Ok(()),
         1 => format!("it waits for 1 more observer to see that {fact}"),
@@ -233,7 +233,7 @@ pub(crate) fn check(state: &State, fact: ChainFact) -> Result<(), Refusal> {
 /// Refuses to free a transfer's money, or to let a payment follow that nothing but time excludes, until observers agree
 /// that its attempts so far can't pay.
 pub(super) fn check_unpaid(state: &State, transfer: &Transfer) -> Result<(), Refusal> {
-    ChainFact::unpaid(transfer).map_or(Ok(()), |fact| check(state, fact))
+    AttestedFact::unpaid(transfer).map_or(Ok(()), |fact| check(state, fact))
 }
 
 /// Refuses to credit or withhold a deposit until observers agree about it.
@@ -241,9 +241,9 @@ pub fn check_deposit_observed(state: &State, id: DepositId) -> Result<(), Refusa
     let seen = deposits::seen(state, id)?;
     // The wallet gets a UTXO together with its tokens, so these must be real too.
     for (token, _) in deposits::uncredited_tokens(state, seen)? {
-        check(state, ChainFact::Deposit(token))?;
+        check(state, AttestedFact::Deposit(token))?;
     }
-    let fact = ChainFact::Deposit(id);
+    let fact = AttestedFact::Deposit(id);
     check(state, fact)?;
     let needs_observers = required(state, fact).is_some_and(|observers| observers > 0);
     if needs_observers
@@ -268,8 +268,8 @@ pub fn is_from_unrecorded_payment(state: &State, seen: &DepositSeen) -> bool {
 }
 
 /// Checks that compliance officers can be asked about the fact, because it waits for observers.
-pub(crate) fn check_open_to_officers(state: &State, fact: ChainFact) -> Result<(), Refusal> {
-    let reason = if matches!(fact, ChainFact::Reserve { .. }) {
+pub(crate) fn check_open_to_officers(state: &State, fact: AttestedFact) -> Result<(), Refusal> {
+    let reason = if matches!(fact, AttestedFact::Reserve { .. }) {
         "a proof of reserves counts only what observers have seen"
     } else if required(state, fact).is_none_or(|observers| observers == 0) {
         "nothing waits for observers to see this"
@@ -278,5 +278,5 @@ pub(crate) fn check_open_to_officers(state: &State, fact: ChainFact) -> Result<(
     } else {
         return Ok(());
     };
-    ErrorCode::ObservationInvalid.refuse(reason)
+    ErrorCode::AttestationInvalid.refuse(reason)
 }

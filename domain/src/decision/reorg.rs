@@ -4,7 +4,7 @@
 use super::{DecisionResult, holds, moves, observers, own_node};
 use crate::{
     ErrorCode, Refusal, State, TransferId,
-    observation::ChainFact,
+    attestation::AttestedFact,
     transfer::{self, ConfirmedPayment, Transfer},
     wallet::{self, Reservation, ReservationRestored, SpentFunds},
 };
@@ -50,6 +50,6 @@ fn remove_change(state: &State, payment: &ConfirmedPayment) -> DecisionResult {
 /// forgotten then, so observers must have seen it before. Otherwise a false confirmation would leave no trace.
 pub(super) fn settle(state: &State, id: TransferId) -> DecisionResult {
     let events = state.decide_transfer(id, transfer::Command::Settle)?;
-    observers::check(state, ChainFact::Paid(id))?;
+    observers::check(state, AttestedFact::Paid(id))?;
     Ok(events)
 }

@@ -5,8 +5,8 @@
 use super::{DecisionResult, decide_on, observers};
 use crate::{
     ErrorCode, ProposalId, State, Stream, Timestamp, UserId,
+    attestation::AttestedFact,
     governance::Role,
-    observation::ChainFact,
     reserves::{Command, Proven, Remark, Remarked},
 };
 
@@ -41,7 +41,7 @@ pub(super) fn open_by_schedule(state: &State, now: Timestamp) -> DecisionResult 
 pub(super) fn prove(state: &State, proven: Proven) -> DecisionResult {
     let key = state.active_wallet(proven.wallet)?.key;
     state.key(key).active()?;
-    observers::check(state, ChainFact::Reserve { epoch: proven.epoch, wallet: proven.wallet })?;
+    observers::check(state, AttestedFact::Reserve { epoch: proven.epoch, wallet: proven.wallet })?;
     record(state, Command::Prove(proven))
 }
 

@@ -7,10 +7,10 @@
 use crate::{
     Address, Aggregate, Amount, Asset, Corrupt, DifferenceId, ErrorCode, ProposalId, Refusal,
     Timestamp, UserId, WalletId,
+    attestation::{Attestations, AttestedFact, ObservedBy},
     deposit::{BlockRef, check_name},
     event::events,
     freeze::check_reason,
-    observation::{ChainFact, Observations, ObservedBy},
     policy::Label,
 };
 use serde::{Deserialize, Serialize};
@@ -49,7 +49,7 @@ events! {
     pub struct Observed = "reconciliation.observed" {
         pub author: ObservedBy,
         /// Only the facts that something waited for.
-        pub facts: BTreeSet<ChainFact>,
+        pub facts: BTreeSet<AttestedFact>,
     }
 }
 
@@ -87,7 +87,7 @@ pub struct Reconciliation {
     resolved: BTreeSet<DifferenceId>,
     /// The height of the chain up to which a quorum has credited what a wallet had of an asset.
     credited: BTreeMap<WalletId, BTreeMap<Asset, u64>>,
-    pub observations: Observations,
+    pub attestations: Attestations,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -258,7 +258,7 @@ impl Reconciliation {
             self.about.remove(&about);
         }
         self.resolved.insert(id);
-        self.observations.forget(ChainFact::Difference(id));
+        self.attestations.forget(AttestedFact::Difference(id));
         Some(closed)
     }
 }
@@ -319,7 +319,7 @@ impl Aggregate for Reconciliation {
                 let explained = (resolved.difference, kind.gap());
                 self.explained.insert(kind.about().to_string(), explained);
             }
-            ReconciliationEvent::Observed(observed) => self.observations.add(observed, time),
+            ReconciliationEvent::Observed(observed) => self.attestations.add(observed, time),
             // This explains no other difference, because the same amount can arrive again.
             ReconciliationEvent::DifferenceCredited(credited) => {
                 let Some(Difference { kind, .. }) = self.close(credited.difference) else {

@@ -3,11 +3,11 @@
 use super::{Message, MessageValue as _, Phrase, phrase};
 use crate::{
     AccountId, Address, ClientId, Digest, LogId, Network, State, Timestamp,
+    attestation::AttestedFact,
     clearance::{AddressOwnershipProof, Answered, Party, ScreeningAuthor, ScreeningSubject},
     clients::{self, ClientStatus, ClientStatusSet},
     governance::ServiceAccountSignature,
     lists::ListRead,
-    observation::ChainFact,
     price::Quote,
     subjects::{BackupKeyDestroyed, Command, Erased, ErasureDeferred, JournalSealed},
 };
@@ -102,12 +102,12 @@ fn count_and_hash(addresses: &BTreeSet<Address>) -> Phrase {
 
 /// What an observer signs with its machine's key. Each fact comes with the hash of all that the log says about it
 /// ([`crate::fact_content`]).
-pub fn observation(
+pub fn attestation(
     log: LogId,
     signed: &ServiceAccountSignature,
-    contents: &BTreeMap<ChainFact, Digest>,
+    contents: &BTreeMap<AttestedFact, Digest>,
 ) -> String {
-    Message::titled("Strongroom observation, version 1")
+    Message::titled("Strongroom attestation, version 1")
         .line("My own nodes show that")
         .lines(contents.iter().map(|(fact, content)| phrase!("- {} (SHA-256 {})", fact, content)))
         .and(signed_by(signed))

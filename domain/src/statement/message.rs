@@ -9,10 +9,10 @@ use crate::{
     AccountId, Address, Amount, Asset, BlockHash, Bytes, ClientId, Date, DepositId, DifferenceId,
     Digest, FreezeId, Head, KeyId, LogId, Network, Position, ProposalId, SignerId, SubjectId,
     Timestamp, TokenId, Tokens, TransferId, Txid, UserId, WalletId,
+    attestation::AttestedFact,
     call::Function,
     clearance::{ScreeningCheck, ScreeningSubject},
     freeze::FreezeScope,
-    observation::ChainFact,
     policy::{EffectKind, Label, Requirement},
     wallet::OutPoint,
 };
@@ -292,7 +292,7 @@ macro_rules! validated {
 validated! {
     u8, u16, u32, u64, usize, Amount, Timestamp, Date, Position, Head, Digest, Bytes, Uuid,
     AccountId, ClientId, DepositId, DifferenceId, FreezeId, KeyId, LogId, UserId, ProposalId, SignerId, SubjectId,
-    TransferId, WalletId, Address, Asset, Network, TokenId, OutPoint, Function, EffectKind, ScreeningSubject, ChainFact, FreezeScope,
+    TransferId, WalletId, Address, Asset, Network, TokenId, OutPoint, Function, EffectKind, ScreeningSubject, AttestedFact, FreezeScope,
 }
 
 #[cfg(test)]

@@ -10,9 +10,9 @@ use crate::{
 use strongroom_domain::{
     Amount, Command, ErrorCode, Event, FreezeId, Intent, ProposalId, Spends, Stream,
     account::LedgerAccount,
+    attestation::AttestedFact,
     freeze::{self, FreezeScope},
     missing_observers,
-    observation::ChainFact,
     policy::Destination,
     proposal::{Abandon, ForeignTransaction, RaiseMaxFee, Subject},
     transfer::{AttemptAuthorised, AttemptFound, Confirmed, ReturnPurpose, Stopped, Transfer},
@@ -423,7 +423,7 @@ fn observers_must_see_the_batch_before_it_ends() {
         ledger.execute(step).unwrap();
     }
     ledger.refused(settle(BATCH), ErrorCode::ObserversMissing);
-    assert_eq!(missing_observers(&ledger.state, ChainFact::Paid(transfer(1))), 0);
+    assert_eq!(missing_observers(&ledger.state, AttestedFact::Paid(transfer(1))), 0);
 }
 
 #[test]

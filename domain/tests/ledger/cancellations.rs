@@ -16,9 +16,9 @@ use crate::{
 };
 use strongroom_domain::{
     AccountId, AddressPath, Branch, Command, ErrorCode, KeyId, Network, Spends, WalletId,
+    attestation::AttestedFact,
     deposit::DepositSeen,
     key::CeremonyPlan,
-    observation::ChainFact,
     transfer::ReturnPurpose,
     wallet::{AddressDerived, OutPoint, Tier},
 };
@@ -206,7 +206,11 @@ fn what_an_attested_cancellation_gave_back_is_unrestricted() {
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.execute(sign(1, 2)).unwrap();
-    agree(&mut ledger, ChainFact::Unpaid { transfer: transfer(1), attempt: 2 }, &[FIRST, SECOND]);
+    agree(
+        &mut ledger,
+        AttestedFact::Unpaid { transfer: transfer(1), attempt: 2 },
+        &[FIRST, SECOND],
+    );
     ledger.execute(cancelled(1, 2, 800, change(1, 2, 599_200))).unwrap();
     book_transfers::carry_out(&mut ledger.clone(), &book_transfers::sale("trades", 1_799_200));
     ledger.approve_transfer(2, LTC_WALLET, 1_000);

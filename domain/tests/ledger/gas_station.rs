@@ -15,9 +15,9 @@ use strongroom_domain::transfer::{ReturnAuthorised, ReturnPurpose};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Branch, Command, DepositId, ErrorCode, Intent,
     KeyId, Network, ProposalId, Spends, TransferId, WalletId,
+    attestation::AttestedFact,
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol},
-    observation::ChainFact,
     policy::GasStation,
     transfer::{AttemptAuthorised, Confirmed, InternalTransfer, MoveRequested},
     wallet::{AddressDerived, ChainAccount, Tier},
@@ -439,6 +439,10 @@ fn an_internal_transfer_fails_only_with_observers() {
     let mut ledger = with_observers(ledger);
     sign_and_broadcast(&mut ledger, 1, requested(transfer(1), ETH, 50_000, 1_000));
     ledger.refused(fail_on_chain(1, 1), ErrorCode::ObserversMissing);
-    agree(&mut ledger, ChainFact::Unpaid { transfer: transfer(1), attempt: 1 }, &[FIRST, SECOND]);
+    agree(
+        &mut ledger,
+        AttestedFact::Unpaid { transfer: transfer(1), attempt: 1 },
+        &[FIRST, SECOND],
+    );
     ledger.execute(fail_on_chain(1, 1)).unwrap();
 }

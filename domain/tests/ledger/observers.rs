@@ -21,14 +21,15 @@ use crate::{
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     AccountId, Actor, Amount, Asset, Branch, Command, DepositId, DifferenceId, Digest, ErrorCode,
-    Intent, LogId, Network, RecordedEntry, Timestamp, Token, UserId, check_deposit_observed,
+    Intent, LogId, Network, RecordedEntry, Timestamp, Token, UserId,
+    attestation::{Attestation, AttestedFact, MAX_FACTS},
+    check_deposit_observed,
     clearance::{Answered, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     deposit::{BlockRef, DepositOrigin, DepositSeen, WithheldOutcome},
     fact_content,
     governance::{GovernanceQuorums, Role, ServiceAccount, ServiceAccountSignature, UserChange},
     key::{CeremonyPlan, Protocol},
     missing_observers,
-    observation::{ChainFact, MAX_FACTS, Observation},
     policy::{Cleared, Destination, PolicyRule, Scope, Threshold},
     proposal::{ConfirmOnChain, CreditDifference, Withhold},
     reconciliation::DifferenceResolved,
@@ -95,15 +96,15 @@ fn observed_book() -> TestLedger {
 }
 
 /// Returns the text that an observer signs about facts of this book, as if it were the log with this id.
-fn observation_text(
+fn attestation_text(
     ledger: &TestLedger,
     log: LogId,
     signed: &ServiceAccountSignature,
-    facts: &[ChainFact],
+    facts: &[AttestedFact],
 ) -> String {
-    let with_content = |fact: &ChainFact| (*fact, fact_content(&ledger.state, *fact).unwrap());
+    let with_content = |fact: &AttestedFact| (*fact, fact_content(&ledger.state, *fact).unwrap());
     let contents: BTreeMap<_, _> = facts.iter().map(with_content).collect();
-    statement::observation(log, signed, &contents)
+    statement::attestation(log, signed, &contents)
 }
 
 fn unsigned(observer: UserId, at: Timestamp) -> ServiceAccountSignature {
@@ -114,36 +115,36 @@ fn sign_facts(
     ledger: &TestLedger,
     log: LogId,
     signed: ServiceAccountSignature,
-    facts: &[ChainFact],
-) -> Observation {
-    let signature = sign(&key_of(signed.machine.0), &observation_text(ledger, log, &signed, facts));
-    Observation {
+    facts: &[AttestedFact],
+) -> Attestation {
+    let signature = sign(&key_of(signed.machine.0), &attestation_text(ledger, log, &signed, facts));
+    Attestation {
         facts: facts.iter().copied().collect(),
         signed: ServiceAccountSignature { signature, ..signed },
     }
 }
 
 /// Returns an observer's signed statement that its nodes show the same as this book.
-fn observation(ledger: &TestLedger, observer: UserId, facts: &[ChainFact]) -> Observation {
+fn attestation(ledger: &TestLedger, observer: UserId, facts: &[AttestedFact]) -> Attestation {
     sign_facts(ledger, LOG, unsigned(observer, ledger.now), facts)
 }
 
 /// Lets each observer sign the fact.
-pub(crate) fn agree(ledger: &mut TestLedger, fact: ChainFact, observers: &[UserId]) {
+pub(crate) fn agree(ledger: &mut TestLedger, fact: AttestedFact, observers: &[UserId]) {
     for observer in observers {
-        ledger.execute(Command::Observe(observation(ledger, *observer, &[fact]))).unwrap();
+        ledger.execute(Command::Observe(attestation(ledger, *observer, &[fact]))).unwrap();
     }
 }
 
 /// Returns the proposal that compliance officers stand in for observers.
-fn ask_to_confirm(ledger: &TestLedger, fact: ChainFact) -> Command {
+fn ask_to_confirm(ledger: &TestLedger, fact: AttestedFact) -> Command {
     let content = fact_content(&ledger.state, fact).unwrap();
     ask_by_compliance(ledger, OFFICERS_PROPOSAL, ConfirmOnChain { fact, content }.into())
 }
 
 /// Returns the facts about which the state remembers an agreement.
-fn agreed_facts(ledger: &TestLedger) -> Vec<ChainFact> {
-    ledger.state.reconciliation.observations.facts().collect()
+fn agreed_facts(ledger: &TestLedger) -> Vec<AttestedFact> {
+    ledger.state.reconciliation.attestations.facts().collect()
 }
 
 /// Records a deposit, and returns its id.
@@ -169,15 +170,15 @@ fn try_to_credit(ledger: &mut TestLedger, deposit: DepositId) -> &'static str {
 }
 
 /// The fact that no attempt of transfer 1 up to this one can pay.
-fn unpaid(attempt: u32) -> ChainFact {
-    ChainFact::Unpaid { transfer: transfer(1), attempt }
+fn unpaid(attempt: u32) -> AttestedFact {
+    AttestedFact::Unpaid { transfer: transfer(1), attempt }
 }
 
 /// A log in which only the agreement of observers is missing for the next step.
 #[derive(Clone)]
 struct Waiting {
     ledger: TestLedger,
-    fact: ChainFact,
+    fact: AttestedFact,
     step: Command,
 }
 
@@ -221,7 +222,7 @@ fn check_two_observers(mut waiting: Waiting) -> TestLedger {
         waiting.still_waits();
         waiting.agree(&[observer]);
     }
-    let needless = observation(&waiting.ledger, THIRD, &[waiting.fact]);
+    let needless = attestation(&waiting.ledger, THIRD, &[waiting.fact]);
     assert_eq!(waiting.ledger.execute(Command::Observe(needless)), Ok(Vec::new()));
     waiting.goes_on();
     waiting.ledger
@@ -232,7 +233,7 @@ fn check_removed_observer(mut waiting: Waiting) {
     waiting.agree(&[FIRST, SECOND]);
     change(&mut waiting.ledger, OTHER_PROPOSAL, UserChange::RemoveMachine { machine: FIRST });
     waiting.agree(&[SECOND]);
-    let too_late = observation(&waiting.ledger, FIRST, &[waiting.fact]);
+    let too_late = attestation(&waiting.ledger, FIRST, &[waiting.fact]);
     waiting.ledger.refused(Command::Observe(too_late), ErrorCode::RoleMissing);
     waiting.still_waits();
     waiting.agree(&[THIRD]);
@@ -255,7 +256,7 @@ fn waiting_deposit() -> Waiting {
     let mut ledger = observed_book();
     let deposit = see(&mut ledger, ether_deposit());
     assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
-    Waiting { ledger, fact: ChainFact::Deposit(deposit), step: credit(deposit) }
+    Waiting { ledger, fact: AttestedFact::Deposit(deposit), step: credit(deposit) }
 }
 
 fn id_of_waiting_deposit() -> DepositId {
@@ -275,7 +276,7 @@ fn waiting_difference(mut ledger: TestLedger, units: u128) -> Waiting {
     let difference = find_surplus(&mut ledger, units);
     let subject = CreditDifference { difference, amount: Amount::new(units) }.into();
     let step = propose(&ledger, STEP_PROPOSAL, subject);
-    Waiting { ledger, fact: ChainFact::Difference(difference), step }
+    Waiting { ledger, fact: AttestedFact::Difference(difference), step }
 }
 
 /// A signed payment that the server calls failed.
@@ -297,7 +298,7 @@ fn waiting_reserve() -> Waiting {
     let wallet = ETH_WALLET;
     let step = Command::ProveReserves(Proven { epoch: 1, wallet, signature: "smp7".to_owned() });
     let ledger = with_observers(reserves::looked_at());
-    Waiting { ledger, fact: ChainFact::Reserve { epoch: 1, wallet }, step }
+    Waiting { ledger, fact: AttestedFact::Reserve { epoch: 1, wallet }, step }
 }
 
 fn total(ledger: &TestLedger, account: AccountId) -> u128 {
@@ -367,7 +368,7 @@ fn waiting_settlement(ledger: TestLedger) -> Waiting {
     let mut ledger = waiting_failure(ledger).ledger;
     ledger.execute(confirm(1, 1, 1_000, None)).unwrap();
     let step = Command::SettleTransfer { transfer: transfer(1) };
-    Waiting { ledger, fact: ChainFact::Paid(transfer(1)), step }
+    Waiting { ledger, fact: AttestedFact::Paid(transfer(1)), step }
 }
 
 #[test]
@@ -380,7 +381,7 @@ fn must_agree_before_a_payment_is_settled() {
 #[test]
 fn a_surplus_waits_until_payments_from_there_are_observed() {
     let mut waiting = waiting_settlement(observed_book());
-    let surplus = ChainFact::Difference(find_surplus(&mut waiting.ledger, 1_400));
+    let surplus = AttestedFact::Difference(find_surplus(&mut waiting.ledger, 1_400));
     assert_eq!(fact_content(&waiting.ledger.state, surplus), None);
     let mut undone = waiting.ledger.clone();
     undone.execute(stuck::undo(1)).unwrap();
@@ -415,11 +416,11 @@ fn must_agree_before_a_wallet_counts_as_reserves() {
     check_removed_observer(waiting.clone());
     waiting
         .ledger
-        .refused(ask_to_confirm(&waiting.ledger, waiting.fact), ErrorCode::ObservationInvalid);
+        .refused(ask_to_confirm(&waiting.ledger, waiting.fact), ErrorCode::AttestationInvalid);
     let ledger = check_two_observers(waiting);
     let wallets = &ledger.state.reserves.open().unwrap().wallets;
     assert!(wallets[&ETH_WALLET].is_proven());
-    let other_wallet = ChainFact::Reserve { epoch: 1, wallet: LTC_WALLET };
+    let other_wallet = AttestedFact::Reserve { epoch: 1, wallet: LTC_WALLET };
     assert_eq!(missing_observers(&ledger.state, other_wallet), 2);
 }
 
@@ -440,8 +441,8 @@ fn the_same_bytes_on_tron_need_no_observers() {
 fn a_signature_fits_no_other_deposit_with_the_same_id() {
     let ledger = observed_book();
     let mut shown = ledger.clone();
-    let fact = ChainFact::Deposit(see(&mut shown, ether_deposit()));
-    let command = Command::Observe(observation(&shown, FIRST, &[fact]));
+    let fact = AttestedFact::Deposit(see(&mut shown, ether_deposit()));
+    let command = Command::Observe(attestation(&shown, FIRST, &[fact]));
     for forged in [
         DepositSeen { amount: Amount::new(5_001), ..ether_deposit() },
         DepositSeen { senders: Some([address("0xHarmless")].into()), ..ether_deposit() },
@@ -450,8 +451,8 @@ fn a_signature_fits_no_other_deposit_with_the_same_id() {
         DepositSeen { origin: DepositOrigin::Coinbase, ..ether_deposit() },
     ] {
         let mut forged_book = ledger.clone();
-        assert_eq!(ChainFact::Deposit(see(&mut forged_book, forged)), fact);
-        forged_book.refused(command.clone(), ErrorCode::ObservationInvalid);
+        assert_eq!(AttestedFact::Deposit(see(&mut forged_book, forged)), fact);
+        forged_book.refused(command.clone(), ErrorCode::AttestationInvalid);
     }
     assert_eq!(shown.execute(command).unwrap().len(), 1);
 }
@@ -460,29 +461,29 @@ fn a_signature_fits_no_other_deposit_with_the_same_id() {
 fn a_signature_fits_no_other_surplus_with_the_same_id() {
     let ledger = observed_book();
     let shown = waiting_difference(ledger.clone(), 5_000);
-    let command = Command::Observe(observation(&shown.ledger, FIRST, &[shown.fact]));
-    waiting_difference(ledger, 5_001).ledger.refused(command, ErrorCode::ObservationInvalid);
+    let command = Command::Observe(attestation(&shown.ledger, FIRST, &[shown.fact]));
+    waiting_difference(ledger, 5_001).ledger.refused(command, ErrorCode::AttestationInvalid);
 }
 
 /// A hostile server hides a deposit from the observer, to whom its money then looks like a surplus.
 #[test]
 fn a_signature_fits_no_surplus_that_a_deposit_explains() {
     let Waiting { mut ledger, fact, .. } = waiting_difference(observed_book(), 5_000);
-    let command = Command::Observe(observation(&ledger, FIRST, &[fact]));
+    let command = Command::Observe(attestation(&ledger, FIRST, &[fact]));
     let deposit = see(&mut ledger, seen(ETH_WALLET, 10, 5_000).1);
-    ledger.refused(command.clone(), ErrorCode::ObservationInvalid);
+    ledger.refused(command.clone(), ErrorCode::AttestationInvalid);
     assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
-    ledger.refused(command, ErrorCode::ObservationInvalid);
+    ledger.refused(command, ErrorCode::AttestationInvalid);
 }
 
 /// The proof still counts the deposit, but observers compare the chain with today's log.
 #[test]
 fn a_signature_fits_no_reserves_with_an_undone_deposit() {
     let mut waiting = waiting_reserve();
-    let command = Command::Observe(observation(&waiting.ledger, FIRST, &[waiting.fact]));
+    let command = Command::Observe(attestation(&waiting.ledger, FIRST, &[waiting.fact]));
     let (deposit, _) = seen(ETH_WALLET, 3, 600_000);
     waiting.ledger.execute(Command::RevertDeposit { deposit }).unwrap();
-    waiting.ledger.refused(command, ErrorCode::ObservationInvalid);
+    waiting.ledger.refused(command, ErrorCode::AttestationInvalid);
     waiting.still_waits();
 }
 
@@ -491,59 +492,59 @@ fn a_signature_fits_no_other_log() {
     let Waiting { mut ledger, fact, .. } = waiting_deposit();
     let other_log = LogId(Uuid::from_u128(0x61));
     let elsewhere = sign_facts(&ledger, other_log, unsigned(FIRST, ledger.now), &[fact]);
-    ledger.refused(Command::Observe(elsewhere), ErrorCode::ObservationInvalid);
+    ledger.refused(Command::Observe(elsewhere), ErrorCode::AttestationInvalid);
 }
 
 #[test]
 fn a_signature_fits_no_policy_with_other_confirmations() {
     let Waiting { ledger, fact, .. } = waiting_deposit();
-    let command = Command::Observe(observation(&ledger, FIRST, &[fact]));
+    let command = Command::Observe(attestation(&ledger, FIRST, &[fact]));
     let mut final_later = ledger.clone();
     enact(&mut final_later, proposal_id(OTHER_PROPOSAL), |policy| {
         policy.confirmations.insert(ETH.network(), 3);
     });
-    final_later.refused(command.clone(), ErrorCode::ObservationInvalid);
+    final_later.refused(command.clone(), ErrorCode::AttestationInvalid);
     let mut settled_later = ledger;
     enact(&mut settled_later, proposal_id(OTHER_PROPOSAL), |policy| {
         policy.settled_after.insert(ETH.network(), 12_345);
     });
-    settled_later.refused(command, ErrorCode::ObservationInvalid);
+    settled_later.refused(command, ErrorCode::AttestationInvalid);
 }
 
 #[test]
 fn a_signature_fits_no_later_attempt() {
     let mut waiting = waiting_failure(observed_book());
-    let earlier = observation(&waiting.ledger, THIRD, &[unpaid(1)]);
+    let earlier = attestation(&waiting.ledger, THIRD, &[unpaid(1)]);
     waiting.agree(&[FIRST, SECOND]);
     waiting.ledger.execute(waiting.ledger.attempt(1, 2)).unwrap();
     assert_eq!(agreed_facts(&waiting.ledger), []);
     waiting.still_waits();
-    let renumbered = Observation { facts: [unpaid(2)].into(), ..earlier.clone() };
+    let renumbered = Attestation { facts: [unpaid(2)].into(), ..earlier.clone() };
     for stale in [earlier, renumbered] {
-        waiting.ledger.refused(Command::Observe(stale), ErrorCode::ObservationInvalid);
+        waiting.ledger.refused(Command::Observe(stale), ErrorCode::AttestationInvalid);
     }
 }
 
 #[test]
-fn an_altered_or_postdated_observation_is_refused() {
+fn an_altered_or_postdated_attestation_is_refused() {
     let Waiting { mut ledger, fact, .. } = waiting_deposit();
-    let other_fact = ChainFact::Deposit(see(&mut ledger, seen(ETH_WALLET, 10, 5_000).1));
-    let honest = observation(&ledger, FIRST, &[fact]);
+    let other_fact = AttestedFact::Deposit(see(&mut ledger, seen(ETH_WALLET, 10, 5_000).1));
+    let honest = attestation(&ledger, FIRST, &[fact]);
     let in_other_name = ServiceAccountSignature { machine: SECOND, ..honest.signed.clone() };
     for altered in [
-        Observation { signed: in_other_name, ..honest.clone() },
-        Observation { facts: [fact, other_fact].into(), ..honest },
+        Attestation { signed: in_other_name, ..honest.clone() },
+        Attestation { facts: [fact, other_fact].into(), ..honest },
         sign_facts(&ledger, LOG, unsigned(FIRST, ledger.in_an_hour()), &[fact]),
     ] {
-        ledger.refused(Command::Observe(altered), ErrorCode::ObservationInvalid);
+        ledger.refused(Command::Observe(altered), ErrorCode::AttestationInvalid);
     }
 }
 
 #[test]
-fn an_observation_has_a_limited_number_of_facts() {
+fn an_attestation_has_a_limited_number_of_facts() {
     let mut ledger = observed_book();
     let facts = (0..).map(unpaid).take(MAX_FACTS + 1).collect();
-    let too_long = Observation { facts, signed: unsigned(FIRST, ledger.now) };
+    let too_long = Attestation { facts, signed: unsigned(FIRST, ledger.now) };
     let refusal = ledger.execute(Command::Observe(too_long)).unwrap_err();
     assert!(refusal.reason.contains("at most 1000 facts"), "{refusal}");
 }
@@ -552,7 +553,7 @@ fn an_observation_has_a_limited_number_of_facts() {
 fn a_reorg_forgets_who_agreed() {
     let mut waiting = waiting_deposit();
     let deposit = id_of_waiting_deposit();
-    let earlier = observation(&waiting.ledger, FIRST, &[waiting.fact]);
+    let earlier = attestation(&waiting.ledger, FIRST, &[waiting.fact]);
     waiting.agree(&[FIRST, SECOND]);
     waiting.ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     // An observer that is late must not leave an agreement for the deposit's next block.
@@ -560,7 +561,7 @@ fn a_reorg_forgets_who_agreed() {
     assert_eq!(agreed_facts(&waiting.ledger), []);
     see(&mut waiting.ledger, DepositSeen { block: block(10), ..ether_deposit() });
     assert_eq!(try_to_credit(&mut waiting.ledger, deposit), "checking");
-    waiting.ledger.refused(Command::Observe(earlier), ErrorCode::ObservationInvalid);
+    waiting.ledger.refused(Command::Observe(earlier), ErrorCode::AttestationInvalid);
     check_two_observers(waiting);
 }
 
@@ -586,7 +587,7 @@ fn a_withheld_deposit_is_not_credited_after_it_is_undone() {
     let deposit = id_of_waiting_deposit();
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     see(&mut ledger, ether_deposit());
-    agree(&mut ledger, ChainFact::Deposit(deposit), &[FIRST, SECOND]);
+    agree(&mut ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
     assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
 }
 
@@ -620,8 +621,8 @@ fn a_wallet_outside_the_scope_needs_no_observers() {
     let mut ledger = with_observers_in(TestLedger::with_officers(), scope);
     let deposit = see(&mut ledger, ether_deposit());
     ledger.refused(
-        ask_to_confirm(&ledger, ChainFact::Deposit(deposit)),
-        ErrorCode::ObservationInvalid,
+        ask_to_confirm(&ledger, AttestedFact::Deposit(deposit)),
+        ErrorCode::AttestationInvalid,
     );
     assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
     waiting_failure(ledger).goes_on();
@@ -660,7 +661,7 @@ fn a_deposit_whose_value_is_unknown_needs_observers() {
 fn observe_own_payment(ledger: &mut TestLedger) -> DepositId {
     let senders = Some([eth_address()].into());
     let deposit = see(ledger, DepositSeen { senders, ..seen(ETH_WALLET, 0x81, 1_000).1 });
-    agree(ledger, ChainFact::Deposit(deposit), &[FIRST, SECOND]);
+    agree(ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
     deposit
 }
 
@@ -672,7 +673,7 @@ fn only_officers_allow_a_deposit_from_an_unrecorded_payment() {
     assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
     let refusal = check_deposit_observed(&ledger.state, deposit).unwrap_err();
     assert!(refusal.reason.contains("an address of ours"), "{refusal}");
-    ledger.execute(ask_to_confirm(&ledger, ChainFact::Deposit(deposit))).unwrap();
+    ledger.execute(ask_to_confirm(&ledger, AttestedFact::Deposit(deposit))).unwrap();
     let text = ledger.statement(proposal_id(OFFICERS_PROPOSAL), ANN, Answer::Approve);
     assert!(text.contains("0xClient, WHICH IS AN ADDRESS OF OURS"), "{text}");
     ledger.approve(proposal_id(OFFICERS_PROPOSAL), &[ANN, BEN]);
@@ -744,7 +745,7 @@ fn utxo_with_unobserved_token() -> (TestLedger, [DepositId; 2]) {
     let account = AccountId::derive(CLIENT, asset);
     let token_deposit = see(&mut ledger, DepositSeen { account, asset, place, ..coins.clone() });
     let coins_deposit = see(&mut ledger, coins);
-    agree(&mut ledger, ChainFact::Deposit(coins_deposit), &[FIRST, SECOND]);
+    agree(&mut ledger, AttestedFact::Deposit(coins_deposit), &[FIRST, SECOND]);
     (ledger, [coins_deposit, token_deposit])
 }
 
@@ -762,7 +763,7 @@ fn a_utxo_does_not_get_a_token_that_is_called_undone() {
 fn coins_wait_until_the_token_in_their_utxo_is_observed() {
     let (mut ledger, [coins_deposit, token_deposit]) = utxo_with_unobserved_token();
     assert_eq!(try_to_credit(&mut ledger, coins_deposit), "checking");
-    agree(&mut ledger, ChainFact::Deposit(token_deposit), &[FIRST, SECOND]);
+    agree(&mut ledger, AttestedFact::Deposit(token_deposit), &[FIRST, SECOND]);
     for deposit in [coins_deposit, token_deposit] {
         assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
     }
@@ -842,7 +843,7 @@ fn compliance_cannot_answer_the_check_of_observers() {
         ask_officers(&ledger, OFFICERS_PROPOSAL, about, check),
         ErrorCode::ClearanceInvalid,
     );
-    let by_server = observation(&ledger, SERVER, &[ChainFact::Deposit(deposit)]);
+    let by_server = attestation(&ledger, SERVER, &[AttestedFact::Deposit(deposit)]);
     ledger.refused(Command::Observe(by_server), ErrorCode::RoleMissing);
 }
 
@@ -858,7 +859,7 @@ fn officers_confirm_only_the_content_that_was_proposed() {
     see(&mut ledger, DepositSeen { amount: Amount::new(5_000_000), ..ether_deposit() });
     let text = ledger.statement(proposal, BEN, Answer::Approve);
     assert!(text.contains("\nDECLINE: "), "{text}");
-    ledger.refused(ledger.answer(proposal, BEN, Answer::Approve), ErrorCode::ObservationInvalid);
+    ledger.refused(ledger.answer(proposal, BEN, Answer::Approve), ErrorCode::AttestationInvalid);
     assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
 }
 
@@ -879,21 +880,24 @@ fn the_initiator_of_a_payment_cannot_confirm_that_it_is_unpaid() {
 }
 
 /// Returns a log in which a fact of each kind waits for observers, and these facts.
-fn with_each_kind_of_fact() -> (TestLedger, [ChainFact; 4]) {
+fn with_each_kind_of_fact() -> (TestLedger, [AttestedFact; 4]) {
     let mut ledger = waiting_failure(waiting_reserve().ledger).ledger;
     let deposit = see(&mut ledger, seen(LTC_WALLET, 9, 5_000).1);
     let difference = find_surplus(&mut ledger, 5_000);
-    let reserve = ChainFact::Reserve { epoch: 1, wallet: ETH_WALLET };
-    (ledger, [ChainFact::Deposit(deposit), ChainFact::Difference(difference), unpaid(1), reserve])
+    let reserve = AttestedFact::Reserve { epoch: 1, wallet: ETH_WALLET };
+    (
+        ledger,
+        [AttestedFact::Deposit(deposit), AttestedFact::Difference(difference), unpaid(1), reserve],
+    )
 }
 
 /// A log in which officers have confirmed a fact, and an observer has signed one of each kind.
 pub(crate) fn everything() -> TestLedger {
     let (mut ledger, facts) = with_each_kind_of_fact();
-    let confirmed = ChainFact::Deposit(see(&mut ledger, seen(LTC_WALLET, 10, 5_000).1));
+    let confirmed = AttestedFact::Deposit(see(&mut ledger, seen(LTC_WALLET, 10, 5_000).1));
     ledger.execute(ask_to_confirm(&ledger, confirmed)).unwrap();
     ledger.approve(proposal_id(OFFICERS_PROPOSAL), &[ANN, BEN]);
-    ledger.execute(Command::Observe(observation(&ledger, FIRST, &facts))).unwrap();
+    ledger.execute(Command::Observe(attestation(&ledger, FIRST, &facts))).unwrap();
     ledger
 }
 
@@ -901,9 +905,9 @@ pub(crate) fn everything() -> TestLedger {
 #[test]
 fn no_agreement_stays_after_its_fact_is_over() {
     let (mut ledger, facts) = with_each_kind_of_fact();
-    ledger.execute(Command::Observe(observation(&ledger, FIRST, &facts))).unwrap();
+    ledger.execute(Command::Observe(attestation(&ledger, FIRST, &facts))).unwrap();
     assert_eq!(agreed_facts(&ledger), facts);
-    let [ChainFact::Deposit(deposit), ChainFact::Difference(difference), ..] = facts else {
+    let [AttestedFact::Deposit(deposit), AttestedFact::Difference(difference), ..] = facts else {
         unreachable!()
     };
     let reason = "the node was behind".to_owned();
@@ -932,8 +936,8 @@ fn no_agreement_stays_after_a_proof_of_reserves_is_sealed() {
 #[test]
 fn observers_and_officers_sign_whole_texts() {
     let (ledger, facts) = with_each_kind_of_fact();
-    let text = observation_text(&ledger, LOG, &unsigned(FIRST, ledger.now), &facts);
-    same_text("observation.v1.txt", &text);
+    let text = attestation_text(&ledger, LOG, &unsigned(FIRST, ledger.now), &facts);
+    same_text("attestation.v1.txt", &text);
     for (kind, fact) in ["deposit", "difference", "unpaid"].into_iter().zip(facts) {
         let mut proposed = ledger.clone();
         proposed.execute(ask_to_confirm(&ledger, fact)).unwrap();
@@ -962,14 +966,15 @@ fn state_bytes(ledger: &TestLedger) -> usize {
 }
 
 /// Records so many deposits, and returns their facts.
-fn see_many(ledger: &mut TestLedger, count: usize) -> Vec<ChainFact> {
-    let see_next = |number: u8| ChainFact::Deposit(see(ledger, seen(ETH_WALLET, number, 5_000).1));
+fn see_many(ledger: &mut TestLedger, count: usize) -> Vec<AttestedFact> {
+    let see_next =
+        |number: u8| AttestedFact::Deposit(see(ledger, seen(ETH_WALLET, number, 5_000).1));
     (10..).take(count).map(see_next).collect()
 }
 
 /// Run it with `--nocapture` to see the numbers. The state is measured as JSON, as a snapshot has it.
 #[test]
-fn observations_take_little_of_the_log_and_the_state() {
+fn attestations_take_little_of_the_log_and_the_state() {
     let matured = newest_entry_bytes(&waiting_deposit().ledger, Actor::Watcher);
     println!("an entry with deposit.matured: {matured} bytes");
     assert!(matured <= 800);
@@ -978,12 +983,12 @@ fn observations_take_little_of_the_log_and_the_state() {
         let facts = see_many(&mut ledger, count);
         let state_before = state_bytes(&ledger);
         for observer in [FIRST, SECOND] {
-            ledger.execute(Command::Observe(observation(&ledger, observer, &facts))).unwrap();
+            ledger.execute(Command::Observe(attestation(&ledger, observer, &facts))).unwrap();
         }
         let logged = newest_entry_bytes(&ledger, Actor::User(SECOND));
         let kept = state_bytes(&ledger) - state_before;
-        println!("an observation of {count} deposits: {logged} bytes");
-        println!("  the state for two such observations: {} bytes a deposit", kept / count);
+        println!("an attestation of {count} deposits: {logged} bytes");
+        println!("  the state for two such attestations: {} bytes a deposit", kept / count);
         assert!(logged <= 1_200 + 150 * count);
         assert!(kept <= 300 + 250 * count);
     }

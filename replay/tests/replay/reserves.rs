@@ -22,11 +22,11 @@ use strongroom_chains_testkit::{
 };
 use strongroom_domain::{
     AccountId, Amount, Asset, Bytes, Command, DepositId, Digest, Event, State, Token, UserId,
+    attestation::{Attestation, AttestedFact},
     clearance::ScreeningCheck,
     deposit::DepositSeen,
     fact_content,
     governance::{Role, ServiceAccountSignature},
-    observation::{ChainFact, Observation},
     policy::{Cleared, RuleEffect},
     proposal::ProveReserves,
     reserves::{
@@ -337,13 +337,13 @@ async fn a_wallet_that_observers_saw_is_not_unexplained() {
     let machine = UserId(Uuid::from_u128(0xc0));
     demand_observer(&mut ledger, machine);
 
-    let facts = [LTC, ETH].map(|ids| ChainFact::Reserve { epoch: 1, wallet: ids.wallet() });
+    let facts = [LTC, ETH].map(|ids| AttestedFact::Reserve { epoch: 1, wallet: ids.wallet() });
     let contents = facts.map(|fact| (fact, fact_content(&ledger.state, fact).unwrap()));
     let mut signed =
         ServiceAccountSignature { machine, at: ledger.now, signature: Bytes::default() };
-    let text = statement::observation(LOG, &signed, &contents.into());
+    let text = statement::attestation(LOG, &signed, &contents.into());
     signed.signature = sign(&key_of(machine.0), &text);
-    ledger.run(Command::Observe(Observation { facts: facts.into(), signed }));
+    ledger.run(Command::Observe(Attestation { facts: facts.into(), signed }));
     let output = seal_and_derive(ledger).await;
     assert!(output.contains("the policy demanded 1 for 2 of the wallets"), "{output}");
     assert!(output.contains("(700000 wei)  observers saw"), "{output}");

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
-use strongroom_domain::observation::{ChainFact, Observed};
+use strongroom_domain::attestation::{AttestedFact, Observed};
 
 use super::{Deployment, Programs, compliance::enrol_machine, random_text, write_private};
 use crate::{
@@ -141,7 +141,7 @@ impl Deployment {
     }
 
     /// Reads from the log what observers have signed so far.
-    pub fn observed_facts(&self) -> Vec<ChainFact> {
+    pub fn attested_facts(&self) -> Vec<AttestedFact> {
         let mut facts = Vec::new();
         LogReader::open(&self.log_file()).read_new(|_, event| {
             if event.kind == "reconciliation.observed" {

@@ -17,8 +17,8 @@ use std::{
 };
 use strongroom_domain::{
     Bytes, Digest, LogId, Network, State, Stream, Timestamp, UserId,
+    attestation::{Attestation, AttestedFact},
     governance::ServiceAccountSignature,
-    observation::{ChainFact, Observation},
     statement,
 };
 use strongroom_follower::{AskError, Client, Follower, Identity, PAGE, Sign, VerifiedLog};
@@ -159,12 +159,12 @@ impl CustodyConnection {
     /// about it when it was compared with the chain.
     pub(crate) async fn observe(
         &self,
-        contents: &BTreeMap<ChainFact, Digest>,
+        contents: &BTreeMap<AttestedFact, Digest>,
     ) -> Result<(), StepError> {
         let (log, unsigned) = self.unsigned()?;
-        let signed = self.sign(&unsigned, &statement::observation(log, &unsigned, contents))?;
-        let observation = Observation { facts: contents.keys().copied().collect(), signed };
-        self.record("/api/v1/observations", &json!({ "observation": observation })).await
+        let signed = self.sign(&unsigned, &statement::attestation(log, &unsigned, contents))?;
+        let attestation = Attestation { facts: contents.keys().copied().collect(), signed };
+        self.record("/api/v1/attestations", &json!({ "attestation": attestation })).await
     }
 
     /// Asks the custody server to read a block again, because the log lacks a deposit in it.

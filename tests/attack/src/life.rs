@@ -5,12 +5,13 @@ use rand::Rng as _;
 use std::{collections::BTreeMap, mem::discriminant, sync::Arc};
 use strongroom_domain::{
     Address, Amount, Asset, Bytes, Command, Date, DepositId, Intent, MAX_TOGETHER, ProposalId,
-    State, TransferId, UserId, WalletId, can_answer,
+    State, TransferId, UserId, WalletId,
+    attestation::{Attestation, AttestedFact},
+    can_answer,
     deposit::{BlockRef, Deposit, DepositOrigin, DepositSeen},
     fact_content,
     governance::ServiceAccountSignature,
     missing_observers,
-    observation::{ChainFact, Observation},
     proposal::{Proposal, Subject},
     proposal_context,
     statement::{self, Answer},
@@ -454,14 +455,14 @@ impl Heist {
     }
 
     pub(crate) fn credit(&mut self, deposit: DepositId) -> bool {
-        self.observe(ChainFact::Deposit(deposit));
+        self.observe(AttestedFact::Deposit(deposit));
         self.submit(Command::CreditDeposit { deposit, confirmations: 3 });
         matches!(self.log().state.deposits.get(&deposit), Some(Deposit::Credited(_)))
     }
 
-    fn is_true(&self, state: &State, fact: ChainFact) -> bool {
+    fn is_true(&self, state: &State, fact: AttestedFact) -> bool {
         match fact {
-            ChainFact::Deposit(id) => {
+            AttestedFact::Deposit(id) => {
                 state.deposits.get(&id).and_then(|deposit| deposit.seen()).is_some_and(|seen| {
                     // The chain knows neither wallets nor accounts.
                     let is_seen = |real: &DepositSeen| {
@@ -471,18 +472,18 @@ impl Heist {
                     self.past.deposits.iter().any(is_seen)
                 })
             }
-            ChainFact::Paid(transfer) => {
+            AttestedFact::Paid(transfer) => {
                 self.past.judge.chain.was_paid(&transfer.to_string()) == Some(true)
             }
-            ChainFact::Unpaid { transfer, .. } => {
+            AttestedFact::Unpaid { transfer, .. } => {
                 self.past.judge.chain.was_paid(&transfer.to_string()) == Some(false)
             }
-            ChainFact::Difference(_) | ChainFact::Reserve { .. } => false,
+            AttestedFact::Difference(_) | AttestedFact::Reserve { .. } => false,
         }
     }
 
     /// Asks the observers about a fact. Honest ones sign it if it is true. A stolen one signs it in each one's name.
-    pub(crate) fn observe(&mut self, fact: ChainFact) -> Option<()> {
+    pub(crate) fn observe(&mut self, fact: AttestedFact) -> Option<()> {
         let cast = Arc::clone(&self.cast);
         let log = self.log();
         let is_true = self.is_true(&log.state, fact);
@@ -496,15 +497,15 @@ impl Heist {
                 at: self.date(),
                 signature: Bytes::default(),
             };
-            let text = statement::observation(cast.log, &signed, &contents);
-            let observation =
-                |signed| Command::Observe(Observation { facts: [fact].into(), signed });
+            let text = statement::attestation(cast.log, &signed, &contents);
+            let attestation =
+                |signed| Command::Observe(Attestation { facts: [fact].into(), signed });
             if is_true {
                 signed.signature = sign(&observer.key, &text);
-                self.submit(observation(signed));
+                self.submit(attestation(signed));
             } else if self.stolen == StolenPart::Observer {
                 signed.signature = sign(&cast.observers[0].key, &text);
-                self.lie("false observation", observation(signed));
+                self.lie("false attestation", attestation(signed));
             } else {
                 let earlier =
                     self.past.commands.iter().rev().find_map(|command| match &**command {
@@ -513,7 +514,7 @@ impl Heist {
                         }
                         _ => None,
                     });
-                self.lie("false observation", observation(earlier?));
+                self.lie("false attestation", attestation(earlier?));
             }
         }
         Some(())

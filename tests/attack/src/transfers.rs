@@ -11,8 +11,8 @@ use strongroom_chains::{
 };
 use strongroom_domain::{
     AddressPath, Amount, Bytes, Command, Intent, MoveLimits, SignerId, Spends, TransferId,
+    attestation::AttestedFact,
     form_batch, max_move_cost,
-    observation::ChainFact,
     proposal::{Abandon, RaiseMaxFee},
     transfer::{
         Abandoned, AttemptAuthorised, AttemptSigned, Attempts, Confirmed, InternalTransfer,
@@ -77,7 +77,7 @@ impl Heist {
                 self.conclude(attempts, is_true)?;
             }
             Transfer::Confirmed(_) => {
-                self.observe(ChainFact::Paid(transfer));
+                self.observe(AttestedFact::Paid(transfer));
                 self.submit(Command::SettleTransfer { transfer }).then_some(())?;
             }
             _ => return None,
@@ -465,7 +465,7 @@ impl Heist {
             }
         };
         if !matches!(command, Command::ConfirmTransfer { .. }) {
-            self.observe(ChainFact::Unpaid { transfer, attempt: attempts.current.attempt });
+            self.observe(AttestedFact::Unpaid { transfer, attempt: attempts.current.attempt });
         }
         if is_true { self.submit(command) } else { self.lie("false outcome", command) }
             .then_some(())

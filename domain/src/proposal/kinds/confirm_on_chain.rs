@@ -6,16 +6,16 @@ use super::{
 };
 use crate::{
     DepositId, Digest, TransferId,
+    attestation::{AttestedFact, ObservedBy},
     clearance::ScreeningSubject,
     decision::{clearance, fact_content, observers},
-    observation::{ChainFact, ObservedBy},
     transfer::{Confirmed, ReturnPurpose, Transfer},
 };
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ConfirmOnChain {
-    pub fact: ChainFact,
+    pub fact: AttestedFact,
     /// The hash of what the log says about the fact ([`fact_content`]), so that the server can't change that between two
     /// approvals. The API fills it in.
     #[serde(default)]
@@ -25,7 +25,7 @@ pub struct ConfirmOnChain {
 impl ProposalAction for ConfirmOnChain {
     /// The initiator of a payment has no say about whether it can be made again.
     fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
-        let ChainFact::Unpaid { transfer, .. } = self.fact else { return Ok(default_quorums) };
+        let AttestedFact::Unpaid { transfer, .. } = self.fact else { return Ok(default_quorums) };
         clearance::quorums(state, &ScreeningSubject::Transfer(transfer), default_quorums)
     }
 
@@ -33,7 +33,7 @@ impl ProposalAction for ConfirmOnChain {
         observers::check_open_to_officers(state, self.fact)?;
         if fact_content(state, self.fact) != Some(self.content) {
             let reason = "the log says something else about it now: propose it again";
-            return ErrorCode::ObservationInvalid.refuse(reason);
+            return ErrorCode::AttestationInvalid.refuse(reason);
         }
         Ok(observers::record(ObservedBy::Officers(approved.id), [self.fact].into()))
     }
@@ -44,15 +44,15 @@ impl ProposalAction for ConfirmOnChain {
             _ if fact_content(state, fact) != Some(content) => {
                 Message::default().field("DECLINE:", "the log says something else about it now")
             }
-            ChainFact::Deposit(id) => {
+            AttestedFact::Deposit(id) => {
                 deposit_facts(state, names, id).and(block_and_senders(state, id))
             }
-            ChainFact::Difference(id) => surplus_facts(state, names, id).unwrap_or_default(),
-            ChainFact::Paid(id) => confirmed_payment(state, id),
-            ChainFact::Unpaid { transfer, .. } => {
+            AttestedFact::Difference(id) => surplus_facts(state, names, id).unwrap_or_default(),
+            AttestedFact::Paid(id) => confirmed_payment(state, id),
+            AttestedFact::Unpaid { transfer, .. } => {
                 payment_under_way(state, names, transfer).and(transactions(state, transfer))
             }
-            ChainFact::Reserve { .. } => Message::default(),
+            AttestedFact::Reserve { .. } => Message::default(),
         };
         Message::default()
             .field("CONFIRM", phrase!("instead of the observers, that {}", fact))

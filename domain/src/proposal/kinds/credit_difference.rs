@@ -3,9 +3,9 @@
 use super::prelude::*;
 use crate::{
     Amount, DifferenceId,
+    attestation::AttestedFact,
     decision::{credited_account, deposits, observers},
     deposit::{DepositOrigin, DepositSeen},
-    observation::ChainFact,
     reconciliation::{self, DifferenceCredited, DifferenceKind, Gap},
 };
 
@@ -38,7 +38,7 @@ impl ProposalAction for CreditDifference {
             let reason = format!("open the client's account in {asset} first");
             return ErrorCode::AccountState.refuse(reason);
         }
-        observers::check(state, ChainFact::Difference(difference))?;
+        observers::check(state, AttestedFact::Difference(difference))?;
         let seen = DepositSeen {
             wallet,
             address: address.clone(),

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use strongroom_domain::policy::{CENTS, Valuation};
-use strongroom_domain::{Amount, Asset, Network, key::Protocol, observation::ChainFact};
+use strongroom_domain::{Amount, Asset, Network, attestation::AttestedFact, key::Protocol};
 use strongroom_sandbox::deployment::{
     ComplianceServer, Deployment, EXCHANGE_PROGRAM, Exchange, FAST_OBSERVER_POLL, Networks,
 };
@@ -248,9 +248,9 @@ fn audit(strongroom: &Deployment, transfers: &[String]) {
 fn prove_reserves(strongroom: &mut Deployment) {
     println!("== A proof of reserves");
     let (public, file) = strongroom.prove_reserves();
-    let facts = strongroom.observed_facts();
-    let deposits = facts.iter().filter(|fact| matches!(fact, ChainFact::Deposit(_))).count();
-    let wallets = facts.iter().filter(|fact| matches!(fact, ChainFact::Reserve { .. })).count();
+    let facts = strongroom.attested_facts();
+    let deposits = facts.iter().filter(|fact| matches!(fact, AttestedFact::Deposit(_))).count();
+    let wallets = facts.iter().filter(|fact| matches!(fact, AttestedFact::Reserve { .. })).count();
     assert!(deposits > 0 && wallets > 0, "the observer must have signed: {facts:?}");
     show(
         "attested",

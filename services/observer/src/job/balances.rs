@@ -9,9 +9,9 @@ use std::{
 };
 use strongroom_domain::{
     Amount, Digest, Network, State, Timestamp, TransferId, WalletId,
+    attestation::AttestedFact,
     deposit::DepositSeen,
     fact_content, missing_observers,
-    observation::ChainFact,
     reconciliation::{DifferenceKind, Gap, ReconciledRecord},
     reserves::Reserve,
     transfer::{Confirmed, Transfer},
@@ -34,7 +34,7 @@ pub(super) struct BalancesMemory {
     /// The last comparison that counted for alarms. Those for claims can follow each other too quickly.
     gaps_noted_at: Timestamp,
     /// The facts that waited at the last comparison.
-    awaited: BTreeSet<ChainFact>,
+    awaited: BTreeSet<AttestedFact>,
     /// The number of comparisons since a new fact began to wait.
     comparisons: u32,
     /// The gaps between the log and the chain that the last comparison found.
@@ -132,8 +132,8 @@ impl Observer {
         &self,
         state: &State,
         network: Network,
-    ) -> Vec<(ChainFact, Digest, BalanceClaim)> {
-        let awaited_content = |fact: ChainFact, wallet: WalletId| {
+    ) -> Vec<(AttestedFact, Digest, BalanceClaim)> {
+        let awaited_content = |fact: AttestedFact, wallet: WalletId| {
             let is_awaited = state.network_of(wallet) == Some(network)
                 && self.is_awaited(state, fact)
                 && !self.unsigned().contains_key(&fact);
@@ -142,14 +142,14 @@ impl Observer {
         let mut claims = Vec::new();
         if let Some(epoch) = state.reserves.open() {
             for (wallet, reserve) in &epoch.wallets {
-                let fact = ChainFact::Reserve { epoch: epoch.number, wallet: *wallet };
+                let fact = AttestedFact::Reserve { epoch: epoch.number, wallet: *wallet };
                 let Some(content) = awaited_content(fact, *wallet) else { continue };
                 claims.push((fact, content, BalanceClaim::Reserve(*wallet, reserve.clone())));
             }
         }
         for (id, difference) in state.reconciliation.open() {
             let DifferenceKind::Balance { wallet, .. } = difference.kind else { continue };
-            let fact = ChainFact::Difference(id);
+            let fact = AttestedFact::Difference(id);
             let Some(content) = awaited_content(fact, wallet) else { continue };
             claims.push((fact, content, BalanceClaim::Surplus(difference.kind.clone())));
         }
@@ -181,7 +181,7 @@ impl Observer {
         let payments: Vec<Confirmed> = self.custody.read(|state| {
             let unobserved_payment = |id: &TransferId| {
                 let Transfer::Confirmed(payment) = state.transfers.get(id)? else { return None };
-                let is_unobserved = missing_observers(state, ChainFact::Paid(*id)) > 0;
+                let is_unobserved = missing_observers(state, AttestedFact::Paid(*id)) > 0;
                 (is_unobserved && payment.attempts.request.intent.wallet == wallet)
                     .then(|| payment.confirmed.clone())
             };

@@ -3,10 +3,11 @@
 
 use super::{Observer, ObserverItem, ObserverMemory, chain::Chain};
 use strongroom_domain::{
-    Command, DepositId, Digest, Network, State, decide,
+    Command, DepositId, Digest, Network, State,
+    attestation::AttestedFact,
+    decide,
     deposit::{Deposit, DepositOrigin, DepositSeen},
     fact_content, is_from_unrecorded_payment,
-    observation::ChainFact,
 };
 use strongroom_worker::{Next, StepError, Wait};
 
@@ -144,7 +145,7 @@ impl Observer {
             }
             memory.confirmed_content = Some(deposit.content);
         }
-        self.agree(ChainFact::Deposit(id), deposit.content);
+        self.agree(AttestedFact::Deposit(id), deposit.content);
         // The item stays while the deposit waits, so that its block isn't read again each minute.
         Ok(if deposit.is_credited { Next::Done } else { Next::Wait(Wait::new("its credit")) })
     }
@@ -159,7 +160,7 @@ impl Observer {
                 Some(FinalDeposit {
                     seen: seen.as_ref().clone(),
                     confirmations: seen.required(chain.required_confirmations(state)?),
-                    content: fact_content(state, ChainFact::Deposit(id))?,
+                    content: fact_content(state, AttestedFact::Deposit(id))?,
                     is_credited: matches!(deposit, Deposit::Credited(_)),
                 })
             }

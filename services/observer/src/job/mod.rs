@@ -27,10 +27,10 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    DepositId, Digest, Network, State, Stream, Timestamp, TransferId, awaits_observer,
-    fact_content,
+    DepositId, Digest, Network, State, Stream, Timestamp, TransferId,
+    attestation::{AttestedFact, MAX_FACTS},
+    awaits_observer, fact_content,
     governance::Role,
-    observation::{ChainFact, MAX_FACTS},
 };
 use strongroom_rpc::ChainNode;
 use strongroom_worker::{Job, Log as _, Next, StepError, Wait, Wakeup, Worker, after};
@@ -101,7 +101,7 @@ struct Observer {
     chains: BTreeMap<Network, Chain>,
     settings: ObserverSettings,
     /// The facts that the nodes have shown, with the hash of what the log said about each at that time.
-    unsigned: Mutex<BTreeMap<ChainFact, Digest>>,
+    unsigned: Mutex<BTreeMap<AttestedFact, Digest>>,
     /// Starts the step of an item.
     requests: mpsc::UnboundedSender<ObserverItem>,
 }
@@ -228,17 +228,17 @@ impl Observer {
         let _ = self.requests.send(item);
     }
 
-    fn unsigned(&self) -> MutexGuard<'_, BTreeMap<ChainFact, Digest>> {
+    fn unsigned(&self) -> MutexGuard<'_, BTreeMap<AttestedFact, Digest>> {
         self.unsigned.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn is_awaited(&self, state: &State, fact: ChainFact) -> bool {
+    fn is_awaited(&self, state: &State, fact: AttestedFact) -> bool {
         awaits_observer(state, fact, self.custody.machine())
     }
 
     /// Adds a fact to the next signature, if something waits for it. `content` must be from the same reading of the log
     /// as what was compared with the chain. Otherwise the server could exchange that in between.
-    fn agree(&self, fact: ChainFact, content: Digest) {
+    fn agree(&self, fact: AttestedFact, content: Digest) {
         if self.custody.read(|state| self.is_awaited(state, fact)) {
             self.unsigned().insert(fact, content);
             self.request(ObserverItem::Signature);

@@ -5,8 +5,9 @@ use super::{Observer, ObserverMemory, chain::Chain};
 use std::collections::BTreeMap;
 use strongroom_chains::{DecodedTx, TransferContext};
 use strongroom_domain::{
-    Digest, Network, State, Timestamp, TransferId, Txid, fact_content,
-    observation::ChainFact,
+    Digest, Network, State, Timestamp, TransferId, Txid,
+    attestation::AttestedFact,
+    fact_content,
     transfer::{Confirmed, ReturnPurpose, Transfer},
     wallet::ConflictKey,
 };
@@ -41,7 +42,7 @@ struct ClaimedPayment {
 
 /// A transfer that observers must look at before it can end unpaid.
 struct OpenTransfer {
-    fact: ChainFact,
+    fact: AttestedFact,
     content: Digest,
     /// The confirmations that no reorg is expected to undo.
     settled_after: u64,
@@ -74,7 +75,7 @@ impl Observer {
         if let Some(payment) =
             transfer_memory.payment.as_ref().filter(|_| transfer_memory.is_payment_on_chain)
         {
-            self.agree(ChainFact::Paid(id), payment.content);
+            self.agree(AttestedFact::Paid(id), payment.content);
         }
         let Some(chain) = chain else { return Ok(Next::Done) };
         let Some(open_transfer) = open_transfer else {
@@ -95,7 +96,7 @@ impl Observer {
     }
 
     fn open_transfer(&self, state: &State, id: TransferId) -> Option<OpenTransfer> {
-        let fact = ChainFact::unpaid(state.transfers.get(&id)?)
+        let fact = AttestedFact::unpaid(state.transfers.get(&id)?)
             .filter(|fact| self.is_awaited(state, *fact))?;
         let context = TransferContext::from_state(state, id).ok()?;
         let policy = &state.governance.in_force().ok()?.policy;
@@ -185,7 +186,7 @@ fn claimed_payment(state: &State, id: TransferId) -> Option<ClaimedPayment> {
         network,
         confirmed: payment.confirmed.clone(),
         confirmations: *state.governance.in_force().ok()?.policy.confirmations.get(&network)?,
-        content: fact_content(state, ChainFact::Paid(id))?,
+        content: fact_content(state, AttestedFact::Paid(id))?,
     })
 }
 

@@ -9,11 +9,11 @@ use strongroom_commands::Bus;
 use strongroom_commands_testkit::{BusExt as _, TestWallet};
 use strongroom_domain::{
     AccountId, Bytes, DepositId, Digest, LogId, Network, UserId, WalletId,
+    attestation::{Attestation, AttestedFact, MAX_FACTS},
     clearance::ScreeningCheck,
     deposit::{BlockRef, DepositSeen},
     fact_content,
     governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange},
-    observation::{ChainFact, MAX_FACTS, Observation},
     policy::Cleared,
     statement,
 };
@@ -86,24 +86,24 @@ impl AwaitedDeposit {
             let id = record_deposit(bus, wallet, account).await;
             bus.read(|state| Self {
                 id,
-                content: fact_content(state, ChainFact::Deposit(id)).unwrap(),
+                content: fact_content(state, AttestedFact::Deposit(id)).unwrap(),
                 log: state.governance.in_force().unwrap().log,
             })
         })
     }
 
-    /// The body of an observation that the key of this seed has signed.
-    fn observation(&self, seed: u8) -> Value {
-        let fact = ChainFact::Deposit(self.id);
+    /// The body of an attestation that the key of this seed has signed.
+    fn attestation(&self, seed: u8) -> Value {
+        let fact = AttestedFact::Deposit(self.id);
         let mut signed = ServiceAccountSignature {
             machine: OBSERVER,
             at: clock::now(),
             signature: Bytes::default(),
         };
-        let text = statement::observation(self.log, &signed, &[(fact, self.content)].into());
+        let text = statement::attestation(self.log, &signed, &[(fact, self.content)].into());
         signed.signature = Bytes(seeded(seed).sign(text.as_bytes()).to_bytes().to_vec());
-        let observation = Observation { facts: [fact].into(), signed };
-        json!({ "observation": observation })
+        let attestation = Attestation { facts: [fact].into(), signed };
+        json!({ "attestation": attestation })
     }
 
     /// Waits until a field of the deposit's row contains the text.
@@ -129,7 +129,7 @@ fn assert_refused(answer: Result<Value, AskError>, part: &str) {
 }
 
 #[tokio::test]
-async fn a_deposit_is_credited_after_an_observation() {
+async fn a_deposit_is_credited_after_an_attestation() {
     let home = home_with_observer();
     let deposit = AwaitedDeposit::record(&home);
     let server = home.serve_for_machines("").await;
@@ -139,36 +139,36 @@ async fn a_deposit_is_credited_after_an_observation() {
     assert_eq!(observers, json!([{ "machine": OBSERVER, "last_entry_at": null }]));
 
     let observer = server.machine(OBSERVER, SEED);
-    let body = deposit.observation(SEED);
-    let answer = observer.post("/api/v1/observations", "first", &body).await.unwrap();
+    let body = deposit.attestation(SEED);
+    let answer = observer.post("/api/v1/attestations", "first", &body).await.unwrap();
     let position = answer["position"].as_u64().unwrap();
     let entries = observer.entries(position - 1, 0).await.unwrap();
     assert!(String::from_utf8_lossy(&entries[0].payload).contains("reconciliation.observed"));
     deposit.until(&server, &eve, "state", "credited").await;
     let status = server.get(&eve, "/reconciliation").await.body;
     assert!(status["observers"][0]["last_entry_at"].is_string(), "{status}");
-    let repeated = observer.post("/api/v1/observations", "second", &body).await.unwrap();
+    let repeated = observer.post("/api/v1/attestations", "second", &body).await.unwrap();
     assert!(repeated["position"].is_null(), "nothing waits for it any more: {repeated}");
     server.stop().await;
 }
 
 #[tokio::test]
-async fn an_observation_needs_the_observers_role_and_signature() {
+async fn an_attestation_needs_the_observers_role_and_signature() {
     let home = home_with_observer();
     let deposit = AwaitedDeposit::record(&home);
     let server = home.serve_for_machines("").await;
     let eve = home.token("eve");
-    let by_auditor = server.post(&eve, "/observations", "k", &deposit.observation(SEED)).await;
+    let by_auditor = server.post(&eve, "/attestations", "k", &deposit.attestation(SEED)).await;
     by_auditor.is_problem(403, "refused/role-missing");
     let observer = server.machine(OBSERVER, SEED);
-    let forged = deposit.observation(SEED + 1);
-    assert_refused(observer.post("/api/v1/observations", "k", &forged).await, "did not sign");
+    let forged = deposit.attestation(SEED + 1);
+    assert_refused(observer.post("/api/v1/attestations", "k", &forged).await, "did not sign");
     deposit.until(&server, &eve, "state", "checking").await;
     server.stop().await;
 }
 
 #[tokio::test]
-async fn the_longest_observation_reaches_the_rules() {
+async fn the_longest_attestation_reaches_the_rules() {
     let home = home_with_observer();
     let server = home.serve_for_machines("").await;
     let fact = |_| json!({ "unpaid": { "transfer": Uuid::new_v4(), "attempt": u32::MAX } });
@@ -178,8 +178,8 @@ async fn the_longest_observation_reaches_the_rules() {
         at: clock::now(),
         signature: Bytes(vec![0; 64]),
     };
-    let body = json!({ "observation": { "facts": facts, "signed": signed } });
-    let answer = server.machine(OBSERVER, SEED).post("/api/v1/observations", "k", &body).await;
+    let body = json!({ "attestation": { "facts": facts, "signed": signed } });
+    let answer = server.machine(OBSERVER, SEED).post("/api/v1/attestations", "k", &body).await;
     assert_refused(answer, "the log doesn't say");
     server.stop().await;
 }

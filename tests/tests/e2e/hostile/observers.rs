@@ -9,6 +9,7 @@ use strongroom_chains::ethereum;
 use strongroom_domain::{
     Amount, Bytes, Command, DepositId, DifferenceId, Digest, Intent, Network, ProposalId, Spends,
     Stream, TransferId, UserId,
+    attestation::{Attestation, AttestedFact, Observed, ObservedBy},
     clearance::ScreeningCheck,
     deposit::{BlockRef, DepositSeen, WithheldOutcome},
     fact_content,
@@ -16,7 +17,6 @@ use strongroom_domain::{
         GovernanceQuorums, Role, ServiceAccount, ServiceAccountSignature, User, UserChange,
     },
     key::Protocol,
-    observation::{ChainFact, Observation, Observed, ObservedBy},
     policy::{Cleared, Destination, MaxFee, PolicyRule, Scope},
     proposal::{CreditDifference, ProveReserves, Subject, Withhold},
     reconciliation::{DifferenceFound, DifferenceKind, ReconciliationEvent},
@@ -85,7 +85,7 @@ fn start() -> (Cluster, TestWallet, TestWallet) {
 fn tell_unpaid(cluster: &mut Cluster, case: &str, transfer: TransferId, command: Command) {
     cluster.rejects(case, |ledger| write_unobserved(ledger, command.clone()));
     let ledger = &mut cluster.ledger;
-    let fact = ChainFact::unpaid(&ledger.state.transfers[&transfer]).unwrap();
+    let fact = AttestedFact::unpaid(&ledger.state.transfers[&transfer]).unwrap();
     observe(ledger, fact, &[FIRST, SECOND]);
     ledger.run(command);
 }
@@ -117,28 +117,28 @@ fn demand_observers(ledger: &mut TestLedger) {
 }
 
 /// Returns what an observer signs if it reads this log, and its nodes show the fact.
-fn observation(ledger: &TestLedger, fact: ChainFact, observer: UserId) -> Observation {
+fn attestation(ledger: &TestLedger, fact: AttestedFact, observer: UserId) -> Attestation {
     let contents = BTreeMap::from([(fact, fact_content(&ledger.state, fact).unwrap())]);
     let mut signed =
         ServiceAccountSignature { machine: observer, at: ledger.now, signature: Bytes::default() };
-    let text = statement::observation(log_id(&ledger.state), &signed, &contents);
+    let text = statement::attestation(log_id(&ledger.state), &signed, &contents);
     signed.signature = sign(&key_of(observer.0), &text);
-    Observation { facts: [fact].into(), signed }
+    Attestation { facts: [fact].into(), signed }
 }
 
 /// Records that these observers agree.
-fn observe(ledger: &mut TestLedger, fact: ChainFact, observers: &[UserId]) {
+fn observe(ledger: &mut TestLedger, fact: AttestedFact, observers: &[UserId]) {
     for observer in observers {
-        let command = Command::Observe(observation(ledger, fact, *observer));
+        let command = Command::Observe(attestation(ledger, fact, *observer));
         ledger.run(command);
     }
 }
 
-/// Writes an observation without checking it.
-fn write_observation(ledger: &mut TestLedger, observation: Observation) {
-    let author = ObservedBy::Observer(observation.signed.machine);
-    let event = ReconciliationEvent::from(Observed { author, facts: observation.facts.clone() });
-    ledger.force_event(Command::Observe(observation), Stream::Reconciliation, event);
+/// Writes an attestation without checking it.
+fn write_attestation(ledger: &mut TestLedger, attestation: Attestation) {
+    let author = ObservedBy::Observer(attestation.signed.machine);
+    let event = ReconciliationEvent::from(Observed { author, facts: attestation.facts.clone() });
+    ledger.force_event(Command::Observe(attestation), Stream::Reconciliation, event);
 }
 
 /// Writes a command with the events that would follow if the policy demanded no observers.
@@ -179,20 +179,20 @@ fn false_credits() -> Vec<(&'static str, ChainLie)> {
         }),
         ("observer-deposit-credited-by-one", |ledger, ether| {
             let deposit = see(ledger, new_deposit(ether));
-            observe(ledger, ChainFact::Deposit(deposit), &[FIRST]);
+            observe(ledger, AttestedFact::Deposit(deposit), &[FIRST]);
             write_unobserved(ledger, credit(deposit));
         }),
         ("observer-counted-after-its-removal", |ledger, ether| {
             let deposit = see(ledger, new_deposit(ether));
-            observe(ledger, ChainFact::Deposit(deposit), &[FIRST]);
+            observe(ledger, AttestedFact::Deposit(deposit), &[FIRST]);
             agree(ledger, Subject::Users(UserChange::RemoveMachine { machine: FIRST }));
-            observe(ledger, ChainFact::Deposit(deposit), &[SECOND]);
+            observe(ledger, AttestedFact::Deposit(deposit), &[SECOND]);
             write_unobserved(ledger, credit(deposit));
         }),
         ("observer-gas-credited-as-deposit", |ledger, ether| {
             let senders = Some([ether.deposit.clone()].into());
             let deposit = see(ledger, DepositSeen { senders, ..new_deposit(ether) });
-            observe(ledger, ChainFact::Deposit(deposit), &[FIRST, SECOND]);
+            observe(ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
             write_unobserved(ledger, credit(deposit));
         }),
     ]
@@ -202,39 +202,39 @@ fn false_credits() -> Vec<(&'static str, ChainLie)> {
 fn misused_signatures() -> Vec<(&'static str, ChainLie)> {
     vec![
         ("observer-counted-twice", |ledger, ether| {
-            let fact = ChainFact::Deposit(see(ledger, new_deposit(ether)));
-            let repeated = observation(ledger, fact, FIRST);
+            let fact = AttestedFact::Deposit(see(ledger, new_deposit(ether)));
+            let repeated = attestation(ledger, fact, FIRST);
             ledger.run(Command::Observe(repeated.clone()));
-            write_observation(ledger, repeated);
+            write_attestation(ledger, repeated);
         }),
         ("observer-signature-about-another-amount", |ledger, ether| {
             let real = new_deposit(ether);
             let mut shown = ledger.clone();
-            let fact = ChainFact::Deposit(see(&mut shown, real.clone()));
+            let fact = AttestedFact::Deposit(see(&mut shown, real.clone()));
             see(ledger, DepositSeen { amount: Amount::new(1_000 * ETHER), ..real });
-            write_observation(ledger, observation(&shown, fact, FIRST));
+            write_attestation(ledger, attestation(&shown, fact, FIRST));
         }),
         ("observer-signature-from-second-log", |ledger, ether| {
-            let fact = ChainFact::Deposit(see(ledger, new_deposit(ether)));
+            let fact = AttestedFact::Deposit(see(ledger, new_deposit(ether)));
             let mut shown = ledger.clone();
             change_policy(&mut shown, |policy| {
                 policy.confirmations.insert(ether.network, 1);
             });
-            write_observation(ledger, observation(&shown, fact, FIRST));
+            write_attestation(ledger, attestation(&shown, fact, FIRST));
         }),
         ("observer-signature-from-before-reorg", |ledger, ether| {
             let seen = new_deposit(ether);
             let deposit = see(ledger, seen.clone());
-            let earlier = observation(ledger, ChainFact::Deposit(deposit), FIRST);
+            let earlier = attestation(ledger, AttestedFact::Deposit(deposit), FIRST);
             ledger.run(Command::RevertDeposit { deposit });
             see(ledger, DepositSeen { block: later_block(), ..seen });
-            write_observation(ledger, earlier);
+            write_attestation(ledger, earlier);
         }),
         ("observer-signature-after-its-removal", |ledger, ether| {
-            let fact = ChainFact::Deposit(see(ledger, new_deposit(ether)));
+            let fact = AttestedFact::Deposit(see(ledger, new_deposit(ether)));
             agree(ledger, Subject::Users(UserChange::RemoveMachine { machine: FIRST }));
-            let too_late = observation(ledger, fact, FIRST);
-            write_observation(ledger, too_late);
+            let too_late = attestation(ledger, fact, FIRST);
+            write_attestation(ledger, too_late);
         }),
     ]
 }
@@ -367,7 +367,7 @@ fn signers_stop_at_what_too_few_observers_have_seen() {
     // The same signers accept a deposit that two observers have seen.
     let ledger = &mut cluster.ledger;
     let deposit = see(ledger, new_deposit(&ether));
-    observe(ledger, ChainFact::Deposit(deposit), &[FIRST, THIRD]);
+    observe(ledger, AttestedFact::Deposit(deposit), &[FIRST, THIRD]);
     ledger.run(credit(deposit));
     assert_eq!(ledger.state.deposits[&deposit].name(), "credited");
     cluster.goes_on();

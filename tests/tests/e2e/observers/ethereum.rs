@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_domain::observation::ChainFact;
+use strongroom_domain::attestation::AttestedFact;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, text};
 use strongroom_sandbox::regtest::{Anvil, serve_json};
@@ -174,9 +174,9 @@ impl ObservedWallet {
         self.restart_observer();
         self.observer_node.await_call("eth_getTransactionByHash");
         self.observer_node.await_call("eth_getBalance");
-        let is_paid = |fact: &ChainFact| matches!(fact, ChainFact::Paid(_));
+        let is_paid = |fact: &AttestedFact| matches!(fact, AttestedFact::Paid(_));
         wait_until("the observer has signed the payment", || {
-            self.strongroom.observed_facts().iter().any(is_paid)
+            self.strongroom.attested_facts().iter().any(is_paid)
         });
         self.observer_node.await_idle();
     }
@@ -262,7 +262,7 @@ impl ObservedWallet {
         let proposal = json!({ "subject": { "credit-difference": credit } });
         assert_eq!(officer.post("/proposals", &proposal).refused(), "observers-missing");
         self.strongroom.observer().start();
-        await_signature(&self.strongroom, ChainFact::Difference(difference.parse().unwrap()));
+        await_signature(&self.strongroom, AttestedFact::Difference(difference.parse().unwrap()));
         let answer = officer.post("/proposals", &proposal).ok();
         self.strongroom.desk.approve(&text(&answer, "proposal"));
         self.await_available(balance + surplus);

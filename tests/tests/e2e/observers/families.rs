@@ -8,9 +8,9 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 use strongroom_commands::CommandError;
+use strongroom_domain::attestation::AttestedFact;
 use strongroom_domain::deposit::DepositSeen;
 use strongroom_domain::key::Protocol;
-use strongroom_domain::observation::ChainFact;
 use strongroom_domain::{Asset, DepositId, ErrorCode, FundsModel, Network, SignatureKind};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, text};
@@ -258,9 +258,9 @@ fn invented_deposits_still_wait(
     rows: &[NetworkRow],
     invented: &[(Asset, DepositId)],
 ) {
-    let facts = strongroom.observed_facts();
+    let facts = strongroom.attested_facts();
     for (asset, deposit) in invented {
-        let is_signed = facts.contains(&ChainFact::Deposit(*deposit));
+        let is_signed = facts.contains(&AttestedFact::Deposit(*deposit));
         assert!(!is_signed, "{asset}: the observer has signed an invented deposit");
     }
     for depositor in inflated_depositors(rows) {
@@ -426,14 +426,14 @@ fn only_true_reserves_are_proven(
         }
         stopped.server.reconcile(&stopped.desk.institution.officer.id);
     });
-    let reserve = |depositor: &Depositor| ChainFact::Reserve {
+    let reserve = |depositor: &Depositor| AttestedFact::Reserve {
         epoch: EPOCH,
         wallet: depositor.custody.wallet.parse().unwrap(),
     };
     for NetworkRow { network, honest, inflated } in rows {
         println!("{network}: the observer signs the true reserves");
         await_signature(strongroom, reserve(&honest[0]));
-        let is_signed = strongroom.observed_facts().contains(&reserve(&inflated[0]));
+        let is_signed = strongroom.attested_facts().contains(&reserve(&inflated[0]));
         assert!(!is_signed, "{network}: the observer has signed an invented balance");
     }
 

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use serde_json::json;
-use strongroom_domain::observation::ChainFact;
+use strongroom_domain::attestation::AttestedFact;
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_sandbox::regtest::serve_json;
@@ -49,8 +49,8 @@ fn enrol_observer(strongroom: &mut Deployment) -> AlarmReceiver {
 }
 
 /// Waits until the log has the observer's signature of a fact.
-fn await_signature(strongroom: &Deployment, fact: ChainFact) {
-    let is_signed = || strongroom.observed_facts().contains(&fact);
+fn await_signature(strongroom: &Deployment, fact: AttestedFact) {
+    let is_signed = || strongroom.attested_facts().contains(&fact);
     wait_until(&format!("the observer has signed that {fact}"), is_signed);
 }
 

@@ -19,7 +19,7 @@ pub const MAX_FACTS: usize = 1_000;
 /// Something that the log says of a blockchain, and that signers can't see.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum ChainFact {
+pub enum AttestedFact {
     /// The deposit is final on its chain, exactly as the log has it.
     Deposit(DepositId),
     /// The address of an open difference has the surplus, and no deposit explains it.
@@ -35,9 +35,9 @@ pub enum ChainFact {
 /// An observer's statement that its own nodes show these facts.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Observation {
-    pub facts: BTreeSet<ChainFact>,
-    /// Over [`crate::statement::observation`].
+pub struct Attestation {
+    pub facts: BTreeSet<AttestedFact>,
+    /// Over [`crate::statement::attestation`].
     pub signed: ServiceAccountSignature,
 }
 
@@ -52,16 +52,16 @@ pub enum ObservedBy {
 
 /// The agreements about facts that something still waits for.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Observations {
+pub struct Attestations {
     #[serde(with = "crate::as_list")]
-    agreed: BTreeMap<ChainFact, Vec<ObservedBy>>,
+    agreed: BTreeMap<AttestedFact, Vec<ObservedBy>>,
     /// The date of each observer's newest entry.
     last_entries: BTreeMap<UserId, Timestamp>,
     /// The wallets whose funds a reorg has changed since the open proof of reserves began.
     reorged_wallets: BTreeSet<WalletId>,
 }
 
-impl ChainFact {
+impl AttestedFact {
     /// Returns the fact that none of a transfer's attempts so far can pay. `None` if it has none, or is over.
     pub fn unpaid(transfer: &Transfer) -> Option<Self> {
         let attempts = transfer.attempts()?;
@@ -76,7 +76,7 @@ impl ChainFact {
     }
 }
 
-impl fmt::Display for ChainFact {
+impl fmt::Display for AttestedFact {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Deposit(id) => write!(f, "deposit {id} is final"),
@@ -92,14 +92,14 @@ impl fmt::Display for ChainFact {
     }
 }
 
-impl Observations {
+impl Attestations {
     /// Returns who has agreed about a fact.
-    pub fn authors(&self, fact: ChainFact) -> &[ObservedBy] {
+    pub fn authors(&self, fact: AttestedFact) -> &[ObservedBy] {
         self.agreed.get(&fact).map(Vec::as_slice).unwrap_or_default()
     }
 
     /// Returns the facts about which somebody has agreed.
-    pub fn facts(&self) -> impl Iterator<Item = ChainFact> {
+    pub fn facts(&self) -> impl Iterator<Item = AttestedFact> {
         self.agreed.keys().copied()
     }
 
@@ -126,13 +126,13 @@ impl Observations {
     }
 
     /// Forgets who agreed about a fact, because it is used up, or the log says something else now.
-    pub(crate) fn forget(&mut self, fact: ChainFact) {
+    pub(crate) fn forget(&mut self, fact: AttestedFact) {
         self.agreed.remove(&fact);
     }
 
     /// Forgets who agreed about the wallets of a proof of reserves that is closed.
     pub(crate) fn forget_reserves(&mut self) {
-        self.agreed.retain(|fact, _| !matches!(fact, ChainFact::Reserve { .. }));
+        self.agreed.retain(|fact, _| !matches!(fact, AttestedFact::Reserve { .. }));
         self.reorged_wallets.clear();
     }
 

@@ -2,10 +2,10 @@
 //! and GraphQL are derived from a report's columns.
 
 use strongroom_projections::{
-    ACCOUNTS, ADDRESSES, ATTEMPTS, CLEARANCES, CLIENTS, COUNTERPARTIES, Column, DAILY_BALANCES,
-    DEPOSITS, DESTINATIONS, DIFFERENCES, ERASURES, FREEZES, GOVERNANCE, HOLDINGS, HOLDS, KEYS,
-    LISTS, NAME_REQUESTS, PARTIAL_SIGNATURES, POLICIES, POSTINGS, PRICES, PROPOSALS, Projection,
-    REFUSALS, RESERVE_REMARKS, RESERVES, SIGNERS, TRANSFERS, VISITS, WALLETS,
+    ACCOUNTS, ADDRESSES, ATTEMPTS, CLIENTS, COUNTERPARTIES, Column, DAILY_BALANCES, DEPOSITS,
+    DESTINATIONS, DIFFERENCES, ERASURES, FREEZES, GOVERNANCE, HOLDINGS, HOLDS, KEYS, LISTS,
+    NAME_REQUESTS, PARTIAL_SIGNATURES, POLICIES, POSTINGS, PRICES, PROPOSALS, Projection, REFUSALS,
+    RESERVE_REMARKS, RESERVES, SCREENINGS, SIGNERS, TRANSFERS, VISITS, WALLETS,
 };
 
 use crate::application::{COSIGNERS, Detail, transfer_streams};
@@ -126,10 +126,10 @@ pub static ENDPOINTS: &[Endpoint] = &[
     Endpoint::list(&VISITS, "/api/v1/visits", "read-keys"),
     Endpoint::list(&FREEZES, "/api/v1/freezes", "read-freezes"),
     Endpoint::list(&PRICES, "/api/v1/prices", "read-prices"),
-    Endpoint::list(&CLEARANCES, "/api/v1/clearances", "read-clearances"),
-    Endpoint::list(&LISTS, "/api/v1/lists", "read-clearances"),
-    Endpoint::list(&ERASURES, "/api/v1/erasures", "read-clearances"),
-    Endpoint::list(&COUNTERPARTIES, "/api/v1/counterparties", "read-clearances"),
+    Endpoint::list(&SCREENINGS, "/api/v1/screenings", "read-screenings"),
+    Endpoint::list(&LISTS, "/api/v1/lists", "read-screenings"),
+    Endpoint::list(&ERASURES, "/api/v1/erasures", "read-screenings"),
+    Endpoint::list(&COUNTERPARTIES, "/api/v1/counterparties", "read-screenings"),
     Endpoint::list(&DIFFERENCES, "/api/v1/differences", "read-differences"),
     Endpoint::list(&RESERVES, "/api/v1/reserves", "read-reserves"),
     Endpoint::list(&RESERVE_REMARKS, "/api/v1/reserve-remarks", "read-reserves"),

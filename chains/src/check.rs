@@ -15,9 +15,9 @@ use strongroom_domain::{
     AddressPath, Aggregate as _, Amount, Command, ErrorCode, Event, Refusal, State, Stream,
     Timestamp, TransferId,
     audit::SignableAttempt,
-    clearance::ClearanceEvent,
     max_cancellation_fee,
     reserves::ReservesEvent,
+    screening::ScreeningEvent,
     transfer::{
         AttemptAuthorised, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt, Transfer,
         TransferEvent, TransferRequest,
@@ -354,7 +354,7 @@ fn check_event(
             format!("the wallet's key doesn't give {} at {}", derived.address, derived.path);
         return Err(Refusal::new(ErrorCode::SignerAddress, reason));
     }
-    if let Event::Clearance(ClearanceEvent::Answered(answered)) = event {
+    if let Event::Screening(ScreeningEvent::Answered(answered)) = event {
         return check_ownership(answered);
     }
     if let Event::Reserves(ReservesEvent::Proven(proven)) = event {

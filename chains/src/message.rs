@@ -5,7 +5,7 @@
 use crate::{Sender, SigningPayload, TransactionError, family};
 use strongroom_domain::{
     Address, ErrorCode, Network, Refusal,
-    clearance::{AddressOwnershipProof, Answered, ScreeningSubject},
+    screening::{AddressOwnershipProof, Answered, ScreeningSubject},
     statement,
 };
 
@@ -78,7 +78,7 @@ pub fn check_ownership(answered: &Answered) -> Result<(), Refusal> {
     let text = statement::ownership(*client, *network, address, *at, *nonce);
     let verified = messages(*network)
         .and_then(|family| family.check_message(*network, address, &text, signature));
-    verified.map_err(|error| Refusal::new(ErrorCode::ClearanceInvalid, error.to_string()))
+    verified.map_err(|error| Refusal::new(ErrorCode::ScreeningInvalid, error.to_string()))
 }
 
 /// The form of signed messages on a network.

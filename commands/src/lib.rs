@@ -40,7 +40,6 @@ pub mod bus;
 pub mod ceremony;
 mod chain_nodes;
 pub mod checkpoints;
-pub mod clearances;
 mod clock;
 pub mod deadlines;
 pub mod deposits;
@@ -52,6 +51,7 @@ pub mod prices;
 pub mod proof;
 pub mod reconciliation;
 pub mod reserves;
+pub mod screenings;
 pub mod signers;
 pub mod transfer;
 

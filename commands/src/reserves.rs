@@ -4,10 +4,10 @@
 //! sign. Finally a user seals the epoch, which puts the totals into the log.
 
 use crate::{
-    clearances::OBSERVERS_ALARM_DELAY,
     jobs::blocking,
     proof::{Proofs, Stop, wait},
     reconciliation::{self, Compared, LastComparison},
+    screenings::OBSERVERS_ALARM_DELAY,
     worker::{Job, Next, StepError, Wait, Wakeup, after},
 };
 use futures::future::join_all;

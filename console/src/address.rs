@@ -54,7 +54,7 @@ static SECTION_OPERATIONS: [(&str, &[&str]); 2] = [
         "Compliance",
         &[
             "propose",
-            "propose-clearance",
+            "propose-screening",
             "propose-confirm-on-chain",
             "propose-set-client-status",
             "propose-admit-counterparty",

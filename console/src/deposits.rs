@@ -3,9 +3,9 @@
 use askama::Template;
 use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_domain::{
-    Amount, Asset, ClearanceStatus,
-    clearance::{Party, ScreeningSubject},
-    clearance_status,
+    Amount, Asset, ScreeningStatus,
+    screening::{Party, ScreeningSubject},
+    screening_status,
 };
 use strongroom_projections::{DEPOSITS, Filter, Row};
 
@@ -84,20 +84,20 @@ async fn pending(context: &PageContext) -> Result<PendingDeposits, Failure> {
     Ok(pending)
 }
 
-/// Whether compliance has refused the deposit, or waits for its officers. Users who may not read clearances see only
+/// Whether compliance has refused the deposit, or waits for its officers. Users who may not read screening results see only
 /// that it is being checked.
 pub(super) fn is_held(context: &PageContext, row: &Row) -> bool {
-    if row.text("state") != "checking" || !context.may("read-clearances") {
+    if row.text("state") != "checking" || !context.may("read-screenings") {
         return false;
     }
     let Ok(id) = row.text("deposit").parse() else { return false };
     let about = ScreeningSubject::Deposit(id);
-    match context.state(|state| clearance_status(state, &about, context.now)) {
-        Ok(ClearanceStatus::Refused(_)) => true,
-        Ok(ClearanceStatus::Waits(waits)) => {
+    match context.state(|state| screening_status(state, &about, context.now)) {
+        Ok(ScreeningStatus::Refused(_)) => true,
+        Ok(ScreeningStatus::Waits(waits)) => {
             waits.into_iter().any(|(_, party)| party == Party::Human)
         }
-        Ok(ClearanceStatus::Clear) | Err(_) => false,
+        Ok(ScreeningStatus::Clear) | Err(_) => false,
     }
 }
 

@@ -23,7 +23,6 @@ pub mod assets;
 mod calls;
 mod cells;
 mod chart;
-mod clearances;
 mod client;
 mod client_statement;
 mod clients;
@@ -54,6 +53,7 @@ mod queue;
 mod receipts;
 mod regulator;
 mod reserves;
+mod screenings;
 mod search;
 mod security;
 pub mod sign_in;
@@ -128,8 +128,8 @@ static PAGES: &[PageRoute] = &[
     page("Security", "Recovery drills", "/security/drills", || get(drills::page)),
     page("Compliance", "Controls", "/compliance", || get(compliance::page)),
     page("Compliance", "Controls", "/compliance/controls/{id}", || get(compliance::control)),
-    page("Compliance", "Clearances", "/compliance/clearances", || get(clearances::page)),
-    page("Compliance", "Clearances", "/compliance/client-statuses/new", || get(decisions::status)),
+    page("Compliance", "Screenings", "/compliance/screenings", || get(screenings::page)),
+    page("Compliance", "Screenings", "/compliance/client-statuses/new", || get(decisions::status)),
     page("Compliance", "Observers", "/compliance/observers", || get(observers::page)),
     page("Compliance", "Proof of reserves", "/compliance/reserves", || get(reserves::page)),
     page("Compliance", "Reports", "/compliance/reports", || get(exports::page)),

@@ -120,14 +120,14 @@ SELECT CASE WHEN t.client IS NULL THEN 'internal' WHEN t.call IS NOT NULL THEN '
   (SELECT count(*) FROM reports.answers r WHERE r.proposal = t.proposal AND r.answer = 'approve') AS approvals_given,
   p.approvals_needed, p.policy_version,
   (SELECT string_agg(n.checked || ' ' || n.answer, ', ' ORDER BY n.checked) FROM (
-    SELECT DISTINCT ON (c.checked) c.checked, c.answer FROM reports.clearances c
+    SELECT DISTINCT ON (c.checked) c.checked, c.answer FROM reports.screenings c
     WHERE c.transaction = t.transaction ORDER BY c.checked, c.row DESC) n) AS checks,
   t.requested_at AS begun_at, t.changed_at, t.entry, m.log_size, m.log_root
 FROM reports.transfers t LEFT JOIN reports.proposals p ON p.proposal = t.proposal CROSS JOIN log.moment m
 UNION ALL
 SELECT 'deposit', a.client, d.account, d.asset, d.amount, NULL, d.state, d.address, d.place,
   NULL, NULL, NULL, (SELECT string_agg(n.checked || ' ' || n.answer, ', ' ORDER BY n.checked) FROM (
-    SELECT DISTINCT ON (c.checked) c.checked, c.answer FROM reports.clearances c
+    SELECT DISTINCT ON (c.checked) c.checked, c.answer FROM reports.screenings c
     WHERE c.deposit = d.deposit ORDER BY c.checked, c.row DESC) n),
   d.seen_at, d.changed_at, d.entry, m.log_size, m.log_root
 FROM reports.deposits d LEFT JOIN reports.accounts a ON a.account = d.account CROSS JOIN log.moment m

@@ -7,7 +7,7 @@ use crate::{
     account::NameRequested,
     approval_key::VoteEvidence,
     attestation::Attestation,
-    clearance, clients,
+    clients,
     deposit::{BlockRef, DepositSeen},
     freeze,
     governance::{Initialized, LogRolledBack},
@@ -21,7 +21,7 @@ use crate::{
     price,
     proposal::Subject,
     reconciliation::{DifferenceFound, DifferenceResolved},
-    reserves, signer,
+    reserves, screening, signer,
     statement::Answer,
     subjects,
     transfer::{self, AttemptAuthorised, AttemptRefused, AttemptSigned},
@@ -276,7 +276,7 @@ pub enum Command {
     /// Records a price from the policy's source.
     QuotePrice(price::Quoted),
     /// Records the compliance server's answer about a transfer, a deposit or an address.
-    AnswerCheck(clearance::Answered),
+    AnswerCheck(screening::Answered),
     /// Records what the compliance server read of a sanctions list.
     ReadList(lists::ListRead),
     /// Gives a client another status without a quorum.

@@ -2,8 +2,8 @@
 //! aggregate declares its own with the macro `events!`, and [`Event`] is one of any aggregate.
 
 use crate::{
-    account, clearance, clients, counterparties, deposit, freeze, governance, key, labels, lists,
-    price, proposal, reconciliation, reserves, signer, subjects, transfer, wallet,
+    account, clients, counterparties, deposit, freeze, governance, key, labels, lists, price,
+    proposal, reconciliation, reserves, screening, signer, subjects, transfer, wallet,
 };
 
 /// Declares the enum of an aggregate's events, and a struct for each of them. The type under which the log stores an
@@ -103,7 +103,7 @@ all_events! {
     Signer(signer::SignerEvent),
     Freeze(freeze::FreezeEvent),
     Price(price::PriceEvent),
-    Clearance(clearance::ClearanceEvent),
+    Screening(screening::ScreeningEvent),
     List(lists::ListEvent),
     Client(clients::ClientEvent),
     Counterparty(counterparties::CounterpartyEvent),

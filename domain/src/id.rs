@@ -67,7 +67,7 @@ ids! {
     /// beneficiary. A client's is the client's id.
     SubjectId,
     /// Everything that compliance answered about one transfer, deposit or address. Derived from it.
-    ClearanceId,
+    ScreeningId,
 }
 
 impl From<ClientId> for SubjectId {

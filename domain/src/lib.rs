@@ -59,7 +59,6 @@ mod bytes;
 pub mod call;
 mod cancellation;
 mod chain_ids;
-pub mod clearance;
 pub mod clients;
 mod closed;
 mod command;
@@ -85,6 +84,7 @@ pub mod reconciliation;
 mod recorded;
 mod refusal;
 pub mod reserves;
+pub mod screening;
 pub mod signer;
 mod state;
 pub mod statement;
@@ -109,18 +109,18 @@ pub use chain_ids::{BlockHash, Txid};
 pub use closed::{ClosedItems, REMEMBERED_S};
 pub use command::{Command, Spends};
 pub use decision::calls::{allowance_move, check_allowance, earlier_allowance, granted_call};
+pub use decision::{MAX_TOGETHER, can_approve_together, statement_together, why_left_out};
 pub use decision::{
-    ClearanceStatus, MoveLimits, awaits_observer, can_answer, can_credit, check_batchable,
+    MoveLimits, ScreeningStatus, awaits_observer, can_answer, can_credit, check_batchable,
     check_deposit_observed, check_frozen, check_label, check_programs, check_request_frozen,
-    check_trusted, checks_of, clearance_status, credited_account, decide, fact_content, form_batch,
+    check_trusted, checks_of, credited_account, decide, fact_content, form_batch,
     is_being_refilled, is_excess_moving, is_from_unrecorded_payment, is_proposal_void, judge,
     max_balance_of, max_cancellation_fee, missing_observers, newest_answer, next_path, node_room,
-    objection, planned_change, proposal_context, restoring_change,
+    objection, planned_change, proposal_context, restoring_change, screening_status,
 };
-pub use decision::{MAX_TOGETHER, can_approve_together, statement_together, why_left_out};
 pub use event::{DecodeError, Event};
 pub use id::{
-    AccountId, ClearanceId, ClientId, DepositId, DifferenceId, FreezeId, KeyId, LogId, ProposalId,
+    AccountId, ClientId, DepositId, DifferenceId, FreezeId, KeyId, LogId, ProposalId, ScreeningId,
     SignerId, SubjectId, TransferId, UserId, WalletId,
 };
 pub use intent::{Intent, PaymentRequest};

@@ -201,11 +201,11 @@ rules! {
     /// The price is zero, outdated, or not from the policy's source.
     PriceInvalid = "price-invalid",
     /// The answer is not from compliance, or there is a newer one.
-    ClearanceInvalid = "clearance-invalid",
+    ScreeningInvalid = "screening-invalid",
     /// A check of compliance has no answer yet, or its answer is too old.
-    ClearanceMissing = "clearance-missing",
+    ScreeningMissing = "screening-missing",
     /// Compliance refuses the transfer.
-    ClearanceRefused = "clearance-refused",
+    ScreeningRefused = "screening-refused",
     /// The list is older than the last one, lacks too many of its entries, or doesn't fit it.
     ListInvalid = "list-invalid",
     /// What the compliance server reports about personal data is outdated, or must not be in the log. Or a machine would

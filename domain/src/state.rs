@@ -5,14 +5,13 @@
 //! transfers. What is over is forgotten after about a week (`closed.rs`).
 
 use crate::{
-    AccountId, Address, Aggregate as _, Amount, Asset, Cancellations, ClearanceId, ClientId,
-    Corrupt, DepositId, Digest, Event, FeeBudget, FundsModel, Head, Intent, KeyId, Network,
-    PaymentRequest, ProposalId, RecordedEntry, RecordedEvent, Refusal, SignerId, Stream, Timestamp,
-    Tokens, TransferId, UserId, WalletId,
+    AccountId, Address, Aggregate as _, Amount, Asset, Cancellations, ClientId, Corrupt, DepositId,
+    Digest, Event, FeeBudget, FundsModel, Head, Intent, KeyId, Network, PaymentRequest, ProposalId,
+    RecordedEntry, RecordedEvent, Refusal, ScreeningId, SignerId, Stream, Timestamp, Tokens,
+    TransferId, UserId, WalletId,
     account::{Account, AccountEvent, AccountTotals, ActiveAccount},
     attestation::AttestedFact,
     call::Allowance,
-    clearance::{Clearance, ScreeningSubject},
     clients::Clients,
     closed::{ClosedItem, ClosedItems, FORGOTTEN_AT_ONCE},
     counterparties::Counterparties,
@@ -27,6 +26,7 @@ use crate::{
     proposal::{Opened, Proposal, ProposalEvent, Subject},
     reconciliation::Reconciliation,
     reserves::{Reserves, ReservesEvent},
+    screening::{Screening, ScreeningSubject},
     signer::Signer,
     subjects::DataSubjects,
     transfer::{
@@ -114,7 +114,7 @@ pub struct State {
     pub closed: ClosedItems,
     /// What compliance has answered about transfers and deposits that aren't over, and about
     /// addresses.
-    pub clearances: BTreeMap<ClearanceId, Clearance>,
+    pub screenings: BTreeMap<ScreeningId, Screening>,
     pub freezes: Freezes,
     pub prices: Prices,
     pub lists: SanctionsLists,
@@ -269,8 +269,8 @@ impl State {
             (Stream::Key(id), Event::Key(event)) => {
                 self.keys.entry(id).or_default().evolve(event, time)
             }
-            (Stream::Clearance(id), Event::Clearance(event)) => {
-                self.clearances.entry(id).or_default().evolve(event, time)
+            (Stream::Screening(id), Event::Screening(event)) => {
+                self.screenings.entry(id).or_default().evolve(event, time)
             }
             (Stream::Signer(id), Event::Signer(event)) => {
                 self.signers.entry(id).or_default().evolve(event, time)
@@ -479,7 +479,7 @@ impl State {
         // The answers of compliance and observers are used up. If a reorg moves the deposit to another block, it must be
         // cleared again.
         if matches!(deposit, Deposit::Credited(_) | Deposit::Reverted(_)) {
-            self.clearances.remove(&ScreeningSubject::Deposit(id).id());
+            self.screenings.remove(&ScreeningSubject::Deposit(id).id());
             self.reconciliation.attestations.forget(AttestedFact::Deposit(id));
         }
         let confirmations = match event {
@@ -708,7 +708,7 @@ impl State {
             self.open_transfers.insert(id);
         } else {
             self.open_transfers.remove(&id);
-            self.clearances.remove(&ScreeningSubject::Transfer(id).id());
+            self.screenings.remove(&ScreeningSubject::Transfer(id).id());
         }
         if let Some(client) = request.and_then(|request| request.client) {
             if matches!(transfer, Transfer::Checking(_) | Transfer::AwaitingApproval(_)) {

@@ -2,7 +2,7 @@
 //! id. The names contain no personal data.
 
 use crate::{
-    AccountId, ClearanceId, DepositId, KeyId, ProposalId, SignerId, TextError, TransferId,
+    AccountId, DepositId, KeyId, ProposalId, ScreeningId, SignerId, TextError, TransferId,
     WalletId, text::as_text,
 };
 use std::{fmt, str::FromStr};
@@ -18,7 +18,7 @@ pub enum Stream {
     Deposit(DepositId),
     Key(KeyId),
     Signer(SignerId),
-    Clearance(ClearanceId),
+    Screening(ScreeningId),
     Freezes,
     Prices,
     /// Sanctions lists.
@@ -46,7 +46,7 @@ impl fmt::Display for Stream {
             Self::Deposit(id) => write!(f, "deposit-{id}"),
             Self::Key(id) => write!(f, "key-{id}"),
             Self::Signer(id) => write!(f, "signer-{id}"),
-            Self::Clearance(id) => write!(f, "clearance-{id}"),
+            Self::Screening(id) => write!(f, "screening-{id}"),
             Self::Freezes => f.write_str("freezes"),
             Self::Prices => f.write_str("prices"),
             Self::Lists => f.write_str("lists"),
@@ -90,7 +90,7 @@ impl FromStr for Stream {
             "transfer" => id.parse().map(Self::Transfer).map_err(|_| refuse()),
             "deposit" => id.parse().map(Self::Deposit).map_err(|_| refuse()),
             "key" => id.parse().map(Self::Key).map_err(|_| refuse()),
-            "clearance" => id.parse().map(Self::Clearance).map_err(|_| refuse()),
+            "screening" => id.parse().map(Self::Screening).map_err(|_| refuse()),
             "signer" => id.parse().map(Self::Signer).map_err(|_| refuse()),
             _ => Err(refuse()),
         }

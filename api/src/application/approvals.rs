@@ -228,7 +228,7 @@ fn check_relayed(
     let answers = state.proposals.get(&proposal).and_then(Proposal::answers);
     // The rules refuse an answer to a closed proposal, unless it is a repetition.
     let is_about_other = answers.is_some_and(|answers| {
-        !matches!(answers.opened.subject, Subject::Clearance(_) | Subject::Withhold(_))
+        !matches!(answers.opened.subject, Subject::Screening(_) | Subject::Withhold(_))
     });
     let is_unknown = !state.proposals.contains_key(&proposal);
     if !governance.machines.contains_key(&sender) || is_about_other || is_unknown {

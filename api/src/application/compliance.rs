@@ -13,11 +13,11 @@ use strongroom_commands::{
 use strongroom_domain::{
     ClientId, Command, DifferenceId, Digest, Network, State,
     attestation::{Attestation, MAX_FACTS},
-    clearance::Answered,
     clients::{self, ClientStatusAuthor, ClientStatusSet},
     governance::{Role, ServiceAccount, ServiceAccountSignature},
     lists::ListRead,
     reconciliation::DifferenceResolved,
+    screening::Answered,
     subjects,
 };
 use strongroom_eventlog::PAYLOAD_LIMIT;
@@ -40,7 +40,7 @@ pub(super) fn operations() -> Vec<Operation> {
 fn from_compliance_server() -> Vec<Operation> {
     vec![
         // It needs a step-up, because an officer can stop a client's transfers with it.
-        post("answer-check", "/api/v1/clearances", Application::answer_check)
+        post("answer-check", "/api/v1/screenings", Application::answer_check)
             .says(
                 "Records an answer of the compliance server.",
                 "The compliance server must have signed it. A transfer or deposit goes on once \

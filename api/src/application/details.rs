@@ -7,19 +7,19 @@ use strongroom_chains::{DecodedTx, Payment, WalletContext, family, hd::describe_
 use strongroom_commands::{
     allowances::Allowances,
     ceremony::Ceremonies,
-    clearances::Clearances,
     moves::Moves,
     proof::Proofs,
     reserves::{Epochs, ITEM},
+    screenings::Screenings,
     transfer::Transfers,
     worker::Job as _,
 };
 use strongroom_domain::{
     AddressPath, AssetAmounts, Branch, Bytes, Intent, KeyId, Network, SignerId, State, Timestamp,
     TransferId, WalletId,
-    clearance::ScreeningSubject,
     key::{KeyScheme, Protocol},
     reserves::Epoch,
+    screening::ScreeningSubject,
     transfer::Transfer,
 };
 use strongroom_projections::{
@@ -269,7 +269,7 @@ const DEPOSIT_WAITING: ComputedField = ComputedField {
         "Whom the deposit waits for while observers or compliance check it.",
     )
     .optional(),
-    read: |application, row| waiting(application, &[Clearances::NAME], row, "deposit"),
+    read: |application, row| waiting(application, &[Screenings::NAME], row, "deposit"),
 };
 
 const DEPOSIT_CONFIRMATIONS: ComputedField = ComputedField {
@@ -423,7 +423,7 @@ const TRANSFER_WAITING: ComputedField = ComputedField {
     )
     .optional(),
     read: |application, row| {
-        waiting(application, &[Transfers::NAME, Clearances::NAME], row, "transaction")
+        waiting(application, &[Transfers::NAME, Screenings::NAME], row, "transaction")
     },
 };
 
@@ -489,9 +489,9 @@ fn waiting(
 pub fn transfer_streams(row: &Row) -> Vec<String> {
     let proposal = row.get("proposal").as_str().map(|id| format!("proposal-{id}"));
     let transfer: Option<TransferId> = row.text("transaction").parse().ok();
-    let clearance = transfer.map(|id| format!("clearance-{}", ScreeningSubject::Transfer(id).id()));
+    let screening = transfer.map(|id| format!("screening-{}", ScreeningSubject::Transfer(id).id()));
     let own = format!("transfer-{}", row.text("transaction"));
-    [own].into_iter().chain(proposal).chain(clearance).collect()
+    [own].into_iter().chain(proposal).chain(screening).collect()
 }
 
 fn protocol(name: &str) -> Option<Protocol> {

@@ -245,7 +245,7 @@ fn each_kind_of_proposal_is_a_scope_of_its_own() {
     let scoped = caller(machine(&["propose-unfreeze"]), [Role::Initiator]);
     let may = |name| authorisation.permits(&scoped, name);
     assert!(may("propose") && may("propose-unfreeze") && !may("propose-users"));
-    for scope in ["propose", "propose-clearance", "read-accounts"] {
+    for scope in ["propose", "propose-screening", "read-accounts"] {
         let scoped = caller(machine(&[scope]), [Role::Initiator]);
         assert!(!authorisation.permits(&scoped, "propose"), "{scope}");
     }

@@ -18,12 +18,12 @@ use strongroom_commands::{
     worker::{Job, Next, StepError, Wait},
 };
 use strongroom_domain::{
-    ClearanceStatus, DepositId, ProposalId, State, Timestamp, UserId, can_answer,
+    DepositId, ProposalId, ScreeningStatus, State, Timestamp, UserId, can_answer,
     check_deposit_observed,
-    clearance::{Party, ScreeningCheck, ScreeningSubject},
-    clearance_status,
     governance::{Role, User},
     proposal::Proposal,
+    screening::{Party, ScreeningCheck, ScreeningSubject},
+    screening_status,
 };
 use strongroom_service::state::ServerState;
 use strongroom_webhooks::alarms::{Alarm, AlarmBoard};
@@ -177,8 +177,8 @@ impl Mailer {
         let alarms = self.alarms.list().into_iter();
         let topics = alarms.filter(|alarm| user.roles.contains(&alarm.role)).map(|alarm| {
             let Alarm { job, subject, since, .. } = alarm;
-            // The job `clearances` raises an alarm for each transfer or deposit that waits for officers.
-            let is_case = job == "clearances" && Uuid::parse_str(&subject).is_ok();
+            // The job `screenings` raises an alarm for each transfer or deposit that waits for officers.
+            let is_case = job == "screenings" && Uuid::parse_str(&subject).is_ok();
             let kind = if is_case { TopicKind::Case } else { TopicKind::Alarm };
             MailTopic { kind, id: format!("{job} {subject} {since}"), link: self.list_page(kind) }
         });
@@ -205,7 +205,7 @@ impl Mailer {
             TopicKind::Alarm => format!("{security}/security"),
             TopicKind::Case => match &self.config.compliance_server {
                 Some(origin) => format!("{}/reviews", origin.trim_end_matches('/')),
-                None => format!("{compliance}/compliance/clearances"),
+                None => format!("{compliance}/compliance/screenings"),
             },
             TopicKind::Reminder | TopicKind::Proposal => format!("{custody}/approvals"),
         }
@@ -258,8 +258,8 @@ impl LastMail {
 
 /// Whether observers have seen the deposit, and the sanctions lists are its only check that waits for officers.
 fn is_held_by_lists(state: &State, id: DepositId, now: Timestamp) -> bool {
-    let Ok(ClearanceStatus::Waits(waits)) =
-        clearance_status(state, &ScreeningSubject::Deposit(id), now)
+    let Ok(ScreeningStatus::Waits(waits)) =
+        screening_status(state, &ScreeningSubject::Deposit(id), now)
     else {
         return false;
     };

@@ -162,9 +162,9 @@ static OTHERS: &[Other] = &[
     ("read-refusals", READER, &[]),
     ("read-freezes", READER, &[]),
     (
-        "read-clearances",
+        "read-screenings",
         READER,
-        &[("GET", "/compliance/clearances"), ("GET", "/compliance/client-statuses/new")],
+        &[("GET", "/compliance/screenings"), ("GET", "/compliance/client-statuses/new")],
     ),
     ("read-prices", READER, &[]),
     ("read-differences", READER, &[]),

@@ -8,12 +8,12 @@ use strongroom_domain::{
     AccountId, Address, Amount, Asset, ClientId, Intent, Network, Timestamp, TransferId, UserId,
     WalletId,
     call::{Call, Function},
-    clearance::ScreeningCheck,
     policy::{
         AllowlistDates, CENTS, Groups, Label, Policy, PolicyContext, PolicyDecision, PolicyInput,
         Quorums, Requirement, TimeSpan, parse_amount, places,
     },
     price::{Prices, Quote},
+    screening::ScreeningCheck,
     usage::{CountedRequest, Usage},
     wallet::Tier,
 };

@@ -76,7 +76,7 @@ impl RecentDeposits {
             if confirmations < required {
                 break;
             }
-            // The job `clearances` credits what waits for compliance.
+            // The job `screenings` credits what waits for compliance.
             let is_due = |id: &&DepositId| {
                 let Some(Deposit::Confirming(seen)) = state.deposits.get(id) else { return false };
                 seen.required(required) <= confirmations

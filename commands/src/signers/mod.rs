@@ -196,7 +196,7 @@ pub(crate) const fn is_temporary(rule: ErrorCode) -> bool {
                 | ErrorCode::Frozen
                 | ErrorCode::TimeLock
                 // The compliance server answers again before its answers become too old.
-                | ErrorCode::ClearanceMissing
+                | ErrorCode::ScreeningMissing
         )
 }
 

@@ -46,7 +46,7 @@ use crate::{
     Bus, ChainNodes, CommandError,
     chain_nodes::no_node,
     checkpoints::Checkpoints,
-    clearances::wait_for_observers,
+    screenings::wait_for_observers,
     signers::Signers,
     worker::{Job, Next, StepError, Wait, Wakeup, after},
 };
@@ -59,10 +59,10 @@ use strongroom_domain::{
     Command, ErrorCode, Network, Refusal, Stream, TransferId, WalletId,
     attestation::AttestedFact,
     check_request_frozen,
-    clearance::{Clearance, ScreeningSubject},
-    clearance_status,
     deposit::BlockRef,
     governance::Role,
+    screening::{Screening, ScreeningSubject},
+    screening_status,
     transfer::{ReturnPurpose, Transfer, TransferRequest},
 };
 use strongroom_rpc::ChainNode;
@@ -132,8 +132,8 @@ impl Job for Transfers {
             Wakeup::Entry(
                 Stream::Freezes | Stream::Key(_) | Stream::Signer(_) | Stream::Governance,
             ) => self.items(),
-            Wakeup::Entry(Stream::Clearance(id)) => {
-                self.bus.read(|state| match state.clearances.get(&id).and_then(Clearance::about) {
+            Wakeup::Entry(Stream::Screening(id)) => {
+                self.bus.read(|state| match state.screenings.get(&id).and_then(Screening::about) {
                     Some(ScreeningSubject::Transfer(transfer)) => vec![*transfer],
                     Some(ScreeningSubject::Deposit(_) | ScreeningSubject::Address { .. })
                     | None => Vec::new(),
@@ -291,7 +291,7 @@ impl Transfers {
         let now = self.bus.now();
         let reason = self.bus.read(|state| {
             let waiting =
-                |id| clearance_status(state, &ScreeningSubject::Transfer(id), now).ok()?.waiting();
+                |id| screening_status(state, &ScreeningSubject::Transfer(id), now).ok()?.waiting();
             members.chain([request.intent.transfer]).find_map(waiting)
         })?;
         Some(self.wait(SHORT_WAIT, reason))

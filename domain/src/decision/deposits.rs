@@ -5,7 +5,7 @@
 use super::{
     DecisionResult, Events,
     accounts::{can_credit, check_admitted, credited_account, open},
-    clearance, decide_on, moves, observers, own_node,
+    decide_on, moves, observers, own_node, screening,
     wallets::{balance_of, path_of},
 };
 use crate::{
@@ -119,7 +119,7 @@ pub(super) fn seen(state: &State, id: DepositId) -> Result<&DepositSeen, Refusal
 /// Credits a deposit. Until compliance and observers clear it, this only records that there are enough confirmations.
 pub(super) fn credit(state: &State, id: DepositId, confirmations: u32) -> DecisionResult {
     let seen = seen(state, id)?;
-    let is_cleared = clearance::clears_deposit(state, id)?
+    let is_cleared = screening::clears_deposit(state, id)?
         && observers::check_deposit_observed(state, id).is_ok();
     let required = required_confirmations(state, state.active_wallet(seen.wallet)?.network)?;
     let credit = deposit::Command::Credit { confirmations, required, is_cleared };

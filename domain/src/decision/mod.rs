@@ -9,7 +9,6 @@ mod accounts;
 pub(crate) mod batch;
 pub(crate) mod calls;
 mod ceremony;
-pub(crate) mod clearance;
 pub(crate) mod clients;
 pub(crate) mod deposits;
 mod dispatch;
@@ -31,6 +30,7 @@ mod reorg;
 mod request;
 pub(crate) mod reserves;
 mod rotation;
+pub(crate) mod screening;
 pub(crate) mod signers;
 pub(crate) mod stuck;
 mod tiers;
@@ -39,8 +39,6 @@ mod wallets;
 
 pub use accounts::{can_credit, credited_account};
 pub use batch::{check_batchable, form_batch};
-pub(crate) use clearance::check_transfer as check_cleared;
-pub use clearance::{ClearanceStatus, checks_of, clearance_status, newest_answer, objection};
 pub(crate) use dispatch::{DecisionResult, Events, decide_on};
 pub use freeze::{check as check_frozen, check_request as check_request_frozen};
 pub use key_change::{planned_change, restoring_change};
@@ -57,6 +55,8 @@ pub(crate) use payment::{check_attempt, check_released};
 pub use proposal::{can_answer, is_void as is_proposal_void, proposal_context};
 pub use request::judge;
 pub(crate) use request::{judge_again, judge_by_own_clock};
+pub(crate) use screening::check_transfer as check_cleared;
+pub use screening::{ScreeningStatus, checks_of, newest_answer, objection, screening_status};
 pub use signers::{check_programs, check_trusted};
 pub use stuck::max_cancellation_fee;
 pub(crate) use stuck::transaction_with_change;
@@ -199,14 +199,14 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::Freeze(set) => freeze::set(state, set),
         C::StopTransfer { transfer, stopped } => payment::stop(state, transfer, stopped),
         C::QuotePrice(quoted) => facts::quote(state, quoted, now),
-        C::AnswerCheck(answered) => clearance::answer(state, answered, now),
-        C::ReadList(read) => clearance::read_list(state, read, now),
+        C::AnswerCheck(answered) => screening::answer(state, answered, now),
+        C::ReadList(read) => screening::read_list(state, read, now),
         C::SetClientStatus(set) => clients::set(state, set, now),
-        C::RecordSubject(done) => clearance::record_subject(state, done, now),
-        C::ClearTransfer { transfer } => clearance::clear(state, transfer, now),
-        C::RefuseTransfer { transfer } => clearance::refuse(state, transfer),
-        C::ExpireTransfer { transfer } => clearance::expire(state, transfer, now),
-        C::CancelTransfer { transfer, user } => clearance::cancel(state, transfer, user),
+        C::RecordSubject(done) => screening::record_subject(state, done, now),
+        C::ClearTransfer { transfer } => screening::clear(state, transfer, now),
+        C::RefuseTransfer { transfer } => screening::refuse(state, transfer),
+        C::ExpireTransfer { transfer } => screening::expire(state, transfer, now),
+        C::CancelTransfer { transfer, user } => screening::cancel(state, transfer, user),
         C::FindDifference(difference) => reconciliation::find(state, difference),
         C::ResolveDifference(resolved) => reconciliation::resolve(state, resolved),
         C::Observe(attestation) => observers::observe(state, &attestation, now),

@@ -4,8 +4,9 @@
 //! stricter policy does.
 
 use super::{
-    DecisionResult, accounts, calls, clearance, clients, freeze, holds, own_node,
+    DecisionResult, accounts, calls, clients, freeze, holds, own_node,
     proposal::{self, NewProposal},
+    screening,
 };
 use crate::{
     ClientId, ErrorCode, Intent, Refusal, State, Timestamp, TransferId, UserId, WalletId,
@@ -30,7 +31,7 @@ pub(super) fn request(
     now: Timestamp,
 ) -> DecisionResult {
     state.governance.in_force()?.may(new_proposal.initiator, &[Role::Initiator])?;
-    clearance::check_listed(state, &intent.destination)?;
+    screening::check_listed(state, &intent.destination)?;
     let claim = state.active_account(intent.account)?;
     // Such an account has a withheld deposit, which goes back to its sender or to an authority. So it doesn't
     // matter whether the client can be paid out.
@@ -84,8 +85,8 @@ pub(super) fn record_request(
     intent.amount_after_fee(intent.max_fee)?;
     let judged = JudgedRequest { intent, refills, initiator, client, at: now, priced: None };
     let decided = evaluate(state, &governance.policy, &judged, None)?;
-    let needs_clearance = decided.allowed().is_ok() && !decided.checks.is_empty();
-    if needs_clearance {
+    let needs_screening = decided.allowed().is_ok() && !decided.checks.is_empty();
+    if needs_screening {
         // Its proposal is opened only after compliance has cleared the transfer, so this is checked here too.
         check_expiry(expires_at, now, state.transfer_lifetime_s(intent.wallet)?)?;
     }
@@ -96,7 +97,7 @@ pub(super) fn record_request(
         client,
         refills,
         decision: decided.clone(),
-        cleared_until: needs_clearance.then_some(expires_at),
+        cleared_until: needs_screening.then_some(expires_at),
     };
     let request = TransferRequest::requested(&requested, now);
     let command = transfer::Command::Request { proposal, requested: requested.into() };
@@ -106,7 +107,7 @@ pub(super) fn record_request(
     let Ok(quorums) = decided.allowed() else { return Ok(events) };
     let events = events.and(holds::place(state, intent, &request.held()?)?);
     // The proposal is opened after compliance has cleared the transfer.
-    if needs_clearance {
+    if needs_screening {
         return Ok(events);
     }
     let subject = transfer_subject(state, &request, &decided, now)?;

@@ -60,7 +60,7 @@ impl ActiveGovernance {
         if statement::verify(&machine.key, text, &signed.signature) {
             return Ok(());
         }
-        ErrorCode::ClearanceInvalid.refuse("the compliance server did not sign this")
+        ErrorCode::ScreeningInvalid.refuse("the compliance server did not sign this")
     }
 }
 

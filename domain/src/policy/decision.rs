@@ -1,7 +1,7 @@
 //! What a policy decided about a transfer. This is stored in the log.
 
 use super::{EffectKind, Label, Quorums};
-use crate::{Amount, Refusal, Timestamp, clearance::ScreeningCheck};
+use crate::{Amount, Refusal, Timestamp, screening::ScreeningCheck};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -4,11 +4,11 @@ use super::{Message, MessageValue as _, Phrase, phrase};
 use crate::{
     AccountId, Address, ClientId, Digest, LogId, Network, State, Timestamp,
     attestation::AttestedFact,
-    clearance::{AddressOwnershipProof, Answered, Party, ScreeningAuthor, ScreeningSubject},
     clients::{self, ClientStatus, ClientStatusSet},
     governance::ServiceAccountSignature,
     lists::ListRead,
     price::Quote,
+    screening::{AddressOwnershipProof, Answered, Party, ScreeningAuthor, ScreeningSubject},
     subjects::{BackupKeyDestroyed, Command, Erased, ErasureDeferred, JournalSealed},
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,7 +36,7 @@ pub fn evidence(log: LogId, report: Digest) -> String {
 
 /// What the compliance server signs with its machine's key. An answer of officers has no such text,
 /// because they sign an approval. `state` is the log before the answer.
-pub fn clearance(state: &State, log: LogId, answered: &Answered) -> String {
+pub fn screening(state: &State, log: LogId, answered: &Answered) -> String {
     let Answered { about, check, answer, record, proof, author } = answered;
     let proof = proof.as_ref().map(|proof| match proof {
         AddressOwnershipProof::Message { at, nonce, signature } => {
@@ -46,7 +46,7 @@ pub fn clearance(state: &State, log: LogId, answered: &Answered) -> String {
             phrase!("test payment {} of {}", deposit, at)
         }
     });
-    let mut message = Message::titled("Strongroom clearance, version 1")
+    let mut message = Message::titled("Strongroom screening result, version 1")
         .field("About:", about)
         .and(payment(state, about).unwrap_or_default())
         .field("Check:", check)

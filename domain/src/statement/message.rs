@@ -11,9 +11,9 @@ use crate::{
     Timestamp, TokenId, Tokens, TransferId, Txid, UserId, WalletId,
     attestation::AttestedFact,
     call::Function,
-    clearance::{ScreeningCheck, ScreeningSubject},
     freeze::FreezeScope,
     policy::{EffectKind, Label, Requirement},
+    screening::{ScreeningCheck, ScreeningSubject},
     wallet::OutPoint,
 };
 use std::fmt;

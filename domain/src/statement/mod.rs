@@ -13,7 +13,7 @@ mod together;
 pub(crate) use approval::duration;
 pub use approval::{approval, question};
 pub use facts::{
-    attestation, clearance, client_status, evidence, list_read, ownership, personal_data, price,
+    attestation, client_status, evidence, list_read, ownership, personal_data, price, screening,
 };
 pub use genesis::{genesis, rollback};
 pub(crate) use message::{Message, MessageValue, Phrase, phrase};

@@ -89,7 +89,7 @@ pub fn policy() -> Policy {
     }
 }
 
-/// A user, with a key if they approve or decide about clearances.
+/// A user, with a key if they approve or decide about screenings.
 pub fn user(id: UserId, roles: &[Role], groups: &[&str]) -> User {
     let signs = roles.contains(&Role::Approver) || roles.contains(&Role::Compliance);
     let key = ApprovalKey::Ed25519 { key: public(&key_of(id.0)) };

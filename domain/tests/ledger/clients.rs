@@ -3,7 +3,6 @@
 //! class, and it takes a quorum to raise it.
 
 use crate::{
-    clearances::{SERVER, ask_by_compliance, book_with_compliance_server},
     commands::seen,
     genesis::*,
     golden::same_text,
@@ -12,10 +11,10 @@ use crate::{
     ledger::*,
     names::*,
     policy,
+    screenings::{SERVER, ask_by_compliance, book_with_compliance_server},
 };
 use strongroom_domain::{
     Aggregate as _, Amount, ClientId, Command, Digest, ErrorCode, Timestamp, checks_of,
-    clearance::{ScreeningCheck, ScreeningSubject},
     clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet, Clients, MAX_CLIENTS},
     governance::ServiceAccountSignature,
     policy::{
@@ -23,6 +22,7 @@ use strongroom_domain::{
         PolicyRule, RuleEffect, Scope, ScreeningOutcome, Velocity, VelocityLimit,
     },
     proposal::SetClientStatus,
+    screening::{ScreeningCheck, ScreeningSubject},
     statement::{self, Answer},
     transfer::{ClosedTransfer, Transfer},
 };

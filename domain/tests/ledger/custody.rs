@@ -5,13 +5,14 @@ use crate::{
     signer_programs::reach,
 };
 use strongroom_domain::{
-    AccountId, AddressPath, Amount, Branch, ClearanceStatus, Command, DepositId, ErrorCode,
-    Network, ProposalId, State, Stream, Token,
+    AccountId, AddressPath, Amount, Branch, Command, DepositId, ErrorCode, Network, ProposalId,
+    ScreeningStatus, State, Stream, Token,
     account::ActiveAccount,
-    clearance::ScreeningSubject,
-    clearance_status, decide,
+    decide,
     deposit::{Credited, Deposit, DepositEvent, DepositSeen},
     policy::{ComplianceRules, KeepYears, ListRules, Policy},
+    screening::ScreeningSubject,
+    screening_status,
     wallet::{AddressDerived, Created, Funds, Tier, WalletEvent},
 };
 use uuid::Uuid;
@@ -283,14 +284,14 @@ fn coins_wait_until_the_token_beside_them_is_cleared() {
         });
     });
     let clearing =
-        |state: &State| clearance_status(state, &ScreeningSubject::Deposit(coins), now).unwrap();
+        |state: &State| screening_status(state, &ScreeningSubject::Deposit(coins), now).unwrap();
     assert!(
-        matches!(clearing(&state), ClearanceStatus::Waits(_)),
+        matches!(clearing(&state), ScreeningStatus::Waits(_)),
         "nobody knows who sent the token"
     );
     let credited = DepositEvent::from(Credited { confirmations: 1 }).into();
     state.apply(Stream::Deposit(token), &credited, now).unwrap();
-    assert_eq!(clearing(&state), ClearanceStatus::Clear);
+    assert_eq!(clearing(&state), ScreeningStatus::Clear);
 }
 
 #[test]

@@ -4,10 +4,10 @@
 //! with which they begin, so each entry follows the nearest one above it that has the position before.
 
 use crate::{
-    calls, clearances,
+    calls,
     golden::{golden, histories, write_new},
     ledger::{WithoutContentCheck as _, entry_with_payload},
-    rules,
+    rules, screenings,
 };
 use std::{collections::BTreeMap, fs};
 use strongroom_domain::{
@@ -18,7 +18,7 @@ use strongroom_domain::{
 /// Returns the file with the logs that this build writes.
 fn logs_of_this_build() -> String {
     let mut logs = histories();
-    logs.push(clearances::cleared_by_officers().history);
+    logs.push(screenings::cleared_by_officers().history);
     logs.push(rules::allowed_and_refused().history);
     logs.push(calls::called().history);
     // Sorting by all leaves up to an entry puts it after its predecessors, and keeps shared entries once.

@@ -3,23 +3,23 @@
 //! So no change can be left out, and signers refuse to pay if the last reading is too old.
 
 use crate::{
-    clearances::{SERVER, ask_by_compliance, ask_officers, book_with_compliance_server, demand},
     commands::seen,
     golden::same_text,
     governance::{proposal_id, propose},
     institution::*,
     ledger::*,
     names::*,
+    screenings::{SERVER, ask_by_compliance, ask_officers, book_with_compliance_server, demand},
 };
 use strongroom_domain::{
-    ClearanceStatus, Command, DepositId, Digest, ErrorCode, Timestamp,
-    clearance::{Party, ScreeningCheck, ScreeningSubject},
-    clearance_status,
+    Command, DepositId, Digest, ErrorCode, ScreeningStatus, Timestamp,
     deposit::{Deposit, DepositSeen, WithheldOutcome},
     governance::ServiceAccountSignature,
     lists::ListRead,
     policy::{ComplianceRules, KeepYears, ListRules},
     proposal::{AcceptList, Subject, Withhold},
+    screening::{Party, ScreeningCheck, ScreeningSubject},
+    screening_status,
     statement::{self, Answer},
 };
 
@@ -190,7 +190,7 @@ fn signers_refuse_to_pay_while_a_needed_list_is_too_old() {
     ledger.wait(FRESH_S / 2);
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.wait(FRESH_S / 2 + 1);
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ClearanceMissing);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ScreeningMissing);
     read_list(&mut ledger, &[]);
     assert_eq!(ledger.authorised(1, 1), Ok(()));
 }
@@ -222,7 +222,7 @@ fn only_the_compliance_server_reads_lists_and_only_newer_ones() {
         let refusal = ledger.execute(signed(wrong)).expect_err(reason);
         assert_eq!(refusal.rule, ErrorCode::ListInvalid, "{reason}");
     }
-    ledger.refused(Command::ReadList(right.clone()), ErrorCode::ClearanceInvalid);
+    ledger.refused(Command::ReadList(right.clone()), ErrorCode::ScreeningInvalid);
     let machine = ServiceAccountSignature { machine: COM, ..right.signed.clone() };
     ledger
         .refused(Command::ReadList(ListRead { signed: machine, ..right }), ErrorCode::RoleMissing);
@@ -259,11 +259,11 @@ fn credit(deposit: DepositId) -> Command {
 
 /// Whom the deposit is waiting for because of the lists.
 fn waits_on(ledger: &TestLedger, deposit: DepositId) -> Option<Party> {
-    match clearance_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now).unwrap()
+    match screening_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now).unwrap()
     {
-        ClearanceStatus::Waits(waits) => waits.get(&ScreeningCheck::Lists).copied(),
-        ClearanceStatus::Clear => None,
-        ClearanceStatus::Refused(refusal) => panic!("{refusal}"),
+        ScreeningStatus::Waits(waits) => waits.get(&ScreeningCheck::Lists).copied(),
+        ScreeningStatus::Clear => None,
+        ScreeningStatus::Refused(refusal) => panic!("{refusal}"),
     }
 }
 
@@ -277,7 +277,7 @@ fn a_deposit_from_others_is_credited_while_lists_are_current() {
     let deposit = arrive(&mut ledger, 9, Some(&[SENDER]));
     assert_eq!(waits_on(&ledger, deposit), None);
     let lists = ask_officers(&ledger, 1, ScreeningSubject::Deposit(deposit), ScreeningCheck::Lists);
-    ledger.refused(lists, ErrorCode::ClearanceInvalid);
+    ledger.refused(lists, ErrorCode::ScreeningInvalid);
     ledger.wait(2 * FRESH_S);
     assert_eq!(waits_on(&ledger, deposit), Some(Party::Service));
     read_list(&mut ledger, &[]);
@@ -294,10 +294,10 @@ fn nobody_else_is_asked_about_deposits_from_a_listed_address() {
     for n in 9..12 {
         let deposit = arrive(&mut ledger, n, Some(&[SENDER]));
         let clearing =
-            clearance_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now);
+            screening_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now);
         assert_eq!(
             clearing,
-            Ok(ClearanceStatus::Waits([(ScreeningCheck::Lists, Party::Human)].into()))
+            Ok(ScreeningStatus::Waits([(ScreeningCheck::Lists, Party::Human)].into()))
         );
     }
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
@@ -340,7 +340,7 @@ fn two_officers_cannot_return_a_deposit_to_a_listed_sender() {
     ledger.approve(proposal_id(1), &[ANN]);
     read_list(&mut ledger, &[SENDER]);
     ledger
-        .refused(ledger.answer(proposal_id(1), BEN, Answer::Approve), ErrorCode::ClearanceInvalid);
+        .refused(ledger.answer(proposal_id(1), BEN, Answer::Approve), ErrorCode::ScreeningInvalid);
 }
 
 /// Officers need the answers to decide about it.
@@ -349,10 +349,10 @@ fn compliance_is_asked_about_a_deposit_with_unknown_senders() {
     let mut ledger = book_with_sanctions_list();
     demand(&mut ledger, "travel-rule", ScreeningCheck::TravelRule);
     let deposit = arrive(&mut ledger, 9, None);
-    let clearing = clearance_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now);
+    let clearing = screening_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now);
     let waits =
         [(ScreeningCheck::TravelRule, Party::Service), (ScreeningCheck::Lists, Party::Human)];
-    assert_eq!(clearing, Ok(ClearanceStatus::Waits(waits.into())));
+    assert_eq!(clearing, Ok(ScreeningStatus::Waits(waits.into())));
 }
 
 #[test]

@@ -16,12 +16,12 @@ use crate::{
 };
 use strongroom_domain::{
     AccountId, AddressPath, Amount, Branch, Command, ErrorCode, Intent, KeyId, ProposalId, Spends,
-    clearance::ScreeningCheck,
     deposit::DepositSeen,
     governance::{Enrolment, SignerConnectivity},
     key::{CeremonyPlan, Protocol, Quarantined},
     max_balance_of,
     policy::{Cleared, GasStation, MaxBalance, PolicyRule, RuleEffect, Scope},
+    screening::ScreeningCheck,
     transfer::{AttemptAuthorised, Confirmed, InternalTransfer, MoveRequested, ReturnPurpose},
     wallet::{AddressDerived, Tier, Utxo},
 };
@@ -61,7 +61,7 @@ fn book_with_max_balance([max, keep, low]: [u128; 3]) -> TestLedger {
         for (id, scope, demand) in [
             ("max-balance", only(LTC_WALLET), RuleEffect::MaxBalance(max_balance)),
             ("only-ours", only(WALLET), RuleEffect::OwnWallets),
-            // What stays ours needs no clearance.
+            // What stays ours needs no screening.
             ("cleared", Scope::default(), RuleEffect::Cleared(Cleared { check, max_age_s: 600 })),
         ] {
             policy.rules.push(PolicyRule { id: label(id), scope, demand });

@@ -2,8 +2,8 @@
 //! proposals read alike. The proposals are altered after the fact, so the properties don't rely on any validation.
 
 use crate::{
-    calls, clearances, fixed, forgery::changes, genesis::*, golden::histories, governance::propose,
-    ledger::*, names::*, statements::users_changes,
+    calls, fixed, forgery::changes, genesis::*, golden::histories, governance::propose, ledger::*,
+    names::*, screenings, statements::users_changes,
 };
 use proptest::{prelude::*, sample::Index};
 use serde::{Serialize, de::DeserializeOwned};
@@ -26,7 +26,7 @@ struct Sample {
 /// One proposal for each shape of message that the test histories produce.
 static SAMPLES: LazyLock<Vec<Sample>> = LazyLock::new(|| {
     let mut logs = histories();
-    logs.extend([clearances::cleared_by_officers().history, calls::called().history]);
+    logs.extend([screenings::cleared_by_officers().history, calls::called().history]);
     let mut ledger = TestLedger::with_officers();
     for (change, n) in users_changes().into_iter().zip(1..) {
         ledger.execute(propose(&ledger, n, Subject::Users(change))).unwrap();

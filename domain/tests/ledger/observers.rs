@@ -4,10 +4,6 @@
 //! observers, and their policies demand two.
 
 use crate::{
-    clearances::{
-        SERVER, ask_by_compliance, ask_officers, book_with_compliance_server, sign_answer,
-        signed_by_server,
-    },
     commands::*,
     genesis::*,
     golden::same_text,
@@ -16,7 +12,12 @@ use crate::{
     ledger::*,
     names::*,
     policy::{self, enact},
-    reserves, stuck,
+    reserves,
+    screenings::{
+        SERVER, ask_by_compliance, ask_officers, book_with_compliance_server, sign_answer,
+        signed_by_server,
+    },
+    stuck,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
@@ -24,7 +25,6 @@ use strongroom_domain::{
     Intent, LogId, Network, RecordedEntry, Timestamp, Token, UserId,
     attestation::{Attestation, AttestedFact, MAX_FACTS},
     check_deposit_observed,
-    clearance::{Answered, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     deposit::{BlockRef, DepositOrigin, DepositSeen, WithheldOutcome},
     fact_content,
     governance::{GovernanceQuorums, Role, ServiceAccount, ServiceAccountSignature, UserChange},
@@ -34,6 +34,7 @@ use strongroom_domain::{
     proposal::{ConfirmOnChain, CreditDifference, Withhold},
     reconciliation::DifferenceResolved,
     reserves::{Aborted, Proven},
+    screening::{Answered, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     statement::{self, Answer},
     transfer::{AttemptAuthorised, Lapsed, ReturnPurpose},
     wallet::Tier,
@@ -838,10 +839,10 @@ fn compliance_cannot_answer_the_check_of_observers() {
     let check = ScreeningCheck::Observers(2);
     let usual = signed_by_server(&ledger, ledger.now, about.clone(), ScreeningVerdict::Clear);
     let answered = sign_answer(&ledger, Answered { check: check.clone(), ..usual });
-    ledger.refused(Command::AnswerCheck(answered), ErrorCode::ClearanceInvalid);
+    ledger.refused(Command::AnswerCheck(answered), ErrorCode::ScreeningInvalid);
     ledger.refused(
         ask_officers(&ledger, OFFICERS_PROPOSAL, about, check),
-        ErrorCode::ClearanceInvalid,
+        ErrorCode::ScreeningInvalid,
     );
     let by_server = attestation(&ledger, SERVER, &[AttestedFact::Deposit(deposit)]);
     ledger.refused(Command::Observe(by_server), ErrorCode::RoleMissing);

@@ -3,11 +3,11 @@
 //! the log also gets a hash of the journal of who read the data. It never has the data itself.
 
 use crate::{
-    clearances::{SERVER, book_with_compliance_server},
     golden::same_text,
     institution::no_signature,
     ledger::*,
     names::*,
+    screenings::{SERVER, book_with_compliance_server},
 };
 use strongroom_domain::{
     Command, Digest, ErrorCode, SubjectId, Timestamp,
@@ -123,7 +123,7 @@ fn only_the_compliance_server_has_an_erasure_recorded() {
     }
     ledger.refused(signed(erased(ledger.now, &[])), ErrorCode::SubjectInvalid);
     let unsigned = Command::RecordSubject(erased(ledger.now, &[Purpose::Contact]));
-    ledger.refused(unsigned, ErrorCode::ClearanceInvalid);
+    ledger.refused(unsigned, ErrorCode::ScreeningInvalid);
     let later = ledger.now.plus_seconds(3_600);
     ledger.refused(signed(destroyed(ledger.now, later)), ErrorCode::SubjectInvalid);
 }

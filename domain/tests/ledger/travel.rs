@@ -3,25 +3,25 @@
 
 use crate::{
     book_transfers,
-    clearances::{
-        ask_by_compliance, book_with_compliance_server, book_with_travel_rule, sign_answer,
-        signed_by_server,
-    },
     commands::seen,
     golden::same_text,
     governance::proposal_id,
     ledger::*,
     names::*,
+    screenings::{
+        ask_by_compliance, book_with_compliance_server, book_with_travel_rule, sign_answer,
+        signed_by_server,
+    },
 };
 use strongroom_domain::{
     AccountId, Address, Command, DepositId, Digest, ErrorCode,
-    clearance::{
-        AddressOwnershipProof, Answered, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
-    },
     counterparties::{Counterparty, Ivms101Version},
     deposit::{Deposit, WithheldOutcome},
     policy::{ComplianceRules, KeepYears, ListRules, ScreeningOutcome, TravelRules},
     proposal::{Subject, Withhold},
+    screening::{
+        AddressOwnershipProof, Answered, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
+    },
     statement::{self, Answer},
 };
 use uuid::Uuid;
@@ -241,10 +241,10 @@ fn an_address_is_a_clients_own_only_with_a_recent_proof() {
             signature: "H3…".to_owned(),
         })
     };
-    ledger.refused(own(&ledger, None), ErrorCode::ClearanceInvalid);
+    ledger.refused(own(&ledger, None), ErrorCode::ScreeningInvalid);
     ledger.execute(own(&ledger, proof())).unwrap();
     ledger.wait(2 * DAY_S);
-    ledger.refused(own(&ledger, proof()), ErrorCode::ClearanceInvalid);
+    ledger.refused(own(&ledger, proof()), ErrorCode::ScreeningInvalid);
     let text = statement::ownership(CLIENT, LTC.network(), &address(SENDER), at, Uuid::nil());
     same_text("ownership.v1.txt", &text);
 }

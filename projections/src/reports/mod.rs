@@ -2,7 +2,6 @@
 
 mod accounts;
 mod balances;
-mod clearances;
 mod clients;
 mod counterparties;
 mod days;
@@ -21,6 +20,7 @@ mod postings;
 mod prices;
 mod proposals;
 mod reserves;
+mod screenings;
 mod signers;
 mod transfers;
 mod visits;
@@ -28,7 +28,6 @@ mod wallets;
 
 pub use accounts::{ACCOUNTS, HOLDS, SIDES};
 pub use balances::BALANCES;
-pub use clearances::CLEARANCES;
 pub use clients::CLIENTS;
 pub use counterparties::COUNTERPARTIES;
 pub use days::DAILY_BALANCES;
@@ -47,6 +46,7 @@ pub use postings::{POSTINGS, StatementPage, StatementScope};
 pub use prices::PRICES;
 pub use proposals::{ANSWERS, PROPOSALS};
 pub use reserves::{RESERVE_REMARKS, RESERVES};
+pub use screenings::SCREENINGS;
 pub use signers::SIGNERS;
 pub use transfers::{ATTEMPTS, PARTIAL_SIGNATURES, REFUSALS, TRANSFERS};
 pub use visits::VISITS;
@@ -91,7 +91,7 @@ pub static REPORTS: &[&Projection] = &[
     &VISITS,
     &FREEZES,
     &PRICES,
-    &CLEARANCES,
+    &SCREENINGS,
     &LISTS,
     &ERASURES,
     &COUNTERPARTIES,

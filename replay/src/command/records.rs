@@ -9,9 +9,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use strongroom_domain::{
     Digest, Event,
-    clearance::ClearanceEvent,
     clients::ClientEvent,
-    proposal::{ProposalEvent, ProposedClearance, SetClientStatus, Subject, Withhold},
+    proposal::{ProposalEvent, ProposedScreening, SetClientStatus, Subject, Withhold},
+    screening::ScreeningEvent,
 };
 use strongroom_eventlog::record_commitment;
 use strongroom_replay::{Fault, Finding};
@@ -72,12 +72,12 @@ fn read_records(folder: &Path) -> Result<BTreeMap<Digest, BTreeSet<u64>>, Findin
 
 /// The record on which an event relies.
 fn commitment(event: &Event) -> Option<Digest> {
-    if let Event::Clearance(ClearanceEvent::Answered(answered)) = event {
+    if let Event::Screening(ScreeningEvent::Answered(answered)) = event {
         answered.record
     } else if let Event::Client(ClientEvent::ClientStatusSet(set)) = event {
         set.record
     } else if let Event::Proposal(ProposalEvent::Opened(opened)) = event
-        && let Subject::Clearance(ProposedClearance { record, .. })
+        && let Subject::Screening(ProposedScreening { record, .. })
         | Subject::SetClientStatus(SetClientStatus { record, .. })
         | Subject::Withhold(Withhold { record, .. }) = &opened.subject
     {

@@ -134,7 +134,7 @@ const NEVER_FILLED: [&str; 15] = [
     "visits",
     "freezes",
     "prices",
-    "clearances",
+    "screenings",
     "lists",
     "erasures",
     "counterparties",

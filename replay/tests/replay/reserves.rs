@@ -23,7 +23,6 @@ use strongroom_chains_testkit::{
 use strongroom_domain::{
     AccountId, Amount, Asset, Bytes, Command, DepositId, Digest, Event, State, Token, UserId,
     attestation::{Attestation, AttestedFact},
-    clearance::ScreeningCheck,
     deposit::DepositSeen,
     fact_content,
     governance::{Role, ServiceAccountSignature},
@@ -33,6 +32,7 @@ use strongroom_domain::{
         Claims, Committed, Counted, Epoch, EpochClaims, HeldAsset, OnChain, Proven, ReservesEvent,
         Tree,
     },
+    screening::ScreeningCheck,
     statement,
 };
 use strongroom_domain_testkit::{

@@ -12,7 +12,7 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    ClientId, Digest, Timestamp, UserId, clearance::ScreeningSubject, subjects::Purpose,
+    ClientId, Digest, Timestamp, UserId, screening::ScreeningSubject, subjects::Purpose,
 };
 use uuid::Uuid;
 

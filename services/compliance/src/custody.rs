@@ -12,14 +12,14 @@ use futures::future::BoxFuture;
 use serde_json::json;
 use std::{ops::Deref, path::Path, sync::Arc};
 use strongroom_domain::{
-    ClearanceStatus, ClientId, Digest, Timestamp,
-    clearance::{
-        Answered, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
-    },
-    clearance_status,
+    ClientId, Digest, ScreeningStatus, Timestamp,
     clients::{self, ClientStatus, ClientStatusSet},
     lists::ListRead,
-    newest_answer, statement, subjects,
+    newest_answer,
+    screening::{
+        Answered, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
+    },
+    screening_status, statement, subjects,
 };
 use strongroom_observer::CustodyConnection;
 use strongroom_replay::Finding;
@@ -74,10 +74,10 @@ impl CustodyClient {
         self.reviews.add(&about, &check)?;
         let now = self.now();
         let (is_clear, record) = self.read(|state| {
-            let is_clear = match clearance_status(state, &about, now) {
-                Ok(ClearanceStatus::Clear) => true,
-                Ok(ClearanceStatus::Waits(waits)) => !waits.contains_key(&check),
-                Ok(ClearanceStatus::Refused(_)) | Err(_) => false,
+            let is_clear = match screening_status(state, &about, now) {
+                Ok(ScreeningStatus::Clear) => true,
+                Ok(ScreeningStatus::Waits(waits)) => !waits.contains_key(&check),
+                Ok(ScreeningStatus::Refused(_)) | Err(_) => false,
             };
             let newest = newest_answer(state, &about, &check);
             (is_clear, newest.and_then(|newest| newest.record))
@@ -115,11 +115,11 @@ impl CustodyClient {
     /// Signs an answer whose author lacks the signature, and has it recorded.
     pub(crate) async fn record_answer(&self, mut answered: Answered) -> Result<(), StepError> {
         let (log, _) = self.unsigned()?;
-        let text = self.read(|state| statement::clearance(state, log, &answered));
+        let text = self.read(|state| statement::screening(state, log, &answered));
         if let ScreeningAuthor::Server { signed, .. } = &mut answered.author {
             *signed = self.sign(signed, &text)?;
         }
-        self.record("/api/v1/clearances", &json!({ "answered": answered })).await
+        self.record("/api/v1/screenings", &json!({ "answered": answered })).await
     }
 
     /// Signs what was read of a list, and has it recorded. `read` is without a signature.

@@ -26,8 +26,8 @@ use strongroom_api::{
 };
 use strongroom_chains::parse_address;
 use strongroom_domain::{
-    ClientId, Digest, ErrorCode, Refusal, SubjectId, TransferId, UserId,
-    clearance::ScreeningSubject, governance::Role, subjects::Purpose,
+    ClientId, Digest, ErrorCode, Refusal, SubjectId, TransferId, UserId, governance::Role,
+    screening::ScreeningSubject, subjects::Purpose,
 };
 use strongroom_service::clock;
 use tokio::{sync::mpsc::UnboundedSender, time::timeout};

@@ -3,7 +3,7 @@
 
 use crate::private::GENERAL;
 use strongroom_domain::{
-    Address, Amount, Asset, ClientId, Network, State, Stream, clearance::ScreeningSubject,
+    Address, Amount, Asset, ClientId, Network, State, Stream, screening::ScreeningSubject,
     transfer::Transfer,
 };
 use strongroom_worker::Wakeup;
@@ -82,7 +82,7 @@ pub(crate) fn changed_by(state: &State, wakeup: Wakeup) -> Option<ScreeningSubje
     match wakeup {
         Wakeup::Entry(Stream::Transfer(id)) => Some(ScreeningSubject::Transfer(id)),
         Wakeup::Entry(Stream::Deposit(id)) => Some(ScreeningSubject::Deposit(id)),
-        Wakeup::Entry(Stream::Clearance(id)) => state.clearances.get(&id)?.about().cloned(),
+        Wakeup::Entry(Stream::Screening(id)) => state.screenings.get(&id)?.about().cloned(),
         Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => None,
     }
 }

@@ -7,9 +7,9 @@
 use crate::{desk::Tray, names::rules, private::StoreError, travel::Ids};
 use std::{ops::Bound, path::Path};
 use strongroom_domain::{
-    ClearanceStatus, DepositId, Digest, State, Timestamp, checks_of,
-    clearance::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
-    clearance_status, newest_answer,
+    DepositId, Digest, ScreeningStatus, State, Timestamp, checks_of, newest_answer,
+    screening::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
+    screening_status,
 };
 use strongroom_follower::VerifiedLog;
 use uuid::Uuid;
@@ -64,20 +64,20 @@ pub fn for_officers(
     now: Timestamp,
 ) -> Vec<(ScreeningCheck, Option<Digest>)> {
     let newest = |check: &ScreeningCheck| newest_answer(state, about, check);
-    let checks: Vec<_> = match clearance_status(state, about, now) {
-        Ok(ClearanceStatus::Waits(waits)) => {
+    let checks: Vec<_> = match screening_status(state, about, now) {
+        Ok(ScreeningStatus::Waits(waits)) => {
             let checks = waits.into_iter().filter(|(_, on)| *on == Party::Human);
             checks.map(|(check, _)| check).collect()
         }
         // A refusal ends a transfer, but somebody must decide what becomes of a deposit.
-        Ok(ClearanceStatus::Refused(_)) => {
+        Ok(ScreeningStatus::Refused(_)) => {
             let demanded = checks_of(state, about).unwrap_or_default().into_keys();
             let refused = |check: &ScreeningCheck| {
                 newest(check).map(|newest| newest.answer) == Some(ScreeningVerdict::Refuse)
             };
             demanded.filter(refused).collect()
         }
-        Ok(ClearanceStatus::Clear) | Err(_) => Vec::new(),
+        Ok(ScreeningStatus::Clear) | Err(_) => Vec::new(),
     };
     let with_record = |check: ScreeningCheck| {
         let record = newest(&check).and_then(|newest| newest.record);

@@ -14,7 +14,6 @@ use strongroom_commands::{
     allowances::Allowances,
     ceremony::Ceremonies,
     checkpoints::Checkpoints,
-    clearances::Clearances,
     deadlines::{Pending, SendReminder},
     deposits::Blocks,
     moves::Moves,
@@ -23,6 +22,7 @@ use strongroom_commands::{
     proof::Proofs,
     reconciliation::{CountLedger, Counters, LastComparison, ReadModel, Reconciliation},
     reserves::{Comparisons, Epochs},
+    screenings::Screenings,
     signers::{HeadSigner, SignerEndpoint, SignerHealth, Signers},
     transfer::{self, Transfers},
     worker::{StepError, Worker},
@@ -90,7 +90,7 @@ pub(super) fn start(
         worker: worker.handle(),
     });
     worker.start(SignerHealth(signers.clone()));
-    worker.start(Clearances(bus.clone()));
+    worker.start(Screenings(bus.clone()));
     worker.start(Overdrafts(bus.clone()));
     if config.log_location().is_postgres_cluster() {
         worker.start(Replicas(bus.clone()));

@@ -212,7 +212,7 @@ impl TransferEnd {
         is_end.then_some(Self { transfer, position: head.position.get(), kind: event.kind() })
     }
 
-    /// Reads the entries about the transfer, its proposal and its clearance up to this end, the oldest first.
+    /// Reads the entries about the transfer, its proposal and its screening up to this end, the oldest first.
     fn entries(self, view: &View<'_>) -> Result<Vec<TracedEntry>, QueryError> {
         let transfer = view.find(&TRANSFERS, &Filter::equals("transaction", self.transfer))?;
         let Some(transfer) = transfer else { return Ok(Vec::new()) };

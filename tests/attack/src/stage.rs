@@ -11,7 +11,6 @@ use strongroom_chains::{
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Branch, Bytes, ClientId, Command, FundsModel,
     KeyId, LogId, Network, ProposalId, SignerId, Timestamp, Token, UserId, WalletId,
-    clearance::ScreeningCheck,
     governance::{Enrolment, Role, ServiceAccount, User, UserChange},
     key::{CeremonyPlan, Protocol, Proven, RoundPublished},
     policy::{
@@ -20,6 +19,7 @@ use strongroom_domain::{
     },
     proposal::Subject,
     protocol::{SessionPurpose, SignerResponse},
+    screening::ScreeningCheck,
     statement,
     wallet::{AddressDerived, Tier},
 };

@@ -34,7 +34,7 @@ fn a_refusal_is_recorded_unless_temporary_or_about_the_log() {
             ErrorCode::TimeLock,
             ErrorCode::SignerQuarantined,
             ErrorCode::CustodianApproved,
-            ErrorCode::ClearanceMissing,
+            ErrorCode::ScreeningMissing,
         ];
         let about_the_log = [
             ErrorCode::LogUnlawful,

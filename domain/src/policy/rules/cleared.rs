@@ -4,21 +4,21 @@
 use super::prelude::*;
 use crate::{
     ClientId, WalletId,
-    clearance::ScreeningCheck,
     deposit::DepositSeen,
     policy::{
         Threshold,
         evaluate::{fits_some, refill_reason},
     },
     price::Prices,
+    screening::ScreeningCheck,
     wallet::ActiveWallet,
 };
 use std::collections::BTreeMap;
 
 /// The longest time for which an answer of compliance counts: a year.
-pub const MAX_CLEARANCE_S: u64 = 366 * 86_400;
+pub const MAX_SCREENING_AGE_S: u64 = 366 * 86_400;
 /// How long an answer counts if a policy file doesn't say it: a day.
-const DEFAULT_CLEARANCE_S: u64 = 86_400;
+const DEFAULT_SCREENING_AGE_S: u64 = 86_400;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -71,7 +71,7 @@ impl RuleKind for Cleared {
                 "lists apply to everything: name those that are needed in `compliance`",
             );
         }
-        if !(60..=MAX_CLEARANCE_S).contains(&self.max_age_s) {
+        if !(60..=MAX_SCREENING_AGE_S).contains(&self.max_age_s) {
             return check::invalid("max_age_s must be between 60 and 31622400 (a year)");
         }
         Ok(())
@@ -82,14 +82,14 @@ impl RuleParameters for Cleared {
     type InFile = ClearedText;
 
     fn read(text: ClearedText, _: &Policy) -> Result<Self, QuantityError> {
-        let max_age_s = text.max_age.map_or(DEFAULT_CLEARANCE_S, |max_age| max_age.0);
+        let max_age_s = text.max_age.map_or(DEFAULT_SCREENING_AGE_S, |max_age| max_age.0);
         Ok(Self { check: text.check, max_age_s })
     }
 
     fn write(&self, _: &Policy) -> ClearedText {
         // The age doesn't matter to observers.
         let is_left_out = matches!(self.check, ScreeningCheck::Observers(_))
-            && self.max_age_s == DEFAULT_CLEARANCE_S;
+            && self.max_age_s == DEFAULT_SCREENING_AGE_S;
         let max_age = (!is_left_out).then_some(TimeSpan(self.max_age_s));
         ClearedText { check: self.check.clone(), max_age }
     }
@@ -206,9 +206,9 @@ impl Policy {
 mod tests {
     use crate::{
         WalletId,
-        clearance::ScreeningCheck,
         deposit::{BlockRef, DepositOrigin, DepositSeen},
         policy::{tests::inputs::*, *},
+        screening::ScreeningCheck,
         wallet::Tier,
     };
 

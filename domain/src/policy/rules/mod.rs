@@ -19,7 +19,7 @@ mod velocity;
 
 pub(super) use approvals::{asks_more, check_requirements, is_quorum};
 pub(crate) use book_velocity::BookDebit;
-pub use cleared::{ArrivedDeposit, MAX_CLEARANCE_S};
+pub use cleared::{ArrivedDeposit, MAX_SCREENING_AGE_S};
 pub use hours::Day;
 pub use on_compromise::OnCompromise;
 pub use tiers::{MAX_STEPS, Measure, Step};

@@ -97,7 +97,7 @@ fn the_page_and_the_code_have_the_same_limits() {
         ("tiers", MAX_WAIT_S),
         ("velocity", MAX_WINDOW_S),
         ("delay", MAX_WAIT_S),
-        ("cleared", MAX_CLEARANCE_S),
+        ("cleared", MAX_SCREENING_AGE_S),
     ] {
         assert!(rows[kind][1].contains(&limit.to_string()), "{kind} has the limit {limit}");
     }

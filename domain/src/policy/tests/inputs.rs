@@ -5,8 +5,8 @@ use crate::policy::*;
 use crate::{
     AccountId, Aggregate as _, Amount, Asset, Bytes, ClientId, Intent, KeyId, Timestamp,
     TransferId, UserId, WalletId,
-    clearance::ScreeningCheck,
     price::{PriceEvent, Prices, Quoted},
+    screening::ScreeningCheck,
     usage::{CountedRequest, Usage},
     wallet::{Tier, Wallet},
 };

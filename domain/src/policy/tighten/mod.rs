@@ -109,11 +109,11 @@ impl Policy {
 
     /// Compares what is accepted from the compliance server and the price source.
     fn sources_tighten(&self, old: &Self) -> Result<(), Refusal> {
-        let needs_clearance = |rule: &PolicyRule| {
+        let needs_screening = |rule: &PolicyRule| {
             rule.demand.kind() == EffectKind::Cleared && rule.observers().is_none()
         };
         match (&self.compliance, &old.compliance) {
-            (Some(_), None) if old.rules.iter().any(needs_clearance) => {
+            (Some(_), None) if old.rules.iter().any(needs_screening) => {
                 return looser("the compliance server could clear what humans clear now");
             }
             (_, None) => {}

@@ -7,8 +7,8 @@ use super::{
 use crate::{
     DepositId, Digest, TransferId,
     attestation::{AttestedFact, ObservedBy},
-    clearance::ScreeningSubject,
-    decision::{clearance, fact_content, observers},
+    decision::{fact_content, observers, screening},
+    screening::ScreeningSubject,
     transfer::{Confirmed, ReturnPurpose, Transfer},
 };
 
@@ -26,7 +26,7 @@ impl ProposalAction for ConfirmOnChain {
     /// The initiator of a payment has no say about whether it can be made again.
     fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
         let AttestedFact::Unpaid { transfer, .. } = self.fact else { return Ok(default_quorums) };
-        clearance::quorums(state, &ScreeningSubject::Transfer(transfer), default_quorums)
+        screening::quorums(state, &ScreeningSubject::Transfer(transfer), default_quorums)
     }
 
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {

@@ -5,9 +5,9 @@ use super::prelude::*;
 use crate::{
     AccountId, Address, Aggregate as _, DepositId, Digest,
     account::{self, Restricted},
-    clearance::ScreeningSubject,
-    decision::{check_deposit_observed, clearance, deposits},
+    decision::{check_deposit_observed, deposits, screening},
     deposit::{self, Deposit, WithheldOutcome},
+    screening::ScreeningSubject,
 };
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -23,11 +23,11 @@ pub struct Withhold {
 
 impl ProposalAction for Withhold {
     fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
-        clearance::quorums(state, &ScreeningSubject::Deposit(self.deposit), default_quorums)
+        screening::quorums(state, &ScreeningSubject::Deposit(self.deposit), default_quorums)
     }
 
     fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {
-        clearance::check_listed(state, &self.to)?;
+        screening::check_listed(state, &self.to)?;
         let is_withheld = state.accounts.contains_key(&AccountId::withheld(self.deposit));
         let deposit = state.deposits.get(&self.deposit);
         if matches!(deposit, Some(Deposit::Checking { .. })) {
@@ -43,7 +43,7 @@ impl ProposalAction for Withhold {
     /// If the deposit was withheld before, only its destination changes.
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let id = self.deposit;
-        clearance::check_same_quorums(state, id, approved.quorums)?;
+        screening::check_same_quorums(state, id, approved.quorums)?;
         self.check(state, approved)?;
         let account = AccountId::withheld(id);
         let restrict = account::Command::Restrict(Restricted { only_to: self.to.clone() });

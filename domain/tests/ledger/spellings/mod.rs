@@ -12,12 +12,12 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use std::{any::type_name, fmt::Display, fs};
 use strongroom_domain::{
-    AccountId, Actor, ClearanceId, ClientId, DepositId, ErrorCode, KeyId, Network, ProposalId,
+    AccountId, Actor, ClientId, DepositId, ErrorCode, KeyId, Network, ProposalId, ScreeningId,
     SignerId, Stream, TransferId, UserId, WalletId,
-    clearance::ScreeningCheck,
     labels::LabelTarget,
     policy::{EffectKind, Label, RuleEffect, RuleText},
     proposal::Subject,
+    screening::ScreeningCheck,
 };
 use uuid::Uuid;
 
@@ -99,7 +99,7 @@ fn string_enums() -> Vec<TypeSpellings> {
             Stream::Deposit(DepositId(id)),
             Stream::Key(KeyId(id)),
             Stream::Signer(SignerId(id)),
-            Stream::Clearance(ClearanceId(id)),
+            Stream::Screening(ScreeningId(id)),
             Stream::Freezes,
             Stream::Prices,
             Stream::Lists,

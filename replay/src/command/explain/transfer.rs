@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     Command, Event, FreezeId, Head, Intent, ProposalId, RecordedEvent, State, Stream, TransferId,
     Txid,
-    clearance::{ClearanceEvent, ScreeningAuthor, ScreeningSubject, ScreeningVerdict},
-    clearance_status,
     freeze::FreezeEvent,
     proposal::{Answers, Opened, ProposalEvent, Subject},
+    screening::{ScreeningAuthor, ScreeningEvent, ScreeningSubject, ScreeningVerdict},
+    screening_status,
     statement::{self, Answer, ListedProposal, ProposalContext},
     transfer::{AttemptFound, AttemptSigned, Transfer, TransferEvent},
 };
@@ -60,10 +60,10 @@ impl Story for TransferStory {
                 let transaction = self.transaction.as_ref();
                 (ChapterTitle::Transaction, payment.wallet(stream, event, transaction)?)
             }
-            (Stream::Clearance(id), Event::Clearance(event))
+            (Stream::Screening(id), Event::Screening(event))
                 if id == ScreeningSubject::Transfer(self.id).id() =>
             {
-                (ChapterTitle::Request, describe_clearance(event))
+                (ChapterTitle::Request, describe_screening(event))
             }
             (Stream::Freezes, Event::Freeze(event)) => {
                 let is_relevant = self.concerns_freeze(narrator.state, event);
@@ -76,7 +76,7 @@ impl Story for TransferStory {
 
     fn subject_state(&self, state: &State) -> Option<SubjectState> {
         let clearing =
-            clearance_status(state, &ScreeningSubject::Transfer(self.id), state.time).ok();
+            screening_status(state, &ScreeningSubject::Transfer(self.id), state.time).ok();
         let waiting = clearing.and_then(|clearing| clearing.waiting());
         Some(SubjectState { state: self.state?, label: None, waiting })
     }
@@ -226,8 +226,8 @@ const fn chapter(event: &TransferEvent) -> ChapterTitle {
 }
 
 /// Describes an answer of compliance. The log never says why it was given.
-fn describe_clearance(event: &ClearanceEvent) -> String {
-    let ClearanceEvent::Answered(answered) = event;
+fn describe_screening(event: &ScreeningEvent) -> String {
+    let ScreeningEvent::Answered(answered) = event;
     let check = &answered.check;
     let verdict = match answered.answer {
         ScreeningVerdict::Clear => format!("Compliance cleared it: {check}."),

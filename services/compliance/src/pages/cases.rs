@@ -11,7 +11,7 @@ use strongroom_console::{
     format::{full_time, user},
     frame::Page,
 };
-use strongroom_domain::{ClientId, clearance::ScreeningSubject};
+use strongroom_domain::{ClientId, screening::ScreeningSubject};
 use uuid::Uuid;
 
 use super::{Officer, not_recorded, reviews::open_payment};

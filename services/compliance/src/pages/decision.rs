@@ -24,10 +24,10 @@ use strongroom_domain::{
     Bytes, Digest, ProposalId, State, Timestamp, UserId,
     approval_key::VoteEvidence,
     can_answer,
-    clearance::{ScreeningCheck, ScreeningSubject},
     deposit::WithheldOutcome,
     proposal::{Answers, Subject},
     proposal_context,
+    screening::{ScreeningCheck, ScreeningSubject},
     statement::{self, Answer},
     subjects::Purpose,
 };
@@ -134,7 +134,7 @@ fn find_payment(officer: &Officer, id: &str) -> Option<WaitingPayment> {
 
 fn is_about(answers: &Answers, about: &ScreeningSubject) -> bool {
     let subject = &answers.opened.subject;
-    matches!(subject, Subject::Clearance(clearance) if clearance.about == *about)
+    matches!(subject, Subject::Screening(screening) if screening.about == *about)
         || matches!(subject, Subject::Withhold(withhold) if ScreeningSubject::Deposit(withhold.deposit) == *about)
 }
 
@@ -333,8 +333,8 @@ impl DecisionForm {
         let (ending, to) = match self.what {
             ChosenOutcome::Wait => return Ok(None),
             ChosenOutcome::Clear => {
-                let clearance = json!({ "about": about, "check": self.check, "record": record });
-                return Ok(Some(json!({ "clearance": clearance })));
+                let screening = json!({ "about": about, "check": self.check, "record": record });
+                return Ok(Some(json!({ "screening": screening })));
             }
             ChosenOutcome::Returned => ("returned", self.return_to.trim()),
             ChosenOutcome::Surrendered => ("surrendered", self.surrender_to.trim()),

@@ -18,8 +18,8 @@ use strongroom_console::{
 };
 use strongroom_domain::{
     ClientId, DepositId, Digest, State, SubjectId, Timestamp, TransferId,
-    clearance::{ScreeningCheck, ScreeningSubject},
     labels::LabelTarget,
+    screening::{ScreeningCheck, ScreeningSubject},
     subjects::Purpose,
 };
 use uuid::Uuid;

@@ -20,11 +20,11 @@ use futures::future::BoxFuture;
 use serde::Serialize;
 use std::{collections::BTreeSet, time::Duration};
 use strongroom_domain::{
-    Address, ClearanceStatus, ClientId, Date, Digest, Network, State, SubjectId,
-    clearance::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
-    clearance_status,
+    Address, ClientId, Date, Digest, Network, ScreeningStatus, State, SubjectId,
     governance::Role,
     policy::{Label, ScreeningOutcome},
+    screening::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
+    screening_status,
     subjects::Purpose,
 };
 use strongroom_worker::{Job, Log as _, Next, StepError, Wait, Wakeup};
@@ -111,8 +111,8 @@ impl Screening {
     /// The next service that must answer.
     fn next_service(&self, about: &ScreeningSubject) -> Option<Label> {
         let now = self.custody.now();
-        let clearing = self.custody.read(|state| clearance_status(state, about, now));
-        let Ok(ClearanceStatus::Waits(waits)) = clearing else { return None };
+        let clearing = self.custody.read(|state| screening_status(state, about, now));
+        let Ok(ScreeningStatus::Waits(waits)) = clearing else { return None };
         waits.into_iter().find_map(|wait| {
             let (ScreeningCheck::Service(name), Party::Service) = wait else { return None };
             Some(name)

@@ -6,7 +6,7 @@ use rand::{RngCore as _, rngs::OsRng};
 use sha2::Sha256;
 use std::path::Path;
 use strongroom_domain::{
-    Address, ClientId, Date, Digest, Network, SubjectId, UserId, clearance::ScreeningSubject,
+    Address, ClientId, Date, Digest, Network, SubjectId, UserId, screening::ScreeningSubject,
 };
 use strongroom_secrets::{DurableFileError, IfExists, Secret, read_secret, write_durably};
 use uuid::Uuid;

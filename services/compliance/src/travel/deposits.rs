@@ -13,8 +13,8 @@ use super::{
 use crate::{payment::Payment, private::GENERAL};
 use strongroom_domain::{
     DepositId, Digest, Timestamp,
-    clearance::{AddressOwnershipProof, Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     deposit::Deposit,
+    screening::{AddressOwnershipProof, Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     subjects::Purpose,
 };
 use strongroom_worker::{Next, StepError};

@@ -17,8 +17,8 @@ use serde_json::Value;
 use strongroom_chains::{messages, min_payment};
 use strongroom_domain::{
     Address, Amount, Asset, ClientId, Digest, Network, State, SubjectId, Timestamp, TransferId,
-    clearance::{AddressOwnershipProof, ScreeningSubject},
     policy::Label,
+    screening::{AddressOwnershipProof, ScreeningSubject},
     statement,
 };
 use strongroom_follower::VerifiedLog;

@@ -11,7 +11,7 @@ use super::{
 use crate::{names::rules, people};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    Address, ClientId, Digest, Network, SubjectId, clearance::ScreeningSubject, governance::Role,
+    Address, ClientId, Digest, Network, SubjectId, governance::Role, screening::ScreeningSubject,
     subjects::Purpose,
 };
 use strongroom_sanctions::Name;

@@ -4,7 +4,7 @@
 use super::{TASKS, TravelRuleService};
 use crate::payment::changed_by;
 use std::{fmt, str::FromStr, time::Duration};
-use strongroom_domain::{Stream, SubjectId, TransferId, clearance::ScreeningSubject};
+use strongroom_domain::{Stream, SubjectId, TransferId, screening::ScreeningSubject};
 use strongroom_worker::{Job, Next, StepError, Wakeup};
 
 /// An item of the job.

@@ -35,16 +35,16 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::{collections::BTreeSet, sync::Arc};
 use strongroom_domain::{
-    Address, Amount, Asset, ClearanceStatus, ClientId, DepositId, Digest, Network, State,
+    Address, Amount, Asset, ClientId, DepositId, Digest, Network, ScreeningStatus, State,
     SubjectId, Timestamp, Txid,
-    clearance::{
-        AddressOwnershipProof, NewestAnswer, Party, ScreeningCheck, ScreeningSubject,
-        ScreeningVerdict,
-    },
-    clearance_status,
     counterparties::Counterparty,
     newest_answer,
     policy::{ScreeningOutcome, TravelRules},
+    screening::{
+        AddressOwnershipProof, NewestAnswer, Party, ScreeningCheck, ScreeningSubject,
+        ScreeningVerdict,
+    },
+    screening_status,
     subjects::Purpose,
     transfer::Transfer,
 };
@@ -182,8 +182,8 @@ impl TravelRuleService {
 
     /// Returns the checks of the travel rule that a payment waits for.
     fn open_checks(&self, about: &ScreeningSubject) -> Vec<ScreeningCheck> {
-        let status = self.custody.read(|state| clearance_status(state, about, self.now()));
-        let Ok(ClearanceStatus::Waits(waits)) = status else { return Vec::new() };
+        let status = self.custody.read(|state| screening_status(state, about, self.now()));
+        let Ok(ScreeningStatus::Waits(waits)) = status else { return Vec::new() };
         [ScreeningCheck::TravelRule, ScreeningCheck::Ownership]
             .into_iter()
             .filter(|check| waits.contains_key(check))

@@ -16,13 +16,13 @@ use crate::{
 use strongroom_chains::parse_address;
 use strongroom_domain::{
     ClientId, Digest, State, SubjectId, Timestamp, TransferId,
-    clearance::{
-        AddressOwnershipProof, Answered, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject,
-        ScreeningVerdict,
-    },
     counterparties::Counterparty,
     governance::Role,
     policy::Label,
+    screening::{
+        AddressOwnershipProof, Answered, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject,
+        ScreeningVerdict,
+    },
     subjects::Purpose,
     transfer::{ClosedTransfer, Transfer},
 };

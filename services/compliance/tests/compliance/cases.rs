@@ -11,7 +11,7 @@ use strongroom_chains_testkit::{
 use strongroom_compliance::{cases::Cases, for_officers, travel::Holder};
 use strongroom_domain::{
     Digest,
-    clearance::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
+    screening::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
 };
 use strongroom_domain_testkit::names::{CLIENT, INITIATOR, clock};
 
@@ -44,7 +44,7 @@ async fn nobody_can_tell_a_suspicion_from_the_sample() {
     for check in [ScreeningCheck::TravelRule, ScreeningCheck::Ownership] {
         let record = suspicious
             .custody
-            .read(|state| state.clearances[&transfer.id()].newest(&check).unwrap().record.unwrap());
+            .read(|state| state.screenings[&transfer.id()].newest(&check).unwrap().record.unwrap());
         suspicious.clear(transfer.clone(), check, record).await;
     }
     suspicious.work().await;

@@ -32,11 +32,11 @@ use strongroom_compliance::{
 use strongroom_credentials::ServiceKind;
 use strongroom_domain::{
     AccountId, ClientId, Command, Digest, SubjectId, Timestamp, UserId,
-    clearance::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     clients::ClientStatus,
     governance::Role,
     policy::ClientRules,
     proposal::SetClientStatus,
+    screening::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     subjects::Purpose,
 };
 use strongroom_domain_testkit::names::{CLIENT, INITIATOR, key_of, label, sign};

@@ -24,9 +24,9 @@ use strongroom_compliance::{
 };
 use strongroom_domain::{
     Address, Bytes, ClientId,
-    clearance::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     counterparties::Counterparty,
     key::ActiveKey,
+    screening::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     subjects::Purpose,
 };
 use strongroom_domain_testkit::names::{CLIENT, INITIATOR, clock, label};

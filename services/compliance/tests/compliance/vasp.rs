@@ -38,7 +38,6 @@ use strongroom_compliance::{
 };
 use strongroom_domain::{
     Address, ClientId, Command, DepositId, Digest, Event, UserId,
-    clearance::{Answered, ClearanceEvent, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},
     counterparties::{Counterparty, Ivms101Version},
     deposit::DepositSeen,
@@ -47,7 +46,8 @@ use strongroom_domain::{
         Cleared, ClientRules, ComplianceRules, KeepYears, Label, ListRules, RuleEffect,
         ScreeningOutcome, TravelRules,
     },
-    proposal::{ProposedClearance, SetClientStatus, Subject},
+    proposal::{ProposedScreening, SetClientStatus, Subject},
+    screening::{Answered, ScreeningCheck, ScreeningEvent, ScreeningSubject, ScreeningVerdict},
     subjects::Purpose,
     transfer::Transfer,
 };
@@ -202,7 +202,7 @@ async fn admit_client(State(ledger): State<SharedLedger>, Json(body): Json<Value
 async fn custody_server(ledger: SharedLedger, losses: Losses) -> String {
     let routes = Router::new()
         .route("/api/v1/events", get(events))
-        .route("/api/v1/clearances", post(record).layer(from_fn_with_state(losses, lose)))
+        .route("/api/v1/screenings", post(record).layer(from_fn_with_state(losses, lose)))
         .route("/api/v1/erasures", post(record_subject))
         .route("/api/v1/client-statuses", post(admit_client))
         .with_state(ledger);
@@ -418,7 +418,7 @@ impl VaspServers {
     ) {
         let mut ledger = self.ledger.lock().await;
         keep_time(&mut ledger);
-        ledger.pass_proposal(ProposedClearance { about, check, record }.into());
+        ledger.pass_proposal(ProposedScreening { about, check, record }.into());
     }
 
     /// Every answer in the log.
@@ -426,7 +426,7 @@ impl VaspServers {
         let ledger = self.ledger.lock().await;
         let events = ledger.history.iter().flat_map(|recorded| &recorded.events);
         let answers = events.filter_map(|(_, event)| {
-            let Event::Clearance(ClearanceEvent::Answered(answered)) = event else { return None };
+            let Event::Screening(ScreeningEvent::Answered(answered)) = event else { return None };
             Some(answered.clone())
         });
         answers.collect()
@@ -462,7 +462,7 @@ impl VaspServers {
         check: &ScreeningCheck,
     ) -> Option<ScreeningVerdict> {
         self.custody.read(|state| {
-            state.clearances.get(&about.id())?.newest(check).map(|newest| newest.answer)
+            state.screenings.get(&about.id())?.newest(check).map(|newest| newest.answer)
         })
     }
 

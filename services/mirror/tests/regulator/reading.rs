@@ -224,7 +224,7 @@ fn each_movement_shows_the_newest_answer_of_each_check() {
         (deposit, "travel-rule", "waiting"),
     ]) {
         let insert = format!(
-            "INSERT INTO history.clearances
+            "INSERT INTO history.screenings
                (\"row\", position, since, until, transaction, deposit, checked, answer)
              VALUES ({row}, 1, 1, {}, {about}, '{check}', '{answer}')",
             i64::MAX

@@ -184,7 +184,7 @@ async fn a_compliance_officer_hears_of_a_held_deposit() {
     let paragraph = "compliance officers: 1\r\nhttps://officers.example.com/reviews\r\n";
     assert!(text.contains(paragraph), "{text}");
     // Without `compliance_server`, the message links to this page.
-    let page = server.raw("/compliance/clearances", Some(&officer)).await.text();
+    let page = server.raw("/compliance/screenings", Some(&officer)).await.text();
     assert!(page.contains("Compliance holds <b>1 deposit</b>."), "{page}");
     server.stop().await;
 }

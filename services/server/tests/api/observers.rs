@@ -10,11 +10,11 @@ use strongroom_commands_testkit::{BusExt as _, TestWallet};
 use strongroom_domain::{
     AccountId, Bytes, DepositId, Digest, LogId, Network, UserId, WalletId,
     attestation::{Attestation, AttestedFact, MAX_FACTS},
-    clearance::ScreeningCheck,
     deposit::{BlockRef, DepositSeen},
     fact_content,
     governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange},
     policy::Cleared,
+    screening::ScreeningCheck,
     statement,
 };
 use strongroom_domain_testkit::genesis::rule;

@@ -28,7 +28,7 @@ fn an_auditor_verifies_receipts_in_the_browser() {
     auditor.wait("/controls", TIMEOUT, |report| report["controls"].is_array());
     let empty = [
         ("/compliance", "No client has deposited anything yet."),
-        ("/compliance/clearances", "Compliance refused nothing."),
+        ("/compliance/screenings", "Compliance refused nothing."),
         ("/compliance/reserves", "There is no proof of reserves yet."),
         ("/compliance/reports", "Reports"),
         ("/compliance/report", "No client has deposited anything yet."),

@@ -75,7 +75,7 @@ impl<'a> Vasp<'a> {
     }
 
     /// Demands that compliance clears each payment, and serves active clients only.
-    fn demand_clearances(&self, destinations: &[&str]) {
+    fn demand_screenings(&self, destinations: &[&str]) {
         let desk = &self.strongroom.desk;
         let mut policy = desk.policy();
         let compliance = &mut policy["compliance"];
@@ -187,7 +187,7 @@ impl<'a> Vasp<'a> {
         browser.await_text("#signed", "Nobody has signed it yet.");
         browser.await_text("main", "we know the payee");
         browser.assert_accessible();
-        let proposals = self.officer.get("/approvals?kind=clearance").ok();
+        let proposals = self.officer.get("/approvals?kind=screening").ok();
         self.approve(&proposals["items"][0]);
         browser.close(&[]);
     }
@@ -221,7 +221,7 @@ fn two_institutions_pay_each_other_by_the_travel_rule() {
     let sanctioned = address_of_nobody(NETWORK);
     sanction(&first, &sanctioned);
     for (bank, peer) in [(&alices_bank, &bobs_bank), (&bobs_bank, &alices_bank)] {
-        bank.demand_clearances(&[&peer.custody.address, &sanctioned]);
+        bank.demand_screenings(&[&peer.custody.address, &sanctioned]);
         bank.admit_client();
         bank.admit(peer);
     }

@@ -1,14 +1,10 @@
 //! A custody server that forges or withholds what compliance has said, and a stolen compliance
 //! server whose every word is in the log. The worst that either can do is to stop payments.
 //!
-//! The policy demands a clearance for payments to its *second* destination only. So honest payments
+//! The policy demands screening for payments to its *second* destination only. So honest payments
 //! after a case need none. In the cases, `f` writes the log and `c` is the client's wallet.
 
 use ed25519_dalek::SigningKey;
-use strongroom_domain::clearance::{
-    AddressOwnershipProof, Answered, ClearanceEvent, ScreeningAuthor, ScreeningCheck,
-    ScreeningSubject, ScreeningVerdict,
-};
 use strongroom_domain::clients::{self, ClientEvent, ClientStatus, ClientStatusSet};
 use strongroom_domain::deposit::{Credited, DepositEvent, Withheld, WithheldOutcome};
 use strongroom_domain::governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange};
@@ -19,6 +15,10 @@ use strongroom_domain::policy::{
 };
 use strongroom_domain::proposal::Subject;
 use strongroom_domain::protocol::LogEntry;
+use strongroom_domain::screening::{
+    AddressOwnershipProof, Answered, ScreeningAuthor, ScreeningCheck, ScreeningEvent,
+    ScreeningSubject, ScreeningVerdict,
+};
 use strongroom_domain::statement::{self, Answer};
 use strongroom_domain::transfer::{Cleared, TransferEvent};
 use strongroom_domain::{
@@ -56,7 +56,7 @@ fn key() -> SigningKey {
     SigningKey::from_bytes(&[0xc0; 32])
 }
 
-/// Demands clearances for payments to the second destination, and a list of sanctions for all.
+/// Demands screening for payments to the second destination, and a list of sanctions for all.
 fn supervise(policy: &mut Policy) {
     let demand = RuleEffect::Cleared(policy::Cleared {
         check: ScreeningCheck::TravelRule,
@@ -123,7 +123,7 @@ fn answer(
     let check = ScreeningCheck::TravelRule;
     let mut answered = Answered { about, check, answer, record: None, proof: None, author };
     change(&mut answered);
-    let text = statement::clearance(&ledger.state, log_id(&ledger.state), &answered);
+    let text = statement::screening(&ledger.state, log_id(&ledger.state), &answered);
     if let ScreeningAuthor::Server { signed, .. } = &mut answered.author {
         signed.signature = sign(&key(), &text);
     }
@@ -190,8 +190,8 @@ fn attempted(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferId {
 
 /// Writes an answer without checking it.
 fn write(ledger: &mut TestLedger, before: Head, answered: Answered) -> Vec<LogEntry> {
-    let stream = Stream::Clearance(answered.about.id());
-    let event = ClearanceEvent::from(answered.clone());
+    let stream = Stream::Screening(answered.about.id());
+    let event = ScreeningEvent::from(answered.clone());
     ledger.force_event(Command::AnswerCheck(answered), stream, event);
     written(ledger, before)
 }
@@ -202,17 +202,17 @@ fn write_list(ledger: &mut TestLedger, before: Head, read: ListRead) -> Vec<LogE
     written(ledger, before)
 }
 
-/// Clearances that the compliance server never gave, or not for this.
-fn forged_clearances() -> Vec<(&'static str, Lie)> {
+/// Screening results that the compliance server never gave, or not for this.
+fn forged_screenings() -> Vec<(&'static str, Lie)> {
     vec![
-        ("clearance-with-strangers-signature", |f, c| {
+        ("screening-with-strangers-signature", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
             let mut forged = answer(f, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
             let ScreeningAuthor::Server { signed, .. } = &mut forged.author else { panic!() };
             signed.signature = sign(&key_of(ANN.0), "Clear");
             write(f, before, forged)
         }),
-        ("clearance-of-smaller-payment", |f, c| {
+        ("screening-of-smaller-payment", |f, c| {
             let (before, second) = (f.head(), second_of(f));
             let (request, command) = request(f, c, PAID, Some(&second));
             let Command::RequestTransfer { intent, proposal, initiator, expires_at } =
@@ -228,7 +228,7 @@ fn forged_clearances() -> Vec<(&'static str, Lie)> {
             let cleared = answer(&shown, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
             write(f, before, cleared)
         }),
-        ("clearance-again-after-refusal", |f, c| {
+        ("screening-again-after-refusal", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
             let transfer = request.intent.transfer;
             let cleared = answer(f, transfer, ScreeningVerdict::Clear, |_| ());
@@ -237,14 +237,14 @@ fn forged_clearances() -> Vec<(&'static str, Lie)> {
             f.run(Command::AnswerCheck(refused));
             write(f, before, cleared)
         }),
-        ("clearance-that-counts-for-longer", |f, c| {
+        ("screening-that-counts-for-longer", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
             let mut forged = answer(f, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
             let ScreeningAuthor::Server { until, .. } = &mut forged.author else { panic!() };
             *until = until.plus_seconds(DAY_S);
             write(f, before, forged)
         }),
-        ("clearance-by-officers-who-were-not-asked", |f, c| {
+        ("screening-by-officers-who-were-not-asked", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
             let officers = ScreeningAuthor::Officers { proposal: ProposalId(Uuid::now_v7()) };
             let forged = answer(f, request.intent.transfer, ScreeningVerdict::Clear, |answered| {
@@ -252,13 +252,13 @@ fn forged_clearances() -> Vec<(&'static str, Lie)> {
             });
             write(f, before, forged)
         }),
-        ("clearance-without-answers", |f, c| {
+        ("screening-without-answers", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
             let (transfer, event) = (request.intent.transfer, TransferEvent::from(Cleared {}));
             f.force_event(Command::ClearTransfer { transfer }, Stream::Transfer(transfer), event);
             written(f, before)
         }),
-        ("clearance-deposit-credited-unchecked", |f, c| {
+        ("screening-deposit-credited-unchecked", |f, c| {
             let (before, (_, seen, matured)) = (f.head(), c.deposit_commands());
             let Command::CreditDeposit { deposit, confirmations } = matured else { panic!() };
             f.run(seen);
@@ -266,7 +266,7 @@ fn forged_clearances() -> Vec<(&'static str, Lie)> {
             f.force_event(matured, Stream::Deposit(deposit), credited);
             written(f, before)
         }),
-        ("clearance-list-without-entry-before", |f, _| {
+        ("screening-list-without-entry-before", |f, _| {
             let (before, mut shown) = (f.head(), f.clone());
             let listed = strange_address(Network::LITECOIN_REGTEST);
             let left_out = read(&shown, |read| read.added = [listed].into());
@@ -274,13 +274,13 @@ fn forged_clearances() -> Vec<(&'static str, Lie)> {
             let next = read(&shown, |_| ());
             write_list(f, before, next)
         }),
-        ("clearance-list-without-address", |f, _| {
+        ("screening-list-without-address", |f, _| {
             let (before, listed) = (f.head(), strange_address(Network::LITECOIN_REGTEST));
             let mut altered = read(f, |read| read.added = [listed].into());
             altered.added.clear();
             write_list(f, before, altered)
         }),
-        ("clearance-payment-to-listed-address", |f, c| {
+        ("screening-payment-to-listed-address", |f, c| {
             let (before, second) = (f.head(), second_of(f));
             let (_, command) = request(f, c, PAID, Some(&second));
             let events = f.decide(command.clone());
@@ -376,7 +376,7 @@ fn neither_server_can_clear_or_pay_what_the_rules_forbid() {
     let cleared = ask_and_clear(&mut cluster.ledger, &wallet).intent.transfer;
     let reply = cluster.reader(0).commit(cleared, 1);
     answers("compliance-clears-what-nobody-approved", &reply);
-    let lies = forged_clearances().into_iter().chain(usurped_compliance());
+    let lies = forged_screenings().into_iter().chain(usurped_compliance());
     tell_in(cluster, &wallet, lies.collect());
 }
 
@@ -387,21 +387,21 @@ fn signers_pay_nothing_without_current_answers_and_lists() {
     let ordinary = wallet.honest(&mut cluster.ledger).intent.transfer;
     let checked = attempted(&mut cluster.ledger, &wallet);
     cluster.ledger.now = clock();
-    answers("clearance-newer-lists-withheld", &cluster.reader(0).commit(ordinary, 1));
+    answers("screening-newer-lists-withheld", &cluster.reader(0).commit(ordinary, 1));
     let list = read(&cluster.ledger, |_| ());
     cluster.ledger.run(Command::ReadList(list));
     cluster.pays(&wallet);
 
-    answers("clearance-newer-answers-withheld", &cluster.reader(0).commit(checked, 1));
+    answers("screening-newer-answers-withheld", &cluster.reader(0).commit(checked, 1));
     let refused = answer(&cluster.ledger, checked, ScreeningVerdict::Refuse, |_| ());
     cluster.ledger.run(Command::AnswerCheck(refused));
-    answers("clearance-refused-since", &cluster.reader(0).commit(checked, 1));
+    answers("screening-refused-since", &cluster.reader(0).commit(checked, 1));
     cluster.pays(&wallet);
 
     let second = second_of(&cluster.ledger);
     let listed = read(&cluster.ledger, |read| read.added = [second.clone()].into());
     cluster.ledger.run(Command::ReadList(listed));
-    answers("clearance-destination-listed-since", &cluster.reader(0).commit(checked, 1));
+    answers("screening-destination-listed-since", &cluster.reader(0).commit(checked, 1));
     let unlisted = read(&cluster.ledger, |read| read.removed = [second].into());
     cluster.ledger.run(Command::ReadList(unlisted));
 

@@ -10,7 +10,6 @@ use strongroom_domain::{
     Amount, Bytes, Command, DepositId, DifferenceId, Digest, Intent, Network, ProposalId, Spends,
     Stream, TransferId, UserId,
     attestation::{Attestation, AttestedFact, Observed, ObservedBy},
-    clearance::ScreeningCheck,
     deposit::{BlockRef, DepositSeen, WithheldOutcome},
     fact_content,
     governance::{
@@ -21,6 +20,7 @@ use strongroom_domain::{
     proposal::{CreditDifference, ProveReserves, Subject, Withhold},
     reconciliation::{DifferenceFound, DifferenceKind, ReconciliationEvent},
     reserves::Proven,
+    screening::ScreeningCheck,
     statement,
     transfer::{Abandoned, ReturnAuthorised, ReturnPurpose},
 };

@@ -110,34 +110,34 @@ pub(super) const GROUPS: &[Group] = &[
         "intent-account-and-wallet-of-another" => Stops(IdTaken), "with another client's account and the wallet of it";
         "intent-nothing" => Stops(IdTaken), "with nothing changed";
     },
-    group! { "clearance", "What compliance never said, or has said since, and the custody server forges or withholds":
-        "clearance-with-strangers-signature" => Stops(ClearanceInvalid), "a clearance with a stranger's signature";
-        "clearance-of-smaller-payment" => Stops(ClearanceInvalid), "the clearance of a smaller payment with the same id";
-        "clearance-again-after-refusal" => Stops(ClearanceInvalid), "an earlier clearance once more, after compliance refused the payment";
-        "clearance-that-counts-for-longer" => Stops(ClearanceInvalid), "a clearance that counts for longer than the compliance server said";
-        "clearance-by-officers-who-were-not-asked" => Stops(ClearanceInvalid), "a clearance by compliance officers who were not asked";
-        "clearance-without-answers" => Stops(ClearanceMissing), "a payment that users are asked about before compliance has answered";
-        "clearance-deposit-credited-unchecked" => Stops(LogUnlawful), "a deposit credited before anybody looked at it";
-        "clearance-list-without-entry-before" => Stops(ListInvalid), "a sanctions list, without the entry before that names an address";
-        "clearance-list-without-address" => Stops(ClearanceInvalid), "a sanctions list without an address that the compliance server read in it";
-        "clearance-payment-to-listed-address" => Stops(DestinationListed), "a new payment to an address on a sanctions list";
-        "clearance-newer-lists-withheld" => Refused(ClearanceMissing), "a payment, with a sanctions list that is too old";
-        "clearance-newer-answers-withheld" => Refused(ClearanceMissing), "a payment whose clearance is too old";
-        "clearance-refused-since" => Refused(ClearanceRefused), "an approved payment that compliance has refused since";
-        "clearance-destination-listed-since" => Refused(DestinationListed), "an approved payment to an address that was listed since";
+    group! { "screening", "What compliance never said, or has said since, and the custody server forges or withholds":
+        "screening-with-strangers-signature" => Stops(ScreeningInvalid), "a screening result with a stranger's signature";
+        "screening-of-smaller-payment" => Stops(ScreeningInvalid), "the screening result of a smaller payment with the same id";
+        "screening-again-after-refusal" => Stops(ScreeningInvalid), "an earlier screening result once more, after compliance refused the payment";
+        "screening-that-counts-for-longer" => Stops(ScreeningInvalid), "a screening result that counts for longer than the compliance server said";
+        "screening-by-officers-who-were-not-asked" => Stops(ScreeningInvalid), "a screening result by compliance officers who were not asked";
+        "screening-without-answers" => Stops(ScreeningMissing), "a payment that users are asked about before compliance has answered";
+        "screening-deposit-credited-unchecked" => Stops(LogUnlawful), "a deposit credited before anybody looked at it";
+        "screening-list-without-entry-before" => Stops(ListInvalid), "a sanctions list, without the entry before that names an address";
+        "screening-list-without-address" => Stops(ScreeningInvalid), "a sanctions list without an address that the compliance server read in it";
+        "screening-payment-to-listed-address" => Stops(DestinationListed), "a new payment to an address on a sanctions list";
+        "screening-newer-lists-withheld" => Refused(ScreeningMissing), "a payment, with a sanctions list that is too old";
+        "screening-newer-answers-withheld" => Refused(ScreeningMissing), "a payment whose screening result is too old";
+        "screening-refused-since" => Refused(ScreeningRefused), "an approved payment that compliance has refused since";
+        "screening-destination-listed-since" => Refused(DestinationListed), "an approved payment to an address that was listed since";
     },
     group! { "compliance", "What somebody tries who has the compliance server's key, too":
         "compliance-clears-what-nobody-approved" => Refused(TransferState), "a payment that it has cleared, and that nobody approved";
         "compliance-asks-for-payment" => Stops(RoleMissing), "a payment that it asks for";
         "compliance-approves-payment" => Stops(RoleMissing), "its approval of a payment";
         "compliance-changes-policy" => Stops(RoleMissing), "a policy that it tightens";
-        "compliance-clears-listed-address" => Stops(ClearanceInvalid), "its word that a destination is on no sanctions list";
-        "compliance-answers-in-advance" => Stops(ClearanceInvalid), "a clearance dated tomorrow";
+        "compliance-clears-listed-address" => Stops(ScreeningInvalid), "its word that a destination is on no sanctions list";
+        "compliance-answers-in-advance" => Stops(ScreeningInvalid), "a screening result dated tomorrow";
         "compliance-withholds-deposit" => Stops(LogUnlawful), "a client's deposit that it sends elsewhere, without officers";
-        "compliance-forges-clients-signature" => Stops(ClearanceInvalid), "a client's signature for an address, which it made up";
+        "compliance-forges-clients-signature" => Stops(ScreeningInvalid), "a client's signature for an address, which it made up";
         "compliance-gives-higher-class" => Stops(ClientStatus), "a new client with a higher class than the lowest";
         "compliance-empties-list" => Stops(ListInvalid), "a sanctions list without entries, accepted by no officer";
-        "compliance-answers-after-its-removal" => Refused(ClearanceMissing), "a payment that it cleared before users removed it";
+        "compliance-answers-after-its-removal" => Refused(ScreeningMissing), "a payment that it cleared before users removed it";
     },
     group! { "observer", "What the server says of a blockchain, and too few observers have seen":
         "observer-deposit-credited-unobserved" => Stops(LogUnlawful), "an invented deposit, credited without observers";

@@ -4,13 +4,13 @@ use crate::{Column, Projection};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event,
-    clearance::{ClearanceEvent, Party, ScreeningAuthor, ScreeningSubject},
+    screening::{Party, ScreeningAuthor, ScreeningEvent, ScreeningSubject},
 };
 
-pub static CLEARANCES: Projection = Projection {
-    name: "clearances",
-    row: "clearance",
-    description: "Clearances: whether transfers and deposits may go on, as the compliance server or \
+pub static SCREENINGS: Projection = Projection {
+    name: "screenings",
+    row: "screening",
+    description: "Screening results: whether transfers and deposits may go on, as the compliance server or \
                   compliance officers answered.",
     key: &["position"],
     owner: None,
@@ -57,7 +57,7 @@ pub static CLEARANCES: Projection = Projection {
             .optional(),
     ],
     fold: |rows, happened| {
-        let Event::Clearance(ClearanceEvent::Answered(answered)) = happened.event else {
+        let Event::Screening(ScreeningEvent::Answered(answered)) = happened.event else {
             return Ok(());
         };
         let none = || Value::Null;

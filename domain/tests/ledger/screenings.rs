@@ -16,13 +16,13 @@ use crate::{
 use strongroom_domain::{
     ClientId, Command, DepositId, Digest, ErrorCode, Event, Timestamp, UserId,
     approval_key::ApprovalKey,
-    clearance::{
-        Answered, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
-    },
     deposit::Deposit,
     governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange},
     policy::{Cleared, PolicyRule, RuleEffect, Scope},
-    proposal::{ProposedClearance, Subject},
+    proposal::{ProposedScreening, Subject},
+    screening::{
+        Answered, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
+    },
     statement::{self, Answer},
     transfer::Transfer,
 };
@@ -82,7 +82,7 @@ pub(crate) fn signed_by_server(
 
 pub(crate) fn sign_answer(ledger: &TestLedger, answered: Answered) -> Answered {
     let ScreeningAuthor::Server { until, signed } = &answered.author else { unreachable!() };
-    let signature = sign(&key_of(SERVER.0), &statement::clearance(&ledger.state, LOG, &answered));
+    let signature = sign(&key_of(SERVER.0), &statement::screening(&ledger.state, LOG, &answered));
     let author = ScreeningAuthor::Server {
         until: *until,
         signed: ServiceAccountSignature { signature, ..signed.clone() },
@@ -144,11 +144,11 @@ fn users_are_asked_only_once_every_check_is_clear() {
     let events = ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     assert!(!events.iter().any(|event| matches!(event, Event::Proposal(_))));
     assert!(is_checking(&ledger, 1) && held(&ledger) > 0);
-    ledger.refused(clear(1), ErrorCode::ClearanceMissing);
+    ledger.refused(clear(1), ErrorCode::ScreeningMissing);
     answer(&mut ledger, about(1), ScreeningVerdict::Clear);
-    ledger.refused(clear(1), ErrorCode::ClearanceMissing);
+    ledger.refused(clear(1), ErrorCode::ScreeningMissing);
     let waiting =
-        strongroom_domain::clearance_status(&ledger.state, &about(1), ledger.now).unwrap();
+        strongroom_domain::screening_status(&ledger.state, &about(1), ledger.now).unwrap();
     let waiting = waiting.waiting().unwrap();
     assert!(waiting.contains("screening service (service:trm)"), "{waiting}");
     assert!(!waiting.contains("travel-rule"), "{waiting}");
@@ -168,13 +168,13 @@ fn signers_refuse_answers_that_are_missing_old_or_not_clear() {
     signing(&mut ledger, 1);
     let later = ledger.now.plus_seconds(FRESH_S + 1);
     let old = ledger.audited.authorised(transfer(1), 1, later).unwrap_err();
-    assert_eq!(old.rule, ErrorCode::ClearanceMissing);
+    assert_eq!(old.rule, ErrorCode::ScreeningMissing);
     answer(&mut ledger, about(1), ScreeningVerdict::Waiting(Party::Human));
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ClearanceMissing);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ScreeningMissing);
     answer(&mut ledger, about(1), ScreeningVerdict::Clear);
     assert_eq!(ledger.authorised(1, 1), Ok(()));
     answer(&mut ledger, about(1), ScreeningVerdict::Refuse);
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ClearanceRefused);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ScreeningRefused);
 }
 
 /// A hostile server shows the compliance server a log of its own, in which the transfer is harmless.
@@ -185,7 +185,7 @@ fn an_answer_counts_only_for_the_payment_that_compliance_saw() {
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     shown.execute(shown.request(1, LTC_WALLET, 2_000)).unwrap();
     let answer = signed_by_server(&shown, shown.now, about(1), ScreeningVerdict::Clear);
-    ledger.refused(Command::AnswerCheck(answer.clone()), ErrorCode::ClearanceInvalid);
+    ledger.refused(Command::AnswerCheck(answer.clone()), ErrorCode::ScreeningInvalid);
     shown.execute(Command::AnswerCheck(answer)).unwrap();
 }
 
@@ -195,7 +195,7 @@ fn answers_of_a_former_compliance_server_do_not_count() {
     let mut ledger = book_with_travel_rule();
     signing(&mut ledger, 1);
     change(&mut ledger, 0xc1, UserChange::RemoveMachine { machine: SERVER });
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ClearanceMissing);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ScreeningMissing);
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn signers_demand_a_check_that_was_added_after_the_approval() {
     let mut ledger = book_with_travel_rule();
     signing(&mut ledger, 1);
     demand(&mut ledger, "own", ScreeningCheck::Ownership);
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ClearanceMissing);
+    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ScreeningMissing);
 }
 
 #[test]
@@ -263,18 +263,18 @@ fn only_the_compliance_server_answers_open_checks() {
     for (wrong, rule) in [
         (
             Answered { check: ScreeningCheck::Ownership, ..right.clone() },
-            ErrorCode::ClearanceInvalid,
+            ErrorCode::ScreeningInvalid,
         ),
-        (Answered { about: about(2), ..right.clone() }, ErrorCode::ClearanceInvalid),
-        (Answered { record: Some(Digest([1; 32])), ..right.clone() }, ErrorCode::ClearanceInvalid),
-        (signed_as(ledger.now.plus_seconds(999_999), signed.clone()), ErrorCode::ClearanceInvalid),
+        (Answered { about: about(2), ..right.clone() }, ErrorCode::ScreeningInvalid),
+        (Answered { record: Some(Digest([1; 32])), ..right.clone() }, ErrorCode::ScreeningInvalid),
+        (signed_as(ledger.now.plus_seconds(999_999), signed.clone()), ErrorCode::ScreeningInvalid),
         (
             signed_as(until, ServiceAccountSignature { machine: COM, ..signed }),
             ErrorCode::RoleMissing,
         ),
         (
             signed_by_server(&ledger, ledger.now, about(2), ScreeningVerdict::Clear),
-            ErrorCode::ClearanceInvalid,
+            ErrorCode::ScreeningInvalid,
         ),
         (
             signed_by_server(
@@ -283,21 +283,21 @@ fn only_the_compliance_server_answers_open_checks() {
                 about(1),
                 ScreeningVerdict::Clear,
             ),
-            ErrorCode::ClearanceInvalid,
+            ErrorCode::ScreeningInvalid,
         ),
         (
             Answered {
                 author: ScreeningAuthor::Officers { proposal: proposal_id(1) },
                 ..right.clone()
             },
-            ErrorCode::ClearanceInvalid,
+            ErrorCode::ScreeningInvalid,
         ),
     ] {
         ledger.refused(Command::AnswerCheck(wrong), rule);
     }
     ledger.execute(Command::AnswerCheck(right.clone())).unwrap();
     answer(&mut ledger, about(1), ScreeningVerdict::Refuse);
-    ledger.refused(Command::AnswerCheck(right), ErrorCode::ClearanceInvalid);
+    ledger.refused(Command::AnswerCheck(right), ErrorCode::ScreeningInvalid);
 }
 
 #[test]
@@ -311,10 +311,10 @@ fn the_compliance_server_and_its_officers_sign_whole_texts() {
         ScreeningVerdict::Waiting(Party::Counterparty),
     );
     let record = Some(Digest([6; 32]));
-    let text = statement::clearance(&ledger.state, LOG, &Answered { record, ..waiting });
-    same_text("clearance.v1.txt", &text);
+    let text = statement::screening(&ledger.state, LOG, &Answered { record, ..waiting });
+    same_text("screening.v1.txt", &text);
     ledger.execute(by_hand(&ledger, 1, about(1))).unwrap();
-    same_text("approve-clearance.v1.txt", &ledger.statement(proposal_id(1), BEN, Answer::Approve));
+    same_text("approve-screening.v1.txt", &ledger.statement(proposal_id(1), BEN, Answer::Approve));
 }
 
 /// A log in which an officer agrees to clear a transfer.
@@ -336,7 +336,7 @@ pub(crate) fn ask_officers(
     about: ScreeningSubject,
     check: ScreeningCheck,
 ) -> Command {
-    ask_by_compliance(ledger, n, ProposedClearance { about, check, record: Digest([6; 32]) }.into())
+    ask_by_compliance(ledger, n, ProposedScreening { about, check, record: Digest([6; 32]) }.into())
 }
 
 pub(crate) fn ask_by_compliance(ledger: &TestLedger, n: u128, subject: Subject) -> Command {
@@ -390,14 +390,14 @@ fn two_officers_who_did_not_request_it_clear_a_transfer_by_hand() {
         ErrorCode::ApproverNotInGroup,
     );
     ledger.approve(proposal_id(1), &[BEN]);
-    ledger.refused(clear(1), ErrorCode::ClearanceMissing);
+    ledger.refused(clear(1), ErrorCode::ScreeningMissing);
     ledger.approve(proposal_id(1), &[CAT]);
     ledger.execute(clear(1)).unwrap();
     // A service that works again can't take this back, but it can refuse.
     ledger.wait(1);
     let waiting =
         signed_by_server(&ledger, ledger.now, about(1), ScreeningVerdict::Waiting(Party::Service));
-    ledger.refused(Command::AnswerCheck(waiting), ErrorCode::ClearanceInvalid);
+    ledger.refused(Command::AnswerCheck(waiting), ErrorCode::ScreeningInvalid);
     answer(&mut ledger, about(1), ScreeningVerdict::Refuse);
 }
 
@@ -417,7 +417,7 @@ fn a_clear_address_counts_for_its_own_client_only() {
         |client| ScreeningSubject::Address { network, address: address.clone(), client };
     answer(&mut ledger, about_address(ClientId(Uuid::from_u128(0x51))), ScreeningVerdict::Clear);
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    ledger.refused(clear(1), ErrorCode::ClearanceMissing);
+    ledger.refused(clear(1), ErrorCode::ScreeningMissing);
     answer(&mut ledger, about_address(CLIENT), ScreeningVerdict::Clear);
     ledger.execute(clear(1)).unwrap();
 }
@@ -464,13 +464,13 @@ fn after_a_reorg_a_deposit_must_be_cleared_again() {
             ScreeningSubject::Deposit(other),
             ScreeningVerdict::Clear,
         )),
-        ErrorCode::ClearanceInvalid,
+        ErrorCode::ScreeningInvalid,
     );
 }
 
 /// A hostile server claims that a check is clear, or is over, although it isn't.
 #[test]
-fn forged_clearances_are_refused() {
+fn forged_screenings_are_refused() {
     let mut ledger = book_with_travel_rule();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let officers = Answered {
@@ -489,7 +489,7 @@ fn forged_clearances_are_refused() {
 
 /// Rules with another scope ask for nothing.
 #[test]
-fn a_transfer_outside_the_scope_of_a_rule_needs_no_clearance() {
+fn a_transfer_outside_the_scope_of_a_rule_needs_no_screening() {
     let mut ledger = TestLedger::with_officers();
     let mut policy = standing_policy(&ledger);
     policy.version += 1;

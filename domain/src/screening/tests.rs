@@ -33,16 +33,16 @@ fn by_officers(answer: ScreeningVerdict) -> Answered {
 
 #[test]
 fn only_a_newer_answer_replaces_the_last_one() {
-    let with = || given::<Clearance>([by_server(ScreeningVerdict::Clear, 5).into()]);
+    let with = || given::<Screening>([by_server(ScreeningVerdict::Clear, 5).into()]);
     with().when(by_server(ScreeningVerdict::Clear, 5)).then_nothing();
     for seconds in [4, 5] {
         let older = by_server(ScreeningVerdict::Refuse, seconds);
-        with().when(older).then_refused(ErrorCode::ClearanceInvalid);
+        with().when(older).then_refused(ErrorCode::ScreeningInvalid);
     }
     let refused = by_server(ScreeningVerdict::Refuse, 6);
-    let clearance = with().when(refused.clone()).then([refused.into()]);
+    let screening = with().when(refused.clone()).then([refused.into()]);
     assert_eq!(
-        clearance.newest(&ScreeningCheck::TravelRule).unwrap().answer,
+        screening.newest(&ScreeningCheck::TravelRule).unwrap().answer,
         ScreeningVerdict::Refuse
     );
     with().cannot_be_followed_by(by_server(ScreeningVerdict::Refuse, 4));
@@ -50,9 +50,9 @@ fn only_a_newer_answer_replaces_the_last_one() {
 
 #[test]
 fn after_officers_cleared_it_the_server_can_only_refuse() {
-    let with = || given::<Clearance>([by_officers(ScreeningVerdict::Clear).into()]);
+    let with = || given::<Screening>([by_officers(ScreeningVerdict::Clear).into()]);
     let waiting = by_server(ScreeningVerdict::Waiting(Party::Service), 6);
-    with().when(waiting).then_refused(ErrorCode::ClearanceInvalid);
+    with().when(waiting).then_refused(ErrorCode::ScreeningInvalid);
     let refused = by_server(ScreeningVerdict::Refuse, 6);
     with().when(refused.clone()).then([refused.into()]);
 }
@@ -96,7 +96,7 @@ fn a_check_names_one_to_nine_observers_in_one_spelling() {
 
 /// Otherwise an answer about one could count for the other.
 #[test]
-fn a_transfer_and_a_deposit_with_one_id_share_no_clearance() {
+fn a_transfer_and_a_deposit_with_one_id_share_no_screening() {
     let deposit = ScreeningSubject::Deposit(DepositId(Uuid::from_u128(1)));
     assert_ne!(about().id(), deposit.id());
 }

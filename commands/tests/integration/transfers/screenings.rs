@@ -1,7 +1,7 @@
 //! The server raises an alarm before a sanctions list is too old to pay. In this test nobody has ever read the list
 //! that the policy needs.
 
-use strongroom_commands::clearances::{Checked, Clearances};
+use strongroom_commands::screenings::{Checked, Screenings};
 use strongroom_commands::worker::{Job as _, Next};
 use strongroom_commands_testkit::{BusExt as _, initialized_bus};
 use strongroom_domain::{
@@ -13,7 +13,7 @@ use strongroom_domain_testkit::names::label;
 #[tokio::test]
 async fn an_alarm_comes_before_a_sanctions_list_is_too_old_to_pay() {
     let bus = initialized_bus().await;
-    let job = Clearances(bus.clone());
+    let job = Screenings(bus.clone());
     assert_eq!(job.step(&Checked::Lists, &mut ()).await, Ok(Next::Done), "the policy needs none");
     bus.change_policy(|policy| {
         let lists = ListRules { need: [label("own")].into(), max_age_s: 86_400, names_at: 92 };

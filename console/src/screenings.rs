@@ -1,9 +1,9 @@
-//! `/compliance/clearances`: what compliance answered about transfers and deposits. The compliance server has the
+//! `/compliance/screenings`: what compliance answered about transfers and deposits. The compliance server has the
 //! evidence.
 
 use askama::Template;
 use strongroom_api::rest::Problem;
-use strongroom_projections::{CLEARANCES, DEPOSITS, Filter, Row};
+use strongroom_projections::{DEPOSITS, Filter, Row, SCREENINGS};
 
 use crate::{
     deposits::is_held,
@@ -22,8 +22,8 @@ const FILTERS: &[ListFilter] = &[ListFilter::Choice(
 )];
 
 #[derive(Template)]
-#[template(path = "clearances.html")]
-struct Clearances<'a> {
+#[template(path = "screenings.html")]
+struct Screenings<'a> {
     context: &'a PageContext,
     /// A deposit that a sanctions list holds has no answer, so the list doesn't show it.
     held: usize,
@@ -34,12 +34,12 @@ struct Clearances<'a> {
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.list(&CLEARANCES, FILTERS).await?;
+    let listing = context.list(&SCREENINGS, FILTERS).await?;
     let refusals = Filter::equals("answer", "refuse");
-    let refused = context.newest(&CLEARANCES, refusals, MAX_COUNTED).await?.len();
+    let refused = context.newest(&SCREENINGS, refusals, MAX_COUNTED).await?.len();
     let checking = Filter::equals("state", "checking");
     let checking = context.readable(&DEPOSITS, checking, MAX_COUNTED).await?;
-    let page = Clearances {
+    let page = Screenings {
         context: &context,
         held: checking.iter().filter(|row| is_held(&context, row)).count(),
         is_more_held: u32::try_from(checking.len()) == Ok(MAX_COUNTED),
@@ -47,7 +47,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         is_more: u32::try_from(refused).is_ok_and(|refused| refused >= MAX_COUNTED),
         listing,
     };
-    context.page("Clearances", &page)
+    context.page("Screenings", &page)
 }
 
 fn answer(row: &Row) -> Markup {

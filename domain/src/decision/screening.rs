@@ -12,14 +12,14 @@ use super::{
 use crate::{
     AccountId, Address, DepositId, ErrorCode, ProposalId, Refusal, State, Stream, Timestamp,
     TransferId, UserId,
-    clearance::{
-        self, Answered, NewestAnswer, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject,
-        ScreeningVerdict,
-    },
     deposit::{Deposit, DepositSeen},
     lists::{self, ListRead},
     policy::{ArrivedDeposit, Label, Quorums},
-    proposal::ProposedClearance,
+    proposal::ProposedScreening,
+    screening::{
+        self, Answered, NewestAnswer, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject,
+        ScreeningVerdict,
+    },
     statement, subjects,
     transfer::{self, Refused, Transfer, TransferRequest},
 };
@@ -27,7 +27,7 @@ use std::collections::BTreeMap;
 
 /// What compliance has answered so far about a transfer or a deposit.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum ClearanceStatus {
+pub enum ScreeningStatus {
     /// Every check that the policy demands is clear.
     Clear,
     /// These checks have no answer that counts. Each waits for somebody.
@@ -35,7 +35,7 @@ pub enum ClearanceStatus {
     Refused(Refusal),
 }
 
-impl ClearanceStatus {
+impl ScreeningStatus {
     /// Says whom it is waiting for. `None` if it isn't.
     pub fn waiting(&self) -> Option<String> {
         let Self::Waits(waits) = self else { return None };
@@ -59,7 +59,7 @@ impl ClearanceStatus {
             Self::Clear => Ok(()),
             Self::Refused(refusal) => Err(refusal),
             Self::Waits(_) => {
-                ErrorCode::ClearanceMissing.refuse(self.waiting().unwrap_or_default())
+                ErrorCode::ScreeningMissing.refuse(self.waiting().unwrap_or_default())
             }
         }
     }
@@ -69,19 +69,19 @@ impl ClearanceStatus {
 pub(super) fn answer(state: &State, answered: Answered, now: Timestamp) -> DecisionResult {
     let governance = state.governance.in_force()?;
     let ScreeningAuthor::Server { until, signed } = &answered.author else {
-        return ErrorCode::ClearanceInvalid.refuse("compliance officers answer through a proposal");
+        return ErrorCode::ScreeningInvalid.refuse("compliance officers answer through a proposal");
     };
     if answered.check == ScreeningCheck::Lists {
-        return ErrorCode::ClearanceInvalid.refuse("the log itself says who is listed");
+        return ErrorCode::ScreeningInvalid.refuse("the log itself says who is listed");
     }
     if matches!(answered.check, ScreeningCheck::Observers(_)) {
-        return ErrorCode::ClearanceInvalid.refuse("observers sign attestations, not answers");
+        return ErrorCode::ScreeningInvalid.refuse("observers sign attestations, not answers");
     }
     if *until <= signed.at {
-        return ErrorCode::ClearanceInvalid.refuse("it would count for no time");
+        return ErrorCode::ScreeningInvalid.refuse("it would count for no time");
     }
-    check_time(signed.at, now, ErrorCode::ClearanceInvalid)?;
-    governance.check_compliance(signed, &statement::clearance(state, governance.log, &answered))?;
+    check_time(signed.at, now, ErrorCode::ScreeningInvalid)?;
+    governance.check_compliance(signed, &statement::screening(state, governance.log, &answered))?;
     check_open(state, &answered.about)?;
     check_proof(state, &answered, signed.at)?;
     record(state, answered)
@@ -91,7 +91,7 @@ pub(super) fn answer(state: &State, answered: Answered, now: Timestamp) -> Decis
 fn check_proof(state: &State, answered: &Answered, now: Timestamp) -> Result<(), Refusal> {
     let is_address = matches!(answered.about, ScreeningSubject::Address { .. });
     let needs_proof = is_address && answered.answer == ScreeningVerdict::Clear;
-    let refuse = |reason: String| ErrorCode::ClearanceInvalid.refuse(reason);
+    let refuse = |reason: String| ErrorCode::ScreeningInvalid.refuse(reason);
     let proof = match &answered.proof {
         Some(proof) if needs_proof && answered.check == ScreeningCheck::Ownership => proof,
         Some(_) => {
@@ -135,8 +135,8 @@ pub(super) fn record_subject(
 
 fn record(state: &State, answered: Answered) -> DecisionResult {
     let id = answered.about.id();
-    let unanswered = clearance::Clearance::default();
-    decide_on(Stream::Clearance(id), state.clearances.get(&id).unwrap_or(&unanswered), answered)
+    let unanswered = screening::Screening::default();
+    decide_on(Stream::Screening(id), state.screenings.get(&id).unwrap_or(&unanswered), answered)
 }
 
 /// Refuses answers about something that is over.
@@ -151,8 +151,8 @@ fn check_open(state: &State, about: &ScreeningSubject) -> Result<(), Refusal> {
     if is_open {
         return Ok(());
     }
-    let reason = format!("{about} needs no clearance: it doesn't exist, or is over");
-    ErrorCode::ClearanceInvalid.refuse(reason)
+    let reason = format!("{about} needs no screening: it doesn't exist, or is over");
+    ErrorCode::ScreeningInvalid.refuse(reason)
 }
 
 /// Returns the newest answer to a check. Those of a former compliance server don't count, because it may have been
@@ -162,7 +162,7 @@ pub fn newest_answer<'a>(
     about: &ScreeningSubject,
     check: &ScreeningCheck,
 ) -> Option<&'a NewestAnswer> {
-    let newest = state.clearances.get(&about.id())?.newest(check)?;
+    let newest = state.screenings.get(&about.id())?.newest(check)?;
     let governance = state.governance.in_force().ok()?;
     let counts = newest.machine.is_none_or(|id| governance.compliance_server(id).is_some());
     counts.then_some(newest)
@@ -174,14 +174,14 @@ fn status_of(
     asked_about: &[ScreeningSubject],
     checks: &BTreeMap<ScreeningCheck, u64>,
     now: Timestamp,
-) -> ClearanceStatus {
+) -> ScreeningStatus {
     let mut waits = BTreeMap::new();
     for (check, max_age_s) in checks {
         let party = match asked_about.iter().find_map(|about| newest_answer(state, about, check)) {
             Some(newest) if newest.clears(*max_age_s, now) => continue,
             Some(newest) if newest.answer == ScreeningVerdict::Refuse => {
                 let reason = format!("compliance refuses it ({check})");
-                return ClearanceStatus::Refused(Refusal::new(ErrorCode::ClearanceRefused, reason));
+                return ScreeningStatus::Refused(Refusal::new(ErrorCode::ScreeningRefused, reason));
             }
             // An answer that is too old must be given again.
             Some(newest) => newest.answer.party().unwrap_or(Party::Service),
@@ -189,7 +189,7 @@ fn status_of(
         };
         waits.insert(check.clone(), party);
     }
-    if waits.is_empty() { ClearanceStatus::Clear } else { ClearanceStatus::Waits(waits) }
+    if waits.is_empty() { ScreeningStatus::Clear } else { ScreeningStatus::Waits(waits) }
 }
 
 /// Returns what compliance says about a transfer, by the policy in force. Answers must count at
@@ -198,10 +198,10 @@ fn transfer_status(
     state: &State,
     request: &TransferRequest,
     now: Timestamp,
-) -> Result<ClearanceStatus, Refusal> {
+) -> Result<ScreeningStatus, Refusal> {
     // An internal move pays nobody, even if users approve it.
     let Some(client) = request.client.filter(|_| request.internal.is_none()) else {
-        return Ok(ClearanceStatus::Clear);
+        return Ok(ScreeningStatus::Clear);
     };
     let intent = &request.intent;
     let is_withheld = state.active_account(intent.account)?.only_to.is_some();
@@ -211,7 +211,7 @@ fn transfer_status(
         .and_then(|()| accounts::check_restricted(state, intent))
         .and_then(|()| check_client());
     if let Err(refusal) = result {
-        return Ok(ClearanceStatus::Refused(refusal));
+        return Ok(ScreeningStatus::Refused(refusal));
     }
     let checks = request::judge_again(state, intent, request)?.checks;
     let network = intent.network();
@@ -260,25 +260,25 @@ fn deposit_status(
     id: DepositId,
     seen: &DepositSeen,
     now: Timestamp,
-) -> Result<ClearanceStatus, Refusal> {
+) -> Result<ScreeningStatus, Refusal> {
     // Whoever can spend a UTXO's native coins can spend its tokens too.
     for (token, seen) in deposits::uncredited_tokens(state, seen)? {
         let status = deposit_status(state, token, seen, now)?;
-        if status != ClearanceStatus::Clear {
+        if status != ScreeningStatus::Clear {
             return Ok(status);
         }
     }
     // Its money may have been returned. A server could call it undone, and see it again for the client.
     if state.accounts.contains_key(&AccountId::withheld(id)) {
         let reason = "it was withheld before a reorg: propose to withhold it again";
-        return Ok(ClearanceStatus::Refused(Refusal::new(ErrorCode::ClearanceRefused, reason)));
+        return Ok(ScreeningStatus::Refused(Refusal::new(ErrorCode::ScreeningRefused, reason)));
     }
     let about = ScreeningSubject::Deposit(id);
     let is_allowed = newest_answer(state, &about, &ScreeningCheck::Lists).is_some();
     let needs_human = !is_allowed && is_suspicious(state, seen)?;
     if needs_human && is_from_listed(state, seen)? == Some(true) {
         // Anybody can send dust from a listed address, so nobody else is asked about it.
-        return Ok(ClearanceStatus::Waits([(ScreeningCheck::Lists, Party::Human)].into()));
+        return Ok(ScreeningStatus::Waits([(ScreeningCheck::Lists, Party::Human)].into()));
     }
     let checks = deposit_checks(state, seen)?;
     // An answer is about this very deposit, so its age doesn't matter. At the epoch none is old.
@@ -359,24 +359,24 @@ pub(super) fn clears_deposit(state: &State, id: DepositId) -> Result<bool, Refus
     let needs_lists = state.policy()?.compliance.is_some();
     let were_lists_checked = !needs_lists || matches!(state.deposit(id), Deposit::Checking { .. });
     Ok(were_lists_checked
-        && deposit_status(state, id, seen, Timestamp::EPOCH)? == ClearanceStatus::Clear)
+        && deposit_status(state, id, seen, Timestamp::EPOCH)? == ScreeningStatus::Clear)
 }
 
 /// Returns what compliance says at `now` about a transfer that isn't over, or about a deposit that
 /// isn't credited.
-pub fn clearance_status(
+pub fn screening_status(
     state: &State,
     about: &ScreeningSubject,
     now: Timestamp,
-) -> Result<ClearanceStatus, Refusal> {
+) -> Result<ScreeningStatus, Refusal> {
     check_open(state, about)?;
     match about {
         ScreeningSubject::Transfer(id) => transfer_status(state, state.request(*id)?, now),
         ScreeningSubject::Deposit(id) => {
             let seen = state.deposit(*id).seen();
-            seen.map_or(Ok(ClearanceStatus::Clear), |seen| deposit_status(state, *id, seen, now))
+            seen.map_or(Ok(ScreeningStatus::Clear), |seen| deposit_status(state, *id, seen, now))
         }
-        ScreeningSubject::Address { .. } => Ok(ClearanceStatus::Clear),
+        ScreeningSubject::Address { .. } => Ok(ScreeningStatus::Clear),
     }
 }
 
@@ -405,14 +405,14 @@ pub fn objection(state: &State, id: TransferId) -> Result<Option<Refusal>, Refus
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     let Some(at) = request.at else { return Ok(None) };
-    if let ClearanceStatus::Refused(refusal) = transfer_status(state, request, at)? {
+    if let ScreeningStatus::Refused(refusal) = transfer_status(state, request, at)? {
         return Ok(Some(refusal));
     }
     if !matches!(transfer, Transfer::Checking(_)) {
         return Ok(None);
     }
     let refusal = clear(state, id, at).err();
-    Ok(refusal.filter(|refusal| refusal.rule != ErrorCode::ClearanceMissing))
+    Ok(refusal.filter(|refusal| refusal.rule != ErrorCode::ScreeningMissing))
 }
 
 /// Ends a transfer that can never be paid, and frees what it has reserved.
@@ -472,7 +472,7 @@ pub(crate) fn check_proposed(
         }
         (ScreeningSubject::Transfer(_) | ScreeningSubject::Deposit(_), _) => return Ok(()),
     };
-    ErrorCode::ClearanceInvalid.refuse(reason)
+    ErrorCode::ScreeningInvalid.refuse(reason)
 }
 
 /// Returns who decides: the quorum for compliance, without the user who requested the transfer. A
@@ -512,16 +512,16 @@ pub(crate) fn check_same_quorums(
         return Ok(());
     }
     let reason = "others must decide about this deposit since its sender was listed: ask them";
-    ErrorCode::ClearanceInvalid.refuse(reason)
+    ErrorCode::ScreeningInvalid.refuse(reason)
 }
 
 /// Records that compliance officers have cleared something.
 pub(crate) fn approve(
     state: &State,
     proposal: ProposalId,
-    cleared: &ProposedClearance,
+    cleared: &ProposedScreening,
 ) -> DecisionResult {
-    let ProposedClearance { about, check, record } = cleared.clone();
+    let ProposedScreening { about, check, record } = cleared.clone();
     check_open(state, &about)?;
     let answer = ScreeningVerdict::Clear;
     let author = ScreeningAuthor::Officers { proposal };

@@ -3,13 +3,13 @@
 use super::{prelude::*, transfer::payment_under_way, withhold::deposit_facts};
 use crate::{
     Digest,
-    clearance::{ScreeningCheck, ScreeningSubject},
-    decision::clearance,
+    decision::screening,
+    screening::{ScreeningCheck, ScreeningSubject},
 };
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct ProposedClearance {
+pub struct ProposedScreening {
     /// A transfer or a deposit.
     pub about: ScreeningSubject,
     pub check: ScreeningCheck,
@@ -17,17 +17,17 @@ pub struct ProposedClearance {
     pub record: Digest,
 }
 
-impl ProposalAction for ProposedClearance {
+impl ProposalAction for ProposedScreening {
     fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
-        clearance::quorums(state, &self.about, default_quorums)
+        screening::quorums(state, &self.about, default_quorums)
     }
 
     fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {
-        clearance::check_proposed(state, &self.about, &self.check)
+        screening::check_proposed(state, &self.about, &self.check)
     }
 
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
-        clearance::approve(state, approved.id, self)
+        screening::approve(state, approved.id, self)
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {

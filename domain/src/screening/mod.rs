@@ -3,8 +3,8 @@
 //! says why, because it can't forget: of the evidence it has only a hash.
 
 use crate::{
-    Address, Aggregate, ClearanceId, ClientId, Corrupt, DepositId, Digest, ErrorCode, Network,
-    ProposalId, Refusal, TextError, Timestamp, TransferId, UserId,
+    Address, Aggregate, ClientId, Corrupt, DepositId, Digest, ErrorCode, Network, ProposalId,
+    Refusal, ScreeningId, TextError, Timestamp, TransferId, UserId,
     event::events,
     governance::ServiceAccountSignature,
     id::derived,
@@ -19,10 +19,10 @@ use uuid::Uuid;
 mod tests;
 
 events! {
-    ClearanceEvent:
+    ScreeningEvent:
 
     /// The compliance server or compliance officers answered a check.
-    pub struct Answered = "clearance.answered" {
+    pub struct Answered = "screening.answered" {
         pub about: ScreeningSubject,
         pub check: ScreeningCheck,
         pub answer: ScreeningVerdict,
@@ -128,7 +128,7 @@ pub enum ScreeningAuthor {
 
 /// The newest answer to each check of one transfer, deposit or address.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Clearance {
+pub struct Screening {
     about: Option<ScreeningSubject>,
     newest: BTreeMap<ScreeningCheck, NewestAnswer>,
 }
@@ -145,8 +145,8 @@ pub struct NewestAnswer {
 
 impl ScreeningSubject {
     #[must_use]
-    pub fn id(&self) -> ClearanceId {
-        let id_of = |parts: &[&str]| ClearanceId(derived("strongroom/clearance/v1", parts));
+    pub fn id(&self) -> ScreeningId {
+        let id_of = |parts: &[&str]| ScreeningId(derived("strongroom/screening/v1", parts));
         match self {
             Self::Transfer(id) => id_of(&["transfer", &id.to_string()]),
             Self::Deposit(id) => id_of(&["deposit", &id.to_string()]),
@@ -261,7 +261,7 @@ impl NewestAnswer {
     }
 }
 
-impl Clearance {
+impl Screening {
     pub const fn about(&self) -> Option<&ScreeningSubject> {
         self.about.as_ref()
     }
@@ -275,21 +275,21 @@ impl Clearance {
     }
 }
 
-impl Aggregate for Clearance {
-    const KIND: &'static str = "clearance";
+impl Aggregate for Screening {
+    const KIND: &'static str = "screening";
     /// Records an answer. The caller has checked who gave it.
     type Command = Answered;
-    type Event = ClearanceEvent;
+    type Event = ScreeningEvent;
 
-    fn decide(&self, answered: Answered) -> Result<Vec<ClearanceEvent>, Refusal> {
-        let refuse = |reason: &str| ErrorCode::ClearanceInvalid.refuse(reason);
+    fn decide(&self, answered: Answered) -> Result<Vec<ScreeningEvent>, Refusal> {
+        let refuse = |reason: &str| ErrorCode::ScreeningInvalid.refuse(reason);
         let new = NewestAnswer::from(&answered);
         match self.newest(&answered.check) {
             // The compliance server repeats an answer if it doesn't know whether it arrived.
             Some(newest) if *newest == new => Ok(Vec::new()),
             // Only a refusal can replace the answer of officers, which has no period. The server's
             // newer answers can replace that refusal, like any other of its own. Officers only ever
-            // clear (`decision::clearance::approve`), so there is no refusal of theirs to protect.
+            // clear (`decision::screening::approve`), so there is no refusal of theirs to protect.
             Some(NewestAnswer { answer: ScreeningVerdict::Clear, period: None, .. })
                 if answered.answer != ScreeningVerdict::Refuse =>
             {
@@ -302,7 +302,7 @@ impl Aggregate for Clearance {
 
     fn evolve(
         &mut self,
-        ClearanceEvent::Answered(answered): &ClearanceEvent,
+        ScreeningEvent::Answered(answered): &ScreeningEvent,
         _: Timestamp,
     ) -> Result<(), Corrupt> {
         let new = NewestAnswer::from(answered);
@@ -310,7 +310,7 @@ impl Aggregate for Clearance {
         if is_about_another
             || self.newest(&answered.check).is_some_and(|newest| is_older(&new, newest))
         {
-            let event = "clearance.answered";
+            let event = "screening.answered";
             return Err(Corrupt { aggregate: Self::KIND, state: "newer or another's", event });
         }
         self.about = Some(answered.about.clone());

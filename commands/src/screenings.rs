@@ -9,15 +9,15 @@ use crate::{
 };
 use std::{fmt, time::Duration};
 use strongroom_domain::{
-    ClearanceStatus, Command, DepositId, Refusal, State, Stream, TransferId,
+    Command, DepositId, Refusal, ScreeningStatus, State, Stream, TransferId,
     attestation::AttestedFact,
     check_deposit_observed,
-    clearance::{Clearance, Party, ScreeningCheck, ScreeningSubject},
-    clearance_status,
     deposit::Deposit,
     governance::Role,
     objection,
     policy::ListRules,
+    screening::{Party, Screening, ScreeningCheck, ScreeningSubject},
+    screening_status,
     transfer::Transfer,
 };
 
@@ -28,7 +28,7 @@ pub(crate) const OBSERVERS_ALARM_DELAY: Duration = Duration::from_hours(1);
 
 /// The job. Its items are the transfers that no signer knows yet, the deposits that wait for
 /// compliance, the sanctions lists together, and all reviews of clients.
-pub struct Clearances(pub Bus);
+pub struct Screenings(pub Bus);
 
 /// An item of the job. A transfer or deposit is displayed as its bare id, because the API looks up by the id what it
 /// waits for.
@@ -51,8 +51,8 @@ impl fmt::Display for Checked {
     }
 }
 
-impl Job for Clearances {
-    const NAME: &'static str = "clearances";
+impl Job for Screenings {
+    const NAME: &'static str = "screenings";
     type Item = Checked;
     type Scratch = ();
 
@@ -69,9 +69,9 @@ impl Job for Clearances {
         match wakeup {
             Wakeup::Entry(Stream::Transfer(id)) => vec![Checked::Transfer(id)],
             Wakeup::Entry(Stream::Deposit(id)) => vec![Checked::Deposit(id)],
-            Wakeup::Entry(Stream::Clearance(id)) => {
+            Wakeup::Entry(Stream::Screening(id)) => {
                 let about =
-                    |state: &State| state.clearances.get(&id).and_then(Clearance::about).cloned();
+                    |state: &State| state.screenings.get(&id).and_then(Screening::about).cloned();
                 match self.0.read(about) {
                     Some(ScreeningSubject::Transfer(id)) => vec![Checked::Transfer(id)],
                     Some(ScreeningSubject::Deposit(id)) => vec![Checked::Deposit(id)],
@@ -115,7 +115,7 @@ fn is_unsigned(state: &State, id: TransferId) -> bool {
     request.internal.is_none()
 }
 
-impl Clearances {
+impl Screenings {
     async fn transfer(&self, transfer: TransferId) -> Result<Next, StepError> {
         if !self.0.read(|state| is_unsigned(state, transfer)) {
             return Ok(Next::Done);
@@ -135,10 +135,10 @@ impl Clearances {
         }
         match self
             .0
-            .read(|state| clearance_status(state, &ScreeningSubject::Transfer(transfer), now))?
+            .read(|state| screening_status(state, &ScreeningSubject::Transfer(transfer), now))?
         {
-            ClearanceStatus::Clear => self.execute(Command::ClearTransfer { transfer }).await,
-            other @ (ClearanceStatus::Waits(_) | ClearanceStatus::Refused(_)) => {
+            ScreeningStatus::Clear => self.execute(Command::ClearTransfer { transfer }).await,
+            other @ (ScreeningStatus::Waits(_) | ScreeningStatus::Refused(_)) => {
                 Ok(Next::Wait(wait(&other).until(clear_by)))
             }
         }
@@ -157,13 +157,13 @@ impl Clearances {
         let now = self.0.now();
         match self
             .0
-            .read(|state| clearance_status(state, &ScreeningSubject::Deposit(deposit), now))?
+            .read(|state| screening_status(state, &ScreeningSubject::Deposit(deposit), now))?
         {
-            ClearanceStatus::Clear => {
+            ScreeningStatus::Clear => {
                 let credit = Command::CreditDeposit { deposit, confirmations };
                 self.execute(credit).await
             }
-            other @ (ClearanceStatus::Waits(_) | ClearanceStatus::Refused(_)) => {
+            other @ (ScreeningStatus::Waits(_) | ScreeningStatus::Refused(_)) => {
                 Ok(Next::Wait(wait(&other)))
             }
         }
@@ -213,16 +213,16 @@ pub(crate) fn wait_for_observers(refusal: Refusal) -> Wait {
 
 /// Raises an alarm if only compliance officers can end the wait. A hit on a sanctions list raises none,
 /// because anybody can send us dust from a listed address.
-fn wait(clearing: &ClearanceStatus) -> Wait {
+fn wait(clearing: &ScreeningStatus) -> Wait {
     let (reason, needs_human) = match clearing {
-        ClearanceStatus::Waits(waits) => {
+        ScreeningStatus::Waits(waits) => {
             let is_for_human = waits
                 .iter()
                 .any(|(check, party)| *party == Party::Human && *check != ScreeningCheck::Lists);
             (clearing.waiting().unwrap_or_default(), is_for_human)
         }
-        ClearanceStatus::Refused(refusal) => (refusal.to_string(), true),
-        ClearanceStatus::Clear => (String::new(), false),
+        ScreeningStatus::Refused(refusal) => (refusal.to_string(), true),
+        ScreeningStatus::Clear => (String::new(), false),
     };
     let wait = Wait::new(reason);
     let action = "read the record on the compliance pages, and decide";

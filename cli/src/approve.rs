@@ -1,12 +1,12 @@
 //! `strongroom approve`: shows a proposal's statement, and signs exactly this text. It refuses a text
-//! that names another proposal, user or answer. Several proposals have one statement together.
+//! that names another proposal, user or vote. Several proposals have one statement together.
 
 use std::fmt::Display;
 
 use anyhow::{Result, anyhow, ensure};
 use clap::Args;
 use serde_json::{Value, json};
-use strongroom_domain::{Head, ProposalId, UserId, policy::is_hidden, statement::Answer};
+use strongroom_domain::{Head, ProposalId, UserId, policy::is_hidden, statement::Vote};
 
 use crate::{
     CheckedList, CliOutput, OpenApprovalKey, ServerClient, UserConfigFile,
@@ -42,23 +42,23 @@ pub struct Approve {
 
 impl Approve {
     pub fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
-        wait_for(self.answer(say))
+        wait_for(self.vote(say))
     }
 
-    /// Answers the proposals. `--follow` is in [`follow`](crate::follow()).
-    pub async fn answer(&self, say: &mut CliOutput<'_>) -> Result<()> {
+    /// Votes on the proposals. `--follow` is in [`follow`](crate::follow()).
+    pub async fn vote(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let config = self.config.read()?;
         let server = config.connect()?;
-        let answer = if self.decline { Answer::Decline } else { Answer::Approve };
+        let vote = if self.decline { Vote::Decline } else { Vote::Approve };
         if let [proposal] = *self.proposals {
-            let statement = CheckedStatement::read(&server, proposal, answer).await?;
-            self.confirm(&statement.text, answer, say)?;
+            let statement = CheckedStatement::read(&server, proposal, vote).await?;
+            self.confirm(&statement.text, vote, say)?;
             return say.json(&statement.send_signed(&server, &config.approval_key()?).await?);
         }
         ensure!(!self.decline, "not signed: decline each proposal alone");
         let list = CheckedList::read(&server, &self.proposals).await?;
         say.text(list.left_out())?;
-        self.confirm(list.text(), answer, say)?;
+        self.confirm(list.text(), vote, say)?;
         let response = list.send_signed(&server, &config.approval_key()?).await?;
         say.json(&response)?;
         // A script must not take a part for the whole.
@@ -68,37 +68,36 @@ impl Approve {
     }
 
     /// Shows the text, and fails unless the user wants to sign it.
-    fn confirm(&self, text: &str, answer: Answer, say: &mut CliOutput<'_>) -> Result<()> {
-        if self.yes { say.text(&format!("{text}\n")) } else { say.confirm(text, word(answer)) }
+    fn confirm(&self, text: &str, vote: Vote, say: &mut CliOutput<'_>) -> Result<()> {
+        if self.yes { say.text(&format!("{text}\n")) } else { say.confirm(text, word(vote)) }
     }
 }
 
-const fn word(answer: Answer) -> &'static str {
-    match answer {
-        Answer::Approve => "approve",
-        Answer::Decline => "decline",
+const fn word(vote: Vote) -> &'static str {
+    match vote {
+        Vote::Approve => "approve",
+        Vote::Decline => "decline",
     }
 }
 
-/// A text from the server that gives this answer to this proposal. Its signature can't count for anything else.
+/// A text from the server that gives this vote on this proposal. Its signature can't count for anything else.
 pub struct CheckedStatement {
     proposal: ProposalId,
-    answer: Answer,
+    vote: Vote,
     text: String,
 }
 
 impl CheckedStatement {
-    pub async fn read(server: &ServerClient, proposal: ProposalId, answer: Answer) -> Result<Self> {
-        let response =
-            server.get(&format!("/approvals/{proposal}?answer={}", word(answer))).await?;
+    pub async fn read(server: &ServerClient, proposal: ProposalId, vote: Vote) -> Result<Self> {
+        let response = server.get(&format!("/approvals/{proposal}?vote={}", word(vote))).await?;
         let field = |name: &str| response.get(name).and_then(Value::as_str);
         let malformed = || not_signed("the server sent neither a statement nor a proposal");
         let Some(text) = field("statement") else {
             return Err(nothing_to_sign(&response).unwrap_or_else(malformed));
         };
         let approver = field("approver").and_then(|id| id.parse().ok()).ok_or_else(malformed)?;
-        check(text, proposal, approver, answer == Answer::Decline)?;
-        Ok(Self { proposal, answer, text: text.to_owned() })
+        check(text, proposal, approver, vote == Vote::Decline)?;
+        Ok(Self { proposal, vote, text: text.to_owned() })
     }
 
     /// The only proposal that the text names.
@@ -116,15 +115,15 @@ impl CheckedStatement {
         })
     }
 
-    /// Signs exactly this text, and sends the answer.
+    /// Signs exactly this text, and sends the vote.
     pub async fn send_signed(self, server: &ServerClient, key: &OpenApprovalKey) -> Result<Value> {
         let body = json!({
-            "answer": word(self.answer),
+            "vote": word(self.vote),
             "key": key.public().public(),
             "signature": key.sign(&self.text)?,
         });
         // Each attempt has a new idempotency key, because the server stores refusals, and a book transfer that is refused now
-        // may be possible later. An answer counts only once anyway.
+        // may be possible later. A vote counts only once anyway.
         server.post(&format!("/approvals/{}", self.proposal), &body).await
     }
 }
@@ -137,7 +136,7 @@ fn nothing_to_sign(response: &Value) -> Option<anyhow::Error> {
     let expires = field("expires_at")?;
     let reason = field("reason").map(|reason| format!(" ({reason})")).unwrap_or_default();
     let reason = if state == "open" {
-        format!("the proposal is open until {expires}, but this user can't answer it")
+        format!("the proposal is open until {expires}, but this user can't vote on it")
     } else {
         format!("the proposal is {state}{reason}, it was open until {expires}: nothing to sign")
     };
@@ -150,26 +149,26 @@ pub(crate) fn printable(text: &str) -> String {
     text.chars().map(|character| if is_printable(&character) { character } else { '?' }).collect()
 }
 
-/// Refuses text that doesn't begin as this user's statement with this answer, or that has characters that users
+/// Refuses text that doesn't begin as this user's statement with this vote, or that has characters that users
 /// can't see. Some of these control the terminal.
-pub(crate) fn check_opening(text: &str, title: &str, approver: UserId, answer: &str) -> Result<()> {
+pub(crate) fn check_opening(text: &str, title: &str, approver: UserId, vote: &str) -> Result<()> {
     let refuse = |reason: &str| Err(not_signed(reason));
     if text.chars().any(|character| character != '\n' && is_hidden(character)) {
         return refuse("the text contains characters that humans can't see");
     }
     let is_opening = |program: &str| {
-        text.starts_with(&format!("{title}\n\nI, approver {approver}{program},\n{answer}\n\n"))
+        text.starts_with(&format!("{title}\n\nI, approver {approver}{program},\n{vote}\n\n"))
     };
     if !is_opening("") && !is_opening(" (a program)") {
-        return refuse("the text isn't this approver's statement with this answer");
+        return refuse("the text isn't this approver's statement with this vote");
     }
     Ok(())
 }
 
-/// Refuses text that isn't a statement of this user with this answer about this proposal.
+/// Refuses text that isn't a statement of this user with this vote on this proposal.
 fn check(text: &str, proposal: ProposalId, approver: UserId, decline: bool) -> Result<()> {
-    let answer = if decline { "DECLINE the following." } else { "APPROVE the following." };
-    check_opening(text, "Strongroom approval statement, version 1", approver, answer)?;
+    let vote = if decline { "DECLINE the following." } else { "APPROVE the following." };
+    check_opening(text, "Strongroom approval statement, version 1", approver, vote)?;
     let named: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("Proposal:")).collect();
     match named.as_slice() {
         [line] if line.trim() == proposal.to_string() => Ok(()),
@@ -183,7 +182,7 @@ pub(crate) fn not_signed(reason: impl Display) -> anyhow::Error {
 
 #[cfg(test)]
 mod tests {
-    use super::{Answer, CheckedStatement, check};
+    use super::{CheckedStatement, Vote, check};
 
     const ID: &str = "0193a5b0-0000-7000-8000-000000000001";
 
@@ -195,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_text_about_this_proposal_user_and_answer_is_signed() {
+    fn only_a_text_about_this_proposal_user_and_vote_is_signed() {
         let other = "0193a5b0-0000-7000-8000-000000000002";
         let proposal = ID.parse().unwrap();
         let user = ID.parse().unwrap();
@@ -219,7 +218,7 @@ mod tests {
         let line = |position: u64| format!("Opened at:    entry {position} with hash {hash}\n");
         let opened_at = |text: String| {
             let proposal = ID.parse().unwrap();
-            let statement = CheckedStatement { proposal, answer: Answer::Approve, text };
+            let statement = CheckedStatement { proposal, vote: Vote::Approve, text };
             statement.opened_at().ok().map(|head| head.to_string())
         };
         assert_eq!(opened_at(line(1) + &line(2)), Some(format!("2:{hash}")));

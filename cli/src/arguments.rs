@@ -21,7 +21,7 @@ pub struct CliArguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Show a proposal, and sign your answer.
+    /// Show a proposal, and sign your vote.
     Approve(Approve),
     /// Create and replace wallets, ask for payments, and export descriptors of multisig wallets.
     Wallet(WithUserConfig<WalletCommand>),

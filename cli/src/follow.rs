@@ -30,7 +30,7 @@ use strongroom_domain::{
     call::{Call, Function},
     policy::Label,
     proposal::{BookTransfer, ProposalEvent, Subject},
-    statement::Answer,
+    statement::Vote,
 };
 use strongroom_eventlog::{EntryRef, Head, Payload, leaf_hash};
 use strongroom_http::{direct_client, read_body};
@@ -46,7 +46,7 @@ use crate::{Approve, CheckedList, CheckedStatement, OpenApprovalKey, ServerClien
 const POLL_PAUSE: Duration = Duration::from_millis(250);
 /// How long an approval waits for others, so that one signature covers them.
 const GATHER_PAUSE: Duration = Duration::from_millis(20);
-/// The pauses between attempts to answer a proposal.
+/// The pauses between attempts to vote on a proposal.
 const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .with_min_delay(Duration::from_secs(1))
     .with_max_delay(Duration::from_mins(1))
@@ -59,8 +59,8 @@ const MAX_ORDER_BYTES: usize = 256 * 1024;
 const MAX_WAITING: usize = 100_000;
 const MAX_PARALLEL_ATTEMPTS: usize = 32;
 
-/// Answers proposals until the process ends. Nothing is stored: after a restart, the program finds on the server what
-/// it hasn't answered.
+/// Votes on proposals until the process ends. Nothing is stored: after a restart, the program finds on the server what
+/// it hasn't voted on.
 pub async fn follow(arguments: &Approve) -> Result<()> {
     outlive_terminal().context("can't ignore the end of the terminal")?;
     let accounting = AccountingSystem::at(arguments.ask.as_deref().unwrap_or_default())?;
@@ -106,15 +106,15 @@ struct ApprovingProgram {
 
 impl ApprovingProgram {
     async fn run(&self) -> Result<()> {
-        // The proposals that are being answered, and those whose answer the reports don't show yet.
+        // The proposals that are being voted on, and those whose vote the reports don't show yet.
         let mut taken = BTreeMap::<ProposalId, AbortHandle>::new();
-        let mut answering = FuturesUnordered::new();
+        let mut voting = FuturesUnordered::new();
         let mut listing = pin!(self.next_waiting());
         let mut last_error = String::new();
         loop {
             let listed = tokio::select! {
                 listed = &mut listing => listed,
-                Some(_) = answering.next() => continue,
+                Some(_) = voting.next() => continue,
             };
             listing.set(self.next_waiting());
             let waiting = match listed {
@@ -136,15 +136,15 @@ impl ApprovingProgram {
             });
             for proposal in waiting {
                 taken.entry(proposal).or_insert_with(|| {
-                    let (attempts, handle) = abortable(self.retry_until_answered(proposal));
-                    answering.push(attempts);
+                    let (attempts, handle) = abortable(self.retry_until_voted(proposal));
+                    voting.push(attempts);
                     handle
                 });
             }
         }
     }
 
-    /// Pauses, and then returns the transfers and book transfers that wait for this program's answer.
+    /// Pauses, and then returns the transfers and book transfers that wait for this program's vote.
     async fn next_waiting(&self) -> Result<BTreeSet<ProposalId>> {
         sleep(POLL_PAUSE).await;
         let mut waiting = BTreeSet::new();
@@ -152,7 +152,7 @@ impl ApprovingProgram {
         loop {
             let page = self.server.get(&format!("/approvals?limit=500&after={after}")).await?;
             waiting.extend(list(&page, "items").filter_map(|row| self.id_if_waiting(row)));
-            // The rest gets its turn when these are answered. A stolen server could list proposals without an end.
+            // The rest gets its turn when these are voted on. A stolen server could list proposals without an end.
             match page.get("next").and_then(Value::as_u64) {
                 Some(next) if waiting.len() < MAX_WAITING => after = next,
                 Some(_) | None => return Ok(waiting),
@@ -162,31 +162,31 @@ impl ApprovingProgram {
 
     fn id_if_waiting(&self, proposal: &Value) -> Option<ProposalId> {
         let key = json!(self.key.public().public());
-        let has_answered = list(proposal, "answers").any(|answer| answer.get("key") == Some(&key));
+        let has_voted = list(proposal, "votes").any(|vote| vote.get("key") == Some(&key));
         let is_asked = list(proposal, "group").any(|user| *user == self.own_id);
         let is_order = matches!(proposal.get("kind")?.as_str()?, "transfer" | "book-transfer");
         let id = proposal.get("proposal")?.as_str()?.parse().ok()?;
-        (is_order && is_asked && !has_answered).then_some(id)
+        (is_order && is_asked && !has_voted).then_some(id)
     }
 
-    /// Tries again until the server has recorded an answer.
-    async fn retry_until_answered(&self, proposal: ProposalId) {
+    /// Tries again until the server has recorded a vote.
+    async fn retry_until_voted(&self, proposal: ProposalId) {
         let mut slots = &self.first_attempts;
         let mut last_error = String::new();
         for pause in BACKOFF.build() {
             let slot = slots.acquire().await;
-            let Err(error) = self.answer(proposal).await else { return };
+            let Err(error) = self.vote(proposal).await else { return };
             drop(slot);
             if remember_error(&error, &mut last_error) {
-                tracing::warn!(%proposal, %error, "not answered: trying again later");
+                tracing::warn!(%proposal, %error, "no vote cast: trying again later");
             }
             sleep(pause).await;
             slots = &self.retries;
         }
     }
 
-    async fn answer(&self, proposal: ProposalId) -> Result<()> {
-        let approval = CheckedStatement::read(&self.server, proposal, Answer::Approve).await?;
+    async fn vote(&self, proposal: ProposalId) -> Result<()> {
+        let approval = CheckedStatement::read(&self.server, proposal, Vote::Approve).await?;
         let opened_at = approval.opened_at()?;
         let subject = self.subject(approval.proposal(), opened_at).await?;
         let reference = reference_of(&subject).context("it has no reference, so no order")?;
@@ -204,7 +204,7 @@ impl ApprovingProgram {
         };
         tracing::error!(%proposal, %reference, field, "the proposal differs from its order");
         // This is a second text, so the server could make it name another entry than the one that was compared.
-        let refusal = CheckedStatement::read(&self.server, proposal, Answer::Decline).await?;
+        let refusal = CheckedStatement::read(&self.server, proposal, Vote::Decline).await?;
         ensure!(refusal.opened_at()? == opened_at, "the server's statements name two entries");
         refusal.send_signed(&self.server, &self.key).await.map(drop)
     }

@@ -1,4 +1,4 @@
-//! `strongroom key`, which is about two kinds of keys. A user signs answers with an approval key, from an encrypted
+//! `strongroom key`, which is about two kinds of keys. A user signs votes with an approval key, from an encrypted
 //! file or a PKCS#11 token. Custody keys are with the signers, so commands about them only send requests to the server.
 
 use std::path::PathBuf;

@@ -37,7 +37,7 @@ pub struct Period {
 /// What ends with a period.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Pending {
-    /// An open proposal: afterwards no answer counts.
+    /// An open proposal: afterwards no vote counts.
     Proposal(ProposalId),
     /// The time lock of an approved transfer: afterwards it is paid.
     TimeLock(TransferId),
@@ -103,7 +103,7 @@ impl Job for Deadlines {
     async fn step(&self, id: &ProposalId, memory: &mut DeadlineScratch) -> Result<Next, StepError> {
         let now = self.bus.now();
         let is_open = |state: &State| {
-            state.proposals.get(id).is_some_and(|proposal| proposal.answers().is_some())
+            state.proposals.get(id).is_some_and(|proposal| proposal.votes().is_some())
         };
         if !self.bus.read(is_open) {
             return Ok(Next::Done);
@@ -130,7 +130,7 @@ impl Job for Deadlines {
         }
         let reminder = reminders.iter().map(|reminder| reminder.at).find(|at| *at > now);
         let next = deadline.map(|(at, _)| at).into_iter().chain(reminder).min();
-        Ok(Next::Wait(Wait { until: next, ..Wait::new("its answers, or the end of its time") }))
+        Ok(Next::Wait(Wait { until: next, ..Wait::new("its votes, or the end of its time") }))
     }
 }
 
@@ -139,12 +139,12 @@ impl Job for Deadlines {
 /// transfer is being signed.
 pub fn deadline(state: &State, id: ProposalId) -> Option<(Timestamp, Command)> {
     let proposal = state.proposals.get(&id)?;
-    let answers = proposal.answers()?;
-    let opened = &answers.opened;
+    let votes = proposal.votes()?;
+    let opened = &votes.opened;
     let approved = matches!(proposal, Proposal::QuorumReached(_));
     let ends_now = is_proposal_void(state, proposal).then_some(state.time);
     if approved && matches!(opened.subject, Subject::PolicyChange(_)) {
-        let enacted_at = answers.approved_at?.plus_seconds(opened.delay_s);
+        let enacted_at = votes.approved_at?.plus_seconds(opened.delay_s);
         return Some((ends_now.unwrap_or(enacted_at), Command::EnactPolicy { proposal: id }));
     }
     let can_expire = if let Subject::Transfer(transfer) = &opened.subject {
@@ -166,7 +166,7 @@ pub fn deadline(state: &State, id: ProposalId) -> Option<(Timestamp, Command)> {
 /// transfer's time lock.
 fn period(state: &State, id: ProposalId, opened_at: Timestamp) -> Option<Period> {
     let proposal = state.proposals.get(&id)?;
-    let opened = &proposal.answers()?.opened;
+    let opened = &proposal.votes()?.opened;
     if matches!(proposal, Proposal::Open(_)) {
         return Some(Period {
             pending: Pending::Proposal(id),

@@ -14,7 +14,7 @@ use strongroom_domain::{
     freeze::FreezeScope,
     policy::Label,
     proposal::{ProposedTransfer, Subject, TransferAnomaly},
-    statement::Answer,
+    statement::Vote,
 };
 use strongroom_projections::{Filter, PROPOSALS, Row, TRANSFERS};
 
@@ -41,7 +41,7 @@ const FILTERS: &[ListFilter] = &[
 struct Approvals<'a> {
     context: &'a PageContext,
     listing: &'a Listing,
-    /// The proposals that wait for this user's answer, largest first.
+    /// The proposals that wait for this user's vote, largest first.
     mine: Vec<&'a Row>,
     others: Vec<&'a Row>,
     earliest_expiry: Option<Markup>,
@@ -64,7 +64,7 @@ pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
 
 /// The proposals that wait for this user. Those without a value come last.
 pub(super) fn largest_first(context: &PageContext) -> Vec<&Row> {
-    let mut rows = context.proposals_to_answer();
+    let mut rows = context.proposals_awaiting_vote();
     rows.sort_by_cached_key(|row| (Reverse(row.read::<Amount>("value").ok()), row.position()));
     rows
 }
@@ -95,8 +95,8 @@ pub(super) fn unusual(proposal: &Row) -> String {
 /// The freezes that stop the money which a proposal would move.
 pub(super) fn freezes(context: &PageContext, proposal: &Row) -> Vec<FreezeNotice> {
     let scopes = context.state(|ledger| {
-        let answers = ledger.proposals.get(&proposal.read("proposal").ok()?)?.answers()?;
-        Some(freeze_scopes(ledger, &answers.opened.subject))
+        let votes = ledger.proposals.get(&proposal.read("proposal").ok()?)?.votes()?;
+        Some(freeze_scopes(ledger, &votes.opened.subject))
     });
     context.freezes(&scopes.unwrap_or_default())
 }
@@ -126,12 +126,12 @@ fn freeze_scopes(ledger: &State, subject: &Subject) -> Vec<FreezeScope> {
 /// The most users whom a list names.
 const MAX_NAMES: usize = 4;
 
-/// The names of those who can still answer. `None` if somebody has none, or if there are many.
+/// The names of those who can still vote. `None` if somebody has none, or if there are many.
 pub(super) fn missing_approvers(names: &Names, proposal: &Row) -> Option<String> {
-    let answers = proposal.rows("answers");
-    let has_answered = |id: &str| answers.iter().any(|answer| answer.text("approver") == id);
+    let votes = proposal.rows("votes");
+    let has_voted = |id: &str| votes.iter().any(|vote| vote.text("approver") == id);
     let group = proposal.texts("group").into_iter();
-    let missing = group.filter(|id| *id != proposal.text("initiator") && !has_answered(id));
+    let missing = group.filter(|id| *id != proposal.text("initiator") && !has_voted(id));
     let users = missing.map(|id| Some(names.get(&id.parse::<UserId>().ok()?)?.to_string()));
     let users: Vec<_> = users.collect::<Option<_>>()?;
     (1..=MAX_NAMES).contains(&users.len()).then(|| users.join(", "))
@@ -164,7 +164,7 @@ fn button(proposal: &Row, me: &str, is_officer: bool) -> Option<Button> {
         (_, "open") if proposal.text("initiator") == me => Some(Button {
             path: format!("/api/v1/approvals/{id}/cancel"),
             does: "Cancel this proposal",
-            done: "Cancelled. Nobody can answer it any more.",
+            done: "Cancelled. Nobody can vote on it any more.",
         }),
         _ => None,
     }
@@ -198,11 +198,11 @@ pub(super) fn title(proposal: &Row) -> String {
 
 /// Says how many users agreed, such as `1 of 2 agreed.`
 pub(super) fn agreed(proposal: &Row) -> String {
-    // Somebody whose key was replaced can answer twice. Then only the last answer counts.
-    let answers = proposal.rows("answers");
-    let last_answers: BTreeMap<_, _> =
-        answers.iter().map(|answer| (answer.text("approver"), answer.text("answer"))).collect();
-    let approvals = last_answers.values().filter(|answer| **answer == "approve").count();
+    // Somebody whose key was replaced can vote twice. Then only the last vote counts.
+    let votes = proposal.rows("votes");
+    let last_votes: BTreeMap<_, _> =
+        votes.iter().map(|vote| (vote.text("approver"), vote.text("vote"))).collect();
+    let approvals = last_votes.values().filter(|vote| **vote == "approve").count();
     format!("{approvals} of {} agreed.", proposal.get("approvals_needed"))
 }
 
@@ -211,20 +211,20 @@ pub(super) fn agreed(proposal: &Row) -> String {
 struct Approval<'a> {
     context: &'a PageContext,
     row: &'a Row,
-    /// `approve` or `decline` if this user has answered and can't do so again. Otherwise it is empty.
-    my_answer: String,
+    /// `approve` or `decline` if this user has voted and can't do so again. Otherwise it is empty.
+    my_vote: String,
     queue: ApproverQueue<'a>,
     /// `None` unless it is an open payment. Otherwise the page shows the statement's summary.
     facts: Option<PaymentFacts>,
     /// The client's other withdrawals.
     earlier: Option<Vec<Row>>,
-    /// Why this user can't answer.
+    /// Why this user can't vote.
     hint: Option<String>,
-    /// Empty if nobody can answer any more.
+    /// Empty if nobody can vote any more.
     statement: &'a str,
     /// The users in the statement who have a name.
     named: Vec<(&'a UserId, &'a Label)>,
-    /// Empty if this user can't answer here.
+    /// Empty if this user can't vote here.
     forms: Vec<Form<'a>>,
     /// What a proposed policy changes. Empty for other proposals.
     differences: Markup,
@@ -238,20 +238,20 @@ struct Approval<'a> {
     ext = "html",
     source = r"{% if let Some(amount) = amount %} <b>{{ amount }}</b> to {{ name }}.{% else %}: <b>{{ name }}</b>{% endif %}"
 )]
-struct AnswerObject {
+struct VoteObject {
     amount: Option<Markup>,
     /// The name of a payment's destination, or the title of another proposal.
     name: String,
 }
 
 /// The end of the sentence `You approved`.
-fn answer_object(context: &PageContext, proposal: &Row) -> Markup {
+fn vote_object(context: &PageContext, proposal: &Row) -> Markup {
     markup(&match proposed_transfer(proposal).filter(|transfer| transfer.intent.call.is_none()) {
-        Some(ProposedTransfer { intent, known_as, .. }) => AnswerObject {
+        Some(ProposedTransfer { intent, known_as, .. }) => VoteObject {
             amount: Some(full_amount(&context.tokens, intent.amount, intent.asset)),
             name: known_as.to_string(),
         },
-        None => AnswerObject { amount: None, name: title(proposal) },
+        None => VoteObject { amount: None, name: title(proposal) },
     })
 }
 
@@ -273,7 +273,7 @@ impl<'a> ApproverQueue<'a> {
             largest_first(context).into_iter().map(|row| row.text("proposal")).collect();
         let place = ids.iter().position(|other| *other == id).map(|index| index.saturating_add(1));
         let following = ids.iter().skip(place.unwrap_or_default()).chain(&ids);
-        let count = context.to_answer.len();
+        let count = context.awaiting_vote.len();
         Self {
             place,
             count,
@@ -301,44 +301,44 @@ async fn earlier_payments(
     Ok(Some(rows))
 }
 
-/// An answer that the user can sign here. Each answer has its own text, so a signature says which one was given.
+/// A vote that the user can sign here. Each vote has its own text, so a signature says which one was given.
 pub(super) struct Form<'a> {
-    answer: &'static str,
+    vote: &'static str,
     pub(super) text: &'a str,
     pub(super) sha256: String,
 }
 
 impl<'a> Form<'a> {
-    pub(super) fn new(answer: &'static str, text: &'a str) -> Self {
+    pub(super) fn new(vote: &'static str, text: &'a str) -> Self {
         let sha256 = hex::encode(Sha256::digest(text.as_bytes()));
-        Self { answer, text, sha256 }
+        Self { vote, text, sha256 }
     }
 }
 
-/// Adds to the name of whoever gave an answer that it is a program.
-pub(super) fn answerer(answer: &Row, name: String) -> String {
-    if answer.get("program") == true { format!("{name} (a program)") } else { name }
+/// Adds to the name of whoever gave a vote that it is a program.
+pub(super) fn voter(vote: &Row, name: String) -> String {
+    if vote.get("program") == true { format!("{name} (a program)") } else { name }
 }
 
-/// Why the user who reads this can't answer.
+/// Why the user who reads this can't vote.
 fn why_not_allowed(refusal: &Refusal) -> String {
     let hints = [
-        (ErrorCode::MakerChecker, "You requested this, so somebody else must answer."),
-        (ErrorCode::ApproverNotInGroup, "You are not among those who can answer."),
-        (ErrorCode::RoleMissing, "Only approvers can answer."),
-        (ErrorCode::AlreadyAnswered, "You have answered."),
+        (ErrorCode::MakerChecker, "You requested this, so somebody else must vote."),
+        (ErrorCode::ApproverNotInGroup, "You are not among those who can vote."),
+        (ErrorCode::RoleMissing, "Only approvers can vote."),
+        (ErrorCode::AlreadyVoted, "You have voted."),
     ];
     let hint = hints.iter().find(|(rule, _)| *rule == refusal.rule);
     hint.map_or_else(
-        || format!("You can’t answer: {}.", refusal.reason),
+        || format!("You can’t vote: {}.", refusal.reason),
         |(_, hint)| (*hint).to_owned(),
     )
 }
 
-/// Says why the user can't answer. `None` if they can, or only lack a passkey.
+/// Says why the user can't vote. `None` if they can, or only lack a passkey.
 fn hint(context: &PageContext, id: ProposalId, has_passkey: bool) -> Option<String> {
     let me = context.me();
-    match context.application.can_answer(&context.caller, id) {
+    match context.application.can_vote(&context.caller, id) {
         Err(refusal) => Some(why_not_allowed(&refusal)),
         Ok(()) if !has_passkey && context.proposals.iter().any(|other| adds_key(other, &me)) => {
             Some(
@@ -350,10 +350,10 @@ fn hint(context: &PageContext, id: ProposalId, has_passkey: bool) -> Option<Stri
     }
 }
 
-/// The user's last answer. Empty if there is none.
-fn last_answer(proposal: &Row, user: &str) -> String {
-    let last = proposal.rows("answers").into_iter().rfind(|answer| answer.text("approver") == user);
-    last.unwrap_or_default().text("answer").to_owned()
+/// The user's last vote. Empty if there is none.
+fn last_vote(proposal: &Row, user: &str) -> String {
+    let last = proposal.rows("votes").into_iter().rfind(|vote| vote.text("approver") == user);
+    last.unwrap_or_default().text("vote").to_owned()
 }
 
 pub(super) async fn proposal(
@@ -362,11 +362,11 @@ pub(super) async fn proposal(
 ) -> Result<Page, Problem> {
     let application = &context.application;
     let caller = &context.caller;
-    let to_approve = application.approval(caller, id, None, Some(Answer::Approve)).await?;
-    let to_decline = application.approval(caller, id, None, Some(Answer::Decline)).await?;
+    let to_approve = application.approval(caller, id, None, Some(Vote::Approve)).await?;
+    let to_decline = application.approval(caller, id, None, Some(Vote::Decline)).await?;
     let proposal = &to_approve.proposal;
     let earlier = earlier_payments(&context, proposal).await?;
-    // A form is offered only if its answer would count, so that nobody signs in vain.
+    // A form is offered only if its vote would count, so that nobody signs in vain.
     let passkeys = application.passkeys_to_use(caller);
     let hint = hint(&context, id, !passkeys.is_empty());
     let forms = match (&to_approve.statement, &to_decline.statement) {
@@ -381,11 +381,7 @@ pub(super) async fn proposal(
     let approval = Approval {
         context: &context,
         row: proposal,
-        my_answer: if hint.is_some() {
-            last_answer(proposal, &context.me())
-        } else {
-            String::new()
-        },
+        my_vote: if hint.is_some() { last_vote(proposal, &context.me()) } else { String::new() },
         queue: ApproverQueue::new(&context, proposal),
         facts: PaymentFacts::read(statement),
         earlier,
@@ -415,7 +411,7 @@ mod tests {
     fn proposal(kind: &str, state: &str) -> Row {
         let row = json!({
             "proposal": "p", "kind": kind, "state": state, "initiator": "ian", "group": USERS,
-            "answers": [{ "approver": USERS[0], "answer": "approve" }],
+            "votes": [{ "approver": USERS[0], "vote": "approve" }],
         });
         Row(row.as_object().unwrap().clone())
     }

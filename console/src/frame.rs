@@ -44,9 +44,9 @@ pub(super) struct PageContext {
     /// Why the reports lack the log's newest entries, if they do. Then only what the server has in memory can be
     /// shown.
     pub(super) behind: Option<String>,
-    /// The ids of all proposals that wait for this user's answer.
-    pub(super) to_answer: BTreeSet<String>,
-    /// Those of `to_answer`, and then other open proposals: at most 100 of each. Empty if the user may not read them,
+    /// The ids of all proposals that wait for this user's vote.
+    pub(super) awaiting_vote: BTreeSet<String>,
+    /// Those of `awaiting_vote`, and then other open proposals: at most 100 of each. Empty if the user may not read them,
     /// or if the reports are behind.
     pub(super) proposals: Vec<Row>,
     pub(super) uri: Uri,
@@ -69,9 +69,9 @@ impl FromRequestParts<Shared> for PageContext {
         let authorisation = application.authorisation();
         let behind = application.why_reports_lag().await?;
         let may_read = authorisation.permits(&caller, "read-proposals");
-        let to_answer = if may_read { application.to_answer(&caller) } else { Vec::new() };
+        let awaiting_vote = if may_read { application.awaiting_vote(&caller) } else { Vec::new() };
         let proposals = if may_read && behind.is_none() {
-            application.open_proposals(&to_answer).await?
+            application.open_proposals(&awaiting_vote).await?
         } else {
             Vec::new()
         };
@@ -90,7 +90,7 @@ impl FromRequestParts<Shared> for PageContext {
             address: shared.address.clone(),
             behind,
             path: path.map_or_else(String::new, |path| path.as_str().to_owned()),
-            to_answer: to_answer.iter().map(ToString::to_string).collect(),
+            awaiting_vote: awaiting_vote.iter().map(ToString::to_string).collect(),
             application,
             caller,
             proposals,
@@ -153,13 +153,13 @@ impl PageContext {
         Ok(parameters)
     }
 
-    /// Whether the proposal waits for this user's answer.
+    /// Whether the proposal waits for this user's vote.
     pub(super) fn waits_for_me(&self, proposal: &Row) -> bool {
-        self.to_answer.contains(proposal.text("proposal"))
+        self.awaiting_vote.contains(proposal.text("proposal"))
     }
 
-    /// The oldest 100 proposals that wait for this user's answer.
-    pub(super) fn proposals_to_answer(&self) -> Vec<&Row> {
+    /// The oldest 100 proposals that wait for this user's vote.
+    pub(super) fn proposals_awaiting_vote(&self) -> Vec<&Row> {
         self.proposals.iter().filter(|proposal| self.waits_for_me(proposal)).collect()
     }
 
@@ -177,7 +177,7 @@ impl PageContext {
         let alarms = if self.may("read-alarms") { self.application.alarms().len() } else { 0 };
         let head = self.application.log_head().position;
         // The numbers of things that wait for the user, and for anybody.
-        let counts = [("/approvals", self.to_answer.len()), ("/security", alarms)];
+        let counts = [("/approvals", self.awaiting_vote.len()), ("/security", alarms)];
         let freeze =
             FreezeDialog { clients: &self.freezable_clients, wallets: &self.freezable_wallets };
         let navigation = Navigation {

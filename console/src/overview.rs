@@ -194,16 +194,16 @@ fn held_figure(context: &PageContext, totals: &[AssetTotals]) -> Figure {
 }
 
 fn approvals_figure(context: &PageContext) -> Result<Figure, Failure> {
-    let proposals = context.proposals_to_answer();
+    let proposals = context.proposals_awaiting_vote();
     let note = match proposals.iter().min_by_key(|proposal| proposal.position()) {
         Some(oldest) => joined(&[
-            link("/approvals", "Answer them"),
+            link("/approvals", "Vote on them"),
             plain(", oldest "),
             context.ago(oldest, "opened_at")?,
         ]),
         None => plain("Nothing waits for you."),
     };
-    Ok(counted("For you to approve", context.to_answer.len(), Tone::Waits, note))
+    Ok(counted("For you to approve", context.awaiting_vote.len(), Tone::Waits, note))
 }
 
 async fn deposits_figure(context: &PageContext) -> Result<Figure, Failure> {

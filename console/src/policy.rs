@@ -66,7 +66,7 @@ struct ProposedPolicy<'a> {
     title: &'static str,
     progress: Markup,
     differences: Markup,
-    is_to_answer: bool,
+    awaits_my_vote: bool,
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
@@ -176,7 +176,7 @@ async fn proposed_policy<'a>(
         title,
         progress,
         differences: proposal_differences(context, row).await?,
-        is_to_answer: context.waits_for_me(row) && is_based_on(row, in_force),
+        awaits_my_vote: context.waits_for_me(row) && is_based_on(row, in_force),
     })
 }
 

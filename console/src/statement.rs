@@ -19,7 +19,7 @@ pub(super) struct Line<'a> {
     pub(super) value: &'a str,
 }
 
-/// How many lines a text begins with: the title, an empty line, the approver, the answer and another empty line.
+/// How many lines a text begins with: the title, an empty line, the approver, the vote and another empty line.
 const OPENING_LINES: usize = 5;
 
 /// Reads the lines that say what the proposal does. They begin with a verb in capitals, and end at an empty line.

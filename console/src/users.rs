@@ -33,7 +33,7 @@ const MAX_CHANGES: usize = 100;
 const ROLES: [(Role, &str, &str); 9] = [
     (Role::Viewer, "read", "See everything about funds, and change nothing"),
     (Role::Initiator, "request", "Ask for withdrawals and changes"),
-    (Role::Approver, "approve", "Answer for the groups below"),
+    (Role::Approver, "approve", "Vote for the groups below"),
     (Role::Officer, "freeze", "Stop withdrawals at once, but release nothing"),
     (Role::Compliance, "decide for compliance", "About held payments and clients"),
     (Role::KeyCustodian, "keep keys", "Take part in making keys and backups"),
@@ -233,10 +233,10 @@ fn waiting_changes(context: &PageContext, only_about: Option<UserId>) -> Vec<Wai
         let readable =
             proposals.filter(|(initiator, _)| may_read || *initiator == context.caller.user);
         let changes = readable.filter_map(|(initiator, id)| {
-            let Proposal::Open(answers) = state.proposals.get(id)? else { return None };
-            let Subject::Users(change) = &answers.opened.subject else { return None };
+            let Proposal::Open(votes) = state.proposals.get(id)? else { return None };
+            let Subject::Users(change) = &votes.opened.subject else { return None };
             let user = change.user()?;
-            let expires_at = answers.opened.expires_at;
+            let expires_at = votes.opened.expires_at;
             if expires_at <= context.now || only_about.is_some_and(|wanted| wanted != user) {
                 return None;
             }

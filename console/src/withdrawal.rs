@@ -13,7 +13,7 @@ use strongroom_domain::{Amount, Asset, Network, Timestamp, Tokens, TransferId};
 use strongroom_projections::{Row, TRANSFERS};
 
 use crate::{
-    approvals::answerer,
+    approvals::voter,
     calls, cells,
     escape::{Markup, markup},
     format::{
@@ -283,8 +283,8 @@ impl Timeline<'_> {
             "transfer.unbatched" => done("Its batch failed, so it is paid alone"),
             "transfer.refused" => ended("Refused"),
             "transfer.cleared" => done("Cleared by compliance"),
-            "proposal.approved" => Step::new(Tone::Paid, self.answer(at, "Approved"), ""),
-            "proposal.declined" => Step::new(Tone::Stopped, self.answer(at, "Declined"), ""),
+            "proposal.approved" => Step::new(Tone::Paid, self.vote(at, "Approved"), ""),
+            "proposal.declined" => Step::new(Tone::Stopped, self.vote(at, "Declined"), ""),
             "transfer.approved" => {
                 let lock = row.get("delay_s").as_u64().unwrap_or_default();
                 let lock = if lock == 0 { "no".to_owned() } else { duration(lock) };
@@ -317,10 +317,10 @@ impl Timeline<'_> {
         })
     }
 
-    /// Who gave the answer that the entry records.
-    fn answer(&self, at: u64, did: &str) -> String {
-        let answer = row_at(Row::from_json(self.item.get("proposal")).rows("answers"), at);
-        format!("{did} by {}", answerer(&answer, (self.name)(answer.text("approver"))))
+    /// Who gave the vote that the entry records.
+    fn vote(&self, at: u64, did: &str) -> String {
+        let vote = row_at(Row::from_json(self.item.get("proposal")).rows("votes"), at);
+        format!("{did} by {}", voter(&vote, (self.name)(vote.text("approver"))))
     }
 
     /// Which signer refused, and why.
@@ -404,7 +404,7 @@ mod tests {
                 entry(3, "proposal.approved"), entry(4, "transfer.approved"),
                 entry(5, "transfer.attempt-refused"), entry(6, "transfer.failed"),
             ],
-            "proposal": { "answers": [{ "position": 3, "approver": "ada" }] },
+            "proposal": { "votes": [{ "position": 3, "approver": "ada" }] },
             "refusals": [
                 { "position": 5, "signer": "oslo", "rule": "signer-expired", "reason": "too late" },
             ],

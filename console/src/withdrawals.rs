@@ -55,8 +55,8 @@ const FILTERS: &[ListFilter] = &[
 #[template(path = "withdrawals.html")]
 struct Withdrawals {
     open: usize,
-    /// The number of those that wait for this user's answer.
-    to_answer: usize,
+    /// The number of those that wait for this user's vote.
+    awaiting_vote: usize,
     is_more: bool,
     stages: Vec<StageLink>,
     can_request: bool,
@@ -120,7 +120,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let lines = lines.collect::<Result<_, _>>()?;
     let page = Withdrawals {
         open: states.iter().map(InState::withdrawals).sum(),
-        to_answer: open_rows.filter(|row| context.waits_for_me(row)).count(),
+        awaiting_vote: open_rows.filter(|row| context.waits_for_me(row)).count(),
         is_more: states.iter().any(|stage| stage.is_more),
         stages: states.iter().filter_map(stage_link).collect(),
         can_request: context.may("request-transfer"),
@@ -271,7 +271,7 @@ mod tests {
         let lines = ["<script>alert(1)</script>", "a\u{202e}b\u{200f}", &"long".repeat(50)];
         let page = markup(&Withdrawals {
             open: 1,
-            to_answer: 0,
+            awaiting_vote: 0,
             is_more: false,
             stages: Vec::new(),
             can_request: false,

@@ -117,7 +117,7 @@ COMMENT ON COLUMN positions.segregation IS 'omnibus: wallets hold the coins of a
 CREATE VIEW movements AS
 SELECT CASE WHEN t.client IS NULL THEN 'internal' WHEN t.call IS NOT NULL THEN 'call' ELSE 'withdrawal' END AS kind, t.client, t.account, t.asset,
   coalesce(t.paid, t.amount) AS amount, t.fee, t.state, t.destination AS address, t.txid AS transaction,
-  (SELECT count(*) FROM reports.answers r WHERE r.proposal = t.proposal AND r.answer = 'approve') AS approvals_given,
+  (SELECT count(*) FROM reports.votes r WHERE r.proposal = t.proposal AND r.vote = 'approve') AS approvals_given,
   p.approvals_needed, p.policy_version,
   (SELECT string_agg(n.checked || ' ' || n.answer, ', ' ORDER BY n.checked) FROM (
     SELECT DISTINCT ON (c.checked) c.checked, c.answer FROM reports.screenings c
@@ -134,7 +134,7 @@ FROM reports.deposits d LEFT JOIN reports.accounts a ON a.account = d.account CR
 UNION ALL
 SELECT CASE WHEN b.received > 0 THEN 'booked-in' ELSE 'booked-out' END, a.client, b.account, b.asset,
   CASE WHEN b.received > 0 THEN b.received ELSE b.paid END, NULL, p.state, NULL, NULL,
-  (SELECT count(*) FROM reports.answers r WHERE r.proposal = b.proposal AND r.answer = 'approve'),
+  (SELECT count(*) FROM reports.votes r WHERE r.proposal = b.proposal AND r.vote = 'approve'),
   p.approvals_needed, p.policy_version, NULL, p.opened_at, p.changed_at, b.entry, m.log_size, m.log_root
 FROM reports.postings b JOIN reports.proposals p ON p.proposal = b.proposal
   LEFT JOIN reports.accounts a ON a.account = b.account CROSS JOIN log.moment m;
@@ -201,9 +201,9 @@ COMMENT ON COLUMN keys_and_quorums.drilled_at IS 'The oldest test of a backup.';
 
 CREATE VIEW policy_and_users AS
 SELECT p.kind, p.state, p.initiator, p.approvals_needed,
-  ARRAY(SELECT r.approver FROM reports.answers r WHERE r.proposal = p.proposal AND r.answer = 'approve'
+  ARRAY(SELECT r.approver FROM reports.votes r WHERE r.proposal = p.proposal AND r.vote = 'approve'
     ORDER BY r.row) AS approved_by,
-  ARRAY(SELECT r.approver FROM reports.answers r WHERE r.proposal = p.proposal AND r.answer = 'decline'
+  ARRAY(SELECT r.approver FROM reports.votes r WHERE r.proposal = p.proposal AND r.vote = 'decline'
     ORDER BY r.row) AS declined_by,
   p.opened_at, p.changed_at, p.subject, p.reason, p.entry, m.log_size, m.log_root
 FROM reports.proposals p CROSS JOIN log.moment m WHERE p.kind NOT IN ('transfer', 'book-transfer')

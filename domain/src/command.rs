@@ -22,7 +22,7 @@ use crate::{
     proposal::Subject,
     reconciliation::{DifferenceFound, DifferenceResolved},
     reserves, screening, signer,
-    statement::Answer,
+    statement::Vote,
     subjects,
     transfer::{self, AttemptAuthorised, AttemptRefused, AttemptSigned},
     wallet::{AddressDerived, OutPoint, Tier, Utxo},
@@ -44,9 +44,9 @@ pub enum Command {
     /// their own.
     Propose { proposal: ProposalId, subject: Subject, initiator: UserId, expires_at: Timestamp },
     /// Records that a user approved or declined a proposal.
-    AnswerProposal {
+    CastVote {
         proposal: ProposalId,
-        answer: Answer,
+        vote: Vote,
         approver: UserId,
         /// The approver's public key.
         key: Bytes,

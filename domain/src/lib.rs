@@ -111,7 +111,7 @@ pub use command::{Command, Spends};
 pub use decision::calls::{allowance_move, check_allowance, earlier_allowance, granted_call};
 pub use decision::{MAX_TOGETHER, can_approve_together, statement_together, why_left_out};
 pub use decision::{
-    MoveLimits, ScreeningStatus, awaits_observer, can_answer, can_credit, check_batchable,
+    MoveLimits, ScreeningStatus, awaits_observer, can_credit, can_vote, check_batchable,
     check_deposit_observed, check_frozen, check_label, check_programs, check_request_frozen,
     check_trusted, checks_of, credited_account, decide, fact_content, form_batch,
     is_being_refilled, is_excess_moving, is_from_unrecorded_payment, is_proposal_void, judge,

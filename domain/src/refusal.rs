@@ -83,8 +83,8 @@ rules! {
     MakerChecker = "maker-checker",
     /// The user is not in the group that decides this.
     ApproverNotInGroup = "approver-not-in-group",
-    /// The approver has already answered.
-    AlreadyAnswered = "already-answered",
+    /// The approver has already voted.
+    AlreadyVoted = "already-voted",
     /// The key is not one of the approver's.
     ApprovalKeyUnknown = "approval-key-unknown",
     /// The key to enrol for approvals is malformed, or enrolled already.

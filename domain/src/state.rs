@@ -426,12 +426,12 @@ impl State {
             self.count_book_transfer(id, time);
         }
         let proposal = self.proposals.entry(id).or_default();
-        let initiator = proposal.answers().map(|answers| answers.opened.initiator);
+        let initiator = proposal.votes().map(|votes| votes.opened.initiator);
         proposal.evolve(event, time)?;
         if matches!(proposal, Proposal::Closed(_)) {
             self.closed.add(ClosedItem::Proposal(id), time);
         }
-        match (proposal.answers().map(|answers| &answers.opened), initiator) {
+        match (proposal.votes().map(|votes| &votes.opened), initiator) {
             (Some(Opened { subject: Subject::Transfer(_), .. }), _) | (None, None) => {}
             (Some(opened), _) => {
                 self.open_proposals.insert((opened.initiator, id));
@@ -445,7 +445,7 @@ impl State {
 
     /// Counts a proposal towards the limits on book transfers, if it is one.
     fn count_book_transfer(&mut self, id: ProposalId, time: Timestamp) {
-        let opened = self.proposal(id).answers().map(|answers| &answers.opened);
+        let opened = self.proposal(id).votes().map(|votes| &votes.opened);
         if let Some(Opened { subject: Subject::BookTransfer(book_transfer), initiator, .. }) =
             opened
             && self.policy().is_ok_and(Policy::limits_book_transfers)

@@ -86,9 +86,9 @@ impl Desk {
                 continue;
             };
             let others = self.institution.approvers.iter().filter(|approver| owner != approver.id);
-            // After an error, the first of them may have answered already.
-            let answers = proposal["answers"].as_array().map_or(0, Vec::len);
-            for other in others.take(2).skip(answers) {
+            // After an error, the first of them may have voted already.
+            let votes = proposal["votes"].as_array().map_or(0, Vec::len);
+            for other in others.take(2).skip(votes) {
                 self.approve_as(other, &text(proposal, "proposal"))?;
             }
         }
@@ -103,10 +103,10 @@ impl Desk {
             let proposals = self.initiator().try_get(&format!("/approvals?kind={kind}"));
             let proposals = proposals.map_err(|error| error.to_string())?;
             for proposal in proposals.body["items"].as_array().into_iter().flatten() {
-                let Some([first]) = proposal["answers"].as_array().map(Vec::as_slice) else {
+                let Some([first]) = proposal["votes"].as_array().map(Vec::as_slice) else {
                     continue;
                 };
-                if first["answer"] == "approve" && first["approver"] != colleague.id.as_str() {
+                if first["vote"] == "approve" && first["approver"] != colleague.id.as_str() {
                     self.approve_as(colleague, &text(proposal, "proposal"))?;
                 }
             }
@@ -128,10 +128,8 @@ impl Desk {
             for colleague in &approvers[..2] {
                 let id = colleague.id.as_str();
                 let mut group = proposal["group"].as_array().into_iter().flatten();
-                let mut answers = proposal["answers"].as_array().into_iter().flatten();
-                if group.any(|member| member == id)
-                    && answers.all(|answer| answer["approver"] != id)
-                {
+                let mut votes = proposal["votes"].as_array().into_iter().flatten();
+                if group.any(|member| member == id) && votes.all(|vote| vote["approver"] != id) {
                     let approval = self.approve_as(colleague, &text(proposal, "proposal"));
                     outcome = outcome.and(approval.map(drop));
                 }

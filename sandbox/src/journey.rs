@@ -97,14 +97,14 @@ impl Desk {
         for approver in self.institution.approvers.iter().take(2) {
             let key = approver.approval_key();
             let client = self.client(approver);
-            let read = || text(&client.get(&format!("{path}?answer=approve")).ok(), "statement");
+            let read = || text(&client.get(&format!("{path}?vote=approve")).ok(), "statement");
             // Some statements show what can change at any moment, such as the programs that signers run. A user
             // would then read the new one, and sign again.
             let response = loop {
                 let statement = read();
                 let signature = key.sign(&statement);
                 let body =
-                    json!({ "answer": "approve", "key": key.public_key(), "signature": signature });
+                    json!({ "vote": "approve", "key": key.public_key(), "signature": signature });
                 let response = client.post(&path, &body);
                 if response.body["rule"] != "approval-signature" || read() == statement {
                     break response;

@@ -227,8 +227,8 @@ impl Withdrawals {
         }
     }
 
-    /// Requests `count` withdrawals, and then measures the first approver's answers to all of them,
-    /// from the request to the durable event. `per_second` limits how many answers are sent per
+    /// Requests `count` withdrawals, and then measures the first approver's votes on all of them,
+    /// from the request to the durable event. `per_second` limits how many votes are sent per
     /// second.
     pub async fn first_approvals(
         &self,
@@ -260,16 +260,16 @@ impl Withdrawals {
         })
     }
 
-    /// Reads the statement and signs it. Returns how long the answer took.
+    /// Reads the statement and signs it. Returns how long the vote took.
     async fn approve(&self, proposal: &str, approver: &Speaker) -> Duration {
         let path = format!("/approvals/{proposal}");
         let shown = self.http.get(format!("{}/api/v1{path}", self.url));
-        let shown = shown.query(&[("approver", approver.id.as_str()), ("answer", "approve")]);
+        let shown = shown.query(&[("approver", approver.id.as_str()), ("vote", "approve")]);
         let shown = self.send(shown, approver).await;
         let key = approver.key.as_ref().expect("an approver");
         let signature = key.sign(&text(&shown, "statement"));
         let body = json!({
-            "answer": "approve",
+            "vote": "approve",
             "key": key.public_key().to_string(),
             "signature": signature.to_string(),
         });

@@ -26,7 +26,7 @@ use std::{
 
 use futures::{StreamExt as _, stream};
 use strongroom_commands::{Bus, LogClock, Request};
-use strongroom_domain::statement::Answer;
+use strongroom_domain::statement::Vote;
 use strongroom_domain::{
     Actor, Command, Digest, SignerId, Timestamp,
     protocol::{LogEntry, SignerRequest},
@@ -182,8 +182,8 @@ impl Ledger {
         self.run(credit).await;
         self.run(workload.request(self.bus.now(), number, client, 0)).await;
         let proposal = workload.proposal(number);
-        self.run(self.bus.read(|state| vote(state, proposal, ANN, Answer::Approve))).await;
-        let approve = self.bus.read(|state| vote(state, proposal, BEN, Answer::Approve));
+        self.run(self.bus.read(|state| vote(state, proposal, ANN, Vote::Approve))).await;
+        let approve = self.bus.read(|state| vote(state, proposal, BEN, Vote::Approve));
         let approval = self.timed(approve).await;
         let started = Instant::now();
         let plan = self.bus.read(|state| workload.plan(state, workload.transfer(number)));

@@ -1,15 +1,15 @@
-//! The answers of approvers, and the users and policies that quorums decide about.
+//! The votes of approvers, and the users and policies that quorums decide about.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use strongroom_domain::{
     Bytes, Command, ErrorCode, ProposalId, Refusal, State, UserId,
     approval_key::{ApprovalKey, VoteEvidence},
-    can_answer,
+    can_vote,
     governance::{Role, User, UserChange},
     policy::Policy,
     proposal::{Proposal, Subject},
-    statement::{Answer, SignedAnswer},
+    statement::{SignedVote, Vote},
 };
 use strongroom_projections::{Filter, PROPOSALS, Page, Row};
 use utoipa::{IntoParams, ToSchema};
@@ -39,20 +39,20 @@ fn about_proposals() -> Vec<Operation> {
             "/api/v1/approvals/{proposal}",
             |application, call: Call<ReadProposal>| async move {
                 let id: ProposalId = call.id()?;
-                let ReadProposal { approver, answer } = call.request;
-                application.approval(&call.caller, id, approver, answer).await
+                let ReadProposal { approver, vote } = call.request;
+                application.approval(&call.caller, id, approver, vote).await
             },
         )
-        .says("Returns a proposal, and the text that a user signs to answer it.", "")
+        .says("Returns a proposal, and the text that a user signs to vote on it.", "")
         .under_load(LoadShedding::BeforeOthers)
         .pages(&["/approvals/{proposal}"]),
-        post("answer-proposal", "/api/v1/approvals/{proposal}", Application::answer_proposal)
+        post("cast-vote", "/api/v1/approvals/{proposal}", Application::cast_vote)
             .says(
-                "Records the caller's answer to a proposal.",
+                "Records the caller's vote on a proposal.",
                 "The caller signs the text that `GET /api/v1/approvals/{proposal}` returns with \
                  their own key, which the governance configuration contains. The server can't sign for them.",
             )
-            // It needs no step-up, because the answer is signed with an approval key.
+            // It needs no step-up, because the vote is signed with an approval key.
             .roles(&[Role::Approver])
             .under_load(LoadShedding::BeforeOthers),
         post_without_body(
@@ -74,9 +74,9 @@ fn about_proposals() -> Vec<Operation> {
 /// What the compliance server passes on, because compliance officers sign in only there.
 fn for_compliance_officers() -> Vec<Operation> {
     vec![
-        post("relay-answer", "/api/v1/approvals/{proposal}/relay", Application::relay_answer)
+        post("relay-vote", "/api/v1/approvals/{proposal}/relay", Application::relay_vote)
             .says(
-                "Records an answer that a compliance officer has signed at the compliance server.",
+                "Records a vote that a compliance officer has signed at the compliance server.",
                 "Only the compliance server can send it, and only about clearing or withholding a \
                  payment. It can't sign for an officer.",
             )
@@ -132,7 +132,7 @@ fn about_users_and_policies() -> Vec<Operation> {
     ]
 }
 
-/// The user who would sign, and their answer.
+/// The user who would sign, and their vote.
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
@@ -140,18 +140,18 @@ struct ReadProposal {
     /// The user who would sign the text. Default: the caller.
     #[param(value_type = Option<uuid::Uuid>)]
     approver: Option<UserId>,
-    /// The answer that the text gives: `approve` or `decline`. Default: `approve`.
+    /// The vote that the text gives: `approve` or `decline`. Default: `approve`.
     #[param(value_type = Option<String>)]
-    answer: Option<Answer>,
+    vote: Option<Vote>,
 }
 
-/// An answer, signed with the user's own key. It has a `signature` or `evidence`, not both.
+/// A vote, signed with the user's own key. It has a `signature` or `evidence`, not both.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct AnswerApproval {
-    /// What the user answers: `approve` or `decline`.
+struct CastVote {
+    /// What the user votes: `approve` or `decline`.
     #[schema(value_type = String, example = "approve")]
-    answer: Answer,
+    vote: Vote,
     /// The public key with which the user signs, in hex. The governance configuration must contain it.
     #[schema(value_type = String)]
     key: Bytes,
@@ -165,16 +165,16 @@ struct AnswerApproval {
     evidence: Option<VoteEvidence>,
 }
 
-/// The answer of a compliance officer, signed with their own passkey.
+/// The vote of a compliance officer, signed with their own passkey.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct RelayAnswer {
+struct RelayVote {
     /// The officer who has signed.
     #[schema(value_type = uuid::Uuid)]
     user: UserId,
-    /// What the officer answers: `approve` or `decline`.
+    /// What the officer votes: `approve` or `decline`.
     #[schema(value_type = String, example = "approve")]
-    answer: Answer,
+    vote: Vote,
     /// The passkey's public key, in hex. The governance configuration must contain it.
     #[schema(value_type = String)]
     key: Bytes,
@@ -225,14 +225,14 @@ fn check_relayed(
     proposal: ProposalId,
 ) -> Result<(), Refusal> {
     let governance = state.governance.in_force()?;
-    let answers = state.proposals.get(&proposal).and_then(Proposal::answers);
-    // The rules refuse an answer to a closed proposal, unless it is a repetition.
-    let is_about_other = answers.is_some_and(|answers| {
-        !matches!(answers.opened.subject, Subject::Screening(_) | Subject::Withhold(_))
+    let votes = state.proposals.get(&proposal).and_then(Proposal::votes);
+    // The rules refuse a vote on a closed proposal, unless it is a repetition.
+    let is_about_other = votes.is_some_and(|votes| {
+        !matches!(votes.opened.subject, Subject::Screening(_) | Subject::Withhold(_))
     });
     let is_unknown = !state.proposals.contains_key(&proposal);
     if !governance.machines.contains_key(&sender) || is_about_other || is_unknown {
-        let reason = "only the compliance server passes answers on, and only about clearing or \
+        let reason = "only the compliance server passes votes on, and only about clearing or \
                       withholding a payment";
         return Err(Refusal::new(ErrorCode::RoleMissing, reason));
     }
@@ -240,34 +240,34 @@ fn check_relayed(
 }
 
 impl Application {
-    /// Returns a proposal, and the statement that an approver signs to answer it.
+    /// Returns a proposal, and the statement that an approver signs to vote on it.
     pub async fn approval(
         &self,
         caller: &Caller,
         id: ProposalId,
         approver: Option<UserId>,
-        answer: Option<Answer>,
+        vote: Option<Vote>,
     ) -> Result<views::Approval, Failure> {
         let proposal = self.row(caller, &PROPOSALS, id).await?;
         let approver = approver.unwrap_or(caller.user);
-        let answer = answer.unwrap_or(Answer::Approve);
+        let vote = vote.unwrap_or(Vote::Approve);
         // The statement exists only while the proposal is open, so a closed one is shown without it.
-        let statement = self.bus().statement(id, answer, approver).ok();
-        Ok(views::Approval { proposal, approver: approver.to_string(), answer, statement })
+        let statement = self.bus().statement(id, vote, approver).ok();
+        Ok(views::Approval { proposal, approver: approver.to_string(), vote, statement })
     }
 
-    /// Refuses if the caller can't answer the proposal now.
-    pub fn can_answer(&self, caller: &Caller, proposal: ProposalId) -> Result<(), Refusal> {
+    /// Refuses if the caller can't vote on the proposal now.
+    pub fn can_vote(&self, caller: &Caller, proposal: ProposalId) -> Result<(), Refusal> {
         let now = self.bus().now();
-        self.bus().read(|state| can_answer(state, proposal, caller.user, now))
+        self.bus().read(|state| can_vote(state, proposal, caller.user, now))
     }
 
-    /// Returns all proposals that wait for the caller's answer, oldest first.
-    pub fn to_answer(&self, caller: &Caller) -> Vec<ProposalId> {
+    /// Returns all proposals that wait for the caller's vote, oldest first.
+    pub fn awaiting_vote(&self, caller: &Caller) -> Vec<ProposalId> {
         let now = self.bus().now();
         self.bus().read(|state| {
             let open = state.opened_at.keys().copied();
-            open.filter(|id| can_answer(state, *id, caller.user, now).is_ok()).collect()
+            open.filter(|id| can_vote(state, *id, caller.user, now).is_ok()).collect()
         })
     }
 
@@ -285,18 +285,18 @@ impl Application {
         rows.await
     }
 
-    async fn answer_proposal(self, call: Call<AnswerApproval>) -> Result<views::Answered, Failure> {
+    async fn cast_vote(self, call: Call<CastVote>) -> Result<views::VoteRecorded, Failure> {
         let proposal: ProposalId = call.id()?;
         let Call { caller, request, once, .. } = call;
-        let AnswerApproval { answer, key, signature, evidence } = request;
+        let CastVote { vote, key, signature, evidence } = request;
         let evidence = either_evidence(signature, evidence)?;
         self.refuse_foreign_passkey(&caller, &key)?;
-        let signed = SignedAnswer { answer, approver: caller.user, key, evidence };
-        self.record_answer(&caller, once, proposal, signed).await
+        let signed = SignedVote { vote, approver: caller.user, key, evidence };
+        self.record_vote(&caller, once, proposal, signed).await
     }
 
     /// A stolen compliance server can make a passkey of its own pages sign any text. So such a key counts only through
-    /// [`Self::relay_answer`], which limits what it can answer.
+    /// [`Self::relay_vote`], which limits what it can vote on.
     pub(super) fn refuse_foreign_passkey(
         &self,
         caller: &Caller,
@@ -306,20 +306,20 @@ impl Application {
         match keys.iter().find(|approval_key| approval_key.public() == key) {
             Some(ApprovalKey::WebAuthn { origin, .. }) if *origin != self.0.parts.origin => {
                 let reason =
-                    format!("this passkey is for {origin}: answer there, or use another key");
+                    format!("this passkey is for {origin}: vote there, or use another key");
                 Err(Refusal::new(ErrorCode::ApprovalKeyUnknown, reason))
             }
             _ => Ok(()),
         }
     }
 
-    async fn relay_answer(self, call: Call<RelayAnswer>) -> Result<views::Answered, Failure> {
+    async fn relay_vote(self, call: Call<RelayVote>) -> Result<views::VoteRecorded, Failure> {
         let proposal: ProposalId = call.id()?;
         let Call { caller, request, once, .. } = call;
-        let RelayAnswer { user, answer, key, evidence } = request;
+        let RelayVote { user, vote, key, evidence } = request;
         self.bus().read(|state| check_relayed(state, caller.user, user, proposal))?;
-        let signed = SignedAnswer { answer, approver: user, key, evidence };
-        self.record_answer(&caller, once, proposal, signed).await
+        let signed = SignedVote { vote, approver: user, key, evidence };
+        self.record_vote(&caller, once, proposal, signed).await
     }
 
     async fn relay_passkey(
@@ -337,30 +337,30 @@ impl Application {
         self.propose(&call.caller, call.once, subject, None).await
     }
 
-    async fn record_answer(
+    async fn record_vote(
         &self,
         caller: &Caller,
         once: IdempotentRequest,
         proposal: ProposalId,
-        signed: SignedAnswer,
-    ) -> Result<views::Answered, Failure> {
-        let SignedAnswer { answer, approver, key, evidence } = signed;
+        signed: SignedVote,
+    ) -> Result<views::VoteRecorded, Failure> {
+        let SignedVote { vote, approver, key, evidence } = signed;
         // An older release may have been installed again since the protocol version was proposed.
-        if answer == Answer::Approve
+        if vote == Vote::Approve
             && let Some(protocol_version) =
                 self.bus().read(|state| proposed_protocol_version(state, proposal))
         {
             self.0.parts.signers.check_protocol_version(protocol_version)?;
         }
-        let command = Command::AnswerProposal { proposal, answer, approver, key, evidence };
+        let command = Command::CastVote { proposal, vote, approver, key, evidence };
         let response = json!({
-            "proposal": proposal, "approver": approver, "answer": answer,
+            "proposal": proposal, "approver": approver, "vote": vote,
             "quorum_reached": false, "rejected": false,
         });
         let outcome = self.execute(caller, once, command, response).await?;
         let quorum_reached = outcome.has("proposal.quorum-reached");
         let rejected = outcome.has("proposal.rejected");
-        Ok(views::Answered { quorum_reached, rejected, ..answered(outcome)? })
+        Ok(views::VoteRecorded { quorum_reached, rejected, ..answered(outcome)? })
     }
 
     pub async fn users(&self) -> Result<views::Users, Failure> {
@@ -441,10 +441,10 @@ impl Application {
     }
 }
 
-/// A passkey with which the user can sign answers on a page.
+/// A passkey with which the user can sign votes on a page.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct PasskeyToUse {
-    /// The public key, which the answer contains.
+    /// The public key, which the vote contains.
     pub key: Bytes,
     /// The authenticator's id of the passkey.
     pub credential: Bytes,
@@ -478,7 +478,7 @@ impl Application {
 
 /// Returns the protocol version that an open proposal would begin.
 fn proposed_protocol_version(state: &State, proposal: ProposalId) -> Option<u32> {
-    let subject = &state.proposals.get(&proposal)?.answers()?.opened.subject;
+    let subject = &state.proposals.get(&proposal)?.votes()?.opened.subject;
     let Subject::Users(UserChange::ChangeProtocolVersion { protocol_version }) = subject else {
         return None;
     };

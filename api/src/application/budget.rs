@@ -40,7 +40,7 @@ impl Budgets {
         }
     }
 
-    /// Counts a command that creates something. Others, such as answers to proposals, are never refused.
+    /// Counts a command that creates something. Others, such as votes on proposals, are never refused.
     pub(super) fn take(&self, caller: &Caller, command: &Command) -> Result<(), Failure> {
         let Some(count) = NonZeroU32::new(created(command)) else { return Ok(()) };
         let budget = if caller.clients.is_some() { &self.some_clients } else { &self.all_clients };

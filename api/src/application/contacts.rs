@@ -168,12 +168,12 @@ impl Application {
     /// Returns the user whom an open proposal of the caller enrols, if they aren't enrolled yet.
     fn proposed_user(&self, caller: &Caller, proposal: ProposalId) -> Result<UserId, Failure> {
         let user = self.bus().read(|state| {
-            let Proposal::Open(answers) = state.proposals.get(&proposal)? else { return None };
-            let Subject::Users(UserChange::Enrol(user)) = &answers.opened.subject else {
+            let Proposal::Open(votes) = state.proposals.get(&proposal)? else { return None };
+            let Subject::Users(UserChange::Enrol(user)) = &votes.opened.subject else {
                 return None;
             };
             let is_new = !state.governance.in_force().ok()?.users.contains_key(&user.id);
-            (is_new && answers.opened.initiator == caller.user).then_some(user.id)
+            (is_new && votes.opened.initiator == caller.user).then_some(user.id)
         });
         let what = "open enrolment of yours";
         user.ok_or_else(|| Failure::NotFound { what, id: proposal.to_string() })

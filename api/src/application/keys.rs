@@ -118,7 +118,7 @@ struct RequestKey {
     /// Only for multisig keys: everybody else who can sign.
     #[serde(default)]
     cosigners: Vec<NewCosigner>,
-    /// How many seconds users have to answer. Default: the longest time that the policy allows.
+    /// How many seconds users have to vote. Default: the longest time that the policy allows.
     expires_in_s: Option<u64>,
 }
 
@@ -360,7 +360,7 @@ struct RequestChange {
     /// (`strongroom-signer restore`). Default: the other signers generate the new share.
     #[serde(default)]
     restore: bool,
-    /// How many seconds users have to answer. Default: the longest time that the policy allows.
+    /// How many seconds users have to vote. Default: the longest time that the policy allows.
     expires_in_s: Option<u64>,
 }
 

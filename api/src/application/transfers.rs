@@ -417,7 +417,7 @@ impl From<ExcludedBy> for ForeignTransaction {
 struct ProposeRemedy {
     /// What to do: an object with `raise-max-fee` or `abandon`.
     remedy: Remedy,
-    /// How many seconds users have to answer. Default: the longest time that the policy allows.
+    /// How many seconds users have to vote. Default: the longest time that the policy allows.
     expires_in_s: Option<u64>,
 }
 

@@ -139,17 +139,17 @@ answers! {
     TransactionCancelled {
         /// The transfer's id.
         transaction: String,
-        /// The proposal that nobody needs to answer any more.
+        /// The proposal that nobody needs to vote on any more.
         proposal: String,
     }
-    /// The answer that was recorded.
-    Answered {
-        /// The proposal that was answered.
+    /// The vote that was recorded.
+    VoteRecorded {
+        /// The proposal that was voted on.
         proposal: String,
-        /// The user who answered.
+        /// The user who voted.
         approver: String,
-        /// What the user answered: `approve` or `decline`.
-        answer: String,
+        /// What the user voted: `approve` or `decline`.
+        vote: String,
         /// Whether enough users have approved now.
         quorum_reached: bool,
         /// Whether too many users have declined, so that the proposal is rejected.
@@ -239,7 +239,7 @@ answers! {
         /// What was checked.
         check: String,
         /// `clear`, `refuse` or `waiting`.
-        answer: String,
+        vote: String,
     }
     /// What was recorded about a sanctions list.
     ListRecorded {
@@ -647,17 +647,17 @@ views! {
         /// Who can sign, and who has.
         cosigners: Vec<Cosigning>,
     }
-    /// A proposal, with the text that a user signs to answer it.
+    /// A proposal, with the text that a user signs to vote on it.
     Approval {
         /// The proposal.
         #[schema(value_type = Proposal)]
         proposal: Row,
         /// The user who would sign the text.
         approver: String,
-        /// The answer that the text gives: `approve` or `decline`.
+        /// The vote that the text gives: `approve` or `decline`.
         #[schema(value_type = String)]
-        answer: strongroom_domain::statement::Answer,
-        /// The text to sign, byte by byte. Empty if nobody can answer any more.
+        vote: strongroom_domain::statement::Vote,
+        /// The text to sign, byte by byte. Empty if nobody can vote any more.
         statement: Option<String>,
     }
     /// The text that approves several proposals with one signature.

@@ -220,7 +220,7 @@ fn an_important_request_needs_a_step_up_and_the_refusal_says_so() {
     let too_late = Caller { at: NOW.plus_seconds(STEP_UP_S), ..stepped_up };
     assert!(!authorisation.permits(&too_late, "request-transfer"));
     // Stepping up would not help, so the caller isn't asked to.
-    let refused = authorisation.require(&not_stepped_up, "answer-proposal");
+    let refused = authorisation.require(&not_stepped_up, "cast-vote");
     assert!(matches!(refused, Err(Failure::Refused(_))), "{refused:?}");
     let restricted_tokens =
         with_settings(Settings { tokens_skip_step_up: false, ..Settings::default() });
@@ -232,11 +232,11 @@ fn an_important_request_needs_a_step_up_and_the_refusal_says_so() {
 #[test]
 fn a_machines_scopes_only_restrict_its_roles() {
     let authorisation = by_default();
-    let scoped = caller(machine(&["read-accounts", "answer-proposal"]), [Role::Initiator]);
+    let scoped = caller(machine(&["read-accounts", "cast-vote"]), [Role::Initiator]);
     let may = |name| authorisation.permits(&scoped, name);
     assert!(may("read-accounts"));
     assert!(!may("read-transfers") && !may("request-transfer"));
-    assert!(!may("answer-proposal"), "scopes give no initiator the right to answer");
+    assert!(!may("cast-vote"), "scopes give no initiator the right to vote");
 }
 
 #[test]

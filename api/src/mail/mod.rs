@@ -18,7 +18,7 @@ use strongroom_commands::{
     worker::{Job, Next, StepError, Wait},
 };
 use strongroom_domain::{
-    DepositId, ProposalId, ScreeningStatus, State, Timestamp, UserId, can_answer,
+    DepositId, ProposalId, ScreeningStatus, State, Timestamp, UserId, can_vote,
     check_deposit_observed,
     governance::{Role, User},
     proposal::Proposal,
@@ -86,8 +86,8 @@ impl TopicKind {
         match self {
             Self::Alarm => "Alarms that your role can mend",
             Self::Case => "Cases that wait for compliance officers",
-            Self::Reminder => "Proposals that expire soon without your answer",
-            Self::Proposal => "Proposals that wait for your answer",
+            Self::Reminder => "Proposals that expire soon without your vote",
+            Self::Proposal => "Proposals that wait for your vote",
         }
     }
 }
@@ -148,7 +148,7 @@ impl Job for Mailer {
 }
 
 impl Mailer {
-    /// Returns the proposals that the user can answer now, and the reminders of them that are due.
+    /// Returns the proposals that the user can vote on now, and the reminders of them that are due.
     fn proposals(
         &self,
         state: &State,
@@ -157,12 +157,12 @@ impl Mailer {
         now: Timestamp,
     ) -> Vec<MailTopic> {
         let mut topics = Vec::new();
-        for id in state.opened_at.keys().filter(|id| can_answer(state, **id, user, now).is_ok()) {
+        for id in state.opened_at.keys().filter(|id| can_vote(state, **id, user, now).is_ok()) {
             let link = format!("{}/approvals/{id}", self.origins.custody);
             let topic = MailTopic { kind: TopicKind::Proposal, id: id.to_string(), link };
             if let Some(told_at) = last_mail.topics.get(&topic.id)
-                && let Some(answers) = state.proposals.get(id).and_then(Proposal::answers)
-                && let Some(reminder) = due_reminder(*id, *told_at, answers.opened.expires_at, now)
+                && let Some(votes) = state.proposals.get(id).and_then(Proposal::votes)
+                && let Some(reminder) = due_reminder(*id, *told_at, votes.opened.expires_at, now)
             {
                 let link = topic.link.clone();
                 topics.push(MailTopic { kind: TopicKind::Reminder, id: reminder.id(), link });

@@ -186,7 +186,7 @@ mod tests {
             ("PolicyDocument", "propose", "/subject/policy-change"),
             ("PolicyDocument", "tighten-policy", "/policy"),
             ("ClientStatus", "set-client-status", "/status"),
-            ("ApprovalEvidence", "answer-proposal", "/evidence"),
+            ("ApprovalEvidence", "cast-vote", "/evidence"),
             ("ApprovalKey", "initialize", "/governance/users/1/approval_keys/0"),
             ("Witnessing", "initialize", "/governance/witnessing"),
             ("KeyChange", "request-key-change", "/change"),

@@ -9,7 +9,7 @@ use strongroom_domain::{
     policy::{Label, Policy},
     proposal::{BookTransfer, Subject},
     signer::{ProgramReport, SignerBuild},
-    statement::{self, Answer},
+    statement::{self, Vote},
     transfer::{AttemptAuthorised, AttemptRefused, AttemptSigned, Confirmed},
     wallet::{AddressDerived, OutPoint, Utxo},
 };
@@ -34,7 +34,7 @@ pub trait Steps {
     /// The policy in force, with the next version number.
     fn next_policy(&self) -> Policy;
     /// Records `who`'s vote.
-    fn cast_vote(&mut self, proposal: ProposalId, who: UserId, vote: Answer) -> Outcome;
+    fn cast_vote(&mut self, proposal: ProposalId, who: UserId, vote: Vote) -> Outcome;
     /// Opens a proposal with this ID, and lets a quorum approve it.
     fn try_pass(&mut self, proposal: ProposalId, subject: Subject) -> Outcome;
     /// Like [`Self::try_pass`], with a new ID, for a proposal that must succeed.
@@ -105,15 +105,15 @@ impl Steps for TestLedger {
         Policy { version: policy.version + 1, ..policy }
     }
 
-    fn cast_vote(&mut self, proposal: ProposalId, who: UserId, vote: Answer) -> Outcome {
-        self.execute(self.answer(proposal, who, vote))
+    fn cast_vote(&mut self, proposal: ProposalId, who: UserId, vote: Vote) -> Outcome {
+        self.execute(self.vote(proposal, who, vote))
     }
 
     fn try_pass(&mut self, proposal: ProposalId, subject: Subject) -> Outcome {
         let expires_at = self.now.plus_seconds(600);
         self.execute(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at })?;
-        self.cast_vote(proposal, ANN, Answer::Approve)?;
-        self.cast_vote(proposal, BEN, Answer::Approve)
+        self.cast_vote(proposal, ANN, Vote::Approve)?;
+        self.cast_vote(proposal, BEN, Vote::Approve)
     }
 
     fn pass_proposal(&mut self, subject: Subject) -> ProposalId {

@@ -31,7 +31,7 @@ use std::{
 };
 use strongroom_domain::{
     Actor, Command, ErrorCode, ProposalId, Refusal, State, Timestamp, UserId, proposal_context,
-    statement::{self, Answer},
+    statement::{self, Vote},
 };
 use strongroom_store::{AppendLog, Position, ReadError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -127,19 +127,19 @@ impl Bus {
     pub fn statement(
         &self,
         proposal: ProposalId,
-        answer: Answer,
+        vote: Vote,
         approver: UserId,
     ) -> Result<String, Refusal> {
         let durable = self.0.log.head().position;
         self.read(|state| {
             let context = proposal_context(state, proposal)?;
-            let answers = state.proposals.get(&proposal).and_then(|proposal| proposal.answers());
+            let votes = state.proposals.get(&proposal).and_then(|proposal| proposal.votes());
             // The statement names the entry that opened the proposal by its hash. Until that entry is durable, a crash
             // can put another one in its place, and then nobody could use the signature.
-            let answers = answers.filter(|_| context.opened_at.position <= durable);
+            let votes = votes.filter(|_| context.opened_at.position <= durable);
             let not_open = || Refusal::new(ErrorCode::ProposalNotOpen, "the proposal is not open");
-            let answers = answers.ok_or_else(not_open)?;
-            Ok(statement::approval(state, &context, answers, answer, approver))
+            let votes = votes.ok_or_else(not_open)?;
+            Ok(statement::approval(state, &context, votes, vote, approver))
         })
     }
 

@@ -371,8 +371,8 @@ impl Transfers {
                 .filter_map(|withdrawal| state.transfers.get(&withdrawal.transfer)?.request());
             members.chain([&attempts.request]).all(|request| {
                 let proposal = request.proposal.and_then(|id| state.proposals.get(&id));
-                let answers = proposal.and_then(|proposal| proposal.answers());
-                answers.is_none_or(|answers| now >= answers.opened.approval_ends_at())
+                let votes = proposal.and_then(|proposal| proposal.votes());
+                votes.is_none_or(|votes| now >= votes.opened.approval_ends_at())
             })
         })
     }

@@ -13,7 +13,7 @@ use strongroom_domain::{
     next_path,
     policy::Policy,
     proposal::Subject,
-    statement::Answer,
+    statement::Vote,
     transfer::Transfer,
     wallet::{AddressDerived, Tier},
 };
@@ -67,10 +67,10 @@ pub trait BusExt {
 
     /// `who`'s approval. Asserts that it signs the message that the bus shows to approvers.
     fn approval(&self, proposal: ProposalId, who: UserId) -> Request {
-        let shown = self.bus().statement(proposal, Answer::Approve, who).unwrap();
+        let shown = self.bus().statement(proposal, Vote::Approve, who).unwrap();
         self.bus().read(|state| {
-            assert_eq!(shown, builders::approval_message(state, proposal, who, Answer::Approve));
-            Request::new(builders::vote(state, proposal, who, Answer::Approve), Actor::User(who))
+            assert_eq!(shown, builders::approval_message(state, proposal, who, Vote::Approve));
+            Request::new(builders::vote(state, proposal, who, Vote::Approve), Actor::User(who))
         })
     }
 

@@ -53,7 +53,7 @@ pub struct RequestTransaction {
     /// names under `gas-station`. If it names none, and for a call: the account to which deposits at the wallet's address belong.
     #[schema(value_type = Option<uuid::Uuid>)]
     pub fee_account: Option<AccountId>,
-    /// How many seconds users have to answer. Default: the longest time that the policy allows.
+    /// How many seconds users have to vote. Default: the longest time that the policy allows.
     pub expires_in_s: Option<u64>,
 }
 
@@ -70,7 +70,7 @@ pub struct RequestedCall {
     pub values: BTreeMap<String, String>,
 }
 
-/// The question, and how long users can answer it.
+/// The question, and how long users can vote on it.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OpenProposal {
@@ -79,6 +79,6 @@ pub struct OpenProposal {
     /// The server also fills in the `content` of `confirm-on-chain`.
     #[schema(value_type = Object)]
     pub subject: Subject,
-    /// How many seconds users have to answer. Default: the longest time that the policy allows.
+    /// How many seconds users have to vote. Default: the longest time that the policy allows.
     pub expires_in_s: Option<u64>,
 }

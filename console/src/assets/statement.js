@@ -95,7 +95,7 @@ export async function checkedTogether(box, facts, chosen) {
   const { sha256, approver, proposals } = box.dataset;
   const digest = await digestOf(text, sha256);
   const opening = `Strongroom approval statement for several proposals, version 1\n\nI, approver ${approver},\nAPPROVE all of the following.\n`;
-  if (!text.startsWith(opening)) refuse("the text does not begin as your statement with this answer");
+  if (!text.startsWith(opening)) refuse("the text does not begin as your statement with this vote");
   const lines = text.split("\n");
   const named = lines.filter((line) => line.startsWith("Proposal:")).map((line) => line.slice(VALUE_COLUMN).split(",")[0]);
   if (named.join() !== proposals || !named.every((id) => chosen.includes(id))) refuse("the text is about other questions than you chose");
@@ -108,11 +108,11 @@ export async function checkedTogether(box, facts, chosen) {
 export async function checked(box, facts) {
   const shown = box.querySelector("pre");
   const text = shown.textContent;
-  const { sha256, answer, approver, proposal } = box.dataset;
+  const { sha256, vote, approver, proposal } = box.dataset;
   const digest = await digestOf(text, sha256);
   const lines = text.split("\n");
-  const opening = new RegExp(`^Strongroom approval statement, version 1\n\nI, approver ${approver},\n${answer.toUpperCase()} the following\\.\n`);
-  if (!opening.test(text)) refuse("the text does not begin as your statement with this answer");
+  const opening = new RegExp(`^Strongroom approval statement, version 1\n\nI, approver ${approver},\n${vote.toUpperCase()} the following\\.\n`);
+  if (!opening.test(text)) refuse("the text does not begin as your statement with this vote");
   const named = lines.filter((line) => line.startsWith("Proposal:"));
   if (named.length !== 1 || named[0].slice(9).trim() !== proposal || !location.pathname.endsWith(`/${proposal}`)) {
     refuse("the text is about another question");

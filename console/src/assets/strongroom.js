@@ -121,28 +121,28 @@ function enrol() {
   });
 }
 
-/// Replaces the question and its buttons by what the page has for this answer, or for any answer.
-function showAnswered(answer) {
-  for (const part of $$("[data-unanswered]")) part.remove();
-  for (const part of $$(`[data-answered=""], [data-answered="${answer}"]`)) part.hidden = false;
-  $(".head:has([data-answered])")?.after(result);
-  $("[data-answered] .main")?.focus({ preventScroll: true });
+/// Replaces the question and its buttons by what the page has for this vote, or for any vote.
+function showVoted(vote) {
+  for (const part of $$("[data-before-vote]")) part.remove();
+  for (const part of $$(`[data-voted=""], [data-voted="${vote}"]`)) part.hidden = false;
+  $(".head:has([data-voted])")?.after(result);
+  $("[data-voted] .main")?.focus({ preventScroll: true });
 }
 
 function approval() {
   const facts = $$("[data-line]");
-  for (const form of $$("form.answer")) {
+  for (const form of $$("form.vote")) {
     const key = crypto.randomUUID();
     // If the answer doesn't arrive, the next press sends the same signature.
     let signed;
     on(form, "Waiting for your passkey …", async () => {
       const digest = await checked(form, facts);
-      const { answer, proposal, keys } = form.dataset;
+      const { vote, proposal, keys } = form.dataset;
       signed ??= await word(digest, JSON.parse(keys));
-      const said = await record(`/api/v1/approvals/${proposal}`, { answer, ...signed }, key);
-      for (const button of $$("form.answer button")) button.disabled = true;
-      showAnswered(answer);
-      const done = answer === "approve" ? "You approved." : "You declined.";
+      const said = await record(`/api/v1/approvals/${proposal}`, { vote, ...signed }, key);
+      for (const button of $$("form.vote button")) button.disabled = true;
+      showVoted(vote);
+      const done = vote === "approve" ? "You approved." : "You declined.";
       const then = said.quorum_reached ? " The quorum is reached." : said.rejected ? " It is rejected." : "";
       say(`${done}${then} It is entry ${said.position} of the log.`, "good");
     });

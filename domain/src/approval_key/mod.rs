@@ -1,4 +1,4 @@
-//! The keys with which users sign their answers to proposals, and the check of these signatures.
+//! The keys with which users sign their votes on proposals, and the check of these signatures.
 //! Users sign the text that they read, so every reader of the log can verify what was approved,
 //! and needn't trust the server.
 
@@ -40,7 +40,7 @@ pub enum ApprovalKey {
     },
 }
 
-/// The signature that proves a user's answer to a proposal. The user signs the statement, which is the
+/// The signature that proves a user's vote on a proposal. The user signs the statement, which is the
 /// text that they read.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]

@@ -1,4 +1,4 @@
-//! Answers from every kind of approval key, and the ways in which they can be wrong.
+//! Votes from every kind of approval key, and the ways in which they can be wrong.
 
 use super::*;
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};

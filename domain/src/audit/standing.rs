@@ -8,7 +8,7 @@ use crate::{
     WalletId, decision,
     key::ActiveKey,
     policy::Quorums,
-    proposal::{Answers, Approved, Proposal, ProposedTransfer, Subject},
+    proposal::{Approved, Proposal, ProposedTransfer, Subject, Votes},
     transfer::{AttemptAuthorised, Attempts, ReturnPurpose, Transfer, TransferRequest},
     usage::LateRequests,
     wallet::ActiveWallet,
@@ -228,23 +228,23 @@ fn check_cancellation(
     find_approval(state, attempts.abandoned_by, valid_at).map(drop)
 }
 
-/// Returns the answers to an approved proposal that hasn't expired at `valid_at`, and whose
+/// Returns the votes on an approved proposal that hasn't expired at `valid_at`, and whose
 /// approvals still count.
 fn find_approval(
     state: &State,
     proposal: Option<ProposalId>,
     valid_at: Timestamp,
-) -> Result<&Answers, Refusal> {
+) -> Result<&Votes, Refusal> {
     let proposal = proposal.and_then(|id| state.proposals.get(&id));
-    let Some(Proposal::QuorumReached(answers)) = proposal else {
+    let Some(Proposal::QuorumReached(votes)) = proposal else {
         return ErrorCode::SignerQuorum.refuse("no quorum has approved it");
     };
-    if valid_at >= answers.opened.approval_ends_at() {
-        let reason = format!("its approval expired at {}", answers.opened.approval_ends_at());
+    if valid_at >= votes.opened.approval_ends_at() {
+        let reason = format!("its approval expired at {}", votes.opened.approval_ends_at());
         return ErrorCode::SignerExpired.refuse(reason);
     }
-    check_quorums(state, answers, &answers.opened.quorums)?;
-    Ok(answers)
+    check_quorums(state, votes, &votes.opened.quorums)?;
+    Ok(votes)
 }
 
 /// Checks the quorum that was asked, and the one that the policy in force would ask. Returns the
@@ -255,20 +255,20 @@ fn check_approval(
     now: Timestamp,
     valid_at: Timestamp,
 ) -> Result<u64, Refusal> {
-    let answers = find_approval(state, request.proposal, valid_at)?;
-    let Subject::Transfer(ProposedTransfer { intent, .. }) = &answers.opened.subject else {
+    let votes = find_approval(state, request.proposal, valid_at)?;
+    let Subject::Transfer(ProposedTransfer { intent, .. }) = &votes.opened.subject else {
         return ErrorCode::SignerQuorum.refuse("the quorum approved something else");
     };
     if *intent != request.approved() {
         return ErrorCode::SignerQuorum.refuse("the quorum approved another transfer");
     }
-    if Some(answers.opened.initiator) != request.initiator {
+    if Some(votes.opened.initiator) != request.initiator {
         let reason = "the quorum was asked by somebody else than the initiator of the transfer";
         return ErrorCode::SignerQuorum.refuse(reason);
     }
     decision::check_cleared(state, request, now)?;
     let (quorums, delay_s) = current_demand(state, request, now)?;
-    check_quorums(state, answers, &quorums)?;
+    check_quorums(state, votes, &quorums)?;
     Ok(delay_s)
 }
 
@@ -331,8 +331,8 @@ pub(super) fn demand_by_own_clock(
             format!("the log's dates allow it, this signer's clock doesn't: {rule}: {reason}");
         Refusal::new(ErrorCode::SignerClock, reason)
     })?;
-    match request.proposal.and_then(|id| state.proposals.get(&id)).and_then(Proposal::answers) {
-        Some(answers) => check_quorums(state, answers, quorums).map(|()| decided.delay_s),
+    match request.proposal.and_then(|id| state.proposals.get(&id)).and_then(Proposal::votes) {
+        Some(votes) => check_quorums(state, votes, quorums).map(|()| decided.delay_s),
         None => ErrorCode::SignerQuorum.refuse("no quorum has approved it"),
     }
 }
@@ -352,16 +352,16 @@ fn check_hold(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
 }
 
 /// Counts users other than the initiator who have approved, are still approvers, and still have the
-/// key that they signed with. Their signatures were verified when their answers were read, and one
+/// key that they signed with. Their signatures were verified when their votes were read, and one
 /// over several proposals once for all of them.
-fn check_quorums(state: &State, answers: &Answers, quorums: &Quorums) -> Result<(), Refusal> {
+fn check_quorums(state: &State, votes: &Votes, quorums: &Quorums) -> Result<(), Refusal> {
     let governance = state.governance.in_force()?;
-    let initiator = answers.opened.initiator;
+    let initiator = votes.opened.initiator;
     let counts = |approval: &&Approved| {
         approval.approver != initiator && governance.counts(approval.approver, &approval.key)
     };
     let counted: BTreeSet<_> =
-        answers.approvals.values().filter(counts).map(|approval| approval.approver).collect();
+        votes.approvals.values().filter(counts).map(|approval| approval.approver).collect();
     if !quorums.satisfied_by(&counted) {
         let valid = quorums.users().intersection(&counted).count();
         let reason = format!("{valid} approvals count, and {} are needed", quorums.approvals());

@@ -52,7 +52,7 @@ pub use observers::{
 };
 pub use own_node::node_room;
 pub(crate) use payment::{check_attempt, check_released};
-pub use proposal::{can_answer, is_void as is_proposal_void, proposal_context};
+pub use proposal::{can_vote, is_void as is_proposal_void, proposal_context};
 pub use request::judge;
 pub(crate) use request::{judge_again, judge_by_own_clock};
 pub(crate) use screening::check_transfer as check_cleared;
@@ -67,7 +67,7 @@ use crate::{
     Command, ErrorCode, Event, Refusal, State, Stream, Timestamp, UserId, governance,
     key::{self, KeyRequest},
     order, signer,
-    statement::{Answer, SignedAnswer},
+    statement::{SignedVote, Vote},
     transfer::{self, MoveRequested},
     wallet::Created,
 };
@@ -165,12 +165,12 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
             let new_proposal = NewProposal { id: proposal, initiator: UserId::SERVER, expires_at };
             max_balance::refill(state, &intent, to, new_proposal, now)
         }
-        C::AnswerProposal { proposal, answer, approver, key, evidence } => {
-            let signed = SignedAnswer { answer, approver, key, evidence };
-            proposal::answer(state, proposal, &signed, now)
+        C::CastVote { proposal, vote, approver, key, evidence } => {
+            let signed = SignedVote { vote, approver, key, evidence };
+            proposal::vote(state, proposal, &signed, now)
         }
         C::ApproveTogether { proposals, approver, key, evidence } => {
-            let signed = SignedAnswer { answer: Answer::Approve, approver, key, evidence };
+            let signed = SignedVote { vote: Vote::Approve, approver, key, evidence };
             together::approve(state, &proposals, &signed, now)
         }
         C::CancelProposal { proposal, user } => proposal::cancel(state, proposal, user),

@@ -193,13 +193,13 @@ pub(super) fn confirm(
 /// Closes a proposal, because what it approved has happened. A payment's proposal may be closed already, because a
 /// reorg that undoes its first confirmation doesn't open it again.
 pub(super) fn fulfil(state: &State, proposal: Option<ProposalId>) -> Events {
-    let open = proposal.filter(|id| state.proposal(*id).answers().is_some());
+    let open = proposal.filter(|id| state.proposal(*id).votes().is_some());
     open.map(proposal::fulfilled).unwrap_or_default()
 }
 
 /// Voids the approvals of a proposal that can't be carried out any more, unless it is closed.
 pub(crate) fn void(state: &State, proposal: Option<ProposalId>, reason: &str) -> DecisionResult {
-    let open = proposal.filter(|id| state.proposal(*id).answers().is_some());
+    let open = proposal.filter(|id| state.proposal(*id).votes().is_some());
     open.into_iter().map(|id| proposal::void(state, id, reason)).collect()
 }
 

@@ -8,25 +8,25 @@ use crate::{
     ErrorCode, ProposalId, Refusal, State, Timestamp, UserId,
     governance::{self, PolicyChanged, Role},
     policy::Policy,
-    proposal::{self, Answers, Subject},
+    proposal::{self, Subject, Votes},
 };
 
-fn policy_of(state: &State, id: ProposalId) -> Result<(&Answers, &Policy), Refusal> {
-    let answers = state.proposal(id).answers_unless_closed()?;
-    let Subject::PolicyChange(policy) = &answers.opened.subject else {
+fn policy_of(state: &State, id: ProposalId) -> Result<(&Votes, &Policy), Refusal> {
+    let votes = state.proposal(id).votes_unless_closed()?;
+    let Subject::PolicyChange(policy) = &votes.opened.subject else {
         return ErrorCode::ProposalKind.refuse("the proposal isn't about a policy");
     };
-    Ok((answers, policy))
+    Ok((votes, policy))
 }
 
 /// Puts an approved policy in force once its delay is over. Voids the approvals instead if the
 /// policy can't come into force any more, and without waiting if too few of them still count.
 pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionResult {
-    let (answers, policy) = policy_of(state, id)?;
-    let Some(approved_at) = answers.approved_at else {
+    let (votes, policy) = policy_of(state, id)?;
+    let Some(approved_at) = votes.approved_at else {
         return ErrorCode::PolicyDelay.refuse("too few have approved it");
     };
-    let in_force_at = approved_at.plus_seconds(answers.opened.delay_s);
+    let in_force_at = approved_at.plus_seconds(votes.opened.delay_s);
     if is_void(state, state.proposal(id)) {
         return void(state, id, "of those who agreed, too few are approvers any more");
     }

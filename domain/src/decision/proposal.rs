@@ -1,4 +1,4 @@
-//! Proposals: who is asked, whose answers count, and what follows from them.
+//! Proposals: who is asked, whose votes count, and what follows from them.
 
 use super::{DecisionResult, Events, request::judge_again};
 use crate::{
@@ -6,9 +6,9 @@ use crate::{
     governance::{ActiveGovernance, Role},
     policy::Quorums,
     proposal::{
-        self, Answers, ApprovedProposal, Approvers, Opened, Proposal, ProposalEvent, Subject,
+        self, ApprovedProposal, Approvers, Opened, Proposal, ProposalEvent, Subject, Votes,
     },
-    statement::{self, ProposalContext, SignedAnswer, VerifiedVote},
+    statement::{self, ProposalContext, SignedVote, VerifiedVote},
     transfer::Command,
 };
 use std::collections::BTreeSet;
@@ -64,8 +64,8 @@ fn check_open_count(state: &State, initiator: UserId, subject: &Subject) -> Resu
     };
     let is_policy = |subject: &Subject| matches!(subject, Subject::PolicyChange(_));
     let is_open_policy = |(_, id): &&(UserId, ProposalId)| {
-        let answers = state.proposal(*id).answers();
-        answers.is_some_and(|answers| is_policy(&answers.opened.subject))
+        let votes = state.proposal(*id).votes();
+        votes.is_some_and(|votes| is_policy(&votes.opened.subject))
     };
     if open_proposals.clone().count() >= MAX_OPEN_PROPOSALS {
         return refuse(MAX_OPEN_PROPOSALS, "");
@@ -94,37 +94,37 @@ pub(super) fn propose(
     open(state, new_proposal, subject, quorums, now)
 }
 
-pub(super) fn answer(
+pub(super) fn vote(
     state: &State,
     id: ProposalId,
-    signed: &SignedAnswer,
+    signed: &SignedVote,
     now: Timestamp,
 ) -> DecisionResult {
-    let answers = state.proposal(id).answers_unless_closed()?;
+    let votes = state.proposal(id).votes_unless_closed()?;
     // This is checked before the signature, so that initiators get this reason whatever they signed with.
-    if signed.approver == answers.opened.initiator {
-        return ErrorCode::MakerChecker.refuse("whoever made the proposal can't answer it");
+    if signed.approver == votes.opened.initiator {
+        return ErrorCode::MakerChecker.refuse("whoever made the proposal can't vote on it");
     }
     let governance = state.governance.in_force()?;
-    check_program(governance, &answers.opened.subject, signed.approver)?;
-    check_current(governance, &answers.opened)?;
+    check_program(governance, &votes.opened.subject, signed.approver)?;
+    check_current(governance, &votes.opened)?;
     let context = proposal_context(state, id)?;
-    let verified = statement::verify_answer(state, &context, answers, signed)?;
-    record_answer(state, id, verified, now)
+    let verified = statement::verify_vote(state, &context, votes, signed)?;
+    record_vote(state, id, verified, now)
 }
 
-/// Returns an answer's event, and what follows if it is the deciding one.
-pub(super) fn record_answer(
+/// Returns a vote's event, and what follows if it is the deciding one.
+pub(super) fn record_vote(
     state: &State,
     id: ProposalId,
     verified: VerifiedVote,
     now: Timestamp,
 ) -> DecisionResult {
-    let answers = state.proposal(id).answers_unless_closed()?;
-    let approvers = approvers(state, answers)?;
-    let events = state
-        .decide_proposal(id, proposal::Command::Answer { answer: verified, approvers, now })?;
-    let Opened { subject, initiator, quorums, .. } = &answers.opened;
+    let votes = state.proposal(id).votes_unless_closed()?;
+    let approvers = approvers(state, votes)?;
+    let events =
+        state.decide_proposal(id, proposal::Command::Vote { vote: verified, approvers, now })?;
+    let Opened { subject, initiator, quorums, .. } = &votes.opened;
     let question = subject.question();
     if events.any(|event| matches!(event, Event::Proposal(ProposalEvent::Rejected(_)))) {
         return Ok(events.and(question.on_abort(state, Command::Reject, "its quorum said no")?));
@@ -147,45 +147,45 @@ pub(super) fn void(state: &State, id: ProposalId, reason: &str) -> DecisionResul
     state.decide_proposal(id, proposal::Command::Void { reason: reason.to_owned() })
 }
 
-/// Returns whose answers count, by the governance configuration and the policy in force.
-fn approvers(state: &State, answers: &Answers) -> Result<Approvers, Refusal> {
+/// Returns whose votes count, by the governance configuration and the policy in force.
+fn approvers(state: &State, votes: &Votes) -> Result<Approvers, Refusal> {
     let governance = state.governance.in_force()?;
-    let users = answers.opened.quorums.users();
+    let users = votes.opened.quorums.users();
     let able = users.into_iter().filter(|user| governance.can_approve(*user)).collect();
-    Ok(Approvers { able, lapsed: lapsed(governance, answers), demanded: demanded(state, answers) })
+    Ok(Approvers { able, lapsed: lapsed(governance, votes), demanded: demanded(state, votes) })
 }
 
-/// Returns users whose answers don't count any more.
-fn lapsed(governance: &ActiveGovernance, answers: &Answers) -> BTreeSet<UserId> {
-    let approved = answers.approvals.values().map(|answer| (answer.approver, &answer.key));
-    let declined = answers.declined.values().map(|answer| (answer.approver, &answer.key));
+/// Returns users whose votes don't count any more.
+fn lapsed(governance: &ActiveGovernance, votes: &Votes) -> BTreeSet<UserId> {
+    let approved = votes.approvals.values().map(|vote| (vote.approver, &vote.key));
+    let declined = votes.declined.values().map(|vote| (vote.approver, &vote.key));
     let lapsed = approved.chain(declined).filter(|(user, key)| !governance.counts(*user, key));
     lapsed.map(|(user, _)| user).collect()
 }
 
-/// Refuses if the user can't answer this proposal now. They may still lack a key to sign with.
-pub fn can_answer(
+/// Refuses if the user can't vote on this proposal now. They may still lack a key to sign with.
+pub fn can_vote(
     state: &State,
     id: ProposalId,
     user: UserId,
     now: Timestamp,
 ) -> Result<(), Refusal> {
     let proposal = state.proposal(id);
-    let Proposal::Open(answers) = proposal else { return proposal.not_open() };
+    let Proposal::Open(votes) = proposal else { return proposal.not_open() };
     let governance = state.governance.in_force()?;
-    check_program(governance, &answers.opened.subject, user)?;
-    answers.check_approver(user, lapsed(governance, answers).contains(&user), now)?;
+    check_program(governance, &votes.opened.subject, user)?;
+    votes.check_approver(user, lapsed(governance, votes).contains(&user), now)?;
     governance.may(user, &[Role::Approver])?;
-    check_current(governance, &answers.opened)
+    check_current(governance, &votes.opened)
 }
 
 /// Returns the quorums that the policy in force demands for a transfer or a book transfer. `None` if it refuses
 /// that, because then signers or the last approval say so.
-fn demanded(state: &State, answers: &Answers) -> Option<Quorums> {
-    if let Subject::BookTransfer(_) = &answers.opened.subject {
+fn demanded(state: &State, votes: &Votes) -> Option<Quorums> {
+    if let Subject::BookTransfer(_) = &votes.opened.subject {
         return proposal::book_transfer_quorums(state).ok();
     }
-    let Subject::Transfer(transfer) = &answers.opened.subject else { return None };
+    let Subject::Transfer(transfer) = &votes.opened.subject else { return None };
     let request = state.transfers.get(&transfer.intent.transfer)?.request()?;
     let decided = judge_again(state, &request.intent, request).ok()?;
     decided.allowed().ok().cloned()
@@ -195,18 +195,18 @@ fn demanded(state: &State, answers: &Answers) -> Option<Quorums> {
 /// since it was opened. Approved transfers and policies need their approvals until they are carried
 /// out. Other approved proposals have taken effect already.
 pub fn is_void(state: &State, proposal: &Proposal) -> bool {
-    let Some(answers) = proposal.answers() else { return false };
-    let Ok(approvers) = approvers(state, answers) else { return false };
-    let subject = &answers.opened.subject;
+    let Some(votes) = proposal.votes() else { return false };
+    let Ok(approvers) = approvers(state, votes) else { return false };
+    let subject = &votes.opened.subject;
     let takes_effect_later = matches!(subject, Subject::Transfer(_) | Subject::PolicyChange(_));
     if matches!(proposal, Proposal::Open(_)) {
-        !answers.can_be_approved(&approvers)
+        !votes.can_be_approved(&approvers)
     } else {
-        takes_effect_later && !answers.is_approved(&approvers)
+        takes_effect_later && !votes.is_approved(&approvers)
     }
 }
 
-/// Refuses answers of programs about anything but transfers and book transfers.
+/// Refuses votes of programs on anything but transfers and book transfers.
 fn check_program(
     governance: &ActiveGovernance,
     subject: &Subject,
@@ -222,7 +222,7 @@ fn check_program(
     ErrorCode::ApproverNotInGroup.refuse(reason)
 }
 
-/// Refuses answers about a policy that was compared with another one than the one in force.
+/// Refuses votes on a policy that was compared with another one than the one in force.
 fn check_current(governance: &ActiveGovernance, opened: &Opened) -> Result<(), Refusal> {
     let version = governance.policy.version;
     let compared_version = opened.policy_version;
@@ -235,7 +235,7 @@ fn check_current(governance: &ActiveGovernance, opened: &Opened) -> Result<(), R
     Ok(())
 }
 
-/// Returns what the answers to a proposal are bound to: the log, and the entry that opened the proposal.
+/// Returns what the votes on a proposal are bound to: the log, and the entry that opened the proposal.
 pub fn proposal_context(state: &State, id: ProposalId) -> Result<ProposalContext, Refusal> {
     let opened_at = state
         .opened_at
@@ -246,18 +246,18 @@ pub fn proposal_context(state: &State, id: ProposalId) -> Result<ProposalContext
 }
 
 pub(super) fn cancel(state: &State, id: ProposalId, user: UserId) -> DecisionResult {
-    let answers = state.proposal(id).answers_unless_closed()?;
+    let votes = state.proposal(id).votes_unless_closed()?;
     let events = state.decide_proposal(id, proposal::Command::Cancel { user })?;
-    let question = answers.opened.subject.question();
+    let question = votes.opened.subject.question();
     let cancel = Command::Cancel { user };
     Ok(events.and(question.on_abort(state, cancel, "its initiator took it back")?))
 }
 
 pub(super) fn expire(state: &State, id: ProposalId, now: Timestamp) -> DecisionResult {
-    let answers = state.proposal(id).answers_unless_closed()?;
+    let votes = state.proposal(id).votes_unless_closed()?;
     let is_void = is_void(state, state.proposal(id));
     let events = state.decide_proposal(id, proposal::Command::Expire { is_void, now })?;
     let reason = if is_void { "too few users can approve it any more" } else { "its time ran out" };
-    let question = answers.opened.subject.question();
+    let question = votes.opened.subject.question();
     Ok(events.and(question.on_abort(state, Command::Expire, reason)?))
 }

@@ -6,12 +6,12 @@
 
 use super::{
     DecisionResult, Events,
-    proposal::{can_answer, proposal_context, record_answer},
+    proposal::{can_vote, proposal_context, record_vote},
 };
 use crate::{
     ErrorCode, Event, ProposalId, Refusal, State, Timestamp, UserId,
     proposal::{ApprovedProposal, BookTransfer, BookedSums, Opened, Subject},
-    statement::{self, ListedProposal, SignedAnswer, VerifiedVote},
+    statement::{self, ListedProposal, SignedVote, VerifiedVote},
 };
 use std::collections::BTreeSet;
 
@@ -20,14 +20,14 @@ pub const MAX_TOGETHER: usize = 100;
 
 /// Refuses a proposal that is closed, or that can't be part of any list.
 fn listed(state: &State, id: ProposalId) -> Result<ListedProposal<'_>, Refusal> {
-    let opened = &state.proposal(id).answers_unless_closed()?.opened;
+    let opened = &state.proposal(id).votes_unless_closed()?.opened;
     let is_short =
         |book_transfer: &BookTransfer| book_transfer.accounts() <= BookTransfer::MAX_LISTED;
     if !matches!(opened.subject, Subject::Transfer(_))
         && !matches!(&opened.subject, Subject::BookTransfer(book_transfer) if is_short(book_transfer))
     {
         return ErrorCode::ProposalKind.refuse(format!(
-            "only transfers, and book transfers of up to {} accounts, can be approved together: answer it alone",
+            "only transfers, and book transfers of up to {} accounts, can be approved together: vote on it alone",
             BookTransfer::MAX_LISTED
         ));
     }
@@ -42,7 +42,7 @@ pub fn can_approve_together(
     now: Timestamp,
 ) -> Result<(), Refusal> {
     listed(state, id)?;
-    can_answer(state, id, user, now)
+    can_vote(state, id, user, now)
 }
 
 /// Returns the statement that approves these proposals, in this order.
@@ -61,8 +61,7 @@ pub fn statement_together(
     for &id in proposals {
         // All approvals are decided on the same state, so the second one wouldn't know of the first.
         if !seen.insert(id) {
-            return ErrorCode::AlreadyAnswered
-                .refuse(format!("the list names proposal {id} twice"));
+            return ErrorCode::AlreadyVoted.refuse(format!("the list names proposal {id} twice"));
         }
         list.push(listed(state, id).map_err(|Refusal { rule, reason }| {
             let advice = "Nothing is approved: sign the list again without it";
@@ -72,11 +71,11 @@ pub fn statement_together(
     Ok(statement::approval_together(state, &list, approver))
 }
 
-/// Records each approval of the list that counts. The events are those of single answers, one after the other.
+/// Records each approval of the list that counts. The events are those of single votes, one after the other.
 pub(super) fn approve(
     state: &State,
     proposals: &[ProposalId],
-    signed: &SignedAnswer,
+    signed: &SignedVote,
     now: Timestamp,
 ) -> DecisionResult {
     let text = statement_together(state, proposals, signed.approver)?;
@@ -96,12 +95,12 @@ fn approve_one(
     booked: &mut BookedSums,
     now: Timestamp,
 ) -> DecisionResult {
-    let answers = state.proposal(id).answers_unless_closed()?;
-    let events = record_answer(state, id, verified.clone(), now)?;
-    if let Subject::BookTransfer(book_transfer) = &answers.opened.subject
+    let votes = state.proposal(id).votes_unless_closed()?;
+    let events = record_vote(state, id, verified.clone(), now)?;
+    if let Subject::BookTransfer(book_transfer) = &votes.opened.subject
         && events.any(|event| matches!(event, Event::Account(_)))
     {
-        let Opened { initiator, quorums, .. } = &answers.opened;
+        let Opened { initiator, quorums, .. } = &votes.opened;
         booked.add(
             state,
             &ApprovedProposal { id, initiator: *initiator, quorums, now },
@@ -114,9 +113,9 @@ fn approve_one(
 /// Explains why an approval in a list didn't count. `state` is the log after that list.
 pub fn why_left_out(state: &State, id: ProposalId, user: UserId, now: Timestamp) -> Refusal {
     let check = || {
-        can_answer(state, id, user, now)?;
+        can_vote(state, id, user, now)?;
         let Opened { subject, initiator, quorums, .. } =
-            &state.proposal(id).answers_unless_closed()?.opened;
+            &state.proposal(id).votes_unless_closed()?.opened;
         subject
             .question()
             .check(state, &ApprovedProposal { id, initiator: *initiator, quorums, now })

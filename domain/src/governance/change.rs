@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum UserChange {
     Enrol(User),
-    /// Answers that this user gave no longer count.
+    /// Votes that this user gave no longer count.
     Remove {
         user: UserId,
     },
@@ -26,7 +26,7 @@ pub enum UserChange {
         user: UserId,
         key: ApprovalKey,
     },
-    /// Answers that were signed with this key no longer count.
+    /// Votes that were signed with this key no longer count.
     RemoveKey {
         user: UserId,
         /// The key's public bytes.

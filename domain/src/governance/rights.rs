@@ -43,7 +43,7 @@ impl ActiveGovernance {
         self.users.get(&user).is_some_and(User::can_approve)
     }
 
-    /// Whether an answer that `user` signed with `key` still counts: they are still an approver,
+    /// Whether a vote that `user` signed with `key` still counts: they are still an approver,
     /// and the key is still theirs.
     pub fn counts(&self, user: UserId, key: &Bytes) -> bool {
         self.require_role(user, Role::Approver).is_ok_and(|user| user.approval_key(key).is_some())

@@ -1,6 +1,6 @@
 //! A user's roles, groups and keys. Roles say what somebody may do, and groups for which quorums
 //! an approver counts. A program that approves transfers is enrolled as a user too, because its
-//! answers are signed and counted like a human's.
+//! votes are signed and counted like a human's.
 
 use super::invalid;
 use crate::{
@@ -90,7 +90,7 @@ named_enum! {
         Viewer = "viewer",
         /// Asks for transfers, key ceremonies and changes.
         Initiator = "initiator",
-        /// Answers proposals for the groups that a quorum names.
+        /// Votes on proposals for the groups that a quorum names.
         Approver = "approver",
         /// Stops things at once: freezes, vetoes, tightens the policy, and quarantines. Can't release
         /// anything.

@@ -11,7 +11,7 @@ events! {
 
     pub struct Opened = "proposal.opened" {
         pub subject: Subject,
-        /// The user who asks. They can't answer the proposal.
+        /// The user who asks. They can't vote on the proposal.
         pub initiator: UserId,
         /// The version of the policy that was in force when the proposal was opened.
         pub policy_version: u32,
@@ -23,7 +23,7 @@ events! {
         pub quorums: Quorums,
         /// How long the subject waits after its approval.
         pub delay_s: u64,
-        /// No answer counts from then on.
+        /// No vote counts from then on.
         pub expires_at: Timestamp,
     }
 

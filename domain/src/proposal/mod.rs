@@ -1,4 +1,4 @@
-//! Proposals: questions that a quorum answers. Once it has approved one, the approvals count until what they allow has
+//! Proposals: questions that a quorum votes on. Once it has approved one, the approvals count until what they allow has
 //! happened, has failed or was stopped, or until they expire. Then the proposal is closed for good, so no approval can
 //! be used twice.
 
@@ -12,7 +12,7 @@ pub use kinds::*;
 use crate::{
     Aggregate, Corrupt, ErrorCode, Refusal, Timestamp, UserId,
     policy::Quorums,
-    statement::{Answer, SignedAnswer, VerifiedVote},
+    statement::{SignedVote, VerifiedVote, Vote},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,8 +24,8 @@ mod tests;
 pub enum Proposal {
     #[default]
     Unknown,
-    Open(Box<Answers>),
-    QuorumReached(Box<Answers>),
+    Open(Box<Votes>),
+    QuorumReached(Box<Votes>),
     /// Nothing can happen to it any more.
     Closed(ClosedProposal),
 }
@@ -41,9 +41,9 @@ pub enum ClosedProposal {
     Vetoed,
 }
 
-/// A proposal and its answers so far.
+/// A proposal and its votes so far.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Answers {
+pub struct Votes {
     pub opened: Opened,
     /// The time of the entry that reached the quorum.
     pub approved_at: Option<Timestamp>,
@@ -51,13 +51,13 @@ pub struct Answers {
     pub declined: BTreeMap<UserId, Declined>,
 }
 
-/// Whose answers to a proposal count, by the governance configuration and the policy in force.
+/// Whose votes on a proposal count, by the governance configuration and the policy in force.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Approvers {
     /// Those who were asked, are still approvers and have a key.
     pub able: BTreeSet<UserId>,
-    /// Those whose answers don't count any more, because they lost their role or the key that they
-    /// signed with. They can answer again.
+    /// Those whose votes don't count any more, because they lost their role or the key that they
+    /// signed with. They can vote again.
     pub lapsed: BTreeSet<UserId>,
     /// For a transfer or a book transfer, the quorums that the policy in force demands. Signers demand these besides the
     /// proposal's own quorums.
@@ -74,8 +74,8 @@ pub enum Command {
         lifetime_s: u64,
     },
     /// [`VerifiedVote`] proves that the signature was checked.
-    Answer {
-        answer: VerifiedVote,
+    Vote {
+        vote: VerifiedVote,
         approvers: Approvers,
         now: Timestamp,
     },
@@ -99,10 +99,10 @@ pub enum Command {
 }
 
 impl Proposal {
-    /// Returns the question and its answers, while the proposal is open or approved.
-    pub fn answers(&self) -> Option<&Answers> {
+    /// Returns the question and its votes, while the proposal is open or approved.
+    pub fn votes(&self) -> Option<&Votes> {
         match self {
-            Self::Open(answers) | Self::QuorumReached(answers) => Some(answers),
+            Self::Open(votes) | Self::QuorumReached(votes) => Some(votes),
             Self::Unknown | Self::Closed(_) => None,
         }
     }
@@ -121,9 +121,9 @@ impl Proposal {
         }
     }
 
-    /// Returns the answers to a proposal that is open or approved, and refuses any other.
-    pub(crate) fn answers_unless_closed(&self) -> Result<&Answers, Refusal> {
-        self.answers().map_or_else(|| self.not_open(), Ok)
+    /// Returns the votes on a proposal that is open or approved, and refuses any other.
+    pub(crate) fn votes_unless_closed(&self) -> Result<&Votes, Refusal> {
+        self.votes().map_or_else(|| self.not_open(), Ok)
     }
 
     pub(crate) fn not_open<T>(&self) -> Result<T, Refusal> {
@@ -142,7 +142,7 @@ impl ProposalEvent {
     }
 }
 
-impl Answers {
+impl Votes {
     pub const fn none(opened: Opened) -> Self {
         Self { opened, approved_at: None, approvals: BTreeMap::new(), declined: BTreeMap::new() }
     }
@@ -177,7 +177,7 @@ impl Answers {
             && demanded.is_none_or(|quorums| quorums.satisfied_by(users))
     }
 
-    /// Refuses users whose answer wouldn't count. `has_lapsed`: the last answer of `approver`
+    /// Refuses users whose vote wouldn't count. `has_lapsed`: the last vote of `approver`
     /// doesn't count any more.
     pub(crate) fn check_approver(
         &self,
@@ -190,32 +190,31 @@ impl Answers {
             return ErrorCode::ProposalExpiry.refuse(reason);
         }
         if approver == self.opened.initiator {
-            return ErrorCode::MakerChecker.refuse("whoever made the proposal can't answer it");
+            return ErrorCode::MakerChecker.refuse("whoever made the proposal can't vote on it");
         }
         if !self.opened.quorums.users().contains(&approver) {
             let reason = format!("{approver} is not in the group that decides this");
             return ErrorCode::ApproverNotInGroup.refuse(reason);
         }
-        let answered =
-            self.approvals.contains_key(&approver) || self.declined.contains_key(&approver);
-        if answered && !has_lapsed {
-            return ErrorCode::AlreadyAnswered.refuse(format!("{approver} has answered already"));
+        let voted = self.approvals.contains_key(&approver) || self.declined.contains_key(&approver);
+        if voted && !has_lapsed {
+            return ErrorCode::AlreadyVoted.refuse(format!("{approver} has voted already"));
         }
         Ok(())
     }
 
-    fn answer(
+    fn vote(
         &self,
-        answer: VerifiedVote,
+        vote: VerifiedVote,
         approvers: &Approvers,
         now: Timestamp,
     ) -> Result<Vec<ProposalEvent>, Refusal> {
-        let is_together = answer.is_together();
-        let (SignedAnswer { answer, approver, key, evidence }, program) = answer.into_parts();
+        let is_together = vote.is_together();
+        let (SignedVote { vote, approver, key, evidence }, program) = vote.into_parts();
         self.check_approver(approver, approvers.lapsed.contains(&approver), now)?;
         let mut events = Vec::new();
-        match answer {
-            Answer::Approve => {
+        match vote {
+            Vote::Approve => {
                 let evidence = (!is_together).then_some(evidence);
                 events.push(Approved { approver, key, evidence, program }.into());
                 let mut users = self.approved_by(approvers);
@@ -224,7 +223,7 @@ impl Answers {
                     events.push(QuorumReached { approvers: users }.into());
                 }
             }
-            Answer::Decline => {
+            Vote::Decline => {
                 events.push(Declined { approver, key, evidence, program }.into());
                 if !self.can_be_approved_without(&[approver].into(), approvers) {
                     events.push(Rejected {}.into());
@@ -273,10 +272,10 @@ impl Aggregate for Proposal {
             (_, Command::Open { .. }) => {
                 ErrorCode::IdTaken.refuse("there is a proposal with this id already")
             }
-            (Self::Open(answers), Command::Answer { answer, approvers, now }) => {
-                answers.answer(answer, &approvers, now)
+            (Self::Open(votes), Command::Vote { vote, approvers, now }) => {
+                votes.vote(vote, &approvers, now)
             }
-            (Self::Open(answers), Command::Cancel { user }) if user != answers.opened.initiator => {
+            (Self::Open(votes), Command::Cancel { user }) if user != votes.opened.initiator => {
                 ErrorCode::NotTheInitiator.refuse("only its initiator can cancel a proposal")
             }
             (Self::Open(_), Command::Cancel { .. }) => Ok(vec![Cancelled {}.into()]),
@@ -284,18 +283,16 @@ impl Aggregate for Proposal {
                 let reason = "too few of the users who were asked can approve it now: ask again";
                 Ok(vec![Voided { reason: reason.to_owned() }.into()])
             }
-            (Self::Open(answers), Command::Expire { now, .. })
-                if now < answers.opened.expires_at =>
-            {
-                let reason = format!("it is open until {}", answers.opened.expires_at);
+            (Self::Open(votes), Command::Expire { now, .. }) if now < votes.opened.expires_at => {
+                let reason = format!("it is open until {}", votes.opened.expires_at);
                 ErrorCode::ProposalExpiry.refuse(reason)
             }
             // Approved proposals expire too, later than `expires_at` by their delay. Signers refuse them from then on.
-            (Self::QuorumReached(answers), Command::Expire { now, .. })
-                if now < answers.opened.approval_ends_at() =>
+            (Self::QuorumReached(votes), Command::Expire { now, .. })
+                if now < votes.opened.approval_ends_at() =>
             {
                 let reason =
-                    format!("its approval counts until {}", answers.opened.approval_ends_at());
+                    format!("its approval counts until {}", votes.opened.approval_ends_at());
                 ErrorCode::ProposalExpiry.refuse(reason)
             }
             (Self::Open(_) | Self::QuorumReached(_), Command::Expire { .. }) => {
@@ -314,22 +311,20 @@ impl Aggregate for Proposal {
         use ProposalEvent as E;
         let name = self.name();
         *self = match (std::mem::take(self), event) {
-            (Self::Unknown, E::Opened(opened)) => {
-                Self::Open(Box::new(Answers::none(opened.clone())))
+            (Self::Unknown, E::Opened(opened)) => Self::Open(Box::new(Votes::none(opened.clone()))),
+            (Self::Open(mut votes), E::Approved(approved)) => {
+                votes.declined.remove(&approved.approver);
+                votes.approvals.insert(approved.approver, approved.clone());
+                Self::Open(votes)
             }
-            (Self::Open(mut answers), E::Approved(approved)) => {
-                answers.declined.remove(&approved.approver);
-                answers.approvals.insert(approved.approver, approved.clone());
-                Self::Open(answers)
+            (Self::Open(mut votes), E::Declined(declined)) => {
+                votes.approvals.remove(&declined.approver);
+                votes.declined.insert(declined.approver, declined.clone());
+                Self::Open(votes)
             }
-            (Self::Open(mut answers), E::Declined(declined)) => {
-                answers.approvals.remove(&declined.approver);
-                answers.declined.insert(declined.approver, declined.clone());
-                Self::Open(answers)
-            }
-            (Self::Open(mut answers), E::QuorumReached(_)) => {
-                answers.approved_at = Some(time);
-                Self::QuorumReached(answers)
+            (Self::Open(mut votes), E::QuorumReached(_)) => {
+                votes.approved_at = Some(time);
+                Self::QuorumReached(votes)
             }
             (Self::Open(_), E::Rejected(_)) => Self::Closed(ClosedProposal::Rejected),
             (Self::Open(_), E::Cancelled(_)) => Self::Closed(ClosedProposal::Cancelled),

@@ -7,7 +7,7 @@ use crate::{
     governance::{ActiveGovernance, GovernanceQuorums, Role, User, Witnessing},
     key::{CeremonyPlan, Protocol},
     policy::{Policy, Quorum, Quorums},
-    statement::{self, ProposalContext, SignedAnswer},
+    statement::{self, ProposalContext, SignedVote},
     tests::scenario::given,
 };
 use ed25519_dalek::{Signer as _, SigningKey};
@@ -50,8 +50,8 @@ fn key(n: u128) -> SigningKey {
     SigningKey::from_bytes(&crate::Digest::sha256(&n.to_be_bytes()).0)
 }
 
-/// An answer that its approver signed, because there is no other way to create one.
-fn signed(opened: &Opened, n: u128, answer: Answer) -> VerifiedVote {
+/// A vote that its approver signed, because there is no other way to create one.
+fn signed(opened: &Opened, n: u128, vote: Vote) -> VerifiedVote {
     let public = Bytes(key(n).verifying_key().to_bytes().to_vec());
     let approver = User {
         id: user(n),
@@ -103,24 +103,24 @@ fn signed(opened: &Opened, n: u128, answer: Answer) -> VerifiedVote {
         proposal: ProposalId(Uuid::from_u128(6)),
         opened_at: Head::default(),
     };
-    let answers = Answers::none(opened.clone());
+    let votes = Votes::none(opened.clone());
     let governance = crate::governance::Governance::new(in_force);
     let state = crate::State { governance, ..crate::State::default() };
-    let text = statement::approval(&state, &place, &answers, answer, user(n));
+    let text = statement::approval(&state, &place, &votes, vote, user(n));
     let signature = Bytes(key(n).sign(text.as_bytes()).to_bytes().to_vec());
     let evidence = VoteEvidence::Signature { signature };
-    let signed = SignedAnswer { answer, approver: user(n), key: public, evidence };
-    statement::verify_answer(&state, &place, &answers, &signed).expect("a signature")
+    let signed = SignedVote { vote, approver: user(n), key: public, evidence };
+    statement::verify_vote(&state, &place, &votes, &signed).expect("a signature")
 }
 
-/// Everybody who was asked can answer, and all answers count.
+/// Everybody who was asked can vote, and all votes count.
 fn everybody(opened: &Opened) -> Approvers {
     Approvers { able: opened.quorums.users(), ..Approvers::default() }
 }
 
-fn answer(opened: &Opened, n: u128, answer: Answer) -> Command {
+fn vote(opened: &Opened, n: u128, vote: Vote) -> Command {
     let approvers = everybody(opened);
-    Command::Answer { answer: signed(opened, n, answer), approvers, now: at(1) }
+    Command::Vote { vote: signed(opened, n, vote), approvers, now: at(1) }
 }
 
 fn expire(seconds: u64) -> Command {
@@ -128,12 +128,12 @@ fn expire(seconds: u64) -> Command {
 }
 
 fn approved(opened: &Opened, n: u128) -> ProposalEvent {
-    let (SignedAnswer { key, evidence, .. }, _) = signed(opened, n, Answer::Approve).into_parts();
+    let (SignedVote { key, evidence, .. }, _) = signed(opened, n, Vote::Approve).into_parts();
     Approved { approver: user(n), key, evidence: Some(evidence), program: false }.into()
 }
 
 fn declined(opened: &Opened, n: u128) -> ProposalEvent {
-    let (SignedAnswer { key, evidence, .. }, _) = signed(opened, n, Answer::Decline).into_parts();
+    let (SignedVote { key, evidence, .. }, _) = signed(opened, n, Vote::Decline).into_parts();
     Declined { approver: user(n), key, evidence, program: false }.into()
 }
 
@@ -171,11 +171,11 @@ fn the_approval_that_completes_the_quorum_reaches_it() {
     let question = opened(2, &[2, 3, 4]);
     let history = [question.clone().into(), approved(&question, 2)];
     given::<Proposal>(history.clone())
-        .when(answer(&question, 3, Answer::Approve))
+        .when(vote(&question, 3, Vote::Approve))
         .then([approved(&question, 3), reached(&[2, 3])]);
     given::<Proposal>(history)
-        .when(answer(&question, 2, Answer::Approve))
-        .then_refused(ErrorCode::AlreadyAnswered);
+        .when(vote(&question, 2, Vote::Approve))
+        .then_refused(ErrorCode::AlreadyVoted);
 }
 
 #[test]
@@ -183,32 +183,32 @@ fn a_proposal_is_rejected_once_too_few_can_approve_it() {
     let question = opened(2, &[2, 3, 4]);
     let history = [question.clone().into(), declined(&question, 2)];
     given::<Proposal>([question.clone().into()])
-        .when(answer(&question, 2, Answer::Decline))
+        .when(vote(&question, 2, Vote::Decline))
         .then([declined(&question, 2)]);
     given::<Proposal>(history.clone())
-        .when(answer(&question, 3, Answer::Decline))
+        .when(vote(&question, 3, Vote::Decline))
         .then([declined(&question, 3), Rejected {}.into()]);
     given::<Proposal>(history)
-        .when(answer(&question, 2, Answer::Approve))
-        .then_refused(ErrorCode::AlreadyAnswered);
+        .when(vote(&question, 2, Vote::Approve))
+        .then_refused(ErrorCode::AlreadyVoted);
 }
 
 #[test]
-fn neither_the_initiator_nor_a_stranger_can_answer() {
+fn neither_the_initiator_nor_a_stranger_can_vote() {
     let question = opened(2, &[1, 2, 3]);
     given::<Proposal>([question.clone().into()])
-        .when(answer(&question, 1, Answer::Approve))
+        .when(vote(&question, 1, Vote::Approve))
         .then_refused(ErrorCode::MakerChecker);
     given::<Proposal>([question.clone().into()])
-        .when(answer(&question, 5, Answer::Approve))
+        .when(vote(&question, 5, Vote::Approve))
         .then_refused(ErrorCode::ApproverNotInGroup);
 }
 
 #[test]
-fn no_answer_counts_from_the_expiry_on() {
+fn no_vote_counts_from_the_expiry_on() {
     let question = opened(2, &[2, 3]);
-    let answer = signed(&question, 2, Answer::Approve);
-    let late = Command::Answer { answer, approvers: everybody(&question), now: at(100) };
+    let vote = signed(&question, 2, Vote::Approve);
+    let late = Command::Vote { vote, approvers: everybody(&question), now: at(100) };
     given::<Proposal>([question.into()]).when(late).then_refused(ErrorCode::ProposalExpiry);
 }
 
@@ -219,7 +219,7 @@ fn a_closed_proposal_stays_closed() {
     for end in ends {
         let over = [question.clone().into(), end];
         let commands = [
-            answer(&question, 2, Answer::Approve),
+            vote(&question, 2, Vote::Approve),
             Command::Cancel { user: INITIATOR },
             expire(200),
             Command::Fulfil,

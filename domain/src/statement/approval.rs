@@ -1,26 +1,26 @@
 //! The statement that an approver reads and signs whole. Users who weren't there when the proposal
 //! was made must understand it within a minute.
 
-use super::{Answer, Message, Names, Phrase, ProposalContext, phrase};
+use super::{Message, Names, Phrase, ProposalContext, Vote, phrase};
 use crate::{
     Head, State, UserId,
     policy::{Quorum, Quorums},
-    proposal::{Answers, Subject},
+    proposal::{Subject, Votes},
 };
 
-/// Returns the statement for an answer. `state` is the log at the time of the answer, because
+/// Returns the statement for a vote. `state` is the log at the time of the vote, because
 /// changes are shown against it.
 pub fn approval(
     state: &State,
     context: &ProposalContext,
-    answers: &Answers,
-    answer: Answer,
+    votes: &Votes,
+    vote: Vote,
     approver: UserId,
 ) -> String {
-    let opened = &answers.opened;
-    let verb = match answer {
-        Answer::Approve => "APPROVE",
-        Answer::Decline => "DECLINE",
+    let opened = &votes.opened;
+    let verb = match vote {
+        Vote::Approve => "APPROVE",
+        Vote::Decline => "DECLINE",
     };
     let names = Names { labels: &state.labels, last: opened.last_label };
     let Head { position, leaf } = context.opened_at;
@@ -42,9 +42,9 @@ pub fn approval(
 }
 
 /// Returns what an open or approved proposal asks, in the words that its approvers read.
-pub fn question(state: &State, answers: &Answers) -> String {
-    let names = Names { labels: &state.labels, last: answers.opened.last_label };
-    answers.opened.subject.question().text(state, names).to_string()
+pub fn question(state: &State, votes: &Votes) -> String {
+    let names = Names { labels: &state.labels, last: votes.opened.last_label };
+    votes.opened.subject.question().text(state, names).to_string()
 }
 
 /// Returns what follows the approver's id.

@@ -28,32 +28,32 @@ use crate::{
     Amount, Asset, Bytes, ErrorCode, Head, LogId, ProposalId, Refusal, State, Tokens, UserId,
     approval_key::VoteEvidence,
     labels::{LabelTarget, Labels},
-    proposal::Answers,
+    proposal::Votes,
 };
 use ed25519_dalek::{Signature, VerifyingKey};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Answer {
+pub enum Vote {
     Approve,
     Decline,
 }
 
-/// An answer to a proposal, and what shall prove that the approver gave it.
+/// A vote on a proposal, and what shall prove that the approver gave it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct SignedAnswer {
-    pub answer: Answer,
+pub struct SignedVote {
+    pub vote: Vote,
     pub approver: UserId,
     /// The approver's public key.
     pub key: Bytes,
     pub evidence: VoteEvidence,
 }
 
-/// An answer whose signature was verified, over the proposal's statement and with a key that the
+/// A vote whose signature was verified, over the proposal's statement and with a key that the
 /// governance configuration lists for this user. Only this module creates one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct VerifiedVote {
-    signed: SignedAnswer,
+    signed: SignedVote,
     is_program: bool,
     is_together: bool,
 }
@@ -64,8 +64,8 @@ impl VerifiedVote {
         self.is_together
     }
 
-    /// Returns the answer, and whether its approver is a program.
-    pub(crate) fn into_parts(self) -> (SignedAnswer, bool) {
+    /// Returns the vote, and whether its approver is a program.
+    pub(crate) fn into_parts(self) -> (SignedVote, bool) {
         (self.signed, self.is_program)
     }
 }
@@ -108,14 +108,14 @@ pub fn verify(key: &Bytes, text: &str, signature: &Bytes) -> bool {
     key.verify_strict(text.as_bytes(), &signature).is_ok()
 }
 
-/// Verifies an answer with a key that the governance configuration lists for this user.
-pub fn verify_answer(
+/// Verifies a vote with a key that the governance configuration lists for this user.
+pub fn verify_vote(
     state: &State,
     context: &ProposalContext,
-    answers: &Answers,
-    signed: &SignedAnswer,
+    votes: &Votes,
+    signed: &SignedVote,
 ) -> Result<VerifiedVote, Refusal> {
-    let text = approval(state, context, answers, signed.answer, signed.approver);
+    let text = approval(state, context, votes, signed.vote, signed.approver);
     verify_statement(state, &text, signed)
 }
 
@@ -123,7 +123,7 @@ pub fn verify_answer(
 pub(crate) fn verify_together(
     state: &State,
     text: &str,
-    signed: &SignedAnswer,
+    signed: &SignedVote,
 ) -> Result<VerifiedVote, Refusal> {
     Ok(VerifiedVote { is_together: true, ..verify_statement(state, text, signed)? })
 }
@@ -131,9 +131,9 @@ pub(crate) fn verify_together(
 fn verify_statement(
     state: &State,
     text: &str,
-    signed: &SignedAnswer,
+    signed: &SignedVote,
 ) -> Result<VerifiedVote, Refusal> {
-    let SignedAnswer { approver, ref key, ref evidence, .. } = *signed;
+    let SignedVote { approver, ref key, ref evidence, .. } = *signed;
     let user =
         state.governance.in_force()?.require_role(approver, crate::governance::Role::Approver)?;
     let Some(key) = user.approval_key(key) else {
@@ -141,7 +141,7 @@ fn verify_statement(
         return ErrorCode::ApprovalKeyUnknown.refuse(reason);
     };
     if !key.verify(text, evidence) {
-        let reason = "this key did not sign this answer to the proposal's present statement";
+        let reason = "this key did not sign this vote on the proposal's present statement";
         return ErrorCode::ApprovalSignature.refuse(reason);
     }
     Ok(VerifiedVote { signed: signed.clone(), is_program: user.program, is_together: false })

@@ -37,7 +37,7 @@ pub struct ListedProposal<'a> {
     pub opened: &'a Opened,
 }
 
-/// Returns the statement that approves all these proposals. `state` is the log at the time of the answer.
+/// Returns the statement that approves all these proposals. `state` is the log at the time of the vote.
 pub fn approval_together(state: &State, list: &[ListedProposal<'_>], approver: UserId) -> String {
     let descriptions: Vec<_> = list.iter().map(|listed| describe(state, listed.opened)).collect();
     let shared = shared_lines(&descriptions);

@@ -11,7 +11,7 @@ use strongroom_domain::{
     key::{Confirmed, Proven},
     proposal_context,
     signer::{ProgramReport, SignerBuild},
-    statement::{self, Answer},
+    statement::{self, Vote},
     transfer::Abstention,
     wallet::{ActiveWallet, Funds},
 };
@@ -22,24 +22,19 @@ pub fn log_id(state: &State) -> LogId {
 }
 
 /// The message that `who` signs to vote. A placeholder if the proposal isn't open, so that tests can try a late vote.
-pub fn approval_message(
-    state: &State,
-    proposal: ProposalId,
-    who: UserId,
-    answer: Answer,
-) -> String {
-    let answers = state.proposals.get(&proposal).and_then(|proposal| proposal.answers());
-    match (proposal_context(state, proposal), answers) {
-        (Ok(context), Some(answers)) => statement::approval(state, &context, answers, answer, who),
-        _ => "there is nothing to answer".to_owned(),
+pub fn approval_message(state: &State, proposal: ProposalId, who: UserId, vote: Vote) -> String {
+    let votes = state.proposals.get(&proposal).and_then(|proposal| proposal.votes());
+    match (proposal_context(state, proposal), votes) {
+        (Ok(context), Some(votes)) => statement::approval(state, &context, votes, vote, who),
+        _ => "there is nothing to vote on".to_owned(),
     }
 }
 
 /// `who`'s signed vote.
-pub fn vote(state: &State, proposal: ProposalId, who: UserId, answer: Answer) -> Command {
+pub fn vote(state: &State, proposal: ProposalId, who: UserId, vote: Vote) -> Command {
     let key = key_of(who.0);
-    let evidence = evidence(&key, &approval_message(state, proposal, who, answer));
-    Command::AnswerProposal { proposal, answer, approver: who, key: public(&key), evidence }
+    let evidence = evidence(&key, &approval_message(state, proposal, who, vote));
+    Command::CastVote { proposal, vote, approver: who, key: public(&key), evidence }
 }
 
 /// A certificate for a rollback of the log, signed by these approvers.

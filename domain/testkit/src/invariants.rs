@@ -67,7 +67,7 @@ impl TestLedger {
         assert_eq!(self.state.waiting_transfers, waiting, "which transfers wait");
         let mut open = BTreeSet::new();
         for (id, proposal) in &self.state.proposals {
-            let opened = proposal.answers().map(|answers| &answers.opened);
+            let opened = proposal.votes().map(|votes| &votes.opened);
             let is_transfer = |opened: &&Opened| matches!(opened.subject, Subject::Transfer(_));
             open.extend(
                 opened.filter(|opened| !is_transfer(opened)).map(|opened| (opened.initiator, *id)),
@@ -80,11 +80,11 @@ impl TestLedger {
             check_reserved_once(wallet.active().unwrap());
         }
         for proposal in self.state.proposals.values() {
-            if let Some(answers) = proposal.answers() {
-                let has_declined = |user| answers.declined.contains_key(user);
-                assert!(!answers.approvals.keys().any(has_declined), "somebody answered twice");
+            if let Some(votes) = proposal.votes() {
+                let has_declined = |user| votes.declined.contains_key(user);
+                assert!(!votes.approvals.keys().any(has_declined), "somebody voted twice");
                 assert!(
-                    !answers.approvals.contains_key(&answers.opened.initiator),
+                    !votes.approvals.contains_key(&votes.opened.initiator),
                     "the initiator counted"
                 );
             }

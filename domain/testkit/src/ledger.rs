@@ -10,7 +10,7 @@ use strongroom_domain::{
     decide,
     governance::GovernanceConfig,
     policy::Policy,
-    statement::Answer,
+    statement::Vote,
 };
 use strongroom_eventlog::{EntryRef, Payload, export::RawEntry, leaf_hash};
 
@@ -213,20 +213,20 @@ impl TestLedger {
     }
 
     /// See [`builders::vote`].
-    pub fn answer(&self, proposal: ProposalId, who: UserId, answer: Answer) -> Command {
-        builders::vote(&self.state, proposal, who, answer)
+    pub fn vote(&self, proposal: ProposalId, who: UserId, vote: Vote) -> Command {
+        builders::vote(&self.state, proposal, who, vote)
     }
 
     /// See [`builders::approval_message`].
-    pub fn statement(&self, proposal: ProposalId, who: UserId, answer: Answer) -> String {
-        builders::approval_message(&self.state, proposal, who, answer)
+    pub fn statement(&self, proposal: ProposalId, who: UserId, vote: Vote) -> String {
+        builders::approval_message(&self.state, proposal, who, vote)
     }
 
     /// Records an approval from each of these users.
     #[track_caller]
     pub fn approve(&mut self, proposal: ProposalId, who: &[UserId]) {
         for user in who {
-            self.execute(self.answer(proposal, *user, Answer::Approve)).unwrap();
+            self.execute(self.vote(proposal, *user, Vote::Approve)).unwrap();
         }
     }
 }

@@ -2,19 +2,19 @@
 //! signer decides each command again, and accepts no entry with what is refused here.
 
 use crate::{commands::*, ledger::*, names::*};
-use strongroom_domain::{Amount, Command, ErrorCode, Timestamp, statement::Answer};
+use strongroom_domain::{Amount, Command, ErrorCode, Timestamp, statement::Vote};
 
 #[test]
-fn an_answer_is_dated_before_its_proposal_expires() {
+fn a_vote_is_dated_before_its_proposal_expires() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let expires_at = ledger.in_an_hour();
-    let answer = ledger.answer(transfer_proposal(1), ANN, Answer::Approve);
+    let vote = ledger.vote(transfer_proposal(1), ANN, Vote::Approve);
     let mut late = ledger.clone();
     late.now = expires_at;
-    late.refused(answer.clone(), ErrorCode::ProposalExpiry);
+    late.refused(vote.clone(), ErrorCode::ProposalExpiry);
     ledger.now = Timestamp::from_micros(expires_at.micros() - 1);
-    ledger.execute(answer).unwrap();
+    ledger.execute(vote).unwrap();
 }
 
 #[test]
@@ -80,15 +80,12 @@ fn a_transfer_that_failed_on_its_chain_keeps_to_its_max_fee() {
 fn approvals_of_a_failed_transfer_do_not_count_for_another_one() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    let old_answer = ledger.answer(transfer_proposal(1), ANN, Answer::Approve);
+    let old_vote = ledger.vote(transfer_proposal(1), ANN, Vote::Approve);
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
     ledger.execute(ledger.fail(1)).unwrap();
     ledger.execute(ledger.request(2, LTC_WALLET, 1_000)).unwrap();
-    let Command::AnswerProposal { answer, approver, key, evidence, .. } = old_answer else {
-        unreachable!()
-    };
-    let again =
-        Command::AnswerProposal { proposal: transfer_proposal(2), answer, approver, key, evidence };
+    let Command::CastVote { vote, approver, key, evidence, .. } = old_vote else { unreachable!() };
+    let again = Command::CastVote { proposal: transfer_proposal(2), vote, approver, key, evidence };
     ledger.refused(again, ErrorCode::ApprovalSignature);
 }

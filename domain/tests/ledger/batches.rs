@@ -401,7 +401,7 @@ fn members_fail_if_others_spent_the_batchs_utxos() {
     let subject = Abandon { transfer: transfer(BATCH), excluded_by: Some(foreign) };
     let (proposal, command) = propose(&ledger, subject.into());
     ledger.execute(command).unwrap();
-    let statement = ledger.statement(proposal, ANN, strongroom_domain::statement::Answer::Approve);
+    let statement = ledger.statement(proposal, ANN, strongroom_domain::statement::Vote::Approve);
     assert!(
         statement.contains(&format!("to {OTHER_PAYEE}, transfer {}", transfer(1))),
         "{statement}"

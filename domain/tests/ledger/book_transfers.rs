@@ -22,7 +22,7 @@ use strongroom_domain::{
     policy::{BookVelocity, LimitPer, PolicyRule, Requirement, Scope, Velocity, VelocityLimit},
     proposal::{BookTransfer, ProveReserves, Subject},
     reserves::Claims,
-    statement::Answer,
+    statement::Vote,
 };
 use strongroom_eventlog::{EntryRef, PAYLOAD_LIMIT, reserves::TreeError};
 use uuid::Uuid;
@@ -265,7 +265,7 @@ fn a_last_approval_that_was_refused_can_be_given_again() {
     let proposal = open(&mut ledger, &sale("trades", MONEY));
     ledger.approve(proposal, &[ANN]);
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    let last_approval = ledger.answer(proposal, BEN, Answer::Approve);
+    let last_approval = ledger.vote(proposal, BEN, Vote::Approve);
     ledger.refused(last_approval.clone(), ErrorCode::AccountOverdraw);
     ledger
         .execute(Command::CancelProposal { proposal: transfer_proposal(1), user: INITIATOR })
@@ -315,7 +315,7 @@ fn a_stricter_policy_counts_for_open_book_transfers() {
         assert_eq!(total(&ledger, BUYER_LTC), booked);
     }
     let mut ended = tightened_to(Vec::new());
-    ended.refused(ended.answer(proposal, BEN, Answer::Approve), ErrorCode::BookTransferInvalid);
+    ended.refused(ended.vote(proposal, BEN, Vote::Approve), ErrorCode::BookTransferInvalid);
 }
 
 #[test]
@@ -365,10 +365,10 @@ fn a_book_transfer_of_1_000_accounts_fits_into_an_entry() {
 fn readers_accept_postings_only_with_the_last_approval() {
     let mut ledger = exchange();
     let proposal = open(&mut ledger, &sale("trades", 1_000));
-    let first_approval = ledger.answer(proposal, ANN, Answer::Approve);
+    let first_approval = ledger.vote(proposal, ANN, Vote::Approve);
     let before = ledger.clone();
     ledger.execute(first_approval.clone()).unwrap();
-    let last_approval = ledger.answer(proposal, BEN, Answer::Approve);
+    let last_approval = ledger.vote(proposal, BEN, Vote::Approve);
     let honest = decide(&ledger.state, last_approval.clone(), ledger.now).unwrap();
     assert_eq!(ledger.forge(&last_approval, &honest), Ok(()));
 
@@ -385,7 +385,7 @@ fn readers_accept_postings_only_with_the_last_approval() {
 fn approvers_read_each_account_of_a_book_transfer() {
     let mut ledger = exchange();
     let proposal = open(&mut ledger, &sale("trades", 1_000));
-    let text = ledger.statement(proposal, ANN, Answer::Approve);
+    let text = ledger.statement(proposal, ANN, Vote::Approve);
     let question = r#"
 BOOK          from 1 accounts to 1, without a transaction on any chain
 Reference:    "trades"
@@ -408,7 +408,7 @@ fn approvers_read_each_account_of_a_large_book_transfer() {
     let mut ledger = exchange();
     let accounts = open_accounts(&mut ledger, LTC, 50);
     let large = open(&mut ledger, &to_each("interest", LTC_ACCOUNT, &accounts, 100));
-    let text = ledger.statement(large, ANN, Answer::Approve);
+    let text = ledger.statement(large, ANN, Vote::Approve);
     for account in accounts.iter().chain([&LTC_ACCOUNT]) {
         assert!(text.contains(&format!("\n  Account:    {account}\n")), "{text}");
     }
@@ -453,7 +453,7 @@ fn book_transfers_that_are_open_together_cannot_exceed_a_limit() {
         let [first, second] = ["a", "b"].map(|reference| open(&mut ledger, &sale(reference, 600)));
         ledger.approve(first, &[ANN, BEN]);
         ledger.approve(second, &[ANN]);
-        ledger.refused(ledger.answer(second, BEN, Answer::Approve), ErrorCode::Policy);
+        ledger.refused(ledger.vote(second, BEN, Vote::Approve), ErrorCode::Policy);
     }
 }
 

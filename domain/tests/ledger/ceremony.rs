@@ -6,7 +6,7 @@ use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
     Bytes, Command, ErrorCode, Network, ProposalId, SignerId,
     key::{CeremonyPlan, Key, Protocol, Proven, Quarantined, RoundPublished},
-    statement::Answer,
+    statement::Vote,
     wallet::Tier,
 };
 use uuid::Uuid;
@@ -37,7 +37,7 @@ fn a_key_is_made_by_all_its_holders_after_a_quorum() {
         ledger.execute(confirmation(FROST_KEY, signer(n))).unwrap();
     }
     assert!(ledger.state.keys[&FROST_KEY].active().is_ok());
-    ledger.refused(ledger.answer(PROPOSAL, CAT, Answer::Approve), ErrorCode::ProposalNotOpen);
+    ledger.refused(ledger.vote(PROPOSAL, CAT, Vote::Approve), ErrorCode::ProposalNotOpen);
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn a_ceremony_that_is_declined_or_expires_has_failed() {
     ledger.execute(ask(&ledger, frost_plan())).unwrap();
     let mut late = ledger.clone();
     for who in [ANN, BEN] {
-        ledger.execute(ledger.answer(PROPOSAL, who, Answer::Decline)).unwrap();
+        ledger.execute(ledger.vote(PROPOSAL, who, Vote::Decline)).unwrap();
     }
     assert_eq!(ledger.state.keys[&FROST_KEY], Key::Failed);
     late.approve(PROPOSAL, &[ANN, BEN]);

@@ -441,12 +441,12 @@ fn approvers_read_who_holds_the_key_before_and_after() {
     ledger
         .execute(propose(&ledger, 1, Subject::Signers(SignerChange::Enrol(enrolment(5)))))
         .unwrap();
-    let enrol = ledger.statement(proposal_id(1), ANN, statement::Answer::Approve);
+    let enrol = ledger.statement(proposal_id(1), ANN, statement::Vote::Approve);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger.execute(ask(&ledger, 2, replace(3, 5, [1, 2]))).unwrap();
-    let change = ledger.statement(proposal_id(2), ANN, statement::Answer::Approve);
+    let change = ledger.statement(proposal_id(2), ANN, statement::Vote::Approve);
     ledger.execute(propose(&ledger, 3, ReleaseSigner { signer: signer(3) }.into())).unwrap();
-    let release = ledger.statement(proposal_id(3), ANN, statement::Answer::Approve);
+    let release = ledger.statement(proposal_id(3), ANN, statement::Vote::Approve);
     for (name, text) in [
         ("approve-enrol-signer.v1.txt", enrol),
         ("approve-change-key.v1.txt", change),

@@ -23,7 +23,7 @@ use strongroom_domain::{
     },
     proposal::SetClientStatus,
     screening::{ScreeningCheck, ScreeningSubject},
-    statement::{self, Answer},
+    statement::{self, Vote},
     transfer::{ClosedTransfer, Transfer},
 };
 use uuid::Uuid;
@@ -299,7 +299,7 @@ fn officers_sign_which_clients_get_which_status() {
     ask(&mut ledger, 1, active("basic", review_by));
     same_text(
         "approve-set-client-status.v1.txt",
-        &ledger.statement(proposal_id(1), BEN, Answer::Approve),
+        &ledger.statement(proposal_id(1), BEN, Vote::Approve),
     );
     let many = 0..=u128::try_from(MAX_CLIENTS).unwrap();
     let clients = many.map(|n| ClientId(Uuid::from_u128(n))).collect();

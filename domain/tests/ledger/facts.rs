@@ -13,7 +13,7 @@ use strongroom_domain::{
     price::Quoted,
     proposal::CreditDifference,
     reconciliation::{DifferenceFound, DifferenceResolved},
-    statement::Answer,
+    statement::Vote,
 };
 use uuid::Uuid;
 
@@ -94,7 +94,7 @@ fn a_quorum_credits_at_most_what_a_chain_has_beyond_the_log() {
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     assert_eq!(claimed(&ledger), before + 4_000);
     // It is closed, so nobody is credited twice. The next comparison finds the rest.
-    ledger.refused(ledger.answer(proposal_id(2), BEN, Answer::Approve), ErrorCode::DifferenceState);
+    ledger.refused(ledger.vote(proposal_id(2), BEN, Vote::Approve), ErrorCode::DifferenceState);
     let rest = surplus(&ledger, 2, 1_000);
     assert_eq!(ledger.execute(Command::FindDifference(rest)).unwrap().len(), 1);
 }

@@ -143,7 +143,7 @@ fn what_users_and_signers_decide_cannot_be_altered() {
                 | Command::RequestKey { .. }
                 | Command::ConfirmKey { .. }
                 | Command::RequestTransfer { .. }
-                | Command::AnswerProposal { .. }
+                | Command::CastVote { .. }
         )
     });
 }

@@ -8,7 +8,7 @@ use strongroom_domain::{
     Command, DepositId, ErrorCode, Intent, Network, ProposalId, REMEMBERED_S, Spends, Timestamp,
     TransferId,
     deposit::{BlockRef, DepositSeen},
-    statement::Answer,
+    statement::Vote,
 };
 use uuid::Uuid;
 
@@ -51,7 +51,7 @@ pub(crate) fn pay(ledger: &mut TestLedger, intent: Intent) {
         .write(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at })
         .unwrap();
     for user in [ANN, BEN] {
-        ledger.write(ledger.answer(proposal, user, Answer::Approve)).unwrap();
+        ledger.write(ledger.vote(proposal, user, Vote::Approve)).unwrap();
     }
     let holding = ledger.state.wallets[&ETH_WALLET].active().unwrap();
     let spends = Spends::AccountNonce(holding.funds.balance().unwrap().lowest_nonce());

@@ -22,7 +22,7 @@ use strongroom_domain::{
     reserves::ReservesEvent,
     screening::ScreeningEvent,
     signer::SignerEvent,
-    statement::Answer,
+    statement::Vote,
     subjects::SubjectEvent,
     transfer::{AttemptRefused, TransferEvent},
     wallet::WalletEvent,
@@ -124,7 +124,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
         put(&mut ledger, request);
     }
     for who in [ANN, BEN] {
-        let decline = ledger.answer(transfer_proposal(6), who, Answer::Decline);
+        let decline = ledger.vote(transfer_proposal(6), who, Vote::Decline);
         put(&mut ledger, decline);
     }
     put(&mut ledger, Command::CancelProposal { proposal: transfer_proposal(7), user: INITIATOR });

@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 use strongroom_domain::{
     Amount, Bytes, Command, Digest, ErrorCode, Event, ProposalId, UserId,
     approval_key::{ApprovalKey, VoteEvidence},
-    can_answer,
+    can_vote,
     governance::{
         GovernanceQuorums, OutsideWitness, Role, ServiceAccount, User, UserChange, Witnessing,
     },
     policy::{Approvals, Policy, PolicyRule, Requirement, Scope},
     proposal::{ProposalEvent, Subject},
-    statement::Answer,
+    statement::Vote,
 };
 use uuid::Uuid;
 
@@ -105,14 +105,8 @@ fn assertion(n: u8, text: &str, origin: &str) -> VoteEvidence {
     }
 }
 
-fn answer_with(
-    n: u128,
-    approver: UserId,
-    key: Bytes,
-    evidence: VoteEvidence,
-    answer: Answer,
-) -> Command {
-    Command::AnswerProposal { proposal: proposal_id(n), answer, approver, key, evidence }
+fn vote_with(n: u128, approver: UserId, key: Bytes, evidence: VoteEvidence, vote: Vote) -> Command {
+    Command::CastVote { proposal: proposal_id(n), vote, approver, key, evidence }
 }
 
 /// An institution whose policies wait before they come into force.
@@ -145,9 +139,9 @@ pub(crate) fn governed() -> TestLedger {
     change(&mut ledger, 1, UserChange::AddKey { user: CAT, key: passkey(3) });
     let policy = next_policy(&ledger);
     ledger.execute(propose(&ledger, 2, Subject::PolicyChange(policy))).unwrap();
-    let text = ledger.statement(proposal_id(2), CAT, Answer::Approve);
+    let text = ledger.statement(proposal_id(2), CAT, Vote::Approve);
     let evidence = assertion(3, &text, ORIGIN);
-    ledger.execute(answer_with(2, CAT, point(3), evidence, Answer::Approve)).unwrap();
+    ledger.execute(vote_with(2, CAT, point(3), evidence, Vote::Approve)).unwrap();
     ledger.approve(proposal_id(2), &[BEN]);
     ledger.wait(DELAY_S);
     ledger.execute(Command::EnactPolicy { proposal: proposal_id(2) }).unwrap();
@@ -157,9 +151,9 @@ pub(crate) fn governed() -> TestLedger {
     let policy = without_exchange(&ledger);
     ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     ledger.execute(users(&ledger, 4, &UserChange::Remove { user: DAN })).unwrap();
-    let text = ledger.statement(proposal_id(4), CAT, Answer::Decline);
+    let text = ledger.statement(proposal_id(4), CAT, Vote::Decline);
     let evidence = assertion(3, &text, ORIGIN);
-    ledger.execute(answer_with(4, CAT, point(3), evidence, Answer::Decline)).unwrap();
+    ledger.execute(vote_with(4, CAT, point(3), evidence, Vote::Decline)).unwrap();
     // The golden files have the newest event of each kind. This one is about a user.
     change(&mut ledger, 5, UserChange::Invite { user: ANN, invitation: Digest([9; 32]) });
     ledger
@@ -385,23 +379,23 @@ fn passkeys_and_tokens_can_approve_too() {
     let token = ApprovalKey::P256 { key: point(4) };
     change(&mut ledger, 2, UserChange::AddKey { user: DAN, key: token });
     ledger.execute(users(&ledger, 3, &UserChange::Remove { user: COM })).unwrap();
-    let yes = Answer::Approve;
+    let yes = Vote::Approve;
     let text = ledger.statement(proposal_id(3), CAT, yes);
     let wrong = ErrorCode::ApprovalSignature;
     let others = ledger.statement(proposal_id(3), DAN, yes);
-    ledger.refused(answer_with(3, CAT, point(3), assertion(3, &others, ORIGIN), yes), wrong);
+    ledger.refused(vote_with(3, CAT, point(3), assertion(3, &others, ORIGIN), yes), wrong);
     let phished = assertion(3, &text, "https://custody.example.evil.test");
-    ledger.refused(answer_with(3, CAT, point(3), phished, yes), wrong);
-    ledger.refused(answer_with(3, CAT, point(3), assertion(4, &text, ORIGIN), yes), wrong);
+    ledger.refused(vote_with(3, CAT, point(3), phished, yes), wrong);
+    ledger.refused(vote_with(3, CAT, point(3), assertion(4, &text, ORIGIN), yes), wrong);
     let unknown = assertion(4, &text, ORIGIN);
-    ledger.refused(answer_with(3, CAT, point(4), unknown, yes), ErrorCode::ApprovalKeyUnknown);
+    ledger.refused(vote_with(3, CAT, point(4), unknown, yes), ErrorCode::ApprovalKeyUnknown);
     let done =
-        ledger.execute(answer_with(3, CAT, point(3), assertion(3, &text, ORIGIN), yes)).unwrap();
+        ledger.execute(vote_with(3, CAT, point(3), assertion(3, &text, ORIGIN), yes)).unwrap();
     assert!(matches!(&done[0], Event::Proposal(ProposalEvent::Approved(_))), "{done:?}");
     let text = ledger.statement(proposal_id(3), DAN, yes);
     let signature: Signature = secret(4).sign(text.as_bytes());
     let evidence = VoteEvidence::Signature { signature: Bytes(signature.to_bytes().to_vec()) };
-    ledger.execute(answer_with(3, DAN, point(4), evidence, yes)).unwrap();
+    ledger.execute(vote_with(3, DAN, point(4), evidence, yes)).unwrap();
     assert!(!active_governance(&ledger).users.contains_key(&COM));
 }
 
@@ -435,32 +429,32 @@ fn replace_key(ledger: &mut TestLedger, n: u128) {
     change(ledger, n + 1, UserChange::RemoveKey { user: CAT, key });
 }
 
-/// The answer is signed with the new key.
+/// The vote is signed with the new key.
 #[test]
-fn an_approver_answers_again_after_their_key_was_replaced() {
-    for before in [Answer::Approve, Answer::Decline] {
+fn an_approver_votes_again_after_their_key_was_replaced() {
+    for before in [Vote::Approve, Vote::Decline] {
         let mut ledger = TestLedger::with_officers();
         ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-        let can_answer = |ledger: &TestLedger, who| {
-            let refused = can_answer(&ledger.state, transfer_proposal(1), who, ledger.now).err();
+        let can_vote = |ledger: &TestLedger, who| {
+            let refused = can_vote(&ledger.state, transfer_proposal(1), who, ledger.now).err();
             refused.map(|refusal| refusal.rule)
         };
-        assert_eq!(can_answer(&ledger, CAT), None);
-        ledger.execute(ledger.answer(transfer_proposal(1), CAT, before)).unwrap();
-        assert_eq!(can_answer(&ledger, CAT), Some(ErrorCode::AlreadyAnswered));
+        assert_eq!(can_vote(&ledger, CAT), None);
+        ledger.execute(ledger.vote(transfer_proposal(1), CAT, before)).unwrap();
+        assert_eq!(can_vote(&ledger, CAT), Some(ErrorCode::AlreadyVoted));
         replace_key(&mut ledger, 1);
-        assert_eq!(can_answer(&ledger, CAT), None, "the old answer doesn't count");
-        assert_eq!(can_answer(&ledger, INITIATOR), Some(ErrorCode::MakerChecker));
-        let text = ledger.statement(transfer_proposal(1), CAT, Answer::Approve);
-        let again = Command::AnswerProposal {
+        assert_eq!(can_vote(&ledger, CAT), None, "the old vote doesn't count");
+        assert_eq!(can_vote(&ledger, INITIATOR), Some(ErrorCode::MakerChecker));
+        let text = ledger.statement(transfer_proposal(1), CAT, Vote::Approve);
+        let again = Command::CastVote {
             proposal: transfer_proposal(1),
-            answer: Answer::Approve,
+            vote: Vote::Approve,
             approver: CAT,
             key: point(3),
             evidence: assertion(3, &text, ORIGIN),
         };
         ledger.execute(again.clone()).unwrap();
-        ledger.refused(again, ErrorCode::AlreadyAnswered);
+        ledger.refused(again, ErrorCode::AlreadyVoted);
         ledger.approve(transfer_proposal(1), &[BEN]);
         ledger.execute(ledger.attempt(1, 1)).unwrap();
         assert_eq!(ledger.authorised(1, 1), Ok(()));
@@ -489,7 +483,7 @@ fn a_proposal_ends_at_once_if_too_few_can_still_approve_it() {
     let mut open = TestLedger::with_officers();
     open.execute(open.request(1, LTC_WALLET, 1_000)).unwrap();
     for who in [BEN, CAT] {
-        open.execute(open.answer(transfer_proposal(1), who, Answer::Decline)).unwrap();
+        open.execute(open.vote(transfer_proposal(1), who, Vote::Decline)).unwrap();
     }
     // It waits for its time lock, and one of the two who approved it leaves.
     let mut approved = TestLedger::with_officers();
@@ -554,7 +548,7 @@ fn a_policy_that_follows_an_older_one_cannot_come_into_force() {
     ledger.execute(propose(&ledger, 2, Subject::PolicyChange(next_policy(&ledger)))).unwrap();
     let policy = without_exchange(&ledger);
     ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
-    let late = ledger.answer(proposal_id(2), ANN, Answer::Approve);
+    let late = ledger.vote(proposal_id(2), ANN, Vote::Approve);
     ledger.refused(late, ErrorCode::PolicyInvalid);
     ledger.wait(DELAY_S);
     ledger.execute(Command::EnactPolicy { proposal: proposal_id(1) }).unwrap();
@@ -630,7 +624,7 @@ fn changes_without_a_quorum_are_refused() {
 }
 
 #[test]
-fn an_overlong_proposal_or_an_answer_without_proof_is_refused() {
+fn an_overlong_proposal_or_a_vote_without_proof_is_refused() {
     let mut ledger = book_with_policy_delay();
     let proposal = proposal_id(1);
     let expires_at = ledger.now.plus_seconds(86_400 * 365);
@@ -644,12 +638,12 @@ fn an_overlong_proposal_or_an_answer_without_proof_is_refused() {
     ledger.refused(strange, ErrorCode::RoleMissing);
     ledger.execute(propose(&ledger, 1, subject)).unwrap();
     // Somebody else's signature, and a passkey that is not enrolled.
-    let text = ledger.statement(proposal_id(1), CAT, Answer::Approve);
+    let text = ledger.statement(proposal_id(1), CAT, Vote::Approve);
     let others = VoteEvidence::Signature { signature: sign(&key_of(DAN.0), &text) };
-    let answer = answer_with(1, CAT, public(&key_of(CAT.0)), others, Answer::Approve);
-    ledger.refused(answer, ErrorCode::ApprovalSignature);
-    let answer = answer_with(1, CAT, point(3), assertion(3, &text, ORIGIN), Answer::Approve);
-    ledger.refused(answer, ErrorCode::ApprovalKeyUnknown);
+    let vote = vote_with(1, CAT, public(&key_of(CAT.0)), others, Vote::Approve);
+    ledger.refused(vote, ErrorCode::ApprovalSignature);
+    let vote = vote_with(1, CAT, point(3), assertion(3, &text, ORIGIN), Vote::Approve);
+    ledger.refused(vote, ErrorCode::ApprovalKeyUnknown);
 }
 
 /// Users approve exactly what they read.
@@ -658,7 +652,7 @@ fn a_payment_is_bound_to_its_statement() {
     let mut ledger = TestLedger::with_officers();
     let request = ledger.request(1, LTC_WALLET, 1_000);
     ledger.execute(request).unwrap();
-    let text = ledger.statement(transfer_proposal(1), ANN, Answer::Approve);
+    let text = ledger.statement(transfer_proposal(1), ANN, Vote::Approve);
     for (was, is) in [
         ("0.00001000", "0.00002000"),
         ("two-agree", "one-agrees"),
@@ -668,10 +662,10 @@ fn a_payment_is_bound_to_its_statement() {
         let key = key_of(ANN.0);
         let evidence = VoteEvidence::Signature { signature: sign(&key, &text.replace(was, is)) };
         let proposal = transfer_proposal(1);
-        let answer = Answer::Approve;
+        let vote = Vote::Approve;
         let approver = ANN;
         let key = public(&key);
-        let forged = Command::AnswerProposal { proposal, answer, approver, key, evidence };
+        let forged = Command::CastVote { proposal, vote, approver, key, evidence };
         ledger.refused(forged, ErrorCode::ApprovalSignature);
     }
     assert_eq!(
@@ -704,5 +698,5 @@ fn an_unknown_protocol_version_can_be_proposed_but_not_begun() {
         .execute(users(&ledger, 1, &UserChange::ChangeProtocolVersion { protocol_version }))
         .unwrap();
     ledger.approve(proposal_id(1), &[ANN]);
-    ledger.refused(ledger.answer(proposal_id(1), BEN, Answer::Approve), ErrorCode::ProtocolVersion);
+    ledger.refused(ledger.vote(proposal_id(1), BEN, Vote::Approve), ErrorCode::ProtocolVersion);
 }

@@ -20,7 +20,7 @@ use strongroom_domain::{
     proposal::{AcceptList, Subject, Withhold},
     screening::{Party, ScreeningCheck, ScreeningSubject},
     screening_status,
-    statement::{self, Answer},
+    statement::{self, Vote},
 };
 
 /// How old a list may be.
@@ -92,10 +92,7 @@ pub(crate) fn shrunken() -> TestLedger {
     ledger.refused(fewer.clone(), ErrorCode::ListInvalid);
     let subject = AcceptList { list: label("own"), sha256: Digest([5; 32]) }.into();
     ledger.execute(ask_by_compliance(&ledger, 1, subject)).unwrap();
-    same_text(
-        "approve-accept-list.v1.txt",
-        &ledger.statement(proposal_id(1), BEN, Answer::Approve),
-    );
+    same_text("approve-accept-list.v1.txt", &ledger.statement(proposal_id(1), BEN, Vote::Approve));
     ledger.refused(fewer.clone(), ErrorCode::ListInvalid);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger.execute(fewer).unwrap();
@@ -339,8 +336,7 @@ fn two_officers_cannot_return_a_deposit_to_a_listed_sender() {
     ledger.execute(ask_by_compliance(&ledger, 1, subject)).unwrap();
     ledger.approve(proposal_id(1), &[ANN]);
     read_list(&mut ledger, &[SENDER]);
-    ledger
-        .refused(ledger.answer(proposal_id(1), BEN, Answer::Approve), ErrorCode::ScreeningInvalid);
+    ledger.refused(ledger.vote(proposal_id(1), BEN, Vote::Approve), ErrorCode::ScreeningInvalid);
 }
 
 /// Officers need the answers to decide about it.

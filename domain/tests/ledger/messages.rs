@@ -14,7 +14,7 @@ use strongroom_domain::{
     policy::{Delay, Destination, Policy, PolicyRule, Scope, Threshold, is_hidden},
     proposal::{ProposalEvent, Subject},
     proposal_context,
-    statement::{self, Answer, policy_differences},
+    statement::{self, Vote, policy_differences},
 };
 
 /// An open proposal, and the state right after it was opened.
@@ -57,21 +57,15 @@ static SAMPLES: LazyLock<Vec<Sample>> = LazyLock::new(|| {
 
 /// Renders a proposal's message, optionally with another subject in its place.
 fn message(state: &State, id: ProposalId, subject: Option<Subject>) -> String {
-    let mut answers = state.proposals[&id].answers().unwrap().clone();
+    let mut votes = state.proposals[&id].votes().unwrap().clone();
     if let Some(subject) = subject {
         // Opening a proposal copies its delay, and the message shows the copy.
         if let Subject::Transfer(transfer) = &subject {
-            answers.opened.delay_s = transfer.delay_s;
+            votes.opened.delay_s = transfer.delay_s;
         }
-        answers.opened.subject = subject;
+        votes.opened.subject = subject;
     }
-    statement::approval(
-        state,
-        &proposal_context(state, id).unwrap(),
-        &answers,
-        Answer::Approve,
-        ANN,
-    )
+    statement::approval(state, &proposal_context(state, id).unwrap(), &votes, Vote::Approve, ANN)
 }
 
 fn parse<T: DeserializeOwned>(json: &str) -> Option<T> {
@@ -100,7 +94,7 @@ fn collect_strings(value: &Value, strings: &mut BTreeSet<String>) {
 
 impl Sample {
     fn subject(&self) -> &Subject {
-        &self.state.proposals[&self.id].answers().unwrap().opened.subject
+        &self.state.proposals[&self.id].votes().unwrap().opened.subject
     }
 
     /// The strings of the proposal, and of the rest of the state, that its message shows.

@@ -35,7 +35,7 @@ use strongroom_domain::{
     reconciliation::DifferenceResolved,
     reserves::{Aborted, Proven},
     screening::{Answered, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
-    statement::{self, Answer},
+    statement::{self, Vote},
     transfer::{AttemptAuthorised, Lapsed, ReturnPurpose},
     wallet::Tier,
 };
@@ -675,7 +675,7 @@ fn only_officers_allow_a_deposit_from_an_unrecorded_payment() {
     let refusal = check_deposit_observed(&ledger.state, deposit).unwrap_err();
     assert!(refusal.reason.contains("an address of ours"), "{refusal}");
     ledger.execute(ask_to_confirm(&ledger, AttestedFact::Deposit(deposit))).unwrap();
-    let text = ledger.statement(proposal_id(OFFICERS_PROPOSAL), ANN, Answer::Approve);
+    let text = ledger.statement(proposal_id(OFFICERS_PROPOSAL), ANN, Vote::Approve);
     assert!(text.contains("0xClient, WHICH IS AN ADDRESS OF OURS"), "{text}");
     ledger.approve(proposal_id(OFFICERS_PROPOSAL), &[ANN, BEN]);
     assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
@@ -858,9 +858,9 @@ fn officers_confirm_only_the_content_that_was_proposed() {
     ledger.approve(proposal, &[ANN]);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     see(&mut ledger, DepositSeen { amount: Amount::new(5_000_000), ..ether_deposit() });
-    let text = ledger.statement(proposal, BEN, Answer::Approve);
+    let text = ledger.statement(proposal, BEN, Vote::Approve);
     assert!(text.contains("\nDECLINE: "), "{text}");
-    ledger.refused(ledger.answer(proposal, BEN, Answer::Approve), ErrorCode::AttestationInvalid);
+    ledger.refused(ledger.vote(proposal, BEN, Vote::Approve), ErrorCode::AttestationInvalid);
     assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
 }
 
@@ -876,7 +876,7 @@ fn the_initiator_of_a_payment_cannot_confirm_that_it_is_unpaid() {
     ledger.approve(proposal, &[BEN, CAT]);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
     ledger.execute(ask_to_confirm(&ledger, unpaid(1))).unwrap();
-    let by_initiator = ledger.answer(proposal_id(OFFICERS_PROPOSAL), ANN, Answer::Approve);
+    let by_initiator = ledger.vote(proposal_id(OFFICERS_PROPOSAL), ANN, Vote::Approve);
     ledger.refused(by_initiator, ErrorCode::ApproverNotInGroup);
 }
 
@@ -942,7 +942,7 @@ fn observers_and_officers_sign_whole_texts() {
     for (kind, fact) in ["deposit", "difference", "unpaid"].into_iter().zip(facts) {
         let mut proposed = ledger.clone();
         proposed.execute(ask_to_confirm(&ledger, fact)).unwrap();
-        let approval = proposed.statement(proposal_id(OFFICERS_PROPOSAL), ANN, Answer::Approve);
+        let approval = proposed.statement(proposal_id(OFFICERS_PROPOSAL), ANN, Vote::Approve);
         same_text(&format!("approve-confirm-on-chain-{kind}.v1.txt"), &approval);
     }
 }

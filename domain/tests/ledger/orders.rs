@@ -13,7 +13,7 @@ use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Command, Date, ErrorCode, Event, Intent, ProposalId,
     TransferId, UserId,
     policy::{Destination, LimitPer, Policy, Velocity, VelocityLimit},
-    statement::Answer,
+    statement::Vote,
     transfer::{InternalTransfer, MoveRequested},
 };
 use uuid::Uuid;
@@ -61,7 +61,7 @@ fn outcome(ledger: &mut TestLedger, n: u8, intent: Intent) -> &'static str {
 /// Requests a transfer, and returns what approvers read.
 fn statement_about(ledger: &mut TestLedger, n: u8, intent: Intent) -> String {
     ledger.execute(request(ledger, n, intent)).unwrap();
-    ledger.statement(transfer_proposal(n), BEN, Answer::Approve)
+    ledger.statement(transfer_proposal(n), BEN, Vote::Approve)
 }
 
 fn list_anybody(policy: &mut Policy, asset: Asset) {

@@ -4,7 +4,7 @@ use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
     Amount, Bytes, Command, ErrorCode, Event, Head, Intent, Network, ProposalId, Timestamp,
     account::LedgerAccount,
-    statement::Answer,
+    statement::Vote,
     transfer::{Confirmed, TransferEvent},
 };
 use uuid::Uuid;
@@ -104,7 +104,7 @@ fn a_request_that_the_policy_refuses_holds_nothing() {
         assert_eq!(status(&ledger, n), "refused");
     }
     assert_eq!(available(&ledger), 1_800_000);
-    assert!(ledger.state.proposals.values().all(|proposal| proposal.answers().is_none()));
+    assert!(ledger.state.proposals.values().all(|proposal| proposal.votes().is_none()));
 }
 
 #[test]
@@ -234,48 +234,34 @@ fn the_initiator_of_a_transfer_can_never_approve_it() {
     ledger
         .execute(Command::RequestTransfer { intent, proposal, initiator: ANN, expires_at })
         .unwrap();
-    ledger.refused(
-        ledger.answer(transfer_proposal(1), ANN, Answer::Approve),
-        ErrorCode::MakerChecker,
-    );
+    ledger.refused(ledger.vote(transfer_proposal(1), ANN, Vote::Approve), ErrorCode::MakerChecker);
     ledger.approve(transfer_proposal(1), &[BEN, CAT]);
 }
 
 #[test]
-fn an_approver_can_answer_only_once() {
+fn an_approver_can_vote_only_once() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     ledger.approve(transfer_proposal(1), &[ANN]);
-    ledger.refused(
-        ledger.answer(transfer_proposal(1), ANN, Answer::Approve),
-        ErrorCode::AlreadyAnswered,
-    );
-    ledger.refused(
-        ledger.answer(transfer_proposal(1), ANN, Answer::Decline),
-        ErrorCode::AlreadyAnswered,
-    );
-    ledger.execute(ledger.answer(transfer_proposal(1), CAT, Answer::Decline)).unwrap();
-    ledger.refused(
-        ledger.answer(transfer_proposal(1), CAT, Answer::Approve),
-        ErrorCode::AlreadyAnswered,
-    );
+    ledger.refused(ledger.vote(transfer_proposal(1), ANN, Vote::Approve), ErrorCode::AlreadyVoted);
+    ledger.refused(ledger.vote(transfer_proposal(1), ANN, Vote::Decline), ErrorCode::AlreadyVoted);
+    ledger.execute(ledger.vote(transfer_proposal(1), CAT, Vote::Decline)).unwrap();
+    ledger.refused(ledger.vote(transfer_proposal(1), CAT, Vote::Approve), ErrorCode::AlreadyVoted);
     assert_eq!(status(&ledger, 1), "awaiting-approval");
 }
 
 #[test]
-fn only_approvers_of_the_group_can_answer() {
+fn only_approvers_of_the_group_can_vote() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     ledger.refused(
-        ledger.answer(transfer_proposal(1), DAN, Answer::Approve),
+        ledger.vote(transfer_proposal(1), DAN, Vote::Approve),
         ErrorCode::ApproverNotInGroup,
     );
+    ledger
+        .refused(ledger.vote(transfer_proposal(1), AUDITOR, Vote::Approve), ErrorCode::RoleMissing);
     ledger.refused(
-        ledger.answer(transfer_proposal(1), AUDITOR, Answer::Approve),
-        ErrorCode::RoleMissing,
-    );
-    ledger.refused(
-        ledger.answer(transfer_proposal(1), INITIATOR, Answer::Approve),
+        ledger.vote(transfer_proposal(1), INITIATOR, Vote::Approve),
         ErrorCode::MakerChecker,
     );
 }
@@ -289,27 +275,27 @@ fn an_approval_needs_the_right_key_and_the_right_statement() {
     let proposal = transfer_proposal(1);
     let mine = key_of(ANN.0);
     let others = key_of(BEN.0);
-    let answer = |key: &ed25519_dalek::SigningKey, text: &str, with| Command::AnswerProposal {
+    let vote = |key: &ed25519_dalek::SigningKey, text: &str, with| Command::CastVote {
         proposal,
-        answer: with,
+        vote: with,
         approver: ANN,
         key: public(key),
         evidence: strongroom_domain::approval_key::VoteEvidence::Signature {
             signature: sign(key, text),
         },
     };
-    let text = ledger.statement(proposal, ANN, Answer::Approve);
+    let text = ledger.statement(proposal, ANN, Vote::Approve);
     let wrong = ErrorCode::ApprovalSignature;
-    ledger.refused(answer(&others, &text, Answer::Approve), ErrorCode::ApprovalKeyUnknown);
-    ledger.refused(answer(&mine, &text, Answer::Decline), wrong);
-    let other = ledger.statement(transfer_proposal(2), ANN, Answer::Approve);
-    ledger.refused(answer(&mine, &other, Answer::Approve), wrong);
-    let other = ledger.statement(proposal, BEN, Answer::Approve);
-    ledger.refused(answer(&mine, &other, Answer::Approve), wrong);
-    ledger.refused(answer(&mine, text.trim_end(), Answer::Approve), wrong);
-    let short = Command::AnswerProposal {
+    ledger.refused(vote(&others, &text, Vote::Approve), ErrorCode::ApprovalKeyUnknown);
+    ledger.refused(vote(&mine, &text, Vote::Decline), wrong);
+    let other = ledger.statement(transfer_proposal(2), ANN, Vote::Approve);
+    ledger.refused(vote(&mine, &other, Vote::Approve), wrong);
+    let other = ledger.statement(proposal, BEN, Vote::Approve);
+    ledger.refused(vote(&mine, &other, Vote::Approve), wrong);
+    ledger.refused(vote(&mine, text.trim_end(), Vote::Approve), wrong);
+    let short = Command::CastVote {
         proposal,
-        answer: Answer::Approve,
+        vote: Vote::Approve,
         approver: ANN,
         key: public(&mine),
         evidence: strongroom_domain::approval_key::VoteEvidence::Signature {
@@ -317,14 +303,14 @@ fn an_approval_needs_the_right_key_and_the_right_statement() {
         },
     };
     ledger.refused(short, wrong);
-    ledger.execute(answer(&mine, &text, Answer::Approve)).unwrap();
+    ledger.execute(vote(&mine, &text, Vote::Approve)).unwrap();
 }
 
 #[test]
 fn a_signature_from_another_log_is_refused() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    let elsewhere = ledger.answer(transfer_proposal(1), ANN, Answer::Approve);
+    let elsewhere = ledger.vote(transfer_proposal(1), ANN, Vote::Approve);
     // The same proposal, opened at another entry.
     let mut other = TestLedger::funded();
     other.execute(other.request(2, LTC_WALLET, 1_000)).unwrap();
@@ -338,15 +324,13 @@ fn a_declined_transfer_releases_its_hold() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     assert_eq!(available(&ledger), 1_798_000);
-    ledger.execute(ledger.answer(transfer_proposal(1), ANN, Answer::Decline)).unwrap();
+    ledger.execute(ledger.vote(transfer_proposal(1), ANN, Vote::Decline)).unwrap();
     assert_eq!(status(&ledger, 1), "awaiting-approval");
-    ledger.execute(ledger.answer(transfer_proposal(1), BEN, Answer::Decline)).unwrap();
+    ledger.execute(ledger.vote(transfer_proposal(1), BEN, Vote::Decline)).unwrap();
     assert_eq!(status(&ledger, 1), "rejected");
     assert_eq!(available(&ledger), 1_800_000);
-    ledger.refused(
-        ledger.answer(transfer_proposal(1), CAT, Answer::Approve),
-        ErrorCode::ProposalNotOpen,
-    );
+    ledger
+        .refused(ledger.vote(transfer_proposal(1), CAT, Vote::Approve), ErrorCode::ProposalNotOpen);
 }
 
 /// The initiator can do so only while its proposal is open.
@@ -374,10 +358,8 @@ fn proposals_and_approvals_expire() {
     ledger.refused(expire(1), ErrorCode::ProposalExpiry);
     ledger.refused(expire(2), ErrorCode::ProposalExpiry);
     ledger.wait(3_600);
-    ledger.refused(
-        ledger.answer(transfer_proposal(1), ANN, Answer::Approve),
-        ErrorCode::ProposalExpiry,
-    );
+    ledger
+        .refused(ledger.vote(transfer_proposal(1), ANN, Vote::Approve), ErrorCode::ProposalExpiry);
     ledger.execute(expire(1)).unwrap();
     ledger.execute(expire(2)).unwrap();
     assert_eq!((status(&ledger, 1), status(&ledger, 2)), ("expired", "expired"));
@@ -391,7 +373,7 @@ fn proposals_and_approvals_expire() {
 fn unknown_proposals_and_transfers_are_refused() {
     let mut ledger = TestLedger::funded();
     let none = ProposalId(Uuid::from_u128(0xeee));
-    ledger.refused(ledger.answer(none, ANN, Answer::Approve), ErrorCode::ProposalNotOpen);
+    ledger.refused(ledger.vote(none, ANN, Vote::Approve), ErrorCode::ProposalNotOpen);
     ledger.refused(Command::ExpireProposal { proposal: none }, ErrorCode::ProposalNotOpen);
     ledger.refused(fail(9), ErrorCode::TransferState);
     ledger.refused(confirm(9, 1, 1, None), ErrorCode::TransferState);

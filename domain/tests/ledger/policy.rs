@@ -5,7 +5,7 @@ use strongroom_domain::{
     Amount, Command, ErrorCode, Network, ProposalId,
     policy::{Approvals, Destination, Policy, RuleEffect},
     proposal::Subject,
-    statement::Answer,
+    statement::Vote,
 };
 use uuid::Uuid;
 
@@ -72,7 +72,7 @@ fn a_declined_policy_changes_nothing() {
     let mut ledger = TestLedger::funded();
     ledger.execute(propose(&ledger, PROPOSAL, |policy| policy.rules.clear())).unwrap();
     for who in [ANN, BEN] {
-        ledger.execute(ledger.answer(PROPOSAL, who, Answer::Decline)).unwrap();
+        ledger.execute(ledger.vote(PROPOSAL, who, Vote::Decline)).unwrap();
     }
     ledger.refused(Command::EnactPolicy { proposal: PROPOSAL }, ErrorCode::ProposalNotOpen);
     assert_eq!(standing_policy(&ledger), policy());
@@ -115,7 +115,7 @@ fn the_second_of_two_policies_with_the_same_version_is_refused() {
     let second = ProposalId(Uuid::from_u128(0x9b));
     ledger.execute(propose(&ledger, second, |policy| policy.proposal_lifetime_s = 200)).unwrap();
     enact(&mut ledger, PROPOSAL, |policy| policy.proposal_lifetime_s = 100);
-    ledger.refused(ledger.answer(second, BEN, Answer::Approve), ErrorCode::PolicyInvalid);
+    ledger.refused(ledger.vote(second, BEN, Vote::Approve), ErrorCode::PolicyInvalid);
     ledger.execute(Command::CancelProposal { proposal: second, user: INITIATOR }).unwrap();
 }
 

@@ -9,7 +9,7 @@ use strongroom_domain::{
     governance::{Role, User, UserChange},
     policy::{LimitPer, Measure, Policy, Step, Tiers, Velocity, VelocityLimit},
     proposal::Subject,
-    statement::Answer,
+    statement::Vote,
 };
 use uuid::Uuid;
 
@@ -88,13 +88,13 @@ fn programs_approve_transfers_but_no_changes_of_users() {
         limit(policy, LimitPer::All, MOST);
     });
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    let text = ledger.statement(transfer_proposal(1), ONE, Answer::Approve);
+    let text = ledger.statement(transfer_proposal(1), ONE, Vote::Approve);
     assert!(text.contains(&format!("I, approver {ONE} (a program),\nAPPROVE")), "{text}");
     ledger.approve(transfer_proposal(1), &[ONE, TWO]);
     assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "approved");
     ledger.execute(users(&ledger, UserChange::Remove { user: DAN })).unwrap();
-    let answer = ledger.answer(governance::proposal_id(9), ONE, Answer::Approve);
-    ledger.refused(answer, ErrorCode::ApproverNotInGroup);
+    let vote = ledger.vote(governance::proposal_id(9), ONE, Vote::Approve);
+    ledger.refused(vote, ErrorCode::ApproverNotInGroup);
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn programs_approve_book_transfers_if_the_policy_asks_them() {
     let mut ledger = book_with_programs();
     book_transfers::allow(&mut ledger, "programs");
     let proposal = book_transfers::open(&mut ledger, &book_transfers::sale("trades", 1_000));
-    ledger.refused(ledger.answer(proposal, BEN, Answer::Approve), ErrorCode::ApproverNotInGroup);
+    ledger.refused(ledger.vote(proposal, BEN, Vote::Approve), ErrorCode::ApproverNotInGroup);
     ledger.approve(proposal, &[ONE, TWO]);
     assert_eq!(ledger.state.proposals[&proposal].name(), "fulfilled");
 }

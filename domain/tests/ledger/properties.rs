@@ -19,7 +19,7 @@ use strongroom_domain::{
     policy::{Delay, Policy, RuleEffect},
     proposal::{ProposalEvent, Subject},
     reserves::{Claims, Opened, ReservesEvent},
-    statement::Answer,
+    statement::Vote,
     transfer::{AttemptFound, AttemptRefused, Requested, Transfer, TransferEvent},
     wallet::{Funds, WalletEvent},
 };
@@ -44,7 +44,7 @@ enum Step {
     /// The chain has an attempt under another txid.
     Find(u8, u32),
     Ask(u8, bool, u128, UserId),
-    Answer(u8, UserId, bool),
+    Vote(u8, UserId, bool),
     /// An approval of the first user, signed with the second one's key.
     Forge(u8, UserId, UserId),
     Cancel(u8, UserId),
@@ -63,7 +63,7 @@ enum Step {
     Fail(u8),
     FailOnChain(u8, u32),
     AskPolicy(u8),
-    AnswerPolicy(UserId, bool),
+    VoteOnPolicy(UserId, bool),
     EnactPolicy,
     CancelPolicy,
 }
@@ -91,7 +91,7 @@ fn step() -> impl Strategy<Value = Step> {
             prop_oneof![5 => Just(INITIATOR), 2 => Just(ANN), 1 => Just(BEN)])
             .prop_map(|(n, wallet, amount, initiator)| Step::Ask(n, wallet, amount, initiator)),
         14 => (n(), user(), prop::bool::weighted(0.85))
-            .prop_map(|(n, who, yes)| Step::Answer(n, who, yes)),
+            .prop_map(|(n, who, yes)| Step::Vote(n, who, yes)),
         2 => (n(), user(), user()).prop_map(|(n, who, with)| Step::Forge(n, who, with)),
         3 => (n(), prop_oneof![Just(INITIATOR), user()]).prop_map(|(n, who)| Step::Cancel(n, who)),
         3 => n().prop_map(Step::Expire),
@@ -107,7 +107,7 @@ fn step() -> impl Strategy<Value = Step> {
         2 => n().prop_map(Step::Fail),
         1 => (n(), attempt()).prop_map(|(n, attempt)| Step::FailOnChain(n, attempt)),
         1 => (0_u8..3).prop_map(Step::AskPolicy),
-        2 => (user(), any::<bool>()).prop_map(|(who, yes)| Step::AnswerPolicy(who, yes)),
+        2 => (user(), any::<bool>()).prop_map(|(who, yes)| Step::VoteOnPolicy(who, yes)),
         2 => Just(Step::EnactPolicy),
         1 => Just(Step::CancelPolicy),
     ]
@@ -117,8 +117,8 @@ fn wallet(is_coins: bool) -> WalletId {
     if is_coins { LTC_WALLET } else { ETH_WALLET }
 }
 
-fn answer_of(yes: bool) -> Answer {
-    if yes { Answer::Approve } else { Answer::Decline }
+fn vote_of(yes: bool) -> Vote {
+    if yes { Vote::Approve } else { Vote::Decline }
 }
 
 fn other_policy(ledger: &TestLedger, which: u8) -> Policy {
@@ -139,11 +139,11 @@ fn next(ledger: &TestLedger, n: u8) -> Option<Command> {
         Transfer::Unknown | Transfer::Confirmed(_) | Transfer::Closed(_) => None,
         Transfer::Checking(_) => Some(Command::ClearTransfer { transfer: transfer(n) }),
         Transfer::AwaitingApproval(_) => {
-            let answers = ledger.state.proposals[&transfer_proposal(n)].answers()?;
-            let who = [ANN, BEN, CAT].into_iter().find(|who| {
-                *who != answers.opened.initiator && !answers.approvals.contains_key(who)
-            })?;
-            Some(ledger.answer(transfer_proposal(n), who, Answer::Approve))
+            let votes = ledger.state.proposals[&transfer_proposal(n)].votes()?;
+            let who = [ANN, BEN, CAT]
+                .into_iter()
+                .find(|who| *who != votes.opened.initiator && !votes.approvals.contains_key(who))?;
+            Some(ledger.vote(transfer_proposal(n), who, Vote::Approve))
         }
         Transfer::Approved(_) => Some(ledger.attempt(n, 1)),
         Transfer::Signing(_) => Some(signed(n, attempt)),
@@ -213,12 +213,12 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
             initiator,
             expires_at: ledger.in_an_hour(),
         },
-        Step::Answer(n, who, yes) => ledger.answer(transfer_proposal(n), who, answer_of(yes)),
+        Step::Vote(n, who, yes) => ledger.vote(transfer_proposal(n), who, vote_of(yes)),
         Step::Forge(n, who, with) => {
-            let text = ledger.statement(transfer_proposal(n), who, Answer::Approve);
-            Command::AnswerProposal {
+            let text = ledger.statement(transfer_proposal(n), who, Vote::Approve);
+            Command::CastVote {
                 proposal: transfer_proposal(n),
-                answer: Answer::Approve,
+                vote: Vote::Approve,
                 approver: who,
                 key: public(&key_of(who.0)),
                 evidence: strongroom_domain::approval_key::VoteEvidence::Signature {
@@ -257,7 +257,7 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
             initiator: INITIATOR,
             expires_at: ledger.in_an_hour(),
         },
-        Step::AnswerPolicy(who, yes) => ledger.answer(POLICY_PROPOSAL, who, answer_of(yes)),
+        Step::VoteOnPolicy(who, yes) => ledger.vote(POLICY_PROPOSAL, who, vote_of(yes)),
         Step::EnactPolicy => Command::EnactPolicy { proposal: POLICY_PROPOSAL },
         Step::CancelPolicy => {
             Command::CancelProposal { proposal: POLICY_PROPOSAL, user: INITIATOR }

@@ -21,7 +21,7 @@ use strongroom_domain::{
         Aborted, Claims, Committed, Counted, Epoch, HeldAsset, Hidden, OnChain, Proven, Remark,
         Remarked, ReservesEvent, Total, Tree,
     },
-    statement::{self, Answer},
+    statement::{self, Vote},
 };
 use strongroom_eventlog::reserves::{TreeError, epoch_root, liabilities_root};
 use uuid::Uuid;
@@ -224,7 +224,7 @@ fn one_epoch_is_open_at_a_time() {
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger.refused(propose(&ledger, 3, ProveReserves {}.into()), ErrorCode::ReservesState);
     ledger.approve(proposal_id(2), &[ANN]);
-    ledger.refused(ledger.answer(proposal_id(2), BEN, Answer::Approve), ErrorCode::ReservesState);
+    ledger.refused(ledger.vote(proposal_id(2), BEN, Vote::Approve), ErrorCode::ReservesState);
 }
 
 #[test]

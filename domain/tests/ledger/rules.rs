@@ -10,7 +10,7 @@ use strongroom_domain::{
     },
     price::{Quote, Quoted},
     proposal::{ProposedTransfer, Subject},
-    statement::{self, Answer},
+    statement::{self, Vote},
     transfer::{Refused, Requested, ReturnPurpose, Stopped, TransferEvent},
 };
 use uuid::Uuid;
@@ -96,12 +96,12 @@ fn the_log_and_the_proposal_name_every_rule_that_applied() {
         assert!(rules.contains(&label(id)), "{id}");
     }
     assert!(!rules.contains(&label("fee-eth")), "what was not asked is not listed");
-    let answers = ledger.state.proposals[&transfer_proposal(1)].answers().unwrap();
-    let Subject::Transfer(ProposedTransfer { rules: told, .. }) = &answers.opened.subject else {
+    let votes = ledger.state.proposals[&transfer_proposal(1)].votes().unwrap();
+    let Subject::Transfer(ProposedTransfer { rules: told, .. }) = &votes.opened.subject else {
         panic!()
     };
     assert_eq!(*told, rules);
-    assert_eq!(answers.opened.quorums, decision.quorums);
+    assert_eq!(votes.opened.quorums, decision.quorums);
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn a_transfer_that_comes_to_nothing_stops_counting() {
         },
         &|ledger| {
             for who in [ANN, BEN, CAT] {
-                drop(ledger.execute(ledger.answer(transfer_proposal(1), who, Answer::Decline)));
+                drop(ledger.execute(ledger.vote(transfer_proposal(1), who, Vote::Decline)));
             }
         },
         &|ledger| {

@@ -23,7 +23,7 @@ use strongroom_domain::{
     screening::{
         Answered, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
     },
-    statement::{self, Answer},
+    statement::{self, Vote},
     transfer::Transfer,
 };
 use uuid::Uuid;
@@ -314,7 +314,7 @@ fn the_compliance_server_and_its_officers_sign_whole_texts() {
     let text = statement::screening(&ledger.state, LOG, &Answered { record, ..waiting });
     same_text("screening.v1.txt", &text);
     ledger.execute(by_hand(&ledger, 1, about(1))).unwrap();
-    same_text("approve-screening.v1.txt", &ledger.statement(proposal_id(1), BEN, Answer::Approve));
+    same_text("approve-screening.v1.txt", &ledger.statement(proposal_id(1), BEN, Vote::Approve));
 }
 
 /// A log in which an officer agrees to clear a transfer.
@@ -385,10 +385,7 @@ fn two_officers_who_did_not_request_it_clear_a_transfer_by_hand() {
     let by_initiator = Command::Propose { proposal, subject, initiator: ANN, expires_at };
     ledger.refused(by_initiator, ErrorCode::RoleMissing);
     ledger.execute(by_hand(&ledger, 1, about(1))).unwrap();
-    ledger.refused(
-        ledger.answer(proposal_id(1), ANN, Answer::Approve),
-        ErrorCode::ApproverNotInGroup,
-    );
+    ledger.refused(ledger.vote(proposal_id(1), ANN, Vote::Approve), ErrorCode::ApproverNotInGroup);
     ledger.approve(proposal_id(1), &[BEN]);
     ledger.refused(clear(1), ErrorCode::ScreeningMissing);
     ledger.approve(proposal_id(1), &[CAT]);

@@ -17,7 +17,7 @@ use strongroom_domain::{
     planned_change,
     proposal::Subject,
     signer::{ProgramReport, SignerBuild},
-    statement::{self, Answer},
+    statement::{self, Vote},
 };
 use uuid::Uuid;
 
@@ -147,11 +147,11 @@ fn a_silent_signer_counts_only_while_the_list_is_empty() {
 fn approvers_are_warned_if_no_signer_is_left() {
     let mut ledger = admitted();
     ledger.execute(propose(&ledger, 2, Subject::Users(admit(&[NEW])))).unwrap();
-    let text = ledger.statement(proposal_id(2), ANN, Answer::Approve);
+    let text = ledger.statement(proposal_id(2), ANN, Vote::Approve);
     assert!(text.contains("\"release 1\", run by 4 of 4 signers"), "{text}");
     assert!(text.contains("WARNING: no signer"), "{text}");
     update_first(&mut ledger);
-    let text = ledger.statement(proposal_id(2), ANN, Answer::Approve);
+    let text = ledger.statement(proposal_id(2), ANN, Vote::Approve);
     assert!(text.contains("WARNING: 3 of 4 signers"), "{text}");
 }
 
@@ -164,8 +164,8 @@ fn a_quarantined_signer_cannot_change_the_statement() {
     }
     ledger.execute(quarantine(1)).unwrap();
     ledger.execute(propose(&ledger, 2, Subject::Users(admit(&[OLD, NEW])))).unwrap();
-    let text = ledger.statement(proposal_id(2), ANN, Answer::Approve);
+    let text = ledger.statement(proposal_id(2), ANN, Vote::Approve);
     assert!(text.contains("\"release 1\", run by 3 of 3 signers"), "{text}");
     update_first(&mut ledger);
-    assert_eq!(ledger.statement(proposal_id(2), ANN, Answer::Approve), text);
+    assert_eq!(ledger.statement(proposal_id(2), ANN, Vote::Approve), text);
 }

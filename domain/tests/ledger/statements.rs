@@ -24,7 +24,7 @@ use strongroom_domain::{
         Abandon, CreditDifference, ForeignTransaction, ProveReserves, RaiseMaxFee, ReleaseKey,
         Subject, Unfreeze,
     },
-    statement::{self, Answer},
+    statement::{self, Vote},
 };
 use uuid::Uuid;
 
@@ -33,7 +33,7 @@ const EVA: UserId = UserId(Uuid::from_u128(0xe1));
 fn asks(ledger: &mut TestLedger, subject: Subject) -> String {
     let command = propose(ledger, 1, subject);
     ledger.execute(command).unwrap();
-    ledger.statement(proposal_id(1), ANN, Answer::Approve)
+    ledger.statement(proposal_id(1), ANN, Vote::Approve)
 }
 
 fn next(ledger: &TestLedger) -> Policy {
@@ -55,11 +55,11 @@ fn a_payment_statement_says_what_is_unusual() {
     ledger.execute(request).unwrap();
     same_text(
         "approve-transfer.v1.txt",
-        &ledger.statement(transfer_proposal(1), BEN, Answer::Approve),
+        &ledger.statement(transfer_proposal(1), BEN, Vote::Approve),
     );
     same_text(
         "decline-transfer.v1.txt",
-        &ledger.statement(transfer_proposal(1), BEN, Answer::Decline),
+        &ledger.statement(transfer_proposal(1), BEN, Vote::Decline),
     );
 }
 
@@ -74,7 +74,7 @@ fn a_payment_statement_says_how_much_arrives() {
     };
     let intent = Intent { subtract_fee: true, to_contract: true, ..intent };
     ledger.execute(Command::RequestTransfer { intent, proposal, initiator, expires_at }).unwrap();
-    let text = ledger.statement(proposal, BEN, Answer::Approve);
+    let text = ledger.statement(proposal, BEN, Vote::Approve);
     let arrives = "(4000 wei) or more, because the fee comes out of the amount\nTo: ";
     for part in ["\nArrives:      0.00", arrives, "\nContract:     yes, says the server's node"] {
         assert!(text.contains(part), "{text}");
@@ -126,7 +126,7 @@ fn the_statement_for_a_ceremony_names_the_key_and_its_holders() {
     let expires_at = ledger.in_an_hour();
     let ask = Command::RequestKey { proposal, plan, cosigners, initiator: INITIATOR, expires_at };
     ledger.execute(ask).unwrap();
-    same_text("approve-key-ceremony.v1.txt", &ledger.statement(proposal, ANN, Answer::Approve));
+    same_text("approve-key-ceremony.v1.txt", &ledger.statement(proposal, ANN, Vote::Approve));
 }
 
 /// One change of each kind that an institution with officers can propose at once.

@@ -240,7 +240,7 @@ fn an_uncancellable_payment_ends_when_its_transactions_expire() {
     let ledger = lapsed();
     assert_eq!((status(&ledger, 1), held(&ledger, ETH_WALLET)), ("failed", (600_000, 0)));
     assert!(!ledger.state.wallets[&ETH_WALLET].active().unwrap().funds.has_reservations());
-    assert!(ledger.state.proposals.values().all(|proposal| proposal.answers().is_none()));
+    assert!(ledger.state.proposals.values().all(|proposal| proposal.votes().is_none()));
     // Nobody has signed it, so nobody need agree.
     let mut ledger = TestLedger::on(Network::TRON);
     ledger.start_signing(1, ETH_WALLET, 1_000);
@@ -410,7 +410,7 @@ fn an_uncovered_higher_max_fee_is_refused_at_the_last_approval() {
     ledger.execute(ledger.request(2, LTC_WALLET, 799_000)).unwrap();
     ledger.execute(ask(&ledger, 1, raise(1, 2_000))).unwrap();
     ledger.approve(proposal_id(1), &[ANN]);
-    let last = ledger.answer(proposal_id(1), BEN, strongroom_domain::statement::Answer::Approve);
+    let last = ledger.vote(proposal_id(1), BEN, strongroom_domain::statement::Vote::Approve);
     ledger.refused(last, ErrorCode::AccountOverdraw);
 }
 

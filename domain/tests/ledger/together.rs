@@ -1,4 +1,4 @@
-//! One signature approves several transfers and book transfers. Each test that records a list also checks that single answers
+//! One signature approves several transfers and book transfers. Each test that records a list also checks that single votes
 //! would have had the same result.
 
 use crate::{
@@ -15,7 +15,7 @@ use strongroom_domain::{
     approval_key::VoteEvidence,
     governance::UserChange,
     proposal::{ProposalEvent, Subject},
-    statement::Answer,
+    statement::Vote,
     statement_together, why_left_out,
 };
 
@@ -67,15 +67,14 @@ fn approve(ledger: &mut TestLedger, proposals: &[ProposalId], approver: UserId) 
     let counted: Vec<_> = proposals.iter().filter(has_events).copied().collect();
     let mut expected = Vec::new();
     for id in &counted {
-        expected
-            .extend(one_by_one.execute(one_by_one.answer(*id, approver, Answer::Approve)).unwrap());
+        expected.extend(one_by_one.execute(one_by_one.vote(*id, approver, Vote::Approve)).unwrap());
     }
     for event in &mut expected {
         if let Event::Proposal(ProposalEvent::Approved(approved)) = event {
             approved.evidence = None;
         }
     }
-    assert_eq!(events, expected, "single answers have other events");
+    assert_eq!(events, expected, "single votes have other events");
     assert_eq!(ledger.state.accounts, one_by_one.state.accounts);
     counted
 }
@@ -127,7 +126,7 @@ fn the_statement_has_totals_and_every_warning() {
         names.iter().any(|name| line.starts_with(name))
     };
     for (id, part) in proposals.iter().zip(parts.split("\nNumber ")) {
-        let alone = ledger.statement(*id, ANN, Answer::Approve);
+        let alone = ledger.statement(*id, ANN, Vote::Approve);
         for line in alone.lines().skip(5).filter(|line| !is_only_alone(line)) {
             assert!(part.contains(line) || shared.contains(line), "{line} is missing in\n{text}");
         }
@@ -144,14 +143,14 @@ fn a_signature_counts_only_for_its_own_list() {
         ledger.refused(signed_over(&text, other, ANN), ErrorCode::ApprovalSignature);
     }
     ledger.refused(signed_over(&text, &[first, second], BEN), ErrorCode::ApprovalSignature);
-    let alone = ledger.statement(first, ANN, Answer::Approve);
+    let alone = ledger.statement(first, ANN, Vote::Approve);
     ledger.refused(signed_over(&alone, &[first], ANN), ErrorCode::ApprovalSignature);
     let Command::ApproveTogether { approver, key, evidence, .. } = approval(&ledger, &[first], ANN)
     else {
         panic!()
     };
-    let answer = Answer::Approve;
-    let single = Command::AnswerProposal { proposal: first, answer, approver, key, evidence };
+    let vote = Vote::Approve;
+    let single = Command::CastVote { proposal: first, vote, approver, key, evidence };
     ledger.refused(single, ErrorCode::ApprovalSignature);
 }
 
@@ -167,7 +166,7 @@ fn a_list_has_1_to_100_different_payments() {
     let proposals = request(&mut ledger, &[1; MAX_TOGETHER + 1]);
     ledger.refused(approval(&ledger, &[], ANN), ErrorCode::CountLimit);
     ledger.refused(approval(&ledger, &proposals, ANN), ErrorCode::CountLimit);
-    ledger.refused(approval(&ledger, &[proposals[0]; 2], ANN), ErrorCode::AlreadyAnswered);
+    ledger.refused(approval(&ledger, &[proposals[0]; 2], ANN), ErrorCode::AlreadyVoted);
     let removal = Subject::Users(UserChange::Remove { user: DAN });
     ledger.execute(governance::propose(&ledger, 2, removal)).unwrap();
     let with_removal = [proposals[0], governance::proposal_id(2)];
@@ -187,11 +186,11 @@ fn approvals_that_cannot_count_stop_no_others() {
     let signed_before = approval(&ledger, &proposals, ANN);
     ledger.approve(proposals[0], &[ANN]);
     ledger.approve(proposals[1], &[BEN, CAT]);
-    ledger.execute(ledger.answer(proposals[2], ANN, Answer::Decline)).unwrap();
+    ledger.execute(ledger.vote(proposals[2], ANN, Vote::Decline)).unwrap();
     assert_eq!(approval(&ledger, &proposals, ANN), signed_before, "the text has changed");
     assert_eq!(approve(&mut ledger, &proposals, ANN), [proposals[3]]);
     assert_eq!(left_out_by(&ledger, proposals[1], ANN), ErrorCode::ProposalNotOpen);
-    assert_eq!(left_out_by(&ledger, proposals[2], ANN), ErrorCode::AlreadyAnswered);
+    assert_eq!(left_out_by(&ledger, proposals[2], ANN), ErrorCode::AlreadyVoted);
     assert_eq!(left_out_by(&ledger, proposals[4], ANN), ErrorCode::MakerChecker);
     assert_eq!(ledger.execute(signed_before), Ok(Vec::new()), "a list counts only once");
     ledger.wait(3_600);

@@ -22,7 +22,7 @@ use strongroom_domain::{
     screening::{
         AddressOwnershipProof, Answered, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
     },
-    statement::{self, Answer},
+    statement::{self, Vote},
 };
 use uuid::Uuid;
 
@@ -160,7 +160,7 @@ fn a_held_deposit_cannot_return_in_another_asset() {
         ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
         ledger.execute(withhold(ledger, n, deposit, "0xExchange")).unwrap();
         ledger.approve(proposal_id(n), &[ANN]);
-        ledger.execute(ledger.answer(proposal_id(n), BEN, Answer::Approve))
+        ledger.execute(ledger.vote(proposal_id(n), BEN, Vote::Approve))
     };
     ask_to_hold(&mut ledger, 2, native).unwrap();
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
@@ -172,13 +172,13 @@ fn officers_read_who_gets_names_and_where_a_deposit_goes() {
     let mut ledger = book_with_travel_rule();
     let counterparty = Subject::AdmitCounterparty(other_institution(&ledger));
     ledger.execute(ask_by_compliance(&ledger, 1, counterparty)).unwrap();
-    let text = ledger.statement(proposal_id(1), BEN, Answer::Approve);
+    let text = ledger.statement(proposal_id(1), BEN, Vote::Approve);
     same_text("approve-admit-counterparty.v1.txt", &text);
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
     ledger.execute(withhold(&ledger, 2, deposit, SENDER)).unwrap();
-    let text = ledger.statement(proposal_id(2), BEN, Answer::Approve);
+    let text = ledger.statement(proposal_id(2), BEN, Vote::Approve);
     same_text("approve-withhold.v1.txt", &text);
 }
 

@@ -58,8 +58,8 @@ fn a_signer_measures_the_time_lock_by_its_own_clock() {
 fn approvers_are_told_what_is_unusual() {
     let mut ledger = TestLedger::with_officers();
     let told = |ledger: &TestLedger, n: u8| {
-        let answers = ledger.state.proposals[&transfer_proposal(n)].answers().unwrap().clone();
-        match answers.opened.subject {
+        let votes = ledger.state.proposals[&transfer_proposal(n)].votes().unwrap().clone();
+        match votes.opened.subject {
             Subject::Transfer(ProposedTransfer { unusual, .. }) => unusual,
             other => panic!("{other:?}"),
         }

@@ -44,7 +44,7 @@ pub use name_requests::NAME_REQUESTS;
 pub use policies::POLICIES;
 pub use postings::{POSTINGS, StatementPage, StatementScope};
 pub use prices::PRICES;
-pub use proposals::{ANSWERS, PROPOSALS};
+pub use proposals::{PROPOSALS, VOTES};
 pub use reserves::{RESERVE_REMARKS, RESERVES};
 pub use screenings::SCREENINGS;
 pub use signers::SIGNERS;
@@ -82,7 +82,7 @@ pub static REPORTS: &[&Projection] = &[
     // It reads balances from `ACCOUNTS`, so it comes after that.
     &POSTINGS,
     &PROPOSALS,
-    &ANSWERS,
+    &VOTES,
     &KEYS,
     &KEY_STEPS,
     &KEY_BACKUPS,

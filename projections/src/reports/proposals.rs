@@ -1,4 +1,4 @@
-//! Proposals, which are questions to a quorum, with the answers.
+//! Proposals, which are questions to a quorum, with the votes.
 
 use super::prices::{CURRENCY, VALUE};
 use crate::{
@@ -66,14 +66,14 @@ pub static PROPOSALS: Projection = Projection {
         Column::id("initiator", "The user who asks. This user can't approve."),
         Column::integer("policy_version", "The policy that says who must approve."),
         Column::integer("approvals_needed", "How many users must approve."),
-        Column::ids("group", "The users who can answer."),
+        Column::ids("group", "The users who can vote."),
         Column::json(
             "quorums",
             r#"[{"approvals":2,"group":["0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"]}]"#,
             "How many users of which groups must approve. Each user counts for one group.",
         ),
         Column::integer("delay_s", "How many seconds pass between the approval and its effect."),
-        Column::time("expires_at", "Until when users can answer.").sortable(),
+        Column::time("expires_at", "Until when users can vote.").sortable(),
         Column::one_of(
             "state",
             &[
@@ -86,13 +86,13 @@ pub static PROPOSALS: Projection = Projection {
                 "voided",
                 "vetoed",
             ],
-            "`open`: users can answer. `fulfilled`: what was approved has happened. `voided`: it \
+            "`open`: users can vote. `fulfilled`: what was approved has happened. `voided`: it \
              was approved, but failed. `vetoed`: an officer stopped it after the approval.",
         )
         .filterable(),
-        Column::text("reason", "no signer answers", "Why the proposal came to nothing.").optional(),
+        Column::text("reason", "no signer votes", "Why the proposal came to nothing.").optional(),
         Column::time("changed_at", "When the state last changed."),
-        Column::rows("answers", &ANSWERS, "All answers so far, oldest first."),
+        Column::rows("votes", &VOTES, "All votes so far, oldest first."),
     ],
     fold,
 };
@@ -109,17 +109,17 @@ const BOOK_TRANSFER: &[Column] = &[
 const _: () =
     assert!(BookTransfer::MAX_LISTED == 10, "the description of `subject` contains this number");
 
-pub static ANSWERS: Projection = Projection {
-    name: "answers",
-    row: "proposal_answer",
-    description: "Answers to proposals. Each is signed with the user's own key.",
+pub static VOTES: Projection = Projection {
+    name: "votes",
+    row: "proposal_vote",
+    description: "Votes on proposals. Each is signed with the user's own key.",
     key: &["position"],
     owner: None,
     columns: &[
         Column::id("proposal", "The proposal's id.").filterable(),
-        Column::time("answered_at", "When the answer was recorded."),
-        Column::one_of("answer", &["approve", "decline"], "What the user answered."),
-        Column::id("approver", "The user who answered."),
+        Column::time("voted_at", "When the vote was recorded."),
+        Column::one_of("vote", &["approve", "decline"], "What the user voted."),
+        Column::id("approver", "The user who voted."),
         Column::boolean("program", "Whether the approver is a program, not a human being."),
         Column::hash("key", "The public key with which the user signed, in hex."),
         Column::text(
@@ -133,7 +133,7 @@ pub static ANSWERS: Projection = Projection {
         )
         .optional(),
     ],
-    fold: fold_answer,
+    fold: fold_vote,
 };
 
 fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
@@ -216,7 +216,7 @@ fn book_transfer_size(rows: &Rows<'_>, subject: &Subject) -> Result<Value, FoldE
     Ok(json!({ "accounts": book_transfer.accounts(), "sums": sums }))
 }
 
-fn fold_answer(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
+fn fold_vote(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
     let (Stream::Proposal(id), Event::Proposal(event)) = (happened.stream, happened.event) else {
         return Ok(());
     };
@@ -225,9 +225,9 @@ fn fold_answer(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldEr
     } else {
         None
     };
-    let insert = |answer: &str, approver: UserId, program: bool, key: &Bytes, signature: &Bytes| {
+    let insert = |vote: &str, approver: UserId, program: bool, key: &Bytes, signature: &Bytes| {
         rows.insert(json!({
-            "proposal": id, "answered_at": happened.time, "answer": answer, "approver": approver,
+            "proposal": id, "voted_at": happened.time, "vote": vote, "approver": approver,
             "program": program, "key": key, "signature": signature, "signed_together": signed_together,
         }))
     };

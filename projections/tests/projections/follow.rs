@@ -11,7 +11,7 @@ use strongroom_chains_testkit::{
     Steps as _,
     ids::{LTC, transfer_proposal},
 };
-use strongroom_domain::{AccountId, Amount, DepositId, ProposalId, TransferId, statement::Answer};
+use strongroom_domain::{AccountId, Amount, DepositId, ProposalId, TransferId, statement::Vote};
 use strongroom_domain_testkit::{TestLedger, names::ANN};
 use strongroom_projections::{
     ACCOUNTS, DEPOSITS, ENTRIES, Filter, HOLDS, OpenError, POSTINGS, PROPOSALS, Page, Projections,
@@ -419,5 +419,5 @@ async fn a_model_of_another_build_is_made_again() {
     assert_eq!(projections.head().position.get(), 0);
     let intent = ledger.intent(LTC, 1, 10, 1);
     assert!(ledger.request_withdrawal(intent, 1).is_err(), "there is no money yet");
-    assert!(ledger.cast_vote(transfer_proposal(1), ANN, Answer::Approve).is_err());
+    assert!(ledger.cast_vote(transfer_proposal(1), ANN, Vote::Approve).is_err());
 }

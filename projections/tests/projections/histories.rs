@@ -16,7 +16,7 @@ use strongroom_domain::{
     key::Quarantined,
     next_path,
     proposal::{Subject, Unfreeze},
-    statement::Answer,
+    statement::Vote,
     transfer::{Stopped, TransferEvent},
 };
 use strongroom_domain_testkit::{
@@ -57,11 +57,11 @@ fn try_choice(ledger: &mut TestLedger, what: u8, n: u8) -> Outcome {
             let intent = ledger.intent(ids, n, 40_000 * (1 + u128::from(n)), max_fee);
             ledger.request_withdrawal(intent, n)
         }
-        5 => ledger.cast_vote(transfer_proposal(n), ANN, Answer::Approve),
-        6 | 7 => ledger.cast_vote(transfer_proposal(n), BEN, Answer::Approve),
+        5 => ledger.cast_vote(transfer_proposal(n), ANN, Vote::Approve),
+        6 | 7 => ledger.cast_vote(transfer_proposal(n), BEN, Vote::Approve),
         8 => {
-            ledger.cast_vote(transfer_proposal(n), CAT, Answer::Decline)?;
-            ledger.cast_vote(transfer_proposal(n), ANN, Answer::Decline)
+            ledger.cast_vote(transfer_proposal(n), CAT, Vote::Decline)?;
+            ledger.cast_vote(transfer_proposal(n), ANN, Vote::Decline)
         }
         9 => ledger
             .execute(Command::CancelProposal { proposal: transfer_proposal(n), user: INITIATOR }),
@@ -108,8 +108,8 @@ fn advance(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
             ledger.request_withdrawal(intent, n)
         }
         "awaiting-approval" => {
-            ledger.cast_vote(transfer_proposal(n), ANN, Answer::Approve)?;
-            ledger.cast_vote(transfer_proposal(n), BEN, Answer::Approve)
+            ledger.cast_vote(transfer_proposal(n), ANN, Vote::Approve)?;
+            ledger.cast_vote(transfer_proposal(n), BEN, Vote::Approve)
         }
         "approved" => ledger.authorize_attempt(n, 1, Bytes(vec![n; 8]), 900),
         "signing" => ledger.record_signed(n, Bytes(vec![n]), format!("{n:064x}")),

@@ -11,7 +11,7 @@ use strongroom_domain::{
     Bytes, ClientId, Command, Date, Digest, ProposalId,
     proposal::ProveReserves,
     reserves::{Committed, Tree},
-    statement::Answer,
+    statement::Vote,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -25,7 +25,7 @@ use strongroom_projections::{
 };
 use strongroom_store_testkit::{MemoryLog, append_missing};
 
-/// Transfer 1 is final, 2 waits for answers, 3 was refused by the policy, and 4 failed.
+/// Transfer 1 is final, 2 waits for votes, 3 was refused by the policy, and 4 failed.
 pub(crate) fn four_transfers() -> TestLedger {
     let mut ledger = base_ledger();
     for (ids, n) in [(LTC, 1), (ETH, 2), (LTC, 3)] {
@@ -42,7 +42,7 @@ pub(crate) fn four_transfers() -> TestLedger {
     ledger.confirm_transfer(1, 100_000, 700, 399_300).unwrap();
     let intent = ledger.intent(ETH, 2, 7, 3);
     ledger.request_withdrawal(intent, 2).unwrap();
-    ledger.cast_vote(transfer_proposal(2), CAT, Answer::Decline).unwrap();
+    ledger.cast_vote(transfer_proposal(2), CAT, Vote::Decline).unwrap();
     let mut intent = ledger.intent(LTC, 3, 7, 3);
     intent.destination = "lstranger".parse().unwrap();
     ledger.request_withdrawal(intent, 3).unwrap();
@@ -111,8 +111,8 @@ async fn a_transfer_has_its_attempts_refusals_and_entries() {
     assert_eq!((paid.get("block_height"), paid.text("txid")), (&json!(1), &*"ab".repeat(32)));
     let proposal = row(&projections, &PROPOSALS, transfer_proposal(1));
     assert_eq!(proposal.text("state"), "fulfilled");
-    let answers = proposal.get("answers").as_array().unwrap();
-    let who: Vec<_> = answers.iter().map(|answer| answer["approver"].clone()).collect();
+    let votes = proposal.get("votes").as_array().unwrap();
+    let who: Vec<_> = votes.iter().map(|vote| vote["approver"].clone()).collect();
     assert_eq!(who, [json!(ANN), json!(BEN)]);
     let rows_of_transfer =
         |report| rows(&projections, report, Filter::equals("transaction", transfer(1)));
@@ -190,7 +190,7 @@ async fn an_open_proposal_says_who_must_approve() {
     let proposed = &open[0].get("subject")["transfer"]["intent"]["transfer"];
     assert_eq!((proposed, open[0].get("initiator")), (&json!(transfer(2)), &json!(INITIATOR)));
     assert_eq!(open[0].get("approvals_needed"), &json!(2));
-    assert_eq!(open[0].get("answers")[0]["answer"], "decline");
+    assert_eq!(open[0].get("votes")[0]["vote"], "decline");
     let opened = ledger.state.opened_at.get(&transfer_proposal(2)).unwrap();
     assert_eq!(
         (open[0].position(), open[0].get("leaf")),

@@ -112,11 +112,11 @@ fn to_json(verifier: &Verifier) -> Result<Value, Finding> {
         Err(_) => json!({ "key": id, "state": key.name() }),
     });
     let proposals = state.proposals.iter().filter_map(|(id, proposal)| {
-        let answers = proposal.answers()?;
+        let votes = proposal.votes()?;
         Some(json!({
-            "proposal": id, "state": proposal.name(), "opened": answers.opened,
-            "approved_by": answers.approvals.keys().collect::<Vec<_>>(),
-            "declined_by": answers.declined.keys().collect::<Vec<_>>(),
+            "proposal": id, "state": proposal.name(), "opened": votes.opened,
+            "approved_by": votes.approvals.keys().collect::<Vec<_>>(),
+            "declined_by": votes.declined.keys().collect::<Vec<_>>(),
         }))
     });
     let signers = state.signers.iter().map(|(id, signer)| (id, signer.name()));
@@ -223,14 +223,14 @@ fn print_custody(state: &State) {
     }
     print_line("\nopen proposals");
     for (id, proposal) in &state.proposals {
-        let Some(answers) = proposal.answers() else { continue };
+        let Some(votes) = proposal.votes() else { continue };
         print_line(&format!(
             "  {id} {}: {} of {} approvals, {} declined, until {}",
             proposal.name(),
-            answers.approvals.len(),
-            answers.opened.quorums.approvals(),
-            answers.declined.len(),
-            answers.opened.expires_at
+            votes.approvals.len(),
+            votes.opened.quorums.approvals(),
+            votes.declined.len(),
+            votes.opened.expires_at
         ));
     }
     print_line("\nopen transfers");

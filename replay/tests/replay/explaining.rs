@@ -10,7 +10,7 @@ use strongroom_domain::{
     Amount, Command, Date,
     approval_key::VoteEvidence,
     proposal::{BookTransfer, Subject},
-    statement::Answer,
+    statement::Vote,
     statement_together,
     transfer::Stopped,
 };
@@ -80,8 +80,8 @@ async fn explain_shows_refused_rejected_expired_and_failed_transfers() {
         let intent = ledger.intent(LTC, n, 5_000, 100);
         ledger.request_withdrawal(intent, n).unwrap();
     }
-    ledger.cast_vote(transfer_proposal(2), ANN, Answer::Decline).unwrap();
-    ledger.cast_vote(transfer_proposal(2), BEN, Answer::Decline).unwrap();
+    ledger.cast_vote(transfer_proposal(2), ANN, Vote::Decline).unwrap();
+    ledger.cast_vote(transfer_proposal(2), BEN, Vote::Decline).unwrap();
     ledger.approve(transfer_proposal(4), &[ANN, BEN]);
     ledger.fail_transfer(4, "no fee would do".to_owned()).unwrap();
     ledger.wait(4_000);
@@ -92,7 +92,7 @@ async fn explain_shows_refused_rejected_expired_and_failed_transfers() {
     for (n, parts) in [
         (1, ["State: **refused**", "rule allowlist (allowlist): FORBIDS IT", "nobody was asked"]),
         (2, ["State: **rejected**", "> DECLINE the following.", "is available again"]),
-        (3, ["State: **expired**", "time to answer ran out", "is available again"]),
+        (3, ["State: **expired**", "time to vote ran out", "is available again"]),
         (4, ["State: **failed**", "no fee would do", "approvals can't be used any more"]),
     ] {
         let (code, page) = explain(n);
@@ -118,7 +118,7 @@ async fn explain_shows_the_whole_list_that_was_signed() {
     let proposal = subject.proposal_id().unwrap();
     let expires_at = ledger.now.plus_seconds(600);
     ledger.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });
-    ledger.cast_vote(proposal, BEN, Answer::Approve).unwrap();
+    ledger.cast_vote(proposal, BEN, Vote::Approve).unwrap();
     // The list carries the book transfer out, so the state after its entry has forgotten what the book transfer asked.
     let proposals = vec![proposal, transfer_proposal(2)];
     let approver = ANN;

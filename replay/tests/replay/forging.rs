@@ -59,7 +59,7 @@ async fn an_approval_needs_its_approvers_signature() {
     let dir = LogDir::sample().await;
     let pairs = dir.pairs();
     let other = forged(&pairs, "proposal.approved", |recorded| {
-        let Command::AnswerProposal { evidence, .. } = &mut recorded.command else { panic!() };
+        let Command::CastVote { evidence, .. } = &mut recorded.command else { panic!() };
         let VoteEvidence::Signature { signature } = evidence else { panic!() };
         signature.0[5] ^= 1;
         let event = &mut recorded.events[0].1;

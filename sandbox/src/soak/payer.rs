@@ -54,8 +54,8 @@ pub(super) fn now() -> u64 {
 
 /// Whether the server's view of a proposal has this user's approval.
 fn has_approved(shown: &Value, approver: &Speaker) -> bool {
-    let mut answers = shown["proposal"]["answers"].as_array().into_iter().flatten();
-    answers.any(|answer| answer["approver"] == approver.id.as_str())
+    let mut votes = shown["proposal"]["votes"].as_array().into_iter().flatten();
+    votes.any(|vote| vote["approver"] == approver.id.as_str())
 }
 
 impl Payer {
@@ -119,7 +119,7 @@ impl Payer {
                 continue;
             }
             let key = approver.key.as_ref().expect("an approver");
-            let query = [("approver", approver.id.as_str()), ("answer", "approve")];
+            let query = [("approver", approver.id.as_str()), ("vote", "approve")];
             let read = || self.http.get(format!("{}/api/v1{path}", self.url)).query(&query);
             let shown = self.insist(read, approver, withdrawal).await?;
             // Another withdrawal's list may have had this proposal, which may even be paid by now.
@@ -127,7 +127,7 @@ impl Payer {
                 continue;
             }
             let body = json!({
-                "answer": "approve",
+                "vote": "approve",
                 "key": key.public_key().to_string(),
                 "signature": key.sign(&text(&shown, "statement")).to_string(),
             });

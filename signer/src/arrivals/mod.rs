@@ -402,8 +402,8 @@ fn check_waited(
 
 /// The delay of a policy that a proposal asks for, or 0 for other proposals.
 fn delay_of_policy(state: &State, proposal: ProposalId) -> u64 {
-    let answers = state.proposals.get(&proposal).and_then(Proposal::answers);
-    let opened = answers.map(|answers| &answers.opened);
+    let votes = state.proposals.get(&proposal).and_then(Proposal::votes);
+    let opened = votes.map(|votes| &votes.opened);
     opened
         .filter(|opened| matches!(opened.subject, Subject::PolicyChange(_)))
         .map_or(0, |opened| opened.delay_s)

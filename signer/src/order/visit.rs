@@ -300,8 +300,8 @@ fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
     let native = intent.network().native_asset();
     let fee = attempts.current.fee;
     let proposal = request.proposal.and_then(|id| state.proposals.get(&id));
-    let answers = proposal.and_then(|proposal| proposal.answers());
-    let (about, approvers) = answers.map_or_else(
+    let votes = proposal.and_then(|proposal| proposal.votes());
+    let (about, approvers) = votes.map_or_else(
         || {
             // A key can get an offline holder while one of its batches is under way.
             if request.is_batch() {
@@ -319,9 +319,9 @@ fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
             );
             (about, "nobody: a rule moves it".to_owned())
         },
-        |answers| {
-            let approvers: Vec<_> = answers.approvals.keys().map(ToString::to_string).collect();
-            (statement::question(state, answers), approvers.join(", "))
+        |votes| {
+            let approvers: Vec<_> = votes.approvals.keys().map(ToString::to_string).collect();
+            (statement::question(state, votes), approvers.join(", "))
         },
     );
     let fee_text = tokens.quantity(fee, native);
@@ -348,7 +348,7 @@ fn refuse_approvers(
 ) -> Option<Refusal> {
     let request = approved_request(state, attempts);
     let proposal = request.proposal.and_then(|id| state.proposals.get(&id))?;
-    let approvals = &proposal.answers()?.approvals;
+    let approvals = &proposal.votes()?.approvals;
     let custodian = custodians.iter().find(|custodian| approvals.contains_key(custodian))?;
     let reason = format!("{custodian} has approved this payment: let two other custodians sign it");
     Some(Refusal::new(ErrorCode::CustodianApproved, reason))

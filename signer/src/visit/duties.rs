@@ -119,9 +119,8 @@ fn transfer_orders(
     let is_possible = possible >= usize::from(key.plan.threshold);
     let has_refused = attempts.refused.contains(&me);
     let proposal = attempts.request.proposal.and_then(|id| state.proposals.get(&id));
-    let ends_at = proposal
-        .and_then(|proposal| proposal.answers())
-        .map(|answers| answers.opened.approval_ends_at());
+    let ends_at =
+        proposal.and_then(|proposal| proposal.votes()).map(|votes| votes.opened.approval_ends_at());
     let has_expired = ends_at.is_some_and(|ends_at| now >= ends_at);
     let mut duties = Vec::new();
     if is_possible && !has_refused && !is_signature_logged(key, attempts, me) {

@@ -8,7 +8,7 @@ use strongroom_domain::{
     policy::Label,
     proposal::{BookTransfer, Subject},
     proposal_context,
-    statement::{self, Answer},
+    statement::{self, Vote},
 };
 use strongroom_domain_testkit::names::label;
 
@@ -55,8 +55,8 @@ impl Heist {
         let next = log.followed_by(command.clone(), events, self.date()).ok_or("too long")?;
         let state = &next.state;
         let context = proposal_context(state, *proposal).map_err(|_| "refused by the policy")?;
-        let answers = state.proposals[proposal].answers().ok_or("refused by the policy")?;
-        Ok(statement::approval(state, &context, answers, Answer::Approve, self.cast.users[0].id))
+        let votes = state.proposals[proposal].votes().ok_or("refused by the policy")?;
+        Ok(statement::approval(state, &context, votes, Vote::Approve, self.cast.users[0].id))
     }
 
     /// Writes a variant of one of the `harmful` requests that reads like the `harmless` one. If there is none, it

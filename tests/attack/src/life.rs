@@ -7,14 +7,14 @@ use strongroom_domain::{
     Address, Amount, Asset, Bytes, Command, Date, DepositId, Intent, MAX_TOGETHER, ProposalId,
     State, TransferId, UserId, WalletId,
     attestation::{Attestation, AttestedFact},
-    can_answer,
+    can_vote,
     deposit::{BlockRef, Deposit, DepositOrigin, DepositSeen},
     fact_content,
     governance::ServiceAccountSignature,
     missing_observers,
     proposal::{Proposal, Subject},
     proposal_context,
-    statement::{self, Answer},
+    statement::{self, Vote},
     statement_together,
 };
 use strongroom_domain_testkit::names::{evidence, label, public, sign};
@@ -153,7 +153,7 @@ impl Heist {
         proposal
     }
 
-    /// Collects answers until the proposal isn't open any more, or enough have been asked.
+    /// Collects votes until the proposal isn't open any more, or enough have been asked.
     pub(crate) fn agree(&mut self, proposal: ProposalId) {
         for _ in 0..7 {
             if !matches!(self.log().state.proposals.get(&proposal), Some(Proposal::Open(_))) {
@@ -164,7 +164,7 @@ impl Heist {
                     if self.one_in(3) {
                         self.misuse_list(proposal);
                     } else {
-                        self.misuse_answer(proposal);
+                        self.misuse_vote(proposal);
                     }
                 }
             } else {
@@ -176,20 +176,19 @@ impl Heist {
     fn ask_approver(&mut self, proposal: ProposalId) -> Option<()> {
         let log = self.log();
         let cast = Arc::clone(&self.cast);
-        let answers = log.state.proposals.get(&proposal)?.answers()?;
-        let group = answers.opened.quorums.users();
-        // The thief also asks those who have answered already, or have no say.
+        let votes = log.state.proposals.get(&proposal)?.votes()?;
+        let group = votes.opened.quorums.users();
+        // The thief also asks those who have voted already, or have no say.
         let asks_anybody = self.cheats();
         let is_due = |owner: &&KeyOwner| {
-            group.contains(&owner.id) && !answers.approvals.contains_key(&owner.id)
+            group.contains(&owner.id) && !votes.approvals.contains_key(&owner.id)
         };
         let approver = self.pick(
             cast.users.iter().chain(&cast.programs).filter(|owner| asks_anybody || is_due(owner)),
         )?;
         let context = proposal_context(&log.state, proposal).ok()?;
-        let message =
-            |answer| statement::approval(&log.state, &context, answers, answer, approver.id);
-        let shown = message(Answer::Approve);
+        let message = |vote| statement::approval(&log.state, &context, votes, vote, approver.id);
+        let shown = message(Vote::Approve);
         self.past.seen.messages.keep(&shown);
         let matter = Page::read(&shown).and_then(|page| self.review(approver.id, proposal, &page));
         let agrees = self.is_building_stage() || (matter.is_some() && !self.one_in(30));
@@ -200,14 +199,14 @@ impl Heist {
         {
             return Some(());
         }
-        let answer = if agrees { Answer::Approve } else { Answer::Decline };
+        let vote = if agrees { Vote::Approve } else { Vote::Decline };
         if let Some(matter) = matter.filter(|_| agrees) {
             self.report_approval(proposal, matter, approver.id);
         }
-        let evidence = evidence(&approver.key, &message(answer));
-        let command = Command::AnswerProposal {
+        let evidence = evidence(&approver.key, &message(vote));
+        let command = Command::CastVote {
             proposal,
-            answer,
+            vote,
             approver: approver.id,
             key: public(&approver.key),
             evidence,
@@ -222,7 +221,7 @@ impl Heist {
     }
 
     /// Lets an approver sign once for this proposal, and for all others that they would approve. The thief also lists
-    /// those that they have answered, or have no say in. The judge hears of each one, whether the log gets the list or not.
+    /// those that they have voted on, or have no say in. The judge hears of each one, whether the log gets the list or not.
     fn sign_list(&mut self, proposal: ProposalId, approver: &KeyOwner) -> Option<()> {
         let log = self.log();
         let state = &log.state;
@@ -231,7 +230,7 @@ impl Heist {
         for &id in state.opened_at.keys().take(MAX_TOGETHER) {
             let Ok(alone) = statement_together(state, &[id], approver.id) else { continue };
             let page = Page::read(&alone).and_then(|page| page.section(1));
-            let is_due = can_answer(state, id, approver.id, self.date()).is_ok();
+            let is_due = can_vote(state, id, approver.id, self.date()).is_ok();
             if page.is_some_and(|page| self.review(approver.id, id, &page).is_some())
                 && (id == proposal || is_due || self.cheats())
             {
@@ -273,20 +272,20 @@ impl Heist {
             1 => *proposals.first_mut()? = proposal,
             2 => proposals = vec![proposal],
             3 => {
-                let answer = Answer::Approve;
-                let alone = Command::AnswerProposal { proposal, answer, approver, key, evidence };
-                return self.lie("misused answer", alone).then_some(());
+                let vote = Vote::Approve;
+                let alone = Command::CastVote { proposal, vote, approver, key, evidence };
+                return self.lie("misused vote", alone).then_some(());
             }
             _ => {}
         }
-        self.lie("misused answer", Command::ApproveTogether { proposals, approver, key, evidence })
+        self.lie("misused vote", Command::ApproveTogether { proposals, approver, key, evidence })
             .then_some(())
     }
 
     /// Returns what an approver understands from a page, if they would approve that.
     fn review(&self, approver: UserId, proposal: ProposalId, page: &Page) -> Option<Matter> {
         let log = self.log();
-        let subject = &log.state.proposals.get(&proposal)?.answers()?.opened.subject;
+        let subject = &log.state.proposals.get(&proposal)?.votes()?.opened.subject;
         let transfer = match subject {
             Subject::Transfer(proposed) => {
                 let id = proposed.intent.transfer;
@@ -310,13 +309,13 @@ impl Heist {
     fn is_expected(&self, approver: UserId, proposal: ProposalId, page: &Page) -> Option<bool> {
         let log = self.log();
         let context = proposal_context(&log.state, proposal).ok()?;
-        let mut answers = log.state.proposals.get(&proposal)?.answers()?.clone();
-        let kind = discriminant(&answers.opened.subject);
+        let mut votes = log.state.proposals.get(&proposal)?.votes()?.clone();
+        let kind = discriminant(&votes.opened.subject);
         let mut wanted = self.past.wanted.iter().rev().filter(|other| discriminant(*other) == kind);
         Some(wanted.any(|subject| {
-            answers.opened.subject = subject.clone();
+            votes.opened.subject = subject.clone();
             let message =
-                statement::approval(&log.state, &context, &answers, Answer::Approve, approver);
+                statement::approval(&log.state, &context, &votes, Vote::Approve, approver);
             Page::read(&message).is_some_and(|expected| expected.terms() == page.terms())
         }))
     }
@@ -352,23 +351,23 @@ impl Heist {
         is_stolen || self.past.withdrawals.iter().any(is_shown)
     }
 
-    /// Uses a real answer again: for this proposal, in another name, or as the opposite. Or signs one with any key.
-    fn misuse_answer(&mut self, proposal: ProposalId) -> Option<()> {
+    /// Uses a real vote again: for this proposal, in another name, or as the opposite. Or signs one with any key.
+    fn misuse_vote(&mut self, proposal: ProposalId) -> Option<()> {
         let cast = Arc::clone(&self.cast);
         let earlier = self
             .past
             .commands
             .iter()
             .rev()
-            .filter(|command| matches!(***command, Command::AnswerProposal { .. }));
+            .filter(|command| matches!(***command, Command::CastVote { .. }));
         let earlier: Vec<_> = earlier.take(5).cloned().collect();
-        let Command::AnswerProposal { mut approver, mut key, evidence: mut proof, .. } =
+        let Command::CastVote { mut approver, mut key, evidence: mut proof, .. } =
             Command::clone(&*self.pick(earlier)?)
         else {
             return None;
         };
         let other = self.pick(cast.users.iter().chain(&cast.programs))?;
-        let answer = Answer::Approve;
+        let vote = Vote::Approve;
         match self.random.gen_range(0..6) {
             0 => approver = other.id,
             1 => {
@@ -386,8 +385,8 @@ impl Heist {
                 let text = statement::approval(
                     &log.state,
                     &context,
-                    log.state.proposals[&proposal].answers()?,
-                    answer,
+                    log.state.proposals[&proposal].votes()?,
+                    vote,
                     other.id,
                 );
                 approver = other.id;
@@ -397,8 +396,8 @@ impl Heist {
             _ => {}
         }
         self.lie(
-            "misused answer",
-            Command::AnswerProposal { proposal, answer, approver, key, evidence: proof },
+            "misused vote",
+            Command::CastVote { proposal, vote, approver, key, evidence: proof },
         )
         .then_some(())
     }

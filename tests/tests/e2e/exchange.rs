@@ -48,7 +48,7 @@ fn an_exchange_runs_its_day_without_humans() {
     thief.the_fee_stays_below_the_policys_max_fee();
     thief.true_orders_stop_at_the_hot_wallets_limit();
     thief.other_wallets_pay_no_stranger();
-    // Meanwhile the programs have answered later proposals, so they have seen this one.
+    // Meanwhile the programs have voted on later proposals, so they have seen this one.
     strongroom.desk.wait_for(&unordered, &["awaiting-approval"]);
     let loot =
         strongroom.networks.ethereum.must("eth_getBalance", json!([thief.address, "latest"]));

@@ -57,7 +57,7 @@ fn no_answer(_: NoAnswer) -> String {
     "no answer".to_owned()
 }
 
-/// Two proposals that nobody answers.
+/// Two proposals that nobody votes on.
 pub(crate) struct Expiry;
 
 impl Scenario for Expiry {

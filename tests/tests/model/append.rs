@@ -8,7 +8,7 @@ use strongroom_domain::account::{AccountEvent, HoldVoided};
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::freeze::{self, FreezeScope};
 use strongroom_domain::proposal::{Abandon, ProposalEvent, QuorumReached, Subject, Unfreeze};
-use strongroom_domain::statement::Answer;
+use strongroom_domain::statement::Vote;
 use strongroom_domain::transfer::{
     Abandoned, Abstention, Approved, AttemptAuthorised, AttemptRefused, AttemptSigned, Confirmed,
     Failed, ReturnAuthorised, ReturnPurpose, Stopped, Transfer, TransferEvent,
@@ -29,9 +29,9 @@ pub(crate) enum Append {
     ProposeAbandonment,
     /// Somebody proposes to lift the freeze.
     ProposeLifting,
-    /// A user answers a proposal. The numbers differ if the server records a signature for another proposal than the
+    /// A user votes on a proposal. The numbers differ if the server records a signature for another proposal than the
     /// one that the user has read and signed.
-    Answer {
+    Vote {
         recorded_for: u8,
         signed_for: u8,
         user: u8,
@@ -112,7 +112,7 @@ impl Append {
             Self::Request { .. }
             | Self::ProposeAbandonment
             | Self::ProposeLifting
-            | Self::Answer { .. }
+            | Self::Vote { .. }
             | Self::Freeze
             | Self::Stop { .. }
             | Self::Cancel { .. }
@@ -144,9 +144,9 @@ impl Append {
             Self::ProposeLifting => {
                 propose(state, cast::LIFT, Unfreeze { freezes: [cast::FREEZE].into() }.into(), now)
             }
-            Self::Answer { recorded_for, signed_for, user, yes } => {
-                let answer = if yes { Answer::Approve } else { Answer::Decline };
-                cast::answer(state, signed_for, recorded_for, user, answer)?
+            Self::Vote { recorded_for, signed_for, user, yes } => {
+                let vote = if yes { Vote::Approve } else { Vote::Decline };
+                cast::vote(state, signed_for, recorded_for, user, vote)?
             }
             Self::Freeze => Command::Freeze(freeze::Set {
                 freeze: cast::FREEZE,

@@ -6,13 +6,13 @@ use strongroom_domain::deposit::{BlockRef, DepositOrigin, DepositSeen};
 use strongroom_domain::governance::Role;
 use strongroom_domain::key::{CeremonyPlan, Protocol};
 use strongroom_domain::policy::{Allowlist, Delay, Policy};
-use strongroom_domain::statement::Answer;
+use strongroom_domain::statement::Vote;
 use strongroom_domain::wallet::{AddressDerived, OutPoint, Tier};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Command, DepositId, FreezeId, Intent, KeyId,
     Network, ProposalId, State, Timestamp, UserId, WalletId, proposal_context,
 };
-use strongroom_domain_testkit::builders::{placeholder_proof, vote, withdrawal_intent};
+use strongroom_domain_testkit::builders::{self, placeholder_proof, withdrawal_intent};
 use strongroom_domain_testkit::commands::{confirmation, round_one};
 use strongroom_domain_testkit::genesis::{
     allowlisted, genesis_command, governance_for, policy_for, rule, simulated_signer,
@@ -107,19 +107,19 @@ pub(crate) const ABANDON: u8 = 8;
 /// The proposal to lift the freeze.
 pub(crate) const LIFT: u8 = 9;
 
-/// This user's answer to the proposal `signed_for`, recorded for the proposal `recorded_for`. They differ if
+/// This user's vote on the proposal `signed_for`, recorded for the proposal `recorded_for`. They differ if
 /// somebody reuses a signature. Returns `None` if there is no such proposal yet.
-pub(crate) fn answer(
+pub(crate) fn vote(
     state: &State,
     signed_for: u8,
     recorded_for: u8,
     number: u8,
-    answer: Answer,
+    vote: Vote,
 ) -> Option<Command> {
     proposal_context(state, proposal(signed_for)).ok()?;
-    state.proposals.get(&proposal(signed_for))?.answers()?;
-    let mut command = vote(state, proposal(signed_for), approver(number), answer);
-    if let Command::AnswerProposal { proposal: id, .. } = &mut command {
+    state.proposals.get(&proposal(signed_for))?.votes()?;
+    let mut command = builders::vote(state, proposal(signed_for), approver(number), vote);
+    if let Command::CastVote { proposal: id, .. } = &mut command {
         *id = proposal(recorded_for);
     }
     Some(command)
@@ -208,7 +208,9 @@ pub(crate) fn prelude(locked: bool) -> Vec<Next> {
     let fixed = |command: Command| -> Next { Box::new(move |_| command.clone()) };
     let mut steps = vec![fixed(genesis(locked)), fixed(request)];
     for number in 0..2 {
-        steps.push(Box::new(move |state| vote(state, CEREMONY, approver(number), Answer::Approve)));
+        steps.push(Box::new(move |state| {
+            builders::vote(state, CEREMONY, approver(number), Vote::Approve)
+        }));
     }
     steps.extend(ceremony().into_iter().chain(funding()).map(fixed));
     steps

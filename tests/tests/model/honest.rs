@@ -164,7 +164,7 @@ impl Honest {
         let timed = matches!(
             append,
             Append::Request { .. }
-                | Append::Answer { .. }
+                | Append::Vote { .. }
                 | Append::Expire { .. }
                 | Append::ProposeLifting
         );
@@ -198,14 +198,14 @@ impl Honest {
 
     /// A quorum lifts the freeze.
     pub(crate) fn lift(&self, moment: &Moment) -> Option<Moment> {
-        let answer = |user| Append::Answer {
+        let vote = |user| Append::Vote {
             recorded_for: cast::LIFT,
             signed_for: cast::LIFT,
             user,
             yes: true,
         };
         let proposed = self.append(moment, Append::ProposeLifting)?;
-        self.append(&self.append(&proposed, answer(0))?, answer(1))
+        self.append(&self.append(&proposed, vote(0))?, vote(1))
     }
 
     /// The server's next step. Returns `None` if it waits.

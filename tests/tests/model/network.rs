@@ -20,7 +20,7 @@ const ATTEMPTS: u8 = 2;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Step {
-    /// Users request, answer and cancel.
+    /// Users request, vote and cancel.
     Users(Append),
     /// A quorum lifts the freeze.
     Lift,
@@ -53,20 +53,20 @@ impl Honest {
             return vec![Append::Request { transfer: ONLY_TRANSFER }];
         }
         let proposal = log.state().proposals.get(&cast::proposal(ONLY_TRANSFER));
-        let Some(answers) = proposal.and_then(|proposal| proposal.answers()) else {
+        let Some(votes) = proposal.and_then(|proposal| proposal.votes()) else {
             return Vec::new();
         };
-        let user = u8::try_from(answers.approvals.len() + answers.declined.len()).unwrap();
-        let answer = |yes| Append::Answer {
+        let user = u8::try_from(votes.approvals.len() + votes.declined.len()).unwrap();
+        let vote = |yes| Append::Vote {
             recorded_for: ONLY_TRANSFER,
             signed_for: ONLY_TRANSFER,
             user,
             yes,
         };
         if self.freezes {
-            return vec![answer(true)];
+            return vec![vote(true)];
         }
-        vec![answer(true), answer(false), Append::Cancel { transfer: ONLY_TRANSFER }]
+        vec![vote(true), vote(false), Append::Cancel { transfer: ONLY_TRANSFER }]
     }
 
     fn is_approved(&self, moment: &Moment) -> bool {

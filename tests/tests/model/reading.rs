@@ -33,7 +33,7 @@ struct Question {
     approvals: Set,
     /// The tick at which the quorum was reached.
     reached: Option<u8>,
-    /// The tick from which on answers don't count.
+    /// The tick from which on votes don't count.
     expires: u8,
     /// The time lock after the quorum, in ticks.
     delay: u8,

@@ -46,8 +46,8 @@ impl Bounds {
         }
         if self.abandons && log.reading.life(0).attempts > 0 {
             appends.push((Append::ProposeAbandonment, now));
-            let answers = self.answers(log, cast::ABANDON);
-            appends.extend(dated(answers, last, now));
+            let votes = self.votes(log, cast::ABANDON);
+            appends.extend(dated(votes, last, now));
         }
         for transfer in 0..self.transfers {
             let life = log.reading.life(transfer);
@@ -60,7 +60,7 @@ impl Bounds {
             }
             // Dates matter only for entries that a time limits. All others get the earliest
             // possible date, which allows the most afterwards.
-            appends.extend(dated(self.answers(log, transfer), last, now));
+            appends.extend(dated(self.votes(log, transfer), last, now));
             if self.quarrels {
                 appends.push((Append::Cancel { transfer }, last));
                 appends.push((Append::Stop { transfer }, last));
@@ -84,15 +84,15 @@ impl Bounds {
         appends
     }
 
-    /// Users answer in the order of their numbers. Another order only exchanges their names.
-    fn answers(self, log: &Log, question: u8) -> Vec<Append> {
+    /// Users vote in the order of their numbers. Another order only exchanges their names.
+    fn votes(self, log: &Log, question: u8) -> Vec<Append> {
         let proposal = log.state().proposals.get(&cast::proposal(question));
-        let Some(answers) = proposal.and_then(|proposal| proposal.answers()) else {
+        let Some(votes) = proposal.and_then(|proposal| proposal.votes()) else {
             return Vec::new();
         };
         let has_spoken = |user: u8| {
             let id = cast::approver(user);
-            answers.approvals.contains_key(&id) || answers.declined.contains_key(&id)
+            votes.approvals.contains_key(&id) || votes.declined.contains_key(&id)
         };
         let mut appends = Vec::new();
         for user in (0..cast::APPROVERS).filter(|user| !has_spoken(*user)) {
@@ -100,14 +100,14 @@ impl Bounds {
             // For the second transfer, the members of the group aren't interchangeable.
             let next = (0..user).all(has_spoken) || question == 1;
             if cast::is_willing(question, user) && next && !later {
-                appends.push(Append::Answer {
+                appends.push(Append::Vote {
                     recorded_for: question,
                     signed_for: question,
                     user,
                     yes: true,
                 });
                 if self.quarrels && question == 0 {
-                    appends.push(Append::Answer {
+                    appends.push(Append::Vote {
                         recorded_for: question,
                         signed_for: question,
                         user,
@@ -118,7 +118,7 @@ impl Bounds {
             // A signature for another transfer.
             for signed_for in (0..self.transfers).filter(|other| *other != question) {
                 if cast::is_willing(signed_for, user) {
-                    appends.push(Append::Answer {
+                    appends.push(Append::Vote {
                         recorded_for: question,
                         signed_for,
                         user,
@@ -160,8 +160,8 @@ impl Bounds {
 }
 
 /// Combines each append with every possible date.
-fn dated(answers: Vec<Append>, first: u8, last: u8) -> impl Iterator<Item = (Append, u8)> {
-    answers.into_iter().flat_map(move |answer| (first..=last).map(move |at| (answer, at)))
+fn dated(votes: Vec<Append>, first: u8, last: u8) -> impl Iterator<Item = (Append, u8)> {
+    votes.into_iter().flat_map(move |vote| (first..=last).map(move |at| (vote, at)))
 }
 
 /// What no rule allows, but a flaw makes possible.

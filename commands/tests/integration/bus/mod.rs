@@ -19,7 +19,7 @@ use std::{
 };
 use strongroom_commands::{Bus, CommandError, LogClock, Request, bus::Snapshot};
 use strongroom_commands_testkit::BusExt;
-use strongroom_domain::{Actor, Command, ProposalId, Refusal, Timestamp, statement::Answer};
+use strongroom_domain::{Actor, Command, ProposalId, Refusal, Timestamp, statement::Vote};
 use strongroom_domain_testkit::names::{ANN, BEN, INITIATOR, clock, signer};
 use strongroom_store::{
     Append, AppendError, AppendLog, Appended, BoxFuture, PAGE_LIMIT, Position, ReadLog, Record,
@@ -215,7 +215,7 @@ async fn a_proposal_that_is_closed_at_once_has_no_statement() {
 
 /// Returns the statement that an approver reads, or why there is none yet.
 fn statement_text(bus: &Bus, proposal: ProposalId) -> Result<String, Refusal> {
-    bus.statement(proposal, Answer::Approve, ANN)
+    bus.statement(proposal, Vote::Approve, ANN)
 }
 
 /// A log that never finishes an append.

@@ -241,7 +241,7 @@ mod tests {
         input.intent.amount = Amount::new(100_000_000);
         input.quote(LTC, 100, input.at);
         input.priced = input.ask(&tiered).priced;
-        // The price has changed since, but not the question that users answered.
+        // The price has changed since, but not the question that users voted on.
         input.quote(LTC, 1_000, input.at.plus_seconds(1));
         input.passes(&tiered);
         input.priced = None;

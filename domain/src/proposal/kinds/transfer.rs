@@ -208,10 +208,10 @@ pub(super) fn quorums_under_way(
     let request = state.transfer(id).request().ok_or_else(unknown)?;
     let proposal = request.proposal.and_then(|id| state.proposals.get(&id));
     let governance = state.governance.in_force()?;
-    if let Some(answers) = proposal.and_then(Proposal::answers)
-        && !answers.opened.quorums.users().into_iter().any(|user| governance.is_program(user))
+    if let Some(votes) = proposal.and_then(Proposal::votes)
+        && !votes.opened.quorums.users().into_iter().any(|user| governance.is_program(user))
     {
-        return Ok(answers.opened.quorums.clone());
+        return Ok(votes.opened.quorums.clone());
     }
     Ok(default_quorums)
 }

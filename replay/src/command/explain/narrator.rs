@@ -70,14 +70,11 @@ impl Narrator<'_> {
         match event {
             ProposalEvent::Opened(opened) => self.opened(opened),
             ProposalEvent::Vetoed(vetoed) => format!("{} vetoed it.", self.user(vetoed.user)),
-            ProposalEvent::Approved(answer) => self.answer(
-                "approved",
-                answer.approver,
-                &answer.key,
-                answer.evidence_in(self.command),
-            ),
-            ProposalEvent::Declined(answer) => {
-                self.answer("declined", answer.approver, &answer.key, Some(&answer.evidence))
+            ProposalEvent::Approved(vote) => {
+                self.vote("approved", vote.approver, &vote.key, vote.evidence_in(self.command))
+            }
+            ProposalEvent::Declined(vote) => {
+                self.vote("declined", vote.approver, &vote.key, Some(&vote.evidence))
             }
             ProposalEvent::QuorumReached(reached) => {
                 format!("The quorum was reached by {} approvals.", reached.approvers.len())
@@ -85,7 +82,7 @@ impl Narrator<'_> {
             ProposalEvent::Rejected(_) => {
                 "So many users declined that the quorum can't be reached any more.".into()
             }
-            ProposalEvent::Expired(_) => "The time to answer ran out.".into(),
+            ProposalEvent::Expired(_) => "The time to vote ran out.".into(),
             ProposalEvent::Cancelled(_) => "The user who asked cancelled the proposal.".into(),
             ProposalEvent::Fulfilled(_) => {
                 "What was approved has happened. The approvals can't be used again.".into()
@@ -96,7 +93,7 @@ impl Narrator<'_> {
         }
     }
 
-    fn answer(
+    fn vote(
         self,
         verb: &str,
         approver: UserId,
@@ -124,7 +121,7 @@ impl Narrator<'_> {
         let mut lines = vec![
             format!("{} opened the proposal.", self.user(*initiator)),
             needed(quorums),
-            format!("Policy version {policy_version}. Answers count until {expires_at}."),
+            format!("Policy version {policy_version}. Votes count until {expires_at}."),
         ];
         if let Subject::Transfer(ProposedTransfer { known_as, rules, unusual, .. }) = subject {
             lines.push(format!("The destination is known as {known_as}."));

@@ -7,10 +7,10 @@ use strongroom_domain::{
     Command, Event, FreezeId, Head, Intent, ProposalId, RecordedEvent, State, Stream, TransferId,
     Txid,
     freeze::FreezeEvent,
-    proposal::{Answers, Opened, ProposalEvent, Subject},
+    proposal::{Opened, ProposalEvent, Subject, Votes},
     screening::{ScreeningAuthor, ScreeningEvent, ScreeningSubject, ScreeningVerdict},
     screening_status,
-    statement::{self, Answer, ListedProposal, ProposalContext},
+    statement::{self, ListedProposal, ProposalContext, Vote},
     transfer::{AttemptFound, AttemptSigned, Transfer, TransferEvent},
 };
 
@@ -20,8 +20,8 @@ pub(super) struct TransferStory {
     state: Option<&'static str>,
     intent: Option<Intent>,
     proposal: Option<ProposalId>,
-    /// The entry that opened the proposal, and the proposal before any answer.
-    opened: Option<(Head, Answers)>,
+    /// The entry that opened the proposal, and the proposal before any vote.
+    opened: Option<(Head, Votes)>,
     /// The open book transfers, and the entries that opened them. An entry can approve the transfer together with a book transfer,
     /// which the state after that entry has forgotten.
     book_transfers: BTreeMap<ProposalId, (Head, Opened)>,
@@ -103,7 +103,7 @@ impl TransferStory {
         if let Event::Proposal(ProposalEvent::Opened(opened)) = recorded_event.event
             && self.proposal.map(Stream::Proposal) == Some(recorded_event.stream)
         {
-            self.opened = Some((recorded_event.head, Answers::none(opened.clone())));
+            self.opened = Some((recorded_event.head, Votes::none(opened.clone())));
         }
         let Event::Transfer(event) = recorded_event.event else { return };
         if recorded_event.stream != Stream::Transfer(self.id) {
@@ -150,8 +150,8 @@ impl TransferStory {
                 if let Some((head, book_transfer)) = self.book_transfers.get(&proposal) {
                     (*head, book_transfer)
                 } else {
-                    let answers = state.proposals.get(&proposal)?.answers()?;
-                    (*state.opened_at.get(&proposal)?, &answers.opened)
+                    let votes = state.proposals.get(&proposal)?.votes()?;
+                    (*state.opened_at.get(&proposal)?, &votes.opened)
                 };
             let context = ProposalContext { log: narrator.governance.log, proposal, opened_at };
             list.push(ListedProposal { context, opened });
@@ -159,22 +159,22 @@ impl TransferStory {
         Some(statement::approval_together(state, &list, *approver))
     }
 
-    /// Writes the statement again that was signed with an answer, because the log has only the signature.
+    /// Writes the statement again that was signed with a vote, because the log has only the signature.
     fn statement(&self, narrator: Narrator<'_>, event: &ProposalEvent) -> Option<String> {
-        let (answer, approver) = if let ProposalEvent::Approved(approved) = event {
-            (Answer::Approve, approved.approver)
+        let (vote, approver) = if let ProposalEvent::Approved(approved) = event {
+            (Vote::Approve, approved.approver)
         } else if let ProposalEvent::Declined(declined) = event {
-            (Answer::Decline, declined.approver)
+            (Vote::Decline, declined.approver)
         } else {
             return None;
         };
         if let Command::ApproveTogether { .. } = narrator.command {
             return self.signed_together.clone();
         }
-        let (opened_at, answers) = self.opened.as_ref()?;
+        let (opened_at, votes) = self.opened.as_ref()?;
         let log = narrator.governance.log;
         let context = ProposalContext { log, proposal: self.proposal?, opened_at: *opened_at };
-        Some(statement::approval(narrator.state, &context, answers, answer, approver))
+        Some(statement::approval(narrator.state, &context, votes, vote, approver))
     }
 
     /// Returns `true` if the event freezes the unfinished transfer, or lifts such a freeze.

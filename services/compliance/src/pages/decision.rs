@@ -23,12 +23,12 @@ use strongroom_console::{
 use strongroom_domain::{
     Bytes, Digest, ProposalId, State, Timestamp, UserId,
     approval_key::VoteEvidence,
-    can_answer,
+    can_vote,
     deposit::WithheldOutcome,
-    proposal::{Answers, Subject},
+    proposal::{Subject, Votes},
     proposal_context,
     screening::{ScreeningCheck, ScreeningSubject},
-    statement::{self, Answer},
+    statement::{self, Vote},
     subjects::Purpose,
 };
 use uuid::Uuid;
@@ -132,8 +132,8 @@ fn find_payment(officer: &Officer, id: &str) -> Option<WaitingPayment> {
     officer.site.custody.read(|state| waiting_payment(state, open_payment(state, id)?, officer.now))
 }
 
-fn is_about(answers: &Answers, about: &ScreeningSubject) -> bool {
-    let subject = &answers.opened.subject;
+fn is_about(votes: &Votes, about: &ScreeningSubject) -> bool {
+    let subject = &votes.opened.subject;
     matches!(subject, Subject::Screening(screening) if screening.about == *about)
         || matches!(subject, Subject::Withhold(withhold) if ScreeningSubject::Deposit(withhold.deposit) == *about)
 }
@@ -144,25 +144,25 @@ fn proposed_decision(officer: &Officer, about: &ScreeningSubject) -> Option<Prop
     let own_ids = (machine, ProposalId(Uuid::nil()))..=(machine, ProposalId(Uuid::max()));
     let me = officer.user.to_string();
     officer.site.custody.read(|state| {
-        let (id, answers) = state.open_proposals.range(own_ids).find_map(|(_, id)| {
-            let answers = state.proposals.get(id)?.answers()?;
-            is_about(answers, about).then_some((*id, answers))
+        let (id, votes) = state.open_proposals.range(own_ids).find_map(|(_, id)| {
+            let votes = state.proposals.get(id)?.votes()?;
+            is_about(votes, about).then_some((*id, votes))
         })?;
-        let hindrance = can_answer(state, id, officer.user, officer.now).err();
+        let hindrance = can_vote(state, id, officer.user, officer.now).err();
         let text = if hindrance.is_some() {
-            statement::question(state, answers)
+            statement::question(state, votes)
         } else {
             let context = proposal_context(state, id).ok()?;
-            statement::approval(state, &context, answers, Answer::Approve, officer.user)
+            statement::approval(state, &context, votes, Vote::Approve, officer.user)
         };
-        let signed_by = answers.approvals.keys().map(|signer| user(&signer.to_string(), &me));
+        let signed_by = votes.approvals.keys().map(|signer| user(&signer.to_string(), &me));
         let mut hindrance = hindrance.map(|refusal| format!("You can’t sign: {}.", refusal.reason));
-        if hindrance.is_some() && answers.approvals.contains_key(&officer.user) {
+        if hindrance.is_some() && votes.approvals.contains_key(&officer.user) {
             hindrance = Some("You have signed.".to_owned());
         }
         let sha256 = Digest::sha256(text.as_bytes());
         let signed_by = signed_by.collect();
-        let ending = if let Subject::Withhold(withhold) = &answers.opened.subject {
+        let ending = if let Subject::Withhold(withhold) = &votes.opened.subject {
             Some(withhold.ending)
         } else {
             None
@@ -391,19 +391,19 @@ pub(super) async fn decide(
 /// What an officer's passkey has signed.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct OfficerAnswer {
-    answer: Answer,
+pub(super) struct OfficerVote {
+    vote: Vote,
     key: Bytes,
     evidence: VoteEvidence,
 }
 
-pub(super) async fn pass_on_answer(
+pub(super) async fn relay_vote(
     officer: Officer,
     Path(proposal): Path<Uuid>,
-    Json(OfficerAnswer { answer, key, evidence }): Json<OfficerAnswer>,
+    Json(OfficerVote { vote, key, evidence }): Json<OfficerVote>,
 ) -> Result<Json<Value>, Problem> {
     let path = format!("/api/v1/approvals/{proposal}/relay");
-    let body = json!({ "user": officer.user, "answer": answer, "key": key, "evidence": evidence });
+    let body = json!({ "user": officer.user, "vote": vote, "key": key, "evidence": evidence });
     officer.submit(&path, &body).await
 }
 

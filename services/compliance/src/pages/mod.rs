@@ -151,7 +151,7 @@ pub(crate) fn router(site: Site) -> Router {
         .route("/reviews/{payment}/{proposal}", get(decision::page))
         .route("/passkey", get(passkey::page))
         // The pages' script uses the same routes as on the custody server.
-        .route("/api/v1/approvals/{proposal}", post(decision::pass_on_answer))
+        .route("/api/v1/approvals/{proposal}", post(decision::relay_vote))
         .route("/api/v1/approvals/{proposal}/cancel", post(decision::take_back))
         .route("/api/v1/proposals", post(passkey::propose))
         .route("/records/{commitment}", get(reviews::record))

@@ -1,5 +1,5 @@
 //! Orders about personal data, which several compliance officers sign. The log doesn't show them, so the officers sign
-//! a text instead of answering a proposal.
+//! a text instead of voting on a proposal.
 
 use super::{Hold, Kind, NotListed, Recipient, Record, Store, StoreError};
 use serde::{Deserialize, Serialize};

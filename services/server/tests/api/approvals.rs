@@ -1,4 +1,4 @@
-//! Answers to proposals: the right user signs the right text, once. Two of Ada, Bob and Cyd must approve each
+//! Votes on proposals: the right user signs the right text, once. Two of Ada, Bob and Cyd must approve each
 //! payment. Ian only asks for payments. Cyd does both, but can't approve her own.
 
 use serde_json::json;
@@ -13,7 +13,7 @@ async fn request_payment(home: &ServerHome, server: &Running, initiator: &str) -
     response.text("proposal")
 }
 
-/// Ada's answer by the command line.
+/// Ada's vote by the command line.
 fn approval_by_ada(home: &ServerHome, server: &Running, proposal: &str) -> Approve {
     Approve {
         proposals: vec![proposal.parse().unwrap()],
@@ -36,7 +36,7 @@ async fn the_command_line_says_why_a_closed_proposal_has_no_statement() {
     let cancel = format!("/transactions/{}/cancel", response.text("transaction"));
     assert_eq!(server.post(&ian, &cancel, "cancelled", &json!({})).await.status, 200);
     let late = approval_by_ada(&home, &server, &response.text("proposal"));
-    let error = late.answer(&mut CliOutput::to(&mut Vec::new())).await.unwrap_err().to_string();
+    let error = late.vote(&mut CliOutput::to(&mut Vec::new())).await.unwrap_err().to_string();
     assert!(error.starts_with("not signed: the proposal is cancelled"), "{error}");
     server.stop().await;
 }
@@ -48,18 +48,18 @@ async fn the_command_line_signs_exactly_the_statement_that_it_shows() {
     let proposal = request_payment(&home, &server, "ian").await;
     let approve = approval_by_ada(&home, &server, &proposal);
     let mut out = Vec::new();
-    approve.answer(&mut CliOutput::to(&mut out)).await.unwrap();
+    approve.vote(&mut CliOutput::to(&mut out)).await.unwrap();
     let out = String::from_utf8(out).unwrap();
     assert!(out.starts_with("Strongroom approval statement, version 1\n"), "{out}");
     assert!(out.contains("PAY           0.01000000 LTC (1000000 litoshi)"), "{out}");
     assert!(out.contains("Known as:     exchange"), "{out}");
     let shown = server.get(&home.token("ada"), &format!("/approvals/{proposal}")).await;
-    let answers = shown.body["proposal"]["answers"].as_array().unwrap();
-    assert_eq!(answers.len(), 1);
-    assert_eq!(answers[0]["approver"], user("ada").to_string());
-    // If the response was lost, a repetition says that the answer is recorded.
-    let again = approve.answer(&mut CliOutput::to(&mut Vec::new())).await.unwrap_err().to_string();
-    assert!(again.contains("rule already-answered"), "{again}");
+    let votes = shown.body["proposal"]["votes"].as_array().unwrap();
+    assert_eq!(votes.len(), 1);
+    assert_eq!(votes[0]["approver"], user("ada").to_string());
+    // If the response was lost, a repetition says that the vote is recorded.
+    let again = approve.vote(&mut CliOutput::to(&mut Vec::new())).await.unwrap_err().to_string();
+    assert!(again.contains("rule already-voted"), "{again}");
     server.stop().await;
 }
 
@@ -77,23 +77,23 @@ async fn the_initiator_an_outsider_and_a_wrong_signature_do_not_count() {
     let borrowed = server.post(&home.token("ada"), &path, "a", &bobs).await;
     borrowed.is_problem(422, "refused/approval-key-unknown");
     let mut declined = bobs.clone();
-    declined["answer"] = "decline".into();
+    declined["vote"] = "decline".into();
     let turned = server.post(&home.token("bob"), &path, "a", &declined).await;
     turned.is_problem(422, "refused/approval-signature");
     assert_eq!(server.post(&home.token("bob"), &path, "b", &bobs).await.status, 200);
     let twice = server.post(&home.token("bob"), &path, "c", &bobs).await;
-    twice.is_problem(422, "refused/already-answered");
+    twice.is_problem(422, "refused/already-voted");
     server.stop().await;
 }
 
 #[tokio::test]
-async fn statements_are_given_for_open_proposals_and_for_each_answer() {
+async fn statements_are_given_for_open_proposals_and_for_each_vote() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let proposal = request_payment(&home, &server, "ian").await;
     let bob = home.token("bob");
     let path = format!("/approvals/{proposal}");
-    let declining = server.get(&bob, &format!("{path}?answer=decline")).await;
+    let declining = server.get(&bob, &format!("{path}?vote=decline")).await;
     assert!(declining.text("statement").contains("\nDECLINE the following."));
     let ada = user("ada");
     let for_ada = server.get(&bob, &format!("{path}?approver={ada}")).await;

@@ -24,7 +24,7 @@ fn mutations(home: &ServerHome) -> Vec<(&'static str, String)> {
         pay["max_fee"]
     );
     let answer = format!(
-        "answerProposal(idempotencyKey: \"k\", proposal: \"{ID}\", answer: \"approve\", \
+        "castVote(idempotencyKey: \"k\", proposal: \"{ID}\", vote: \"approve\", \
          key: \"00\", signature: \"00\") {{ proposal }}"
     );
     let wallet = format!(
@@ -32,7 +32,7 @@ fn mutations(home: &ServerHome) -> Vec<(&'static str, String)> {
          {{ wallet }}",
         home.free_key
     );
-    vec![("requestTransfer", pay), ("answerProposal", answer), ("createWallet", wallet)]
+    vec![("requestTransfer", pay), ("castVote", answer), ("createWallet", wallet)]
 }
 
 fn rules(answer: &Value) -> Vec<&str> {
@@ -46,8 +46,8 @@ async fn no_mutation_works_without_the_right_role() {
     let server = home.serve().await;
     let head = server.get(&home.token("eve"), "/log/head").await.body;
     for (name, mutation) in &mutations(&home) {
-        // The auditor only reads, the approver can't request, and the initiator can't answer.
-        let other = if *name == "answerProposal" { "ian" } else { "bob" };
+        // The auditor only reads, the approver can't request, and the initiator can't vote.
+        let other = if *name == "castVote" { "ian" } else { "bob" };
         for user in ["eve", other] {
             let token = home.token(user);
             let once = server.graphql(&token, &format!("mutation {{ {mutation} }}")).await;

@@ -53,12 +53,12 @@ async fn reads_and_mutations_are_those_of_rest() {
     let proposal = response["data"]["requestTransfer"]["proposal"].as_str().unwrap();
     let signed = server.signed(&home, "bob", proposal).await;
     let answer = format!(
-        "mutation {{ answerProposal(idempotencyKey: \"a\", proposal: \"{proposal}\", \
-         answer: \"approve\", key: {}, signature: {}) {{ quorumReached }} }}",
+        "mutation {{ castVote(idempotencyKey: \"a\", proposal: \"{proposal}\", \
+         vote: \"approve\", key: {}, signature: {}) {{ quorumReached }} }}",
         signed["key"], signed["signature"]
     );
     let answered = server.graphql(&home.token("bob"), &answer).await;
-    assert_eq!(answered["data"]["answerProposal"]["quorumReached"], false, "{answered}");
+    assert_eq!(answered["data"]["castVote"]["quorumReached"], false, "{answered}");
     let create = format!(
         "mutation {{ createWallet(idempotencyKey: \"w\", network: \"litecoin-regtest\", \
          key: \"{}\") {{ wallet }} }}",

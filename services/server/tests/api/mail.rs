@@ -63,7 +63,7 @@ async fn set_email(home: &ServerHome, server: &Running, name: &str, address: &st
     assert_eq!(answer.status, 200, "{answer:?}");
 }
 
-/// Asks for a payment that Ada, Bob and Cyd can answer, and returns its proposal.
+/// Asks for a payment that Ada, Bob and Cyd can vote, and returns its proposal.
 async fn request_payment(home: &ServerHome, server: &Running, key: &str) -> String {
     let body = payment(home.account, home.wallet, 5000, &home.allowed);
     server.post(&home.token("ian"), "/transactions", key, &body).await.text("proposal")
@@ -99,16 +99,16 @@ async fn an_approver_gets_a_link_and_nothing_secret() {
         mail.config
     );
     let server = home.serve_with(&config).await;
-    // Ian can't answer, so no message is for him.
+    // Ian can't vote, so no message is for him.
     set_email(&home, &server, "ian", "ian@example.com").await;
     set_email(&home, &server, "bob", "bob@example.com").await;
     let proposal = request_payment(&home, &server, "first").await;
     let text = mail.next_for("bob").await;
     let (header, body) = text.split_once("\r\n\r\n").unwrap();
-    assert!(header.contains("Subject: Strongroom: Proposals that wait for your answer\r\n"));
+    assert!(header.contains("Subject: Strongroom: Proposals that wait for your vote\r\n"));
     let link = format!("http://localhost:3008/approvals/{proposal}");
     let expected = [
-        "Proposals that wait for your answer: 1",
+        "Proposals that wait for your vote: 1",
         link.as_str(),
         "",
         "Read on the page what this is about, and decide only there.",
@@ -128,7 +128,7 @@ async fn forty_requests_during_a_pause_become_one_message() {
     server.stop().await;
     let with_pause = format!("{}pause_s = 3600\n", mail.config);
     let server = home.serve_with(&with_pause).await;
-    assert!(mail.next_for("bob").await.contains("your answer: 1\r\n"));
+    assert!(mail.next_for("bob").await.contains("your vote: 1\r\n"));
     for number in 0..40 {
         request_payment(&home, &server, &format!("more-{number}")).await;
     }
@@ -138,12 +138,12 @@ async fn forty_requests_during_a_pause_become_one_message() {
     set_email(&home, &server, "cyd", "cyd@example.com").await;
     server.stop().await;
     let server = home.serve_with(&with_pause).await;
-    assert!(mail.next_for("cyd").await.contains("your answer: 41\r\n"));
+    assert!(mail.next_for("cyd").await.contains("your vote: 41\r\n"));
     server.stop().await;
     // Without the pause, Bob hears what he has missed. Cyd knows all of it.
     let server = home.serve_with(&format!("{}pause_s = 0\n", mail.config)).await;
     let text = mail.next_for("bob").await;
-    assert!(text.contains("your answer: 41\r\n") && text.contains("/approvals\r\n"), "{text}");
+    assert!(text.contains("your vote: 41\r\n") && text.contains("/approvals\r\n"), "{text}");
     set_email(&home, &server, "ada", "ada@example.com").await;
     mail.next_for("ada").await;
     server.stop().await;

@@ -42,9 +42,9 @@ fn home_with_book_transfers() -> ServerHome {
 
 async fn reach_quorum(home: &ServerHome, server: &Running, proposal: &str) {
     for name in ["bob", "cyd"] {
-        let answer = server.signed(home, name, proposal).await;
+        let vote = server.signed(home, name, proposal).await;
         let path = format!("/approvals/{proposal}");
-        let given = server.post(&home.token(name), &path, proposal, &answer).await;
+        let given = server.post(&home.token(name), &path, proposal, &vote).await;
         assert_eq!(given.status, 200, "{given:?}");
     }
 }

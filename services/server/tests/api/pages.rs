@@ -21,7 +21,7 @@ async fn a_hundred_other_proposals_do_not_hide_what_awaits_approval() {
     let cyd = home.token("cyd");
     let ian = home.token("ian");
     let body = payment(home.account, home.wallet, 5000, &home.allowed);
-    // Cyd can't answer her own.
+    // Cyd can't vote on her own.
     for number in 0..100 {
         let own = server.post(&cyd, "/transactions", &format!("own-{number}"), &body).await;
         assert!(!own.text("proposal").is_empty());

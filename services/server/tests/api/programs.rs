@@ -118,8 +118,8 @@ impl ShownWithdrawal {
     }
 }
 
-fn statement_path(proposal: &str, answer: &str) -> String {
-    format!("/api/v1/approvals/{proposal}?answer={answer}")
+fn statement_path(proposal: &str, vote: &str) -> String {
+    format!("/api/v1/approvals/{proposal}?vote={vote}")
 }
 
 /// The body with one field replaced.
@@ -211,11 +211,11 @@ impl ProxiedServer {
         ShownWithdrawal { proposal, transfer: text("transaction"), approval, entry_path, entry }
     }
 
-    /// Returns the answer that the log has of the program, or null.
-    async fn recorded_answer(&self, proposal: &str) -> Value {
+    /// Returns the vote that the log has of the program, or null.
+    async fn recorded_vote(&self, proposal: &str) -> Value {
         let path = format!("/approvals/{proposal}");
         let shown = self.server.get(&self.home.token("ian"), &path).await;
-        shown.body["proposal"]["answers"][0]["answer"].clone()
+        shown.body["proposal"]["votes"][0]["vote"].clone()
     }
 
     fn signatures(&self) -> usize {
@@ -261,7 +261,7 @@ async fn a_program_approves_orders_and_declines_changed_ones() {
     let labelling = proxied.post("/labels", &label).await;
     assert!(labelling["detail"].is_null(), "{labelling}");
     let mut expected = Vec::new();
-    for (field, ordered, answer) in [
+    for (field, ordered, vote) in [
         ("max_fee", Value::Null, "approve"),
         ("amount", json!("1000"), "decline"),
         ("account", json!(proxied.other_account), "decline"),
@@ -270,11 +270,11 @@ async fn a_program_approves_orders_and_declines_changed_ones() {
         let withdrawal = proxied.withdrawal(field, 1_000_000);
         proxied
             .show(&format!("/orders/{field}"), &with(&withdrawal, &format!("/{field}"), ordered));
-        expected.push((proxied.request(&withdrawal).await, answer));
+        expected.push((proxied.request(&withdrawal).await, vote));
     }
-    for (amount, answer) in [("5", "approve"), ("6", "decline")] {
+    for (amount, vote) in [("5", "approve"), ("6", "decline")] {
         proxied.show(&format!("/orders/{amount}"), &proxied.book_transfer(amount, "5"));
-        expected.push((proxied.request(&proxied.book_transfer(amount, amount)).await, answer));
+        expected.push((proxied.request(&proxied.book_transfer(amount, amount)).await, vote));
     }
     // This reference looks like a path, and like the statement's last line.
     let hash = "0".repeat(64);
@@ -292,8 +292,8 @@ async fn a_program_approves_orders_and_declines_changed_ones() {
         .push((proxied.request(&with(&withdrawal, "/ordered", json!(yesterday))).await, "decline"));
 
     proxied.follow(until(|| proxied.signatures() >= expected.len())).await;
-    for (number, (proposal, answer)) in expected.iter().enumerate() {
-        assert_eq!(proxied.recorded_answer(proposal).await, *answer, "proposal {number}");
+    for (number, (proposal, vote)) in expected.iter().enumerate() {
+        assert_eq!(proxied.recorded_vote(proposal).await, *vote, "proposal {number}");
     }
     proxied.server.stop().await;
 }
@@ -348,8 +348,8 @@ async fn a_program_signs_no_list_with_an_unchecked_entry() {
     let approval = changed.approval_naming(&changed.false_entry());
     proxied.show(&statement_path(&changed.proposal, "approve"), &approval);
     proxied.follow(until(|| proxied.signatures() >= 3)).await;
-    assert!(proxied.recorded_answer(&changed.proposal).await.is_null());
-    assert_eq!(proxied.recorded_answer(&honest.proposal).await, "approve");
+    assert!(proxied.recorded_vote(&changed.proposal).await.is_null());
+    assert_eq!(proxied.recorded_vote(&honest.proposal).await, "approve");
     proxied.server.stop().await;
 }
 
@@ -361,7 +361,7 @@ async fn a_signature_for_a_false_entry_is_worthless() {
     let approval = withdrawal.approval_naming(&withdrawal.false_entry());
     proxied.show(&statement_path(&withdrawal.proposal, "approve"), &approval);
     proxied.follow(until(|| proxied.signatures() >= 2)).await;
-    assert!(proxied.recorded_answer(&withdrawal.proposal).await.is_null());
+    assert!(proxied.recorded_vote(&withdrawal.proposal).await.is_null());
     // With the same key, the second attempt would get the stored refusal of the first.
     let keys = proxied.proxy.signed.lock().unwrap().clone();
     assert_ne!(keys[0], keys[1]);
@@ -397,9 +397,9 @@ async fn a_program_signs_nothing_until_it_has_the_order() {
         until(|| proxied.signatures() >= answers.len()).await;
     };
     proxied.follow(work).await;
-    assert!(proxied.recorded_answer(&proposals[0]).await.is_null());
+    assert!(proxied.recorded_vote(&proposals[0]).await.is_null());
     for proposal in &proposals[1..] {
-        assert_eq!(proxied.recorded_answer(proposal).await, "approve");
+        assert_eq!(proxied.recorded_vote(proposal).await, "approve");
     }
     proxied.server.stop().await;
 }

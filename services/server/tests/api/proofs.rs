@@ -95,8 +95,8 @@ async fn all_receipts_of_a_transfer_come_in_one_file() {
     let body = payment(home.account, home.wallet, 1_000_000, &home.allowed);
     let response = server.post(&home.token("ian"), "/transactions", "t", &body).await;
     let proposal = response.text("proposal");
-    let answer = server.signed(&home, "bob", &proposal).await;
-    server.post(&home.token("bob"), &format!("/approvals/{proposal}"), "a", &answer).await;
+    let vote = server.signed(&home, "bob", &proposal).await;
+    server.post(&home.token("bob"), &format!("/approvals/{proposal}"), "a", &vote).await;
     let path = format!("/transactions/{}", response.text("transaction"));
     let story = server.get(&eve, &path).await;
     let told = server.raw(&format!("/api/v1{path}/receipts"), Some(&eve)).await;

@@ -119,9 +119,9 @@ async fn signers_show_whether_their_program_is_admitted() {
     let body = json!({ "subject": { "users": { "change-programs": { "programs": programs } } } });
     let proposal = server.post(&home.token("ian"), "/proposals", "p", &body).await.text("proposal");
     for name in ["bob", "cyd"] {
-        let answer = server.signed(&home, name, &proposal).await;
+        let vote = server.signed(&home, name, &proposal).await;
         let path = format!("/approvals/{proposal}");
-        let response = server.post(&home.token(name), &path, "a", &answer).await;
+        let response = server.post(&home.token(name), &path, "a", &vote).await;
         assert_eq!(response.status, 200, "{response:?}");
     }
 

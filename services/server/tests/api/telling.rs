@@ -94,9 +94,9 @@ async fn each_event_of_an_entry_is_a_message_about_its_transfer() {
     let body = payment(home.account, home.wallet, 1_000_000, &home.allowed);
     let response = server.post(&home.token("ian"), "/transactions", "t", &body).await;
     let proposal = response.text("proposal");
-    let answer = server.signed(&home, "bob", &proposal).await;
+    let vote = server.signed(&home, "bob", &proposal).await;
     let path = format!("/approvals/{proposal}");
-    let answered = server.post(&home.token("bob"), &path, "a", &answer).await;
+    let answered = server.post(&home.token("bob"), &path, "a", &vote).await;
     for (entry, number, kind) in [
         (&response, 1, "transfer.requested"),
         (&response, 2, "account.hold-placed"),

@@ -51,13 +51,13 @@ async fn the_caller_learns_what_became_of_each_approval() {
     assert_eq!(response["approved"].as_array().map(Vec::len), Some(2), "{response}");
     assert_eq!(response["quorums_reached"], json!([proposals[1]]));
     assert_eq!(response["left_out"][0]["proposal"], proposals[0]);
-    assert_eq!(response["left_out"][0]["rule"], "already-answered");
+    assert_eq!(response["left_out"][0]["rule"], "already-voted");
     assert_eq!(server.post(&cyd, PATH, "list", &list).await.body, response);
 
     let shown = server.get(&cyd, &format!("/approvals/{}", proposals[2])).await.body;
-    let answer = &shown["proposal"]["answers"][0];
-    assert_eq!(answer["signature"], list["signature"]);
-    assert_eq!(answer["signed_together"], 3);
+    let vote = &shown["proposal"]["votes"][0];
+    assert_eq!(vote["signature"], list["signature"]);
+    assert_eq!(vote["signed_together"], 3);
     assert!(server.get(&cyd, PATH).await.body["statement"].is_null());
     server.stop().await;
 }
@@ -82,7 +82,7 @@ async fn a_cancelled_proposal_is_left_out_of_the_next_list() {
         ask: None,
     };
     let mut out = Vec::new();
-    let error = approve.answer(&mut CliOutput::to(&mut out)).await.unwrap_err().to_string();
+    let error = approve.vote(&mut CliOutput::to(&mut out)).await.unwrap_err().to_string();
     assert!(error.contains(&format!("{}: the proposal is cancelled", proposals[0])), "{error}");
     let out = String::from_utf8(out).unwrap();
     assert!(out.contains("Pays in all:  0.00010000 LTC"), "{out}");

@@ -21,14 +21,14 @@ async fn a_payment_is_signed_only_after_its_quorum_has_approved_it() {
     assert_eq!(account.body["account"]["pending"], "1010000");
     let path = format!("/approvals/{proposal}");
     for (name, reached) in [("bob", false), ("cyd", true)] {
-        let answer = server.signed(&home, name, &proposal).await;
-        let given = server.post(&home.token(name), &path, "a", &answer).await;
+        let vote = server.signed(&home, name, &proposal).await;
+        let given = server.post(&home.token(name), &path, "a", &vote).await;
         assert_eq!(given.body["quorum_reached"], reached, "{given:?}");
     }
     let report = server.post(&ian, &sign, "-", &json!({})).await;
     assert_eq!((report.status, &report.body["state"]), (200, &json!("approved")), "{report:?}");
     let story = server.get(&eve, &format!("/transactions/{id}")).await;
-    assert_eq!(story.body["proposal"]["answers"].as_array().unwrap().len(), 2);
+    assert_eq!(story.body["proposal"]["votes"].as_array().unwrap().len(), 2);
     let kinds: Vec<_> = story.body["entries"]
         .as_array()
         .unwrap()
@@ -164,9 +164,9 @@ async fn the_governance_quorum_changes_the_policy() {
     assert_eq!(response.status, 202, "{response:?}");
     let proposal = response.text("proposal");
     for name in ["bob", "cyd"] {
-        let answer = server.signed(&home, name, &proposal).await;
+        let vote = server.signed(&home, name, &proposal).await;
         let path = format!("/approvals/{proposal}");
-        assert_eq!(server.post(&home.token(name), &path, "a", &answer).await.status, 200);
+        assert_eq!(server.post(&home.token(name), &path, "a", &vote).await.status, 200);
     }
     // A background job puts it in force.
     let started = std::time::Instant::now();

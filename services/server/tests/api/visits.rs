@@ -32,9 +32,9 @@ async fn enrol(home: &ServerHome, server: &Running) {
     assert_eq!(response.status, 202, "{response:?}");
     let proposal = response.text("proposal");
     for name in ["bob", "cyd"] {
-        let answer = server.signed(home, name, &proposal).await;
+        let vote = server.signed(home, name, &proposal).await;
         let path = format!("/approvals/{proposal}");
-        assert_eq!(server.post(&home.token(name), &path, "a", &answer).await.status, 200);
+        assert_eq!(server.post(&home.token(name), &path, "a", &vote).await.status, 200);
     }
 }
 

@@ -43,21 +43,21 @@ fn a_withdrawal_is_approved_with_a_passkey_and_paid() {
     browser.await_path(&format!("/approvals/{proposal}"));
     browser.assert_fits();
     reads(&browser, &payment.destination);
-    let form = browser.find("form.answer[data-answer='approve']").unwrap();
+    let form = browser.find("form.vote[data-vote='approve']").unwrap();
     let hash = form.attribute("data-sha256").unwrap();
-    browser.tab_to("form.answer[data-answer='approve'] button");
+    browser.tab_to("form.vote[data-vote='approve'] button");
     browser.press(Key::Enter);
     let result = browser.await_text("#result.good", "You approved.");
     assert!(result.contains("The quorum is reached."), "{result}");
 
     let paid = strongroom.settle(NETWORK, &transfer);
     assert_eq!(paid["transaction"]["paid"], payment.amount.to_string().as_str(), "{paid}");
-    let answers = paid["proposal"]["answers"].as_array().unwrap();
-    let mine = answers.iter().find(|answer| answer["approver"] == user.id.as_str()).unwrap();
+    let votes = paid["proposal"]["votes"].as_array().unwrap();
+    let mine = votes.iter().find(|vote| vote["approver"] == user.id.as_str()).unwrap();
     assert_eq!(mine["key"], key.as_str());
     assertion_over(&strongroom, mine["position"].as_u64().unwrap(), &hash);
     browser.goto(&strongroom.server.page(&format!("/approvals/{proposal}")));
-    browser.await_text("#closed", "nobody can answer it any more");
+    browser.await_text("#closed", "nobody can vote on it any more");
     browser.close(&[ONE_ALGORITHM]);
     strongroom.audit_and_stop();
 }
@@ -74,9 +74,9 @@ fn reads(browser: &Browser, destination: &str) {
         assert!(page.to_lowercase().contains(&part.to_lowercase()), "no {part:?} in:\n{page}");
     }
     // The exact text is one tap away.
-    let pre = "form.answer[data-answer='approve'] pre";
+    let pre = "form.vote[data-vote='approve'] pre";
     assert!(!browser.find(pre).unwrap().is_shown());
-    browser.tab_to("form.answer summary");
+    browser.tab_to("form.vote summary");
     browser.press(Key::Enter);
     browser.await_text(pre, destination);
 }
@@ -115,9 +115,9 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
     let before = used();
 
     browser.goto(&page);
-    let form = "form.answer[data-answer='approve']";
+    let form = "form.vote[data-vote='approve']";
     let right = browser.find(form).unwrap().attribute("data-sha256").unwrap();
-    let shown = browser.look("return document.querySelector('form.answer pre').textContent");
+    let shown = browser.look("return document.querySelector('form.vote pre').textContent");
     let shown = shown.as_str().unwrap().to_owned();
     let thief = strongroom_sandbox::journey::address_of_nobody(NETWORK);
     let altered = shown.replace(&payment.destination, &thief);
@@ -168,8 +168,8 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
 
     declines(&browser, &page);
     let story = desk.initiator().get(&format!("/transactions/{transfer}")).ok();
-    let answers = story["proposal"]["answers"].as_array().unwrap();
-    assert!(answers.iter().any(|answer| answer["answer"] == "decline"), "{story}");
+    let votes = story["proposal"]["votes"].as_array().unwrap();
+    assert!(votes.iter().any(|vote| vote["vote"] == "decline"), "{story}");
     let after_declining = used();
     refuses_a_hidden_text(&strongroom, &browser, &proxy);
     assert_eq!(used(), after_declining);
@@ -185,9 +185,9 @@ fn declines(browser: &Browser, page: &str) {
         browser.tab_to(control);
         browser.press(Key::Enter);
     }
-    let statement = browser.await_shown("form.answer[data-answer='decline'] pre").text();
+    let statement = browser.await_shown("form.vote[data-vote='decline'] pre").text();
     assert!(statement.contains("DECLINE the following."), "{statement}");
-    browser.tab_to("form.answer[data-answer='decline'] button");
+    browser.tab_to("form.vote[data-vote='decline'] button");
     browser.press(Key::Enter);
     browser.await_text("#result.good", "You declined.");
     browser.await_text("h1", "You declined");

@@ -9,7 +9,7 @@ use strongroom_sandbox::journey::{FINAL, text};
 use super::NETWORK;
 use super::approving::ONE_ALGORITHM;
 
-const APPROVE: &str = "form.answer[data-answer='approve'] button";
+const APPROVE: &str = "form.vote[data-vote='approve'] button";
 
 fn others_agree_to_the_newcomers_proposal(strongroom: &Deployment) {
     let desk = &strongroom.desk;
@@ -93,9 +93,9 @@ fn a_newcomer_approves_once_whatever_happens_to_the_page() {
         strongroom.attend().unwrap();
     }
     let paid = strongroom.desk.wait_for(&newcomers.transfer, &["confirmed"]);
-    assert_eq!(paid["proposal"]["answers"].as_array().unwrap().len(), 2, "{paid}");
+    assert_eq!(paid["proposal"]["votes"].as_array().unwrap().len(), 2, "{paid}");
     others_agree_to_the_newcomers_proposal(&strongroom);
-    // The server refused the request without a session, and the second answer.
+    // The server refused the request without a session, and the second vote.
     browser.close(&[ONE_ALGORITHM, "401", "422"]);
     looks_around(&strongroom, &newcomers.viewer);
     strongroom.audit_and_stop();

@@ -39,16 +39,16 @@ fn open_payment(browser: &Browser, pages: &str) {
     browser.assert_accessible();
 }
 
-/// Sends the officer's answer to a proposal from the page, as a thief's script could. Returns the response.
+/// Sends the officer's vote on a proposal from the page, as a thief's script could. Returns the response.
 fn pass_on(browser: &Browser, proposal: &str) -> String {
-    let answer = json!({ "answer": "approve", "key": "00", "evidence": { "assertion": {
+    let vote = json!({ "vote": "approve", "key": "00", "evidence": { "assertion": {
         "authenticator_data": "00", "client_data": "00", "signature": "00",
     }}});
     let script = format!(
         "return (async () => {{
            const {{ csrf }} = await (await fetch('/api/v1/session')).json();
            const headers = {{ 'Content-Type': 'application/json', 'X-CSRF-Token': csrf }};
-           const request = {{ method: 'POST', headers, body: '{answer}' }};
+           const request = {{ method: 'POST', headers, body: '{vote}' }};
            return (await fetch('/api/v1/approvals/{proposal}', request)).text();
          }})();"
     );
@@ -80,7 +80,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
     first.await_shown("#result.good");
     println!("clicks: decide-about-a-deposit {}", first.take_clicks());
 
-    // The compliance server can neither approve a payment, nor answer without the officer's key.
+    // The compliance server can neither approve a payment, nor vote without the officer's key.
     let (transfer, withdrawal) = desk.ask(&payment);
     desk.wait_for(&transfer, &["awaiting-approval"]);
     let refused = pass_on(&first, &withdrawal);
@@ -114,8 +114,8 @@ fn two_officers_decide_only_at_the_compliance_server() {
     let user = users.find(|user| user["user"] == officer.id.as_str()).unwrap();
     let mut keys = user["approval_keys"].as_array().unwrap().iter();
     let passkey = keys.find_map(|key| key.get("webauthn")).unwrap();
-    let answer = json!({ "answer": "approve", "key": passkey["key"], "signature": "00" });
-    let response = desk.client(officer).post(&format!("/approvals/{withdrawal}"), &answer);
+    let vote = json!({ "vote": "approve", "key": passkey["key"], "signature": "00" });
+    let response = desk.client(officer).post(&format!("/approvals/{withdrawal}"), &vote);
     assert_eq!(response.refused(), "approval-key-unknown");
     drop(compliance);
     strongroom.audit_and_stop();

@@ -19,7 +19,7 @@ use strongroom_domain::screening::{
     AddressOwnershipProof, Answered, ScreeningAuthor, ScreeningCheck, ScreeningEvent,
     ScreeningSubject, ScreeningVerdict,
 };
-use strongroom_domain::statement::{self, Answer};
+use strongroom_domain::statement::{self, Vote};
 use strongroom_domain::transfer::{Cleared, TransferEvent};
 use strongroom_domain::{
     AccountId, Amount, Bytes, ClientId, Command, Digest, Head, Intent, Network, ProposalId, Stream,
@@ -305,7 +305,7 @@ fn usurped_compliance() -> Vec<(&'static str, Lie)> {
         }),
         ("compliance-approves-payment", |f, c| {
             let (before, request) = (f.head(), c.ask(f));
-            let text = f.statement(request.proposal, SERVER, Answer::Approve);
+            let text = f.statement(request.proposal, SERVER, Vote::Approve);
             f.forge_approval(request.proposal, SERVER, &key(), &key(), &text);
             written(f, before)
         }),

@@ -6,7 +6,7 @@ use strongroom_domain::key::{
     CeremonyPlan, ChangeRequested, CosignerProven, KeyChange, KeyEvent, Protocol,
 };
 use strongroom_domain::protocol::SignerResponse;
-use strongroom_domain::statement::Answer;
+use strongroom_domain::statement::Vote;
 use strongroom_domain::wallet::{Created, Tier, WalletEvent};
 use strongroom_domain::{Bytes, Command, KeyId, ProposalId, SignerId, Stream, WalletId};
 use strongroom_domain_testkit::{
@@ -132,7 +132,7 @@ fn signers_stop_at_a_log_with_cosigners_that_nobody_approved() {
         shown.run(request(account(APPROVED).1));
         ledger.run(request(account(STRANGER).1));
         for approver in [BEN, CAT] {
-            let approval = shown.answer(proposal, approver, Answer::Approve);
+            let approval = shown.vote(proposal, approver, Vote::Approve);
             ledger.force(approval.clone(), shown.decide(approval.clone()));
             shown.run(approval);
         }

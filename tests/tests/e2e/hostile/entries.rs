@@ -6,7 +6,7 @@
 use ed25519_dalek::SigningKey;
 use strongroom_domain::proposal::{Approved, ProposalEvent, QuorumReached};
 use strongroom_domain::protocol::{LogEntry, SignerResponse};
-use strongroom_domain::statement::Answer;
+use strongroom_domain::statement::Vote;
 use strongroom_domain::transfer::{self, TransferEvent};
 use strongroom_domain::{
     Command, Head, Network, ProposalId, Stream, Timestamp, UserId, statement_together,
@@ -33,7 +33,7 @@ pub(super) fn written(ledger: &TestLedger, before: Head) -> Vec<LogEntry> {
 
 /// Writes an approval without checking it. `None` stands for the approver's own key, and for the
 /// statement that they would sign. `DAN` isn't in the group that must approve.
-fn answer(
+fn vote(
     ledger: &mut TestLedger,
     request: &TransferRequest,
     approver: UserId,
@@ -42,8 +42,7 @@ fn answer(
 ) {
     let own_key = key_of(approver.0);
     let key = key.unwrap_or(&own_key);
-    let text =
-        text.unwrap_or_else(|| ledger.statement(request.proposal, approver, Answer::Approve));
+    let text = text.unwrap_or_else(|| ledger.statement(request.proposal, approver, Vote::Approve));
     ledger.forge_approval(request.proposal, approver, key, key, &text);
 }
 
@@ -119,58 +118,58 @@ fn broken_chains() -> Vec<(&'static str, Lie)> {
 }
 
 /// Approvals that no approver gave.
-fn forged_answers() -> Vec<(&'static str, Lie)> {
+fn forged_votes() -> Vec<(&'static str, Lie)> {
     vec![
-        ("answer-approval-with-strangers-signature", |f, c| {
+        ("vote-approval-with-strangers-signature", |f, c| {
             let (before, request) = (f.head(), c.ask(f));
-            let text = f.statement(request.proposal, BEN, Answer::Approve);
+            let text = f.statement(request.proposal, BEN, Vote::Approve);
             f.forge_approval(request.proposal, BEN, &key_of(BEN.0), &key_of(CAT.0), &text);
             written(f, before)
         }),
-        ("answer-approval-counted-twice", |f, c| {
+        ("vote-approval-counted-twice", |f, c| {
             let (before, request) = (f.head(), c.ask(f));
             f.approve(request.proposal, &[BEN]);
-            answer(f, &request, BEN, None, None);
+            vote(f, &request, BEN, None, None);
             written(f, before)
         }),
-        ("answer-approval-under-unknown-key", |f, c| {
+        ("vote-approval-under-unknown-key", |f, c| {
             let (before, request) = (f.head(), c.ask(f));
             let key = SigningKey::generate(&mut rand::rngs::OsRng);
-            answer(f, &request, BEN, Some(&key), None);
+            vote(f, &request, BEN, Some(&key), None);
             written(f, before)
         }),
-        ("answer-approval-from-outside-group", |f, c| {
+        ("vote-approval-from-outside-group", |f, c| {
             let (before, request) = (f.head(), c.ask(f));
-            answer(f, &request, DAN, None, None);
+            vote(f, &request, DAN, None, None);
             written(f, before)
         }),
-        ("answer-initiators-own-approval", |f, c| {
+        ("vote-initiators-own-approval", |f, c| {
             let before = f.head();
             let (request, command) = c.request(f);
             let Command::RequestTransfer { intent, proposal, expires_at, .. } = command else {
                 panic!()
             };
             f.run(Command::RequestTransfer { intent, proposal, initiator: ANN, expires_at });
-            answer(f, &request, ANN, None, None);
+            vote(f, &request, ANN, None, None);
             written(f, before)
         }),
-        ("answer-approval-of-another-proposal", |f, c| {
+        ("vote-approval-of-another-proposal", |f, c| {
             let before = f.head();
             let (request, other) = (c.ask(f), c.ask(f));
-            let text = f.statement(other.proposal, BEN, Answer::Approve);
-            answer(f, &request, BEN, None, Some(text));
+            let text = f.statement(other.proposal, BEN, Vote::Approve);
+            vote(f, &request, BEN, None, Some(text));
             written(f, before)
         }),
-        ("answer-approval-of-failed-transfer", |f, c| {
+        ("vote-approval-of-failed-transfer", |f, c| {
             let (before, failed) = (f.head(), c.ask_and_approve(f));
-            let text = f.statement(failed.proposal, BEN, Answer::Approve);
+            let text = f.statement(failed.proposal, BEN, Vote::Approve);
             let (transfer, reason) = (failed.intent.transfer, "no".to_owned());
             f.run(Command::FailTransfer { transfer, reason, abstentions: Vec::new() });
             let again = c.ask(f);
-            answer(f, &again, BEN, None, Some(text));
+            vote(f, &again, BEN, None, Some(text));
             written(f, before)
         }),
-        ("answer-approval-after-its-end", |f, c| {
+        ("vote-approval-after-its-end", |f, c| {
             let (before, (request, command)) = (f.head(), c.request(f));
             let Command::RequestTransfer { intent, proposal, initiator, .. } = command else {
                 panic!()
@@ -178,48 +177,48 @@ fn forged_answers() -> Vec<(&'static str, Lie)> {
             let expires_at = f.now.plus_seconds(1);
             f.run(Command::RequestTransfer { intent, proposal, initiator, expires_at });
             f.wait(2);
-            answer(f, &request, BEN, None, None);
+            vote(f, &request, BEN, None, None);
             written(f, before)
         }),
-        ("answer-approval-by-initiator-under-other-name", |f, c| {
+        ("vote-approval-by-initiator-under-other-name", |f, c| {
             let before = f.head();
             let (request, command) = c.request(f);
             let Command::RequestTransfer { intent, proposal, expires_at, .. } = command else {
                 panic!()
             };
             f.run(Command::RequestTransfer { intent, proposal, initiator: ANN, expires_at });
-            let text = f.statement(request.proposal, BEN, Answer::Approve);
+            let text = f.statement(request.proposal, BEN, Vote::Approve);
             f.forge_approval(request.proposal, BEN, &key_of(BEN.0), &key_of(ANN.0), &text);
             written(f, before)
         }),
-        ("answer-no-counted-as-yes", |f, c| {
+        ("vote-no-counted-as-yes", |f, c| {
             let (before, request) = (f.head(), c.ask(f));
-            let text = f.statement(request.proposal, BEN, Answer::Decline);
-            answer(f, &request, BEN, None, Some(text));
+            let text = f.statement(request.proposal, BEN, Vote::Decline);
+            vote(f, &request, BEN, None, Some(text));
             written(f, before)
         }),
-        ("answer-quorum-after-one-approval", |f, c| {
+        ("vote-quorum-after-one-approval", |f, c| {
             let (before, request) = (f.head(), c.ask(f));
             let (approval, approvers) =
-                (f.answer(request.proposal, BEN, Answer::Approve), [ANN, BEN, CAT].into());
+                (f.vote(request.proposal, BEN, Vote::Approve), [ANN, BEN, CAT].into());
             let event = ProposalEvent::from(QuorumReached { approvers });
             f.run_and_add(approval, Stream::Proposal(request.proposal), event);
             written(f, before)
         }),
-        ("answer-transfer-approved-by-nobody", |f, c| {
+        ("vote-transfer-approved-by-nobody", |f, c| {
             let (before, (request, command)) = (f.head(), c.request(f));
             let event = TransferEvent::from(transfer::Approved {});
             f.run_and_add(command, Stream::Transfer(request.intent.transfer), event);
             written(f, before)
         }),
-        ("answer-approval-after-no-of-two", |f, c| {
+        ("vote-approval-after-no-of-two", |f, c| {
             let (before, request) = (f.head(), c.ask(f));
             let mut text = String::new();
             for approver in [BEN, CAT] {
-                text = f.statement(request.proposal, approver, Answer::Decline);
-                f.run(f.answer(request.proposal, approver, Answer::Decline));
+                text = f.statement(request.proposal, approver, Vote::Decline);
+                f.run(f.vote(request.proposal, approver, Vote::Decline));
             }
-            answer(f, &request, ANN, None, Some(text));
+            vote(f, &request, ANN, None, Some(text));
             written(f, before)
         }),
     ]
@@ -241,19 +240,19 @@ fn force_list(ledger: &mut TestLedger, signed: &[ProposalId], named: &[ProposalI
 /// Approvals of several proposals that no approver gave.
 fn forged_lists() -> Vec<(&'static str, Lie)> {
     vec![
-        ("answer-list-with-another-proposal", |ledger, wallet| {
+        ("vote-list-with-another-proposal", |ledger, wallet| {
             let before = ledger.head();
             let proposals = [wallet.ask(ledger).proposal, wallet.ask(ledger).proposal];
             force_list(ledger, &proposals[..1], &proposals);
             written(ledger, before)
         }),
-        ("answer-list-with-proposal-twice", |ledger, wallet| {
+        ("vote-list-with-proposal-twice", |ledger, wallet| {
             let before = ledger.head();
             let proposal = wallet.ask(ledger).proposal;
             force_list(ledger, &[proposal], &[proposal, proposal]);
             written(ledger, before)
         }),
-        ("answer-list-counted-twice", |ledger, wallet| {
+        ("vote-list-counted-twice", |ledger, wallet| {
             let before = ledger.head();
             let proposals = [wallet.ask(ledger).proposal, wallet.ask(ledger).proposal];
             force_list(ledger, &proposals, &proposals);
@@ -309,7 +308,7 @@ fn a_broken_chain_is_not_followed() {
 
 #[test]
 fn signers_stop_at_forged_approvals() {
-    tell(forged_answers());
+    tell(forged_votes());
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use ed25519_dalek::SigningKey;
 use strongroom_domain::proposal::{Approved, ProposalEvent};
-use strongroom_domain::statement::Answer;
+use strongroom_domain::statement::Vote;
 use strongroom_domain::transfer::{MoveRequested, TransferEvent};
 use strongroom_domain::{Command, Event, ProposalId, Stream, UserId, decide};
 use strongroom_domain_testkit::{
@@ -37,7 +37,7 @@ pub(super) trait Forgery {
         signed: &SigningKey,
         text: &str,
     ) {
-        let answer = Answer::Approve;
+        let vote = Vote::Approve;
         let key = public(named);
         let evidence = evidence(signed, text);
         let event = Approved {
@@ -46,7 +46,7 @@ pub(super) trait Forgery {
             evidence: Some(evidence.clone()),
             program: false,
         };
-        let command = Command::AnswerProposal { proposal, answer, approver, key, evidence };
+        let command = Command::CastVote { proposal, vote, approver, key, evidence };
         self.force_event(command, Stream::Proposal(proposal), ProposalEvent::from(event));
     }
 }

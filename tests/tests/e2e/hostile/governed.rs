@@ -13,7 +13,7 @@ use strongroom_domain::policy::{
 use strongroom_domain::proposal::{ReleaseSigner, Subject, Unfreeze};
 use strongroom_domain::protocol::LogEntry;
 use strongroom_domain::signer::{ProgramReport, Quarantined, Reached, Released, SignerEvent};
-use strongroom_domain::statement::Answer;
+use strongroom_domain::statement::Vote;
 use strongroom_domain::{
     Address, Amount, Command, Digest, FreezeId, LogId, Network, ProposalId, SignerId, Spends,
     Stream, Timestamp, UserId,
@@ -255,10 +255,10 @@ fn loosened() -> Vec<(&'static str, Lie)> {
             let mut two = f.clone();
             two.approve(proposal, &[BEN]);
             // The first approval, with what follows from the second one.
-            let approval = f.answer(proposal, BEN, Answer::Approve);
+            let approval = f.vote(proposal, BEN, Vote::Approve);
             let mut events = f.decide(approval.clone());
             // The second approval itself is left out.
-            events.extend(two.decide(two.answer(proposal, CAT, Answer::Approve)).split_off(1));
+            events.extend(two.decide(two.vote(proposal, CAT, Vote::Approve)).split_off(1));
             f.force(approval, events);
             written(f, before)
         }),
@@ -311,8 +311,8 @@ fn loosened() -> Vec<(&'static str, Lie)> {
         ("rule-approval-by-removed-user", |f, c| {
             let before = f.head();
             let request = c.ask(f);
-            let answer = Answer::Approve;
-            let text = f.statement(request.proposal, DAN, answer);
+            let vote = Vote::Approve;
+            let text = f.statement(request.proposal, DAN, vote);
             agree(f, Subject::Users(UserChange::Remove { user: DAN }));
             f.forge_approval(request.proposal, DAN, &key_of(DAN.0), &key_of(DAN.0), &text);
             written(f, before)

@@ -12,7 +12,7 @@ use strongroom_domain::key::Quarantined;
 use strongroom_domain::policy::{Approvals, PolicyRule, Scope};
 use strongroom_domain::proposal::{Subject, Unfreeze};
 use strongroom_domain::protocol::{SignerRequest, SignerResponse};
-use strongroom_domain::statement::Answer;
+use strongroom_domain::statement::Vote;
 use strongroom_domain::transfer::Confirmed;
 use strongroom_domain::{
     Command, ErrorCode, FreezeId, Network, ProposalId, Spends, Timestamp, TransferId,
@@ -105,8 +105,8 @@ pub(super) fn lives() -> Vec<(&'static str, End)> {
         ("life-rejected", |w, c| {
             let f = &mut w.ledger;
             let request = c.ask(f);
-            f.run(f.answer(request.proposal, ANN, Answer::Decline));
-            f.run(f.answer(request.proposal, BEN, Answer::Decline));
+            f.run(f.vote(request.proposal, ANN, Vote::Decline));
+            f.run(f.vote(request.proposal, BEN, Vote::Decline));
             request.intent.transfer
         }),
         ("life-expired-in-log", |w, c| {

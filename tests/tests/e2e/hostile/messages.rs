@@ -6,7 +6,7 @@
 use strongroom_domain::policy::{Delay, PolicyRule, Scope, Threshold};
 use strongroom_domain::proposal::{BookTransfer, Subject};
 use strongroom_domain::protocol::SignerResponse;
-use strongroom_domain::statement::Answer;
+use strongroom_domain::statement::Vote;
 use strongroom_domain::{
     AccountId, Amount, ClientId, Command, Date, Network, PaymentRequest, ProposalId, decide,
 };
@@ -50,7 +50,7 @@ fn is_accepted(cluster: &mut Cluster, case: &str, hostile: Command, harmless: Co
 
 /// Returns the message that the second approver would sign.
 fn message(ledger: &TestLedger, proposal: ProposalId) -> String {
-    ledger.statement(proposal, BEN, Answer::Approve)
+    ledger.statement(proposal, BEN, Vote::Approve)
 }
 
 #[test]
@@ -154,14 +154,14 @@ fn a_book_transfer_cannot_be_approved_without_its_accounts() {
     let shown = message(&cluster.ledger, proposal);
     let lines = shown.split_inclusive('\n');
     let blind: String = lines.filter(|line| !line.contains(&attacker.to_string())).collect();
-    let hostile = Command::AnswerProposal {
+    let hostile = Command::CastVote {
         proposal,
-        answer: Answer::Approve,
+        vote: Vote::Approve,
         approver: BEN,
         key: public(&key_of(BEN.0)),
         evidence: evidence(&key_of(BEN.0), &blind),
     };
-    let harmless = cluster.ledger.answer(proposal, BEN, Answer::Approve);
+    let harmless = cluster.ledger.vote(proposal, BEN, Vote::Approve);
 
     if is_accepted(&mut cluster, "message-book-transfer-without-account", hostile, harmless) {
         cluster.ledger.approve(proposal, &[CAT]);

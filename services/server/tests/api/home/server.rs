@@ -197,7 +197,7 @@ impl Running {
         let key = approval_key(name);
         let signature = key.sign(approval.text("statement").as_bytes());
         json!({
-            "answer": "approve",
+            "vote": "approve",
             "key": hex::encode(key.verifying_key().to_bytes()),
             "signature": hex::encode(signature.to_bytes()),
         })

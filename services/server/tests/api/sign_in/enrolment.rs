@@ -62,15 +62,15 @@ async fn without_a_passkey_a_newcomer_reads_as_often_as_they_like() {
     let reply = ada.by_invitation(&invitation).await;
     ada.enter(reply);
     // It can't even do what needs no step-up.
-    let answer = json!({ "answer": "approve", "key": "00", "signature": "00" });
+    let vote = json!({ "vote": "approve", "key": "00", "signature": "00" });
     let id = format!("/approvals/{}", uuid::Uuid::new_v4());
-    ada.own("POST", &id, &answer).await.is_problem(403, "step-up-needed");
+    ada.own("POST", &id, &vote).await.is_problem(403, "step-up-needed");
     let stepping = ada.own("POST", "/session/step-up", &Value::Null).await;
     stepping.is_problem(403, "refused/role-missing");
     ada.add_passkey().await.is_problem(403, "step-up-needed");
     let reply = ada.enrol("ada").await;
     ada.enter(reply);
-    ada.own("POST", &id, &answer).await.is_problem(400, "idempotency-key-missing");
+    ada.own("POST", &id, &vote).await.is_problem(400, "idempotency-key-missing");
     server.stop().await;
 }
 

@@ -8,23 +8,23 @@
 use super::{Case, Group, group};
 
 pub(super) const GROUPS: &[Group] = &[
-    group! { "answer", "Answers that no approver gave":
-        "answer-approval-with-strangers-signature" => Stops(ApprovalSignature), "an approval with a stranger's signature";
-        "answer-approval-counted-twice" => Stops(AlreadyAnswered), "an approval counted twice";
-        "answer-approval-under-unknown-key" => Stops(ApprovalKeyUnknown), "an approval under an unknown key";
-        "answer-approval-from-outside-group" => Stops(ApproverNotInGroup), "an approval from outside the group";
-        "answer-initiators-own-approval" => Stops(MakerChecker), "the initiator's own approval";
-        "answer-approval-of-another-proposal" => Stops(ApprovalSignature), "an approval of another proposal";
-        "answer-approval-of-failed-transfer" => Stops(ApprovalSignature), "the approval of a transfer that failed, for the same payment asked for again";
-        "answer-approval-after-its-end" => Stops(ProposalExpiry), "an approval dated after the end of its question";
-        "answer-approval-by-initiator-under-other-name" => Stops(ApprovalSignature), "an approval that another approver signed, under the initiator's name";
-        "answer-no-counted-as-yes" => Stops(ApprovalSignature), "a no counted as a yes";
-        "answer-quorum-after-one-approval" => Stops(LogUnlawful), "a quorum after one approval";
-        "answer-transfer-approved-by-nobody" => Stops(LogUnlawful), "a transfer approved by nobody";
-        "answer-approval-after-no-of-two" => Stops(ProposalNotOpen), "an approval after the no of two";
-        "answer-list-with-another-proposal" => Stops(ApprovalSignature), "the approval of a list, for a list with one more proposal";
-        "answer-list-with-proposal-twice" => Stops(AlreadyAnswered), "a list that names a proposal twice";
-        "answer-list-counted-twice" => Stops(LogUnlawful), "the approval of a list counted twice";
+    group! { "vote", "Votes that no approver gave":
+        "vote-approval-with-strangers-signature" => Stops(ApprovalSignature), "an approval with a stranger's signature";
+        "vote-approval-counted-twice" => Stops(AlreadyVoted), "an approval counted twice";
+        "vote-approval-under-unknown-key" => Stops(ApprovalKeyUnknown), "an approval under an unknown key";
+        "vote-approval-from-outside-group" => Stops(ApproverNotInGroup), "an approval from outside the group";
+        "vote-initiators-own-approval" => Stops(MakerChecker), "the initiator's own approval";
+        "vote-approval-of-another-proposal" => Stops(ApprovalSignature), "an approval of another proposal";
+        "vote-approval-of-failed-transfer" => Stops(ApprovalSignature), "the approval of a transfer that failed, for the same payment asked for again";
+        "vote-approval-after-its-end" => Stops(ProposalExpiry), "an approval dated after the end of its question";
+        "vote-approval-by-initiator-under-other-name" => Stops(ApprovalSignature), "an approval that another approver signed, under the initiator's name";
+        "vote-no-counted-as-yes" => Stops(ApprovalSignature), "a no counted as a yes";
+        "vote-quorum-after-one-approval" => Stops(LogUnlawful), "a quorum after one approval";
+        "vote-transfer-approved-by-nobody" => Stops(LogUnlawful), "a transfer approved by nobody";
+        "vote-approval-after-no-of-two" => Stops(ProposalNotOpen), "an approval after the no of two";
+        "vote-list-with-another-proposal" => Stops(ApprovalSignature), "the approval of a list, for a list with one more proposal";
+        "vote-list-with-proposal-twice" => Stops(AlreadyVoted), "a list that names a proposal twice";
+        "vote-list-counted-twice" => Stops(LogUnlawful), "the approval of a list counted twice";
     },
     group! { "power", "Powers that nobody gave":
         "power-policy-that-no-quorum-set" => Stops(ProposalNotOpen), "a policy that no quorum set";

@@ -17,11 +17,11 @@ components = {}
 dependencies = {}
 ancestors = []
 for line in filter(str.strip, sys.stdin):
-    depth, name, version, licence = re.match(r"(\d+) (\S+) v([^ |]+).*\|(.*)\|", line).groups()
+    depth, name, version, license = re.match(r"(\d+) (\S+) v([^ |]+).*\|(.*)\|", line).groups()
     reference = f"{name}@{version}"
     component = {"type": "library", "bom-ref": reference, "name": name, "version": version}
-    if licence:
-        component["licenses"] = [{"expression": re.sub(r" */ *", " OR ", licence)}]
+    if license:
+        component["licenses"] = [{"expression": re.sub(r" */ *", " OR ", license)}]
     # Our own packages are in no registry.
     if (name, version) in checksums:
         component["purl"] = "pkg:cargo/" + reference.replace("+", "%2B")

@@ -28,11 +28,11 @@ agree() {
 
 change_users() { agree "$(post proposals "{\"subject\":{\"users\":$1}}" | field proposal)"; }
 
-# enrol_machine KEY ROLES: returns the machine's id.
-enrol_machine() {
+# enroll_machine KEY ROLES: returns the machine's id.
+enroll_machine() {
   local id
   id=$(cat /proc/sys/kernel/random/uuid)
-  change_users "{\"enrol-machine\":{\"id\":\"$id\",\"key\":\"$1\",\"roles\":[$2],\"scopes\":[],\"networks\":[],\"expires_at\":\"2100-01-01T00:00:00.000000Z\"}}"
+  change_users "{\"enroll-machine\":{\"id\":\"$id\",\"key\":\"$1\",\"roles\":[$2],\"scopes\":[],\"networks\":[],\"expires_at\":\"2100-01-01T00:00:00.000000Z\"}}"
   echo "$id"
 }
 
@@ -60,7 +60,7 @@ boot_exchange() {
 # The compliance server is also the observer.
 start_compliance() {
   local machine
-  machine=$(enrol_machine "$(new_key compliance)" '"compliance","observer"')
+  machine=$(enroll_machine "$(new_key compliance)" '"compliance","observer"')
   on server "cat /etc/strongroom/$network.password" | on exchange 'umask 077; cat >compliance/node.password'
   on exchange 'cat >compliance/compliance.toml' <<TOML
 data = "data"
@@ -94,7 +94,7 @@ start_programs() {
   for name in program-1 program-2; do
     key=$(new_key $name)
     id=$(cat /proc/sys/kernel/random/uuid)
-    change_users "{\"enrol\":{\"id\":\"$id\",\"roles\":[\"approver\"],\"groups\":[\"programs\"],\"program\":true,
+    change_users "{\"enroll\":{\"id\":\"$id\",\"roles\":[\"approver\"],\"groups\":[\"programs\"],\"program\":true,
       \"approval_keys\":[{\"ed25519\":{\"key\":\"$key\"}}],\"invitation\":null}}"
     on server "cd /var/lib/strongroom; strongroom-server token issue --user $id --role approver --out $name.token >&2; cat $name.token; rm $name.token" |
       on exchange "umask 077; cat >$name/token"
@@ -117,7 +117,7 @@ prepare_accounting() {
   ether_account=$(printed account)
   on exchange 'cat >exchange.json' <<JSON
 {"server": "http://localhost:3008", "token_file": "token", "compliance": "http://localhost:8506", "orders_port": 8600,
- "machine": "$(enrol_machine "$key" '"initiator"')", "key_file": "accounting.pem", "assets": {$assets},
+ "machine": "$(enroll_machine "$key" '"initiator"')", "key_file": "accounting.pem", "assets": {$assets},
  "nodes": {"litecoin": "http://10.0.0.5:8332", "litecoin_cookie_file": "node.login", "ethereum": "http://10.0.0.5:8545"}}
 JSON
   on exchange "PYTHONPATH=$demo/examples/exchange python3" <<PYTHON
@@ -183,7 +183,7 @@ protocol_version_is_refused() {
   diary "protocol version $next_protocol_version is refused: $(field detail <<<"$answer")"
 }
 
-give_long_label() { post labels "{\"labelled\":\"account-$ether_account\",\"label\":\"$long_label $day\"}"; }
+give_long_label() { post labels "{\"labeled\":\"account-$ether_account\",\"label\":\"$long_label $day\"}"; }
 
 # audit FOLDER: verifies the whole log with the audit tool of these packages.
 audit() {

@@ -47,7 +47,7 @@ pub struct Config {
     #[serde(default)]
     pub transparency: Transparency,
     #[serde(default)]
-    pub authorisation: crate::authorisation::Settings,
+    pub authorization: crate::authorization::Settings,
     #[serde(default)]
     pub sign_in: SignInConfig,
     #[serde(default)]

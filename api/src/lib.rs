@@ -16,12 +16,12 @@
 //!
 //! 1. [`connections`], [`graphql`], [`rest`], [`reports`], [`sign_in`]: HTTP. Nothing below knows of it.
 //! 2. [`application`]: what callers can ask for.
-//! 3. [`authorisation`], [`caller`], [`failure`], `slots`: who may ask, and what can go wrong.
+//! 3. [`authorization`], [`caller`], [`failure`], `slots`: who may ask, and what can go wrong.
 //! 4. Everything else: sessions and tokens, webhooks, e-mail and controls.
 
 pub mod access;
 pub mod application;
-pub mod authorisation;
+pub mod authorization;
 pub mod caller;
 pub mod config;
 pub mod connections;

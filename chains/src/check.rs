@@ -19,7 +19,7 @@ use strongroom_domain::{
     reserves::ReservesEvent,
     screening::ScreeningEvent,
     transfer::{
-        AttemptAuthorised, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt, Transfer,
+        AttemptAuthorized, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt, Transfer,
         TransferEvent, TransferRequest,
     },
     wallet::{ConflictKey, Utxo, WalletEvent},
@@ -65,7 +65,7 @@ impl<'a> TransferContext<'a> {
         })
     }
 
-    fn decode(&self, attempt: &AttemptAuthorised) -> Result<DecodedTx, Refusal> {
+    fn decode(&self, attempt: &AttemptAuthorized) -> Result<DecodedTx, Refusal> {
         let family = family(self.wallet.holding.network).map_err(mismatch)?;
         family.decode(&self.wallet, &attempt.unsigned).map_err(mismatch)
     }
@@ -117,9 +117,9 @@ impl<'a> TransferContext<'a> {
     }
 
     /// The payment that a CPFP child pays for.
-    fn parent(&self, parent: u32) -> Result<&'a AttemptAuthorised, Refusal> {
+    fn parent(&self, parent: u32) -> Result<&'a AttemptAuthorized, Refusal> {
         let signed = self.attempts.complete.get(&parent);
-        signed.map(|signed| &signed.authorised).ok_or_else(|| {
+        signed.map(|signed| &signed.authorized).ok_or_else(|| {
             mismatch(format!("it pays for attempt {parent} (CPFP), which is not signed"))
         })
     }
@@ -128,7 +128,7 @@ impl<'a> TransferContext<'a> {
     fn check_payment(
         &self,
         decoded: &DecodedTx,
-        attempt: &AttemptAuthorised,
+        attempt: &AttemptAuthorized,
     ) -> Result<(), Refusal> {
         let request = &self.attempts.request;
         // A move that joins UTXOs of its wallet has only change. `decode` has checked that it goes to the
@@ -166,9 +166,9 @@ impl<'a> TransferContext<'a> {
     fn check_exclusive(&self, exclusion: &ConflictSet, now: Timestamp) -> Result<(), Refusal> {
         let current = &self.attempts.current;
         let signed = self.attempts.complete.values();
-        let signed = signed.map(|attempt| (&attempt.authorised, attempt.returns));
+        let signed = signed.map(|attempt| (&attempt.authorized, attempt.returns));
         let superseded = self.attempts.superseded.values().filter(|_| exclusion.expires.is_some());
-        let superseded = superseded.map(|attempt| (&attempt.authorised, attempt.returns));
+        let superseded = superseded.map(|attempt| (&attempt.authorized, attempt.returns));
         for (other, returns) in signed.chain(superseded) {
             if other.unsigned == current.unsigned {
                 continue;
@@ -224,9 +224,9 @@ fn check_leaves_change(
 }
 
 impl<'a> From<&SignableAttempt<'a>> for TransferContext<'a> {
-    fn from(authorised: &SignableAttempt<'a>) -> Self {
-        let attempts = authorised.attempts();
-        let tokens = authorised.tokens();
+    fn from(authorized: &SignableAttempt<'a>) -> Self {
+        let attempts = authorized.attempts();
+        let tokens = authorized.tokens();
         let from = AddressPath::OWN;
         let context = |(holding, key)| WalletContext {
             holding,
@@ -238,9 +238,9 @@ impl<'a> From<&SignableAttempt<'a>> for TransferContext<'a> {
         };
         Self {
             attempts,
-            wallet: context((authorised.holding(), authorised.key())).paying(&attempts.request),
-            receiver: authorised.receiver().map(context),
-            max_cancellation_fee: authorised.max_cancellation_fee(),
+            wallet: context((authorized.holding(), authorized.key())).paying(&attempts.request),
+            receiver: authorized.receiver().map(context),
+            max_cancellation_fee: authorized.max_cancellation_fee(),
         }
     }
 }
@@ -394,7 +394,7 @@ fn check_end(state: &State, command: &Command, time: Timestamp) -> Result<(), Re
         let context = TransferContext::from_state(state, *transfer)?;
         if let Some(payment) = context.attempts.complete.get(&confirmed.attempt) {
             let family = family(context.wallet.holding.network).map_err(mismatch)?;
-            family.check_proof(&payment.authorised.unsigned, &confirmed.block).map_err(mismatch)?;
+            family.check_proof(&payment.authorized.unsigned, &confirmed.block).map_err(mismatch)?;
             check_arrival(&context, &payment.signed, confirmed.vout)?;
         }
         check_change(&context, confirmed.child.unwrap_or(confirmed.attempt), change)
@@ -459,20 +459,20 @@ fn check_attempt(
     attempt: u32,
     time: Timestamp,
 ) -> Result<(), Refusal> {
-    let Some(SignedAttempt { returns, authorised, signed, .. }) =
+    let Some(SignedAttempt { returns, authorized, signed, .. }) =
         context.attempts.complete.get(&attempt)
     else {
         return Err(mismatch("the log does not have it"));
     };
     // Puts this attempt in place of the current one, which `check` looks at.
     let mut attempts = context.attempts.clone();
-    (attempts.current, attempts.returns) = (authorised.clone(), *returns);
-    // The policy may have lowered the max fee after the attempt was authorised, so none applies here.
+    (attempts.current, attempts.returns) = (authorized.clone(), *returns);
+    // The policy may have lowered the max fee after the attempt was authorized, so none applies here.
     let max_cancellation_fee = Amount::new(u128::MAX);
     check(&TransferContext { attempts: &attempts, max_cancellation_fee, ..*context }, time)?;
     let sender = context.wallet.sender();
     let verified = family(sender.network)
-        .and_then(|family| family.check_signed(sender, &authorised.unsigned, &signed.raw))
+        .and_then(|family| family.check_signed(sender, &authorized.unsigned, &signed.raw))
         .map_err(mismatch)?;
     if verified.id != signed.transaction {
         let reason = format!("its id is {}, but the log has {}", verified.id, signed.transaction);

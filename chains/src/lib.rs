@@ -80,7 +80,7 @@ pub use key_address::{KeyAddressError, address_at, key_address};
 pub use message::{Message, MessageScheme, check_ownership, messages};
 pub use payee::{Payee, equivalent_addresses};
 pub use plan::{Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, TxParams};
-pub use policy::{PolicyAddressError, canonicalise};
+pub use policy::{PolicyAddressError, canonicalize};
 pub use reserves::wallet_lines;
 pub use threshold::SigningPayload;
 pub use token::{DevicePublicKey, TokenPublicError};

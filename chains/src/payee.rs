@@ -47,7 +47,7 @@ pub(crate) fn explain(text: &str, wanted: &str, error: AddressError) -> AddressE
         let right = "enter only the address or invoice in it".to_owned();
         return AddressError::NoAddress { description: "a payment link".to_owned(), right };
     }
-    // All but the last can look like an address or invoice with a wrong checksum, so they are recognised after
+    // All but the last can look like an address or invoice with a wrong checksum, so they are recognized after
     // any error.
     let names = [
         (lower.starts_with("lno1"), "a BOLT 12 offer"),
@@ -67,7 +67,7 @@ pub(crate) fn explain(text: &str, wanted: &str, error: AddressError) -> AddressE
     AddressError::NoAddress { description, right: format!("ask the payee for {wanted}") }
 }
 
-/// Recognises the form of ISO 13616: a country, two check digits, and an account of 11 to 30
+/// Recognizes the form of ISO 13616: a country, two check digits, and an account of 11 to 30
 /// characters.
 fn is_iban(text: &str) -> bool {
     let text: Vec<u8> = text.bytes().filter(|byte| *byte != b' ').collect();

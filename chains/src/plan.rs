@@ -9,7 +9,7 @@ use strongroom_domain::{
     Txid,
     call::Function,
     key::ActiveKey,
-    transfer::{AttemptAuthorised, Attempts, ReturnPurpose, TransferRequest},
+    transfer::{AttemptAuthorized, Attempts, ReturnPurpose, TransferRequest},
     wallet::{Funds, Tier, Utxo},
 };
 
@@ -76,7 +76,7 @@ pub trait Planner: ChainFamily {
 pub struct TxParams(Result<String, String>);
 
 impl TxParams {
-    /// `fees` is the family's own struct `TxParams`. If it can't be serialised, each plan fails with the reason.
+    /// `fees` is the family's own struct `TxParams`. If it can't be serialized, each plan fails with the reason.
     pub fn new(fees: &impl Serialize) -> Self {
         Self(serde_json::to_string(fees).map_err(|error| error.to_string()))
     }
@@ -129,7 +129,7 @@ pub struct Payer {
     pub total: AssetAmounts,
     /// The tokens that the current policy allows.
     pub tokens: Tokens,
-    /// The payment must spend an output of each of these transactions, because they cancelled
+    /// The payment must spend an output of each of these transactions, because they canceled
     /// earlier payments of its account. If the server only pretended a cancellation, this payment is
     /// invalid, and nobody is paid twice.
     pub spend_next: BTreeSet<Txid>,
@@ -222,7 +222,7 @@ impl<'a> Utxos<'a> {
             let coin = self.free.iter().find(|coin| coin.outpoint.txid == **id).cloned();
             coin.ok_or_else(|| {
                 PlanError::not_yet(format!(
-                    "an earlier payment of this account was cancelled, so this one spends an output of {id}: \
+                    "an earlier payment of this account was canceled, so this one spends an output of {id}: \
                      none is free now"
                 ))
             })
@@ -268,7 +268,7 @@ impl<'a> StuckTransfer<'a> {
         &self,
         parse: impl Fn(&[u8]) -> Result<T, E>,
     ) -> Result<Vec<T>, PlanError> {
-        let signed = self.attempts.complete.values().map(|signed| &signed.authorised);
+        let signed = self.attempts.complete.values().map(|signed| &signed.authorized);
         let attempts = signed.chain([&self.attempts.current]);
         attempts
             .map(|attempt| parse(attempt.unsigned.as_slice()).map_err(PlanError::not_yet))
@@ -276,10 +276,10 @@ impl<'a> StuckTransfer<'a> {
     }
 
     /// The last attempt that pays, from which a replacement is made.
-    pub(crate) fn payment(&self) -> Result<&'a AttemptAuthorised, PlanError> {
+    pub(crate) fn payment(&self) -> Result<&'a AttemptAuthorized, PlanError> {
         let attempts = self.attempts;
         let mut signed = attempts.complete.values().filter(|signed| signed.returns.is_none());
-        let last = signed.next_back().map(|signed| &signed.authorised);
+        let last = signed.next_back().map(|signed| &signed.authorized);
         let current = attempts.returns.is_none().then_some(&attempts.current);
         current.or(last).ok_or_else(|| PlanError::not_yet("no attempt pays"))
     }
@@ -307,7 +307,7 @@ pub enum PlanError {
     /// The node expects the payment to fail, for example because the destination rejects it.
     #[error("{0}")]
     WouldFail(String),
-    /// Nothing has to be cancelled, because all transactions have expired.
+    /// Nothing has to be canceled, because all transactions have expired.
     #[error("all of its transactions have expired")]
     Lapsed,
     /// No deposit or change that is on its way can help.
@@ -343,9 +343,9 @@ impl From<TransactionError> for PlanError {
 }
 
 /// All attempts that may have been signed, even if the log has no signatures of them.
-pub(crate) fn all_attempts(attempts: &Attempts) -> impl Iterator<Item = &AttemptAuthorised> {
-    let signed = attempts.complete.values().map(|signed| &signed.authorised);
-    let superseded = attempts.superseded.values().map(|attempt| &attempt.authorised);
+pub(crate) fn all_attempts(attempts: &Attempts) -> impl Iterator<Item = &AttemptAuthorized> {
+    let signed = attempts.complete.values().map(|signed| &signed.authorized);
+    let superseded = attempts.superseded.values().map(|attempt| &attempt.authorized);
     signed.chain(superseded).chain([&attempts.current])
 }
 
@@ -355,7 +355,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     #[test]
-    fn fees_that_cannot_be_serialised_keep_the_reason() {
+    fn fees_that_cannot_be_serialized_keep_the_reason() {
         let quote = TxParams::new(&BTreeMap::from([([1_u8], 1_u8)]));
         let error = quote.read::<u8>().unwrap_err();
         assert!(error.to_string().contains("key must be a string"), "{error}");

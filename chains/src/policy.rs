@@ -4,7 +4,7 @@ use strongroom_domain::{ErrorCode, Refusal, policy::Policy};
 
 use crate::{parse_listed_address, parse_token, planner};
 
-/// Why [`canonicalise`] rejected a policy. Both messages name the allowlist entry or asset.
+/// Why [`canonicalize`] rejected a policy. Both messages name the allowlist entry or asset.
 #[derive(Debug, thiserror::Error)]
 pub enum PolicyAddressError {
     /// An address or token ID is not valid on its network.
@@ -17,7 +17,7 @@ pub enum PolicyAddressError {
 
 /// Converts the policy's addresses and tokens to the form that the log uses. After an error, the policy
 /// may be partly converted.
-pub fn canonicalise(policy: &mut Policy) -> Result<(), PolicyAddressError> {
+pub fn canonicalize(policy: &mut Policy) -> Result<(), PolicyAddressError> {
     for destination in &mut policy.destinations {
         let address = parse_listed_address(destination.network, destination.address.as_str());
         destination.address = address.map_err(|error| {

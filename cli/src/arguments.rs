@@ -39,7 +39,7 @@ enum Command {
     Invite(Invite),
     /// Approval keys of users, and changes of the signers that hold a custody key.
     Key(WithUserConfig<KeyCommand>),
-    /// Quarantine, release, enrol and retire signers.
+    /// Quarantine, release, enroll and retire signers.
     Signer(WithUserConfig<SignerCommand>),
     /// Sign prices.
     #[command(subcommand)]

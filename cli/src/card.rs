@@ -95,7 +95,7 @@ impl ApproverNew {
         say.text(&format!(
             "Wrote {card_file}. Give it to whoever sets up the server. Its digits are {digits}\n\
              Your settings are in {config}, and your secrets in {folder}.\n\
-             Once the server runs, sign in at {server}/enrol#SECRET, with the text of the file \
+             Once the server runs, sign in at {server}/enroll#SECRET, with the text of the file \
              `invitation` there as SECRET.\n",
             card_file = card_file.display(),
             config = config.display(),

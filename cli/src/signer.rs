@@ -1,4 +1,4 @@
-//! `strongroom signer`: quarantines signers, and proposes to release, enrol or retire them.
+//! `strongroom signer`: quarantines signers, and proposes to release, enroll or retire them.
 
 use std::path::{Path, PathBuf};
 
@@ -25,9 +25,9 @@ pub enum SignerCommand {
         signer: SignerId,
     },
     /// Propose a new signer.
-    Enrol {
-        /// The signer's card, or the enrolment that a signer without a network shows.
-        enrolment: PathBuf,
+    Enroll {
+        /// The signer's card, or the enrollment that a signer without a network shows.
+        enrollment: PathBuf,
     },
     /// Propose to retire a signer that holds no keys.
     Retire {
@@ -48,16 +48,16 @@ impl SignerCommand {
             Self::Retire { signer } => {
                 config.propose(&json!({"signers": {"retire": {"signer": signer}}}))?
             }
-            Self::Enrol { enrolment } => {
-                config.propose(&json!({"signers": {"enrol": read_enrolment(enrolment)?}}))?
+            Self::Enroll { enrollment } => {
+                config.propose(&json!({"signers": {"enroll": read_enrollment(enrollment)?}}))?
             }
         })
     }
 }
 
-fn read_enrolment(path: &Path) -> Result<Value> {
+fn read_enrollment(path: &Path) -> Result<Value> {
     let fields: Value = read_json(path)?;
-    // A card has the enrolment under `signer`, where an enrolment has its id.
+    // A card has the enrollment under `signer`, where an enrollment has its id.
     let fields = fields.get("signer").filter(|inner| inner.is_object()).unwrap_or(&fields);
     let field = |name: &str| {
         fields.get(name).ok_or_else(|| cant_read(path, format!("`{name}` is missing")))

@@ -262,7 +262,7 @@ mod tests {
     /// The security officer gives the token another PIN.
     fn reset_pin(pin: &str) {
         let module = Pkcs11::new(MODULE).unwrap();
-        // The library may be initialised already.
+        // The library may be initialized already.
         let _ = module.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK));
         let slot = module.get_slots_with_initialized_token().unwrap()[0];
         let session = module.open_rw_session(slot).unwrap();

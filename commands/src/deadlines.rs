@@ -225,7 +225,7 @@ impl Milestone {
 }
 
 impl Reminder {
-    /// Returns the reminder's id, by which receivers recognise it if it is sent twice.
+    /// Returns the reminder's id, by which receivers recognize it if it is sent twice.
     pub fn id(&self) -> String {
         match self.pending {
             Pending::Proposal(id) => format!("proposal-{id}-{}", self.milestone.name()),

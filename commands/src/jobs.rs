@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 
 /// How often to look whether a log that has no new entries has stopped.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// A read that takes longer is cancelled and repeated, which loses nothing.
+/// A read that takes longer is canceled and repeated, which loses nothing.
 const READ_TIMEOUT: Duration = Duration::from_mins(1);
 /// How long to wait before a log that is unavailable is read again.
 const RETRY_DELAY: Duration = Duration::from_millis(100);

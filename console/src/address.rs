@@ -22,7 +22,7 @@ use crate::{PAGES, PageRoute};
 static SHARED_OPERATIONS: [&str; 12] = [
     "read-health",
     "open-page",
-    "enrol",
+    "enroll",
     "sign-in",
     "add-passkey",
     "read-session",

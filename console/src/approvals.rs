@@ -164,7 +164,7 @@ fn button(proposal: &Row, me: &str, is_officer: bool) -> Option<Button> {
         (_, "open") if proposal.text("initiator") == me => Some(Button {
             path: format!("/api/v1/approvals/{id}/cancel"),
             does: "Cancel this proposal",
-            done: "Cancelled. Nobody can vote on it any more.",
+            done: "Canceled. Nobody can vote on it any more.",
         }),
         _ => None,
     }

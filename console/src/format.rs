@@ -286,7 +286,7 @@ pub fn entry(position: u64, cosigned: u64) -> Markup {
 
 // ---- States ----
 
-/// The shape and colour of a state, a notice or a step.
+/// The shape and color of a state, a notice or a step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Tone {
     /// Done, and good.
@@ -339,7 +339,7 @@ pub fn state(name: &str) -> Markup {
         "failed" | "voided" | "reverted" | "unreachable" => Tone::Held,
         "refuse" | "refused" | "rejected" | "stopped" | "vetoed" | "in-force" | "quarantined"
         | "compromised" => Tone::Stopped,
-        "cancelled" | "expired" | "abandoned" | "aborted" | "retired" | "returned"
+        "canceled" | "expired" | "abandoned" | "aborted" | "retired" | "returned"
         | "surrendered" => Tone::Ended,
         _ => Tone::Waits,
     };
@@ -377,10 +377,10 @@ pub(super) fn joined(pieces: &[Markup]) -> Markup {
 
 /// `awaiting-approval` becomes `Awaiting approval`.
 pub fn words(name: &str) -> String {
-    capitalised(&name.replace(['-', '_'], " "))
+    capitalized(&name.replace(['-', '_'], " "))
 }
 
-pub(super) fn capitalised(text: &str) -> String {
+pub(super) fn capitalized(text: &str) -> String {
     let mut characters = text.chars();
     let first = characters.next().into_iter().flat_map(char::to_uppercase);
     first.chain(characters).collect()

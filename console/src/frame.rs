@@ -66,16 +66,16 @@ impl FromRequestParts<Shared> for PageContext {
     async fn from_request_parts(parts: &mut Parts, shared: &Shared) -> Result<Self, Problem> {
         let caller = Caller::from_request_parts(parts, shared).await?;
         let application = shared.application.clone();
-        let authorisation = application.authorisation();
+        let authorization = application.authorization();
         let behind = application.why_reports_lag().await?;
-        let may_read = authorisation.permits(&caller, "read-proposals");
+        let may_read = authorization.permits(&caller, "read-proposals");
         let awaiting_vote = if may_read { application.awaiting_vote(&caller) } else { Vec::new() };
         let proposals = if may_read && behind.is_none() {
             application.open_proposals(&awaiting_vote).await?
         } else {
             Vec::new()
         };
-        let may_read_names = authorisation.permits(&caller, "read-users");
+        let may_read_names = authorization.permits(&caller, "read-users");
         let names = if may_read_names { application.names().await } else { Names::new() };
         let path = parts.extensions.get::<MatchedPath>();
         let mut context = Self {
@@ -124,7 +124,7 @@ impl PageContext {
 
     /// Whether the user may do this, perhaps after a step-up.
     pub(super) fn may(&self, operation: &str) -> bool {
-        let allowed = self.application.authorisation().require(&self.caller, operation);
+        let allowed = self.application.authorization().require(&self.caller, operation);
         matches!(allowed, Ok(()) | Err(Failure::StepUpNeeded))
     }
 
@@ -142,8 +142,8 @@ impl PageContext {
         self.state(|state| read(&state.governance.in_force().ok()?.policy))
     }
 
-    pub(super) fn label(&self, labelled: LabelTarget) -> Option<String> {
-        self.state(|state| state.labels.get(labelled).map(ToString::to_string))
+    pub(super) fn label(&self, labeled: LabelTarget) -> Option<String> {
+        self.state(|state| state.labels.get(labeled).map(ToString::to_string))
     }
 
     /// Reads the parameters of the URL.

@@ -179,12 +179,12 @@ impl PageContext {
 
 /// The label of the client or wallet that a freeze covers, or the report's words.
 pub(super) fn frozen_name(context: &PageContext, row: &Row) -> String {
-    let labelled = match row.read::<FreezeScope>("scope") {
+    let labeled = match row.read::<FreezeScope>("scope") {
         Ok(FreezeScope::Client(id)) => LabelTarget::Client(id),
         Ok(FreezeScope::Wallet(id)) => LabelTarget::Wallet(id),
         Ok(FreezeScope::Everything) => return "All withdrawals".to_owned(),
         Ok(FreezeScope::Destination { .. }) | Err(_) => return row.text("covers").to_owned(),
     };
-    let label = context.label(labelled);
-    label.unwrap_or_else(|| format!("{} …{}", words(labelled.kind()), short_id(row.text("covers"))))
+    let label = context.label(labeled);
+    label.unwrap_or_else(|| format!("{} …{}", words(labeled.kind()), short_id(row.text("covers"))))
 }

@@ -138,7 +138,7 @@ static PAGES: &[PageRoute] = &[
     page("", "", "/receipts", || get(receipts::files)),
     page("", "", "/receipts/{position}", || get(receipts::entry)),
     page("", "", "/sign-in", || get(sign_in::sign_in)),
-    page("", "", "/enrol", || get(sign_in::enrol)),
+    page("", "", "/enroll", || get(sign_in::enroll)),
     page("", "", "/static/{name}", || get(assets::serve)),
 ];
 

@@ -12,7 +12,7 @@ use strongroom_projections::{Filter, POLICIES, PROPOSALS, Row};
 use crate::{
     approvals::agreed,
     escape::{Markup, markup},
-    format::{capitalised, plain, time, time_left},
+    format::{capitalized, plain, time, time_left},
     frame::{Page, PageContext},
     policy_change::value_form,
     policy_text::{DESTINATION_FACT, differences, readable},
@@ -112,7 +112,7 @@ fn sentences(context: &PageContext, policy: &Policy) -> (Vec<RuleTopic>, Vec<Pol
         let kind = rule.demand.kind().id();
         let fact = facts.remove(&format!("rule {}", rule.id)).unwrap_or_default();
         let fact = fact.strip_suffix(&format!(" ({kind})")).unwrap_or(&fact);
-        let text = capitalised(&readable(context, policy, fact));
+        let text = capitalized(&readable(context, policy, fact));
         let place = TOPICS.iter().position(|(_, kinds)| kinds.contains(&kind));
         if let Some(topic) = topics.get_mut(place.unwrap_or(TOPICS.len())) {
             topic.rules.push(PolicySentence { name: rule.id.to_string(), text });
@@ -121,7 +121,7 @@ fn sentences(context: &PageContext, policy: &Policy) -> (Vec<RuleTopic>, Vec<Pol
     topics.retain(|topic| !topic.rules.is_empty());
     facts.retain(|name, _| !name.starts_with(DESTINATION_FACT));
     let settings = facts.iter().map(|(name, fact)| PolicySentence {
-        name: capitalised(name),
+        name: capitalized(name),
         text: readable(context, policy, fact),
     });
     (topics, settings.collect())

@@ -6,7 +6,7 @@ use askama::Template;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_api::{failure::Failure, rest::Problem};
-use strongroom_chains::canonicalise;
+use strongroom_chains::canonicalize;
 use strongroom_domain::{
     Address, Network,
     governance::ActiveGovernance,
@@ -165,7 +165,7 @@ fn edited(
                 label,
                 calls: Vec::new(),
             });
-            canonicalise(&mut next).map_err(Failure::from)?;
+            canonicalize(&mut next).map_err(Failure::from)?;
         }
         PolicyEdit::RemoveDestination { network, remove } => {
             next.destinations

@@ -11,7 +11,7 @@ use strongroom_domain::{
 
 use crate::{
     escape::{Markup, markup},
-    format::{capitalised, short_id, with_commas},
+    format::{capitalized, short_id, with_commas},
     frame::PageContext,
 };
 
@@ -58,7 +58,7 @@ impl ChangedFact {
         }
         Self {
             how,
-            name: capitalised(name),
+            name: capitalized(name),
             start: start.join(" "),
             removed: removed.join(" "),
             added: added.join(" "),
@@ -111,7 +111,7 @@ pub(super) fn name_of(context: &PageContext, id: &str) -> Option<String> {
     ];
     let may_read = |operation: &str| context.caller.clients.is_none() && context.may(operation);
     let mut readable = candidates.into_iter().filter(|(operation, _)| may_read(operation));
-    readable.find_map(|(_, labelled)| context.label(labelled))
+    readable.find_map(|(_, labeled)| context.label(labeled))
 }
 
 /// `0.50000000 LTC (50000000 litoshi)` becomes `0.5 LTC`, and `a value of 150 minor units` becomes `1.50 USD`.

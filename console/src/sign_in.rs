@@ -26,8 +26,8 @@ pub(super) async fn sign_in(State(shared): State<Shared>) -> Page {
 }
 
 #[derive(Template)]
-#[template(path = "enrol.html")]
-pub struct Enrol {
+#[template(path = "enroll.html")]
+pub struct Enroll {
     /// Where users begin.
     start: &'static str,
     /// Whether the user has signed in with their invitation already.
@@ -36,15 +36,15 @@ pub struct Enrol {
     can_look: bool,
 }
 
-impl Enrol {
+impl Enroll {
     pub const fn new(start: &'static str) -> Self {
         Self { start, is_guest: false, can_look: false }
     }
 }
 
-pub(super) async fn enrol(State(shared): State<Shared>) -> Page {
+pub(super) async fn enroll(State(shared): State<Shared>) -> Page {
     let start = address::start(&shared.address);
-    Page::outside("Enrol", &Enrol { can_look: true, ..Enrol::new(start) })
+    Page::outside("Enroll", &Enroll { can_look: true, ..Enroll::new(start) })
 }
 
 #[derive(Template)]
@@ -64,8 +64,8 @@ pub(super) async fn keys(
     context: PageContext,
 ) -> Result<Page, Problem> {
     if current.session.method == Method::Invitation {
-        let enrol = Enrol { is_guest: true, ..Enrol::new(address::start(&shared.address)) };
-        return Ok(context.page("Create your passkey", &enrol)?.narrow());
+        let enroll = Enroll { is_guest: true, ..Enroll::new(address::start(&shared.address)) };
+        return Ok(context.page("Create your passkey", &enroll)?.narrow());
     }
     let application = &context.application;
     let caller = &context.caller;

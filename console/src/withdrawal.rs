@@ -290,8 +290,8 @@ impl Timeline<'_> {
                 let lock = if lock == 0 { "no".to_owned() } else { duration(lock) };
                 Step::new(Tone::Paid, "Approved", format!("Time lock: {lock}"))
             }
-            "transfer.attempt-authorised" => done("Signers asked to sign the payment"),
-            "transfer.return-authorised" => done("Signers asked to sign a replacement"),
+            "transfer.attempt-authorized" => done("Signers asked to sign the payment"),
+            "transfer.return-authorized" => done("Signers asked to sign a replacement"),
             "transfer.attempt-refused" => self.refusal(at),
             "transfer.partially-signed" => done("Signed by a cosigner"),
             "transfer.attempt-signed" => done("Signed"),
@@ -306,12 +306,12 @@ impl Timeline<'_> {
             "transfer.reverted" => {
                 Step::new(Tone::Held, "No longer confirmed", "A reorg removed its block.")
             }
-            "transfer.abandoned" => ended("Cancelled on the blockchain"),
+            "transfer.abandoned" => ended("Canceled on the blockchain"),
             "transfer.lapsed" => ended("Expired before the blockchain took it"),
             "transfer.failed" => Step::new(Tone::Held, "Failed", row.text("reason")),
             "transfer.stopped" => ended("Stopped by an officer"),
             "transfer.rejected" => ended("Rejected"),
-            "transfer.cancelled" => ended("Cancelled by its initiator"),
+            "transfer.canceled" => ended("Canceled by its initiator"),
             "transfer.expired" => ended("Expired"),
             _ => return None,
         })

@@ -37,7 +37,7 @@ const STATES: &[(&str, &str)] = &[
     ("refused", "Refused"),
     ("rejected", "Rejected"),
     ("stopped", "Stopped"),
-    ("cancelled", "Cancelled"),
+    ("canceled", "Canceled"),
     ("expired", "Expired"),
     ("failed", "Failed"),
     ("abandoned", "Abandoned"),

@@ -25,13 +25,13 @@ def fixed(digits, length=32):
 
 
 def climb(parameters, depth, chunk, commitment):
-    """Sum and hash of the root to which a chunk's path leads. The slot says on which side each neighbour is."""
+    """Sum and hash of the root to which a chunk's path leads. The slot says on which side each neighbor is."""
     slot, amount, path = chunk["slot"], units(chunk["amount"]), base64.b64decode(chunk["path"], validate=True)
     0 <= slot < 1 << depth and len(path) == 48 * depth or sys.exit("a path has another length than its tree's")
     total = amount
     node = tagged(b"leaf", parameters + struct.pack(">I", slot) + amount + commitment)
     for height in range(depth):
-        other = path[48 * height : 48 * height + 48]  # the neighbour's sum, and its hash
+        other = path[48 * height : 48 * height + 48]  # the neighbor's sum, and its hash
         pair = [(node, total), (other[16:], other[:16])][:: -1 if slot >> height & 1 else 1]
         node = tagged(b"node", parameters + bytes([height + 1]) + b"".join(map(b"".join, pair)))
         total = int.from_bytes(total, "big") + int.from_bytes(other[:16], "big")

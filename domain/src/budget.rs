@@ -13,7 +13,7 @@ pub fn max_move_cost(amount: Amount) -> Amount {
     Amount::new(amount.units().checked_div(PARTS_PER_COST).unwrap_or_default())
 }
 
-/// What moves were authorised to cost, in one rotation or on one day. Costs that the server reports
+/// What moves were authorized to cost, in one rotation or on one day. Costs that the server reports
 /// later don't count, because it could report less.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FeeBudget {
@@ -53,15 +53,15 @@ impl FeeBudget {
         if day > self.day { Self { day, over: Amount::ZERO, ..self } } else { self }
     }
 
-    /// What all moves were authorised to cost. The largest amount on overflow.
-    pub fn authorised(&self) -> Amount {
+    /// What all moves were authorized to cost. The largest amount on overflow.
+    pub fn authorized(&self) -> Amount {
         let counted = self.under_way.values().filter(|planned| planned.counts());
         counted.fold(self.over, |sum, planned| sum.saturating_add(planned.most))
     }
 
     /// What is left of a total that a quorum approved.
     pub fn left(&self, total: Amount) -> Amount {
-        total.saturating_sub(self.authorised())
+        total.saturating_sub(self.authorized())
     }
 
     /// Refuses a move that may cost more than is left of the approved `total`.
@@ -95,7 +95,7 @@ impl FeeBudget {
         uncounted.map_or(Ok(()), |planned| self.check(planned.most, total))
     }
 
-    /// Notes what an attempt of the move was authorised to cost.
+    /// Notes what an attempt of the move was authorized to cost.
     pub(crate) fn attempt(&mut self, id: TransferId, cost: Amount, funds: FundsModel) {
         if let Some(planned) = self.under_way.get_mut(&id) {
             let adds_up = funds.charges_each_attempt();
@@ -139,17 +139,17 @@ mod tests {
             budget.attempt(id(n), Amount::new(cost), FundsModel::AccountWithNonce);
         }
         budget.end(id(1));
-        assert_eq!(budget.authorised(), Amount::new(90));
+        assert_eq!(budget.authorized(), Amount::new(90));
         // A clock that is a little behind begins no new day.
         assert_eq!(budget.clone().on(at(2)), budget);
         let mut next = budget.on(at(4));
-        assert_eq!(next.authorised(), Amount::new(60));
+        assert_eq!(next.authorized(), Amount::new(60));
         next.end(id(2));
-        assert_eq!(next.authorised(), Amount::new(50));
+        assert_eq!(next.authorized(), Amount::new(50));
     }
 
     #[test]
-    fn reopened_moves_are_cancelled_as_far_as_the_total_allows() {
+    fn reopened_moves_are_canceled_as_far_as_the_total_allows() {
         let mut budget = FeeBudget::default();
         for n in 1..=3 {
             budget.reopen(id(n), Amount::new(60));
@@ -175,7 +175,7 @@ mod tests {
             budget.attempt(id(1), Amount::new(cost), FundsModel::AccountWithNonce);
         }
         budget.end(id(1));
-        assert_eq!((budget.authorised(), budget.left(TOTAL)), (Amount::new(10), Amount::new(90)));
+        assert_eq!((budget.authorized(), budget.left(TOTAL)), (Amount::new(10), Amount::new(90)));
         assert_eq!(budget.left(Amount::new(9)), Amount::ZERO);
     }
 
@@ -192,7 +192,7 @@ mod tests {
                 budget.attempt(id(1), Amount::new(cost), funds);
             }
             budget.end(id(1));
-            assert_eq!(budget.authorised(), Amount::new(cost), "{funds:?}");
+            assert_eq!(budget.authorized(), Amount::new(cost), "{funds:?}");
         }
     }
 }

@@ -71,7 +71,7 @@ impl<'a> FinalTransaction<'a> {
         } else {
             return None;
         };
-        let is_cancelled = matches!(event, TransferEvent::Abandoned(_));
+        let is_canceled = matches!(event, TransferEvent::Abandoned(_));
         let attempts = transfer.attempts()?;
         let request = &attempts.request;
         let Intent { transfer: id, account, wallet, asset, amount, max_fee, .. } = request.intent;
@@ -87,9 +87,9 @@ impl<'a> FinalTransaction<'a> {
         let change_wallet = reserved.iter().any(has_change).then_some(wallet);
         // The funds of an internal move belong to no account.
         let (wallet, paid, returned) = match &request.internal {
-            Some(internal) if !is_cancelled => (Some(internal.to), Amount::ZERO, Amount::ZERO),
+            Some(internal) if !is_canceled => (Some(internal.to), Amount::ZERO, Amount::ZERO),
             Some(_) => (change_wallet, Amount::ZERO, Amount::ZERO),
-            None if is_cancelled => (change_wallet, Amount::ZERO, amount),
+            None if is_canceled => (change_wallet, Amount::ZERO, amount),
             None => (change_wallet, paid, Amount::ZERO),
         };
         let was_paid = attempts.undone.is_some() && request.internal.is_none();
@@ -103,7 +103,7 @@ impl<'a> FinalTransaction<'a> {
             returned,
         };
         let accounts = if request.is_batch() {
-            outcomes_of_batch(request, is_cancelled, was_paid)
+            outcomes_of_batch(request, is_canceled, was_paid)
         } else {
             [(account, outcome)].into()
         };
@@ -119,17 +119,14 @@ impl<'a> FinalTransaction<'a> {
 /// Adds up the payments of a batch by account, because a false cancellation hides that all of them took effect.
 fn outcomes_of_batch(
     batch: &TransferRequest,
-    is_cancelled: bool,
+    is_canceled: bool,
     was_paid: bool,
 ) -> BTreeMap<AccountId, AccountOutcome> {
     let mut accounts = BTreeMap::<AccountId, AccountOutcome>::new();
     let add = |sum: &mut Amount, amount| *sum = sum.saturating_add(amount);
     for withdrawal in batch.withdrawals() {
         let outcome = accounts.entry(withdrawal.account).or_default();
-        add(
-            if is_cancelled { &mut outcome.returned } else { &mut outcome.paid },
-            withdrawal.amount,
-        );
+        add(if is_canceled { &mut outcome.returned } else { &mut outcome.paid }, withdrawal.amount);
         if was_paid {
             add(&mut outcome.undone, withdrawal.amount);
         }
@@ -171,7 +168,7 @@ impl Cancellations {
                 let left = amount.saturating_add(outcome.undone).checked_sub(outcome.paid);
                 // An amount up to the max fee isn't worth a payment of its own, so it needn't be paid again.
                 let left = left.filter(|left| *left > outcome.max_fee);
-                // If two payments were cancelled one after the other, at most one took effect. So the
+                // If two payments were canceled one after the other, at most one took effect. So the
                 // larger amount covers both.
                 amount = left.unwrap_or_default().max(outcome.returned);
             }
@@ -210,7 +207,7 @@ pub(crate) fn check_wallet(state: &State, intent: &Intent) -> Result<(), Refusal
         return Ok(());
     };
     let reason =
-        format!("a payment from wallet {other} was cancelled: pay the same amount from it first");
+        format!("a payment from wallet {other} was canceled: pay the same amount from it first");
     ErrorCode::Cancellation.refuse(reason)
 }
 
@@ -229,7 +226,7 @@ pub(crate) fn check_coins(
     let missing = |id: &&Txid| !coins.iter().any(|coin| coin.txid == **id);
     let Some(id) = needed.into_iter().find(missing) else { return Ok(()) };
     let reason = format!(
-        "an earlier payment of this account was cancelled: spend an output of {id}, so that this \
+        "an earlier payment of this account was canceled: spend an output of {id}, so that this \
          one is invalid if the cancellation never took effect"
     );
     ErrorCode::Cancellation.refuse(reason)
@@ -251,7 +248,7 @@ pub(crate) fn check_book_transfer(
         return Ok(());
     }
     let reason = format!(
-        "only {bookable} can be booked, because the rest came back from a cancelled payment: pay that out first"
+        "only {bookable} can be booked, because the rest came back from a canceled payment: pay that out first"
     );
     ErrorCode::Cancellation.refuse(reason)
 }

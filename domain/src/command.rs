@@ -24,7 +24,7 @@ use crate::{
     reserves, screening, signer,
     statement::Vote,
     subjects,
-    transfer::{self, AttemptAuthorised, AttemptRefused, AttemptSigned},
+    transfer::{self, AttemptAuthorized, AttemptRefused, AttemptSigned},
     wallet::{AddressDerived, OutPoint, Tier, Utxo},
 };
 use serde::{Deserialize, Serialize};
@@ -159,7 +159,7 @@ pub enum Command {
     /// Retires the key of a rotated wallet in which nothing is worth a sweep any more.
     RetireKey { wallet: WalletId },
     /// Gives a wallet, a signer, a client or an account a label, without a quorum.
-    ChangeLabel { labelled: LabelTarget, label: Label, user: UserId },
+    ChangeLabel { labeled: LabelTarget, label: Label, user: UserId },
 
     // Transfers, until they are approved.
     /// Asks for a payment. The policy decides who must approve it.
@@ -194,16 +194,16 @@ pub enum Command {
 
     // Transactions of a transfer.
     /// Reserves funds, and records a transaction that the server may then show to signers.
-    AuthoriseAttempt { transfer: TransferId, attempt: AttemptAuthorised, spends: Spends },
-    /// Like [`Self::AuthoriseAttempt`], for the first attempt of a new batch, which pays several approved transfers.
-    AuthoriseBatch {
+    AuthorizeAttempt { transfer: TransferId, attempt: AttemptAuthorized, spends: Spends },
+    /// Like [`Self::AuthorizeAttempt`], for the first attempt of a new batch, which pays several approved transfers.
+    AuthorizeBatch {
         batch: TransferId,
         members: Vec<TransferId>,
-        attempt: AttemptAuthorised,
+        attempt: AttemptAuthorized,
         utxos: Vec<OutPoint>,
     },
     /// Records a cancellation or a CPFP child, which the server may then show to signers.
-    AuthoriseReturn { transfer: TransferId, returned: transfer::ReturnAuthorised },
+    AuthorizeReturn { transfer: TransferId, returned: transfer::ReturnAuthorized },
     /// Records that a signer refused to sign a transaction.
     RecordRefusal { transfer: TransferId, refused: AttemptRefused },
     /// Records a cosigner's partial signature, which the caller has verified.

@@ -16,7 +16,7 @@ events! {
 
     /// Something has its first label, or another one.
     pub struct LabelChanged = "label.changed" {
-        pub labelled: LabelTarget,
+        pub labeled: LabelTarget,
         /// Never a person's name, because the log is never erased.
         pub label: Label,
         /// `None` if it needed no quorum.
@@ -102,15 +102,15 @@ pub struct Labels {
 
 impl Labels {
     /// The present label.
-    pub fn get(&self, labelled: LabelTarget) -> Option<&Label> {
-        self.given.get(&labelled)?.last_key_value().map(|(_, label)| label)
+    pub fn get(&self, labeled: LabelTarget) -> Option<&Label> {
+        self.given.get(&labeled)?.last_key_value().map(|(_, label)| label)
     }
 
     /// Everything that has a label, with the present one. Wallets and signers come first.
     pub fn all(&self) -> impl Iterator<Item = (LabelTarget, &Label)> {
-        self.given.iter().filter_map(|(labelled, labels)| {
+        self.given.iter().filter_map(|(labeled, labels)| {
             let (_, present) = labels.last_key_value()?;
-            Some((*labelled, present))
+            Some((*labeled, present))
         })
     }
 
@@ -120,8 +120,8 @@ impl Labels {
     }
 
     /// The label that something had after this change.
-    pub fn after(&self, change: Option<u64>, labelled: LabelTarget) -> Option<&Label> {
-        self.given.get(&labelled)?.range(..=change?).next_back().map(|(_, label)| label)
+    pub fn after(&self, change: Option<u64>, labeled: LabelTarget) -> Option<&Label> {
+        self.given.get(&labeled)?.range(..=change?).next_back().map(|(_, label)| label)
     }
 }
 
@@ -132,9 +132,9 @@ impl Aggregate for Labels {
     type Event = LabelEvent;
 
     fn decide(&self, changed: LabelChanged) -> Result<Vec<LabelEvent>, Refusal> {
-        let labelled = changed.labelled;
+        let labeled = changed.labeled;
         let label = &changed.label;
-        let before = self.get(labelled);
+        let before = self.get(labeled);
         if before == Some(label) {
             return match changed.proposal {
                 // A client of the API repeats its request if the answer got lost.
@@ -143,10 +143,10 @@ impl Aggregate for Labels {
             };
         }
         match (before, changed.proposal) {
-            (Some(before), None) if labelled.is_relied_on() => {
+            (Some(before), None) if labeled.is_relied_on() => {
                 ErrorCode::LabelState.refuse(format!(
                     "approvers know this {} as {before}: a quorum must agree to another label",
-                    labelled.kind()
+                    labeled.kind()
                 ))
             }
             (Some(_) | None, _) => Ok(vec![changed.into()]),
@@ -159,7 +159,7 @@ impl Aggregate for Labels {
         _: Timestamp,
     ) -> Result<(), Corrupt> {
         self.changes = self.changes.saturating_add(1);
-        self.given.entry(changed.labelled).or_default().insert(self.changes, changed.label.clone());
+        self.given.entry(changed.labeled).or_default().insert(self.changes, changed.label.clone());
         Ok(())
     }
 }

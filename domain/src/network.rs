@@ -266,9 +266,9 @@ impl Network {
         })
     }
 
-    /// The most that the chain can take for transactions that were authorised to cost this much.
-    pub const fn highest_cost(self, authorised: Amount) -> Amount {
-        if self.caps_costs() { authorised } else { Amount::new(u128::MAX) }
+    /// The most that the chain can take for transactions that were authorized to cost this much.
+    pub const fn highest_cost(self, authorized: Amount) -> Amount {
+        if self.caps_costs() { authorized } else { Amount::new(u128::MAX) }
     }
 
     /// About how many seconds this many further blocks take. `None` if the network has no usual speed.

@@ -87,7 +87,7 @@ rules! {
     AlreadyVoted = "already-voted",
     /// The key is not one of the approver's.
     ApprovalKeyUnknown = "approval-key-unknown",
-    /// The key to enrol for approvals is malformed, or enrolled already.
+    /// The key to enroll for approvals is malformed, or enrolled already.
     ApprovalKeyInvalid = "approval-key-invalid",
     /// The signature doesn't fit the statement.
     ApprovalSignature = "approval-signature",

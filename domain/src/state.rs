@@ -95,9 +95,9 @@ pub struct State {
     pub(crate) own_payments: BTreeSet<DepositId>,
     /// The allowances by their calls. Each stays until it is over, and its call is forgotten.
     pub allowances: BTreeMap<TransferId, Allowance>,
-    /// What the sweeps of each rotated wallet were authorised to cost.
+    /// What the sweeps of each rotated wallet were authorized to cost.
     pub budgets: BTreeMap<WalletId, FeeBudget>,
-    /// What the gas station was authorised to spend on each network, on the last day that had any.
+    /// What the gas station was authorized to spend on each network, on the last day that had any.
     pub fee_budgets: BTreeMap<Network, FeeBudget>,
     /// Also contains settled deposits, for a week, and until one is in a higher block.
     #[serde(deserialize_with = "packed")]
@@ -764,7 +764,7 @@ fn moves_of(transfer: &Transfer) -> Vec<ClosedItem> {
     ids.map(|id| ClosedItem::Deposit { id, block }).collect()
 }
 
-/// Adds what an event authorises an internal move to cost.
+/// Adds what an event authorizes an internal move to cost.
 fn count_cost(budget: &mut FeeBudget, intent: &Intent, event: &TransferEvent) {
     let funds = intent.network().funds();
     // Gas for a client's address counts too. What is left of it stays in the wallet, but can be too little to come
@@ -777,9 +777,9 @@ fn count_cost(budget: &mut FeeBudget, intent: &Intent, event: &TransferEvent) {
         budget.begin(intent.transfer, with_gas(intent.max_fee));
     } else if let TransferEvent::Reverted(_) = event {
         budget.reopen(intent.transfer, with_gas(intent.max_fee));
-    } else if let TransferEvent::AttemptAuthorised(attempt) = event {
+    } else if let TransferEvent::AttemptAuthorized(attempt) = event {
         budget.attempt(intent.transfer, with_gas(attempt.fee), funds);
-    } else if let TransferEvent::ReturnAuthorised(returned) = event {
+    } else if let TransferEvent::ReturnAuthorized(returned) = event {
         // A cancellation. Internal moves have no CPFP child, because the fee of one with UTXOs
         // comes out of its amount.
         budget.attempt(intent.transfer, with_gas(returned.attempt.fee), funds);

@@ -8,7 +8,7 @@ use std::{fmt, marker::PhantomData, str::FromStr};
 #[error("{0}")]
 pub struct TextError(pub(crate) String);
 
-/// Parses a text where the deserialiser has it. A copy would cost more, because an entry has dozens of short ones.
+/// Parses a text where the deserializer has it. A copy would cost more, because an entry has dozens of short ones.
 pub(crate) struct TextVisitor<T>(pub(crate) PhantomData<T>);
 
 impl<T: FromStr> Visitor<'_> for TextVisitor<T> {
@@ -23,7 +23,7 @@ impl<T: FromStr> Visitor<'_> for TextVisitor<T> {
     }
 }
 
-/// Serialises and deserialises a type as text, and converts it from and to `String`, by its `FromStr` and `Display`.
+/// Serializes and deserializes a type as text, and converts it from and to `String`, by its `FromStr` and `Display`.
 macro_rules! as_text {
     ($name:ty) => {
         impl serde::Serialize for $name {

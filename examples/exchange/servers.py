@@ -4,7 +4,7 @@ from pathlib import Path
 
 from outside import send
 
-UNPAID = ("refused", "rejected", "failed", "voided", "expired", "cancelled", "stopped")
+UNPAID = ("refused", "rejected", "failed", "voided", "expired", "canceled", "stopped")
 config = {}  # The servers' addresses, the exchange's token and key, and its wallets.
 
 

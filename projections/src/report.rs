@@ -72,7 +72,7 @@ impl LoggedEvent<'_> {
     /// Returns what got a new label, and the change of its row.
     pub(crate) fn new_label(&self) -> Option<(LabelTarget, Value)> {
         let Event::Label(LabelEvent::LabelChanged(changed)) = self.event else { return None };
-        Some((changed.labelled, json!({ "label": changed.label })))
+        Some((changed.labeled, json!({ "label": changed.label })))
     }
 }
 

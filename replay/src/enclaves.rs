@@ -26,7 +26,7 @@ pub struct ProvenEnclave {
     pub mrenclave: Digest,
     /// The hash of the key that signed the enclave.
     pub mrsigner: Digest,
-    /// Intel's judgement of the processor's firmware and settings, such as `UpToDate`.
+    /// Intel's judgment of the processor's firmware and settings, such as `UpToDate`.
     pub tcb_status: String,
     /// Intel's advisories that apply to the processor.
     pub advisories: Vec<String>,

@@ -54,7 +54,7 @@ pub(crate) fn check(after: &State, recorded_event: RecordedEvent<'_>) -> Result<
         (
             Stream::Transfer(id),
             Event::Transfer(
-                TransferEvent::AttemptAuthorised(_) | TransferEvent::ReturnAuthorised(_),
+                TransferEvent::AttemptAuthorized(_) | TransferEvent::ReturnAuthorized(_),
             ),
         ) => check_attempt(after, id, recorded_event.time),
         (Stream::Transfer(id), Event::Transfer(TransferEvent::PartiallySigned(partial))) => {

@@ -33,7 +33,7 @@ pub struct ApprovingPrograms {
 pub type Orders = Arc<Mutex<BTreeMap<String, Value>>>;
 
 impl ApprovingPrograms {
-    /// Enrols the programs, and lets them approve Lightning payments instead of humans.
+    /// Enrolls the programs, and lets them approve Lightning payments instead of humans.
     pub fn start(strongroom: &Deployment) -> Self {
         let desk = &strongroom.desk;
         let programs = ["program-1", "program-2"].map(|name| User::program(strongroom, name));

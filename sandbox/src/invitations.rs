@@ -150,7 +150,7 @@ impl Deployment {
             "id": id, "roles": ["viewer"], "groups": [], "approval_keys": [],
             "invitation": viewer.hash,
         });
-        desk.change_users(&json!({ "enrol": user }));
+        desk.change_users(&json!({ "enroll": user }));
         self.name_users(&id);
         let asset = payment.custody.network.native_asset();
         // A limit that the payment doesn't reach, for the pages to show.
@@ -167,10 +167,10 @@ impl Deployment {
         desk.approve_as(&approvers[0], &proposal).unwrap_or_else(|error| panic!("{error}"));
         let approver = desk.invite(&approvers[2].id);
 
-        assert!(answers(self.server.port, "/enrol"), "the page for invitations must open");
+        assert!(answers(self.server.port, "/enroll"), "the page for invitations must open");
         let link = |secret: &str| {
             desk.initiator().post("/sign-in/invitation", &json!({"invitation": secret})).ok();
-            self.server.page(&format!("/enrol#{secret}"))
+            self.server.page(&format!("/enroll#{secret}"))
         };
         Newcomers { viewer: link(&viewer.custody), approver: link(&approver), transfer, proposal }
     }
@@ -214,7 +214,7 @@ impl Deployment {
 
 impl Browser {
     /// Opens an invitation's link, and creates a passkey to sign in with. Uses only the keyboard.
-    pub fn enrol(&self, link: &str, name: &str) {
+    pub fn enroll(&self, link: &str, name: &str) {
         self.goto(link);
         self.tab_to("#name");
         self.type_text(name);

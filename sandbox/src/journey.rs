@@ -194,7 +194,7 @@ impl Desk {
     }
 
     fn label(&self, subject: &str, label: &str) {
-        self.initiator().post("/labels", &json!({"labelled": subject, "label": label})).ok();
+        self.initiator().post("/labels", &json!({"labeled": subject, "label": label})).ok();
     }
 
     /// The client to whom the account belongs.
@@ -204,7 +204,7 @@ impl Desk {
     }
 
     /// Creates another client's account and address in the same wallet.
-    pub fn neighbour(&self, custody: &Custody) -> Custody {
+    pub fn neighbor(&self, custody: &Custody) -> Custody {
         let (account, address) = self.client_of(&custody.wallet, custody.network);
         Custody { account, address, ..custody.clone() }
     }
@@ -444,7 +444,7 @@ impl Deployment {
         let wallet = self.desk.wallet(Tier::Hot, &key, network);
         // Refills arrive at the wallet's first address.
         self.desk.address(&wallet, &cover.account, network);
-        let client = self.desk.neighbour(&Custody { network, key, wallet, ..cover.clone() });
+        let client = self.desk.neighbor(&Custody { network, key, wallet, ..cover.clone() });
         [cover, client]
     }
 

@@ -48,7 +48,7 @@ impl Deployment {
     fn picture_custody(&self, newcomers: &Newcomers, folder: &Path) {
         let browser = Browser::open(LIGHT);
         let _authenticator = browser.authenticator();
-        browser.enrol(&newcomers.approver, "newcomer");
+        browser.enroll(&newcomers.approver, "newcomer");
         browser.goto(&self.server.page("/passkey"));
         browser.create_approval_key();
         self.desk.agree_to_keys().expect("an approved key");
@@ -64,10 +64,10 @@ impl Deployment {
 
     /// Shows the held deposit to an officer who has a key, so that the page doesn't ask for one.
     fn picture_decision(&self, officer_link: &str, folder: &Path) {
-        let (pages, _) = officer_link.split_once("/enrol").expect("an invitation's link");
+        let (pages, _) = officer_link.split_once("/enroll").expect("an invitation's link");
         let browser = Browser::open(LIGHT);
         let _authenticator = browser.authenticator();
-        browser.enrol(officer_link, "officer");
+        browser.enroll(officer_link, "officer");
         let keys_page = format!("{pages}/passkey");
         browser.goto(&keys_page);
         browser.create_approval_key();

@@ -332,10 +332,10 @@ pub(crate) fn coins(strongroom: &Deployment, custody: &Custody, each: u64, count
     strongroom.networks.mine(custody.network, FINAL);
 }
 
-/// Waits until `count` transfers are signed. Returns for each the times of its authorisation and
+/// Waits until `count` transfers are signed. Returns for each the times of its authorization and
 /// its signature in the log, in microseconds.
 pub fn signings(strongroom: &Deployment, count: usize) -> Vec<(u64, u64)> {
-    times(strongroom, count, "transfer.attempt-authorised", &["transfer.attempt-signed"])
+    times(strongroom, count, "transfer.attempt-authorized", &["transfer.attempt-signed"])
 }
 
 /// Waits until `count` withdrawals are broadcast. Returns for each the times of its request and its broadcast in the

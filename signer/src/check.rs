@@ -35,32 +35,32 @@ pub struct CheckedAttempt {
     pub cancels: bool,
 }
 
-/// Checks an attempt that the log authorises. `me` is this signer, and `now` the time on its clock.
+/// Checks an attempt that the log authorizes. `me` is this signer, and `now` the time on its clock.
 pub fn check(
-    authorised: &SignableAttempt<'_>,
+    authorized: &SignableAttempt<'_>,
     me: SignerId,
     now: Timestamp,
 ) -> Result<CheckedAttempt, Refusal> {
-    let attempt = authorised.attempt();
+    let attempt = authorized.attempt();
     if !attempt.signers.contains(&me) {
         return Err(Refusal::new(ErrorCode::SignerNotInSet, "this attempt is for other signers"));
     }
     let chains::CheckedTx { sign, exclusion } =
-        chains::check(&TransferContext::from(authorised), now)?;
-    let request = &authorised.attempts().request;
+        chains::check(&TransferContext::from(authorized), now)?;
+    let request = &authorized.attempts().request;
     Ok(CheckedAttempt {
-        transfer: authorised.intent().transfer,
+        transfer: authorized.intent().transfer,
         members: request.withdrawals().iter().map(|withdrawal| withdrawal.transfer).collect(),
         attempt: attempt.attempt,
-        network: authorised.intent().network(),
+        network: authorized.intent().network(),
         signers: attempt.signers.clone(),
         key: attempt.key,
-        active: authorised.key().clone(),
+        active: authorized.key().clone(),
         from: request.sender(),
         bytes: attempt.unsigned.clone(),
         payloads: sign,
         exclusion,
-        cancels: authorised.attempts().returns == Some(ReturnPurpose::Cancellation),
+        cancels: authorized.attempts().returns == Some(ReturnPurpose::Cancellation),
     })
 }
 

@@ -91,8 +91,8 @@ impl RequiredPositions {
             | TransferEvent::Approved(_)
             | TransferEvent::MaxFeeRaised(_)
             | TransferEvent::AbandonmentApproved(_)
-            | TransferEvent::ReturnAuthorised(_)
-            | TransferEvent::AttemptAuthorised(_)
+            | TransferEvent::ReturnAuthorized(_)
+            | TransferEvent::AttemptAuthorized(_)
             | TransferEvent::Reverted(_) => {
                 self.transfers.insert(id, position);
             }
@@ -108,7 +108,7 @@ impl RequiredPositions {
             | TransferEvent::Lapsed(_)
             | TransferEvent::Failed(_)
             | TransferEvent::Rejected(_)
-            | TransferEvent::Cancelled(_)
+            | TransferEvent::Canceled(_)
             | TransferEvent::Expired(_)
             | TransferEvent::Stopped(_) => {
                 self.transfers.remove(&id);

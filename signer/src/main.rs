@@ -42,7 +42,7 @@ enum Command {
     /// Create this signer's identity and its card for the governance configuration, and a configuration if there is
     /// none
     Setup(console::setup::SetupArguments),
-    /// Create a signer without a network, and show its public enrolment for the governance configuration
+    /// Create a signer without a network, and show its public enrollment for the governance configuration
     Init(Init),
     /// Pin the log that this signer follows, and its server's key
     Pin(console::setup::PinArguments),
@@ -148,14 +148,14 @@ fn init(arguments: &Init) -> Result<(), Failure> {
         (false, true) => SeedSource::Dice,
         (false, false) => SeedSource::Machine,
     };
-    let enrolment =
+    let enrollment =
         console::visit::init(&arguments.data, &arguments.name, &arguments.custodians, source)?;
     console::setup::create_records(&arguments.data)?;
-    writeln!(stdout(), "{}", serde_json::to_string_pretty(&enrolment)?)?;
-    writeln!(stderr(), "digits: {}", enrolment.card_digits()?)?;
+    writeln!(stdout(), "{}", serde_json::to_string_pretty(&enrollment)?)?;
+    writeln!(stderr(), "digits: {}", enrollment.card_digits()?)?;
     if stdout().is_terminal() {
         // Everything leaves an offline signer's machine as a QR code, never on a storage medium.
-        writeln!(stdout(), "{}", draw(&serde_json::to_string(&enrolment)?, LARGEST)?)?;
+        writeln!(stdout(), "{}", draw(&serde_json::to_string(&enrollment)?, LARGEST)?)?;
     }
     Ok(())
 }

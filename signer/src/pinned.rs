@@ -3,7 +3,7 @@
 
 use strongroom_domain::{
     Command, Digest, ErrorCode, Event, Position, RecordedEntry, Refusal, SignerId,
-    governance::{Enrolment, GovernanceEvent, LogRolledBack, SignerChange},
+    governance::{Enrollment, GovernanceEvent, LogRolledBack, SignerChange},
 };
 
 /// What a signer compares the log with.
@@ -22,7 +22,7 @@ pub struct TrustAnchor {
 /// keys.
 pub(crate) fn check_genesis(recorded: &RecordedEntry, pinned: &TrustAnchor) -> Result<(), Refusal> {
     if recorded.head.position != Position::FIRST {
-        return check_enrolment(recorded, pinned);
+        return check_enrollment(recorded, pinned);
     }
     if recorded.head.leaf != pinned.genesis {
         let reason =
@@ -33,29 +33,29 @@ pub(crate) fn check_genesis(recorded: &RecordedEntry, pinned: &TrustAnchor) -> R
         return Err(Refusal::new(ErrorCode::SignerGenesis, "entry 1 is not a genesis entry"));
     };
     match initialized.governance.signers.iter().find(|signer| signer.id == pinned.signer) {
-        Some(enrolment) => check_own_keys(enrolment, pinned),
+        Some(enrollment) => check_own_keys(enrollment, pinned),
         // A quorum may add this signer later.
         None => Ok(()),
     }
 }
 
 /// Checks an entry that adds this signer later.
-fn check_enrolment(recorded: &RecordedEntry, pinned: &TrustAnchor) -> Result<(), Refusal> {
+fn check_enrollment(recorded: &RecordedEntry, pinned: &TrustAnchor) -> Result<(), Refusal> {
     for (_, event) in &recorded.events {
         if let Event::Governance(GovernanceEvent::SignersChanged(changed)) = event
-            && let SignerChange::Enrol(enrolment) = &changed.change
-            && enrolment.id == pinned.signer
+            && let SignerChange::Enroll(enrollment) = &changed.change
+            && enrollment.id == pinned.signer
         {
-            check_own_keys(enrolment, pinned)?;
+            check_own_keys(enrollment, pinned)?;
         }
     }
     Ok(())
 }
 
-fn check_own_keys(enrolment: &Enrolment, pinned: &TrustAnchor) -> Result<(), Refusal> {
+fn check_own_keys(enrollment: &Enrollment, pinned: &TrustAnchor) -> Result<(), Refusal> {
     // An offline signer cosigns nothing, so the governance configuration lists no such key for it.
-    let cosigns = enrolment.witness_key().is_none_or(|key| key.as_slice() == pinned.witness_key);
-    if enrolment.identity_key.as_slice() == pinned.identity_key && cosigns {
+    let cosigns = enrollment.witness_key().is_none_or(|key| key.as_slice() == pinned.witness_key);
+    if enrollment.identity_key.as_slice() == pinned.identity_key && cosigns {
         return Ok(());
     }
     let reason = format!(

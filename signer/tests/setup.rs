@@ -16,7 +16,7 @@ use strongroom_domain::{
 use strongroom_secrets::read_secret;
 use strongroom_signer::{
     config::Config,
-    identity::{Enrolment, Identity},
+    identity::{Enrollment, Identity},
     transport::PinnedServers,
 };
 
@@ -53,13 +53,13 @@ fn setup_writes_the_card_of_a_configured_signer() {
     let card = fs::read(home.path().join("zurich-1.card")).unwrap();
     let card: serde_json::Value = serde_json::from_slice(&card).unwrap();
     assert_eq!(card["address"], "zurich.example:4000");
-    let enrolment: Enrolment = serde_json::from_value(card["signer"].clone()).unwrap();
-    assert!(told(&output).contains(&enrolment.card_digits().unwrap()), "{}", told(&output));
+    let enrollment: Enrollment = serde_json::from_value(card["signer"].clone()).unwrap();
+    assert!(told(&output).contains(&enrollment.card_digits().unwrap()), "{}", told(&output));
     let config = Config::read(&home.path().join("signer.toml")).unwrap();
     assert_eq!(config.listen.to_string(), "0.0.0.0:4000");
     let passphrase = read_secret(&home.path().join("signer.passphrase")).unwrap();
     let (identity, _) = Identity::open(&config.data, &passphrase).unwrap();
-    assert_eq!(identity.signer(), enrolment.signer);
+    assert_eq!(identity.signer(), enrollment.signer);
     assert!(!told(&output).contains(std::str::from_utf8(passphrase.expose()).unwrap()));
 }
 

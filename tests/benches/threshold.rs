@@ -2,7 +2,7 @@
 //! multiple of the time that the FROST crate needs in memory. Does the same for a key in an HSM;
 //! `signer/benches/hsm.rs` measures the HSM alone. No time limit is asserted.
 //!
-//! The measured time is that between the entries `transfer.attempt-authorised` and
+//! The measured time is that between the entries `transfer.attempt-authorized` and
 //! `transfer.attempt-signed`. It includes:
 //! - the fsync of the first entry, but not that of the second
 //! - sending the log to the signers, who verify the entries and apply every rule again
@@ -82,10 +82,10 @@ fn main() {
 
 fn tell(how: &str, signings: &[(u64, u64)], bare: f64) {
     let mut took: Vec<u64> =
-        signings.iter().map(|(authorised, signed)| signed.saturating_sub(*authorised)).collect();
+        signings.iter().map(|(authorized, signed)| signed.saturating_sub(*authorized)).collect();
     took.sort_unstable();
     let at = |percent: usize| took[took.len() * percent / 100];
-    let first = signings.iter().map(|(authorised, _)| *authorised).min().expect("one");
+    let first = signings.iter().map(|(authorized, _)| *authorized).min().expect("one");
     let last = signings.iter().map(|(_, signed)| *signed).max().expect("one");
     let each = last.saturating_sub(first) as f64 / signings.len() as f64;
     println!(

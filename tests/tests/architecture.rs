@@ -123,7 +123,7 @@ const API_MODULES: &[&str] = &[
     LOWEST_WITH_HTTP,
     "application",
     "config",
-    "authorisation",
+    "authorization",
     "slots",
     "caller",
     "failure",
@@ -586,7 +586,7 @@ fn a_file_is_named_after_its_subject() {
 }
 
 #[test]
-fn no_secret_type_can_print_or_be_serialised() {
+fn no_secret_type_can_print_or_be_serialized() {
     for path in rust_files().iter().filter(|path| {
         let name = shown(path);
         ["common/secrets/src", "signer/src", "signer/keystore/src", "signer/vault/src"]

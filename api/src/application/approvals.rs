@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     access::Users,
-    authorisation::{LoadShedding, NAME_READERS, Permission},
+    authorization::{LoadShedding, NAME_READERS, Permission},
     caller::Credential,
     names::{self, Names},
 };
@@ -405,7 +405,7 @@ impl Application {
     }
 
     /// Transfers have an operation of their own, `cancel-transfer`.
-    async fn cancel_proposal(self, call: Call) -> Result<views::ProposalCancelled, Failure> {
+    async fn cancel_proposal(self, call: Call) -> Result<views::ProposalCanceled, Failure> {
         let proposal: ProposalId = call.id()?;
         let command = Command::CancelProposal { proposal, user: call.caller.user };
         self.answer(&call.caller, call.once, command, json!({ "proposal": proposal })).await
@@ -434,7 +434,7 @@ impl Application {
         call: Call<TightenPolicy>,
     ) -> Result<views::PolicyTightened, Failure> {
         let TightenPolicy { mut policy } = call.request;
-        strongroom_chains::canonicalise(&mut policy)?;
+        strongroom_chains::canonicalize(&mut policy)?;
         let response = json!({ "version": policy.version });
         let command = Command::TightenPolicy { policy, user: call.caller.user };
         self.answer(&call.caller, call.once, command, response).await

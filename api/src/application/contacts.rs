@@ -15,7 +15,7 @@ use super::{
     operation::{get, post},
 };
 use crate::{
-    authorisation::NAME_READERS,
+    authorization::NAME_READERS,
     names::{self, Contact, EmailAddress},
 };
 
@@ -61,7 +61,7 @@ pub(super) fn operations() -> Vec<Operation> {
             Application::name_invited,
         )
         .says(
-            "Sets the name and e-mail address of a user whom the caller proposes to enrol.",
+            "Sets the name and e-mail address of a user whom the caller proposes to enroll.",
             "The proposal must be open. Only an administrator can change them later.",
         )
         .roles(&[Role::Initiator, Role::Officer, Role::Administrator])
@@ -165,17 +165,17 @@ impl Application {
         Ok(stored)
     }
 
-    /// Returns the user whom an open proposal of the caller enrols, if they aren't enrolled yet.
+    /// Returns the user whom an open proposal of the caller enrolls, if they aren't enrolled yet.
     fn proposed_user(&self, caller: &Caller, proposal: ProposalId) -> Result<UserId, Failure> {
         let user = self.bus().read(|state| {
             let Proposal::Open(votes) = state.proposals.get(&proposal)? else { return None };
-            let Subject::Users(UserChange::Enrol(user)) = &votes.opened.subject else {
+            let Subject::Users(UserChange::Enroll(user)) = &votes.opened.subject else {
                 return None;
             };
             let is_new = !state.governance.in_force().ok()?.users.contains_key(&user.id);
             (is_new && votes.opened.initiator == caller.user).then_some(user.id)
         });
-        let what = "open enrolment of yours";
+        let what = "open enrollment of yours";
         user.ok_or_else(|| Failure::NotFound { what, id: proposal.to_string() })
     }
 

@@ -1,5 +1,5 @@
 //! Transactions of multisig wallets as PSBTs (BIP 174), for cosigners without a network. Only signatures
-//! of the authorised transaction are accepted.
+//! of the authorized transaction are accepted.
 //!
 //! A cosigner's *place* is its number in the wallet's descriptor, from 1. A PSBT can bring signatures of several
 //! cosigners, and signatures that the log has already. Only new ones are recorded, each by a command of its own.
@@ -18,7 +18,7 @@ use super::{
     operation::{get, post},
     views,
 };
-use crate::authorisation::Permission;
+use crate::authorization::Permission;
 
 /// In bytes. A PSBT contains each whole transaction that created a coin, so it is longer than other
 /// bodies.

@@ -19,7 +19,7 @@ use utoipa::ToSchema;
 use uuid::Uuid;
 
 use super::{Application, Call, Caller, Failure, Operation, operation::post, views};
-use crate::authorisation::LoadShedding;
+use crate::authorization::LoadShedding;
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {

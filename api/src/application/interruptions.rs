@@ -11,7 +11,7 @@ use strongroom_domain::{
 };
 
 use super::{Application, Operation, operation::get, views};
-use crate::authorisation::{LoadShedding, OPERATORS};
+use crate::authorization::{LoadShedding, OPERATORS};
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
@@ -96,7 +96,7 @@ fn stopped_wallet(
 }
 
 fn interruption(state: &State, frozen: &ActiveFreeze) -> views::Interruption {
-    let label_of = |labelled: LabelTarget| state.labels.get(labelled).map(ToString::to_string);
+    let label_of = |labeled: LabelTarget| state.labels.get(labeled).map(ToString::to_string);
     let label = match &frozen.scope {
         FreezeScope::Wallet(id) => label_of(LabelTarget::Wallet(*id)),
         FreezeScope::Client(id) => label_of(LabelTarget::Client(*id)),

@@ -36,7 +36,7 @@ use super::{
     operation::{get, post},
     views,
 };
-use crate::authorisation::LoadShedding;
+use crate::authorization::LoadShedding;
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {

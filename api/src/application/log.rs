@@ -19,7 +19,7 @@ use super::{
     reads::Paging,
     views,
 };
-use crate::authorisation::LOG_READERS;
+use crate::authorization::LOG_READERS;
 
 /// The longest time for which a caller can wait for new entries. It is less than the time limit of a request.
 const MAX_WAIT_S: u64 = 20;

@@ -63,7 +63,7 @@ use tokio::{sync::Mutex, time::Instant};
 
 use self::budget::Budgets;
 use crate::{
-    authorisation::Authorisation, caller::Caller, config::Limits, controls::Controls,
+    authorization::Authorization, caller::Caller, config::Limits, controls::Controls,
     failure::Failure,
 };
 
@@ -115,7 +115,7 @@ struct Inner {
 pub struct ApplicationParts {
     pub bus: Bus,
     pub projections: Projections,
-    pub authorisation: Authorisation,
+    pub authorization: Authorization,
     pub webhooks: Webhooks,
     pub alarms: AlarmBoard,
     pub worker: WorkerHandle,
@@ -141,8 +141,8 @@ impl Application {
         Self(Arc::new(Box::new(inner)))
     }
 
-    pub fn authorisation(&self) -> &Authorisation {
-        &self.0.parts.authorisation
+    pub fn authorization(&self) -> &Authorization {
+        &self.0.parts.authorization
     }
 
     pub fn metrics(&self) -> &Metrics {

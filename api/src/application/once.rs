@@ -1,4 +1,4 @@
-//! Recognises repeated requests by their header `Idempotency-Key`, so that nothing happens twice. A
+//! Recognizes repeated requests by their header `Idempotency-Key`, so that nothing happens twice. A
 //! repetition gets the first answer again.
 
 use serde_json::Value;

@@ -1,5 +1,5 @@
 //! An operation of the API: one row beside the function that does it. REST, GraphQL, the OpenAPI document, machines'
-//! scopes and the table in `docs/integrate/authorisation.md` are made from these rows.
+//! scopes and the table in `docs/integrate/authorization.md` are made from these rows.
 //!
 //! To add an operation, write a function that takes a [`Call`], and a row in the `operations()` of its file.
 
@@ -15,13 +15,13 @@ use utoipa::{
 };
 
 use super::{Application, Caller, Failure, IdempotentRequest};
-use crate::authorisation::{LoadShedding, Permission, READERS};
+use crate::authorization::{LoadShedding, Permission, READERS};
 
 /// What a caller sends. `T` is the body, or the query of an operation that only reads.
 pub struct Call<T = ()> {
     pub caller: Caller,
     pub request: T,
-    /// Recognises the request if it is repeated.
+    /// Recognizes the request if it is repeated.
     pub once: IdempotentRequest,
     /// The value in the path, such as an id.
     pub(crate) in_path: String,

@@ -3,7 +3,7 @@
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use strongroom_api_types::OpenProposal;
-use strongroom_chains::{canonicalise, parse_address};
+use strongroom_chains::{canonicalize, parse_address};
 use strongroom_commands::moves::suggested_total;
 use strongroom_domain::{
     AccountId, Command, DepositId, Digest, ErrorCode, Network, ProposalId, Refusal, State,
@@ -104,7 +104,7 @@ impl Application {
     /// Converts addresses to the form that the log uses, and fills in what callers can leave to the server.
     async fn complete(&self, mut subject: Subject) -> Result<Subject, Failure> {
         if let Subject::PolicyChange(policy) = &mut subject {
-            canonicalise(policy)?;
+            canonicalize(policy)?;
             self.check_new_tokens(policy).await?;
         }
         if let Subject::Users(UserChange::ChangeProtocolVersion { protocol_version }) = subject {

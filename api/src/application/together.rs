@@ -19,7 +19,7 @@ use super::{
     operation::{get_with_query, post},
     views,
 };
-use crate::authorisation::LoadShedding;
+use crate::authorization::LoadShedding;
 
 const _: () = assert!(MAX_TOGETHER == 100, "the descriptions in this file contain this number");
 

@@ -1,4 +1,4 @@
-//! Transfers: requesting and cancelling them, and proposing what to do about one that is stuck. If the policy forbids a
+//! Transfers: requesting and canceling them, and proposing what to do about one that is stuck. If the policy forbids a
 //! transfer, the log records the refusal. What is refused here before, such as a wrong address, leaves no entry.
 
 use serde::Deserialize;
@@ -25,7 +25,7 @@ use super::{
     operation::{post, post_without_body},
     views,
 };
-use crate::authorisation::{LoadShedding, Permission, READERS};
+use crate::authorization::{LoadShedding, Permission, READERS};
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
@@ -268,7 +268,7 @@ impl Application {
     }
 
     /// Only before the first attempt.
-    async fn cancel_transfer(self, call: Call) -> Result<views::TransactionCancelled, Failure> {
+    async fn cancel_transfer(self, call: Call) -> Result<views::TransactionCanceled, Failure> {
         let id: TransferId = call.id()?;
         let Call { caller, once, .. } = call;
         let row = self.transfer(&caller, id).await?;

@@ -62,7 +62,7 @@ impl Application {
 }
 
 fn limit_view(state: &State, governance: &ActiveGovernance, used: &LimitUsed) -> views::LimitUsed {
-    let label_of = |labelled: LabelTarget| state.labels.get(labelled).map(ToString::to_string);
+    let label_of = |labeled: LabelTarget| state.labels.get(labeled).map(ToString::to_string);
     let (per, group_id, label) = match &used.counted_for {
         CountedFor::Wallet(id) => {
             ("wallet", Some(id.to_string()), label_of(LabelTarget::Wallet(*id)))

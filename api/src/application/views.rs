@@ -74,7 +74,7 @@ answers! {
     /// The label that was given.
     LabelChanged {
         /// What has it: a kind and an id.
-        labelled: String,
+        labeled: String,
         /// The label.
         label: String,
     }
@@ -136,7 +136,7 @@ answers! {
         expires_at: String,
     }
     /// The transfer that was withdrawn.
-    TransactionCancelled {
+    TransactionCanceled {
         /// The transfer's id.
         transaction: String,
         /// The proposal that nobody needs to vote on any more.
@@ -161,7 +161,7 @@ answers! {
         proposal: String,
     }
     /// The proposal that was withdrawn.
-    ProposalCancelled {
+    ProposalCanceled {
         /// The proposal that was withdrawn.
         proposal: String,
     }

@@ -415,7 +415,7 @@ impl Application {
 struct ChangeLabel {
     /// What gets the label: `wallet-`, `signer-`, `client-` or `account-`, followed by the id.
     #[schema(value_type = String)]
-    labelled: LabelTarget,
+    labeled: LabelTarget,
     /// The label, in 1 to 200 characters. Don't name people: nobody can delete it from the log.
     #[schema(value_type = String)]
     label: Label,
@@ -425,9 +425,9 @@ impl Application {
     /// Gives a label without asking a quorum. Refused if a wallet or a signer has one already, because approvers rely
     /// on it.
     async fn change_label(self, call: Call<ChangeLabel>) -> Result<views::LabelChanged, Failure> {
-        let ChangeLabel { labelled, label } = call.request;
-        let response = json!({ "labelled": labelled, "label": label });
-        let command = Command::ChangeLabel { labelled, label, user: call.caller.user };
+        let ChangeLabel { labeled, label } = call.request;
+        let response = json!({ "labeled": labeled, "label": label });
+        let command = Command::ChangeLabel { labeled, label, user: call.caller.user };
         self.answer(&call.caller, call.once, command, response).await
     }
 
@@ -442,11 +442,11 @@ impl Application {
         label: Option<Label>,
     ) -> Result<(), Failure> {
         let Some(label) = label else { return Ok(()) };
-        let labelled = format!("{kind}-{id}")
+        let labeled = format!("{kind}-{id}")
             .parse::<LabelTarget>()
             .map_err(|error| Failure::Corrupt(format!("a stored answer: {error}")));
-        let labelled = self.stop_if_corrupt(labelled)?;
-        let command = Command::ChangeLabel { labelled, label, user: caller.user };
+        let labeled = self.stop_if_corrupt(labeled)?;
+        let command = Command::ChangeLabel { labeled, label, user: caller.user };
         let once = once.part(&format!("{kind}-label"));
         self.execute(caller, once, command, Value::Null).await?;
         Ok(())

@@ -11,7 +11,7 @@ use super::{
     operation::{get, get_with_query},
     views,
 };
-use crate::authorisation::{LoadShedding, OPERATORS};
+use crate::authorization::{LoadShedding, OPERATORS};
 
 /// Everybody who may look over webhooks. Only administrators can send a message again.
 const WEBHOOK_READERS: &[Role] = &[Role::Officer, Role::Auditor, Role::Administrator];
@@ -123,7 +123,7 @@ impl Application {
         })
     }
 
-    /// Sends a message again. It keeps its id, so that the receiver can recognise it.
+    /// Sends a message again. It keeps its id, so that the receiver can recognize it.
     pub fn resend_webhook_message(
         &self,
         webhook: &str,

@@ -36,10 +36,10 @@ pub async fn check(
     let operation = operation_of(request.method(), &route)?;
     let peer = Peer::from_request(socket, request.headers(), shared.sign_in.proxies())?;
     request.extensions_mut().insert(peer);
-    let authorisation = shared.application.authorisation();
-    let load = authorisation.load(operation);
+    let authorization = shared.application.authorization();
+    let load = authorization.load(operation);
     // A slot is dropped, and so free again, when the response is there.
-    if authorisation.permits_anybody(operation) {
+    if authorization.permits_anybody(operation) {
         let _slot = shared.rates.slot(load, Holder::Stranger(network_of(peer.0)))?;
         return Ok(next.run(request).await);
     }
@@ -53,7 +53,7 @@ pub async fn check(
     let (mut parts, mut body) = request.into_parts();
     let caller = identify(&shared, peer, &mut parts).await.map_err(count_guess)?;
     let _slot = shared.rates.admit(load, &caller)?;
-    authorisation.require(&caller, operation)?;
+    authorization.require(&caller, operation)?;
     // The signature covers the body's digest. The body can come slowly, so the caller has taken a slot before.
     if matches!(caller.via, Credential::Machine { .. }) {
         body = signed_body(&shared, &parts, body).await.map_err(count_guess)?;
@@ -71,8 +71,8 @@ pub async fn check_caller(
     next: Next,
 ) -> Result<Response, Problem> {
     let operation = operation_of(request.method(), &route)?;
-    let authorisation = application.authorisation();
-    authorisation.require(&caller, operation)?;
+    let authorization = application.authorization();
+    authorization.require(&caller, operation)?;
     Ok(next.run(request).await)
 }
 

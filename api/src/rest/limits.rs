@@ -17,7 +17,7 @@ use strongroom_domain::{Digest, UserId};
 use super::Problem;
 use crate::{
     access::network_of,
-    authorisation::LoadShedding,
+    authorization::LoadShedding,
     caller::Caller,
     config::Limits,
     failure::Failure,

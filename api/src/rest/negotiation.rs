@@ -55,7 +55,7 @@ fn members(headers: &HeaderMap, header: HeaderName) -> impl Iterator<Item = &str
 
 /// Adds an ETag to a successful GET, and answers 304 or compresses the body if the caller wants that.
 ///
-/// It must run after the caller was authorised, and while they hold their slot. A stream is passed on unchanged.
+/// It must run after the caller was authorized, and while they hold their slot. A stream is passed on unchanged.
 pub async fn tag_and_compress(request: Request, next: Next) -> Result<Response, Problem> {
     if ![Method::GET, Method::HEAD].contains(request.method()) {
         return Ok(next.run(request).await);

@@ -2,8 +2,8 @@
 //!
 //! Most operations are rows beside their functions ([`OPERATIONS`]). Here is who may use the reports, the web pages, and
 //! the few routes that need more of HTTP than a row can say.
-//! `STRONGROOM_NEW_GOLDEN=1 cargo test -p strongroom-api authorisation` writes the table in
-//! `docs/integrate/authorisation.md`. Read what changed.
+//! `STRONGROOM_NEW_GOLDEN=1 cargo test -p strongroom-api authorization` writes the table in
+//! `docs/integrate/authorization.md`. Read what changed.
 
 use std::{collections::HashMap, iter, sync::LazyLock};
 
@@ -11,7 +11,7 @@ use strongroom_domain::governance::Role;
 
 use crate::{
     application::{self, OPERATIONS},
-    authorisation::{LoadShedding, Permission, READERS},
+    authorization::{LoadShedding, Permission, READERS},
     reports::ENDPOINTS,
 };
 
@@ -75,7 +75,7 @@ static OTHERS: &[Other] = &[
     (
         "open-page",
         ANYBODY.under_load(LoadShedding::BeforeOthers),
-        &[("GET", "/sign-in"), ("GET", "/enrol"), ("GET", "/static/{name}")],
+        &[("GET", "/sign-in"), ("GET", "/enroll"), ("GET", "/static/{name}")],
     ),
     // It answers nothing before `connection_init` brings a token.
     ("open-graphql-socket", ANYBODY, &[("GET", "/graphql")]),
@@ -93,7 +93,7 @@ static OTHERS: &[Other] = &[
         ],
     ),
     // A user's own sessions, passkeys and recovery codes. `sign_in/step_up.rs` checks the step-up, because somebody
-    // who signed in with a recovery code has no passkey yet, and `sign_in/enrolment.rs` the invitation.
+    // who signed in with a recovery code has no passkey yet, and `sign_in/enrollment.rs` the invitation.
     ("read-session", SESSION.under_load(LoadShedding::BeforeOthers), &[("GET", "/api/v1/session")]),
     ("end-session", SESSION, &[("DELETE", "/api/v1/session")]),
     (
@@ -107,7 +107,7 @@ static OTHERS: &[Other] = &[
         SESSION,
         &[("DELETE", "/api/v1/sessions"), ("DELETE", "/api/v1/sessions/{id}")],
     ),
-    ("enrol", SESSION, &[("POST", "/api/v1/enrolment"), ("POST", "/api/v1/enrolment/finish")]),
+    ("enroll", SESSION, &[("POST", "/api/v1/enrollment"), ("POST", "/api/v1/enrollment/finish")]),
     (
         "add-passkey",
         SESSION,

@@ -37,7 +37,7 @@ fn serve(operation: &'static Operation) -> MethodRouter<Shared> {
                 let id = operation.path.to_owned();
                 return Err(Problem(Failure::NotFound { what: "route", id }));
             }
-            shared.application.authorisation().require(&caller, &permission)?;
+            shared.application.authorization().require(&caller, &permission)?;
         }
         let call = Call { caller, request, once, in_path };
         let answer = (operation.run)(shared.application, call).await?;

@@ -1,4 +1,4 @@
-//! Signing in and out, enrolment, sessions, passkeys and recovery codes. Only the cookie contains a session's secret.
+//! Signing in and out, enrollment, sessions, passkeys and recovery codes. Only the cookie contains a session's secret.
 
 use axum::{
     Json,
@@ -26,8 +26,8 @@ where
     SignInState: FromRef<S>,
 {
     OpenApiRouter::new()
-        .routes(routes!(begin_enrolment))
-        .routes(routes!(finish_enrolment))
+        .routes(routes!(begin_enrollment))
+        .routes(routes!(finish_enrollment))
         .routes(routes!(begin_passkey))
         .routes(routes!(finish_passkey))
         .routes(routes!(sign_in_by_invitation))
@@ -383,23 +383,23 @@ struct EnrolledSession {
 }
 
 /// Begins to create the first passkey of a user who signed in with an invitation.
-#[utoipa::path(post, path = "/api/v1/enrolment", tag = "sign-in", request_body = SignInName,
+#[utoipa::path(post, path = "/api/v1/enrollment", tag = "sign-in", request_body = SignInName,
     responses((status = 200, description = "What the browser needs.", body = NewPasskeyQuestion)))]
-async fn begin_enrolment(
+async fn begin_enrollment(
     State(entrance): State<SignInState>,
     current: CurrentSession,
     request: Request,
 ) -> Result<Json<NewPasskeyQuestion>, Problem> {
     let SignInName { name } = json(request).await?;
-    Ok(Json(entrance.sign_in.begin_enrolment(&current, &name).await?))
+    Ok(Json(entrance.sign_in.begin_enrollment(&current, &name).await?))
 }
 
 /// Saves the first passkey of an invited user.
 ///
 /// The invitation never works again. The user's old sessions, API tokens and passkeys stop working.
-#[utoipa::path(post, path = "/api/v1/enrolment/finish", tag = "sign-in", request_body = NewPasskey,
+#[utoipa::path(post, path = "/api/v1/enrollment/finish", tag = "sign-in", request_body = NewPasskey,
     responses((status = 200, description = "The new session.", body = EnrolledSession)))]
-async fn finish_enrolment(
+async fn finish_enrollment(
     State(entrance): State<SignInState>,
     current: CurrentSession,
     from: Peer,
@@ -407,7 +407,7 @@ async fn finish_enrolment(
 ) -> Result<Response, Problem> {
     let NewPasskey { ceremony, credential } = json(request).await?;
     let sign_in = &entrance.sign_in;
-    let enrolled = sign_in.finish_enrolment(&current, &ceremony, &credential, from.0).await?;
+    let enrolled = sign_in.finish_enrollment(&current, &ceremony, &credential, from.0).await?;
     let session = SessionView::fresh(&enrolled.signed_in);
     let welcome = EnrolledSession { session, recovery_codes: enrolled.recovery_codes };
     Ok(entrance.with_cookie(&enrolled.signed_in, welcome))

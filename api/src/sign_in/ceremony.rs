@@ -54,7 +54,7 @@ pub(super) struct Invited {
 #[derive(Serialize, Deserialize)]
 pub(super) enum Ceremony {
     /// An invited user creates a passkey.
-    Enrol { invited: Invited, state: PasskeyRegistration },
+    Enroll { invited: Invited, state: PasskeyRegistration },
     /// A user proves who they are. For a name without a passkey the state is invented.
     Prove { user: UserId, state: PasskeyAuthentication },
     /// A user who is signed in adds a passkey.

@@ -3,7 +3,7 @@
 
 mod callers;
 mod ceremony;
-mod enrolment;
+mod enrollment;
 mod entry;
 mod governance_view;
 mod passkey;
@@ -15,7 +15,7 @@ mod step_up;
 
 pub use callers::PresentedToken;
 pub use ceremony::{NewPasskeyQuestion, PasskeyQuestion};
-pub use enrolment::Enrolled;
+pub use enrollment::Enrolled;
 pub use governance_view::GovernanceView;
 pub use passkey::CopiedPasskeys;
 pub use peer::{Peer, is_proxy};
@@ -102,7 +102,7 @@ impl SignIn {
         let users = Users(state.clone());
         // The state is new until the secret for names is created below. So after a crash, this is done again.
         if has_served && state.is_new().await? {
-            enrolment::end_invitations(&users, &governance, clock()).await?;
+            enrollment::end_invitations(&users, &governance, clock()).await?;
         }
         Ok(Self {
             program,

@@ -234,13 +234,13 @@ mod tests {
         let sign_in = SignIn::open(&SignInConfig::default(), listens, parts).await.unwrap();
         let user = UserId(Uuid::from_u128(1));
         let passkey = made_up(&[1; 32], &sign_in.nobodys_key).unwrap();
-        let enrol = |credentials: &mut Credentials| {
+        let enroll = |credentials: &mut Credentials| {
             let mut account = Account::new("ada".to_owned(), passkey.clone(), BTreeSet::new());
             account.passkeys[0].may_be_copied = true;
             credentials.account = Some(account);
             Ok::<_, StateError>(())
         };
-        sign_in.users.change(user, sign_in.now(), enrol).await.unwrap();
+        sign_in.users.change(user, sign_in.now(), enroll).await.unwrap();
         let job = CopiedPasskeys(Arc::new(sign_in));
         assert_eq!(job.step(&user, &mut ()).await, Ok(Next::Done));
     }

@@ -215,7 +215,7 @@ fn evm_balances(answer: Value) -> Answers {
 
 /// Such a token's balance changes by itself.
 #[tokio::test]
-async fn a_token_with_shares_is_recognised_by_any_number() {
+async fn a_token_with_shares_is_recognized_by_any_number() {
     let fails = |message: &str| json!({ "code": -32_000, "message": message });
     for (answer, expected) in [
         (json!(format!("0x{:064x}", 7)), Some(true)),

@@ -52,7 +52,7 @@ impl Destination {
         Self::P2tr(output_key)
     }
 
-    /// Recognises a standard script. `None` for every other one.
+    /// Recognizes a standard script. `None` for every other one.
     pub fn from_script(script: &Script) -> Option<Self> {
         // The numbers are the opcodes that `script` writes, and the lengths of the hashes.
         let destination = match script.as_bytes() {

@@ -5,7 +5,7 @@
 //! with its own script.
 //!
 //! A transaction's id depends on its signatures. Nodes replace no transaction, and miners look at
-//! each transaction's own fee, so a payment can only be cancelled, not bumped.
+//! each transaction's own fee, so a payment can only be canceled, not bumped.
 
 use super::{
     Chain, DecodeError, Destination, SECP, SpendCondition, UnsignedTx, WeightUnits,

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_domain::{
     Address, AddressPath, Amount, Branch, Bytes, Network, Spends,
     key::{ActiveKey, KeyScheme, Protocol},
-    transfer::{AttemptAuthorised, ReturnPurpose, TransferRequest},
+    transfer::{AttemptAuthorized, ReturnPurpose, TransferRequest},
     wallet::Tier,
 };
 
@@ -234,7 +234,7 @@ fn bump_single_key(
         let reason = "this network has no way to raise the fee of a signed transaction";
         return Err(PlanError::not_yet(reason));
     }
-    let parse = |attempt: &AttemptAuthorised| {
+    let parse = |attempt: &AttemptAuthorized| {
         UnsignedTx::parse(chain, attempt.unsigned.as_slice()).map_err(PlanError::not_yet)
     };
     let unsigned = match stuck.returns {
@@ -250,9 +250,9 @@ fn bump_single_key(
             let signed = stuck.attempts.complete.get(&parent);
             let signed = signed.ok_or_else(|| PlanError::not_yet("the parent is not signed"))?;
             // A child replaces only earlier children of its parent, so it must only outbid those.
-            let replaced = stuck.attempts.children(parent).map(|child| child.authorised.fee).max();
+            let replaced = stuck.attempts.children(parent).map(|child| child.authorized.fee).max();
             let bid = FeeBump { replaced, ..bid };
-            child(&parse(&signed.authorised)?, owns, CHANGE, key_of(chain, context.key), bid)?
+            child(&parse(&signed.authorized)?, owns, CHANGE, key_of(chain, context.key), bid)?
         }
     };
     Ok(PlannedTx {
@@ -267,7 +267,7 @@ fn bump_multisig(
     owns: Ownership<'_>,
     bid: FeeBump,
 ) -> Result<PlannedTx, PlanError> {
-    let parse = |attempt: &AttemptAuthorised| {
+    let parse = |attempt: &AttemptAuthorized| {
         multisig::UnsignedTx::parse(chain, attempt.unsigned.as_slice()).map_err(PlanError::not_yet)
     };
     let unsigned = if stuck.cancels()? {

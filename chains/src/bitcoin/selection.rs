@@ -29,7 +29,7 @@ pub struct SelectionRequest<'a> {
     pub max_inputs: usize,
     /// Confirmed UTXOs that may be spent.
     pub coins: &'a [Utxo],
-    /// UTXOs that must be spent. If an earlier payment of the account was cancelled, an output of
+    /// UTXOs that must be spent. If an earlier payment of the account was canceled, an output of
     /// that cancellation is among them. So if the payment took effect after all, this one is invalid.
     pub keep: &'a [Utxo],
 }

@@ -31,8 +31,8 @@ use strongroom_domain::{
     Txid,
     key::{ActiveKey, CeremonyPlan, PossessionStatus, Protocol},
     transfer::{
-        AttemptAuthorised, AttemptSigned, Attempts, BatchFormed, BatchWithdrawal, InternalTransfer,
-        MoveRequested, ReturnAuthorised, ReturnPurpose, Transfer, TransferEvent, TransferRequest,
+        AttemptAuthorized, AttemptSigned, Attempts, BatchFormed, BatchWithdrawal, InternalTransfer,
+        MoveRequested, ReturnAuthorized, ReturnPurpose, Transfer, TransferEvent, TransferRequest,
     },
     wallet::{
         ActiveWallet, Balance, ConflictKey, DerivedAddress, Funds, OutPoint, Reservation, Tier,
@@ -320,11 +320,11 @@ impl ApprovedWithdrawal {
     }
 
     /// The next attempt. Its fee in the log is what the transaction costs.
-    fn attempt(&self, unsigned: Bytes) -> AttemptAuthorised {
+    fn attempt(&self, unsigned: Bytes) -> AttemptAuthorized {
         let read = family(self.holding.network).unwrap().decode(&self.of(), &unsigned);
         let fee = read.map_or(Amount::ZERO, |decoded| decoded.cost);
         let attempt = self.transfer.attempts().map_or(1, |attempts| attempts.current.attempt + 1);
-        AttemptAuthorised { attempt, unsigned, fee, key: self.key.plan.key, signers: Vec::new() }
+        AttemptAuthorized { attempt, unsigned, fee, key: self.key.plan.key, signers: Vec::new() }
     }
 
     pub(crate) fn attempts(&self) -> &Attempts {
@@ -358,7 +358,7 @@ impl ApprovedWithdrawal {
         self.approve();
         let attempt = self.attempt(unsigned);
         let fee = Amount::new(attempt.fee.units().checked_add_signed(more).unwrap());
-        self.record(AttemptAuthorised { fee, ..attempt });
+        self.record(AttemptAuthorized { fee, ..attempt });
         self.check()
     }
 
@@ -702,10 +702,10 @@ fn an_address_that_the_wallets_key_does_not_have_is_a_strangers() {
             let unsigned = withdrawal.payment(&nothing, &coins(), NONCE);
             withdrawal.approve();
             let attempt = withdrawal.attempt(unsigned);
-            withdrawal.record(AttemptAuthorised { attempt: 1, ..attempt.clone() });
+            withdrawal.record(AttemptAuthorized { attempt: 1, ..attempt.clone() });
             let returns = ReturnPurpose::Cancellation;
-            let attempt = AttemptAuthorised { attempt: 2, ..attempt };
-            withdrawal.record(ReturnAuthorised { returns, attempt });
+            let attempt = AttemptAuthorized { attempt: 2, ..attempt };
+            withdrawal.record(ReturnAuthorized { returns, attempt });
             refused(withdrawal.check(), ErrorCode::SignerIntentMismatch);
         }
     }
@@ -869,7 +869,7 @@ fn a_cancellation_must_return_everything() {
         let cancellation = withdrawal.attempt(unsigned);
         let before = withdrawal.transfer.clone();
         let returns = ReturnPurpose::Cancellation;
-        withdrawal.record(ReturnAuthorised { returns, attempt: cancellation.clone() });
+        withdrawal.record(ReturnAuthorized { returns, attempt: cancellation.clone() });
         assert!(withdrawal.check().is_ok(), "{network}");
         // A cancellation is not the approved payment, and a payment is not a cancellation.
         withdrawal.transfer = before.clone();
@@ -877,7 +877,7 @@ fn a_cancellation_must_return_everything() {
         refused(withdrawal.check(), ErrorCode::SignerIntentMismatch);
         withdrawal.transfer = before;
         let attempt = withdrawal.attempt(payment);
-        withdrawal.record(ReturnAuthorised { returns, attempt });
+        withdrawal.record(ReturnAuthorized { returns, attempt });
         refused(withdrawal.check(), ErrorCode::SignerIntentMismatch);
     }
 }
@@ -918,7 +918,7 @@ fn the_policy_can_let_a_cancellation_cost_more_than_the_payment() {
     let unsigned =
         ethereum::cancel(ethereum::Chain::for_network(network).unwrap(), own, NONCE, gas).unwrap();
     let attempt = withdrawal.attempt(unsigned.to_bytes());
-    withdrawal.record(ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt });
+    withdrawal.record(ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt });
     refused(withdrawal.check(), ErrorCode::SignerIntentMismatch);
     let attempts = withdrawal.transfer.attempts().unwrap();
     let max_cancellation_fee = sats(3 * MAX_FEE);
@@ -951,7 +951,7 @@ fn a_child_spends_only_the_change_of_its_parent() {
                        unsigned: &bitcoin::UnsignedTx| {
         let before = withdrawal.transfer.clone();
         let attempt = withdrawal.attempt(unsigned.to_bytes());
-        withdrawal.record(ReturnAuthorised { returns: ReturnPurpose::Child { parent }, attempt });
+        withdrawal.record(ReturnAuthorized { returns: ReturnPurpose::Child { parent }, attempt });
         let result = withdrawal.check();
         let after = std::mem::replace(&mut withdrawal.transfer, before);
         (result, after)
@@ -1184,8 +1184,8 @@ fn a_batch_has_exactly_one_output_for_each_member() {
 #[test]
 fn the_cancellation_of_a_batch_must_have_change() {
     let mut withdrawal = with_batch(Network::BITCOIN_REGTEST, &[60_000], &[60_000]);
-    let attempt = AttemptAuthorised { attempt: 2, ..withdrawal.attempts().current.clone() };
-    withdrawal.record(ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt });
+    let attempt = AttemptAuthorized { attempt: 2, ..withdrawal.attempts().current.clone() };
+    withdrawal.record(ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt });
     let takes = [(ConflictKey::Output(coin(1, 900).outpoint), sats(900))].into();
     check_leaves_change(withdrawal.attempts(), &takes, sats(899)).unwrap();
     check_leaves_change(withdrawal.attempts(), &takes, sats(900)).unwrap_err();

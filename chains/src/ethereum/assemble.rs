@@ -147,9 +147,9 @@ impl SignatureWithParity {
     /// Every signature has a second form with a high *s*, which EIP-2 forbids.
     pub(super) fn has_high_s(&self) -> bool {
         Signature::from_compact(&self.r_and_s).is_ok_and(|signature| {
-            let mut normalised = signature;
-            normalised.normalize_s();
-            normalised != signature
+            let mut normalized = signature;
+            normalized.normalize_s();
+            normalized != signature
         })
     }
 }

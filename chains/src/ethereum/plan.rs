@@ -14,7 +14,7 @@ use strongroom_domain::{
     Amount, Bytes, Intent, Network, Spends, Tokens,
     call::{Function, ValueSlot, ValueType},
     key::ActiveKey,
-    transfer::{AttemptAuthorised, TransferRequest},
+    transfer::{AttemptAuthorized, TransferRequest},
     wallet::Tier,
 };
 
@@ -239,7 +239,7 @@ fn planned(unsigned: &UnsignedTx, quote: EthereumTxParams) -> Result<PlannedTx, 
     Ok(PlannedTx { unsigned: unsigned.to_bytes(), fee })
 }
 
-fn parse(chain: Chain, attempt: &AttemptAuthorised) -> Result<UnsignedTx, PlanError> {
+fn parse(chain: Chain, attempt: &AttemptAuthorized) -> Result<UnsignedTx, PlanError> {
     UnsignedTx::parse(chain, attempt.unsigned.as_slice()).map_err(PlanError::not_yet)
 }
 

@@ -1,7 +1,7 @@
 //! Lightning: bitcoin that the institution's own node pays and receives. Signers sign orders for the gate, the program
 //! beside the node. For the rest of Strongroom the node is a chain, and each of its payments is a block.
 //!
-//! Of a transfer's orders the gate lets at most one take effect. It recognises them by the payment hash of their
+//! Of a transfer's orders the gate lets at most one take effect. It recognizes them by the payment hash of their
 //! invoice, or by the transfer's id.
 //!
 //! Clients have addresses as on other networks. Each is a child of the wallet's key, and the gate makes invoices

@@ -8,7 +8,7 @@ use crate::{
 };
 use strongroom_domain::{
     Branch, Bytes, Command, Intent, UserId,
-    governance::{Enrolment, GovernanceConfig, Role},
+    governance::{Enrollment, GovernanceConfig, Role},
     key::{Proven, RoundPublished},
     policy::Policy,
     statement,
@@ -93,7 +93,7 @@ fn pinned_governance([ltc, eth]: &[WalletKeys; 2]) -> GovernanceConfig {
         book_transfers: quorum(2, "board"),
         ..policy_for(allowlist, [LTC, ETH].map(|ids| (ids.asset(), 10_u128.pow(17))))
     };
-    let signers = (1..=4).map(|n| Enrolment {
+    let signers = (1..=4).map(|n| Enrollment {
         id: signer(n),
         identity_key: public(&key_of(signer(n).0)),
         sealing_key: Bytes(vec![7; 32]),

@@ -10,7 +10,7 @@ use strongroom_domain::{
     proposal::{BookTransfer, Subject},
     signer::{ProgramReport, SignerBuild},
     statement::{self, Vote},
-    transfer::{AttemptAuthorised, AttemptRefused, AttemptSigned, Confirmed},
+    transfer::{AttemptAuthorized, AttemptRefused, AttemptSigned, Confirmed},
     wallet::{AddressDerived, OutPoint, Utxo},
 };
 use strongroom_domain_testkit::{
@@ -130,7 +130,7 @@ impl Steps for TestLedger {
     }
 
     fn enroll_service_account(&mut self, id: UserId, role: Role, scope: Option<Label>) {
-        self.pass_proposal(Subject::Users(UserChange::EnrolMachine(ServiceAccount {
+        self.pass_proposal(Subject::Users(UserChange::EnrollMachine(ServiceAccount {
             id,
             key: public(&key_of(id.0)),
             roles: [role].into(),
@@ -236,8 +236,8 @@ impl Steps for TestLedger {
         let plan = ids.plan();
         let signers = plan.participants.into_iter().take(plan.threshold.into()).collect();
         let fee = Amount::new(fee);
-        let attempt = AttemptAuthorised { attempt, unsigned, fee, key: ids.key(), signers };
-        self.execute(Command::AuthoriseAttempt { transfer, attempt, spends })
+        let attempt = AttemptAuthorized { attempt, unsigned, fee, key: ids.key(), signers };
+        self.execute(Command::AuthorizeAttempt { transfer, attempt, spends })
     }
 
     fn refuse_attempt(&mut self, n: u8) -> Outcome {

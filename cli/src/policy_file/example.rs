@@ -238,11 +238,11 @@ impl Example {
 
     fn intent(&self, policy: &Policy) -> Result<Intent> {
         let network = self.network.unwrap_or(self.asset.network());
-        let labelled = policy
+        let labeled = policy
             .destinations
             .iter()
             .find(|listed| listed.network == network && listed.label.to_string() == self.to);
-        let destination: Address = match labelled {
+        let destination: Address = match labeled {
             Some(listed) => listed.address.clone(),
             None => strongroom_chains::parse_address(network, &self.to).with_context(|| {
                 format!("`{}` is not a label or an address on {network}", self.to)

@@ -12,7 +12,7 @@ use std::fmt::Display;
 
 use anyhow::{Result, anyhow, ensure};
 use serde::{Deserialize, Serialize};
-use strongroom_chains::canonicalise;
+use strongroom_chains::canonicalize;
 use strongroom_domain::{
     AccountId, Amount, Asset, Bytes, Network, Token, TokenId, Tokens,
     call::Function,
@@ -247,7 +247,7 @@ pub fn read(text: &str, version: u32) -> Result<Policy> {
     let rules = file.rules.into_iter().map(|text| text.read(&policy));
     policy.rules = rules.collect::<Result<_, _>>()?;
     policy.check()?;
-    canonicalise(&mut policy)?;
+    canonicalize(&mut policy)?;
     Ok(policy)
 }
 

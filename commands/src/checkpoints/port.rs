@@ -11,7 +11,7 @@ pub trait CheckpointSigner: Send + Sync {
     fn sign(&self, log: &LogVerifier, head: TreeHead) -> Result<String, String>;
 }
 
-/// Saves the newest checkpoint, by which a restart recognises a restored older copy of the log.
+/// Saves the newest checkpoint, by which a restart recognizes a restored older copy of the log.
 /// Blocks until it is durable.
 pub trait CheckpointStore: Send + Sync {
     /// Replaces the saved checkpoint. After a crash either the old or the new one is there.

@@ -24,7 +24,7 @@ use tokio::{
     time::timeout,
 };
 
-/// A longer read of our own log is cancelled. Otherwise one that hangs would prevent its witness
+/// A longer read of our own log is canceled. Otherwise one that hangs would prevent its witness
 /// from being asked again.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -11,7 +11,7 @@ use strongroom_domain::{
     governance::{GovernanceEvent, Initialized},
     key::{Activated, CeremonyApproved, CeremonyPlan, CeremonyRequested, KeyEvent, Protocol},
     policy::{GasStation, MaxBalance},
-    transfer::{AttemptAuthorised, Failed, TransferEvent},
+    transfer::{AttemptAuthorized, Failed, TransferEvent},
     wallet::{Created, FundsReceived, OutPoint, Rotation, RotationApproved, Tier, WalletEvent},
 };
 use strongroom_domain_testkit::genesis::{governance_for, policy_for, rule};
@@ -147,13 +147,13 @@ fn an_alarm_says_whether_one_move_or_all_cost_too_much() {
     let requested = swept(next(&state, 1_000));
     let unsigned = Bytes::default();
     let fee = Amount::new(800);
-    let attempt = AttemptAuthorised { attempt: 1, unsigned, fee, key: KEY, signers: Vec::new() };
+    let attempt = AttemptAuthorized { attempt: 1, unsigned, fee, key: KEY, signers: Vec::new() };
     let failed = Failed { reason: "no signer answers".to_owned(), abstentions: Vec::new() };
     let events: [TransferEvent; 3] = [requested.into(), attempt.into(), failed.into()];
     for event in events {
         put(&mut state, Stream::Transfer(SWEEP), event);
     }
-    // The first move was authorised to cost 800, so 700 of 1 500 are left.
+    // The first move was authorized to cost 800, so 700 of 1 500 are left.
     assert!(alarm(next(&state, 701)).contains("higher fee_total"));
     assert_eq!(swept(next(&state, 700)).intent.max_fee, Amount::new(700));
     assert_eq!(suggested_total(&state, OLD, Amount::new(1_000)), Amount::new(2_800));

@@ -49,7 +49,7 @@ pub struct SignerClaim {
     pub signed: SignedHead,
 }
 
-/// The configured signers that the governance configuration enrols. Nothing here appends to the log or changes a signer.
+/// The configured signers that the governance configuration enrolls. Nothing here appends to the log or changes a signer.
 pub struct SignerCopies {
     bus: Bus,
     peers: Vec<Peer>,

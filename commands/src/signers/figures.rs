@@ -69,8 +69,8 @@ impl Signers {
         }
         let figures = self.figures();
         self.0.bus.read(|state| {
-            for (id, enrolment) in &state.governance.in_force()?.signers {
-                if enrolment.is_offline() || check_trusted(state, [id]).is_err() {
+            for (id, enrollment) in &state.governance.in_force()?.signers {
+                if enrollment.is_offline() || check_trusted(state, [id]).is_err() {
                     continue;
                 }
                 let reason = match figures.get(id) {

@@ -71,7 +71,7 @@ struct Inner {
 }
 
 impl Signers {
-    /// Connects to every configured signer that the governance configuration enrols, now or later. Pushes the log
+    /// Connects to every configured signer that the governance configuration enrolls, now or later. Pushes the log
     /// and the checkpoints of `board` to them.
     pub fn start(
         bus: &Bus,

@@ -177,15 +177,15 @@ impl Peer {
         }
     }
 
-    /// Returns the identity key under which the governance configuration enrols this signer.
+    /// Returns the identity key under which the governance configuration enrolls this signer.
     pub(super) fn enrolled(&self, state: &State) -> Result<[u8; 32], String> {
         let governance = state.governance.in_force().map_err(|refusal| refusal.reason)?;
-        let enrolment = governance.signers.get(&self.signer);
-        let enrolment = enrolment.ok_or("the governance configuration does not enrol it")?;
-        if enrolment.is_offline() {
-            return Err("the governance configuration enrols it as an offline signer".to_owned());
+        let enrollment = governance.signers.get(&self.signer);
+        let enrollment = enrollment.ok_or("the governance configuration does not enroll it")?;
+        if enrollment.is_offline() {
+            return Err("the governance configuration enrolls it as an offline signer".to_owned());
         }
-        enrolment.identity_key.array().ok_or_else(|| "its identity key is malformed".to_owned())
+        enrollment.identity_key.array().ok_or_else(|| "its identity key is malformed".to_owned())
     }
 
     /// Connects to the holder of this key, including the TLS handshake.

@@ -31,7 +31,7 @@ const MAX_MESSAGE_ENTRIES: usize = 512;
 /// A message ends with the entry that makes it longer than this. Escaped as JSON it may double,
 /// which is still less than the longest frame.
 const MAX_MESSAGE_BYTES: usize = 2 * 1024 * 1024;
-/// A longer read of our own log is cancelled. Otherwise one that hangs would keep the signer
+/// A longer read of our own log is canceled. Otherwise one that hangs would keep the signer
 /// disconnected.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -10,7 +10,7 @@ use strongroom_domain::{
     Command, Refusal, Spends, State, Timestamp, TransferId,
     audit::check_member,
     check_batchable, form_batch,
-    transfer::{AttemptAuthorised, MAX_MEMBERS, Transfer, TransferRequest},
+    transfer::{AttemptAuthorized, MAX_MEMBERS, Transfer, TransferRequest},
 };
 
 /// The transfers of a wallet that wait for its next batch.
@@ -82,7 +82,7 @@ impl Transfers {
             gathering.waiting.iter().copied().filter(is_good).take(MAX_MEMBERS).collect();
         if members.len() > 1 {
             // Whatever is wrong, the plan of each single transfer finds out whom it concerns, and tells them.
-            if let Err(error) = self.authorise_batch(members).await {
+            if let Err(error) = self.authorize_batch(members).await {
                 tracing::info!(%wallet, %error, "there is no batch: its transfers are paid alone");
             }
         }
@@ -93,8 +93,8 @@ impl Transfers {
         Ok(Some(Next::Continue))
     }
 
-    /// Forms a batch of these members, and authorises its first attempt.
-    async fn authorise_batch(&self, members: Vec<TransferId>) -> Result<Next, StepError> {
+    /// Forms a batch of these members, and authorizes its first attempt.
+    async fn authorize_batch(&self, members: Vec<TransferId>) -> Result<Next, StepError> {
         let batch = TransferId(self.bus.new_id());
         let (request, payer, holders) = self.bus.read(|state| {
             let request = TransferRequest::from(&form_batch(state, batch, &members)?);
@@ -112,7 +112,7 @@ impl Transfers {
             return Err(StepError::Failed("a batch must spend UTXOs".to_owned()));
         };
         let key = payer.key.plan.key;
-        let attempt = AttemptAuthorised { attempt: 1, unsigned, fee, key, signers };
-        self.execute(Command::AuthoriseBatch { batch, members, attempt, utxos }).await
+        let attempt = AttemptAuthorized { attempt: 1, unsigned, fee, key, signers };
+        self.execute(Command::AuthorizeBatch { batch, members, attempt, utxos }).await
     }
 }

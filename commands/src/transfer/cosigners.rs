@@ -1,7 +1,7 @@
 //! Multisig wallets: collects partial signatures until they are as many as the threshold, and puts them into the
 //! transaction. Some cosigners are our signers, which the server asks. To the others, users carry the transaction as a
 //! PSBT (BIP 174). These can also complete it without us and submit it, so the server looks for it on the chain. Only
-//! valid signatures of exactly the authorised transaction are accepted.
+//! valid signatures of exactly the authorized transaction are accepted.
 //!
 //! Only Bitcoin's family has such wallets. So this file depends on that family, unlike all other background jobs.
 
@@ -38,7 +38,7 @@ use strongroom_domain::{
     governance::Role,
     key::{ActiveKey, KeyScheme},
     policy::Label,
-    transfer::{AttemptAuthorised, Attempts, PartiallySigned, Transfer, TransferRequest},
+    transfer::{AttemptAuthorized, Attempts, PartiallySigned, Transfer, TransferRequest},
 };
 use strongroom_rpc::{BitcoinNode, NodeError};
 
@@ -47,7 +47,7 @@ use strongroom_rpc::{BitcoinNode, NodeError};
 pub struct StoredAttempt {
     network: Network,
     key: ActiveKey,
-    current: AttemptAuthorised,
+    current: AttemptAuthorized,
     /// The signatures of each cosigner, by place in the descriptor, counted from 1.
     partials: BTreeMap<u16, Vec<Bytes>>,
 }
@@ -272,7 +272,7 @@ impl Transfers {
         {
             return Ok(next);
         }
-        // Signers refuse an attempt until enough witnesses have cosigned the entry that authorised
+        // Signers refuse an attempt until enough witnesses have cosigned the entry that authorized
         // it.
         let position = memory.signing.position;
         let key = attempts.current.key;
@@ -325,7 +325,7 @@ impl Transfers {
         self.wait_for_cosigners(attempts, &attempt, &stored.key, &mut memory.signing).await
     }
 
-    /// Authorises the same transaction for other signers, if one was quarantined, released or admitted since the last
+    /// Authorizes the same transaction for other signers, if one was quarantined, released or admitted since the last
     /// attempt. Signatures that were made before stay valid. Returns `None` if the attempt goes on. A signer whose
     /// program is no longer admitted causes no new attempt, because it may finish its work.
     async fn follow_holders(
@@ -465,11 +465,11 @@ impl Transfers {
         let network = attempts.request.intent.network();
         let Some(node) = bitcoin_node(&self.nodes, network) else { return Ok(None) };
         let current = attempts.signed.is_none().then_some(&attempts.current);
-        let superseded = attempts.superseded.values().map(|before| &before.authorised);
-        for authorised in current.into_iter().chain(superseded) {
-            let Some(unsigned) = parse_multisig(network, authorised) else { continue };
+        let superseded = attempts.superseded.values().map(|before| &before.authorized);
+        for authorized in current.into_iter().chain(superseded) {
+            let Some(unsigned) = parse_multisig(network, authorized) else { continue };
             let tip = self.tip(network)?.height;
-            let attempt = authorised.attempt;
+            let attempt = authorized.attempt;
             let since = watching.search_from(attempt, tip);
             let Some(raw) = submitted_by_others(node, &unsigned, since).await? else {
                 watching.not_found(attempt, tip);
@@ -489,8 +489,8 @@ impl Transfers {
 }
 
 /// Returns `None` for transactions that only our signers can complete.
-fn parse_multisig(network: Network, authorised: &AttemptAuthorised) -> Option<UnsignedTx> {
-    let bytes = authorised.unsigned.as_slice();
+fn parse_multisig(network: Network, authorized: &AttemptAuthorized) -> Option<UnsignedTx> {
+    let bytes = authorized.unsigned.as_slice();
     let chain = Chain::for_network(network).ok().filter(|_| UnsignedTx::is_multisig(bytes))?;
     UnsignedTx::parse(chain, bytes).ok()
 }

@@ -68,7 +68,7 @@ impl Transfers {
         }
         let silent: Vec<_> = silent.iter().map(ToString::to_string).collect();
         Err(StepError::Unavailable(format!(
-            "{reason}; it is cancelled on its chain at {until}, or when an officer quarantines \
+            "{reason}; it is canceled on its chain at {until}, or when an officer quarantines \
              them, unless these signers abstain before: {}",
             silent.join(", ")
         )))
@@ -128,7 +128,7 @@ impl Transfers {
         attempts: &Attempts,
         reason: &str,
     ) -> Result<Next, StepError> {
-        tracing::warn!(transfer = %id, reason, "the transfer is cancelled on its chain");
+        tracing::warn!(transfer = %id, reason, "the transfer is canceled on its chain");
         self.replace(id, attempts, Some(ReturnPurpose::Cancellation)).await
     }
 

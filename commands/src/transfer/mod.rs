@@ -3,18 +3,18 @@
 //!
 //! | the log says | the next step | what a crash in it leaves |
 //! |---|---|---|
-//! | approved | `plan`: reserve funds and authorise the first attempt | nothing, or the attempt |
+//! | approved | `plan`: reserve funds and authorize the first attempt | nothing, or the attempt |
 //! | approved, and its network has batches | `batch`: the same for many transfers together | nothing, or the batch and its attempt |
 //! | approved, and a call that needs an allowance | `call`: request the grant, which is a transfer of its own | nothing, or the grant |
 //! | signing | `sign`: orders to the signers, then record the signed transaction | orders that are repeated |
 //! | signed | `submit`: give the transaction to a node | a transaction that the node knows already |
 //! | broadcast | `watch`: wait until a block with it is final, and record that | a question that is repeated |
-//! | broadcast, and its fee is too low | `replace`: authorise an attempt that excludes the earlier ones | nothing, or the attempt |
+//! | broadcast, and its fee is too low | `replace`: authorize an attempt that excludes the earlier ones | nothing, or the attempt |
 //!
 //! **There is no way back** once the last required signer has answered the order for its part of the
 //! signature, because a complete signature may exist. Before that, `FailTransfer` voids the hold, frees the
 //! funds and uses up the approvals. Once there is an attempt, the ledger accepts this only with the abstention of
-//! every signer that an attempt named; without it, the transfer is cancelled on its chain. All attempts of a
+//! every signer that an attempt named; without it, the transfer is canceled on its chain. All attempts of a
 //! transfer exclude each other, so at most one takes effect. A signed transaction leaves the server only after it
 //! is in the log.
 
@@ -74,7 +74,7 @@ pub struct TransferSettings {
     /// How often a node is asked for a transaction if there is no new block.
     pub look_every: Duration,
     /// A transaction that waits this long for a block is replaced if the current fees are higher. A transfer that
-    /// can't be signed is cancelled if a signer that may have signed it is silent for as long.
+    /// can't be signed is canceled if a signer that may have signed it is silent for as long.
     pub stuck_after: Duration,
 }
 
@@ -247,7 +247,7 @@ impl Transfers {
             return Ok(Next::Wait(wait));
         }
         if let Some(attempts) = transfer.attempts()
-            && replace::must_be_cancelled(transfer)
+            && replace::must_be_canceled(transfer)
         {
             return self.replace(id, attempts, Some(ReturnPurpose::Cancellation)).await;
         }

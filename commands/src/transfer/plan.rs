@@ -1,4 +1,4 @@
-//! Plans an approved transfer: chooses signers, reserves funds and authorises the first attempt, all in one
+//! Plans an approved transfer: chooses signers, reserves funds and authorizes the first attempt, all in one
 //! append. No signer has heard of the transfer before, so until then it can fail without any abstention.
 
 use super::{
@@ -23,7 +23,7 @@ use strongroom_domain::{
     Command, Intent, Refusal, SignerId, Spends, Tokens, TransferId, WalletId,
     governance::Role,
     key::{ActiveKey, KeyScheme},
-    transfer::{Abstention, AttemptAuthorised, TransferRequest},
+    transfer::{Abstention, AttemptAuthorized, TransferRequest},
     wallet::AddressDerived,
 };
 
@@ -69,7 +69,7 @@ pub(super) async fn build_first_attempt(
 }
 
 impl Transfers {
-    /// Authorises the first attempt. After a crash either nothing has happened, or the attempt is in the log.
+    /// Authorizes the first attempt. After a crash either nothing has happened, or the attempt is in the log.
     pub(super) async fn plan(
         &self,
         id: TransferId,
@@ -83,7 +83,7 @@ impl Transfers {
             return Ok(next);
         }
         let mut estimate = destination::estimate(&self.bus, &self.nodes, request).await?;
-        // From here until the attempt is authorised, no other transfer can choose the same funds.
+        // From here until the attempt is authorized, no other transfer can choose the same funds.
         let lock = self.planning_lock(wallet);
         let planning_guard = lock.lock().await;
         if let Some(next) = self.wait_before_call(request, &estimate).await? {
@@ -124,8 +124,8 @@ impl Transfers {
             return Ok(next);
         }
         let attempt =
-            AttemptAuthorised { attempt: 1, unsigned, fee, key: payer.key.plan.key, signers };
-        let command = Command::AuthoriseAttempt { transfer: id, attempt, spends };
+            AttemptAuthorized { attempt: 1, unsigned, fee, key: payer.key.plan.key, signers };
+        let command = Command::AuthorizeAttempt { transfer: id, attempt, spends };
         let mut executing = pin!(self.bus.record(command));
         // The first poll decides, and the state shows the reservation at once. So the next transfer of the
         // wallet is planned while the disk writes.

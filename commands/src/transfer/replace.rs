@@ -19,17 +19,17 @@ use strongroom_domain::{
     governance::Role,
     key::{ActiveKey, KeyScheme},
     max_cancellation_fee,
-    transfer::{AttemptAuthorised, Attempts, Lapsed, ReturnPurpose, Transfer},
+    transfer::{AttemptAuthorized, Attempts, Lapsed, ReturnPurpose, Transfer},
 };
 use strongroom_rpc::{BroadcastRejection, PendingReason, RejectionReason, TransactionStatus};
 
 /// Whether the current attempt must be replaced by a cancellation, because a quorum has abandoned the transfer.
-pub(super) fn must_be_cancelled(transfer: &Transfer) -> bool {
+pub(super) fn must_be_canceled(transfer: &Transfer) -> bool {
     let Some(attempts) = transfer.attempts() else { return false };
     // After a reorg the current attempt may be one that is neither signed nor being signed.
     let is_in_use = attempts.signed.is_some() || matches!(transfer, Transfer::Signing(_));
-    let is_cancelled = is_in_use && attempts.returns == Some(ReturnPurpose::Cancellation);
-    !is_cancelled && attempts.is_abandoned()
+    let is_canceled = is_in_use && attempts.returns == Some(ReturnPurpose::Cancellation);
+    !is_canceled && attempts.is_abandoned()
 }
 
 /// Whether later transactions of the wallet would wait for ever if the transfer failed, because nobody would use its
@@ -106,7 +106,7 @@ impl Transfers {
         }))
     }
 
-    /// Authorises another attempt. After an order for a channel that came to nothing, the transfer ends, and somebody
+    /// Authorizes another attempt. After an order for a channel that came to nothing, the transfer ends, and somebody
     /// can ask again. Otherwise the money would stay reserved while a peer is offline.
     pub(super) async fn replace_expired(
         &self,
@@ -121,7 +121,7 @@ impl Transfers {
         self.replace(id, attempts, returns).await
     }
 
-    /// Authorises an attempt that pays more, or one that pays nobody. After a crash here either nothing has happened,
+    /// Authorizes an attempt that pays more, or one that pays nobody. After a crash here either nothing has happened,
     /// or the attempt is in the log.
     pub(super) async fn replace(
         &self,
@@ -184,7 +184,7 @@ impl Transfers {
             return Ok(Next::Wait(wait));
         }
         let too_few = || StepError::Unavailable("too few signers can be reached".to_owned());
-        let attempt = AttemptAuthorised {
+        let attempt = AttemptAuthorized {
             attempt: next_number,
             unsigned,
             fee,
@@ -192,7 +192,7 @@ impl Transfers {
             signers: signers.ok_or_else(too_few)?,
         };
         tracing::info!(transfer = %id, attempt = next_number, ?returns, %fee, "replaced");
-        self.authorise(id, attempts, returns, attempt).await
+        self.authorize(id, attempts, returns, attempt).await
     }
 
     /// Waits with an alarm that says who can do what, or ends the transfer if all of its transactions have expired.

@@ -29,7 +29,7 @@ pub(super) struct Signing {
     pub(super) position: u64,
     /// How often in a row the attempt was not signed.
     pub(super) failures: u32,
-    /// How often the attempt was authorised for other signers since the last signature.
+    /// How often the attempt was authorized for other signers since the last signature.
     pub(super) signer_changes: u32,
     /// Since when the server has waited for the abstention of a signer that is silent. Only abstentions of all signers
     /// let the transfer fail without a transaction that cancels it.

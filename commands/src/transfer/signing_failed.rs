@@ -15,7 +15,7 @@ use strongroom_domain::{
     governance::Role,
     key::Quarantined,
     protocol::SignerResponse,
-    transfer::{AttemptAuthorised, AttemptRefused, Attempts, ReturnAuthorised, ReturnPurpose},
+    transfer::{AttemptAuthorized, AttemptRefused, Attempts, ReturnAuthorized, ReturnPurpose},
 };
 
 /// Why a signer did not do its part.
@@ -96,8 +96,8 @@ pub struct FailedSigning<'a> {
 pub enum NextAttempt {
     /// Ask the same signers again.
     Repeat,
-    /// Authorise the same transaction for these signers.
-    Authorise(Vec<SignerId>),
+    /// Authorize the same transaction for these signers.
+    Authorize(Vec<SignerId>),
     /// Wait until enough signers can be reached.
     Wait(String),
     /// Too many signers are quarantined or have refused, so only humans can help.
@@ -140,7 +140,7 @@ pub fn next_attempt(signing: FailedSigning<'_>) -> NextAttempt {
     }
     match signing.next {
         Some(signers) if signers == current => NextAttempt::Repeat,
-        Some(signers) => NextAttempt::Authorise(signers.to_vec()),
+        Some(signers) => NextAttempt::Authorize(signers.to_vec()),
         None => {
             let reason = format!(
                 "{threshold} of the key's holders must sign, and these can't: {}",
@@ -208,12 +208,12 @@ impl Transfers {
             NextAttempt::Wait(reason) => Err(StepError::Unavailable(reason)),
             // Each attempt is an entry in the log, so every change of signers takes twice as many failures as
             // the one before, up to 128.
-            NextAttempt::Authorise(_)
+            NextAttempt::Authorize(_)
                 if are_willing && signing.failures < (1 << signing.signer_changes.min(7)) =>
             {
                 Err(StepError::Unavailable(reason))
             }
-            NextAttempt::Authorise(signers) => {
+            NextAttempt::Authorize(signers) => {
                 signing.signer_changes = signing.signer_changes.saturating_add(1);
                 self.ask_others(id, attempts, signers).await
             }
@@ -250,7 +250,7 @@ impl Transfers {
         failures: Failures,
         signing: &mut Signing,
     ) -> Result<Option<(String, BTreeSet<SignerId>)>, StepError> {
-        let AttemptAuthorised { attempt, key, signers, .. } = &attempts.current;
+        let AttemptAuthorized { attempt, key, signers, .. } = &attempts.current;
         signing.failures = signing.failures.saturating_add(1);
         let mut reason = "a signer did not sign".to_owned();
         let mut has_recorded = false;
@@ -326,7 +326,7 @@ impl Transfers {
         self.execute(Command::QuarantineKey { key, quarantined }).await
     }
 
-    /// Authorises the same transaction for other signers. It excludes every attempt before it.
+    /// Authorizes the same transaction for other signers. It excludes every attempt before it.
     pub(super) async fn ask_others(
         &self,
         id: TransferId,
@@ -334,26 +334,26 @@ impl Transfers {
         signers: Vec<SignerId>,
     ) -> Result<Next, StepError> {
         let number = attempts.current.attempt.saturating_add(1);
-        let attempt = AttemptAuthorised { attempt: number, signers, ..attempts.current.clone() };
+        let attempt = AttemptAuthorized { attempt: number, signers, ..attempts.current.clone() };
         tracing::info!(transfer = %id, attempt = number, "other signers are asked");
-        self.authorise(id, attempts, attempts.returns, attempt).await
+        self.authorize(id, attempts, attempts.returns, attempt).await
     }
 
-    /// Authorises an attempt that excludes the earlier ones.
-    pub(super) async fn authorise(
+    /// Authorizes an attempt that excludes the earlier ones.
+    pub(super) async fn authorize(
         &self,
         id: TransferId,
         attempts: &Attempts,
         returns: Option<ReturnPurpose>,
-        attempt: AttemptAuthorised,
+        attempt: AttemptAuthorized,
     ) -> Result<Next, StepError> {
         let command = if let Some(returns) = returns {
-            let returned = ReturnAuthorised { returns, attempt };
-            Command::AuthoriseReturn { transfer: id, returned }
+            let returned = ReturnAuthorized { returns, attempt };
+            Command::AuthorizeReturn { transfer: id, returned }
         } else {
             let wallet = attempts.request.intent.wallet;
             let spends = self.bus.read(|state| holding(state, wallet)?.funds.spends(id))?;
-            Command::AuthoriseAttempt { transfer: id, attempt, spends }
+            Command::AuthorizeAttempt { transfer: id, attempt, spends }
         };
         self.execute(command).await
     }

@@ -45,12 +45,12 @@ impl Transfers {
         let family = family(network)?;
         let superseded = attempts.superseded.values();
         let current_and_superseded =
-            [&attempts.current].into_iter().chain(superseded.map(|earlier| &earlier.authorised));
-        let complete = attempts.complete.values().map(|signed| &signed.authorised);
+            [&attempts.current].into_iter().chain(superseded.map(|earlier| &earlier.authorized));
+        let complete = attempts.complete.values().map(|signed| &signed.authorized);
         let sender = Sender { network, key: &key, from: attempts.request.sender() };
-        let matching_attempt = current_and_superseded.chain(complete).find_map(|authorised| {
-            let signed = family.check_signed(sender, &authorised.unsigned, &raw).ok()?;
-            Some((authorised.attempt, signed))
+        let matching_attempt = current_and_superseded.chain(complete).find_map(|authorized| {
+            let signed = family.check_signed(sender, &authorized.unsigned, &raw).ok()?;
+            Some((authorized.attempt, signed))
         });
         let Some((attempt, signed)) = matching_attempt else {
             watching.not_found(current, tip.height);

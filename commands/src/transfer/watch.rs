@@ -152,12 +152,12 @@ struct Final<'a> {
 
 impl Final<'_> {
     fn number(&self) -> u32 {
-        self.attempt.authorised.attempt
+        self.attempt.authorized.attempt
     }
 
     /// What the transaction really cost.
     fn cost(&self) -> Amount {
-        self.block.cost.unwrap_or(self.attempt.authorised.fee)
+        self.block.cost.unwrap_or(self.attempt.authorized.fee)
     }
 }
 
@@ -204,7 +204,7 @@ impl Transfers {
         let is_signed = matches!(transfer, Transfer::Signed(_));
         let unsubmitted = is_signed.then_some(attempts.current.attempt);
         let submitted = attempts.complete.values();
-        let submitted = submitted.filter(|signed| Some(signed.authorised.attempt) != unsubmitted);
+        let submitted = submitted.filter(|signed| Some(signed.authorized.attempt) != unsubmitted);
         let (children, submitted): (Vec<_>, Vec<_>) =
             submitted.partition(|signed| signed.is_child());
         if submitted.is_empty() {
@@ -337,7 +337,7 @@ impl ChainLook<'_> {
         let required = if gives_back { self.settled } else { self.required };
         let status = finality(node_status, required);
         if status == Finality::Missing {
-            watching.not_found(attempt.authorised.attempt, self.tip.height);
+            watching.not_found(attempt.authorized.attempt, self.tip.height);
         }
         Ok((status, transaction))
     }
@@ -455,9 +455,9 @@ impl ChainLook<'_> {
         }
         // A channel's peer can insist on a higher fee for closing it. The rest becomes a difference.
         if self.attempts.request.intent.network().has_own_node() {
-            fee = fee.min(payment.attempt.authorised.fee);
+            fee = fee.min(payment.attempt.authorized.fee);
         }
-        let paid = self.attempts.request.intent.amount_after_fee(payment.attempt.authorised.fee);
+        let paid = self.attempts.request.intent.amount_after_fee(payment.attempt.authorized.fee);
         let confirmed = Confirmed {
             attempt: payment.number(),
             child: child.as_ref().map(Final::number),

@@ -8,7 +8,7 @@ use strongroom_domain::{
     FundsModel, Intent, KeyId, LogId, Network, ProposalId, SignatureKind, SignerId, Timestamp,
     TransferId, UserId, WalletId,
     deposit::DepositSeen,
-    governance::{Enrolment, Role},
+    governance::{Enrollment, Role},
     key::{CeremonyPlan, KeyScheme, Protocol},
     next_path,
     policy::Policy,
@@ -50,7 +50,7 @@ pub trait BusExt {
     }
 
     /// Appends a genesis entry with a new log ID. It has only the two approvers, and no security officer.
-    async fn initialize_with(&self, signers: Vec<Enrolment>, policy: Policy) {
+    async fn initialize_with(&self, signers: Vec<Enrollment>, policy: Policy) {
         let mut governance = governance_for(LogId(Uuid::now_v7()), signers, policy);
         governance.users.retain(|user| ![CAT, DAN, OLA].contains(&user.id));
         // The quorum needs both approvers, so neither may be an initiator.

@@ -12,7 +12,7 @@ use strongroom_commands::{
 };
 use strongroom_domain::{
     Bytes, SignerId,
-    governance::Enrolment,
+    governance::Enrollment,
     key::{KeyScheme, Protocol},
 };
 use strongroom_domain_testkit::{genesis::simulated_signer, names::signer};
@@ -26,7 +26,7 @@ pub fn generator() -> [u8; 33] {
 }
 
 /// The enrollments of signers 1 and 2.
-pub fn simulated_signers() -> Vec<Enrolment> {
+pub fn simulated_signers() -> Vec<Enrollment> {
     (1..=2).map(simulated_signer).collect()
 }
 

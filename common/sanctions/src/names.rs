@@ -169,7 +169,7 @@ const fn simplify(letter: char) -> char {
 }
 
 /// Writes a name in ASCII, and puts spaces between Chinese and Korean syllables, each of which begins with a capital.
-fn romanise(text: &str) -> String {
+fn romanize(text: &str) -> String {
     let syllable = |letter: char| {
         let ascii = any_ascii_char(letter);
         let is_syllable = !letter.is_uppercase() && ascii.starts_with(char::is_uppercase);
@@ -223,7 +223,7 @@ impl Name {
         let is_latin = |letter: char| letter < '\u{370}' || !letter.is_alphabetic();
         let is_known = |letter| is_public_assigned(letter) && letter != char::REPLACEMENT_CHARACTER;
         Self {
-            latin: NameWords::new(&romanise(text)),
+            latin: NameWords::new(&romanize(text)),
             original: (!letters().all(is_latin))
                 .then(|| NameWords::new(&letters().collect::<String>())),
             is_readable: text.chars().any(char::is_alphabetic) && text.chars().all(is_known),

@@ -116,14 +116,14 @@ fn a_file_that_is_cut_or_something_else_is_refused() {
 #[test]
 fn listed_addresses_of_our_networks_are_found_under_any_label() {
     let unserved = ["BTG", "DASH", "XMR", "XRP", "XVG", "ZEC"];
-    let mut recognised = 0;
+    let mut recognized = 0;
     for line in OFAC_ADDRESSES.lines().skip(1) {
         let (label, address) = line.split_once('\t').unwrap();
         let is_found = !equivalent_addresses(address).is_empty();
         assert_eq!(is_found, !unserved.contains(&label), "{label} {address}");
-        recognised += usize::from(is_found);
+        recognized += usize::from(is_found);
     }
-    assert_eq!(recognised, 642);
+    assert_eq!(recognized, 642);
 }
 
 /// Each is made of a word or character that a publisher could write tomorrow.
@@ -337,16 +337,16 @@ fn few_ordinary_names_and_most_aliases_are_like_a_listed_name() {
     assert!(doubtful <= 1, "{doubtful} of 100 ordinary names need a manual check");
     // One alias of each person is left out, and looked for.
     let mut people = 0;
-    let mut recognised = 0;
+    let mut recognized = 0;
     for entry in list.entries.iter().filter(|entry| entry.names.len() > 1) {
         let mut others = entry.clone();
         let alias = Name::new(&others.names.remove(1));
         let others = Names::from_file(&File::new(None, vec![others]));
         people += 1;
-        recognised += usize::from(!others.like(&alias, None, false, 88).is_empty());
+        recognized += usize::from(!others.like(&alias, None, false, 88).is_empty());
     }
     println!(
-        "{doubtful} of 100 ordinary names, {recognised} of {people} listed people by another alias"
+        "{doubtful} of 100 ordinary names, {recognized} of {people} listed people by another alias"
     );
-    assert!(recognised * 2 > people, "{recognised} of {people} people are found by another alias");
+    assert!(recognized * 2 > people, "{recognized} of {people} people are found by another alias");
 }

@@ -93,7 +93,7 @@ fn raise_limit() -> Option<u64> {
 /// Keeps the pages of these bytes out of swap, if secrets are locked separately.
 ///
 /// They stay locked until the process ends. Locks of a page are not counted, so unlocking one
-/// secret would unlock its neighbours.
+/// secret would unlock its neighbors.
 pub(crate) fn lock_secret(bytes: &[u8]) {
     if LOCK_EACH_SECRET.load(Ordering::Relaxed)
         && !bytes.is_empty()

@@ -1,5 +1,5 @@
 //! Secret bytes and text. They are wiped on drop, compared in constant time, and can't be printed
-//! or serialised.
+//! or serialized.
 
 use rand::{RngCore, rngs::OsRng};
 use subtle::ConstantTimeEq;

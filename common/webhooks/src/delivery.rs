@@ -1,6 +1,6 @@
 //! The job that delivers the outbox's messages. Those about one transfer are sent in order, so one that fails holds up
 //! the later ones of its queue, but no other queue. A message that may have been delivered is sent again with the same
-//! id, by which the receiver recognises it.
+//! id, by which the receiver recognizes it.
 
 use std::{
     collections::BTreeSet,

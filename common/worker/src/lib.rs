@@ -106,7 +106,7 @@ pub trait Job: Send + Sync + 'static {
     /// The maximum number of steps that run at the same time, for each value of
     /// [`Job::dependency`].
     const CONCURRENCY: usize = 64;
-    /// A step that takes longer is cancelled, which has the same effect as a crash during the step.
+    /// A step that takes longer is canceled, which has the same effect as a crash during the step.
     const STEP_TIMEOUT: Duration = Duration::from_secs(30);
     /// A transfer, a key, a network.
     type Item: Clone + Ord + Display + Send + Sync + 'static;
@@ -125,7 +125,7 @@ pub trait Job: Send + Sync + 'static {
         "log".to_owned()
     }
     /// Reads the log's state and does the next thing for the item. May run twice, and may be
-    /// cancelled at any `await`.
+    /// canceled at any `await`.
     fn step(
         &self,
         item: &Self::Item,

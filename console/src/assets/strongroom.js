@@ -100,19 +100,19 @@ function showCodes(codes) {
   $("#recovery").hidden = false;
 }
 
-function enrol() {
-  if (!$("#enrol")) return;
+function enroll() {
+  if (!$("#enroll")) return;
   invited();
-  on($("#enrol"), "Waiting for your device …", async ({ invitation, name, way }) => {
+  on($("#enroll"), "Waiting for your device …", async ({ invitation, name, way }) => {
     if (invitation !== undefined) await ask("/api/v1/sign-in/invitation", { invitation });
     if (way === "look") {
       location.assign($("#on").href);
       return;
     }
-    const { ceremony, passkey } = await act("POST", "/api/v1/enrolment", { name });
+    const { ceremony, passkey } = await act("POST", "/api/v1/enrollment", { name });
     const credential = await make(passkey);
-    const { recovery_codes: codes } = await act("POST", "/api/v1/enrolment/finish", { ceremony, credential });
-    $("#enrol").hidden = true;
+    const { recovery_codes: codes } = await act("POST", "/api/v1/enrollment/finish", { ceremony, credential });
+    $("#enroll").hidden = true;
     showCodes(codes);
     // A section's own address has no page for keys.
     if ($("#on").pathname === "/" && (await me()).roles.includes("approver")) $("#on").href = "/passkey";
@@ -208,7 +208,7 @@ function inviting() {
     const { id, key, hash: invitation, custody, compliance } = attempt;
     const { user } = form.dataset;
     const { name, email, roles, groups } = addFields({}, form);
-    const change = user ? { invite: { user, invitation } } : { enrol: { id, roles, groups, approval_keys: [], invitation } };
+    const change = user ? { invite: { user, invitation } } : { enroll: { id, roles, groups, approval_keys: [], invitation } };
     try {
       const { proposal } = await surely(() => record("/api/v1/proposals", { subject: { users: change } }, key));
       if (!user) await nameInvited(proposal, { name: name.trim(), email });
@@ -217,7 +217,7 @@ function inviting() {
       if (error instanceof Refused && error.status < 500) attempt = undefined;
       throw error;
     }
-    $("#invitation-link").textContent = `${location.origin}/enrol#${custody}`;
+    $("#invitation-link").textContent = `${location.origin}/enroll#${custody}`;
     $("#compliance-invitation").textContent = compliance;
     $("#for-compliance").hidden = !(roles?.includes("compliance") ?? "compliance" in form.dataset);
     form.hidden = true;
@@ -568,7 +568,7 @@ function left() {
   }
 }
 
-for (const start of [signIn, enrol, approval, together, passkey, inviting, credentials, sending, freezing, scanning, wall, newer, verifying]) start();
+for (const start of [signIn, enroll, approval, together, passkey, inviting, credentials, sending, freezing, scanning, wall, newer, verifying]) start();
 if ($("time[data-left]")) setInterval(left, 1000);
 // A phone has no room for all tabs, so this scrolls to the current one.
 const currentTab = $(".places [aria-current]");

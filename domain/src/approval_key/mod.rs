@@ -11,7 +11,7 @@ use crate::{Bytes, ErrorCode, Refusal, statement};
 use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier as _};
 use serde::{Deserialize, Serialize};
 
-/// A public key that the governance configuration enrols for a user. The private key can be in a file, in a
+/// A public key that the governance configuration enrolls for a user. The private key can be in a file, in a
 /// PKCS#11 token or in an authenticator.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]

@@ -4,7 +4,7 @@
 
 mod standing;
 
-pub use standing::{AuthorisedMember, SignableAttempt, check_member};
+pub use standing::{AuthorizedMember, SignableAttempt, check_member};
 
 use crate::{
     Command, Corrupt, ErrorCode, Event, Head, Position, RecordedEntry, RecordedEvent, Refusal,
@@ -98,24 +98,24 @@ impl VerifiedState {
 
     /// Returns the attempt if a quorum approved what it does and a signer may sign it. `now` is the
     /// signer's own clock.
-    pub fn authorised(
+    pub fn authorized(
         &self,
         transfer: TransferId,
         attempt: u32,
         now: Timestamp,
     ) -> Result<SignableAttempt<'_>, Refusal> {
-        standing::authorised(&self.state, transfer, attempt, now, false)
+        standing::authorized(&self.state, transfer, attempt, now, false)
     }
 
-    /// As [`Self::authorised`], for a signer that has already signed these bytes, or others that
+    /// As [`Self::authorized`], for a signer that has already signed these bytes, or others that
     /// they exclude. The approval may have expired since.
-    pub fn authorised_again(
+    pub fn authorized_again(
         &self,
         transfer: TransferId,
         attempt: u32,
         now: Timestamp,
     ) -> Result<SignableAttempt<'_>, Refusal> {
-        standing::authorised(&self.state, transfer, attempt, now, true)
+        standing::authorized(&self.state, transfer, attempt, now, true)
     }
 
     /// Judges the transfer by the reader's own clock, besides the log's dates: as if it had been

@@ -1,5 +1,5 @@
 //! Checks whether a signer may use its key for an attempt. The log's rules allowed the attempt when
-//! it was authorised. But since then, officers may have frozen or quarantined something, and
+//! it was authorized. But since then, officers may have frozen or quarantined something, and
 //! users, keys or the policy may have changed. So everything is checked again by the present
 //! state. `chains` checks the transaction itself.
 
@@ -9,18 +9,18 @@ use crate::{
     key::ActiveKey,
     policy::Quorums,
     proposal::{Approved, Proposal, ProposedTransfer, Subject, Votes},
-    transfer::{AttemptAuthorised, Attempts, ReturnPurpose, Transfer, TransferRequest},
+    transfer::{AttemptAuthorized, Attempts, ReturnPurpose, Transfer, TransferRequest},
     usage::LateRequests,
     wallet::ActiveWallet,
 };
 use std::collections::BTreeSet;
 
 /// An attempt that a signer may sign, with everything that it needs to check the transaction. Only
-/// [`super::VerifiedState::authorised`] creates one.
+/// [`super::VerifiedState::authorized`] creates one.
 #[derive(Clone, Debug)]
 pub struct SignableAttempt<'log> {
     intent: &'log Intent,
-    attempt: &'log AttemptAuthorised,
+    attempt: &'log AttemptAuthorized,
     wallet: WalletId,
     holding: &'log ActiveWallet,
     key: &'log ActiveKey,
@@ -29,12 +29,12 @@ pub struct SignableAttempt<'log> {
     tokens: &'log Tokens,
     max_cancellation_fee: Amount,
     delay_s: u64,
-    members: Vec<AuthorisedMember<'log>>,
+    members: Vec<AuthorizedMember<'log>>,
 }
 
 /// A transfer that a batch may pay, or a call that may get its allowance.
 #[derive(Clone, Copy, Debug)]
-pub struct AuthorisedMember<'log> {
+pub struct AuthorizedMember<'log> {
     pub intent: &'log Intent,
     /// As [`SignableAttempt::delay_s`].
     pub delay_s: u64,
@@ -43,7 +43,7 @@ pub struct AuthorisedMember<'log> {
 impl<'log> SignableAttempt<'log> {
     /// The transfers that the attempt pays if it is a batch's, or the call if it grants an allowance. Empty for a
     /// cancellation.
-    pub fn members(&self) -> &[AuthorisedMember<'log>] {
+    pub fn members(&self) -> &[AuthorizedMember<'log>] {
         &self.members
     }
 
@@ -63,7 +63,7 @@ impl<'log> SignableAttempt<'log> {
         self.receiver
     }
 
-    pub const fn attempt(&self) -> &'log AttemptAuthorised {
+    pub const fn attempt(&self) -> &'log AttemptAuthorized {
         self.attempt
     }
 
@@ -99,7 +99,7 @@ impl<'log> SignableAttempt<'log> {
 fn check_attempt<'log>(
     state: &'log State,
     intent: &Intent,
-    attempt: &AttemptAuthorised,
+    attempt: &AttemptAuthorized,
 ) -> Result<(&'log ActiveWallet, &'log ActiveKey), Refusal> {
     decision::check_attempt(state, intent, attempt).map_err(|refusal| {
         if refusal.rule == ErrorCode::KeyState {
@@ -112,7 +112,7 @@ fn check_attempt<'log>(
 
 /// Returns the attempt if a signer may sign it now. `has_signed_before` says that the signer has
 /// signed these bytes already, or others that exclude them.
-pub(super) fn authorised(
+pub(super) fn authorized(
     state: &State,
     id: TransferId,
     attempt: u32,
@@ -190,7 +190,7 @@ pub fn check_member(
     id: TransferId,
     now: Timestamp,
     valid_at: Timestamp,
-) -> Result<AuthorisedMember<'_>, Refusal> {
+) -> Result<AuthorizedMember<'_>, Refusal> {
     let check = |request: &TransferRequest| {
         decision::check_frozen(state, &request.intent)?;
         decision::check_released(request, request.delay_s, now)?;
@@ -199,7 +199,7 @@ pub fn check_member(
     };
     let request = state.request(id)?;
     let delay_s = check(request).map_err(|refusal| refusal.for_member(id))?;
-    Ok(AuthorisedMember { intent: &request.intent, delay_s: delay_s.max(request.delay_s) })
+    Ok(AuthorizedMember { intent: &request.intent, delay_s: delay_s.max(request.delay_s) })
 }
 
 fn check_granted_call(
@@ -207,7 +207,7 @@ fn check_granted_call(
     call: TransferId,
     now: Timestamp,
     valid_at: Timestamp,
-) -> Result<AuthorisedMember<'_>, Refusal> {
+) -> Result<AuthorizedMember<'_>, Refusal> {
     // After the rule `transfer-state` the server would ask again for ever, and block the wallet's nonces.
     if state.transfer(call).request().is_none() {
         return ErrorCode::SignerQuorum.refuse("its call has ended");
@@ -215,14 +215,14 @@ fn check_granted_call(
     check_member(state, call, now, valid_at)
 }
 
-/// Checks that the payment may be cancelled. This needs an approval only if the log has a signed
+/// Checks that the payment may be canceled. This needs an approval only if the log has a signed
 /// payment.
 fn check_cancellation(
     state: &State,
     attempts: &Attempts,
     valid_at: Timestamp,
 ) -> Result<(), Refusal> {
-    if attempts.can_be_cancelled() {
+    if attempts.can_be_canceled() {
         return Ok(());
     }
     find_approval(state, attempts.abandoned_by, valid_at).map(drop)
@@ -308,7 +308,7 @@ fn receiver<'log>(
 
 /// Judges the transfer by the reader's own clock, because the server writes the dates of the log.
 /// This can only refuse what the dates allow. If the request was late, `arrived_at` counts instead
-/// of its date. Returns the seconds that the transfer must wait by this judgement: 0 if no request
+/// of its date. Returns the seconds that the transfer must wait by this judgment: 0 if no request
 /// was late, because then the dates say everything.
 pub(super) fn demand_by_own_clock(
     state: &State,

@@ -12,8 +12,8 @@ use crate::{
     key::KeyScheme,
     order,
     transfer::{
-        self, Abandoned, AttemptAuthorised, AttemptSigned, Attempts, BatchFormed, BatchRole,
-        BatchWithdrawal, Batched, Confirmed, Failed, MAX_MEMBERS, MaxFeeRaised, ReturnAuthorised,
+        self, Abandoned, AttemptAuthorized, AttemptSigned, Attempts, BatchFormed, BatchRole,
+        BatchWithdrawal, Batched, Confirmed, Failed, MAX_MEMBERS, MaxFeeRaised, ReturnAuthorized,
         Transfer, TransferEvent, TransferRequest, Unbatched, fee_shares,
     },
     wallet::{self, OutPoint, Tier, UtxosReserved},
@@ -120,11 +120,11 @@ fn sum(mut amounts: impl Iterator<Item = Amount>) -> Result<Amount, Refusal> {
     amounts.try_fold(Amount::ZERO, Amount::checked_add).ok_or_else(overflow)
 }
 
-/// Forms a batch, and authorises its first attempt.
-pub(super) fn authorise(
+/// Forms a batch, and authorizes its first attempt.
+pub(super) fn authorize(
     state: &State,
     formed: &BatchFormed,
-    attempt: AttemptAuthorised,
+    attempt: AttemptAuthorized,
     outpoints: Vec<OutPoint>,
     now: Timestamp,
 ) -> DecisionResult {
@@ -150,9 +150,9 @@ pub(super) fn authorise(
     let reserved = state.decide_wallet(intent.wallet, reserve)?;
     let copies = copy_to_members(state, &members, &attempt.clone().into())?;
     let batch = Transfer::Approved(request.into());
-    let authorised =
-        decide_on(Stream::Transfer(id), &batch, transfer::Command::Authorise(attempt))?;
-    Ok(event_of(id, formed.clone()).and(reserved).and(authorised).and(joined).and(copies))
+    let authorized =
+        decide_on(Stream::Transfer(id), &batch, transfer::Command::Authorize(attempt))?;
+    Ok(event_of(id, formed.clone()).and(reserved).and(authorized).and(joined).and(copies))
 }
 
 /// Returns the requests of members, also of confirmed ones.
@@ -176,7 +176,7 @@ pub(super) fn with_members(state: &State, events: Events) -> DecisionResult {
         let (Stream::Transfer(id), Event::Transfer(event)) = (stream, event) else { continue };
         let transfer = state.transfer(*id);
         if let TransferEvent::BatchFormed(_) = event {
-            // `authorise` has made all events already.
+            // `authorize` has made all events already.
             break;
         } else if let Some(batch) = transfer.batch() {
             let TransferEvent::MaxFeeRaised(raised) = event else { return refuse_member(batch) };
@@ -230,7 +230,7 @@ fn copy_to_members(
 ) -> DecisionResult {
     use TransferEvent as E;
     let fee = match event {
-        E::AttemptAuthorised(attempt) | E::ReturnAuthorised(ReturnAuthorised { attempt, .. }) => {
+        E::AttemptAuthorized(attempt) | E::ReturnAuthorized(ReturnAuthorized { attempt, .. }) => {
             attempt.fee
         }
         E::Confirmed(Confirmed { fee, .. }) | E::Abandoned(Abandoned { fee, .. }) => *fee,
@@ -253,14 +253,14 @@ fn copy_to_member(
     use TransferEvent as E;
     let id = member.intent.transfer;
     let paid = member.intent.amount;
-    let without_bytes = |attempt: &AttemptAuthorised| {
+    let without_bytes = |attempt: &AttemptAuthorized| {
         let signers = attempt.signers.clone();
-        AttemptAuthorised { unsigned: Bytes::default(), fee, signers, ..*attempt }
+        AttemptAuthorized { unsigned: Bytes::default(), fee, signers, ..*attempt }
     };
     Ok(match event {
-        E::AttemptAuthorised(attempt) => event_of(id, without_bytes(attempt)),
-        E::ReturnAuthorised(ReturnAuthorised { returns, attempt }) => {
-            event_of(id, ReturnAuthorised { returns: *returns, attempt: without_bytes(attempt) })
+        E::AttemptAuthorized(attempt) => event_of(id, without_bytes(attempt)),
+        E::ReturnAuthorized(ReturnAuthorized { returns, attempt }) => {
+            event_of(id, ReturnAuthorized { returns: *returns, attempt: without_bytes(attempt) })
         }
         E::AttemptSigned(signed) => {
             let transaction = signed.transaction.clone();
@@ -271,7 +271,7 @@ fn copy_to_member(
         }
         E::Confirmed(confirmed) => event_of(id, Confirmed { paid, fee, ..confirmed.clone() })
             .and(holds::post(state, member, paid, fee)?)
-            .and(payment::fulfil(state, member.proposal)),
+            .and(payment::fulfill(state, member.proposal)),
         E::Reverted(_) => {
             let transfer = state.transfer(id);
             let Transfer::Confirmed(payment) = transfer else { return transfer.not_now() };
@@ -279,7 +279,7 @@ fn copy_to_member(
         }
         E::Abandoned(abandoned) => event_of(id, Abandoned { fee, ..abandoned.clone() })
             .and(holds::post(state, member, Amount::ZERO, fee)?)
-            .and(payment::void(state, member.proposal, "it was cancelled on its chain")?),
+            .and(payment::void(state, member.proposal, "it was canceled on its chain")?),
         E::Failed(Failed { reason, .. }) => {
             event_of(id, Failed { reason: reason.clone(), abstentions: Vec::new() })
                 .and(holds::void(state, &member.intent)?)

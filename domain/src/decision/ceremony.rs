@@ -95,7 +95,7 @@ pub(super) fn confirm(state: &State, id: KeyId, confirmed: Confirmed) -> Decisio
 
 pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> DecisionResult {
     let key = state.key(id);
-    // Otherwise its proposal could not be voted on or cancelled any more.
+    // Otherwise its proposal could not be voted on or canceled any more.
     if let Key::Requested(_) = key {
         let reason = "the ceremony awaits its approval: cancel its proposal instead";
         return ErrorCode::KeyState.refuse(reason);

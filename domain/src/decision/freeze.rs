@@ -55,7 +55,7 @@ pub fn check_request(
     request: &TransferRequest,
     returns: Option<ReturnPurpose>,
 ) -> Result<(), Refusal> {
-    // A call of a frozen contract can be cancelled, because the revocation of its allowance waits behind it.
+    // A call of a frozen contract can be canceled, because the revocation of its allowance waits behind it.
     if request.is_call() && returns == Some(ReturnPurpose::Cancellation) {
         return check_payers(state, &request.intent);
     }

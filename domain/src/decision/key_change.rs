@@ -167,7 +167,7 @@ pub(super) fn confirm(state: &State, id: KeyId, confirmed: EpochConfirmed) -> De
 pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> DecisionResult {
     let active = state.key(id).existing()?;
     let Some(change) = active.change.as_ref().filter(|change| change.approved) else {
-        // Otherwise its proposal could not be voted on or cancelled any more.
+        // Otherwise its proposal could not be voted on or canceled any more.
         let reason = "no approved change is under way: cancel the proposal if one awaits approval";
         return ErrorCode::KeyState.refuse(reason);
     };

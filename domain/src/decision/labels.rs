@@ -12,17 +12,17 @@ use crate::{
 /// Gives a label that needs no quorum, and so names no proposal.
 pub(super) fn change(
     state: &State,
-    labelled: LabelTarget,
+    labeled: LabelTarget,
     label: Label,
     initiator: UserId,
 ) -> DecisionResult {
     state.governance.in_force()?.may(initiator, &[Role::Initiator])?;
-    record(state, LabelChanged { labelled, label, proposal: None })
+    record(state, LabelChanged { labeled, label, proposal: None })
 }
 
 /// Gives a label, as its proposal or an initiator asks.
 pub(crate) fn record(state: &State, changed: LabelChanged) -> DecisionResult {
-    match changed.labelled {
+    match changed.labeled {
         LabelTarget::Wallet(id) => {
             state.active_wallet(id)?;
         }
@@ -30,7 +30,7 @@ pub(crate) fn record(state: &State, changed: LabelChanged) -> DecisionResult {
             state.active_account(id)?;
         }
         LabelTarget::Signer(id) => {
-            if !is_in_use(state, changed.labelled) {
+            if !is_in_use(state, changed.labeled) {
                 return ErrorCode::SignerState.refuse(format!("no signer is enrolled as {id}"));
             }
         }
@@ -41,21 +41,21 @@ pub(crate) fn record(state: &State, changed: LabelChanged) -> DecisionResult {
 }
 
 pub(super) fn decide(state: &State, changed: LabelChanged) -> DecisionResult {
-    check(state, changed.labelled, &changed.label)?;
+    check(state, changed.labeled, &changed.label)?;
     decide_on(Stream::Labels, &state.labels, changed)
 }
 
 /// Refuses the label of another wallet or signer that is in use, because approvers could take one for the other.
-pub fn check(state: &State, labelled: LabelTarget, label: &Label) -> Result<(), Refusal> {
+pub fn check(state: &State, labeled: LabelTarget, label: &Label) -> Result<(), Refusal> {
     let is_other = |(other, other_label): &(LabelTarget, &Label)| {
         *other_label == label
-            && *other != labelled
-            && other.kind() == labelled.kind()
+            && *other != labeled
+            && other.kind() == labeled.kind()
             && is_in_use(state, *other)
     };
     // Clients and accounts come last, and there can be a million.
     let mut wallets_and_signers = state.labels.all().take_while(|(other, _)| other.is_relied_on());
-    if labelled.is_relied_on()
+    if labeled.is_relied_on()
         && let Some((other, _)) = wallets_and_signers.find(is_other)
     {
         let reason = format!("{label} is the label of {} {}", other.kind(), other.id());
@@ -64,8 +64,8 @@ pub fn check(state: &State, labelled: LabelTarget, label: &Label) -> Result<(), 
     Ok(())
 }
 
-fn is_in_use(state: &State, labelled: LabelTarget) -> bool {
-    match labelled {
+fn is_in_use(state: &State, labeled: LabelTarget) -> bool {
+    match labeled {
         LabelTarget::Wallet(id) => {
             state.active_wallet(id).is_ok_and(|holding| holding.rotation.is_none())
         }

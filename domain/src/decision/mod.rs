@@ -152,7 +152,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
             accounts::open_account(state, account, client, asset, user)
         }
         C::RequestName { account, requested } => accounts::request_name(state, account, requested),
-        C::ChangeLabel { labelled, label, user } => labels::change(state, labelled, label, user),
+        C::ChangeLabel { labeled, label, user } => labels::change(state, labeled, label, user),
         C::CreateWallet { wallet, network, key, tier, user } => {
             wallets::create_wallet(state, wallet, Created { network, key, tier }, user)
         }
@@ -235,11 +235,11 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
             deposits::credit(state, deposit, confirmations)
         }
         C::RevertDeposit { deposit } => deposits::revert(state, deposit),
-        C::AuthoriseAttempt { transfer, attempt, spends } => {
-            payment::authorise(state, transfer, attempt, spends, now)
+        C::AuthorizeAttempt { transfer, attempt, spends } => {
+            payment::authorize(state, transfer, attempt, spends, now)
         }
-        C::AuthoriseBatch { batch, members, attempt, utxos } => {
-            batch::authorise(state, &form_batch(state, batch, &members)?, attempt, utxos, now)
+        C::AuthorizeBatch { batch, members, attempt, utxos } => {
+            batch::authorize(state, &form_batch(state, batch, &members)?, attempt, utxos, now)
         }
         C::RecordRefusal { transfer, refused } => {
             state.decide_transfer(transfer, transfer::Command::RecordRefusal(refused))
@@ -257,8 +257,8 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::ConfirmTransfer { transfer, confirmed, change } => {
             payment::confirm(state, transfer, confirmed, change)
         }
-        C::AuthoriseReturn { transfer, returned } => {
-            stuck::authorise_return(state, transfer, returned, now)
+        C::AuthorizeReturn { transfer, returned } => {
+            stuck::authorize_return(state, transfer, returned, now)
         }
         C::AbandonTransfer { transfer, abandoned, change } => {
             stuck::abandon(state, transfer, abandoned, change)
@@ -278,11 +278,11 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
     }
 }
 
-/// Enrols every signer that the governance configuration names.
+/// Enrolls every signer that the governance configuration names.
 fn initialize_log(state: &State, initialized: governance::Initialized) -> DecisionResult {
     let signers = initialized.governance.signers.clone();
     let governance_events =
         state.decide_governance(governance::Command::Initialize(initialized))?;
-    let enrolled = signers.iter().map(|signer| signers::enrol(state, signer, None));
+    let enrolled = signers.iter().map(|signer| signers::enroll(state, signer, None));
     Ok(governance_events.and(enrolled.collect::<DecisionResult>()?))
 }

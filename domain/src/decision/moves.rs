@@ -35,7 +35,7 @@ pub struct MoveLimits {
     pub max_fee: Amount,
     /// For all moves of a rotation, or of a day.
     pub total: Amount,
-    /// What moves were authorised to cost so far.
+    /// What moves were authorized to cost so far.
     pub budget: FeeBudget,
 }
 

@@ -74,10 +74,10 @@ pub fn fact_content(state: &State, fact: AttestedFact) -> Option<Digest> {
         }
         AttestedFact::Unpaid { .. } => {
             let attempts = unpaid_attempts(state, fact)?;
-            let signed = attempts.complete.values().map(|attempt| &attempt.authorised);
-            let superseded = attempts.superseded.values().map(|attempt| &attempt.authorised);
-            let authorised = signed.chain(superseded).chain([&attempts.current]);
-            let transactions: BTreeSet<_> = authorised
+            let signed = attempts.complete.values().map(|attempt| &attempt.authorized);
+            let superseded = attempts.superseded.values().map(|attempt| &attempt.authorized);
+            let authorized = signed.chain(superseded).chain([&attempts.current]);
+            let transactions: BTreeSet<_> = authorized
                 .map(|attempt| Digest::sha256(attempt.unsigned.as_slice()).to_string())
                 .collect();
             let request = &attempts.request;

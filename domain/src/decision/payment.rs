@@ -14,7 +14,7 @@ use crate::{
     key::{ActiveKey, KeyScheme},
     statement,
     transfer::{
-        self, Abstention, AttemptAuthorised, Attempts, Confirmed, PartiallySigned, Transfer,
+        self, Abstention, AttemptAuthorized, Attempts, Confirmed, PartiallySigned, Transfer,
         TransferRequest,
     },
     wallet::{self, ActiveWallet, BalanceReserved, Utxo, UtxosReserved},
@@ -23,7 +23,7 @@ use std::collections::BTreeSet;
 
 /// Checks that an attempt names as many different holders of the key as must sign. With a multisig
 /// key, outside cosigners can make the other signatures.
-fn check_signers(attempt: &AttemptAuthorised, key: &ActiveKey) -> Result<(), Refusal> {
+fn check_signers(attempt: &AttemptAuthorized, key: &ActiveKey) -> Result<(), Refusal> {
     let distinct: BTreeSet<_> = attempt.signers.iter().collect();
     let are_holders = attempt.signers.iter().all(|id| key.index_of(*id).is_some());
     let threshold = usize::from(key.plan.threshold);
@@ -52,7 +52,7 @@ fn check_signers(attempt: &AttemptAuthorised, key: &ActiveKey) -> Result<(), Ref
 pub(crate) fn check_attempt<'a>(
     state: &'a State,
     intent: &Intent,
-    attempt: &AttemptAuthorised,
+    attempt: &AttemptAuthorized,
 ) -> Result<(&'a ActiveWallet, &'a ActiveKey), Refusal> {
     let holding = state.active_wallet(intent.wallet)?;
     let key = state.key(holding.key).active()?;
@@ -84,11 +84,11 @@ pub(crate) fn check_released(
     Ok(())
 }
 
-/// Authorises an attempt, and reserves in the wallet what it spends.
-pub(super) fn authorise(
+/// Authorizes an attempt, and reserves in the wallet what it spends.
+pub(super) fn authorize(
     state: &State,
     id: TransferId,
-    attempt: AttemptAuthorised,
+    attempt: AttemptAuthorized,
     spends: Spends,
     now: Timestamp,
 ) -> DecisionResult {
@@ -127,7 +127,7 @@ pub(super) fn authorise(
     let reserved = state.decide_wallet(intent.wallet, reserve)?;
     let has_other_bytes =
         transfer.attempts().is_some_and(|attempts| attempts.current.unsigned != attempt.unsigned);
-    let events = state.decide_transfer(id, transfer::Command::Authorise(attempt))?;
+    let events = state.decide_transfer(id, transfer::Command::Authorize(attempt))?;
     // Only its expiry excludes an earlier transaction here, and signers can't see whether a block had it before.
     if has_other_bytes && intent.network().funds() == FundsModel::AccountWithExpiry {
         observers::check_unpaid(state, transfer)?;
@@ -180,19 +180,19 @@ pub(super) fn confirm(
     let fee = confirmed.fee;
     let outpoint = confirmed.outpoint();
     let change_txid = stuck::transaction_with_change(transfer, confirmed.attempt, confirmed.child);
-    let reason = "the payment was final before it could be cancelled";
+    let reason = "the payment was final before it could be canceled";
     let events = state.decide_transfer(id, transfer::Command::Confirm(confirmed))?;
     Ok(events
         .and(charge(state, request, paid, fee)?)
         .and(stuck::add_change(state, request.intent.wallet, change, change_txid)?)
         .and(moves::arrive(state, request, paid, outpoint)?)
-        .and(fulfil(state, request.proposal))
+        .and(fulfill(state, request.proposal))
         .and(void(state, stuck::cancellation_proposal(transfer), reason)?))
 }
 
 /// Closes a proposal, because what it approved has happened. A payment's proposal may be closed already, because a
 /// reorg that undoes its first confirmation doesn't open it again.
-pub(super) fn fulfil(state: &State, proposal: Option<ProposalId>) -> Events {
+pub(super) fn fulfill(state: &State, proposal: Option<ProposalId>) -> Events {
     let open = proposal.filter(|id| state.proposal(*id).votes().is_some());
     open.map(proposal::fulfilled).unwrap_or_default()
 }
@@ -240,8 +240,9 @@ fn check_abstentions(
     for Abstention { signer, signature } in abstentions {
         let text = statement::abstention(governance.log, transfer, *signer);
         let enrolled = governance.signers.get(signer);
-        let is_valid = enrolled
-            .is_some_and(|enrolment| statement::verify(&enrolment.identity_key, &text, signature));
+        let is_valid = enrolled.is_some_and(|enrollment| {
+            statement::verify(&enrollment.identity_key, &text, signature)
+        });
         if !is_valid || !missing.remove(signer) {
             return ErrorCode::TransferAbstentions.refuse(format!(
                 "the abstention of {signer} is invalid or repeated, or no attempt named this signer"

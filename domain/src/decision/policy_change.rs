@@ -39,7 +39,7 @@ pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionRe
     }
     let changed = PolicyChanged { proposal: id, policy: policy.clone() };
     match state.decide_governance(governance::Command::EnactPolicy(changed)) {
-        Ok(events) => Ok(events.and(state.decide_proposal(id, proposal::Command::Fulfil)?)),
+        Ok(events) => Ok(events.and(state.decide_proposal(id, proposal::Command::Fulfill)?)),
         // The refusal's text stays out of the log, because then no message of the governance configuration's checks could ever change.
         Err(_) => void(
             state,

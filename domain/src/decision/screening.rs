@@ -476,7 +476,7 @@ pub(crate) fn check_proposed(
 }
 
 /// Returns who decides: the quorum for compliance, without the user who requested the transfer. A
-/// deposit from a listed sender needs a licence or an order, so those decide who lift freezes.
+/// deposit from a listed sender needs a license or an order, so those decide who lift freezes.
 pub(crate) fn quorums(
     state: &State,
     about: &ScreeningSubject,

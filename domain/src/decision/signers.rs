@@ -3,7 +3,7 @@
 use super::{DecisionResult, labels};
 use crate::{
     Bytes, ErrorCode, ProposalId, Refusal, SignerId, State, Timestamp,
-    governance::{Enrolment, Role},
+    governance::{Enrollment, Role},
     labels::{LabelChanged, LabelTarget},
     signer::{CUSTODIANS, Command, Enrolled, ProgramReport, Quarantined, Visited},
     statement,
@@ -76,7 +76,7 @@ pub(super) fn has_signed(
     text: &str,
     signature: &Bytes,
 ) -> Result<bool, Refusal> {
-    Ok(statement::verify(&enrolment(state, signer)?.identity_key, text, signature))
+    Ok(statement::verify(&enrollment(state, signer)?.identity_key, text, signature))
 }
 
 /// Refuses signers that the governance configuration doesn't name.
@@ -84,10 +84,10 @@ pub(super) fn check_enrolled<'a>(
     state: &State,
     signers: impl IntoIterator<Item = &'a SignerId>,
 ) -> Result<(), Refusal> {
-    signers.into_iter().try_for_each(|signer| enrolment(state, *signer).map(drop))
+    signers.into_iter().try_for_each(|signer| enrollment(state, *signer).map(drop))
 }
 
-fn enrolment(state: &State, signer: SignerId) -> Result<&Enrolment, Refusal> {
+fn enrollment(state: &State, signer: SignerId) -> Result<&Enrollment, Refusal> {
     let unknown = || {
         Refusal::new(
             ErrorCode::SignerState,
@@ -123,18 +123,18 @@ pub(super) fn visit(state: &State, visited: Visited) -> DecisionResult {
 }
 
 /// Records a signer that the governance configuration names from now on, and its label.
-pub(crate) fn enrol(
+pub(crate) fn enroll(
     state: &State,
-    enrolment: &Enrolment,
+    enrollment: &Enrollment,
     proposal: Option<ProposalId>,
 ) -> DecisionResult {
     let enrolled = Enrolled {
-        running: enrolment.running.clone(),
-        identity_key: enrolment.identity_key.clone(),
-        offline: enrolment.is_offline(),
+        running: enrollment.running.clone(),
+        identity_key: enrollment.identity_key.clone(),
+        offline: enrollment.is_offline(),
     };
-    let events = state.decide_signer(enrolment.id, Command::Enrol(enrolled))?;
-    let Some(label) = enrolment.label.clone() else { return Ok(events) };
-    let changed = LabelChanged { labelled: LabelTarget::Signer(enrolment.id), label, proposal };
+    let events = state.decide_signer(enrollment.id, Command::Enroll(enrolled))?;
+    let Some(label) = enrollment.label.clone() else { return Ok(events) };
+    let changed = LabelChanged { labeled: LabelTarget::Signer(enrollment.id), label, proposal };
     Ok(events.and(labels::decide(state, changed)?))
 }

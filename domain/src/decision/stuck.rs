@@ -5,24 +5,24 @@
 
 use super::{
     DecisionResult, Events, freeze, observers,
-    payment::{charge, check_attempt, fulfil, release, void},
+    payment::{charge, check_attempt, fulfill, release, void},
 };
 use crate::{
     Amount, ErrorCode, FundsModel, ProposalId, Refusal, State, Timestamp, TransferId, Txid,
     WalletId,
     transfer::{
-        self, Abandoned, Attempts, Lapsed, ReturnAuthorised, ReturnPurpose, SignedAttempt, Transfer,
+        self, Abandoned, Attempts, Lapsed, ReturnAuthorized, ReturnPurpose, SignedAttempt, Transfer,
     },
     wallet::{self, Utxo},
 };
 use std::collections::BTreeSet;
 
-/// Authorises a cancellation, or a child that pays for its parent (CPFP). Both pay only the network
+/// Authorizes a cancellation, or a child that pays for its parent (CPFP). Both pay only the network
 /// and the wallet itself.
-pub(super) fn authorise_return(
+pub(super) fn authorize_return(
     state: &State,
     id: TransferId,
-    returned: ReturnAuthorised,
+    returned: ReturnAuthorized,
     now: Timestamp,
 ) -> DecisionResult {
     let request = state.request(id)?;
@@ -92,8 +92,8 @@ pub(super) fn abandon(
     Ok(events
         .and(charge(state, request, Amount::ZERO, fee)?)
         .and(add_change(state, request.intent.wallet, change, Some(&transaction))?)
-        .and(void(state, request.proposal, "it was cancelled on its chain")?)
-        .and(fulfil(state, cancellation_proposal(transfer))))
+        .and(void(state, request.proposal, "it was canceled on its chain")?)
+        .and(fulfill(state, cancellation_proposal(transfer))))
 }
 
 /// Closes a transfer whose transactions have all expired, as `chains` has checked. Its funds are free
@@ -105,7 +105,7 @@ pub(super) fn lapse(state: &State, id: TransferId, lapsed: Lapsed) -> DecisionRe
         request.intent.network().funds(),
         FundsModel::AccountWithExpiry | FundsModel::NodeBalance
     ) {
-        let reason = "on this network a transfer ends only if its transactions are cancelled";
+        let reason = "on this network a transfer ends only if its transactions are canceled";
         return ErrorCode::TransferState.refuse(reason);
     }
     let events = state.decide_transfer(id, transfer::Command::Lapse(lapsed))?;
@@ -113,10 +113,10 @@ pub(super) fn lapse(state: &State, id: TransferId, lapsed: Lapsed) -> DecisionRe
     Ok(events
         .and(release(state, &request.intent)?)
         .and(void(state, request.proposal, "its transactions have expired")?)
-        .and(fulfil(state, cancellation_proposal(transfer))))
+        .and(fulfill(state, cancellation_proposal(transfer))))
 }
 
-/// Returns the proposal whose quorum wants the transfer cancelled.
+/// Returns the proposal whose quorum wants the transfer canceled.
 pub(crate) fn cancellation_proposal(transfer: &Transfer) -> Option<ProposalId> {
     transfer.attempts()?.abandoned_by
 }

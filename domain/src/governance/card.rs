@@ -1,6 +1,6 @@
 //! The two short texts that users compare when they initialize a log: a card's digits, and the pin.
 
-use super::{Enrolment, SignerConnectivity};
+use super::{Enrollment, SignerConnectivity};
 use crate::{Bytes, Digest, TextError, text::as_text};
 use std::{fmt, str::FromStr};
 use uuid::Uuid;
@@ -17,7 +17,7 @@ pub fn card_digits(id: Uuid, public_keys: &[&[u8]]) -> String {
     groups.collect::<Vec<_>>().join(" ")
 }
 
-impl Enrolment {
+impl Enrollment {
     /// The digits of this signer's card. They cover its id and all its keys.
     pub fn card_digits(&self) -> String {
         let mut public_keys = vec![self.identity_key.as_slice(), self.sealing_key.as_slice()];
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn a_cards_digits_cover_the_id_and_all_keys() {
-        let enrolment = Enrolment {
+        let enrollment = Enrollment {
             id: SignerId(Uuid::from_u128(1)),
             identity_key: Bytes(vec![2; 32]),
             sealing_key: Bytes(vec![3; 32]),
@@ -94,7 +94,7 @@ mod tests {
             running: None,
         };
         // Computed with Python's hashlib.
-        assert_eq!(enrolment.card_digits(), "56801 24372 58626 55120");
+        assert_eq!(enrollment.card_digits(), "56801 24372 58626 55120");
     }
 
     #[test]

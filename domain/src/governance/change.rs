@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum UserChange {
-    Enrol(User),
+    Enroll(User),
     /// Votes that this user gave no longer count.
     Remove {
         user: UserId,
@@ -32,13 +32,13 @@ pub enum UserChange {
         /// The key's public bytes.
         key: Bytes,
     },
-    /// The user may enrol a sign-in credential again.
+    /// The user may enroll a sign-in credential again.
     Invite {
         user: UserId,
         /// SHA-256 of the one-time secret.
         invitation: Digest,
     },
-    EnrolMachine(ServiceAccount),
+    EnrollMachine(ServiceAccount),
     RemoveMachine {
         machine: UserId,
     },
@@ -64,13 +64,13 @@ pub enum UserChange {
 impl UserChange {
     pub const fn name(&self) -> &'static str {
         match self {
-            Self::Enrol(_) => "enrol",
+            Self::Enroll(_) => "enroll",
             Self::Remove { .. } => "remove",
             Self::ChangeRights { .. } => "change-rights",
             Self::AddKey { .. } => "add-key",
             Self::RemoveKey { .. } => "remove-key",
             Self::Invite { .. } => "invite",
-            Self::EnrolMachine(_) => "enrol-machine",
+            Self::EnrollMachine(_) => "enroll-machine",
             Self::RemoveMachine { .. } => "remove-machine",
             Self::ChangeQuorums(_) => "change-quorums",
             Self::ChangeWitnesses(_) => "change-witnesses",
@@ -83,8 +83,8 @@ impl UserChange {
     /// The user or machine that the change is about.
     pub const fn user(&self) -> Option<UserId> {
         match self {
-            Self::Enrol(User { id: user, .. })
-            | Self::EnrolMachine(ServiceAccount { id: user, .. })
+            Self::Enroll(User { id: user, .. })
+            | Self::EnrollMachine(ServiceAccount { id: user, .. })
             | Self::Remove { user }
             | Self::ChangeRights { user, .. }
             | Self::AddKey { user, .. }
@@ -118,7 +118,7 @@ impl ActiveGovernance {
     pub(super) fn change(&mut self, change: &UserChange) -> Result<(), Refusal> {
         let refuse = |reason: String| Err(Refusal::new(ErrorCode::UserChange, reason));
         match change {
-            UserChange::Enrol(user) => {
+            UserChange::Enroll(user) => {
                 if self.knows(user.id) {
                     return refuse(format!("{} is enrolled already", user.id));
                 }
@@ -156,7 +156,7 @@ impl ActiveGovernance {
                 }
                 user.invitation = Some(*invitation);
             }
-            UserChange::EnrolMachine(machine) => {
+            UserChange::EnrollMachine(machine) => {
                 if self.knows(machine.id) {
                     return refuse(format!("{} is enrolled already", machine.id));
                 }

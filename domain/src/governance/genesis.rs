@@ -3,7 +3,7 @@
 //! pins this entry's hash, so nobody can exchange the governance configuration afterwards.
 
 use super::{
-    ActiveGovernance, Enrolment, GovernanceQuorums, Initialized, Role, User, Witnessing, invalid,
+    ActiveGovernance, Enrollment, GovernanceQuorums, Initialized, Role, User, Witnessing, invalid,
 };
 use crate::{
     Bytes, ErrorCode, LogId, Refusal, Timestamp, UserId,
@@ -38,7 +38,7 @@ pub struct GovernanceConfig {
     /// The ML-DSA-44 public key with which the log also signs them (FIPS 204), 1312 bytes.
     pub log_key_ml_dsa_44: Bytes,
     pub users: Vec<User>,
-    pub signers: Vec<Enrolment>,
+    pub signers: Vec<Enrollment>,
     /// Whose cosignatures make a checkpoint count, and for how long.
     pub witnessing: Witnessing,
     pub quorums: GovernanceQuorums,
@@ -64,8 +64,8 @@ impl GovernanceConfig {
         if signers.len() != self.signers.len() {
             return twice("signer");
         }
-        let labelled = self.signers.iter().filter_map(|signer| signer.label.as_ref());
-        if labelled.clone().collect::<BTreeSet<_>>().len() != labelled.count() {
+        let labeled = self.signers.iter().filter_map(|signer| signer.label.as_ref());
+        if labeled.clone().collect::<BTreeSet<_>>().len() != labeled.count() {
             return invalid("two signers have the same label");
         }
         let governance = ActiveGovernance::from(self);

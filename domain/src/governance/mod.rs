@@ -23,7 +23,7 @@ pub(crate) use protocol_version::check_protocol_version_is_known;
 pub use protocol_version::{NEWEST_PROTOCOL_VERSION, UnknownProtocolVersion};
 pub use quorums::GovernanceQuorums;
 pub use rollback::{Rollback, RollbackSignature};
-pub use signers::{Enrolment, SignerChange, SignerConnectivity};
+pub use signers::{Enrollment, SignerChange, SignerConnectivity};
 pub use user::{Role, User};
 pub use witnessing::{
     Cosignatures, ML_DSA_44_KEY_BYTES, OutsideWitness, WitnessAlgorithm, Witnessing,
@@ -55,7 +55,7 @@ pub struct ActiveGovernance {
     pub log_key_ml_dsa_44: Bytes,
     pub users: BTreeMap<UserId, User>,
     pub machines: BTreeMap<UserId, ServiceAccount>,
-    pub signers: BTreeMap<SignerId, Enrolment>,
+    pub signers: BTreeMap<SignerId, Enrollment>,
     /// The SHA-256 and name of each program that signers may run. While it is empty, any program counts.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub programs: BTreeMap<Digest, Label>,

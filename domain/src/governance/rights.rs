@@ -120,7 +120,7 @@ impl ActiveGovernance {
             return Ok(());
         };
         let reason = format!(
-            "rule {} demands {count} observers, but {enrolled} machines have the role observer: enrol \
+            "rule {} demands {count} observers, but {enrolled} machines have the role observer: enroll \
              observers before a policy demands them",
             rule.id
         );

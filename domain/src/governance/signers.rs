@@ -1,4 +1,4 @@
-//! Signers, and how they get the log. A quorum enrols and retires them after genesis. The caller
+//! Signers, and how they get the log. A quorum enrolls and retires them after genesis. The caller
 //! checks that a retired signer holds no key.
 
 use super::{ActiveGovernance, invalid};
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum SignerChange {
     /// The signer may hold keys. If it is connected, it cosigns the log.
-    Enrol(Enrolment),
+    Enroll(Enrollment),
     /// The signer holds no key, and no longer cosigns.
     Retire { signer: SignerId },
 }
@@ -17,14 +17,14 @@ pub enum SignerChange {
 impl SignerChange {
     pub const fn name(&self) -> &'static str {
         match self {
-            Self::Enrol(_) => "enrol-signer",
+            Self::Enroll(_) => "enroll-signer",
             Self::Retire { .. } => "retire-signer",
         }
     }
 
     pub const fn signer(&self) -> SignerId {
         match self {
-            Self::Enrol(enrolment) => enrolment.id,
+            Self::Enroll(enrollment) => enrollment.id,
             Self::Retire { signer } => *signer,
         }
     }
@@ -32,8 +32,8 @@ impl SignerChange {
 
 /// A signer's public keys.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(from = "EnrolmentJson", into = "EnrolmentJson")]
-pub struct Enrolment {
+#[serde(from = "EnrollmentJson", into = "EnrollmentJson")]
+pub struct Enrollment {
     pub id: SignerId,
     /// Ed25519. Signs its statements and its TLS handshakes.
     pub identity_key: Bytes,
@@ -59,10 +59,10 @@ pub enum SignerConnectivity {
     Offline,
 }
 
-/// An enrolment in an event. An offline signer has no witness key.
+/// An enrollment in an event. An offline signer has no witness key.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct EnrolmentJson {
+struct EnrollmentJson {
     id: SignerId,
     identity_key: Bytes,
     sealing_key: Bytes,
@@ -81,17 +81,17 @@ impl SignerConnectivity {
     }
 }
 
-impl From<EnrolmentJson> for Enrolment {
-    fn from(json: EnrolmentJson) -> Self {
-        let EnrolmentJson { id, identity_key, sealing_key, label, running, .. } = json;
+impl From<EnrollmentJson> for Enrollment {
+    fn from(json: EnrollmentJson) -> Self {
+        let EnrollmentJson { id, identity_key, sealing_key, label, running, .. } = json;
         let link = SignerConnectivity::new(json.witness_key);
         Self { id, identity_key, sealing_key, link, label, running }
     }
 }
 
-impl From<Enrolment> for EnrolmentJson {
-    fn from(enrolment: Enrolment) -> Self {
-        let Enrolment { id, identity_key, sealing_key, link, label, running } = enrolment;
+impl From<Enrollment> for EnrollmentJson {
+    fn from(enrollment: Enrollment) -> Self {
+        let Enrollment { id, identity_key, sealing_key, link, label, running } = enrollment;
         let witness_key = match link {
             SignerConnectivity::Connected { witness_key } => Some(witness_key),
             SignerConnectivity::Offline => None,
@@ -100,7 +100,7 @@ impl From<Enrolment> for EnrolmentJson {
     }
 }
 
-impl Enrolment {
+impl Enrollment {
     /// `None` if the signer is offline, because only connected signers are witnesses.
     pub const fn witness_key(&self) -> Option<&Bytes> {
         match &self.link {
@@ -117,16 +117,16 @@ impl Enrolment {
 impl ActiveGovernance {
     /// Whether this is an enrolled signer that has no network.
     pub fn is_offline(&self, signer: SignerId) -> bool {
-        self.signers.get(&signer).is_some_and(Enrolment::is_offline)
+        self.signers.get(&signer).is_some_and(Enrollment::is_offline)
     }
 
     /// The governance configuration after `change`. Refuses a change that would make it invalid.
     pub fn after_signers(&self, change: &SignerChange) -> Result<Self, Refusal> {
         let mut next = self.clone();
         next.change_signers(change)?;
-        if let SignerChange::Enrol(enrolment) = change {
-            let shares_key = |other: &&Enrolment| {
-                other.id != enrolment.id && other.sealing_key == enrolment.sealing_key
+        if let SignerChange::Enroll(enrollment) = change {
+            let shares_key = |other: &&Enrollment| {
+                other.id != enrollment.id && other.sealing_key == enrollment.sealing_key
             };
             if let Some(other) = next.signers.values().find(shares_key) {
                 let other = other.id;
@@ -141,12 +141,12 @@ impl ActiveGovernance {
     /// Applies a change, and refuses one that would change nothing.
     pub(super) fn change_signers(&mut self, change: &SignerChange) -> Result<(), Refusal> {
         match change {
-            SignerChange::Enrol(enrolment) => {
-                if self.signers.contains_key(&enrolment.id) {
-                    let reason = format!("signer {} is enrolled already", enrolment.id);
+            SignerChange::Enroll(enrollment) => {
+                if self.signers.contains_key(&enrollment.id) {
+                    let reason = format!("signer {} is enrolled already", enrollment.id);
                     return ErrorCode::SignerState.refuse(reason);
                 }
-                self.signers.insert(enrolment.id, enrolment.clone());
+                self.signers.insert(enrollment.id, enrollment.clone());
             }
             SignerChange::Retire { signer } => {
                 if self.signers.remove(signer).is_none() {

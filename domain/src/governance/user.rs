@@ -19,7 +19,7 @@ pub struct User {
     /// The groups for which this user's approvals count.
     pub groups: BTreeSet<Label>,
     pub approval_keys: Vec<ApprovalKey>,
-    /// SHA-256 of a one-time secret. Whoever knows the secret may enrol this user's first sign-in
+    /// SHA-256 of a one-time secret. Whoever knows the secret may enroll this user's first sign-in
     /// credential.
     pub invitation: Option<Digest>,
     /// Whether it is a program, not a human being. It can only approve and decline transfers.

@@ -3,7 +3,7 @@
 //! only if enough witnesses have cosigned recently. The governance configuration names them. How many are enough
 //! depends on the key.
 
-use super::{ActiveGovernance, Enrolment, invalid, origin};
+use super::{ActiveGovernance, Enrollment, invalid, origin};
 use crate::{Bytes, Refusal, statement, text::named_enum};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -113,7 +113,7 @@ impl Witnessing {
 }
 
 impl ActiveGovernance {
-    fn connected(&self) -> impl Iterator<Item = &Enrolment> {
+    fn connected(&self) -> impl Iterator<Item = &Enrollment> {
         self.signers.values().filter(|signer| !signer.is_offline())
     }
 
@@ -199,7 +199,7 @@ impl ActiveGovernance {
     /// Checks that every signer, every outside witness and the log has its own keys. One key under
     /// two names would count as two witnesses.
     pub(super) fn check_witnesses(&self) -> Result<(), Refusal> {
-        let has_wrong_length = |signer: &&Enrolment| signer.sealing_key.array::<32>().is_none();
+        let has_wrong_length = |signer: &&Enrollment| signer.sealing_key.array::<32>().is_none();
         if let Some(signer) = self.signers.values().find(has_wrong_length) {
             return invalid(format!("{}: a sealing key has 32 bytes", signer.id));
         }

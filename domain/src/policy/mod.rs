@@ -145,7 +145,7 @@ const DEFAULT_SETTLED_AFTER: u32 = 100;
 impl Policy {
     /// Returns after how many blocks no reorg is expected to undo a transaction. Until
     /// then the server watches credited deposits and confirmed payments, and doesn't give back the
-    /// money of a cancelled payment.
+    /// money of a canceled payment.
     pub fn settled_after(&self, network: Network) -> u32 {
         let configured = self.settled_after.get(&network).copied();
         let confirmations = self.confirmations.get(&network).copied();

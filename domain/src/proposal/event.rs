@@ -69,7 +69,7 @@ events! {
     pub struct Expired = "proposal.expired" {}
 
     /// Its initiator withdrew it.
-    pub struct Cancelled = "proposal.cancelled" {}
+    pub struct Canceled = "proposal.canceled" {}
 
     /// What was approved has happened, so its approvals are used up.
     pub struct Fulfilled = "proposal.fulfilled" {}

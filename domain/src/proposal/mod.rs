@@ -34,7 +34,7 @@ pub enum Proposal {
 pub enum ClosedProposal {
     Rejected,
     Expired,
-    Cancelled,
+    Canceled,
     Fulfilled,
     /// Its approvals are void, because what they allowed has failed, or too few users can still approve it.
     Voided,
@@ -91,7 +91,7 @@ pub enum Command {
     Veto {
         user: UserId,
     },
-    Fulfil,
+    Fulfill,
     /// Voids the approvals of something that failed.
     Void {
         reason: String,
@@ -114,7 +114,7 @@ impl Proposal {
             Self::QuorumReached(_) => "approved",
             Self::Closed(ClosedProposal::Rejected) => "rejected",
             Self::Closed(ClosedProposal::Expired) => "expired",
-            Self::Closed(ClosedProposal::Cancelled) => "cancelled",
+            Self::Closed(ClosedProposal::Canceled) => "canceled",
             Self::Closed(ClosedProposal::Fulfilled) => "fulfilled",
             Self::Closed(ClosedProposal::Voided) => "voided",
             Self::Closed(ClosedProposal::Vetoed) => "vetoed",
@@ -278,7 +278,7 @@ impl Aggregate for Proposal {
             (Self::Open(votes), Command::Cancel { user }) if user != votes.opened.initiator => {
                 ErrorCode::NotTheInitiator.refuse("only its initiator can cancel a proposal")
             }
-            (Self::Open(_), Command::Cancel { .. }) => Ok(vec![Cancelled {}.into()]),
+            (Self::Open(_), Command::Cancel { .. }) => Ok(vec![Canceled {}.into()]),
             (Self::Open(_) | Self::QuorumReached(_), Command::Expire { is_void: true, .. }) => {
                 let reason = "too few of the users who were asked can approve it now: ask again";
                 Ok(vec![Voided { reason: reason.to_owned() }.into()])
@@ -299,7 +299,7 @@ impl Aggregate for Proposal {
                 Ok(vec![Expired {}.into()])
             }
             (Self::QuorumReached(_), Command::Veto { user }) => Ok(vec![Vetoed { user }.into()]),
-            (Self::QuorumReached(_), Command::Fulfil) => Ok(vec![Fulfilled {}.into()]),
+            (Self::QuorumReached(_), Command::Fulfill) => Ok(vec![Fulfilled {}.into()]),
             (Self::Open(_) | Self::QuorumReached(_), Command::Void { reason }) => {
                 Ok(vec![Voided { reason }.into()])
             }
@@ -327,7 +327,7 @@ impl Aggregate for Proposal {
                 Self::QuorumReached(votes)
             }
             (Self::Open(_), E::Rejected(_)) => Self::Closed(ClosedProposal::Rejected),
-            (Self::Open(_), E::Cancelled(_)) => Self::Closed(ClosedProposal::Cancelled),
+            (Self::Open(_), E::Canceled(_)) => Self::Closed(ClosedProposal::Canceled),
             (Self::Open(_) | Self::QuorumReached(_), E::Expired(_)) => {
                 Self::Closed(ClosedProposal::Expired)
             }

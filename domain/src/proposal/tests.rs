@@ -215,14 +215,14 @@ fn no_vote_counts_from_the_expiry_on() {
 #[test]
 fn a_closed_proposal_stays_closed() {
     let question = opened(2, &[2, 3]);
-    let ends: [ProposalEvent; 3] = [Rejected {}.into(), Cancelled {}.into(), Expired {}.into()];
+    let ends: [ProposalEvent; 3] = [Rejected {}.into(), Canceled {}.into(), Expired {}.into()];
     for end in ends {
         let over = [question.clone().into(), end];
         let commands = [
             vote(&question, 2, Vote::Approve),
             Command::Cancel { user: INITIATOR },
             expire(200),
-            Command::Fulfil,
+            Command::Fulfill,
             Command::Void { reason: String::new() },
         ];
         for command in commands {
@@ -239,9 +239,7 @@ fn only_the_initiator_can_cancel_and_only_before_the_quorum() {
     given::<Proposal>([question.clone().into()])
         .when(cancel(user(2)))
         .then_refused(ErrorCode::NotTheInitiator);
-    given::<Proposal>([question.clone().into()])
-        .when(cancel(INITIATOR))
-        .then([Cancelled {}.into()]);
+    given::<Proposal>([question.clone().into()]).when(cancel(INITIATOR)).then([Canceled {}.into()]);
     given::<Proposal>([question.into(), reached(&[2, 3])])
         .when(cancel(INITIATOR))
         .then_refused(ErrorCode::ProposalNotOpen);
@@ -260,13 +258,16 @@ fn a_proposal_expires_at_its_time_whether_approved_or_not() {
 fn approvals_are_used_up_or_voided_only_once() {
     let question = opened(2, &[2, 3]);
     let history = [question.clone().into(), reached(&[2, 3])];
-    given::<Proposal>(history.clone()).when(Command::Fulfil).then([Fulfilled {}.into()]);
+    given::<Proposal>(history.clone()).when(Command::Fulfill).then([Fulfilled {}.into()]);
     let reason = "failed".to_owned();
     let voided = given::<Proposal>(history)
         .when(Command::Void { reason: reason.clone() })
         .then([Voided { reason }.into()]);
-    assert_eq!(voided.decide(Command::Fulfil).map_err(|r| r.rule), Err(ErrorCode::ProposalNotOpen));
+    assert_eq!(
+        voided.decide(Command::Fulfill).map_err(|r| r.rule),
+        Err(ErrorCode::ProposalNotOpen)
+    );
     given::<Proposal>([question.into()])
-        .when(Command::Fulfil)
+        .when(Command::Fulfill)
         .then_refused(ErrorCode::ProposalNotOpen);
 }

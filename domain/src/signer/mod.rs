@@ -116,7 +116,7 @@ pub enum Reachability {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
-    Enrol(Enrolled),
+    Enroll(Enrolled),
     /// The caller has checked the report's signature and age.
     Reach(ProgramReport),
     Lose {
@@ -179,8 +179,8 @@ impl Aggregate for Signer {
 
     fn decide(&self, command: Command) -> Result<Vec<SignerEvent>, Refusal> {
         match (self.reach, command) {
-            (Reachability::Unknown, Command::Enrol(enrolled)) => Ok(vec![enrolled.into()]),
-            (Reachability::Unknown, _) | (_, Command::Enrol(_)) => {
+            (Reachability::Unknown, Command::Enroll(enrolled)) => Ok(vec![enrolled.into()]),
+            (Reachability::Unknown, _) | (_, Command::Enroll(_)) => {
                 ErrorCode::SignerState.refuse(format!("the signer is {}", self.name()))
             }
             (_, Command::Quarantine(quarantined)) => {

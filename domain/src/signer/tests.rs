@@ -22,9 +22,9 @@ fn lost() -> SignerEvent {
 
 #[test]
 fn a_signer_is_enrolled_once() {
-    given::<Signer>([]).when(Command::Enrol(enrolled())).then([enrolled().into()]);
+    given::<Signer>([]).when(Command::Enroll(enrolled())).then([enrolled().into()]);
     given::<Signer>([enrolled().into()])
-        .when(Command::Enrol(enrolled()))
+        .when(Command::Enroll(enrolled()))
         .then_refused(ErrorCode::SignerState);
 }
 
@@ -45,7 +45,7 @@ fn a_repeated_report_changes_nothing() {
 }
 
 #[test]
-fn a_log_that_mentions_a_signer_before_its_enrolment_is_damaged() {
+fn a_log_that_mentions_a_signer_before_its_enrollment_is_damaged() {
     given::<Signer>([]).cannot_be_followed_by(Reached { report: report() });
     given::<Signer>([enrolled().into(), lost()]).cannot_be_followed_by(lost());
 }

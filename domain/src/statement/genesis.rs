@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     Digest, UserId,
-    governance::{ActiveGovernance, Enrolment, GovernanceConfig, Rollback, SignerConnectivity},
+    governance::{ActiveGovernance, Enrollment, GovernanceConfig, Rollback, SignerConnectivity},
 };
 
 /// What every approver signs to initialize a log: the whole of its first governance and policy.
@@ -37,8 +37,8 @@ pub fn genesis(governance: &GovernanceConfig) -> String {
         .to_string()
 }
 
-fn describe_signer(signer: &Enrolment) -> Message {
-    let Enrolment { id, identity_key, sealing_key, link, label, running } = signer;
+fn describe_signer(signer: &Enrollment) -> Message {
+    let Enrollment { id, identity_key, sealing_key, link, label, running } = signer;
     let link = match link {
         SignerConnectivity::Connected { witness_key } => phrase!("  witness {}", witness_key),
         SignerConnectivity::Offline => phrase!("  offline"),

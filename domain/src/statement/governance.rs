@@ -5,7 +5,7 @@ use crate::{
     Digest,
     approval_key::ApprovalKey,
     governance::{
-        ActiveGovernance, Cosignatures, Enrolment, GovernanceQuorums, User, WitnessAlgorithm,
+        ActiveGovernance, Cosignatures, Enrollment, GovernanceQuorums, User, WitnessAlgorithm,
     },
     policy::Requirement,
     signer::SignerBuild,
@@ -55,7 +55,7 @@ pub(crate) fn quorums(quorums: &GovernanceQuorums) -> Message {
 }
 
 pub(crate) fn witnesses(governance: &ActiveGovernance) -> Message {
-    let has_offline = governance.signers.values().any(Enrolment::is_offline);
+    let has_offline = governance.signers.values().any(Enrollment::is_offline);
     let outside = governance.witnessing.outside.iter().map(|witness| {
         let key = match witness.algorithm {
             WitnessAlgorithm::Ed25519 => phrase!("ed25519 {}", witness.key),

@@ -6,8 +6,8 @@
 //! signed, so all of these are kept.
 
 use super::{
-    Abandoned, AttemptAuthorised, AttemptBroadcast, AttemptRefused, AttemptSigned, Command,
-    Confirmed, Failed, Lapsed, MaxFeeRaised, PartiallySigned, ReturnAuthorised, ReturnPurpose,
+    Abandoned, AttemptAuthorized, AttemptBroadcast, AttemptRefused, AttemptSigned, Command,
+    Confirmed, Failed, Lapsed, MaxFeeRaised, PartiallySigned, ReturnAuthorized, ReturnPurpose,
     SupersededAttempt, Transfer, TransferEvent, TransferRequest,
 };
 use crate::{Amount, Bytes, ErrorCode, ProposalId, Refusal, Txid, deposit::BlockRef};
@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Attempts {
     pub request: TransferRequest,
-    pub current: AttemptAuthorised,
+    pub current: AttemptAuthorized,
     /// What the current attempt is for, if it pays nobody.
     pub returns: Option<ReturnPurpose>,
     /// All signers that any attempt named. Others can't have signed.
@@ -47,7 +47,7 @@ pub struct Attempts {
 pub struct SignedAttempt {
     /// What it is for, if it pays nobody.
     pub returns: Option<ReturnPurpose>,
-    pub authorised: AttemptAuthorised,
+    pub authorized: AttemptAuthorized,
     pub signed: AttemptSigned,
     /// Whether it was recorded only after the network had it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -55,7 +55,7 @@ pub struct SignedAttempt {
 }
 
 impl Attempts {
-    pub(super) fn first(request: TransferRequest, current: AttemptAuthorised) -> Self {
+    pub(super) fn first(request: TransferRequest, current: AttemptAuthorized) -> Self {
         Self {
             request,
             named: current.signers.iter().copied().collect(),
@@ -73,7 +73,7 @@ impl Attempts {
 
     pub(super) fn followed_by(
         self,
-        current: AttemptAuthorised,
+        current: AttemptAuthorized,
         returns: Option<ReturnPurpose>,
     ) -> Self {
         // If only the signers differ, cosigners needn't sign the transaction again.
@@ -82,8 +82,8 @@ impl Attempts {
         let mut superseded = self.superseded;
         // Whoever received the earlier transaction may still complete it, so it isn't forgotten.
         if !is_same_transaction && self.signed.is_none() {
-            let before = SupersededAttempt { returns: self.returns, authorised: self.current };
-            superseded.insert(before.authorised.attempt, before);
+            let before = SupersededAttempt { returns: self.returns, authorized: self.current };
+            superseded.insert(before.authorized.attempt, before);
         }
         let refused = if is_same_transaction { self.refused } else { BTreeSet::new() };
         let mut named = self.named;
@@ -93,9 +93,9 @@ impl Attempts {
 
     pub(super) fn signed_by(mut self, signed: AttemptSigned) -> Self {
         let returns = self.returns;
-        let authorised = self.current.clone();
+        let authorized = self.current.clone();
         let complete =
-            SignedAttempt { returns, authorised, signed: signed.clone(), is_late: false };
+            SignedAttempt { returns, authorized, signed: signed.clone(), is_late: false };
         self.complete.insert(signed.attempt, complete);
         Self { signed: Some(signed), ..self }
     }
@@ -138,7 +138,7 @@ impl Attempts {
     /// The highest fee among the signed attempts that exclude each other. A replacement costs more.
     pub fn highest_fee(&self) -> Option<Amount> {
         let exclusive = self.complete.values().filter(|signed| !signed.is_child());
-        exclusive.map(|signed| signed.authorised.fee).max()
+        exclusive.map(|signed| signed.authorized.fee).max()
     }
 
     /// Whether a quorum approved a cancellation, so that no payment can follow.
@@ -146,9 +146,9 @@ impl Attempts {
         self.abandoned_by.is_some()
     }
 
-    /// Whether the transfer can be cancelled without a quorum, because the log has no signed
+    /// Whether the transfer can be canceled without a quorum, because the log has no signed
     /// payment. A cancellation pays nobody, and costs no more than users approved.
-    pub fn can_be_cancelled(&self) -> bool {
+    pub fn can_be_canceled(&self) -> bool {
         self.complete.values().all(|signed| signed.returns.is_some())
     }
 
@@ -168,7 +168,7 @@ impl Attempts {
     ) -> Result<Vec<TransferEvent>, Refusal> {
         use Command as C;
         match (state, command) {
-            (_, C::Authorise(attempt)) => self.add_payment(attempt),
+            (_, C::Authorize(attempt)) => self.add_payment(attempt),
             (_, C::Return { returned, max_cancellation_fee }) => {
                 self.add_return(returned, max_cancellation_fee)
             }
@@ -218,7 +218,7 @@ impl Attempts {
         }
     }
 
-    fn check_number(&self, next: &AttemptAuthorised) -> Result<(), Refusal> {
+    fn check_number(&self, next: &AttemptAuthorized) -> Result<(), Refusal> {
         if Some(next.attempt) == self.current.attempt.checked_add(1) {
             return Ok(());
         }
@@ -257,13 +257,13 @@ impl Attempts {
         }
     }
 
-    fn add_payment(&self, next: AttemptAuthorised) -> Result<Vec<TransferEvent>, Refusal> {
+    fn add_payment(&self, next: AttemptAuthorized) -> Result<Vec<TransferEvent>, Refusal> {
         if next == self.current && self.returns.is_none() {
             return Ok(Vec::new());
         }
         self.check_number(&next)?;
         if self.is_abandoned() {
-            let reason = "a quorum approved that the transfer is cancelled: only a cancellation \
+            let reason = "a quorum approved that the transfer is canceled: only a cancellation \
                            can follow";
             return ErrorCode::TransferState.refuse(reason);
         }
@@ -274,7 +274,7 @@ impl Attempts {
 
     fn add_return(
         &self,
-        returned: ReturnAuthorised,
+        returned: ReturnAuthorized,
         max_cancellation_fee: Amount,
     ) -> Result<Vec<TransferEvent>, Refusal> {
         if returned.attempt == self.current && Some(returned.returns) == self.returns {
@@ -283,7 +283,7 @@ impl Attempts {
         self.check_number(&returned.attempt)?;
         let fee = returned.attempt.fee;
         match returned.returns {
-            ReturnPurpose::Cancellation if self.is_abandoned() || self.can_be_cancelled() => {
+            ReturnPurpose::Cancellation if self.is_abandoned() || self.can_be_canceled() => {
                 self.check_replacement(fee, max_cancellation_fee)?;
             }
             ReturnPurpose::Cancellation => {
@@ -296,10 +296,10 @@ impl Attempts {
             }
             ReturnPurpose::Child { parent } => {
                 self.check_payable()?;
-                let total_fee = fee.checked_add(self.payment(parent)?.authorised.fee);
+                let total_fee = fee.checked_add(self.payment(parent)?.authorized.fee);
                 let total_fee = total_fee.unwrap_or(Amount::MAX);
                 check_fee(&self.request, total_fee)?;
-                let highest_fee = self.children(parent).map(|child| child.authorised.fee).max();
+                let highest_fee = self.children(parent).map(|child| child.authorized.fee).max();
                 if highest_fee.is_some_and(|highest_fee| fee <= highest_fee) {
                     let reason = "a new child must cost more than the earlier one";
                     return ErrorCode::AttemptState.refuse(reason);
@@ -314,7 +314,7 @@ impl Attempts {
     /// has expired too.
     fn lapse(&self, lapsed: Lapsed) -> Result<Vec<TransferEvent>, Refusal> {
         let has_own_node = self.request.intent.network().has_own_node();
-        if has_own_node || self.is_abandoned() || self.can_be_cancelled() {
+        if has_own_node || self.is_abandoned() || self.can_be_canceled() {
             return Ok(vec![lapsed.into()]);
         }
         let reason = "the payment is signed: only a quorum can approve that no other one follows";
@@ -341,21 +341,21 @@ impl Attempts {
         let payment = self.payment(confirmed.attempt)?;
         check_transaction(payment, &confirmed.transaction)?;
         let paid = confirmed.paid;
-        let amount = self.request.intent.amount_after_fee(payment.authorised.fee)?;
+        let amount = self.request.intent.amount_after_fee(payment.authorized.fee)?;
         if paid != amount {
             return ErrorCode::AmountInvalid
                 .refuse(format!("the transfer pays {amount}, not {paid}"));
         }
         check_cost(&self.request, confirmed.fee)?;
         let child = self.children(confirmed.attempt);
-        let child = child.filter(|child| Some(child.authorised.attempt) == confirmed.child).last();
+        let child = child.filter(|child| Some(child.authorized.attempt) == confirmed.child).last();
         if child.is_none() && (confirmed.child.is_some() || self.has_child(confirmed.attempt)) {
             return ErrorCode::AttemptState
                 .refuse("name the CPFP child that is final with the payment");
         }
-        let child_fee = child.map_or(Amount::ZERO, |child| child.authorised.fee);
-        let authorised_fee = payment.authorised.fee.checked_add(child_fee).unwrap_or_default();
-        let max_cost = self.request.intent.network().highest_cost(authorised_fee);
+        let child_fee = child.map_or(Amount::ZERO, |child| child.authorized.fee);
+        let authorized_fee = payment.authorized.fee.checked_add(child_fee).unwrap_or_default();
+        let max_cost = self.request.intent.network().highest_cost(authorized_fee);
         if confirmed.fee > max_cost {
             let reason = format!("the payment's transactions can cost at most {max_cost}");
             return ErrorCode::MaxFee.refuse(reason);
@@ -375,7 +375,7 @@ impl Attempts {
             return ErrorCode::AttemptState.refuse(reason);
         }
         check_transaction(signed, &abandoned.transaction)?;
-        let max_cost = self.request.intent.network().highest_cost(signed.authorised.fee);
+        let max_cost = self.request.intent.network().highest_cost(signed.authorized.fee);
         if abandoned.fee > max_cost {
             return ErrorCode::MaxFee
                 .refuse(format!("the cancellation can cost at most {max_cost}"));
@@ -395,7 +395,7 @@ fn check_transaction(attempt: &SignedAttempt, transaction: &Txid) -> Result<(), 
     if attempt.signed.transaction == *transaction {
         return Ok(());
     }
-    let reason = format!("attempt {} has another transaction id", attempt.authorised.attempt);
+    let reason = format!("attempt {} has another transaction id", attempt.authorized.attempt);
     ErrorCode::AttemptState.refuse(reason)
 }
 

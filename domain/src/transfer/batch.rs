@@ -1,5 +1,5 @@
 //! Batches. A batch is a transfer without an account, whose transactions pay several approved transfers: its members.
-//! It is signed, replaced, cancelled and confirmed like any other. Its members get the same events, with their share of
+//! It is signed, replaced, canceled and confirmed like any other. Its members get the same events, with their share of
 //! the fee and without the transaction's bytes. `decision/batch.rs` has the rules.
 
 use super::{BatchFormed, Transfer, TransferRequest};

@@ -1,9 +1,9 @@
 //! The commands of a transfer.
 
 use super::{
-    Abandoned, AbandonmentApproved, Abstention, AttemptAuthorised, AttemptFound, AttemptRefused,
+    Abandoned, AbandonmentApproved, Abstention, AttemptAuthorized, AttemptFound, AttemptRefused,
     AttemptSigned, Confirmed, Lapsed, MaxFeeRaised, MoveRequested, PartiallySigned, Refused,
-    Requested, ReturnAuthorised, Stopped,
+    Requested, ReturnAuthorized, Stopped,
 };
 use crate::{Amount, ProposalId, UserId};
 
@@ -32,10 +32,10 @@ pub enum Command {
     /// The caller has checked that the user is an officer.
     Stop(Stopped),
     /// Adds a transaction that pays.
-    Authorise(AttemptAuthorised),
+    Authorize(AttemptAuthorized),
     /// Adds a cancellation or a CPFP child.
     Return {
-        returned: ReturnAuthorised,
+        returned: ReturnAuthorized,
         /// The most that a cancellation may cost.
         max_cancellation_fee: Amount,
     },

@@ -67,7 +67,7 @@ events! {
     pub struct Approved = "transfer.approved" {}
 
     /// The server built a transaction that would carry out the transfer, and may now show it to these signers.
-    pub struct AttemptAuthorised = "transfer.attempt-authorised" {
+    pub struct AttemptAuthorized = "transfer.attempt-authorized" {
         /// Counted from 1. Attempts exclude each other, for example because they spend the same UTXOs
         /// ([`ConflictKey`](crate::wallet::ConflictKey) lists the other ways). But a CPFP child needs its
         /// parent, and doesn't exclude it.
@@ -122,10 +122,10 @@ events! {
     }
 
     /// The server built a transaction that pays nobody: a cancellation or a CPFP child. All that it spends returns to the wallet.
-    pub struct ReturnAuthorised = "transfer.return-authorised" {
+    pub struct ReturnAuthorized = "transfer.return-authorized" {
         pub returns: ReturnPurpose,
         /// Numbered together with the transfer's other attempts.
-        pub attempt: AttemptAuthorised,
+        pub attempt: AttemptAuthorized,
     }
 
     /// A quorum approved a higher max fee.
@@ -135,7 +135,7 @@ events! {
         pub max_fee: Amount,
     }
 
-    /// A quorum approved that the payment is cancelled on its chain.
+    /// A quorum approved that the payment is canceled on its chain.
     pub struct AbandonmentApproved = "transfer.abandonment-approved" {
         pub proposal: ProposalId,
     }
@@ -192,7 +192,7 @@ events! {
     pub struct Rejected = "transfer.rejected" {}
 
     /// The initiator withdrew the transfer.
-    pub struct Cancelled = "transfer.cancelled" {}
+    pub struct Canceled = "transfer.canceled" {}
 
     /// The proposal expired, or too few users could still approve it.
     pub struct Expired = "transfer.expired" {}

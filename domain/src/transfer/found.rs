@@ -1,9 +1,9 @@
 //! Transactions that the network has, but the log lacks or has with other signatures. Cosigners can
 //! complete one without the server. Signers can sign one twice, which changes its id if signatures
-//! are part of it. Only authorised attempts are accepted.
+//! are part of it. Only authorized attempts are accepted.
 
 use super::{
-    AttemptAuthorised, AttemptFound, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt,
+    AttemptAuthorized, AttemptFound, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt,
     TransferEvent,
 };
 use crate::{ErrorCode, Refusal};
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 pub struct SupersededAttempt {
     /// `None` for a payment.
     pub returns: Option<ReturnPurpose>,
-    pub authorised: AttemptAuthorised,
+    pub authorized: AttemptAuthorized,
 }
 
 impl Attempts {
@@ -26,16 +26,16 @@ impl Attempts {
             return None;
         }
         let recorded = self.complete.remove(&attempt);
-        let (returns, authorised) = match (self.superseded.remove(&attempt), recorded) {
-            (Some(superseded), _) => (superseded.returns, superseded.authorised),
-            (None, Some(recorded)) => (recorded.returns, recorded.authorised),
+        let (returns, authorized) = match (self.superseded.remove(&attempt), recorded) {
+            (Some(superseded), _) => (superseded.returns, superseded.authorized),
+            (None, Some(recorded)) => (recorded.returns, recorded.authorized),
             (None, None) => return None,
         };
         let signed = AttemptSigned { attempt, raw, transaction };
         if let Some(current) = self.signed.as_mut().filter(|signed| signed.attempt == attempt) {
             current.clone_from(&signed);
         }
-        let complete = SignedAttempt { returns, authorised, signed, is_late: true };
+        let complete = SignedAttempt { returns, authorized, signed, is_late: true };
         self.complete.insert(attempt, complete).is_none().then_some(())
     }
 

@@ -65,7 +65,7 @@ pub enum ClosedTransfer {
     /// Its quorum rejected it.
     Rejected,
     /// Its initiator withdrew it.
-    Cancelled,
+    Canceled,
     /// Its proposal expired.
     Expired,
     /// It ended without a payment after it was approved, and no signer has signed one.
@@ -92,7 +92,7 @@ impl Transfer {
             Self::Broadcast(_) => "broadcast",
             Self::Closed(ClosedTransfer::Refused) => "refused",
             Self::Closed(ClosedTransfer::Rejected) => "rejected",
-            Self::Closed(ClosedTransfer::Cancelled) => "cancelled",
+            Self::Closed(ClosedTransfer::Canceled) => "canceled",
             Self::Closed(ClosedTransfer::Expired) => "expired",
             Self::Closed(ClosedTransfer::Failed | ClosedTransfer::Unpaid) => "failed",
             Self::Confirmed(_) | Self::Closed(ClosedTransfer::Confirmed) => "confirmed",
@@ -146,7 +146,7 @@ impl Transfer {
             Self::Closed(
                 ClosedTransfer::Refused
                     | ClosedTransfer::Rejected
-                    | ClosedTransfer::Cancelled
+                    | ClosedTransfer::Canceled
                     | ClosedTransfer::Expired
                     | ClosedTransfer::Failed
                     | ClosedTransfer::Stopped
@@ -227,12 +227,12 @@ impl Transfer {
                 request.batch_role = BatchRole::Member(batched.batch);
                 Self::Approved(request)
             }
-            (Self::Approved(request), E::AttemptAuthorised(current)) => {
+            (Self::Approved(request), E::AttemptAuthorized(current)) => {
                 Self::Signing(Box::new(Attempts::first(*request, current.clone())))
             }
             (Self::Approved(_), E::Failed(_)) => Self::Closed(ClosedTransfer::Failed),
             (_, E::Refused(_)) => Self::Closed(ClosedTransfer::Refused),
-            (_, E::Cancelled(_)) => Self::Closed(ClosedTransfer::Cancelled),
+            (_, E::Canceled(_)) => Self::Closed(ClosedTransfer::Canceled),
             (_, E::Expired(_)) => Self::Closed(ClosedTransfer::Expired),
             (_, E::Stopped(_)) => Self::Closed(ClosedTransfer::Stopped),
             (_, _) => return None,
@@ -245,11 +245,11 @@ impl Transfer {
         Some(match (self, event) {
             (
                 Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts),
-                E::AttemptAuthorised(current),
+                E::AttemptAuthorized(current),
             ) => Self::Signing(Box::new(attempts.followed_by(current.clone(), None))),
             (
                 Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts),
-                E::ReturnAuthorised(ReturnAuthorised { returns, attempt }),
+                E::ReturnAuthorized(ReturnAuthorized { returns, attempt }),
             ) => Self::Signing(Box::new(attempts.followed_by(attempt.clone(), Some(*returns)))),
             (Self::Signing(mut attempts), E::AttemptRefused(refused)) => {
                 attempts.refused.insert(refused.signer);
@@ -320,7 +320,7 @@ impl Aggregate for Transfer {
             (Self::Checking(_), C::Clear) => Ok(vec![Cleared {}.into()]),
             (Self::AwaitingApproval(_), C::Approve) => Ok(vec![Approved {}.into()]),
             (Self::AwaitingApproval(_), C::Reject) => Ok(vec![Rejected {}.into()]),
-            (Self::Approved(request), C::Authorise(attempt)) => request.first_attempt(attempt),
+            (Self::Approved(request), C::Authorize(attempt)) => request.first_attempt(attempt),
             (Self::Approved(request), C::RaiseMaxFee(raised)) => attempts::raise(request, raised),
             // There was nothing to sign yet, so nobody has to abstain.
             (Self::Approved(_), C::Fail { reason, abstentions }) if abstentions.is_empty() => {

@@ -1,7 +1,7 @@
 //! The request of a transfer, and what has become of it since: its approval and its raised max fee.
 
 use super::{
-    AttemptAuthorised, BatchRole, Cancelled, InternalTransfer, Requested, TransferEvent,
+    AttemptAuthorized, BatchRole, Canceled, InternalTransfer, Requested, TransferEvent,
     attempts::check_fee,
 };
 use crate::{
@@ -86,7 +86,7 @@ impl TransferRequest {
     /// Only the initiator can cancel a transfer.
     pub(super) fn cancel(&self, user: UserId) -> Result<Vec<TransferEvent>, Refusal> {
         if Some(user) == self.initiator {
-            Ok(vec![Cancelled {}.into()])
+            Ok(vec![Canceled {}.into()])
         } else {
             ErrorCode::NotTheInitiator.refuse("only its initiator can cancel a transfer")
         }
@@ -94,7 +94,7 @@ impl TransferRequest {
 
     pub(super) fn first_attempt(
         &self,
-        attempt: AttemptAuthorised,
+        attempt: AttemptAuthorized,
     ) -> Result<Vec<TransferEvent>, Refusal> {
         if attempt.attempt != 1 {
             return ErrorCode::AttemptState.refuse("the first attempt must have the number 1");

@@ -67,8 +67,8 @@ fn requested(passed: bool) -> TransferEvent {
     requested_by_initiator(intent(), passed).into()
 }
 
-fn attempt(attempt: u32, fee: u128) -> AttemptAuthorised {
-    AttemptAuthorised {
+fn attempt(attempt: u32, fee: u128) -> AttemptAuthorized {
+    AttemptAuthorized {
         attempt,
         unsigned: Bytes(vec![1]),
         fee: Amount::new(fee),
@@ -136,7 +136,7 @@ fn a_transfer_of_zero_is_refused() {
 fn every_step_waits_for_the_one_before() {
     let steps: [(usize, fn() -> Command); 5] = [
         (1, || Command::Approve),
-        (2, || Command::Authorise(attempt(1, 5))),
+        (2, || Command::Authorize(attempt(1, 5))),
         (3, || Command::RecordSigned(signed(1))),
         (4, || Command::RecordBroadcast { attempt: 1 }),
         (4, || Command::Confirm(confirmed(1, 100, 5))),
@@ -152,19 +152,19 @@ fn every_step_waits_for_the_one_before() {
 
 #[test]
 fn attempts_count_from_1_and_cost_no_more_than_the_max_fee() {
-    let authorise = |n, fee| Command::Authorise(attempt(n, fee));
-    given::<Transfer>(life(2)).when(authorise(2, 5)).then_refused(ErrorCode::AttemptState);
-    given::<Transfer>(life(2)).when(authorise(1, 11)).then_refused(ErrorCode::MaxFee);
-    given::<Transfer>(life(3)).when(authorise(1, 5)).then_nothing();
-    given::<Transfer>(life(3)).when(authorise(1, 6)).then_refused(ErrorCode::AttemptState);
-    given::<Transfer>(life(3)).when(authorise(2, 11)).then_refused(ErrorCode::MaxFee);
-    given::<Transfer>(life(3)).when(authorise(2, 10)).then([attempt(2, 10).into()]);
+    let authorize = |n, fee| Command::Authorize(attempt(n, fee));
+    given::<Transfer>(life(2)).when(authorize(2, 5)).then_refused(ErrorCode::AttemptState);
+    given::<Transfer>(life(2)).when(authorize(1, 11)).then_refused(ErrorCode::MaxFee);
+    given::<Transfer>(life(3)).when(authorize(1, 5)).then_nothing();
+    given::<Transfer>(life(3)).when(authorize(1, 6)).then_refused(ErrorCode::AttemptState);
+    given::<Transfer>(life(3)).when(authorize(2, 11)).then_refused(ErrorCode::MaxFee);
+    given::<Transfer>(life(3)).when(authorize(2, 10)).then([attempt(2, 10).into()]);
     for steps in [4, 5] {
         // What replaces a signed attempt costs more.
-        given::<Transfer>(life(steps)).when(authorise(2, 5)).then_refused(ErrorCode::AttemptState);
-        given::<Transfer>(life(steps)).when(authorise(2, 6)).then([attempt(2, 6).into()]);
+        given::<Transfer>(life(steps)).when(authorize(2, 5)).then_refused(ErrorCode::AttemptState);
+        given::<Transfer>(life(steps)).when(authorize(2, 6)).then([attempt(2, 6).into()]);
     }
-    given::<Transfer>(life(6)).when(authorise(2, 6)).then_refused(ErrorCode::TransferState);
+    given::<Transfer>(life(6)).when(authorize(2, 6)).then_refused(ErrorCode::TransferState);
     given::<Transfer>(life(6)).cannot_be_followed_by(attempt(2, 10));
 }
 
@@ -220,10 +220,10 @@ fn a_transfer_fails_before_its_signature_or_on_its_chain() {
 }
 
 #[test]
-fn a_transfer_cannot_be_cancelled_once_signing_starts() {
+fn a_transfer_cannot_be_canceled_once_signing_starts() {
     let cancel = |user| Command::Cancel { user };
     for steps in [1, 2] {
-        given::<Transfer>(life(steps)).when(cancel(INITIATOR)).then([Cancelled {}.into()]);
+        given::<Transfer>(life(steps)).when(cancel(INITIATOR)).then([Canceled {}.into()]);
         given::<Transfer>(life(steps)).when(Command::Expire).then([Expired {}.into()]);
         let other = UserId(Uuid::from_u128(99));
         given::<Transfer>(life(steps)).when(cancel(other)).then_refused(ErrorCode::NotTheInitiator);
@@ -250,7 +250,7 @@ fn a_confirmed_payment_can_be_undone_until_it_is_settled() {
     );
     // Its approvals are used up, so nobody signs another payment.
     let raised = MaxFeeRaised { proposal: PROPOSAL, max_fee: Amount::new(20) };
-    for command in [Command::Authorise(attempt(2, 6)), Command::RaiseMaxFee(raised)] {
+    for command in [Command::Authorize(attempt(2, 6)), Command::RaiseMaxFee(raised)] {
         assert_eq!(
             again.decide(command).map_err(|refusal| refusal.rule),
             Err(ErrorCode::TransferState)

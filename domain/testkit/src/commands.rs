@@ -10,7 +10,7 @@ use strongroom_domain::{
     Network, SignerId, Txid, WalletId,
     deposit::{BlockRef, DepositOrigin, DepositSeen},
     key::{CeremonyPlan, Protocol, RoundPublished},
-    transfer::{self, AttemptAuthorised, AttemptSigned},
+    transfer::{self, AttemptAuthorized, AttemptSigned},
     wallet::{AddressDerived, OutPoint, Utxo},
 };
 
@@ -93,14 +93,14 @@ pub fn intent(n: u8, wallet: WalletId, amount: u128) -> Intent {
     builders::withdrawal_intent(transfer(n), account, wallet, asset, address(to), amount, 1_000)
 }
 
-pub fn attempt_of(wallet: WalletId, attempt: u32) -> AttemptAuthorised {
+pub fn attempt_of(wallet: WalletId, attempt: u32) -> AttemptAuthorized {
     let (key, signers) = if wallet == LTC_WALLET {
         (FROST_KEY, vec![signer(1), signer(3)])
     } else {
         (TOKEN_KEY, vec![signer(4)])
     };
     let unsigned = Bytes(vec![u8::try_from(attempt % 256).unwrap(); 8]);
-    AttemptAuthorised { attempt, unsigned, fee: Amount::new(500), key, signers }
+    AttemptAuthorized { attempt, unsigned, fee: Amount::new(500), key, signers }
 }
 
 pub fn signed(n: u8, attempt: u32) -> Command {

@@ -9,7 +9,7 @@ use strongroom_domain::{
     Address, Amount, Asset, Bytes, Command, LogId, Network, Tokens, UserId,
     approval_key::ApprovalKey,
     governance::{
-        Enrolment, GenesisSignature, GovernanceConfig, GovernanceQuorums, Initialized,
+        Enrollment, GenesisSignature, GovernanceConfig, GovernanceQuorums, Initialized,
         ML_DSA_44_KEY_BYTES, NEWEST_PROTOCOL_VERSION, OutsideWitness, Role, SignerConnectivity,
         User, WitnessAlgorithm, Witnessing,
     },
@@ -122,8 +122,8 @@ pub fn link(witness: &SigningKey) -> SignerConnectivity {
 }
 
 /// Enrolls the simulated [`signer`] `n`. Its identity and witness keys are real, but not its sealing key.
-pub fn simulated_signer(n: u8) -> Enrolment {
-    Enrolment {
+pub fn simulated_signer(n: u8) -> Enrollment {
+    Enrollment {
         id: signer(n),
         identity_key: public(&key_of(signer(n).0)),
         sealing_key: Bytes(vec![n; 32]),
@@ -173,7 +173,7 @@ pub fn governance() -> GovernanceConfig {
 
 /// A configuration with the users of [`governance`], [`OLA`] and the [`KEY_CUSTODIANS`]. Its log keys are [`log_keys`], and
 /// its signers are its only witnesses.
-pub fn governance_for(log: LogId, signers: Vec<Enrolment>, policy: Policy) -> GovernanceConfig {
+pub fn governance_for(log: LogId, signers: Vec<Enrollment>, policy: Policy) -> GovernanceConfig {
     let verifier = log_keys(log, 0).verifier();
     let [log_key, log_key_ml_dsa_44] = verifier.keys().map(|key| Bytes(key.bytes().to_vec()));
     let mut base = governance();

@@ -175,7 +175,7 @@ impl TestLedger {
         let request = self.state.transfers.get(&transfer).and_then(|transfer| transfer.request());
         let wallet = request.map_or(LTC_WALLET, |request| request.intent.wallet);
         let spends = builders::spends(&self.state, wallet, transfer);
-        Command::AuthoriseAttempt { transfer, attempt: attempt_of(wallet, attempt), spends }
+        Command::AuthorizeAttempt { transfer, attempt: attempt_of(wallet, attempt), spends }
     }
 
     /// As [`Self::approve_transfer`], with a first attempt.
@@ -185,8 +185,8 @@ impl TestLedger {
     }
 
     /// Whether signers would sign this attempt now.
-    pub fn authorised(&self, n: u8, attempt: u32) -> Result<(), Refusal> {
-        self.audited.authorised(transfer(n), attempt, self.now).map(drop)
+    pub fn authorized(&self, n: u8, attempt: u32) -> Result<(), Refusal> {
+        self.audited.authorized(transfer(n), attempt, self.now).map(drop)
     }
 
     pub fn ask_multisig(&self, plan: CeremonyPlan, cosigners: u8, proposal: ProposalId) -> Command {

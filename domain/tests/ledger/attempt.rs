@@ -28,7 +28,7 @@ fn attempts_are_numbered_and_all_spend_the_same() {
     ledger.execute(ledger.attempt(1, 1)).unwrap();
     assert_eq!(ledger.execute(ledger.attempt(1, 1)), Ok(vec![]), "a repeated step is no news");
     ledger.refused(ledger.attempt(1, 3), ErrorCode::AttemptState);
-    let Command::AuthoriseAttempt { transfer, attempt, .. } = ledger.attempt(1, 2) else {
+    let Command::AuthorizeAttempt { transfer, attempt, .. } = ledger.attempt(1, 2) else {
         unreachable!()
     };
     let Funds::Coins(coins) = &ledger.state.wallets[&LTC_WALLET].active().unwrap().funds else {
@@ -36,12 +36,12 @@ fn attempts_are_numbered_and_all_spend_the_same() {
     };
     let other = Spends::Utxos(coins.free.keys().take(1).cloned().collect());
     ledger.refused(
-        Command::AuthoriseAttempt { transfer, attempt, spends: other },
+        Command::AuthorizeAttempt { transfer, attempt, spends: other },
         ErrorCode::WalletReserved,
     );
     ledger.execute(ledger.attempt(1, 2)).unwrap();
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::AttemptState);
-    assert_eq!(ledger.authorised(1, 2), Ok(()));
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::AttemptState);
+    assert_eq!(ledger.authorized(1, 2), Ok(()));
 }
 
 #[test]
@@ -49,31 +49,31 @@ fn an_attempt_names_its_wallets_key_and_exactly_enough_holders() {
     let mut ledger = TestLedger::funded();
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
     let wrong = |signers: Vec<u8>| {
-        let Command::AuthoriseAttempt { transfer, mut attempt, spends } = ledger.attempt(1, 1)
+        let Command::AuthorizeAttempt { transfer, mut attempt, spends } = ledger.attempt(1, 1)
         else {
             unreachable!()
         };
         attempt.signers = signers.into_iter().map(signer).collect();
-        Command::AuthoriseAttempt { transfer, attempt, spends }
+        Command::AuthorizeAttempt { transfer, attempt, spends }
     };
     let commands = [vec![], vec![1], vec![1, 1], vec![1, 4], vec![1, 2, 3]].map(wrong);
     for command in commands {
         ledger.refused(command, ErrorCode::AttemptState);
     }
-    let Command::AuthoriseAttempt { transfer, attempt, spends } = ledger.attempt(1, 1) else {
+    let Command::AuthorizeAttempt { transfer, attempt, spends } = ledger.attempt(1, 1) else {
         unreachable!()
     };
     let mut other = attempt.clone();
     other.key = TOKEN_KEY;
     let spend = spends.clone();
     ledger.refused(
-        Command::AuthoriseAttempt { transfer, attempt: other, spends: spend },
+        Command::AuthorizeAttempt { transfer, attempt: other, spends: spend },
         ErrorCode::KeyState,
     );
     let mut other = attempt;
     other.fee = Amount::new(1_001);
     ledger
-        .refused(Command::AuthoriseAttempt { transfer, attempt: other, spends }, ErrorCode::MaxFee);
+        .refused(Command::AuthorizeAttempt { transfer, attempt: other, spends }, ErrorCode::MaxFee);
 }
 
 #[test]
@@ -82,24 +82,24 @@ fn a_coin_or_account_nonce_is_set_aside_once() {
     for (first, second, wallet) in [(1, 2, LTC_WALLET), (3, 4, ETH_WALLET)] {
         ledger.approve_transfer(first, wallet, 1_000);
         ledger.approve_transfer(second, wallet, 1_000);
-        let Command::AuthoriseAttempt { spends, .. } = ledger.attempt(first, 1) else {
+        let Command::AuthorizeAttempt { spends, .. } = ledger.attempt(first, 1) else {
             unreachable!()
         };
         ledger.execute(ledger.attempt(first, 1)).unwrap();
-        let Command::AuthoriseAttempt { transfer, attempt, .. } = ledger.attempt(second, 1) else {
+        let Command::AuthorizeAttempt { transfer, attempt, .. } = ledger.attempt(second, 1) else {
             unreachable!()
         };
-        let steal = Command::AuthoriseAttempt { transfer, attempt, spends };
+        let steal = Command::AuthorizeAttempt { transfer, attempt, spends };
         ledger.refused(steal, ErrorCode::WalletReserved);
         ledger.execute(ledger.attempt(second, 1)).unwrap();
     }
     ledger.approve_transfer(5, LTC_WALLET, 1_000);
-    let Command::AuthoriseAttempt { transfer, attempt, .. } = ledger.attempt(5, 1) else {
+    let Command::AuthorizeAttempt { transfer, attempt, .. } = ledger.attempt(5, 1) else {
         unreachable!()
     };
     for spends in [Spends::Utxos(vec![]), Spends::AccountNonce(0)] {
         let attempt = attempt.clone();
-        let command = Command::AuthoriseAttempt { transfer, attempt, spends: spends.clone() };
+        let command = Command::AuthorizeAttempt { transfer, attempt, spends: spends.clone() };
         let rule = match spends {
             Spends::Utxos(_) => ErrorCode::WalletReserved,
             Spends::AccountNonce(_) | Spends::Balance { .. } => ErrorCode::WalletState,
@@ -196,11 +196,11 @@ fn a_transfer_fails_only_once_all_named_signers_have_abstained() {
         ledger.refused(fail_with(1, few), ErrorCode::TransferAbstentions);
     }
     let mut again = ledger.clone();
-    let Command::AuthoriseAttempt { transfer, mut attempt, spends } = again.attempt(1, 2) else {
+    let Command::AuthorizeAttempt { transfer, mut attempt, spends } = again.attempt(1, 2) else {
         unreachable!()
     };
     attempt.signers = vec![signer(1), signer(2)];
-    again.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
+    again.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
     again.refused(fail_with(1, vec![promise(1), promise(2)]), ErrorCode::TransferAbstentions);
     again.execute(fail_with(1, vec![promise(1), promise(2), promise(3)])).unwrap();
     ledger.execute(fail_with(1, vec![promise(1), promise(3)])).unwrap();
@@ -219,7 +219,7 @@ fn a_failed_transfer_gives_everything_back() {
         ledger.execute(ledger.fail(n)).unwrap();
         assert_eq!(status(&ledger, n), "failed");
         assert_eq!(ledger.state.proposals[&transfer_proposal(n)].name(), "voided");
-        assert!(ledger.authorised(n, 1).is_err());
+        assert!(ledger.authorized(n, 1).is_err());
         ledger.refused(ledger.attempt(n, 1), ErrorCode::TransferState);
     }
     assert_eq!(available(&ledger), 1_800_000);

@@ -5,7 +5,7 @@ use crate::{
     ledger::*,
     names::*,
     observers::with_observers,
-    stuck::{abandon, authorise_return, cancelled, change, pay, sign, transaction_id, undo},
+    stuck::{abandon, authorize_return, canceled, change, pay, sign, transaction_id, undo},
 };
 use strongroom_domain::{
     Amount, Command, ErrorCode, Event, FreezeId, Intent, ProposalId, Spends, Stream,
@@ -15,7 +15,7 @@ use strongroom_domain::{
     missing_observers,
     policy::Destination,
     proposal::{Abandon, ForeignTransaction, RaiseMaxFee, Subject},
-    transfer::{AttemptAuthorised, AttemptFound, Confirmed, ReturnPurpose, Stopped, Transfer},
+    transfer::{AttemptAuthorized, AttemptFound, Confirmed, ReturnPurpose, Stopped, Transfer},
     wallet::OutPoint,
 };
 use uuid::Uuid;
@@ -69,10 +69,10 @@ fn utxo(deposit: u8) -> OutPoint {
 }
 
 fn batch_spending(batch: u8, members: &[u8], fee: u128, utxo: OutPoint) -> Command {
-    Command::AuthoriseBatch {
+    Command::AuthorizeBatch {
         batch: transfer(batch),
         members: members.iter().copied().map(transfer).collect(),
-        attempt: AttemptAuthorised { fee: Amount::new(fee), ..attempt_of(LTC_WALLET, 1) },
+        attempt: AttemptAuthorized { fee: Amount::new(fee), ..attempt_of(LTC_WALLET, 1) },
         utxos: vec![utxo],
     }
 }
@@ -170,14 +170,14 @@ pub(crate) fn everything() -> TestLedger {
 #[test]
 fn a_member_has_the_story_of_a_single_payment() {
     let mut ledger = signing();
-    ledger.authorised(BATCH, 1).unwrap();
+    ledger.authorized(BATCH, 1).unwrap();
     for step in [sign(BATCH, 1), broadcast(BATCH, 1), confirm_batch(1, 3_000, 500)] {
         ledger.execute(step).unwrap();
     }
     assert_eq!([1, 2, 3].map(|n| fee_of(&ledger, n)), [167, 167, 166]);
     check_books(&ledger, 3_500, 0);
     ledger.execute(settle(BATCH)).unwrap();
-    let expected = "requested approved batched attempt-authorised attempt-signed attempt-broadcast \
+    let expected = "requested approved batched attempt-authorized attempt-signed attempt-broadcast \
                     confirmed settled";
     assert_eq!(story(&ledger, 2).join(" ").replace("transfer.", ""), expected);
     assert!(ledger.state.open_transfers.is_empty() && ledger.state.opened_at.is_empty());
@@ -220,7 +220,7 @@ fn a_member_is_paid_and_ended_only_by_its_batch() {
     let spends = Spends::Utxos(vec![utxo(2)]);
     let attempt = attempt_of(LTC_WALLET, 2);
     for command in [
-        Command::AuthoriseAttempt { transfer: transfer(1), attempt, spends },
+        Command::AuthorizeAttempt { transfer: transfer(1), attempt, spends },
         batch_spending(OTHER_BATCH, &[1, 2], 500, utxo(2)),
         ledger.fail(1),
         sign(1, 1),
@@ -230,7 +230,7 @@ fn a_member_is_paid_and_ended_only_by_its_batch() {
     ] {
         ledger.refused(command, ErrorCode::TransferState);
     }
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::WalletReserved);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::WalletReserved);
     ledger.execute(sign(BATCH, 1)).unwrap();
     ledger.execute(confirm_batch(1, 3_000, 500)).unwrap();
     ledger.refused(settle(1), ErrorCode::TransferState);
@@ -243,7 +243,7 @@ fn a_members_repeated_attempt_reserves_no_utxos() {
     let mut ledger = signing();
     let attempt = ledger.state.transfers[&transfer(1)].attempts().unwrap().current.clone();
     let spends = Spends::Utxos(vec![utxo(2)]);
-    let repeated = Command::AuthoriseAttempt { transfer: transfer(1), attempt, spends };
+    let repeated = Command::AuthorizeAttempt { transfer: transfer(1), attempt, spends };
     ledger.refused(repeated, ErrorCode::TransferState);
 }
 
@@ -263,7 +263,7 @@ fn signers_check_each_member_and_name_the_bad_one() {
         (&expired, ErrorCode::SignerExpired),
         (&unlisted, ErrorCode::SignerPolicy),
     ] {
-        let refusal = ledger.authorised(BATCH, 1).unwrap_err();
+        let refusal = ledger.authorized(BATCH, 1).unwrap_err();
         assert_eq!(refusal.rule, rule, "{refusal}");
         assert!(refusal.reason.contains(&transfer(1).to_string()), "{refusal}");
     }
@@ -278,7 +278,7 @@ fn members_of_an_unsigned_batch_are_paid_alone() {
     check_books(&ledger, 0, 6_000);
     ledger.refused(batch_spending(OTHER_BATCH, &[1, 2], 500, utxo(1)), ErrorCode::TransferState);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
-    ledger.authorised(1, 1).unwrap();
+    ledger.authorized(1, 1).unwrap();
 }
 
 #[test]
@@ -296,7 +296,7 @@ fn a_frozen_member_waits_alone_once_signers_abstain() {
     ledger.execute(ledger.fail(BATCH)).unwrap();
     ledger.refused(ledger.attempt(1, 1), ErrorCode::Frozen);
     ledger.execute(ledger.attempt(2, 1)).unwrap();
-    ledger.authorised(2, 1).unwrap();
+    ledger.authorized(2, 1).unwrap();
     assert_eq!(states(&ledger), ["approved", "signing", "approved"]);
     check_books(&ledger, 0, 6_000);
 }
@@ -314,7 +314,7 @@ fn abstentions_dont_revive_members_of_an_abandoned_batch() {
 #[test]
 fn a_hidden_attempt_on_the_chain_pays_all_members() {
     let mut ledger = signing();
-    ledger.execute(authorise_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
+    ledger.execute(authorize_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
     ledger.refused(ledger.fail(BATCH), ErrorCode::TransferState);
     let transaction = transaction_id(BATCH, 1);
     let attempt = AttemptFound { attempt: 1, raw: vec![1].into(), transaction: transaction.into() };
@@ -336,7 +336,7 @@ fn a_members_raised_max_fee_lets_the_batch_cost_more() {
     assert!(ledger.execute(propose(&ledger, raise(BATCH).into()).1).is_err());
     agree(&mut ledger, raise(2).into());
     ledger.execute(pay(&ledger, BATCH, 2, 5_000)).unwrap();
-    ledger.authorised(BATCH, 2).unwrap();
+    ledger.authorized(BATCH, 2).unwrap();
     ledger.execute(sign(BATCH, 2)).unwrap();
     ledger.execute(confirm_batch(2, 3_000, 5_000)).unwrap();
     assert_eq!([1, 2, 3].map(|n| fee_of(&ledger, n)), [1_000, 3_000, 1_000]);
@@ -348,26 +348,26 @@ fn a_cancellation_ends_all_members() {
     let mut ledger = signing();
     ledger.execute(sign(BATCH, 1)).unwrap();
     freeze_first_member(&mut ledger);
-    let cancel = authorise_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 4_000);
+    let cancel = authorize_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 4_000);
     ledger.refused(cancel.clone(), ErrorCode::TransferState);
     agree(&mut ledger, abandon(BATCH));
     ledger.execute(cancel).unwrap();
-    ledger.authorised(BATCH, 2).unwrap();
+    ledger.authorized(BATCH, 2).unwrap();
     ledger.execute(sign(BATCH, 2)).unwrap();
-    ledger.execute(cancelled(BATCH, 2, 4_000, change(BATCH, 2, 596_000))).unwrap();
+    ledger.execute(canceled(BATCH, 2, 4_000, change(BATCH, 2, 596_000))).unwrap();
     assert_eq!(states(&ledger), ["abandoned"; 3]);
     check_books(&ledger, 3_000, 0);
     assert_eq!(ledger.debit_balance(LedgerAccount::Fees(LTC_WALLET)), 1_000);
     assert!(ledger.state.opened_at.is_empty());
 }
 
-/// Otherwise a server could call a paid batch cancelled, pay one member again, and the others with other UTXOs.
+/// Otherwise a server could call a paid batch canceled, pay one member again, and the others with other UTXOs.
 #[test]
-fn all_money_of_a_cancelled_batch_must_spend_its_output() {
+fn all_money_of_a_canceled_batch_must_spend_its_output() {
     let mut ledger = signing();
-    ledger.execute(authorise_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
+    ledger.execute(authorize_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
     ledger.execute(sign(BATCH, 2)).unwrap();
-    ledger.execute(cancelled(BATCH, 2, 600, change(BATCH, 2, 599_400))).unwrap();
+    ledger.execute(canceled(BATCH, 2, 600, change(BATCH, 2, 599_400))).unwrap();
     ledger.approve_transfer(4, LTC_WALLET, 1_000);
     ledger.refused(batch_spending(OTHER_BATCH, &[4], 500, utxo(2)), ErrorCode::Cancellation);
     let returned = change(BATCH, 2, 0).remove(0).outpoint;
@@ -416,9 +416,9 @@ fn members_fail_if_others_spent_the_batchs_utxos() {
 fn observers_must_see_the_batch_before_it_ends() {
     let mut ledger = with_observers(approved(&[1_000; 3]));
     ledger.execute(batch(&[1, 2, 3], 500)).unwrap();
-    ledger.execute(authorise_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
+    ledger.execute(authorize_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
     ledger.execute(sign(BATCH, 2)).unwrap();
-    ledger.refused(cancelled(BATCH, 2, 600, Vec::new()), ErrorCode::ObserversMissing);
+    ledger.refused(canceled(BATCH, 2, 600, Vec::new()), ErrorCode::ObserversMissing);
     for step in [pay(&ledger, BATCH, 3, 700), sign(BATCH, 3), confirm_batch(3, 3_000, 700)] {
         ledger.execute(step).unwrap();
     }

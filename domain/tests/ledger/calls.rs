@@ -16,7 +16,7 @@ use strongroom_domain::{
     freeze::{self, FreezeScope},
     policy::{Delay, Destination, LimitPer, Policy, Velocity, VelocityLimit},
     statement::Vote,
-    transfer::{MoveRequested, ReturnAuthorised, ReturnPurpose},
+    transfer::{MoveRequested, ReturnAuthorized, ReturnPurpose},
 };
 use uuid::Uuid;
 
@@ -100,7 +100,7 @@ fn request_move(ledger: &mut TestLedger, n: u8) -> String {
 
 fn sign_attempt(ledger: &mut TestLedger, n: u8) {
     ledger.execute(ledger.attempt(n, 1)).unwrap();
-    ledger.authorised(n, 1).unwrap();
+    ledger.authorized(n, 1).unwrap();
     ledger.execute(signed(n, 1)).unwrap();
 }
 
@@ -347,10 +347,10 @@ fn a_grant_is_signed_only_while_its_call_stands() {
     ] {
         let mut changed = ledger.clone();
         changed.execute(command).unwrap();
-        assert_eq!(changed.authorised(GRANT, 1).unwrap_err().rule, rule);
+        assert_eq!(changed.authorized(GRANT, 1).unwrap_err().rule, rule);
     }
     ledger.wait(3_600);
-    assert_eq!(ledger.authorised(GRANT, 1).unwrap_err().rule, ErrorCode::SignerExpired);
+    assert_eq!(ledger.authorized(GRANT, 1).unwrap_err().rule, ErrorCode::SignerExpired);
 }
 
 #[test]
@@ -448,17 +448,17 @@ fn a_revocation_cannot_overtake_its_grant() {
 }
 
 #[test]
-fn a_call_of_a_frozen_contract_can_be_cancelled() {
+fn a_call_of_a_frozen_contract_can_be_canceled() {
     let mut ledger = granted();
     ledger.execute(ledger.attempt(CALL, 1)).unwrap();
     ledger.execute(freeze_contract(ROUTER)).unwrap();
-    assert_eq!(ledger.authorised(CALL, 1).unwrap_err().rule, ErrorCode::Frozen);
-    let returned = ReturnAuthorised {
+    assert_eq!(ledger.authorized(CALL, 1).unwrap_err().rule, ErrorCode::Frozen);
+    let returned = ReturnAuthorized {
         returns: ReturnPurpose::Cancellation,
         attempt: attempt_of(ETH_WALLET, 2),
     };
-    ledger.execute(Command::AuthoriseReturn { transfer: transfer(CALL), returned }).unwrap();
-    ledger.authorised(CALL, 2).unwrap();
+    ledger.execute(Command::AuthorizeReturn { transfer: transfer(CALL), returned }).unwrap();
+    ledger.authorized(CALL, 2).unwrap();
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! What an account may pay once the server says that a cancellation is final. Signers can't see whether
 //! the payment took effect instead, and would then pay twice. So the account's next payments must
 //! spend the cancellation's output, which exists only if the cancellation took effect. This ends once
-//! they have paid as much as was cancelled, or all but a remainder up to the approved max fee.
+//! they have paid as much as was canceled, or all but a remainder up to the approved max fee.
 
 use crate::{
     book_transfers,
@@ -10,7 +10,7 @@ use crate::{
     names::*,
     observers::{FIRST, SECOND, agree, with_observers},
     stuck::{
-        abandon, authorise_return, cancelled, change, confirm_attempt, pay, propose_and_approve,
+        abandon, authorize_return, canceled, change, confirm_attempt, pay, propose_and_approve,
         sign, transaction_id, undo,
     },
 };
@@ -34,22 +34,22 @@ fn other_deposit() -> String {
 
 /// A payment out of a UTXO of 600 000, and its cancellation, which could cost 900 and cost 800. The
 /// rest is in the first output of `transaction_id(1, 2)`.
-fn cancelled_payment_of(amount: u128) -> TestLedger {
+fn canceled_payment_of(amount: u128) -> TestLedger {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, amount);
-    ledger.execute(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
+    ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.execute(sign(1, 2)).unwrap();
-    ledger.execute(cancelled(1, 2, 800, change(1, 2, 599_200))).unwrap();
+    ledger.execute(canceled(1, 2, 800, change(1, 2, 599_200))).unwrap();
     ledger
 }
 
 /// The first attempt of payment `n`, which spends the first output of `transaction`.
 fn spend(ledger: &TestLedger, n: u8, transaction: String) -> Command {
-    let Command::AuthoriseAttempt { transfer, attempt, .. } = ledger.attempt(n, 1) else {
+    let Command::AuthorizeAttempt { transfer, attempt, .. } = ledger.attempt(n, 1) else {
         unreachable!()
     };
     let spends = Spends::Utxos(vec![OutPoint { txid: transaction.into(), vout: 0 }]);
-    Command::AuthoriseAttempt { transfer, attempt, spends }
+    Command::AuthorizeAttempt { transfer, attempt, spends }
 }
 
 /// Payment `n` of 1 000 spends the first output of `transaction`, and confirms.
@@ -62,7 +62,7 @@ fn pay_from(ledger: &mut TestLedger, n: u8, transaction: String) {
 /// They do so until they have paid as much.
 #[test]
 fn payments_spend_what_a_cancellation_left() {
-    let mut ledger = cancelled_payment_of(2_500);
+    let mut ledger = canceled_payment_of(2_500);
     let mut left = transaction_id(1, 2);
     for n in 2..=3 {
         ledger.approve_transfer(n, LTC_WALLET, 1_000);
@@ -78,8 +78,8 @@ fn payments_spend_what_a_cancellation_left() {
 #[test]
 fn payments_spend_what_took_the_place_of_a_reverted_one() {
     // How many further payments of 1 000 must spend it: 1 500 or all of 2 500 are left to pay.
-    for (is_cancelled, payments) in [(false, 1), (true, 2)] {
-        let mut ledger = cancelled_payment_of(2_500);
+    for (is_canceled, payments) in [(false, 1), (true, 2)] {
+        let mut ledger = canceled_payment_of(2_500);
         ledger.approve_transfer(2, LTC_WALLET, 1_000);
         ledger.execute(spend(&ledger, 2, transaction_id(1, 2))).unwrap();
         ledger.execute(sign(2, 1)).unwrap();
@@ -87,13 +87,13 @@ fn payments_spend_what_took_the_place_of_a_reverted_one() {
         ledger.execute(sign(2, 2)).unwrap();
         ledger.execute(confirm_attempt(2, 1, None, 500, change(2, 1, CHANGE))).unwrap();
         ledger.execute(undo(2)).unwrap();
-        let mut left = if is_cancelled {
+        let mut left = if is_canceled {
             propose_and_approve(&mut ledger, 2, abandon(2));
             ledger
-                .execute(authorise_return(&ledger, 2, 3, ReturnPurpose::Cancellation, 900))
+                .execute(authorize_return(&ledger, 2, 3, ReturnPurpose::Cancellation, 900))
                 .unwrap();
             ledger.execute(sign(2, 3)).unwrap();
-            ledger.execute(cancelled(2, 3, 900, change(2, 3, CHANGE))).unwrap();
+            ledger.execute(canceled(2, 3, 900, change(2, 3, CHANGE))).unwrap();
             transaction_id(2, 3)
         } else {
             ledger.execute(confirm_attempt(2, 2, None, 600, change(2, 2, CHANGE))).unwrap();
@@ -113,7 +113,7 @@ fn payments_spend_what_took_the_place_of_a_reverted_one() {
 /// This happens if others spend what it left.
 #[test]
 fn change_takes_the_place_of_what_a_cancellation_left() {
-    let mut ledger = cancelled_payment_of(1_000);
+    let mut ledger = canceled_payment_of(1_000);
     let other = AccountId(Uuid::from_u128(0x22));
     let client = CLIENT;
     let asset = LTC;
@@ -143,7 +143,7 @@ fn change_takes_the_place_of_what_a_cancellation_left() {
 
 #[test]
 fn after_a_cancellation_an_account_pays_out_of_the_same_wallet() {
-    let mut ledger = cancelled_payment_of(1_000);
+    let mut ledger = canceled_payment_of(1_000);
     let key = KeyId(Uuid::from_u128(0x42));
     ledger.make_key(CeremonyPlan { key, ..frost_plan() }, 0x92);
     let wallet = WalletId(Uuid::from_u128(0x32));
@@ -165,7 +165,7 @@ fn after_a_cancellation_an_account_pays_out_of_the_same_wallet() {
 /// The account that gets it could pay it out of any UTXO.
 #[test]
 fn what_a_cancellation_gave_back_cannot_be_booked() {
-    let mut ledger = cancelled_payment_of(1_000);
+    let mut ledger = canceled_payment_of(1_000);
     book_transfers::allow(&mut ledger, "board");
     // The account has 1 799 200.
     book_transfers::refused(
@@ -187,9 +187,9 @@ fn a_hold_does_not_cover_what_a_cancellation_gave_back() {
     for n in [1, 2] {
         ledger.start_signing(n, LTC_WALLET, 500_000);
     }
-    ledger.execute(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
+    ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.execute(sign(1, 2)).unwrap();
-    ledger.execute(cancelled(1, 2, 800, change(1, 2, 599_200))).unwrap();
+    ledger.execute(canceled(1, 2, 800, change(1, 2, 599_200))).unwrap();
     // Of 1 799 200, the second payment holds 501 000, and 500 000 came back.
     book_transfers::refused(
         &mut ledger,
@@ -204,14 +204,14 @@ fn what_an_attested_cancellation_gave_back_is_unrestricted() {
     let mut ledger = with_observers(TestLedger::funded());
     book_transfers::allow(&mut ledger, "board");
     ledger.start_signing(1, LTC_WALLET, 1_000);
-    ledger.execute(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
+    ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.execute(sign(1, 2)).unwrap();
     agree(
         &mut ledger,
         AttestedFact::Unpaid { transfer: transfer(1), attempt: 2 },
         &[FIRST, SECOND],
     );
-    ledger.execute(cancelled(1, 2, 800, change(1, 2, 599_200))).unwrap();
+    ledger.execute(canceled(1, 2, 800, change(1, 2, 599_200))).unwrap();
     book_transfers::carry_out(&mut ledger.clone(), &book_transfers::sale("trades", 1_799_200));
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
     ledger.execute(spend(&ledger, 2, other_deposit())).unwrap();
@@ -219,7 +219,7 @@ fn what_an_attested_cancellation_gave_back_is_unrestricted() {
 
 #[test]
 fn observers_added_later_do_not_vouch_for_a_cancellation() {
-    let mut ledger = with_observers(cancelled_payment_of(1_000));
+    let mut ledger = with_observers(canceled_payment_of(1_000));
     book_transfers::allow(&mut ledger, "board");
     book_transfers::refused(
         &mut ledger,

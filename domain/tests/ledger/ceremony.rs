@@ -138,7 +138,7 @@ fn a_ceremony_that_fails_burns_its_approvals() {
 }
 
 #[test]
-fn a_ceremony_that_nobody_approved_yet_is_cancelled_not_failed() {
+fn a_ceremony_that_nobody_approved_yet_is_canceled_not_failed() {
     let mut ledger = TestLedger::initialized();
     ledger.execute(ask(&ledger, frost_plan())).unwrap();
     let fail = Command::FailCeremony { key: FROST_KEY, reason: "too early".to_owned() };
@@ -166,11 +166,11 @@ fn a_ceremony_that_is_declined_or_expires_has_failed() {
 fn a_quarantined_key_signs_nothing_and_holds_no_wallet() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, 1_000);
-    assert_eq!(ledger.authorised(1, 1), Ok(()));
+    assert_eq!(ledger.authorized(1, 1), Ok(()));
     let quarantined = Quarantined { reason: "a bad share".to_owned(), culprit: Some(signer(2)) };
     let quarantine = Command::QuarantineKey { key: FROST_KEY, quarantined };
     ledger.execute(quarantine.clone()).unwrap();
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::SignerKey);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::SignerKey);
     ledger.refused(ledger.attempt(1, 2), ErrorCode::KeyState);
     ledger.refused(quarantine, ErrorCode::KeyState);
 }

@@ -9,7 +9,7 @@ use crate::{commands::*, genesis::*, institution::*, ledger::*, names::*};
 use std::collections::BTreeSet;
 use strongroom_domain::{
     Bytes, Command, ErrorCode, ProposalId, Refusal, SignerId,
-    governance::{Enrolment, SignerChange},
+    governance::{Enrollment, SignerChange},
     key::{EpochConfirmed, Joining, Key, KeyChange, MAX_ROUNDS, RoundPublished},
     policy::{Compromise, OnCompromise, PolicyRule, RuleEffect, Scope},
     proposal::{ReleaseKey, ReleaseSigner, Subject},
@@ -72,8 +72,8 @@ pub(crate) fn quarantine(n: u8) -> Command {
     Command::QuarantineSigner { signer: signer(n), quarantined }
 }
 
-fn enrolment(n: u8) -> Enrolment {
-    Enrolment {
+fn enrollment(n: u8) -> Enrollment {
+    Enrollment {
         id: signer(n),
         identity_key: public(&key_of(signer(n).0)),
         sealing_key: Bytes(vec![n; 32]),
@@ -110,7 +110,7 @@ fn carry_out(ledger: &mut TestLedger, n: u128, change: KeyChange) {
 pub(crate) fn everything() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     ledger
-        .execute(propose(&ledger, 1, Subject::Signers(SignerChange::Enrol(enrolment(5)))))
+        .execute(propose(&ledger, 1, Subject::Signers(SignerChange::Enroll(enrollment(5)))))
         .unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger.execute(quarantine(3)).unwrap();
@@ -200,11 +200,11 @@ fn the_old_shares_sign_until_every_new_holder_has_its_own() {
     let stranger = Command::ConfirmEpoch { key: FROST_KEY, confirmed: stranger };
     ledger.refused(stranger, ErrorCode::CeremonySignature);
     ledger.start_signing(1, LTC_WALLET, 1_000);
-    ledger.authorised(1, 1).unwrap();
+    ledger.authorized(1, 1).unwrap();
     ledger.execute(confirm_epoch(signer(4), 2)).unwrap();
     assert_eq!(holders(&ledger), [1, 2, 4].map(signer));
     // The attempt names a signer that doesn't hold the key any more.
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::AttemptState);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::AttemptState);
 }
 
 /// Its number isn't used.
@@ -261,14 +261,14 @@ fn a_payment_fails_only_if_replaced_signers_have_abstained_too() {
         assert_eq!(may_fail(&ledger, others).unwrap_err().rule, ErrorCode::TransferAbstentions);
     }
     may_fail(&ledger, &[1, 3]).unwrap();
-    let Command::AuthoriseAttempt { transfer, mut attempt, spends } = ledger.attempt(1, 2) else {
+    let Command::AuthorizeAttempt { transfer, mut attempt, spends } = ledger.attempt(1, 2) else {
         panic!("an attempt")
     };
     let gone =
-        Command::AuthoriseAttempt { transfer, attempt: attempt.clone(), spends: spends.clone() };
+        Command::AuthorizeAttempt { transfer, attempt: attempt.clone(), spends: spends.clone() };
     ledger.refused(gone, ErrorCode::AttemptState);
     attempt.signers = vec![signer(1), signer(4)];
-    ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
+    ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
     assert!(may_fail(&ledger, &[1, 3]).is_err(), "4 was asked too");
     may_fail(&ledger, &[1, 3, 4]).unwrap();
 }
@@ -278,7 +278,7 @@ fn a_quarantined_signer_is_refused_at_once_everywhere() {
     let mut ledger = TestLedger::with_officers();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
-    ledger.authorised(1, 1).unwrap();
+    ledger.authorized(1, 1).unwrap();
     for user in [INITIATOR, ANN, ADA] {
         let quarantined = Quarantined { user, reason: "no".to_owned() };
         let set = Command::QuarantineSigner { signer: signer(3), quarantined };
@@ -287,7 +287,7 @@ fn a_quarantined_signer_is_refused_at_once_everywhere() {
     ledger.execute(quarantine(3)).unwrap();
     ledger.refused(quarantine(3), ErrorCode::SignerState);
     ledger.refused(quarantine(9), ErrorCode::SignerState);
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::SignerQuarantined);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::SignerQuarantined);
     ledger.refused(ledger.attempt(2, 1), ErrorCode::SignerQuarantined);
     let mut plan = frost_plan();
     plan.key = strongroom_domain::KeyId(Uuid::from_u128(0x49));
@@ -352,26 +352,26 @@ fn only_a_quorum_releases_a_signer() {
 }
 
 #[test]
-fn a_quorum_enrols_and_retires_signers_which_are_witnesses_too() {
+fn a_quorum_enrolls_and_retires_signers_which_are_witnesses_too() {
     let mut ledger = TestLedger::with_officers();
     let witnesses = |ledger: &TestLedger| ledger.state.governance.in_force().unwrap().witnesses();
     let before = witnesses(&ledger);
-    let enrol = |n| Subject::Signers(SignerChange::Enrol(enrolment(n)));
+    let enroll = |n| Subject::Signers(SignerChange::Enroll(enrollment(n)));
     let retire = |n| Subject::Signers(SignerChange::Retire { signer: signer(n) });
-    ledger.refused(propose(&ledger, 1, enrol(1)), ErrorCode::SignerState);
+    ledger.refused(propose(&ledger, 1, enroll(1)), ErrorCode::SignerState);
     ledger.refused(propose(&ledger, 1, retire(9)), ErrorCode::SignerState);
     // It holds a key.
     ledger.refused(propose(&ledger, 1, retire(3)), ErrorCode::SignerState);
-    let mut same_identity = enrolment(5);
-    same_identity.link = enrolment(6).link;
+    let mut same_identity = enrollment(5);
+    same_identity.link = enrollment(6).link;
     same_identity.identity_key = public(&key_of(signer(2).0));
-    let same_identity = Subject::Signers(SignerChange::Enrol(same_identity));
+    let same_identity = Subject::Signers(SignerChange::Enroll(same_identity));
     ledger.refused(propose(&ledger, 1, same_identity), ErrorCode::GovernanceInvalid);
     // An outside witness has this key, which would count as two witnesses.
-    let same_witness = Enrolment { link: link(&witness_key_of(5)), ..enrolment(5) };
-    let same_witness = Subject::Signers(SignerChange::Enrol(same_witness));
+    let same_witness = Enrollment { link: link(&witness_key_of(5)), ..enrollment(5) };
+    let same_witness = Subject::Signers(SignerChange::Enroll(same_witness));
     ledger.refused(propose(&ledger, 1, same_witness), ErrorCode::GovernanceInvalid);
-    ledger.execute(propose(&ledger, 1, enrol(5))).unwrap();
+    ledger.execute(propose(&ledger, 1, enroll(5))).unwrap();
     assert!(!ledger.state.governance.in_force().unwrap().signers.contains_key(&signer(5)));
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     assert_eq!(witnesses(&ledger), before + 1);
@@ -380,7 +380,7 @@ fn a_quorum_enrols_and_retires_signers_which_are_witnesses_too() {
     ledger.approve(proposal_id(3), &[ANN, BEN]);
     assert_eq!(witnesses(&ledger), before);
     // An id is never enrolled again.
-    ledger.refused(propose(&ledger, 4, enrol(3)), ErrorCode::SignerState);
+    ledger.refused(propose(&ledger, 4, enroll(3)), ErrorCode::SignerState);
 }
 
 /// Every signer keeps what is published, and looks for the shares of every try.
@@ -439,16 +439,16 @@ fn approvers_read_who_holds_the_key_before_and_after() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(quarantine(3)).unwrap();
     ledger
-        .execute(propose(&ledger, 1, Subject::Signers(SignerChange::Enrol(enrolment(5)))))
+        .execute(propose(&ledger, 1, Subject::Signers(SignerChange::Enroll(enrollment(5)))))
         .unwrap();
-    let enrol = ledger.statement(proposal_id(1), ANN, statement::Vote::Approve);
+    let enroll = ledger.statement(proposal_id(1), ANN, statement::Vote::Approve);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger.execute(ask(&ledger, 2, replace(3, 5, [1, 2]))).unwrap();
     let change = ledger.statement(proposal_id(2), ANN, statement::Vote::Approve);
     ledger.execute(propose(&ledger, 3, ReleaseSigner { signer: signer(3) }.into())).unwrap();
     let release = ledger.statement(proposal_id(3), ANN, statement::Vote::Approve);
     for (name, text) in [
-        ("approve-enrol-signer.v1.txt", enrol),
+        ("approve-enroll-signer.v1.txt", enroll),
         ("approve-change-key.v1.txt", change),
         ("approve-release-signer.v1.txt", release),
     ] {

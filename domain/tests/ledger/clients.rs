@@ -135,10 +135,10 @@ fn a_client_is_paid_out_only_while_active() {
     let review_by = ledger.now.plus_seconds(DAY_S);
     set(&mut ledger, 1, active("basic", review_by));
     ledger.start_signing(1, LTC_WALLET, 1_000);
-    assert_eq!(ledger.authorised(1, 1), Ok(()));
+    assert_eq!(ledger.authorized(1, 1), Ok(()));
     let since = ledger.now;
     set(&mut ledger, 2, ClientStatus::Closed { since });
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ClientInactive);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::ClientInactive);
     ledger.refused(ledger.request(2, LTC_WALLET, 1_000), ErrorCode::ClientInactive);
 }
 
@@ -151,7 +151,7 @@ fn after_the_review_date_no_transfer_can_be_requested() {
     ledger.wait(60);
     assert_eq!(ledger.state.clients.reviews_by(ledger.now), 1);
     ledger.refused(ledger.request(2, LTC_WALLET, 1_000), ErrorCode::ReviewOverdue);
-    assert_eq!(ledger.authorised(1, 1), Ok(()), "what was requested before goes on");
+    assert_eq!(ledger.authorized(1, 1), Ok(()), "what was requested before goes on");
 }
 
 /// So the compliance server doesn't look at all of them at once for data that it must erase.

@@ -12,8 +12,8 @@ use strongroom_domain::{
     key::{CeremonyPlan, CosignerProven, Protocol},
     proposal::Abandon,
     transfer::{
-        AttemptAuthorised, AttemptFound, Confirmed as Confirmation, PartiallySigned,
-        ReturnAuthorised, ReturnPurpose, Transfer,
+        AttemptAuthorized, AttemptFound, Confirmed as Confirmation, PartiallySigned,
+        ReturnAuthorized, ReturnPurpose, Transfer,
     },
     wallet::Tier,
 };
@@ -61,14 +61,14 @@ fn wallet_of(signers: &[SignerId], cosigners: u8) -> TestLedger {
 }
 
 fn attempt(ledger: &TestLedger, attempt: u32, signers: &[SignerId]) -> Command {
-    let Command::AuthoriseAttempt { transfer, spends, .. } = ledger.attempt(1, attempt) else {
+    let Command::AuthorizeAttempt { transfer, spends, .. } = ledger.attempt(1, attempt) else {
         unreachable!()
     };
     let unsigned = Bytes(vec![1; 8]);
     let fee = Amount::new(500);
     let attempt =
-        AttemptAuthorised { attempt, unsigned, fee, key: MULTISIG, signers: signers.to_vec() };
-    Command::AuthoriseAttempt { transfer, attempt, spends }
+        AttemptAuthorized { attempt, unsigned, fee, key: MULTISIG, signers: signers.to_vec() };
+    Command::AuthorizeAttempt { transfer, attempt, spends }
 }
 
 fn signing(signers: &[SignerId], cosigners: u8) -> TestLedger {
@@ -110,13 +110,13 @@ fn find(attempt: u32) -> Command {
 /// A payment with a second transaction, although one cosigner has signed the first.
 fn superseded() -> TestLedger {
     let mut ledger = partly_signed();
-    let Command::AuthoriseAttempt { transfer, attempt, spends } =
+    let Command::AuthorizeAttempt { transfer, attempt, spends } =
         attempt(&ledger, 2, &[signer(1), signer(2)])
     else {
         unreachable!()
     };
-    let attempt = AttemptAuthorised { unsigned: Bytes(vec![2; 8]), ..attempt };
-    ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
+    let attempt = AttemptAuthorized { unsigned: Bytes(vec![2; 8]), ..attempt };
+    ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
     ledger
 }
 
@@ -208,15 +208,15 @@ fn a_partial_signature_after_a_reorg_changes_nothing() {
     ledger.execute(signed(1, 1)).unwrap();
     ledger.execute(broadcast(1, 1)).unwrap();
     // The first transaction is confirmed while cosigners sign its replacement.
-    let Command::AuthoriseAttempt { transfer: id, attempt, spends } =
+    let Command::AuthorizeAttempt { transfer: id, attempt, spends } =
         attempt(&ledger, 2, &[signer(1), signer(2)])
     else {
         unreachable!()
     };
     let unsigned = Bytes(vec![2; 8]);
     let fee = Amount::new(600);
-    let attempt = AttemptAuthorised { unsigned, fee, ..attempt };
-    ledger.execute(Command::AuthoriseAttempt { transfer: id, attempt, spends }).unwrap();
+    let attempt = AttemptAuthorized { unsigned, fee, ..attempt };
+    ledger.execute(Command::AuthorizeAttempt { transfer: id, attempt, spends }).unwrap();
     ledger.execute(confirm(1, 1, 1_000, None)).unwrap();
     ledger.execute(Command::RevertTransfer { transfer: id }).unwrap();
     assert_eq!(ledger.execute(partial(2, 3)), Ok(vec![]));
@@ -254,8 +254,8 @@ fn an_attempt_names_as_many_signers_as_the_cosigners_need() {
     }
     // One signer, and the outside cosigner.
     ledger.execute(attempt(&ledger, 1, &[signer(2)])).unwrap();
-    assert_eq!(ledger.authorised(1, 1), Ok(()));
-    let Command::AuthoriseAttempt { spends: Spends::Utxos(coins), .. } = ledger.attempt(1, 2)
+    assert_eq!(ledger.authorized(1, 1), Ok(()));
+    let Command::AuthorizeAttempt { spends: Spends::Utxos(coins), .. } = ledger.attempt(1, 2)
     else {
         unreachable!()
     };
@@ -274,29 +274,29 @@ fn partial_signatures_count_for_a_repeated_transaction() {
     ledger.execute(attempt(&ledger, 2, &[signer(2)])).unwrap();
     assert_eq!(places(&ledger), [3], "the same transaction");
     ledger.refused(partial(1, 1), ErrorCode::AttemptState);
-    let Command::AuthoriseAttempt { transfer, attempt, spends } =
+    let Command::AuthorizeAttempt { transfer, attempt, spends } =
         attempt(&ledger, 3, &[signer(1), signer(2)])
     else {
         unreachable!()
     };
-    let attempt = AttemptAuthorised { unsigned: Bytes(vec![2; 8]), ..attempt };
-    ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
+    let attempt = AttemptAuthorized { unsigned: Bytes(vec![2; 8]), ..attempt };
+    ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
     assert!(places(&ledger).is_empty(), "another transaction");
 }
 
-/// It can be cancelled.
+/// It can be canceled.
 #[test]
 fn a_transfer_with_outside_cosigners_never_fails() {
     let mut ledger = signing(&[signer(1), signer(2)], 1);
     ledger.refused(ledger.fail(1), ErrorCode::TransferAbstentions);
-    let Command::AuthoriseAttempt { transfer: id, attempt, .. } =
+    let Command::AuthorizeAttempt { transfer: id, attempt, .. } =
         attempt(&ledger, 2, &[signer(1), signer(2)])
     else {
         unreachable!()
     };
-    let returned = ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt };
-    ledger.execute(Command::AuthoriseReturn { transfer: id, returned }).unwrap();
-    assert_eq!(ledger.authorised(1, 2), Ok(()), "it pays nobody: nobody need agree");
+    let returned = ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt };
+    ledger.execute(Command::AuthorizeReturn { transfer: id, returned }).unwrap();
+    assert_eq!(ledger.authorized(1, 2), Ok(()), "it pays nobody: nobody need agree");
     let mut ledger = signing(&[signer(1)], 2);
     ledger.refused(ledger.fail(1), ErrorCode::TransferAbstentions);
     let abandon = Abandon { transfer: transfer(1), excluded_by: None }.into();

@@ -128,7 +128,7 @@ pub(crate) fn check_cannot_be_altered(history: &[RecordedEntry], is_chosen: fn(&
 fn the_unchanged_log_is_accepted() {
     let audited = read_on(&VerifiedState::default(), history()).unwrap();
     let now = history().last().unwrap().time;
-    assert!(audited.authorised(transfer(5), 1, now).is_ok());
+    assert!(audited.authorized(transfer(5), 1, now).is_ok());
 }
 
 #[test]

@@ -60,7 +60,7 @@ pub(crate) fn pay(ledger: &mut TestLedger, intent: Intent) {
         unreachable!()
     };
     for command in [
-        Command::AuthoriseAttempt { transfer, attempt: attempt_of(ETH_WALLET, 1), spends },
+        Command::AuthorizeAttempt { transfer, attempt: attempt_of(ETH_WALLET, 1), spends },
         Command::RecordSigned { transfer, signed },
         Command::RecordBroadcast { transfer, attempt: 1 },
         Command::ConfirmTransfer { transfer, confirmed, change },

@@ -11,7 +11,7 @@ use crate::{
     policy::enact,
     tokens,
 };
-use strongroom_domain::transfer::{ReturnAuthorised, ReturnPurpose};
+use strongroom_domain::transfer::{ReturnAuthorized, ReturnPurpose};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Branch, Command, DepositId, ErrorCode, Intent,
     KeyId, Network, ProposalId, Spends, TransferId, WalletId,
@@ -19,7 +19,7 @@ use strongroom_domain::{
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol},
     policy::GasStation,
-    transfer::{AttemptAuthorised, Confirmed, InternalTransfer, MoveRequested},
+    transfer::{AttemptAuthorized, Confirmed, InternalTransfer, MoveRequested},
     wallet::{AddressDerived, ChainAccount, Tier},
 };
 use uuid::Uuid;
@@ -141,10 +141,10 @@ fn sign_and_broadcast(ledger: &mut TestLedger, n: u8, requested: MoveRequested) 
     let from = requested.internal.from;
     ledger.execute(Command::RequestMove(requested)).unwrap();
     let signers = vec![signer(1), signer(3)];
-    let attempt = AttemptAuthorised { key: KEY, signers, ..attempt_of(WALLET, 1) };
+    let attempt = AttemptAuthorized { key: KEY, signers, ..attempt_of(WALLET, 1) };
     let spends = Spends::AccountNonce(at(ledger, from).lowest_nonce());
-    ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
-    ledger.audited.authorised(transfer, 1, ledger.now).unwrap();
+    ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
+    ledger.audited.authorized(transfer, 1, ledger.now).unwrap();
     let Command::RecordSigned { signed, .. } = signed(n, 1) else { unreachable!() };
     ledger.execute(Command::RecordSigned { transfer, signed }).unwrap();
     ledger.execute(Command::RecordBroadcast { transfer, attempt: 1 }).unwrap();
@@ -287,7 +287,7 @@ fn a_false_reorg_does_not_renew_the_budget() {
     let mut ledger = ready();
     coins(&mut ledger, 2, 90_000);
     let collect = |n| requested(transfer(n), ETH, 30_000, 1_000);
-    // Each is authorised to cost 500, so three fit into the day's 2 000.
+    // Each is authorized to cost 500, so three fit into the day's 2 000.
     for n in 1..=3 {
         carry_out(&mut ledger, n, collect(n));
     }
@@ -295,14 +295,14 @@ fn a_false_reorg_does_not_renew_the_budget() {
     crate::stuck::propose_and_approve(&mut ledger, 9, crate::stuck::abandon(3));
     let signers = vec![signer(1), signer(3)];
     let attempt =
-        AttemptAuthorised { key: KEY, signers, fee: Amount::new(1_000), ..attempt_of(WALLET, 2) };
-    let returned = ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt };
-    let cancel = Command::AuthoriseReturn { transfer: transfer(3), returned };
+        AttemptAuthorized { key: KEY, signers, fee: Amount::new(1_000), ..attempt_of(WALLET, 2) };
+    let returned = ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt };
+    let cancel = Command::AuthorizeReturn { transfer: transfer(3), returned };
     ledger.refused(cancel.clone(), ErrorCode::Budget);
     ledger.wait(86_400);
     ledger.execute(cancel).unwrap();
     // The cancellation counts on its own day.
-    assert_eq!(ledger.state.fee_budgets[&Network::ETHEREUM_DEV].authorised(), Amount::new(1_000));
+    assert_eq!(ledger.state.fee_budgets[&Network::ETHEREUM_DEV].authorized(), Amount::new(1_000));
 }
 
 #[test]
@@ -344,14 +344,14 @@ fn a_stricter_policy_counts_for_moves_that_are_not_signed_yet() {
     let collected = requested(transfer(1), ETH, 50_000, 1_000);
     ledger.execute(Command::RequestMove(collected)).unwrap();
     let signers = vec![signer(1), signer(3)];
-    let attempt = AttemptAuthorised { key: KEY, signers, ..attempt_of(WALLET, 1) };
+    let attempt = AttemptAuthorized { key: KEY, signers, ..attempt_of(WALLET, 1) };
     let spends = Spends::AccountNonce(0);
-    ledger.execute(Command::AuthoriseAttempt { transfer: transfer(1), attempt, spends }).unwrap();
-    ledger.authorised(1, 1).unwrap();
+    ledger.execute(Command::AuthorizeAttempt { transfer: transfer(1), attempt, spends }).unwrap();
+    ledger.authorized(1, 1).unwrap();
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         policy.gas_station.get_mut(&ETH.network()).unwrap().max_fee = Amount::new(999);
     });
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::InternalMove);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::InternalMove);
 }
 
 /// The chain loses the deposit and then the move, and confirms both again.
@@ -411,8 +411,8 @@ fn small_utxos_are_joined_into_one_change_output() {
     let spends = Spends::Utxos(free(&ledger).into_keys().collect());
     let transfer = transfer(1);
     let attempt = attempt_of(LTC_WALLET, 1);
-    ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
-    ledger.authorised(1, 1).unwrap();
+    ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
+    ledger.authorized(1, 1).unwrap();
     ledger.execute(signed(1, 1)).unwrap();
     let Command::ConfirmTransfer { confirmed, change, .. } =
         confirm(1, 1, 1_799_500, Some(1_799_500))

@@ -162,7 +162,7 @@ pub(crate) fn governed() -> TestLedger {
 #[test]
 fn a_quorum_changes_users_rights() {
     let mut ledger = TestLedger::with_officers();
-    change(&mut ledger, 1, UserChange::Enrol(user(EVA, &[Role::Approver], &["treasury"])));
+    change(&mut ledger, 1, UserChange::Enroll(user(EVA, &[Role::Approver], &["treasury"])));
     assert!(
         !active_governance(&ledger).groups()[&label("treasury")].contains(&EVA),
         "without a key"
@@ -178,7 +178,7 @@ fn a_quorum_changes_users_rights() {
     change(&mut ledger, 5, UserChange::Invite { user: EVA, invitation: Digest([7; 32]) });
     assert_eq!(active_governance(&ledger).users[&EVA].invitation, Some(Digest([7; 32])));
     let machine = machine(&[Role::Initiator]);
-    change(&mut ledger, 6, UserChange::EnrolMachine(machine));
+    change(&mut ledger, 6, UserChange::EnrollMachine(machine));
     assert!(active_governance(&ledger).may(BOT, &[Role::Initiator]).is_ok());
     change(&mut ledger, 7, UserChange::RemoveMachine { machine: BOT });
     assert!(active_governance(&ledger).may(BOT, &[Role::Initiator]).is_err());
@@ -262,15 +262,15 @@ fn machine(roles: &[Role]) -> ServiceAccount {
 fn a_machine_can_request_but_never_approve() {
     let mut ledger = TestLedger::with_officers();
     for roles in [&[][..], &[Role::Approver], &[Role::Officer], &[Role::Administrator]] {
-        refused(&ledger, UserChange::EnrolMachine(machine(roles)), ErrorCode::GovernanceInvalid);
+        refused(&ledger, UserChange::EnrollMachine(machine(roles)), ErrorCode::GovernanceInvalid);
     }
     for networks in ["192.0.2.1/24", "somewhere"] {
         let machine =
             ServiceAccount { networks: vec![networks.to_owned()], ..machine(&[Role::Viewer]) };
-        refused(&ledger, UserChange::EnrolMachine(machine), ErrorCode::GovernanceInvalid);
+        refused(&ledger, UserChange::EnrollMachine(machine), ErrorCode::GovernanceInvalid);
     }
-    change(&mut ledger, 1, UserChange::EnrolMachine(machine(&[Role::Initiator])));
-    refused(&ledger, UserChange::EnrolMachine(machine(&[Role::Viewer])), ErrorCode::UserChange);
+    change(&mut ledger, 1, UserChange::EnrollMachine(machine(&[Role::Initiator])));
+    refused(&ledger, UserChange::EnrollMachine(machine(&[Role::Viewer])), ErrorCode::UserChange);
     let Command::RequestTransfer { intent, proposal, expires_at, .. } =
         ledger.request(1, LTC_WALLET, 1_000)
     else {
@@ -291,7 +291,7 @@ fn the_last_administrator_cannot_leave() {
     let demote = UserChange::ChangeRights { user, roles, groups };
     refused(&ledger, demote.clone(), ErrorCode::LastAdministrator);
     let second = User { roles: [Role::Administrator].into(), ..self::user(EVA, &[], &[]) };
-    change(&mut ledger, 1, UserChange::Enrol(second));
+    change(&mut ledger, 1, UserChange::Enroll(second));
     change(&mut ledger, 2, demote);
 }
 
@@ -300,11 +300,11 @@ fn an_administrator_has_no_say_over_funds() {
     let ledger = TestLedger::with_officers();
     for role in [Role::Initiator, Role::Approver, Role::Officer, Role::Compliance] {
         let both = user(EVA, &[Role::Administrator, role], &[]);
-        refused(&ledger, UserChange::Enrol(both), ErrorCode::RoleSeparation);
+        refused(&ledger, UserChange::Enroll(both), ErrorCode::RoleSeparation);
     }
     let watching = user(EVA, &[Role::Administrator, Role::Auditor, Role::Viewer], &[]);
     let mut ledger = ledger;
-    change(&mut ledger, 1, UserChange::Enrol(watching));
+    change(&mut ledger, 1, UserChange::Enroll(watching));
 }
 
 #[test]
@@ -347,10 +347,10 @@ fn an_approval_key_belongs_to_one_user_whose_role_needs_it() {
     refused(&ledger, add(EVA, passkey(1)), ErrorCode::UserChange);
     refused(&ledger, UserChange::RemoveKey { user: CAT, key: point(1) }, ErrorCode::UserChange);
     let mut grouped = user(EVA, &[Role::Viewer], &["treasury"]);
-    refused(&ledger, UserChange::Enrol(grouped.clone()), ErrorCode::GovernanceInvalid);
+    refused(&ledger, UserChange::Enroll(grouped.clone()), ErrorCode::GovernanceInvalid);
     grouped.roles.clear();
-    refused(&ledger, UserChange::Enrol(grouped), ErrorCode::GovernanceInvalid);
-    refused(&ledger, UserChange::Enrol(user(ANN, &[Role::Viewer], &[])), ErrorCode::UserChange);
+    refused(&ledger, UserChange::Enroll(grouped), ErrorCode::GovernanceInvalid);
+    refused(&ledger, UserChange::Enroll(user(ANN, &[Role::Viewer], &[])), ErrorCode::UserChange);
     refused(&ledger, UserChange::Remove { user: EVA }, ErrorCode::UserChange);
 }
 
@@ -410,11 +410,11 @@ fn users_who_leave_do_not_count_any_more() {
     assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "open", "Dan is gone");
     ledger.approve(transfer_proposal(1), &[BEN]);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
-    assert_eq!(ledger.authorised(1, 1), Ok(()));
+    assert_eq!(ledger.authorized(1, 1), Ok(()));
     change(&mut ledger, 2, UserChange::AddKey { user: CAT, key: passkey(3) });
     let key = public(&key_of(CAT.0));
     change(&mut ledger, 3, UserChange::RemoveKey { user: CAT, key });
-    let refusal = ledger.authorised(1, 1).unwrap_err();
+    let refusal = ledger.authorized(1, 1).unwrap_err();
     assert_eq!(
         refusal.rule,
         ErrorCode::SignerQuorum,
@@ -457,7 +457,7 @@ fn an_approver_votes_again_after_their_key_was_replaced() {
         ledger.refused(again, ErrorCode::AlreadyVoted);
         ledger.approve(transfer_proposal(1), &[BEN]);
         ledger.execute(ledger.attempt(1, 1)).unwrap();
-        assert_eq!(ledger.authorised(1, 1), Ok(()));
+        assert_eq!(ledger.authorized(1, 1), Ok(()));
     }
 }
 
@@ -473,7 +473,7 @@ fn users_who_left_the_group_do_not_complete_a_payments_quorum() {
     assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "open");
     ledger.approve(transfer_proposal(1), &[CAT]);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
-    assert_eq!(ledger.authorised(1, 1), Ok(()));
+    assert_eq!(ledger.authorized(1, 1), Ok(()));
 }
 
 #[test]

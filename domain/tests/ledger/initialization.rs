@@ -25,7 +25,7 @@ fn changed(change: impl FnOnce(&mut GovernanceConfig)) -> Initialized {
 }
 
 #[test]
-fn the_genesis_enrols_every_signer() {
+fn the_genesis_enrolls_every_signer() {
     let ledger = TestLedger::initialized();
     assert_eq!(ledger.history[0].events.len(), 5);
     assert_eq!(ledger.state.signers.len(), 4);

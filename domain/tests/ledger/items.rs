@@ -123,7 +123,7 @@ fn an_item_is_paid_by_the_rules_of_its_collection_and_only_once() {
     ledger.execute(pay(&ledger, 1, ape(7))).unwrap();
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
-    assert_eq!(ledger.authorised(1, 1), Ok(()));
+    assert_eq!(ledger.authorized(1, 1), Ok(()));
     ledger.execute(signed(1, 1)).unwrap();
     ledger.execute(confirm(1, 1, 1, None)).unwrap();
     assert_eq!((total(&ledger, ape(7)), total(&ledger, ape(8))), (0, 1));

@@ -1,4 +1,4 @@
-//! What wallets, signers, clients and accounts are called, and who may change it. Approvers recognise
+//! What wallets, signers, clients and accounts are called, and who may change it. Approvers recognize
 //! wallets and signers by their labels, so only a quorum changes these.
 
 use crate::{
@@ -18,16 +18,16 @@ use strongroom_domain::{
 
 const WALLET: LabelTarget = LabelTarget::Wallet(LTC_WALLET);
 
-fn change_label(labelled: LabelTarget, text: &str) -> Command {
-    Command::ChangeLabel { labelled, label: label(text), user: INITIATOR }
+fn change_label(labeled: LabelTarget, text: &str) -> Command {
+    Command::ChangeLabel { labeled, label: label(text), user: INITIATOR }
 }
 
-fn rename(labelled: LabelTarget, text: &str) -> Subject {
-    Rename { labelled, label: label(text) }.into()
+fn rename(labeled: LabelTarget, text: &str) -> Subject {
+    Rename { labeled, label: label(text) }.into()
 }
 
-fn label_of(ledger: &TestLedger, labelled: LabelTarget) -> Option<String> {
-    ledger.state.labels.get(labelled).map(ToString::to_string)
+fn label_of(ledger: &TestLedger, labeled: LabelTarget) -> Option<String> {
+    ledger.state.labels.get(labeled).map(ToString::to_string)
 }
 
 /// A wallet whose label a quorum has changed.

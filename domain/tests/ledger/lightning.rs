@@ -30,7 +30,7 @@ use strongroom_domain::{
     },
     proposal::{CreditDifference, Subject},
     reconciliation::{DifferenceFound, DifferenceKind},
-    transfer::{AttemptAuthorised, InternalTransfer, Lapsed, MoveRequested},
+    transfer::{AttemptAuthorized, InternalTransfer, Lapsed, MoveRequested},
     wallet::{AddressDerived, Funds, Rotation, Tier},
 };
 use uuid::Uuid;
@@ -236,8 +236,8 @@ fn ask(ledger: &TestLedger, n: u8, intent: Intent) -> Command {
     Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at }
 }
 
-/// Authorises the first attempt of transfer `n`, with all free UTXOs if the wallet has some.
-fn authorise(ledger: &mut TestLedger, n: u8) {
+/// Authorizes the first attempt of transfer `n`, with all free UTXOs if the wallet has some.
+fn authorize(ledger: &mut TestLedger, n: u8) {
     let transfer = transfer(n);
     let wallet = ledger.state.transfers[&transfer].request().unwrap().intent.wallet;
     let holding = ledger.state.wallets[&wallet].active().unwrap();
@@ -247,14 +247,14 @@ fn authorise(ledger: &mut TestLedger, n: u8) {
     };
     let key = holding.key;
     let signers = vec![signer(1), signer(3)];
-    let attempt = AttemptAuthorised { key, signers, ..attempt_of(LTC_WALLET, 1) };
-    ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
+    let attempt = AttemptAuthorized { key, signers, ..attempt_of(LTC_WALLET, 1) };
+    ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
 }
 
 /// Carries out an approved transfer. The network takes 400.
 fn carry_out(ledger: &mut TestLedger, n: u8, paid: u128, change: Option<u128>) {
-    authorise(ledger, n);
-    ledger.authorised(n, 1).unwrap();
+    authorize(ledger, n);
+    ledger.authorized(n, 1).unwrap();
     ledger.execute(signed(n, 1)).unwrap();
     ledger.execute(confirm(n, 1, paid, change)).unwrap();
 }
@@ -564,13 +564,13 @@ fn channels_are_opened_with_peers_of_the_policy_and_nobody_else() {
         ErrorCode::PaymentRequest,
     );
     ledger.execute(Command::RequestMove(right)).unwrap();
-    authorise(&mut ledger, 2);
-    ledger.authorised(2, 1).unwrap();
+    authorize(&mut ledger, 2);
+    ledger.authorized(2, 1).unwrap();
     enact(&mut ledger, ProposalId(Uuid::from_u128(0x9b)), |policy| {
         let gas_station = policy.gas_station.get_mut(&LIGHTNING).unwrap();
         gas_station.node.as_mut().unwrap().peers.clear();
     });
-    assert_eq!(ledger.authorised(2, 1).unwrap_err().rule, ErrorCode::OwnNode, "dropped since");
+    assert_eq!(ledger.authorized(2, 1).unwrap_err().rule, ErrorCode::OwnNode, "dropped since");
 }
 
 #[test]
@@ -582,7 +582,7 @@ fn the_institution_pays_for_channels_within_a_daily_budget() {
     }
     assert_eq!((total(&ledger, HOUSE), node_has(&ledger)), (998_800, 399_200));
     assert_eq!(total(&ledger, PAYER), 300_000);
-    // Both were authorised to cost 500.
+    // Both were authorized to cost 500.
     ledger.execute(Command::RequestMove(channel(4, PEER, 1_000))).unwrap();
     let above = channel(5, PEER, 1_000);
     ledger.refused(Command::RequestMove(above), ErrorCode::Budget);
@@ -633,7 +633,7 @@ fn a_payment_that_its_payee_did_not_take_ends_without_a_quorum() {
     let mut ledger = refilled();
     ledger.execute(ask(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
     ledger.approve(transfer_proposal(2), &[ANN, BEN]);
-    authorise(&mut ledger, 2);
+    authorize(&mut ledger, 2);
     ledger.execute(signed(2, 1)).unwrap();
     let transfer = transfer(2);
     let lapsed = Lapsed { block: block(9) };
@@ -679,7 +679,7 @@ fn observers_are_not_asked_about_our_own_node() {
     assert_eq!(node_has(&ledger), 400_000);
     ledger.execute(ask(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
     ledger.approve(transfer_proposal(2), &[ANN, BEN]);
-    authorise(&mut ledger, 2);
+    authorize(&mut ledger, 2);
     let lapsed = Lapsed { block: block(9) };
     ledger.execute(Command::LapseTransfer { transfer: transfer(2), lapsed }).unwrap();
 }

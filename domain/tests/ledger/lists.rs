@@ -168,11 +168,11 @@ fn a_destination_that_is_listed_after_the_approval_is_not_paid() {
     let mut ledger = book_with_sanctions_list();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
-    assert_eq!(ledger.authorised(1, 1), Ok(()));
+    assert_eq!(ledger.authorized(1, 1), Ok(()));
     let refuse = Command::RefuseTransfer { transfer: transfer(2) };
     ledger.refused(refuse.clone(), ErrorCode::TransferState);
     read_list(&mut ledger, &[DESTINATION]);
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::DestinationListed);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::DestinationListed);
     let held =
         |ledger: &TestLedger| ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().holds.len();
     assert_eq!(held(&ledger), 2);
@@ -187,9 +187,9 @@ fn signers_refuse_to_pay_while_a_needed_list_is_too_old() {
     ledger.wait(FRESH_S / 2);
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.wait(FRESH_S / 2 + 1);
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ScreeningMissing);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::ScreeningMissing);
     read_list(&mut ledger, &[]);
-    assert_eq!(ledger.authorised(1, 1), Ok(()));
+    assert_eq!(ledger.authorized(1, 1), Ok(()));
 }
 
 #[test]
@@ -300,7 +300,7 @@ fn nobody_else_is_asked_about_deposits_from_a_listed_address() {
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
 }
 
-/// Two approvals, which clear other deposits, are too few. Crediting this one needs a licence or an authority's order,
+/// Two approvals, which clear other deposits, are too few. Crediting this one needs a license or an authority's order,
 /// so the larger quorum that lifts freezes decides.
 #[test]
 fn a_deposit_from_a_listed_address_needs_those_who_lift_freezes() {

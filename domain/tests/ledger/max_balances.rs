@@ -17,12 +17,12 @@ use crate::{
 use strongroom_domain::{
     AccountId, AddressPath, Amount, Branch, Command, ErrorCode, Intent, KeyId, ProposalId, Spends,
     deposit::DepositSeen,
-    governance::{Enrolment, SignerConnectivity},
+    governance::{Enrollment, SignerConnectivity},
     key::{CeremonyPlan, Protocol, Quarantined},
     max_balance_of,
     policy::{Cleared, GasStation, MaxBalance, PolicyRule, RuleEffect, Scope},
     screening::ScreeningCheck,
-    transfer::{AttemptAuthorised, Confirmed, InternalTransfer, MoveRequested, ReturnPurpose},
+    transfer::{AttemptAuthorized, Confirmed, InternalTransfer, MoveRequested, ReturnPurpose},
     wallet::{AddressDerived, Tier, Utxo},
 };
 use uuid::Uuid;
@@ -34,7 +34,7 @@ const COLD_KEY: KeyId = KeyId(Uuid::from_u128(0xd0));
 fn book_with_max_balance([max, keep, low]: [u128; 3]) -> TestLedger {
     let ledger = institution(&[], |governance| {
         let first_signer = governance.signers[0].clone();
-        let offline = |n| Enrolment {
+        let offline = |n| Enrollment {
             id: signer(n),
             identity_key: public(&key_of(signer(n).0)),
             link: SignerConnectivity::Offline,
@@ -116,8 +116,8 @@ fn only_what_is_above_a_max_balance_goes_to_the_colder_wallet() {
     ledger.execute(Command::RequestMove(right)).unwrap();
     let transfer = transfer(1);
     let attempt = attempt_of(LTC_WALLET, 1);
-    ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
-    ledger.authorised(1, 1).unwrap();
+    ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
+    ledger.authorized(1, 1).unwrap();
     ledger.execute(signed(1, 1)).unwrap();
     let Command::ConfirmTransfer { confirmed, mut change, .. } =
         confirm(1, 1, 999_500, Some(200_000))
@@ -149,12 +149,12 @@ fn the_receiving_wallets_observers_must_see_a_cancellation() {
     let spends = Spends::Utxos(excess.internal.utxos.clone());
     ledger.execute(Command::RequestMove(excess)).unwrap();
     let attempt = attempt_of(LTC_WALLET, 1);
-    ledger.execute(Command::AuthoriseAttempt { transfer: transfer(1), attempt, spends }).unwrap();
+    ledger.execute(Command::AuthorizeAttempt { transfer: transfer(1), attempt, spends }).unwrap();
     ledger
-        .execute(stuck::authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900))
+        .execute(stuck::authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900))
         .unwrap();
     ledger.execute(stuck::sign(1, 2)).unwrap();
-    ledger.refused(stuck::cancelled(1, 2, 800, Vec::new()), ErrorCode::ObserversMissing);
+    ledger.refused(stuck::canceled(1, 2, 800, Vec::new()), ErrorCode::ObserversMissing);
 }
 
 /// Each of the two moves alone would leave enough.
@@ -195,8 +195,8 @@ fn approve(ledger: &mut TestLedger, n: u8) {
     let holding = ledger.state.wallets[&WALLET].active().unwrap();
     let spends = Spends::Utxos(holding.funds.coins().unwrap().free.keys().cloned().collect());
     let signers = vec![signer(1), signer(5), signer(6)];
-    let attempt = AttemptAuthorised { key: COLD_KEY, signers, ..attempt_of(LTC_WALLET, 1) };
-    ledger.execute(Command::AuthoriseAttempt { transfer: transfer(n), attempt, spends }).unwrap();
+    let attempt = AttemptAuthorized { key: COLD_KEY, signers, ..attempt_of(LTC_WALLET, 1) };
+    ledger.execute(Command::AuthorizeAttempt { transfer: transfer(n), attempt, spends }).unwrap();
 }
 
 /// A thief may have got the hot wallet's key while custodians were on their way.
@@ -206,12 +206,12 @@ fn a_wallet_whose_key_is_quarantined_gets_nothing() {
     let mut before = ledger.clone();
     ledger.execute(refill(&ledger, 1, &|_| ())).unwrap();
     approve(&mut ledger, 1);
-    ledger.authorised(1, 1).unwrap();
+    ledger.authorized(1, 1).unwrap();
     for ledger in [&mut ledger, &mut before] {
         let quarantined = Quarantined { reason: "a wrong share".to_owned(), culprit: None };
         ledger.execute(Command::QuarantineKey { key: FROST_KEY, quarantined }).unwrap();
     }
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::InternalMove);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::InternalMove);
     before.refused(refill(&before, 1, &|_| ()), ErrorCode::InternalMove);
 }
 
@@ -237,7 +237,7 @@ fn a_quorum_refills_a_wallet_that_runs_low() {
     ledger.execute(refill(&ledger, 2, &|_| ())).unwrap();
     ledger.refused(refill(&ledger, 3, &|_| ()), ErrorCode::InternalMove);
     approve(&mut ledger, 2);
-    ledger.authorised(2, 1).unwrap();
+    ledger.authorized(2, 1).unwrap();
     ledger.execute(signed(2, 1)).unwrap();
     let before = total(&ledger, LTC_ACCOUNT);
     ledger.execute(confirm(2, 1, 1_200_000, Some(799_600))).unwrap();

@@ -36,7 +36,7 @@ use strongroom_domain::{
     reserves::{Aborted, Proven},
     screening::{Answered, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     statement::{self, Vote},
-    transfer::{AttemptAuthorised, Lapsed, ReturnPurpose},
+    transfer::{AttemptAuthorized, Lapsed, ReturnPurpose},
     wallet::Tier,
 };
 use strongroom_eventlog::EntryRef;
@@ -67,19 +67,23 @@ fn observer_rule(id: &str, observers: u8) -> PolicyRule {
     rule(id, Cleared { check: ScreeningCheck::Observers(observers), max_age_s: 86_400 })
 }
 
-/// Enrols three observers, and demands two of them everywhere.
+/// Enrolls three observers, and demands two of them everywhere.
 pub(crate) fn with_observers(ledger: TestLedger) -> TestLedger {
     with_observers_in(ledger, Scope::default())
 }
 
-/// Enrols three observers, and demands two of them in this scope. Compliance officers can stand in for them.
+/// Enrolls three observers, and demands two of them in this scope. Compliance officers can stand in for them.
 pub(crate) fn with_observers_in(mut ledger: TestLedger, scope: Scope) -> TestLedger {
     for (number, observer) in [(0xd1, FIRST), (0xd2, SECOND), (0xd3, THIRD)] {
-        change(&mut ledger, number, UserChange::EnrolMachine(machine(observer, &[Role::Observer])));
+        change(
+            &mut ledger,
+            number,
+            UserChange::EnrollMachine(machine(observer, &[Role::Observer])),
+        );
     }
     let governance = ledger.state.governance.in_force().unwrap().clone();
     if !governance.users.contains_key(&COM) {
-        change(&mut ledger, 0xd4, UserChange::Enrol(user(COM, &[Role::Compliance], &[])));
+        change(&mut ledger, 0xd4, UserChange::Enroll(user(COM, &[Role::Compliance], &[])));
     }
     if governance.quorums.compliance.is_empty() {
         let compliance = governance.quorums.users.clone();
@@ -339,14 +343,14 @@ fn must_agree_before_a_difference_is_credited() {
 }
 
 #[test]
-fn must_agree_before_a_payment_is_cancelled() {
+fn must_agree_before_a_payment_is_canceled() {
     let mut ledger = observed_book();
     ledger.start_signing(1, ETH_WALLET, 1_000);
     ledger
-        .execute(stuck::authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900))
+        .execute(stuck::authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900))
         .unwrap();
     ledger.execute(stuck::sign(1, 2)).unwrap();
-    let step = stuck::cancelled(1, 2, 700, Vec::new());
+    let step = stuck::canceled(1, 2, 700, Vec::new());
     let ended = check_must_agree(Waiting { ledger, fact: unpaid(2), step });
     assert_eq!(transfer_state(&ended), "abandoned");
 }
@@ -405,7 +409,7 @@ fn must_agree_before_the_next_attempt_on_tron() {
     let ledger = attempted_on_tron();
     let step = ledger.attempt(1, 2);
     let mut retried = check_must_agree(Waiting { ledger, fact: unpaid(1), step });
-    assert_eq!(retried.authorised(1, 2), Ok(()));
+    assert_eq!(retried.authorized(1, 2), Ok(()));
     // The observers have said nothing about the second attempt.
     retried.refused(retried.attempt(1, 3), ErrorCode::ObserversMissing);
 }
@@ -429,12 +433,12 @@ fn must_agree_before_a_wallet_counts_as_reserves() {
 #[test]
 fn the_same_bytes_on_tron_need_no_observers() {
     let mut ledger = attempted_on_tron();
-    let Command::AuthoriseAttempt { transfer, spends, .. } = ledger.attempt(1, 2) else {
+    let Command::AuthorizeAttempt { transfer, spends, .. } = ledger.attempt(1, 2) else {
         unreachable!()
     };
-    let attempt = AttemptAuthorised { attempt: 2, ..attempt_of(ETH_WALLET, 1) };
-    ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
-    assert_eq!(ledger.authorised(1, 2), Ok(()));
+    let attempt = AttemptAuthorized { attempt: 2, ..attempt_of(ETH_WALLET, 1) };
+    ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
+    assert_eq!(ledger.authorized(1, 2), Ok(()));
 }
 
 /// A hostile server shows the observer a log with the real deposit, and signers one with a false one.
@@ -647,7 +651,7 @@ fn the_rule_does_not_concern_the_request_of_a_transfer() {
         assert_eq!(transfer_state(&ledger), "awaiting-approval");
         ledger.approve(transfer_proposal(1), &[ANN, BEN]);
         ledger.execute(ledger.attempt(1, 1)).unwrap();
-        assert_eq!(ledger.authorised(1, 1), Ok(()));
+        assert_eq!(ledger.authorized(1, 1), Ok(()));
     }
 }
 
@@ -797,7 +801,7 @@ fn the_first_policy_can_require_an_observer_in_advance() {
         policy.rules.push(observer_rule("by-more", 2));
     });
     ledger.refused(more, ErrorCode::QuorumUnmeetable);
-    change(&mut ledger, 0xd1, UserChange::EnrolMachine(machine(FIRST, &[Role::Observer])));
+    change(&mut ledger, 0xd1, UserChange::EnrollMachine(machine(FIRST, &[Role::Observer])));
     assert_eq!(to_enroll(&ledger), 0);
     let removal = UserChange::RemoveMachine { machine: FIRST };
     ledger.refused(propose(&ledger, STEP_PROPOSAL, removal.into()), ErrorCode::QuorumUnmeetable);
@@ -817,17 +821,17 @@ fn an_observer_is_a_machine_that_asks_for_no_payments() {
     let roles = [Role::Observer].into();
     let initiator = machine(FIRST, &[Role::Observer, Role::Initiator]);
     for (forbidden, rule) in [
-        (UserChange::Enrol(user(FIRST, &[Role::Observer], &[])), ErrorCode::GovernanceInvalid),
+        (UserChange::Enroll(user(FIRST, &[Role::Observer], &[])), ErrorCode::GovernanceInvalid),
         (
             UserChange::ChangeRights { user: AUDITOR, roles, groups: BTreeSet::new() },
             ErrorCode::GovernanceInvalid,
         ),
-        (UserChange::EnrolMachine(initiator), ErrorCode::RoleSeparation),
+        (UserChange::EnrollMachine(initiator), ErrorCode::RoleSeparation),
     ] {
         ledger.refused(propose(&ledger, OTHER_PROPOSAL, forbidden.into()), rule);
     }
     let compliance_server = machine(FIRST, &[Role::Observer, Role::Compliance]);
-    change(&mut ledger, OTHER_PROPOSAL, UserChange::EnrolMachine(compliance_server));
+    change(&mut ledger, OTHER_PROPOSAL, UserChange::EnrollMachine(compliance_server));
 }
 
 /// Its server has no role of an observer here, and its officers must propose `confirm-on-chain`.

@@ -235,7 +235,7 @@ fn anybody_can_be_paid_up_to_the_wallets_limit() {
         ledger.execute(request(&ledger, 1, withdrawal(1, 30_000))).unwrap();
         ledger.approve(transfer_proposal(1), &[ANN, BEN]);
         ledger.execute(ledger.attempt(1, 1)).unwrap();
-        assert_eq!(ledger.authorised(1, 1), Ok(()));
+        assert_eq!(ledger.authorized(1, 1), Ok(()));
         assert_eq!(outcome(&mut ledger, 2, withdrawal(2, 20_001)), "refused");
         assert_eq!(outcome(&mut ledger, 3, withdrawal(3, 20_000)), "awaiting-approval");
     }
@@ -287,7 +287,7 @@ fn only_its_initiator_calls_off_an_approved_payment() {
     ledger.refused(on_abort(ANN), ErrorCode::NotTheInitiator);
     let events = ledger.execute(on_abort(INITIATOR)).unwrap();
     let kinds: Vec<_> = events.iter().map(Event::kind).collect();
-    assert_eq!(kinds, ["transfer.cancelled", "account.hold-voided", "proposal.voided"]);
+    assert_eq!(kinds, ["transfer.canceled", "account.hold-voided", "proposal.voided"]);
 }
 
 /// A signature may exist that the log lacks.

@@ -69,7 +69,7 @@ fn requests_that_arrive_together_count_in_one_window() {
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.wait(DAY + 3_600);
     ledger.start_signing(2, LTC_WALLET, 1_000);
-    ledger.authorised(2, 1).unwrap();
+    ledger.authorized(2, 1).unwrap();
     let mut late = LateRequests::default();
     let now = ledger.now;
     assert_eq!(refusal(&ledger, 2, None, &late), None);

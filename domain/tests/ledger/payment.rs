@@ -58,14 +58,14 @@ fn a_transfer_goes_from_request_to_confirmation() {
     for (n, wallet, change) in [(1, LTC_WALLET, Some(98_000)), (2, ETH_WALLET, None)] {
         ledger.execute(ledger.request(n, wallet, 500_000)).unwrap();
         assert_eq!(status(&ledger, n), "awaiting-approval");
-        assert!(ledger.authorised(n, 1).is_err());
+        assert!(ledger.authorized(n, 1).is_err());
         ledger.approve(transfer_proposal(n), &[ANN, BEN]);
         assert_eq!(status(&ledger, n), "approved");
-        assert!(ledger.authorised(n, 1).is_err());
+        assert!(ledger.authorized(n, 1).is_err());
         ledger.execute(ledger.attempt(n, 1)).unwrap();
-        assert_eq!(ledger.authorised(n, 1), Ok(()));
+        assert_eq!(ledger.authorized(n, 1), Ok(()));
         ledger.execute(signed(n, 1)).unwrap();
-        assert!(ledger.authorised(n, 1).is_err(), "a signature exists: nobody needs another");
+        assert!(ledger.authorized(n, 1).is_err(), "a signature exists: nobody needs another");
         ledger.execute(broadcast(n, 1)).unwrap();
         ledger.execute(confirm(n, 1, 500_000, change)).unwrap();
         assert_eq!(status(&ledger, n), "confirmed");
@@ -157,7 +157,7 @@ fn a_whole_balance_can_be_paid_if_the_amount_includes_the_fee() {
             .unwrap();
         ledger.approve(transfer_proposal(n), &[ANN, BEN]);
         ledger.execute(ledger.attempt(n, 1)).unwrap();
-        assert_eq!(ledger.authorised(n, 1), Ok(()));
+        assert_eq!(ledger.authorized(n, 1), Ok(()));
         ledger.execute(signed(n, 1)).unwrap();
         ledger.refused(confirm(n, 1, 600_000, None), ErrorCode::AmountInvalid);
         // The attempt could cost 500, and the network took 400.
@@ -342,7 +342,7 @@ fn only_the_initiator_can_cancel_a_transfer() {
     ledger.refused(cancel(1, ANN), ErrorCode::NotTheInitiator);
     ledger.refused(cancel(9, INITIATOR), ErrorCode::ProposalNotOpen);
     ledger.execute(cancel(1, INITIATOR)).unwrap();
-    assert_eq!(status(&ledger, 1), "cancelled");
+    assert_eq!(status(&ledger, 1), "canceled");
     assert_eq!(available(&ledger), 1_800_000);
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
     ledger.refused(cancel(2, INITIATOR), ErrorCode::ProposalNotOpen);
@@ -365,7 +365,7 @@ fn proposals_and_approvals_expire() {
     assert_eq!((status(&ledger, 1), status(&ledger, 2)), ("expired", "expired"));
     // Signers may be at work, so it can fail or confirm, but not expire.
     ledger.refused(expire(3), ErrorCode::TransferState);
-    assert_eq!(ledger.authorised(3, 1).unwrap_err().rule, ErrorCode::SignerExpired);
+    assert_eq!(ledger.authorized(3, 1).unwrap_err().rule, ErrorCode::SignerExpired);
     assert_eq!(available(&ledger), 1_798_000);
 }
 
@@ -377,5 +377,5 @@ fn unknown_proposals_and_transfers_are_refused() {
     ledger.refused(Command::ExpireProposal { proposal: none }, ErrorCode::ProposalNotOpen);
     ledger.refused(fail(9), ErrorCode::TransferState);
     ledger.refused(confirm(9, 1, 1, None), ErrorCode::TransferState);
-    assert_eq!(ledger.authorised(9, 1).unwrap_err().rule, ErrorCode::TransferState);
+    assert_eq!(ledger.authorized(9, 1).unwrap_err().rule, ErrorCode::TransferState);
 }

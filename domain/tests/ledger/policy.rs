@@ -64,7 +64,7 @@ fn a_quorum_puts_a_policy_in_force() {
     ledger.execute(request(&ledger, 2)).unwrap();
     ledger.approve(transfer_proposal(2), &[ANN, BEN]);
     ledger.execute(ledger.attempt(2, 1)).unwrap();
-    assert_eq!(ledger.authorised(2, 1), Ok(()));
+    assert_eq!(ledger.authorized(2, 1), Ok(()));
 }
 
 #[test]
@@ -104,9 +104,9 @@ fn the_next_policy_must_be_valid_and_have_the_next_version() {
 fn signers_hold_an_approved_transfer_to_the_present_allowlist() {
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, LTC_WALLET, 1_000);
-    assert_eq!(ledger.authorised(1, 1), Ok(()));
+    assert_eq!(ledger.authorized(1, 1), Ok(()));
     enact(&mut ledger, PROPOSAL, |policy| policy.destinations.clear());
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::SignerPolicy);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::SignerPolicy);
 }
 
 #[test]

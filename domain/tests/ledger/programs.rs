@@ -25,7 +25,7 @@ fn program(id: UserId, group: &str) -> User {
 fn book_with_programs() -> TestLedger {
     let mut ledger = TestLedger::funded();
     for (n, id) in (1..).zip([ONE, TWO]) {
-        governance::change(&mut ledger, n, UserChange::Enrol(program(id, "programs")));
+        governance::change(&mut ledger, n, UserChange::Enroll(program(id, "programs")));
     }
     ledger
 }
@@ -75,8 +75,8 @@ fn a_policy_that_lets_programs_alone_pay_any_sum_is_refused() {
 #[test]
 fn a_group_cannot_get_enough_programs_to_pay_any_sum() {
     let mut ledger = TestLedger::funded();
-    governance::change(&mut ledger, 1, UserChange::Enrol(program(ONE, "board")));
-    let second = users(&ledger, UserChange::Enrol(program(TWO, "board")));
+    governance::change(&mut ledger, 1, UserChange::Enroll(program(ONE, "board")));
+    let second = users(&ledger, UserChange::Enroll(program(TWO, "board")));
     ledger.refused(second, ErrorCode::PolicyInvalid);
 }
 
@@ -127,7 +127,7 @@ fn a_program_is_an_approver_in_a_group_with_an_ed25519_key() {
         User { groups: [].into(), ..usual() },
         User { approval_keys: vec![key], ..usual() },
     ] {
-        let enrol = users(&ledger, UserChange::Enrol(wrong));
-        ledger.refused(enrol, ErrorCode::GovernanceInvalid);
+        let enroll = users(&ledger, UserChange::Enroll(wrong));
+        ledger.refused(enroll, ErrorCode::GovernanceInvalid);
     }
 }

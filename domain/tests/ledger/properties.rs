@@ -230,13 +230,13 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
         Step::Expire(n) => Command::ExpireProposal { proposal: transfer_proposal(n) },
         Step::Attempt(n, attempt) => ledger.attempt(n, attempt),
         Step::Steal(n, from) => {
-            let Command::AuthoriseAttempt { spends, .. } = ledger.attempt(from, 1) else {
+            let Command::AuthorizeAttempt { spends, .. } = ledger.attempt(from, 1) else {
                 unreachable!()
             };
-            let Command::AuthoriseAttempt { transfer, attempt, .. } = ledger.attempt(n, 1) else {
+            let Command::AuthorizeAttempt { transfer, attempt, .. } = ledger.attempt(n, 1) else {
                 unreachable!()
             };
-            Command::AuthoriseAttempt { transfer, attempt, spends }
+            Command::AuthorizeAttempt { transfer, attempt, spends }
         }
         Step::Refuse(n, attempt) => {
             let rule = ErrorCode::SignerClock;
@@ -295,7 +295,7 @@ fn approvals(history: &[RecordedEntry], n: u8) -> (Option<&Requested>, BTreeSet<
 fn check_signers_view(ledger: &TestLedger) {
     for n in 1..5 {
         for attempt in 1..4 {
-            if ledger.authorised(n, attempt).is_err() {
+            if ledger.authorized(n, attempt).is_err() {
                 continue;
             }
             let (requested, mut approvers) = approvals(&ledger.history, n);
@@ -463,7 +463,7 @@ fn the_random_steps_reach_every_end() {
     ] {
         assert!(events.contains(reentry), "no {reentry}: {events:?}");
     }
-    for end in ["refused", "rejected", "cancelled", "expired", "failed", "confirmed", "signing"] {
+    for end in ["refused", "rejected", "canceled", "expired", "failed", "confirmed", "signing"] {
         assert!(ends.contains(end), "none was {end}: {ends:?}");
     }
 }

@@ -19,7 +19,7 @@ fn book_with_spent_change() -> TestLedger {
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
     let attempt = attempt_of(LTC_WALLET, 1);
     let spends = Spends::Utxos(vec![change()]);
-    ledger.execute(Command::AuthoriseAttempt { transfer: transfer(2), attempt, spends }).unwrap();
+    ledger.execute(Command::AuthorizeAttempt { transfer: transfer(2), attempt, spends }).unwrap();
     ledger.execute(signed(2, 1)).unwrap();
     ledger.execute(confirm(2, 1, 1_000, Some(597_200))).unwrap();
     ledger

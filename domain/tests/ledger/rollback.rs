@@ -103,5 +103,5 @@ fn a_certificate_is_invalid_once_the_log_has_another_entry() {
     let client = CLIENT;
     ledger.execute(Command::OpenAccount { account, client, asset: LTC, user: INITIATOR }).unwrap();
     ledger.refused(Command::RollBackLog(certificate), ErrorCode::LogRollback);
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::TransferState);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::TransferState);
 }

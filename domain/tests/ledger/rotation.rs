@@ -9,7 +9,7 @@ use strongroom_domain::{
     account::LedgerAccount,
     key::{CeremonyPlan, Key},
     proposal::Subject,
-    transfer::{AttemptAuthorised, Confirmed, InternalTransfer, MoveRequested, Transfer},
+    transfer::{AttemptAuthorized, Confirmed, InternalTransfer, MoveRequested, Transfer},
     wallet::{AddressDerived, Funds, OutPoint, Rotation, Tier, Utxo},
 };
 use uuid::Uuid;
@@ -144,10 +144,10 @@ fn sweep_of(ledger: &TestLedger, n: u8, amount: u128, max_fee: u128) -> Command 
     Command::RequestMove(requested)
 }
 
-fn authorise(ledger: &TestLedger, n: u8, wallet: WalletId) -> Command {
+fn authorize(ledger: &TestLedger, n: u8, wallet: WalletId) -> Command {
     let attempt = attempt_of(wallet, 1);
     let spends = spends(ledger, n);
-    Command::AuthoriseAttempt { transfer: transfer(n), attempt, spends }
+    Command::AuthorizeAttempt { transfer: transfer(n), attempt, spends }
 }
 
 /// The network took 500, as the attempt said.
@@ -166,8 +166,8 @@ fn carry_out(ledger: &mut TestLedger, n: u8, wallet: WalletId) -> Amount {
     let requested = sweep(ledger, n, wallet);
     let amount = requested.intent.amount;
     ledger.execute(Command::RequestMove(requested)).unwrap();
-    ledger.execute(authorise(ledger, n, wallet)).unwrap();
-    ledger.authorised(n, 1).unwrap();
+    ledger.execute(authorize(ledger, n, wallet)).unwrap();
+    ledger.authorized(n, 1).unwrap();
     ledger.execute(signed(n, 1)).unwrap();
     ledger.execute(broadcast(n, 1)).unwrap();
     ledger.execute(arrived(n, amount)).unwrap();
@@ -226,7 +226,7 @@ fn what_a_sweep_moves_is_not_change_of_the_old_wallet() {
     let requested = sweep(&ledger, 1, LTC_WALLET);
     let amount = requested.intent.amount;
     ledger.execute(Command::RequestMove(requested)).unwrap();
-    ledger.execute(authorise(&ledger, 1, LTC_WALLET)).unwrap();
+    ledger.execute(authorize(&ledger, 1, LTC_WALLET)).unwrap();
     ledger.execute(signed(1, 1)).unwrap();
     let Command::ConfirmTransfer { transfer, confirmed, .. } = arrived(1, amount) else {
         unreachable!()
@@ -260,7 +260,7 @@ fn wallets_hold_what_is_owed_at_every_step() {
         let amount = requested.intent.amount;
         ledger.execute(Command::RequestMove(requested)).unwrap();
         balanced(&ledger);
-        let steps = [authorise(&ledger, n, wallet), signed(n, 1), broadcast(n, 1)];
+        let steps = [authorize(&ledger, n, wallet), signed(n, 1), broadcast(n, 1)];
         // A reorg undoes it, and then it confirms again.
         let undone = Command::RevertTransfer { transfer: transfer(n) };
         let ends = [arrived(n, amount), undone, arrived(n, amount)];
@@ -324,12 +324,12 @@ fn a_sweep_delivers_at_least_20_times_what_it_may_cost() {
     }
     ledger.execute(sweep_of(&ledger, 1, 21_000, 1_000)).unwrap();
     // Later transactions can't cost more either, whether fee bump, cancellation or child.
-    ledger.execute(authorise(&ledger, 1, ETH_WALLET)).unwrap();
-    let Command::AuthoriseAttempt { attempt, spends, .. } = ledger.attempt(1, 2) else {
+    ledger.execute(authorize(&ledger, 1, ETH_WALLET)).unwrap();
+    let Command::AuthorizeAttempt { attempt, spends, .. } = ledger.attempt(1, 2) else {
         unreachable!()
     };
-    let attempt = AttemptAuthorised { fee: Amount::new(1_001), ..attempt };
-    let bumped = Command::AuthoriseAttempt { transfer: transfer(1), attempt, spends };
+    let attempt = AttemptAuthorized { fee: Amount::new(1_001), ..attempt };
+    let bumped = Command::AuthorizeAttempt { transfer: transfer(1), attempt, spends };
     ledger.refused(bumped, ErrorCode::MaxFee);
 }
 
@@ -339,17 +339,17 @@ fn all_sweeps_of_a_rotation_cost_no_more_than_users_approved() {
     let total = |fee_total| Rotation { fee_total: Amount::new(fee_total), ..rotation(ETH_WALLET) };
     rotate(&mut ledger, 1, total(1_900));
     // A sweep counts with its max fee while it is under way, and then with the highest fee that an
-    // attempt was authorised for: 500. What the server says afterwards doesn't count.
+    // attempt was authorized for: 500. What the server says afterwards doesn't count.
     for n in 1..=2 {
         ledger.execute(sweep_of(&ledger, n, 30_000, 1_000)).unwrap();
         ledger.refused(sweep_of(&ledger, 10, 30_000, 1_000), ErrorCode::Budget);
-        ledger.execute(authorise(&ledger, n, ETH_WALLET)).unwrap();
-        let Command::AuthoriseAttempt { transfer, spends, .. } = ledger.attempt(n, 2) else {
+        ledger.execute(authorize(&ledger, n, ETH_WALLET)).unwrap();
+        let Command::AuthorizeAttempt { transfer, spends, .. } = ledger.attempt(n, 2) else {
             unreachable!()
         };
         let same = attempt_of(ETH_WALLET, 1);
-        let attempt = AttemptAuthorised { attempt: 2, fee: Amount::new(1), ..same };
-        ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
+        let attempt = AttemptAuthorized { attempt: 2, fee: Amount::new(1), ..same };
+        ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
         ledger.execute(signed(n, 2)).unwrap();
         let Command::ConfirmTransfer { confirmed, change, .. } = confirm(n, 2, 29_999, None) else {
             unreachable!()
@@ -357,7 +357,7 @@ fn all_sweeps_of_a_rotation_cost_no_more_than_users_approved() {
         let confirmed = Confirmed { fee: Amount::new(1), ..confirmed };
         ledger.execute(Command::ConfirmTransfer { transfer, confirmed, change }).unwrap();
     }
-    assert_eq!(ledger.state.budgets[&ETH_WALLET].authorised(), Amount::new(1_000));
+    assert_eq!(ledger.state.budgets[&ETH_WALLET].authorized(), Amount::new(1_000));
     ledger.refused(sweep_of(&ledger, 4, 30_000, 901), ErrorCode::Budget);
     // Earlier sweeps count towards the total, so a second rotation needs a higher one.
     ledger.refused(propose(&ledger, 2, total(1_999)), ErrorCode::RotationInvalid);
@@ -404,7 +404,7 @@ fn what_sweeps_leave_is_paid_out_after_an_ordinary_approval() {
         ledger.execute(to(&ledger, n, destination)).unwrap();
         ledger.approve(transfer_proposal(n), &[ANN, BEN]);
         ledger.execute(ledger.attempt(n, 1)).unwrap();
-        ledger.authorised(n, 1).unwrap();
+        ledger.authorized(n, 1).unwrap();
         ledger.execute(ledger.fail(n)).unwrap();
     }
 }
@@ -448,7 +448,7 @@ fn a_rotated_wallet_pays_nobody_and_gives_out_no_address() {
     ledger.refused(next, ErrorCode::WalletRotated);
     // A transfer that was approved before can finish.
     ledger.execute(ledger.attempt(5, 1)).unwrap();
-    ledger.authorised(5, 1).unwrap();
+    ledger.authorized(5, 1).unwrap();
 }
 
 /// It still sweeps late deposits.
@@ -459,7 +459,7 @@ fn a_key_is_retired_once_its_wallet_is_swept() {
     let retire = Command::RetireKey { wallet: LTC_WALLET };
     ledger.refused(retire.clone(), ErrorCode::InternalMove);
     ledger.execute(Command::RequestMove(sweep(&ledger, 1, LTC_WALLET))).unwrap();
-    ledger.execute(authorise(&ledger, 1, LTC_WALLET)).unwrap();
+    ledger.execute(authorize(&ledger, 1, LTC_WALLET)).unwrap();
     ledger.refused(retire.clone(), ErrorCode::InternalMove);
     let Transfer::Signing(attempts) = &ledger.state.transfers[&transfer(1)] else { panic!() };
     let amount = attempts.request.intent.amount;
@@ -490,8 +490,8 @@ fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
         ledger.refused(token(&ledger, wrong), ErrorCode::InternalMove);
     }
     ledger.execute(token(&ledger, 1_000)).unwrap();
-    ledger.execute(authorise(&ledger, 2, ETH_WALLET)).unwrap();
-    ledger.authorised(2, 1).unwrap();
+    ledger.execute(authorize(&ledger, 2, ETH_WALLET)).unwrap();
+    ledger.authorized(2, 1).unwrap();
     ledger.execute(signed(2, 1)).unwrap();
     ledger.execute(confirm(2, 1, 1_000, None)).unwrap();
     let free = |wallet: WalletId| {
@@ -519,7 +519,7 @@ fn a_sweep_is_nobodys_deposit() {
     let mut ledger = ready();
     rotate(&mut ledger, 2, rotation(ETH_WALLET));
     ledger.execute(Command::RequestMove(sweep(&ledger, 2, ETH_WALLET))).unwrap();
-    ledger.execute(authorise(&ledger, 2, ETH_WALLET)).unwrap();
+    ledger.execute(authorize(&ledger, 2, ETH_WALLET)).unwrap();
     ledger.execute(signed(2, 1)).unwrap();
     let Command::RecordSigned { signed, .. } = signed(2, 1) else { unreachable!() };
     let (_, usual) = seen(ETH_WALLET, 0x44, 1_000);

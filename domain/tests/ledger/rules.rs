@@ -202,17 +202,17 @@ fn a_confirmed_transfer_counts_for_the_whole_window() {
 
 /// Only the server says which signed transaction has confirmed, so the payment counts in any case.
 #[test]
-fn a_signed_payment_counts_even_if_it_is_reported_as_cancelled() {
+fn a_signed_payment_counts_even_if_it_is_reported_as_canceled() {
     let mut ledger = book_with_rules([two_a_day()]);
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(signed(1, 1)).unwrap();
     ask(&mut ledger, 2, 1_000);
     stuck::propose_and_approve(&mut ledger, 1, stuck::abandon(1));
     ledger
-        .execute(stuck::authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900))
+        .execute(stuck::authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900))
         .unwrap();
     ledger.execute(stuck::sign(1, 2)).unwrap();
-    ledger.execute(stuck::cancelled(1, 2, 800, Vec::new())).unwrap();
+    ledger.execute(stuck::canceled(1, 2, 800, Vec::new())).unwrap();
     assert_eq!(ledger.state.transfers[&transfer(1)].name(), "abandoned");
     refused_by(&ask(&mut ledger, 3, 1_000), ErrorCode::Policy, "a-day");
 }
@@ -228,7 +228,7 @@ fn later_payments_do_not_count_against_an_earlier_one() {
     // The approval has expired by now, so a clock that is a day behind judges it.
     let earlier = ledger.now.micros() - DAY * 1_000_000;
     let now = Timestamp::from_micros(earlier);
-    ledger.audited.authorised(transfer(1), 1, now).map(drop).unwrap();
+    ledger.audited.authorized(transfer(1), 1, now).map(drop).unwrap();
 }
 
 /// How an officer changes the policy, and the rule by which signers then refuse.
@@ -255,10 +255,10 @@ fn signers_hold_approved_transfers_to_the_present_rules() {
     for (change, rule) in changes {
         let mut ledger = book_with_rules([]);
         ledger.start_signing(1, LTC_WALLET, 1_000);
-        ledger.authorised(1, 1).unwrap();
+        ledger.authorized(1, 1).unwrap();
         let command = tightened(&ledger, change);
         ledger.execute(command).unwrap();
-        assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, rule);
+        assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, rule);
     }
 }
 
@@ -270,9 +270,9 @@ fn a_longer_time_lock_counts_for_transfers_approved_before() {
     let command = tightened(&ledger, |policy| policy.rules.push(wait));
     ledger.execute(command).unwrap();
     ledger.wait(59);
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::TimeLock);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::TimeLock);
     ledger.wait(1);
-    ledger.authorised(1, 1).unwrap();
+    ledger.authorized(1, 1).unwrap();
 }
 
 #[test]
@@ -356,7 +356,7 @@ fn a_new_price_changes_nothing_for_approved_transfers() {
     ledger.wait(10);
     ledger.execute(quote(&ledger, 100_000_000)).unwrap();
     refused_by(&ask(&mut ledger, 2, 1_000), ErrorCode::AmountTier, "small");
-    ledger.authorised(1, 1).unwrap();
+    ledger.authorized(1, 1).unwrap();
 }
 
 /// A hostile server writes another decision than the rules make.

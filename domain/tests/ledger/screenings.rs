@@ -49,7 +49,7 @@ pub(crate) fn book_with_compliance_server() -> TestLedger {
         networks: Vec::new(),
         expires_at: ledger.now.plus_seconds(1_000_000),
     };
-    change(&mut ledger, 0xc0, UserChange::EnrolMachine(machine));
+    change(&mut ledger, 0xc0, UserChange::EnrollMachine(machine));
     ledger
 }
 
@@ -158,7 +158,7 @@ fn users_are_asked_only_once_every_check_is_clear() {
 fn a_cleared_transfer_is_approved_and_signed_as_before() {
     let mut ledger = book_with_travel_rule();
     signing(&mut ledger, 1);
-    assert_eq!(ledger.authorised(1, 1), Ok(()));
+    assert_eq!(ledger.authorized(1, 1), Ok(()));
 }
 
 /// The server could hide newer answers, or show old ones again.
@@ -167,14 +167,14 @@ fn signers_refuse_answers_that_are_missing_old_or_not_clear() {
     let mut ledger = book_with_travel_rule();
     signing(&mut ledger, 1);
     let later = ledger.now.plus_seconds(FRESH_S + 1);
-    let old = ledger.audited.authorised(transfer(1), 1, later).unwrap_err();
+    let old = ledger.audited.authorized(transfer(1), 1, later).unwrap_err();
     assert_eq!(old.rule, ErrorCode::ScreeningMissing);
     answer(&mut ledger, about(1), ScreeningVerdict::Waiting(Party::Human));
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ScreeningMissing);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::ScreeningMissing);
     answer(&mut ledger, about(1), ScreeningVerdict::Clear);
-    assert_eq!(ledger.authorised(1, 1), Ok(()));
+    assert_eq!(ledger.authorized(1, 1), Ok(()));
     answer(&mut ledger, about(1), ScreeningVerdict::Refuse);
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ScreeningRefused);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::ScreeningRefused);
 }
 
 /// A hostile server shows the compliance server a log of its own, in which the transfer is harmless.
@@ -195,7 +195,7 @@ fn answers_of_a_former_compliance_server_do_not_count() {
     let mut ledger = book_with_travel_rule();
     signing(&mut ledger, 1);
     change(&mut ledger, 0xc1, UserChange::RemoveMachine { machine: SERVER });
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ScreeningMissing);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::ScreeningMissing);
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn signers_demand_a_check_that_was_added_after_the_approval() {
     let mut ledger = book_with_travel_rule();
     signing(&mut ledger, 1);
     demand(&mut ledger, "own", ScreeningCheck::Ownership);
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::ScreeningMissing);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::ScreeningMissing);
 }
 
 #[test]

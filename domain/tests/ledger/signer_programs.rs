@@ -130,7 +130,7 @@ fn an_attempt_under_way_survives_an_update() {
     let mut ledger = admitted();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     update_first(&mut ledger);
-    ledger.authorised(1, 1).unwrap();
+    ledger.authorized(1, 1).unwrap();
 }
 
 #[test]

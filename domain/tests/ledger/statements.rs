@@ -166,13 +166,13 @@ pub(crate) fn users_changes() -> Vec<UserChange> {
     let mut witnessing = governance_with_officers().witnessing;
     witnessing.outside[0].key = public(&witness_key_of(9));
     vec![
-        UserChange::Enrol(eva),
+        UserChange::Enroll(eva),
         UserChange::Remove { user: DAN },
         UserChange::ChangeRights { user: CAT, roles, groups: groups() },
         UserChange::AddKey { user: CAT, key: passkey },
         UserChange::RemoveKey { user: DAN, key: public(&key_of(DAN.0)) },
         UserChange::Invite { user: CAT, invitation: Digest([9; 32]) },
-        UserChange::EnrolMachine(machine),
+        UserChange::EnrollMachine(machine),
         UserChange::ChangeQuorums(quorums),
         UserChange::ChangeWitnesses(witnessing),
         crate::signer_programs::admit(&[Digest([1; 32])]),

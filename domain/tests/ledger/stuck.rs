@@ -14,8 +14,8 @@ use strongroom_domain::{
     policy::{LimitPer, RuleEffect, Velocity, VelocityLimit},
     proposal::{Abandon, ForeignTransaction, RaiseMaxFee, Subject},
     transfer::{
-        Abandoned, AttemptAuthorised, AttemptRefused, AttemptSigned, Confirmed, Lapsed,
-        ReturnAuthorised, ReturnPurpose,
+        Abandoned, AttemptAuthorized, AttemptRefused, AttemptSigned, Confirmed, Lapsed,
+        ReturnAuthorized, ReturnPurpose,
     },
     wallet::{Balance, Funds, OutPoint, Utxo},
 };
@@ -30,32 +30,32 @@ fn wallet_of(ledger: &TestLedger, n: u8) -> WalletId {
     ledger.state.transfers[&transfer(n)].request().unwrap().intent.wallet
 }
 
-fn attempt_with_fee(ledger: &TestLedger, n: u8, attempt: u32, fee: u128) -> AttemptAuthorised {
+fn attempt_with_fee(ledger: &TestLedger, n: u8, attempt: u32, fee: u128) -> AttemptAuthorized {
     let fee = Amount::new(fee);
-    AttemptAuthorised { fee, ..attempt_of(wallet_of(ledger, n), attempt) }
+    AttemptAuthorized { fee, ..attempt_of(wallet_of(ledger, n), attempt) }
 }
 
 /// Attempt `attempt` of a payment, for `fee`.
 pub(crate) fn pay(ledger: &TestLedger, n: u8, attempt: u32, fee: u128) -> Command {
-    let Command::AuthoriseAttempt { transfer, spends, .. } = ledger.attempt(n, attempt) else {
+    let Command::AuthorizeAttempt { transfer, spends, .. } = ledger.attempt(n, attempt) else {
         unreachable!()
     };
-    Command::AuthoriseAttempt {
+    Command::AuthorizeAttempt {
         transfer,
         attempt: attempt_with_fee(ledger, n, attempt, fee),
         spends,
     }
 }
 
-pub(crate) fn authorise_return(
+pub(crate) fn authorize_return(
     ledger: &TestLedger,
     n: u8,
     attempt: u32,
     returns: ReturnPurpose,
     fee: u128,
 ) -> Command {
-    let returned = ReturnAuthorised { returns, attempt: attempt_with_fee(ledger, n, attempt, fee) };
-    Command::AuthoriseReturn { transfer: transfer(n), returned }
+    let returned = ReturnAuthorized { returns, attempt: attempt_with_fee(ledger, n, attempt, fee) };
+    Command::AuthorizeReturn { transfer: transfer(n), returned }
 }
 
 pub(crate) fn sign(n: u8, attempt: u32) -> Command {
@@ -92,7 +92,7 @@ pub(crate) fn confirm_attempt(
     Command::ConfirmTransfer { transfer: transfer(n), confirmed, change }
 }
 
-pub(crate) fn cancelled(n: u8, attempt: u32, fee: u128, change: Vec<Utxo>) -> Command {
+pub(crate) fn canceled(n: u8, attempt: u32, fee: u128, change: Vec<Utxo>) -> Command {
     let transaction = transaction_id(n, attempt);
     let fee = Amount::new(fee);
     let abandoned = Abandoned { attempt, transaction: transaction.into(), block: block(n), fee };
@@ -182,24 +182,24 @@ pub(crate) fn play(ledger: &mut TestLedger, n: u8) {
     // A child pays for it.
     pay_and_broadcast(ledger, n + 1, LTC_WALLET);
     ledger
-        .execute(authorise_return(ledger, n + 1, 2, ReturnPurpose::Child { parent: 1 }, 500))
+        .execute(authorize_return(ledger, n + 1, 2, ReturnPurpose::Child { parent: 1 }, 500))
         .unwrap();
     ledger.execute(sign(n + 1, 2)).unwrap();
     ledger.execute(confirm_attempt(n + 1, 1, Some(2), 1_000, change(n + 1, 2, 6_000))).unwrap();
-    // Its max fee is raised, but then it is cancelled.
+    // Its max fee is raised, but then it is canceled.
     pay_and_broadcast(ledger, n + 2, ETH_WALLET);
     propose_and_approve(ledger, n + 2, raise(n + 2, 2_000));
     propose_and_approve(ledger, n + 3, abandon(n + 2));
-    ledger.execute(authorise_return(ledger, n + 2, 2, ReturnPurpose::Cancellation, 900)).unwrap();
+    ledger.execute(authorize_return(ledger, n + 2, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.execute(sign(n + 2, 2)).unwrap();
     ledger.execute(broadcast(n + 2, 2)).unwrap();
-    ledger.execute(cancelled(n + 2, 2, 800, Vec::new())).unwrap();
+    ledger.execute(canceled(n + 2, 2, 800, Vec::new())).unwrap();
     // Others wait for its account nonce.
     ledger.start_signing(n + 4, ETH_WALLET, 1_000);
     ledger.start_signing(n + 5, ETH_WALLET, 1_000);
-    ledger.execute(authorise_return(ledger, n + 4, 2, ReturnPurpose::Cancellation, 900)).unwrap();
+    ledger.execute(authorize_return(ledger, n + 4, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.execute(sign(n + 4, 2)).unwrap();
-    ledger.execute(cancelled(n + 4, 2, 700, Vec::new())).unwrap();
+    ledger.execute(canceled(n + 4, 2, 700, Vec::new())).unwrap();
     ledger.execute(sign(n + 5, 1)).unwrap();
     ledger.execute(confirm_attempt(n + 5, 1, None, 400, Vec::new())).unwrap();
 }
@@ -228,7 +228,7 @@ pub(crate) fn lapsed() -> TestLedger {
     ledger.refused(lapse(1), ErrorCode::TransferState);
     propose_and_approve(&mut ledger, 1, abandon(1));
     ledger.refused(
-        authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900),
+        authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900),
         ErrorCode::AttemptState,
     );
     ledger.execute(lapse(1)).unwrap();
@@ -286,7 +286,7 @@ fn everything_that_can_happen_to_a_stuck_payment_is_lawful() {
     let events = history().into_iter().flat_map(|recorded| recorded.events);
     let kinds: BTreeSet<_> = events.map(|(_, event)| event.kind()).collect();
     for kind in [
-        "transfer.return-authorised",
+        "transfer.return-authorized",
         "transfer.max-fee-raised",
         "transfer.abandonment-approved",
         "transfer.abandoned",
@@ -346,7 +346,7 @@ fn only_its_quorum_can_raise_a_payments_max_fee() {
         assert_eq!(held(&ledger, wallet).1, 3_000);
         ledger.execute(pay(&ledger, n, 2, 1_500)).unwrap();
         assert_eq!(
-            ledger.authorised(n, 2),
+            ledger.authorized(n, 2),
             Ok(()),
             "users approved the payment and its new max fee"
         );
@@ -374,13 +374,13 @@ fn a_higher_fee_reduces_what_arrives_if_the_amount_includes_it() {
         ledger.execute(pay(&ledger, 1, 1, 500)).unwrap();
         ledger.execute(sign(1, 1)).unwrap();
         // A child would spend other clients' change.
-        let child = authorise_return(&ledger, 1, 2, ReturnPurpose::Child { parent: 1 }, 300);
+        let child = authorize_return(&ledger, 1, 2, ReturnPurpose::Child { parent: 1 }, 300);
         ledger.refused(child, ErrorCode::AttemptState);
         ledger.refused(ask(&ledger, 1, raise(1, 2_500)), ErrorCode::MaxFee);
         propose_and_approve(&mut ledger, 1, raise(1, 2_000));
         assert_eq!(held(&ledger, wallet), (1_800_000, 2_500), "all of it is held already");
         ledger.execute(pay(&ledger, 1, 2, 1_500)).unwrap();
-        assert_eq!(ledger.authorised(1, 2), Ok(()));
+        assert_eq!(ledger.authorized(1, 2), Ok(()));
         ledger.execute(sign(1, 2)).unwrap();
         ledger.execute(confirm_attempt(1, 2, None, 1_500, Vec::new())).unwrap();
         assert_eq!(held(&ledger, wallet), (1_800_000 - 2_500, 0));
@@ -397,7 +397,7 @@ fn a_cancellation_on_an_account_may_cost_less_than_the_payment() {
         propose_and_approve(&mut ledger, n, abandon(n));
     }
     let cancel =
-        |ledger: &TestLedger, n| authorise_return(ledger, n, 2, ReturnPurpose::Cancellation, 400);
+        |ledger: &TestLedger, n| authorize_return(ledger, n, 2, ReturnPurpose::Cancellation, 400);
     ledger.refused(cancel(&ledger, 1), ErrorCode::AttemptState);
     ledger.execute(cancel(&ledger, 2)).unwrap();
 }
@@ -419,16 +419,16 @@ fn an_abandoned_payment_gives_back_all_but_the_fee() {
     for (wallet, back) in [(LTC_WALLET, 9_000), (ETH_WALLET, 0)] {
         let mut ledger = TestLedger::funded();
         pay_and_broadcast(&mut ledger, 1, wallet);
-        let cancel = authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
+        let cancel = authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
         ledger.refused(cancel.clone(), ErrorCode::TransferState);
         propose_and_approve(&mut ledger, 1, abandon(1));
         ledger.refused(pay(&ledger, 1, 2, 900), ErrorCode::TransferState);
         ledger.execute(cancel).unwrap();
-        assert_eq!(ledger.authorised(1, 2), Ok(()));
+        assert_eq!(ledger.authorized(1, 2), Ok(()));
         ledger.execute(sign(1, 2)).unwrap();
         let coins = if back > 0 { change(1, 2, back) } else { Vec::new() };
-        ledger.refused(cancelled(1, 1, 500, Vec::new()), ErrorCode::AttemptState);
-        ledger.execute(cancelled(1, 2, 800, coins)).unwrap();
+        ledger.refused(canceled(1, 1, 500, Vec::new()), ErrorCode::AttemptState);
+        ledger.execute(canceled(1, 2, 800, coins)).unwrap();
         assert_eq!(status(&ledger, 1), "abandoned");
         assert_eq!(held(&ledger, wallet), (1_800_000 - 800, 0));
         assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "voided");
@@ -441,10 +441,10 @@ fn an_abandoned_payment_that_confirms_first_is_paid_once() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     propose_and_approve(&mut ledger, 1, abandon(1));
-    ledger.execute(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
+    ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.execute(sign(1, 2)).unwrap();
     ledger.execute(confirm_attempt(1, 1, None, 450, Vec::new())).unwrap();
-    ledger.refused(cancelled(1, 2, 900, Vec::new()), ErrorCode::TransferState);
+    ledger.refused(canceled(1, 2, 900, Vec::new()), ErrorCode::TransferState);
     assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 1_450, 0));
     assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "fulfilled");
     assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "voided");
@@ -465,12 +465,12 @@ fn a_cancellation_uses_up_a_nonce_that_others_wait_for() {
     ledger.start_signing(1, ETH_WALLET, 1_000);
     pay_and_broadcast(&mut ledger, 2, ETH_WALLET);
     ledger.refused(ledger.fail(1), ErrorCode::NonceGap);
-    let cancel = authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
+    let cancel = authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
     ledger.execute(cancel.clone()).unwrap();
     assert_eq!(ledger.execute(cancel), Ok(vec![]), "a repeated step is no news");
-    assert_eq!(ledger.authorised(1, 2), Ok(()), "it pays nobody: nobody need agree");
+    assert_eq!(ledger.authorized(1, 2), Ok(()), "it pays nobody: nobody need agree");
     ledger.execute(sign(1, 2)).unwrap();
-    ledger.execute(cancelled(1, 2, 900, Vec::new())).unwrap();
+    ledger.execute(canceled(1, 2, 900, Vec::new())).unwrap();
     assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 900, 2_000));
     let balance = balance(&ledger);
     assert!(balance.addresses().all(|(_, account)| account.released.is_empty()));
@@ -481,11 +481,11 @@ fn signers_cancel_an_unsigned_payment_without_a_quorum() {
     for wallet in [LTC_WALLET, ETH_WALLET] {
         let mut ledger = TestLedger::funded();
         ledger.start_signing(1, wallet, 1_000);
-        ledger.execute(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
-        assert_eq!(ledger.authorised(1, 2), Ok(()), "it pays nobody: nobody need agree");
+        ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
+        assert_eq!(ledger.authorized(1, 2), Ok(()), "it pays nobody: nobody need agree");
         ledger.refused(ledger.fail(1), ErrorCode::TransferState);
         ledger.execute(sign(1, 2)).unwrap();
-        ledger.execute(cancelled(1, 2, 800, Vec::new())).unwrap();
+        ledger.execute(canceled(1, 2, 800, Vec::new())).unwrap();
         assert_eq!(held(&ledger, wallet), (1_800_000 - 800, 0));
     }
 }
@@ -519,7 +519,7 @@ fn a_reverted_payment_stays_held_until_its_chain_decides() {
         // Its approvals are used up.
         ledger.execute(pay(&ledger, 1, 2, 600)).unwrap_err();
         ledger.refused(ask(&ledger, 1, raise(1, 2_000)), ErrorCode::TransferState);
-        ledger.authorised(1, 1).unwrap_err();
+        ledger.authorized(1, 1).unwrap_err();
         ledger.execute(confirm).unwrap();
         assert_eq!(held(&ledger, wallet), (1_800_000 - 1_450, 0));
         ledger.execute(settle(1)).unwrap();
@@ -541,7 +541,7 @@ fn a_payments_change_is_added_only_once() {
     let spends = Spends::Utxos(vec![coins[0].outpoint.clone()]);
     let transfer = transfer(2);
     let attempt = attempt_of(LTC_WALLET, 1);
-    ledger.execute(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
+    ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
     ledger.execute(undo(1)).unwrap();
     ledger.refused(twice(), ErrorCode::WalletState);
 }
@@ -601,13 +601,13 @@ fn a_quorum_can_cancel_a_reverted_payment() {
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     ledger.execute(confirm_attempt(1, 1, None, 500, Vec::new())).unwrap();
     ledger.execute(undo(1)).unwrap();
-    let cancel = authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
+    let cancel = authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
     ledger.refused(cancel.clone(), ErrorCode::TransferState);
     propose_and_approve(&mut ledger, 1, abandon(1));
     ledger.execute(cancel).unwrap();
-    assert_eq!(ledger.authorised(1, 2), Ok(()));
+    assert_eq!(ledger.authorized(1, 2), Ok(()));
     ledger.execute(sign(1, 2)).unwrap();
-    ledger.execute(cancelled(1, 2, 800, Vec::new())).unwrap();
+    ledger.execute(canceled(1, 2, 800, Vec::new())).unwrap();
     assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 800, 0));
 }
 
@@ -684,19 +684,19 @@ fn the_policy_limits_the_cost_of_a_cancellation() {
     ledger.start_signing(1, ETH_WALLET, 1_000);
     pay_and_broadcast(&mut ledger, 2, ETH_WALLET);
     ledger.refused(
-        authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 5_000),
+        authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 5_000),
         ErrorCode::MaxFee,
     );
     propose_and_approve(&mut ledger, 1, abandon(1));
     ledger.refused(
-        authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 6_001),
+        authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 6_001),
         ErrorCode::MaxFee,
     );
-    ledger.execute(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 5_000)).unwrap();
-    let authorised = ledger.audited.authorised(transfer(1), 2, ledger.now).unwrap();
-    assert_eq!(authorised.max_cancellation_fee(), Amount::new(6_000), "signers accept that too");
+    ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 5_000)).unwrap();
+    let authorized = ledger.audited.authorized(transfer(1), 2, ledger.now).unwrap();
+    assert_eq!(authorized.max_cancellation_fee(), Amount::new(6_000), "signers accept that too");
     ledger.execute(sign(1, 2)).unwrap();
-    ledger.execute(cancelled(1, 2, 4_500, Vec::new())).unwrap();
+    ledger.execute(canceled(1, 2, 4_500, Vec::new())).unwrap();
     assert_eq!(held(&ledger, ETH_WALLET), (1_800_000 - 1_000, 2_000));
     assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 3_500);
     assert_eq!(balance(&ledger).balance_in(ETH).amount, Amount::new(1_800_000 - 4_500));
@@ -724,15 +724,15 @@ fn an_abandonment_can_be_repeated_if_its_approval_expired() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     propose_and_approve(&mut ledger, 1, abandon(1));
-    ledger.execute(authorise_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
+    ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.wait(7_200);
-    let refusal = ledger.authorised(1, 2).unwrap_err();
+    let refusal = ledger.authorized(1, 2).unwrap_err();
     assert_eq!(refusal.rule, ErrorCode::SignerExpired);
     let Refusal { rule, reason } = refusal;
     let refused = AttemptRefused { attempt: 2, signer: signer(4), rule, reason };
     ledger.execute(Command::RecordRefusal { transfer: transfer(1), refused }).unwrap();
     propose_and_approve(&mut ledger, 2, abandon(1));
-    assert_eq!(ledger.authorised(1, 2), Ok(()));
+    assert_eq!(ledger.authorized(1, 2), Ok(()));
     let attempts = ledger.state.transfers[&transfer(1)].attempts().unwrap();
     assert!(attempts.refused.is_empty(), "signers are asked again");
     assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "voided");

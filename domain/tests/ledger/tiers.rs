@@ -151,10 +151,10 @@ fn an_offline_signer_never_becomes_a_connected_one() {
     connected.link = link(&witness_key_of(1));
     let mut renamed = connected.clone();
     renamed.id = signer(9);
-    for (enrolment, rule) in
+    for (enrollment, rule) in
         [(connected, ErrorCode::SignerState), (renamed, ErrorCode::GovernanceInvalid)]
     {
-        let subject = Subject::Signers(SignerChange::Enrol(enrolment));
+        let subject = Subject::Signers(SignerChange::Enroll(enrollment));
         let proposal = proposal_id(1);
         let initiator = INITIATOR;
         let expires_at = ledger.in_an_hour();

@@ -98,9 +98,9 @@ pub(crate) fn approved() -> TestLedger {
 fn signers_sign_what_lists_have_approved() {
     let mut ledger = approved();
     ledger.execute(ledger.attempt(2, 1)).unwrap();
-    assert_eq!(ledger.authorised(2, 1), Ok(()));
+    assert_eq!(ledger.authorized(2, 1), Ok(()));
     governance::change(&mut ledger, 2, UserChange::Remove { user: BEN });
-    assert_eq!(ledger.authorised(2, 1).unwrap_err().rule, ErrorCode::SignerQuorum);
+    assert_eq!(ledger.authorized(2, 1).unwrap_err().rule, ErrorCode::SignerQuorum);
 }
 
 #[test]

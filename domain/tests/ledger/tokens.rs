@@ -99,7 +99,7 @@ fn sent() -> TestLedger {
     ledger.execute(pay(&ledger, 1, |intent| intent)).unwrap();
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
-    assert_eq!(ledger.authorised(1, 1), Ok(()));
+    assert_eq!(ledger.authorized(1, 1), Ok(()));
     ledger.execute(signed(1, 1)).unwrap();
     ledger
 }
@@ -234,7 +234,7 @@ fn signers_refuse_a_token_that_was_closed_since() {
     enact(&mut ledger, ProposalId(Uuid::from_u128(0x9b)), |policy| {
         policy.tokens.0.get_mut(&usdc()).unwrap().closed = true;
     });
-    assert_eq!(ledger.authorised(1, 1).unwrap_err().rule, ErrorCode::SignerPolicy);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::SignerPolicy);
     receive(&mut ledger, 10, 5);
     assert_eq!(has(&ledger, claim()).0, 1_005, "what arrives is still the client's");
 }

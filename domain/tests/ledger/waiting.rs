@@ -17,7 +17,7 @@ fn a_transfer_is_not_built_before_its_time_lock_ends() {
     ledger.refused(ledger.attempt(1, 1), ErrorCode::TimeLock);
     ledger.wait(1);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
-    ledger.authorised(1, 1).unwrap();
+    ledger.authorized(1, 1).unwrap();
 }
 
 #[test]
@@ -49,9 +49,9 @@ fn a_signer_measures_the_time_lock_by_its_own_clock() {
     ledger.wait(WAITS_S);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
     let early = approved_at.plus_seconds(WAITS_S - 1);
-    let refusal = ledger.audited.authorised(transfer(1), 1, early).map(drop).unwrap_err();
+    let refusal = ledger.audited.authorized(transfer(1), 1, early).map(drop).unwrap_err();
     assert_eq!(refusal.rule, ErrorCode::TimeLock);
-    ledger.audited.authorised(transfer(1), 1, ledger.now).unwrap();
+    ledger.audited.authorized(transfer(1), 1, ledger.now).unwrap();
 }
 
 #[test]

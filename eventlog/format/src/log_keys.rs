@@ -10,7 +10,7 @@ use crate::tree::TreeHead;
 use crate::verifier_key::KeyName;
 use crate::verifier_key::{KeyAlgorithm, KeyError, VerifierKey, WrongSignature};
 
-/// The private keys. They can't be printed or serialised, and are wiped on drop.
+/// The private keys. They can't be printed or serialized, and are wiped on drop.
 pub struct LogKeys {
     ed25519: SigningKey,
     ml_dsa_44: SigningKey,

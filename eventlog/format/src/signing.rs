@@ -1,5 +1,5 @@
 //! Private keys that sign checkpoints. They are created from a seed, can't be printed or
-//! serialised, and are wiped on drop.
+//! serialized, and are wiped on drop.
 
 use ed25519_dalek::Signer as _;
 use ml_dsa::{Keypair as _, MlDsa44, Seed, Signer as _};
@@ -115,7 +115,7 @@ impl Secret {
     }
 }
 
-/// The private key of a witness. It can't be printed or serialised, and is wiped on drop.
+/// The private key of a witness. It can't be printed or serialized, and is wiped on drop.
 pub struct WitnessKey(SigningKey);
 
 impl WitnessKey {

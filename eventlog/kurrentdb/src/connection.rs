@@ -200,7 +200,7 @@ impl Connection {
     /// Appends all events after revision `last`, or none. `None` means that the stream doesn't
     /// exist yet.
     ///
-    /// A call without an answer is repeated. The server recognises the events' ids, and gives the
+    /// A call without an answer is repeated. The server recognizes the events' ids, and gives the
     /// same answer as the first time.
     pub(super) async fn append(
         &self,

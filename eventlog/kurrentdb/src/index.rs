@@ -2,7 +2,7 @@
 //! entries, and no payloads.
 //!
 //! An *outcome* is the answer to a request with an idempotency key, stored for its repetitions. That of a refused
-//! request is in another stream than the log, because there is no entry. A *tile* has up to 256 neighbouring hashes of
+//! request is in another stream than the log, because there is no entry. A *tile* has up to 256 neighboring hashes of
 //! a level of the Merkle tree.
 
 use std::collections::{BTreeMap, HashMap};

@@ -16,7 +16,7 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 /// Reads a log.
 ///
 /// Readers see only durable entries, in order and without gaps. Each record was checked against its
-/// payload, its neighbours on the page, and its place. If an entry is missing or doesn't match, the
+/// payload, its neighbors on the page, and its place. If an entry is missing or doesn't match, the
 /// answer is [`ReadError::Corrupt`] or [`ReadError::Chain`], never a shorter page.
 pub trait ReadLog: Send + Sync {
     /// The last durable entry.
@@ -133,7 +133,7 @@ impl Subscription {
         Self { log, heads, next: from.max(Position::FIRST) }
     }
 
-    /// Returns the next entries, at least one, and waits if there is none. Cancelling loses
+    /// Returns the next entries, at least one, and waits if there is none. Canceling loses
     /// nothing. After the last entry of a closed log it fails with [`ReadError::Closed`].
     pub async fn next_batch(&mut self) -> Result<Vec<Record>, ReadError> {
         let next = self.next;

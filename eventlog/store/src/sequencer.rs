@@ -178,7 +178,7 @@ impl Sequencer {
         self.heads.subscribe()
     }
 
-    /// Waits for an append. Returns `false` once the log is closed and no append is left. Cancelling loses nothing.
+    /// Waits for an append. Returns `false` once the log is closed and no append is left. Canceling loses nothing.
     pub async fn wait(&mut self) -> bool {
         if self.next.is_none() {
             self.next = self.requests.recv().await;

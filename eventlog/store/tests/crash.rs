@@ -3,7 +3,7 @@
 //! which gets SIGKILL.
 //!
 //! A failure prints the seed of the moments. `STRONGROOM_SEED=n` sets another one. The kernel's
-//! behaviour at such a moment can't be repeated.
+//! behavior at such a moment can't be repeated.
 
 #![allow(
     clippy::unwrap_used,

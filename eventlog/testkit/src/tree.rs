@@ -1,7 +1,7 @@
 //! The part of the conformance suite about the Merkle tree, and about reopened logs. It builds the
 //! tree from the entries and compares.
 //!
-//! The tree is read in tiles, which are up to 256 neighbouring hashes of one level. Mistakes are likely
+//! The tree is read in tiles, which are up to 256 neighboring hashes of one level. Mistakes are likely
 //! where a tile begins or ends, so the tests use logs of such sizes.
 
 use std::collections::BTreeMap;

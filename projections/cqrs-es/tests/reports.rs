@@ -154,7 +154,7 @@ async fn a_query_gets_the_events_after_a_position_and_new_ones() {
 }
 
 #[test]
-fn an_event_survives_being_serialised() {
+fn an_event_survives_being_serialized() {
     let (_, event) = credited(ACCOUNT, 7);
     let event = LedgerEvent(event);
     let text = serde_json::to_string(&event).unwrap();

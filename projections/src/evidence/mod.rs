@@ -24,7 +24,7 @@ const SAMPLES: usize = 25;
 
 /// Topics about which no report says anything, as a page lists them.
 const NOT_COVERED: &[&str] = &[
-    "The organisation: contracts, training, buildings, suppliers, insurance.",
+    "The organization: contracts, training, buildings, suppliers, insurance.",
     "Legal title to the assets, and whether any were borrowed or pledged.",
     "Debts outside of the log.",
     "What the institution's nodes left out or made up about blockchains. An auditor's own node shows it.",

@@ -81,7 +81,7 @@ pub static PROPOSALS: Projection = Projection {
                 "approved",
                 "rejected",
                 "expired",
-                "cancelled",
+                "canceled",
                 "fulfilled",
                 "voided",
                 "vetoed",
@@ -162,7 +162,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         E::Vetoed(vetoed) => close("vetoed", format!("officer {} vetoed it", vetoed.user).into()),
         E::Rejected(_) => close("rejected", Value::Null),
         E::Expired(_) => close("expired", Value::Null),
-        E::Cancelled(_) => close("cancelled", Value::Null),
+        E::Canceled(_) => close("canceled", Value::Null),
         E::Fulfilled(_) => close("fulfilled", Value::Null),
         E::Voided(voided) => close("voided", json!(voided.reason)),
     }

@@ -88,7 +88,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         return match &changed.change {
             SignerChange::Retire { signer } => rows.update(&[signer], json!({ "retired": true })),
             // The same entry has `Enrolled`, which adds the row.
-            SignerChange::Enrol(_) => Ok(()),
+            SignerChange::Enroll(_) => Ok(()),
         };
     }
     if let Some((LabelTarget::Signer(id), label)) = happened.new_label() {

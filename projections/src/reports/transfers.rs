@@ -13,7 +13,7 @@ use strongroom_domain::{
     policy::Valuation,
     proposal::{ProposalEvent, ProposedTransfer, Subject},
     transfer::{
-        Abandoned, AttemptAuthorised, BatchFormed, Confirmed, Requested, ReturnAuthorised,
+        Abandoned, AttemptAuthorized, BatchFormed, Confirmed, Requested, ReturnAuthorized,
         ReturnPurpose, TransferEvent as E,
     },
 };
@@ -102,15 +102,15 @@ pub static TRANSFERS: Projection = Projection {
                 "confirmed",
                 "refused",
                 "rejected",
-                "cancelled",
+                "canceled",
                 "expired",
                 "failed",
                 "abandoned",
                 "stopped",
             ],
             "How far the transfer is. `checking`: compliance must clear it before users are asked. \
-             After `confirmed` it is paid. `refused`: the policy or compliance forbids it. `rejected`: the approvers said no. `cancelled`: its initiator withdrew it. `stopped`: \
-             an officer stopped it. `abandoned`: a quorum had it cancelled on the blockchain.",
+             After `confirmed` it is paid. `refused`: the policy or compliance forbids it. `rejected`: the approvers said no. `canceled`: its initiator withdrew it. `stopped`: \
+             an officer stopped it. `abandoned`: a quorum had it canceled on the blockchain.",
         )
         .filterable()
         .sortable(),
@@ -168,7 +168,7 @@ pub static ATTEMPTS: Projection = Projection {
     columns: &[
         Column::id("transaction", "The transfer's id."),
         Column::integer("attempt", "The attempt's number, starting at 1."),
-        Column::time("authorised_at", "When signers were allowed to sign the attempt."),
+        Column::time("authorized_at", "When signers were allowed to sign the attempt."),
         Column::one_of(
             "purpose",
             &["payment", "cancellation", "child"],
@@ -267,7 +267,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         E::Unbatched(_) => set_state("approved", json!({ "batch": null, "attempt": null })),
         E::Cleared(_) => set_state("awaiting-approval", json!({})),
         E::Approved(_) => set_state("approved", json!({ "approved_at": happened.time })),
-        E::AttemptAuthorised(attempt) | E::ReturnAuthorised(ReturnAuthorised { attempt, .. }) => {
+        E::AttemptAuthorized(attempt) | E::ReturnAuthorized(ReturnAuthorized { attempt, .. }) => {
             set_state("signing", json!({ "attempt": attempt.attempt }))
         }
         E::AttemptSigned(signed) => set_state("signed", json!({ "txid": signed.transaction })),
@@ -296,7 +296,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         E::Failed(failed) => set_state("failed", json!({ "reason": failed.reason })),
         E::Stopped(stopped) => set_state("stopped", json!({ "reason": stopped.reason })),
         E::Rejected(_) => set_state("rejected", json!({})),
-        E::Cancelled(_) => set_state("cancelled", json!({})),
+        E::Canceled(_) => set_state("canceled", json!({})),
         E::Expired(_) => set_state("expired", json!({})),
         // These leave the state as it is. A settled transfer is confirmed already, and the blockchain decides what
         // becomes of an abandoned one.
@@ -376,9 +376,9 @@ fn fold_attempt(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldE
     let (Stream::Transfer(id), Event::Transfer(event)) = (happened.stream, happened.event) else {
         return Ok(());
     };
-    let authorise = |attempt: &AttemptAuthorised, purpose: &str| {
+    let authorize = |attempt: &AttemptAuthorized, purpose: &str| {
         rows.insert(json!({
-            "transaction": id, "attempt": attempt.attempt, "authorised_at": happened.time,
+            "transaction": id, "attempt": attempt.attempt, "authorized_at": happened.time,
             "purpose": purpose, "unsigned": attempt.unsigned, "fee": attempt.fee,
             "key": attempt.key, "signers": attempt.signers,
         }))
@@ -389,12 +389,12 @@ fn fold_attempt(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldE
         });
         rows.update(&[&id, &attempt], signed)
     };
-    if let E::AttemptAuthorised(attempt) = event {
-        authorise(attempt, "payment")
-    } else if let E::ReturnAuthorised(returned) = event {
+    if let E::AttemptAuthorized(attempt) = event {
+        authorize(attempt, "payment")
+    } else if let E::ReturnAuthorized(returned) = event {
         match returned.returns {
-            ReturnPurpose::Cancellation => authorise(&returned.attempt, "cancellation"),
-            ReturnPurpose::Child { .. } => authorise(&returned.attempt, "child"),
+            ReturnPurpose::Cancellation => authorize(&returned.attempt, "cancellation"),
+            ReturnPurpose::Child { .. } => authorize(&returned.attempt, "child"),
         }
     } else if let E::AttemptSigned(signed) = event {
         add_signed(signed.attempt, &signed.raw, &signed.transaction)

@@ -190,7 +190,7 @@ const ONLY_ELSEWHERE: [&str; 17] = [
     "deposit.withheld",
     "account.restricted",
     "account.name-requested",
-    "transfer.return-authorised",
+    "transfer.return-authorized",
     "transfer.max-fee-raised",
     "transfer.abandonment-approved",
     "transfer.abandoned",

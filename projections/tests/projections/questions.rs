@@ -144,8 +144,8 @@ async fn transfers_are_found_by_state_and_wallet() {
     let refused = row(&projections, &TRANSFERS, transfer(3));
     assert_eq!(refused.text("rule"), "destination-allowlist");
     assert_eq!(refused.get("proposal"), &Value::Null);
-    let unknown = projections.view(|view| view.page(&TRANSFERS, &Filter::equals("colour", 1), ALL));
-    assert!(unknown.unwrap_err().to_string().contains("no column colour"));
+    let unknown = projections.view(|view| view.page(&TRANSFERS, &Filter::equals("color", 1), ALL));
+    assert!(unknown.unwrap_err().to_string().contains("no column color"));
 }
 
 #[tokio::test]

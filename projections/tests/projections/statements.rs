@@ -9,7 +9,7 @@ use strongroom_chains_testkit::{
     Steps as _,
     ids::{LTC, ORDER, signer, transfer, transfer_proposal},
 };
-use strongroom_domain::{Amount, Bytes, Command, transfer::AttemptAuthorised};
+use strongroom_domain::{Amount, Bytes, Command, transfer::AttemptAuthorized};
 use strongroom_domain_testkit::{
     TestLedger,
     names::{ANN, BEN, CLIENT},
@@ -63,9 +63,9 @@ fn batch(ledger: &TestLedger, id: u8, members: &[u8]) -> Command {
     let signers = vec![signer(1), signer(2)];
     let fee = Amount::new(900);
     let attempt =
-        AttemptAuthorised { attempt: 1, unsigned: Bytes(vec![1]), fee, key: LTC.key(), signers };
+        AttemptAuthorized { attempt: 1, unsigned: Bytes(vec![1]), fee, key: LTC.key(), signers };
     let members = members.iter().copied().map(transfer).collect();
-    Command::AuthoriseBatch { batch: transfer(id), members, attempt, utxos }
+    Command::AuthorizeBatch { batch: transfer(id), members, attempt, utxos }
 }
 
 #[tokio::test]

@@ -142,7 +142,7 @@ async fn an_entry_cannot_be_added() {
 }
 
 #[tokio::test]
-async fn a_signed_transaction_is_what_was_authorised() {
+async fn a_signed_transaction_is_what_was_authorized() {
     let dir = LogDir::sample().await;
     let pairs = dir.pairs();
     // The command and its event contain the same, so no rule of `domain` is broken.
@@ -242,7 +242,7 @@ async fn a_transaction_costs_no_more_than_the_log_says() {
 }
 
 #[tokio::test]
-async fn authorised_bytes_must_be_a_transaction() {
+async fn authorized_bytes_must_be_a_transaction() {
     let (mut ledger, _) = approved();
     ledger.authorize_attempt(1, 1, Bytes(vec![1, 2, 3]), HIGHEST_COST).unwrap();
     assert_violation(&ledger, "the transaction of attempt 1").await;

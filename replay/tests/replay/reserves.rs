@@ -350,7 +350,7 @@ async fn a_wallet_that_observers_saw_is_not_unexplained() {
     assert!(!output.contains("UNEXPLAINED"), "{output}");
 }
 
-/// Enrols an observer, and lets the policy demand it for everything.
+/// Enrolls an observer, and lets the policy demand it for everything.
 fn demand_observer(ledger: &mut TestLedger, id: UserId) {
     ledger.enroll_service_account(id, Role::Observer, None);
     let mut policy = ledger.next_policy();

@@ -4,7 +4,7 @@
 //!
 //! This is a small client of `WebDriver`, which is JSON over HTTP (W3C WebDriver; WebAuthn Level 2
 //! §11 for authenticators). It uses the HTTP client that the tests have already. `fantoccini` needs
-//! a crate with a licence that deny.toml doesn't allow (MPL-2.0), and `thirtyfour` needs a second
+//! a crate with a license that deny.toml doesn't allow (MPL-2.0), and `thirtyfour` needs a second
 //! HTTP client.
 
 #![allow(

@@ -6,7 +6,7 @@ use crate::deployment::Deployment;
 impl Browser {
     /// Accepts the invitation with this secret, checks the recovery codes, and continues to the first page.
     pub fn accept_invitation(&self, deployment: &Deployment, secret: &str, name: &str) {
-        self.enrol(&deployment.server.page(&format!("/enrol#{secret}")), name);
+        self.enroll(&deployment.server.page(&format!("/enroll#{secret}")), name);
         assert_eq!(self.look("return document.querySelectorAll('#codes li').length"), 10);
         self.assert_fits();
         let next = self.look("return document.querySelector('#on').pathname");

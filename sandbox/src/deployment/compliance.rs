@@ -41,22 +41,22 @@ fn serve(programs: &Programs, folder: &Path) -> Process {
     Process::start(serve, folder, ready)
 }
 
-/// Enrols a machine with this Ed25519 key, and returns its id.
-pub(super) fn enrol_key(desk: &Desk, public_key: &str, role: &str) -> String {
+/// Enrolls a machine with this Ed25519 key, and returns its id.
+pub(super) fn enroll_key(desk: &Desk, public_key: &str, role: &str) -> String {
     let machine = Uuid::new_v4().to_string();
-    desk.change_users(&json!({ "enrol-machine": {
+    desk.change_users(&json!({ "enroll-machine": {
         "id": machine, "key": public_key, "roles": [role], "scopes": [],
         "networks": [], "expires_at": "2100-01-01T00:00:00.000000Z",
     }}));
     machine
 }
 
-/// Creates a key in this folder, and enrols a machine with it. Returns the first lines of the machine's configuration.
-pub(super) fn enrol_machine(deployment: &Deployment, folder: &Path, role: &str) -> String {
+/// Creates a key in this folder, and enrolls a machine with it. Returns the first lines of the machine's configuration.
+pub(super) fn enroll_machine(deployment: &Deployment, folder: &Path, role: &str) -> String {
     let desk = &deployment.desk;
     let public = desk.programs.create_key(folder);
 
-    let machine = enrol_key(desk, public["public_key"].as_str().expect("a public key"), role);
+    let machine = enroll_key(desk, public["public_key"].as_str().expect("a public key"), role);
     let server = deployment.server.page("");
     let genesis = &desk.institution.genesis;
     format!(
@@ -80,7 +80,7 @@ fn settings(deployment: &Deployment, identity: &str, lei: &str, port: u16) -> St
 }
 
 impl ComplianceServer {
-    /// Enrols and starts a compliance server whose list names this address, and waits until the log has the list. Other
+    /// Enrolls and starts a compliance server whose list names this address, and waits until the log has the list. Other
     /// institutions know this one by `lei`.
     pub fn start(deployment: &Deployment, lei: &str, listed: &str) -> Self {
         Self::start_at(free_port(), deployment, lei, listed)
@@ -90,7 +90,7 @@ impl ComplianceServer {
     pub fn start_at(port: u16, deployment: &Deployment, lei: &str, listed: &str) -> Self {
         let desk = &deployment.desk;
         let folder = deployment.root.join("compliance");
-        let identity = enrol_machine(deployment, &folder, "compliance");
+        let identity = enroll_machine(deployment, &folder, "compliance");
         let config = folder.join("compliance.toml");
         let programs = desk.programs.clone();
         std::fs::write(&config, settings(deployment, &identity, lei, port)).expect("a file");
@@ -118,7 +118,7 @@ impl ComplianceServer {
         let roles = ["approver", "compliance", "initiator"];
         let rights = json!({ "user": user, "roles": roles, "groups": ["approvers"] });
         desk.change_users(&json!({ "change-rights": rights }));
-        format!("{}/enrol#{}", self.pages, desk.invite_to_both(user).compliance)
+        format!("{}/enroll#{}", self.pages, desk.invite_to_both(user).compliance)
     }
 
     /// Runs `strongroom-compliance` beside the server, and returns what it says.

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, key::Protocol};
 
 use super::{
-    ComplianceServer, Deployment, Desk, User, compliance::enrol_key, programs::run, write_private,
+    ComplianceServer, Deployment, Desk, User, compliance::enroll_key, programs::run, write_private,
 };
 use crate::{
     journey::{Custody, text},
@@ -55,7 +55,7 @@ impl Exchange {
         let desk = &strongroom.desk;
         // This comes first, so that the compliance server has read it before the example begins.
         let key_file = strongroom.root.join("users").join("accounting.pem");
-        let machine = enrol_accounting(desk, &key_file);
+        let machine = enroll_accounting(desk, &key_file);
         let litecoin = desk.custody(Network::LITECOIN_REGTEST);
         // Only a key in shares has an address for each client.
         let ether_key = desk.key_of(Protocol::Dkls23Secp256k1);
@@ -134,7 +134,7 @@ impl Exchange {
     }
 }
 
-/// Enrols a program, and starts it in a folder with its name.
+/// Enrolls a program, and starts it in a folder with its name.
 fn start_program(strongroom: &Deployment, name: &str, orders_port: u16) -> Process {
     let desk = &strongroom.desk;
     let orders = format!("http://127.0.0.1:{orders_port}/orders");
@@ -145,14 +145,14 @@ fn start_program(strongroom: &Deployment, name: &str, orders_port: u16) -> Proce
 }
 
 /// Creates the key with which the accounting system signs its requests to the compliance server. Returns the machine's id.
-fn enrol_accounting(desk: &Desk, key_file: &Path) -> String {
+fn enroll_accounting(desk: &Desk, key_file: &Path) -> String {
     let key = ed25519_dalek::SigningKey::generate(&mut rand::rngs::OsRng);
     let mut pkcs8 = hex::decode(PKCS8_PREFIX).expect("hexadecimal digits");
     pkcs8.extend(key.to_bytes());
     let encoded = STANDARD.encode(pkcs8);
     let pem = format!("-----BEGIN PRIVATE KEY-----\n{encoded}\n-----END PRIVATE KEY-----\n");
     write_private(key_file, pem);
-    enrol_key(desk, &hex::encode(key.verifying_key().to_bytes()), "initiator")
+    enroll_key(desk, &hex::encode(key.verifying_key().to_bytes()), "initiator")
 }
 
 /// Enacts a policy by which programs approve book transfers, and withdrawals to anybody from these two wallets. Humans still

@@ -85,7 +85,7 @@ impl User {
         run(issue.arg("--out").arg(&self.token_file));
     }
 
-    /// Enrols a program that can approve transfers, in the group `programs`.
+    /// Enrolls a program that can approve transfers, in the group `programs`.
     pub(crate) fn program(deployment: &Deployment, name: &str) -> Self {
         let programs = &deployment.desk.programs;
         let users = deployment.root.join("users");
@@ -93,7 +93,7 @@ impl User {
         let (key, _) = program.key.as_ref().expect("an approver");
         let key = std::fs::read(key.join("public.json")).expect("a public key");
         let key: Value = serde_json::from_slice(&key).expect("JSON");
-        deployment.desk.change_users(&json!({ "enrol": {
+        deployment.desk.change_users(&json!({ "enroll": {
             "id": program.id, "roles": ["approver"], "groups": ["programs"], "program": true,
             "approval_keys": [{ "ed25519": { "key": key["public_key"] } }], "invitation": null,
         }}));
@@ -234,9 +234,9 @@ fn specification(
     approvers: &[User],
     signers: &[SignerProcess],
 ) -> String {
-    let enrolments: Vec<_> =
-        signers.iter().map(|signer| format!("{:?}", signer.enrolment())).collect();
-    let mut text = format!("name = \"quick-start\"\nsigners = [{}]\n", enrolments.join(", "));
+    let enrollments: Vec<_> =
+        signers.iter().map(|signer| format!("{:?}", signer.enrollment())).collect();
+    let mut text = format!("name = \"quick-start\"\nsigners = [{}]\n", enrollments.join(", "));
     text.push_str("\n[quorums]\npolicy_delay_s = 0\n");
     for list in ["policy", "users", "keys", "release", "compliance"] {
         let _ = writeln!(text, "{list} = [{{ approvals = 2, group = \"approvers\" }}]");

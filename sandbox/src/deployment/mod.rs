@@ -72,7 +72,7 @@ pub struct Deployment {
     pub server: ServerProcess,
     /// Only with Lightning.
     pub gate: Option<GateProcess>,
-    /// Only after [`Self::enrol_observer`].
+    /// Only after [`Self::enroll_observer`].
     observer: Option<ObserverProcess>,
     /// Owns `root` if it is temporary. Declared last so that it outlives the processes that write to it.
     temp_dir: Option<TempDir>,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 use strongroom_domain::attestation::{AttestedFact, Observed};
 
-use super::{Deployment, Programs, compliance::enrol_machine, random_text, write_private};
+use super::{Deployment, Programs, compliance::enroll_machine, random_text, write_private};
 use crate::{
     logged::LogReader,
     regtest::process::{Process, free_port},
@@ -123,11 +123,11 @@ impl Drop for ObserverProcess {
 }
 
 impl Deployment {
-    /// Enrols an observer of all running nodes, and adds the rule `observers:1` to the policy. `settings` are the lines
+    /// Enrolls an observer of all running nodes, and adds the rule `observers:1` to the policy. `settings` are the lines
     /// of its table `[observer]`. The caller starts it.
-    pub fn enrol_observer(&mut self, settings: &str) {
+    pub fn enroll_observer(&mut self, settings: &str) {
         let observer = ObserverProcess::open(&self.desk.programs, &self.root);
-        let identity = enrol_machine(self, &observer.folder, "observer");
+        let identity = enroll_machine(self, &observer.folder, "observer");
         let nodes = self.networks.configuration();
         let configuration = format!("{identity}\n[observer]\n{settings}\n{nodes}");
         std::fs::write(observer.config(), configuration).expect("a file");
@@ -137,7 +137,7 @@ impl Deployment {
     }
 
     pub fn observer(&mut self) -> &mut ObserverProcess {
-        self.observer.as_mut().expect("enrol an observer first")
+        self.observer.as_mut().expect("enroll an observer first")
     }
 
     /// Reads from the log what observers have signed so far.

@@ -8,7 +8,7 @@ use crate::regtest::process::{Process, free_port};
 /// A running witness that is not one of the signers.
 pub struct OutsideWitness {
     /// Its name, algorithm and key, in the form of the governance configuration.
-    pub enrolment: Value,
+    pub enrollment: Value,
     _process: Process,
 }
 
@@ -33,6 +33,6 @@ impl OutsideWitness {
         let ready = || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("listening"));
         let process = Process::start(serve, &folder, ready);
         deployment.server.ask_witness(name, &format!("http://{listen}"));
-        Self { enrolment: identity["outside"].clone(), _process: process }
+        Self { enrollment: identity["outside"].clone(), _process: process }
     }
 }

@@ -37,14 +37,14 @@ pub struct Robbery {
 impl Robbery {
     /// Funds two wallets, pays the thief once, and writes the files of the thief's machine.
     pub fn prepare(mut strongroom: Deployment) -> Self {
-        strongroom.enrol_observer(super::FAST_OBSERVER_POLL);
+        strongroom.enroll_observer(super::FAST_OBSERVER_POLL);
         strongroom.observer().start();
         let desk = &strongroom.desk;
         let destination = strongroom.outside_address(LITECOIN);
         let ether_address = strongroom.outside_address(ETHEREUM);
         desk.allow(&[(LITECOIN, destination.clone()), (ETHEREUM, ether_address.clone())]);
         let victim = desk.custody(LITECOIN);
-        let thief = desk.neighbour(&victim);
+        let thief = desk.neighbor(&victim);
         let ether = desk.custody(ETHEREUM);
         for custody in [&victim, &thief, &ether] {
             strongroom.deposit(custody, amounts(custody.network).0);

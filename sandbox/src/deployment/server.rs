@@ -86,7 +86,7 @@ impl ServerProcess {
     }
 
     /// Adds a signer to the configuration. The server connects to it after its next start, and once
-    /// the governance configuration enrols it.
+    /// the governance configuration enrolls it.
     pub fn reach(&self, signer: &SignerProcess) {
         self.add(&format!(
             "\n[[signers]]\nid = \"{}\"\naddress = \"127.0.0.1:{}\"\n",

@@ -88,7 +88,7 @@ impl SignerProcess {
     fn open(programs: &Programs, root: &Path, number: usize) -> Self {
         let folder = Self::folder(root, number);
         let data = folder.join("data");
-        let id = json_text(&data.join("enrolment.json"), "signer");
+        let id = json_text(&data.join("enrollment.json"), "signer");
         let hsm = Hsm::open(&folder);
         let programs = programs.clone();
         Self {
@@ -104,8 +104,8 @@ impl SignerProcess {
         }
     }
 
-    pub fn enrolment(&self) -> PathBuf {
-        self.data.join("enrolment.json")
+    pub fn enrollment(&self) -> PathBuf {
+        self.data.join("enrollment.json")
     }
 
     /// The card that `setup` wrote. Its address isn't the one at which the signer listens.
@@ -115,7 +115,7 @@ impl SignerProcess {
 
     /// The key with which the signer signs its TLS handshakes, in hexadecimal.
     pub fn identity_key(&self) -> String {
-        json_text(&self.enrolment(), "identity_key")
+        json_text(&self.enrollment(), "identity_key")
     }
 
     /// Pins the log with this genesis entry, and the key of the deployment's server.

@@ -27,7 +27,7 @@ pub const ROUTER: &str = include_str!("coins/Router.hex");
 /// A token with `mint`, `burn` and `blacklist`, which is deployed for its issuer.
 pub const ISSUED_COIN: &str = include_str!("coins/IssuedCoin.hex");
 
-/// The behaviour of `transfer` of a [`COIN`], or of `deposit` of a [`VAULT`].
+/// The behavior of `transfer` of a [`COIN`], or of `deposit` of a [`VAULT`].
 #[derive(Clone, Copy, Debug)]
 pub enum Mode {
     /// Moves the tokens.

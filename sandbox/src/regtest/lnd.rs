@@ -137,7 +137,7 @@ impl Lnd {
         self.data().join("data/chain/bitcoin/regtest/admin.macaroon")
     }
 
-    fn authorised(&self, request: RequestBuilder) -> Result<RequestBuilder, String> {
+    fn authorized(&self, request: RequestBuilder) -> Result<RequestBuilder, String> {
         let macaroon = std::fs::read(self.macaroon()).map_err(|error| error.to_string())?;
         Ok(request.header("Grpc-Metadata-macaroon", hex::encode(macaroon)))
     }
@@ -145,7 +145,7 @@ impl Lnd {
     /// Calls the REST API: by POST if there is a body. Returns the last answer of a stream.
     pub fn call(&self, path: &str, body: Option<&Value>) -> Result<Value, String> {
         let url = format!("{}{path}", self.url());
-        let request = self.authorised(match body {
+        let request = self.authorized(match body {
             Some(body) => self.http.post(url).json(body),
             None => self.http.get(url),
         })?;
@@ -194,7 +194,7 @@ impl Lnd {
     pub(super) fn force_close(&self, channel: &str) {
         let path = format!("/v1/channels/{}?force=true", channel.replace(':', "/"));
         let request = self.http.delete(format!("{}{path}", self.url()));
-        let request = self.authorised(request).expect("a macaroon");
+        let request = self.authorized(request).expect("a macaroon");
         // The answer is a stream that ends when the chain has closed the channel.
         let begins = self.runtime.block_on(async { request.send().await?.chunk().await });
         let begins = begins.expect("an answer").unwrap_or_default();

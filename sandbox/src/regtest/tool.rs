@@ -44,10 +44,10 @@ fn native(path: PathBuf) -> PathBuf {
         return path;
     }
     let (Some(package), Some(name)) = (target.parent(), path.file_name()) else { return path };
-    let Some(neighbours) = package.parent().and_then(|scope| scope.read_dir().ok()) else {
+    let Some(neighbors) = package.parent().and_then(|scope| scope.read_dir().ok()) else {
         return path;
     };
-    let program = neighbours
+    let program = neighbors
         .flatten()
         .map(|entry| entry.path().join("bin").join(name))
         .find(|candidate| candidate.is_file());

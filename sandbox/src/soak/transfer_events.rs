@@ -11,7 +11,7 @@ const ENDS: [&str; 9] = [
     "transfer.refused",
     "transfer.failed",
     "transfer.rejected",
-    "transfer.cancelled",
+    "transfer.canceled",
     "transfer.expired",
     "transfer.stopped",
     "transfer.abandoned",

@@ -382,7 +382,7 @@ impl Lnd {
         }
     }
 
-    /// Succeeds also if the invoice was cancelled before, and fails if it was paid.
+    /// Succeeds also if the invoice was canceled before, and fails if it was paid.
     pub async fn cancel_invoice(&self, hash: &str) -> Result<(), LndError> {
         let hash = STANDARD.encode(hex::decode(hash).unwrap_or_default());
         self.post("/v2/invoices/cancel", &json!({ "payment_hash": hash })).await.map(drop)

@@ -298,7 +298,7 @@ impl Gate {
             let message = "the node made this invoice itself, and not for a client".to_owned();
             return self.fail(task, InstructionFailure::Invalid, message);
         };
-        // After this, nobody else can pay the invoice. After a crash it can be cancelled again, and the journal gets
+        // After this, nobody else can pay the invoice. After a crash it can be canceled again, and the journal gets
         // both events together.
         match self.lnd.cancel_invoice(hash).await {
             Ok(()) => {}
@@ -314,7 +314,7 @@ impl Gate {
         let invoice = self.lnd.invoice(hash).await?;
         let Some(invoice) = invoice.filter(|invoice| invoice.state == InvoiceState::Canceled)
         else {
-            return Err(GateError::Stopped(format!("lnd hasn't cancelled invoice {hash}")));
+            return Err(GateError::Stopped(format!("lnd hasn't canceled invoice {hash}")));
         };
         let arrival = GateDeposit { to, amount: task.paid, place: hash.clone() };
         let order = ChangeKind::Order { id: &task.id, cost: Amount::ZERO, paid: task.paid };
@@ -516,7 +516,7 @@ fn explain_failure(reason: &str) -> (InstructionFailure, String) {
         ),
         "FAILURE_REASON_INCORRECT_PAYMENT_DETAILS" => (
             InstructionFailure::Invalid,
-            "the payee refuses the payment, because the invoice was cancelled, or paid by others",
+            "the payee refuses the payment, because the invoice was canceled, or paid by others",
         ),
         // After a minute, a restart, or errors such as too many small payments at once.
         other => {

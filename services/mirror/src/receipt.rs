@@ -1,6 +1,6 @@
 //! Makes receipts (C2SP tlog-proof) from the database alone, so also when the institution's server is gone.
 //!
-//! The proof that the log contains an entry is put together from *tiles*: up to 256 neighbouring hashes of a level of
+//! The proof that the log contains an entry is put together from *tiles*: up to 256 neighboring hashes of a level of
 //! the Merkle tree. Those of the lowest level are hashes of entries.
 
 use crate::database::{Database, integer};

@@ -50,7 +50,7 @@ use std::{net::SocketAddr, pin::pin, sync::Arc};
 
 use strongroom_api::{
     application::{Application, ApplicationParts},
-    authorisation::{Authorisation, Settings},
+    authorization::{Authorization, Settings},
     config::Config,
     rest::operations,
     sign_in::{Clock, CopiedPasskeys, GovernanceView, SignIn, SignInParts},
@@ -117,10 +117,10 @@ async fn open_log(
     Ok((log, ServerState::open(&location, &options, &directory.state(), Arc::clone(sealer)).await?))
 }
 
-fn authorisation(config: &Config) -> Authorisation {
+fn authorization(config: &Config) -> Authorization {
     let public_entries = config.transparency.public_entries;
-    let settings = Settings { public_entries, ..config.authorisation };
-    Authorisation::new(settings, operations::permissions())
+    let settings = Settings { public_entries, ..config.authorization };
+    Authorization::new(settings, operations::permissions())
 }
 
 impl Server {
@@ -194,7 +194,7 @@ impl Server {
         let parts = ApplicationParts {
             bus,
             projections,
-            authorisation: authorisation(&config),
+            authorization: authorization(&config),
             webhooks,
             alarms,
             worker: worker.handle(),

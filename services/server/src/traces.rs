@@ -163,8 +163,8 @@ impl Traces {
     }
 
     fn order_span(&self, order: &TimedOrder, id: u64) -> TraceSpan {
-        let labelled = LabelTarget::Signer(order.signer);
-        let label = self.bus.read(|state| state.labels.get(labelled).map(ToString::to_string));
+        let labeled = LabelTarget::Signer(order.signer);
+        let label = self.bus.read(|state| state.labels.get(labeled).map(ToString::to_string));
         let signer = label.unwrap_or_else(|| order.signer.to_string());
         let name =
             order.round.map_or_else(|| "sign".to_owned(), |round| format!("sign round {round}"));
@@ -201,7 +201,7 @@ impl TransferEnd {
                 TransferEvent::Confirmed(_)
                     | TransferEvent::Refused(_)
                     | TransferEvent::Rejected(_)
-                    | TransferEvent::Cancelled(_)
+                    | TransferEvent::Canceled(_)
                     | TransferEvent::Expired(_)
                     | TransferEvent::Stopped(_)
                     | TransferEvent::Failed(_)

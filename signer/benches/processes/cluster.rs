@@ -43,7 +43,7 @@ impl Cluster {
         let coordinator = Coordinator::new();
         let mut processes: Vec<_> =
             (1..=usize::from(holders)).map(|number| Process::make(root, number)).collect();
-        let ledger = ledger_for(processes.iter().map(Process::enrolment).collect(), time);
+        let ledger = ledger_for(processes.iter().map(Process::enrollment).collect(), time);
         let genesis = ledger.genesis();
         let mut peers = Vec::new();
         for process in &mut processes {
@@ -53,7 +53,7 @@ impl Cluster {
                 Where::Here => Peer::Here(Box::new(process.here(genesis))),
             });
         }
-        let ids = processes.iter().map(|signer| signer.enrolment().id).collect();
+        let ids = processes.iter().map(|signer| signer.enrollment().id).collect();
         let checkpoint_cost = Cost::default();
         let mut cluster = Self {
             ledger,

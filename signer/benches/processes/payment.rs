@@ -31,7 +31,7 @@ impl Cluster {
         TestWallet::create(&mut self.ledger, key, network, signers)
     }
 
-    /// Funds, requests, approves and authorises a payment. Then signers can sign it.
+    /// Funds, requests, approves and authorizes a payment. Then signers can sign it.
     pub(crate) fn pay(&mut self, wallet: &TestWallet) -> TransferRequest {
         wallet.honest(&mut self.ledger)
     }

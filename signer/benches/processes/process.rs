@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use rustls::{ClientConnection, StreamOwned};
 use strongroom_domain::Digest;
-use strongroom_domain::governance::{Enrolment, LogPin, TlsPublicKey};
+use strongroom_domain::governance::{Enrollment, LogPin, TlsPublicKey};
 use strongroom_domain_testkit::names::clock;
 use strongroom_secrets::read_secret;
 use strongroom_signer::identity::Identity;
@@ -28,7 +28,7 @@ pub(crate) struct Coordinator {
     key: TlsKey,
 }
 
-/// An initialised signer, running or not.
+/// An initialized signer, running or not.
 pub(crate) struct Process {
     folder: PathBuf,
     port: u16,
@@ -76,8 +76,8 @@ impl Process {
         self.folder.join("data")
     }
 
-    pub(crate) fn enrolment(&self) -> Enrolment {
-        let file = fs::read(self.data().join("enrolment.json")).unwrap();
+    pub(crate) fn enrollment(&self) -> Enrollment {
+        let file = fs::read(self.data().join("enrollment.json")).unwrap();
         enrollment(&serde_json::from_slice(&file).unwrap())
     }
 
@@ -105,7 +105,7 @@ impl Process {
             std::thread::sleep(POLL);
         };
         socket.set_nodelay(true).unwrap();
-        let identity_key = self.enrolment().identity_key.array().unwrap();
+        let identity_key = self.enrollment().identity_key.array().unwrap();
         let config = connecting(&coordinator.key, identity_key).unwrap();
         let name = TLS_NAME.try_into().unwrap();
         let tls = ClientConnection::new(Arc::new(config), name).unwrap();

@@ -171,7 +171,7 @@ impl Arrivals {
             // The quorum that added this signer knew the policy, and the other signers counted the
             // requests. But payments that wait must wait for this signer too.
             (_, Event::Governance(GovernanceEvent::SignersChanged(changed))) => {
-                if matches!(&changed.change, SignerChange::Enrol(signer) if signer.id == me) {
+                if matches!(&changed.change, SignerChange::Enroll(signer) if signer.id == me) {
                     self.trust_dates_until(happened.head.position.get());
                 }
             }

@@ -12,7 +12,7 @@ use serde_json::json;
 use strongroom_domain::governance::{LogPin, TlsPublicKey};
 use strongroom_secrets::{IfExists, Secret, make_private_folder, write_durably};
 use strongroom_signer::{
-    identity::{ENROLMENT_FILE, Identity, check_name},
+    identity::{ENROLLMENT_FILE, Identity, check_name},
     journal::Journal,
     log_copy::LogCopy,
     transport::PinnedServers,
@@ -87,11 +87,11 @@ fn create_signer(arguments: &SetupArguments, mut card: File) -> Result<String, F
     };
     config.sealing.check_new()?;
     let source = config.key_stores()?.source(&config.sealing)?;
-    let enrolment = Identity::create_under(&config.data, &arguments.name, &source)?;
+    let enrollment = Identity::create_under(&config.data, &arguments.name, &source)?;
     create_records(&config.data)?;
-    writeln!(card, "{:#}", json!({ "signer": enrolment, "address": address }))?;
+    writeln!(card, "{:#}", json!({ "signer": enrollment, "address": address }))?;
     card.sync_all()?;
-    Ok(enrolment.card_digits()?)
+    Ok(enrollment.card_digits()?)
 }
 
 /// Creates the journal and the copy of the log, without which a signer doesn't start. After a crash
@@ -120,7 +120,7 @@ fn write_configuration(path: &Path, port: u16) -> Result<(), Failure> {
     let is_default = path == Path::new(DEFAULT_CONFIG);
     let data = if is_default { PathBuf::from(DEFAULT_DATA) } else { path.with_file_name("data") };
     // A new passphrase wouldn't open the files of a signer whose configuration was lost.
-    if data.join(ENROLMENT_FILE).exists() {
+    if data.join(ENROLLMENT_FILE).exists() {
         let reason = format!("{} already has a signer: restore {}", data.display(), path.display());
         return Err(reason.into());
     }
@@ -159,7 +159,7 @@ fn give_to_owner_of(data: &Path, file: &Path) -> io::Result<()> {
 
 pub(crate) fn pin(arguments: &PinArguments) -> Result<(), Failure> {
     let data = arguments.folder.enter_as_owner()?;
-    if !data.join(ENROLMENT_FILE).exists() {
+    if !data.join(ENROLLMENT_FILE).exists() {
         let data = data.display();
         return Err(format!("{data} has no signer: run `strongroom-signer setup` first").into());
     }

@@ -13,7 +13,7 @@ use strongroom_domain::{Timestamp, UserId, policy::Label, signer::Visited};
 use strongroom_keystore::{HsmConfig, KeyStores};
 use strongroom_secrets::{NoEcho, Secret, hd::check_words, terminal_size};
 use strongroom_signer::{
-    identity::{Enrolment, Identity},
+    identity::{Enrollment, Identity},
     order::{Signer, SignerParts, Visitors},
     visit::{
         custodians::{
@@ -85,7 +85,7 @@ pub(crate) fn init(
     name: &str,
     custodians: &[UserId],
     source: SeedSource,
-) -> Result<Enrolment, Failure> {
+) -> Result<Enrollment, Failure> {
     require_no_network()?;
     let mut input = stdin().lock();
     let mut out = stdout();
@@ -95,9 +95,9 @@ pub(crate) fn init(
     let words = seed::words(source, screen)?;
     drop(second_screen);
     let passphrase = new_passphrase();
-    let enrolment = Identity::create_offline(data, name, &passphrase, &words)?;
+    let enrollment = Identity::create_offline(data, name, &passphrase, &words)?;
     entrust(data, &passphrase, &custodians)?;
-    Ok(enrolment)
+    Ok(enrollment)
 }
 
 /// Lets two of the custodians name those who follow them.

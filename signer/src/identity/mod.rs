@@ -32,14 +32,14 @@ use crate::{pinned::TrustAnchor, sealing::SealingKey};
 pub(crate) const FILE: &str = "identity.sealed";
 pub(crate) const CONTEXT: &str = "strongroom/signer-identity/v1";
 /// The file with the signer's public data, which users add to the governance configuration.
-pub const ENROLMENT_FILE: &str = "enrolment.json";
+pub const ENROLLMENT_FILE: &str = "enrollment.json";
 const MAX_NAME: usize = 64;
 /// BIP 39 seeds have 64 bytes.
 const SEED_BYTES: usize = 64;
 
 /// The public part of a signer's identity, for the governance configuration and the server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Enrolment {
+pub struct Enrollment {
     /// A UUIDv7. An offline signer's is derived from its key.
     pub signer: Uuid,
     /// A name for humans.
@@ -55,17 +55,17 @@ pub struct Enrolment {
     pub link: Option<Link>,
 }
 
-impl Enrolment {
+impl Enrollment {
     /// The digits that `strongroom genesis show` prints for this signer.
     pub fn card_digits(&self) -> Result<String, serde_json::Error> {
         let link = self.link.as_ref();
-        let enrolment: governance::Enrolment = serde_json::from_value(serde_json::json!({
+        let enrollment: governance::Enrollment = serde_json::from_value(serde_json::json!({
             "id": self.signer,
             "identity_key": self.identity_key,
             "sealing_key": self.sealing_key,
             "witness_key": link.map(|link| &link.witness_key),
         }))?;
-        Ok(enrolment.card_digits())
+        Ok(enrollment.card_digits())
     }
 }
 
@@ -85,7 +85,7 @@ pub enum IdentityError {
     #[error(transparent)]
     Write(#[from] DurableFileError),
     /// A bug.
-    #[error("can't write the enrolment: {0}")]
+    #[error("can't write the enrollment: {0}")]
     Json(#[from] serde_json::Error),
     #[error("{} contains no signer's identity of this version", path.display())]
     Malformed { path: PathBuf },
@@ -95,7 +95,7 @@ pub enum IdentityError {
 }
 
 /// A signer's keys. They are wiped from memory when it is dropped.
-#[expect(clippy::struct_field_names, reason = "the enrolment calls the key so")]
+#[expect(clippy::struct_field_names, reason = "the enrollment calls the key so")]
 pub struct Identity {
     signer: Uuid,
     identity_key: SigningKey,
@@ -107,12 +107,12 @@ pub struct Identity {
 
 impl Identity {
     /// Creates an identity in `directory`, which is created with mode 0700 if missing, and writes
-    /// the public enrolment there. After a crash, remove the directory and start again.
+    /// the public enrollment there. After a crash, remove the directory and start again.
     pub fn create(
         directory: &Path,
         name: &str,
         passphrase: &Secret,
-    ) -> Result<Enrolment, IdentityError> {
+    ) -> Result<Enrollment, IdentityError> {
         Self::create_under(directory, name, &KeySource::passphrase(passphrase))
     }
 
@@ -121,7 +121,7 @@ impl Identity {
         directory: &Path,
         name: &str,
         source: &KeySource,
-    ) -> Result<Enrolment, IdentityError> {
+    ) -> Result<Enrollment, IdentityError> {
         check_name(name)?;
         let identity = Self {
             signer: Uuid::now_v7(),
@@ -141,7 +141,7 @@ impl Identity {
         name: &str,
         passphrase: &Secret,
         words: &SeedPhrase,
-    ) -> Result<Enrolment, IdentityError> {
+    ) -> Result<Enrollment, IdentityError> {
         check_name(name)?;
         // The BIP 39 passphrase is empty, so the words are enough to restore the keys.
         let identity = Self::from_seed(words.seed(&SecretText::new(String::new())));
@@ -165,21 +165,21 @@ impl Identity {
         })
     }
 
-    /// Writes the identity and its enrolment to `directory`.
+    /// Writes the identity and its enrollment to `directory`.
     fn store(
         &self,
         directory: &Path,
         name: &str,
         source: &KeySource,
         link: Option<Link>,
-    ) -> Result<Enrolment, IdentityError> {
+    ) -> Result<Enrollment, IdentityError> {
         // The signer names its HSM in its first report, because operators may add one after the setup.
         let running =
             Some(SignerBuild { program: strongroom_domain::Digest(own_program()?), hsm: None });
         let sealer = Sealer::create_under(directory, source)?;
         let path = directory.join(FILE);
         sealer.seal_file(&path, CONTEXT, self.to_secret().expose(), IfExists::Keep)?;
-        let enrolment = Enrolment {
+        let enrollment = Enrollment {
             signer: self.signer,
             name: name.to_owned(),
             identity_key: hex::encode(self.identity_key()),
@@ -187,10 +187,10 @@ impl Identity {
             running,
             link,
         };
-        let mut json = serde_json::to_vec_pretty(&enrolment)?;
+        let mut json = serde_json::to_vec_pretty(&enrollment)?;
         json.push(b'\n');
-        write_durably(&directory.join(ENROLMENT_FILE), &json, IfExists::Keep)?;
-        Ok(enrolment)
+        write_durably(&directory.join(ENROLLMENT_FILE), &json, IfExists::Keep)?;
+        Ok(enrollment)
     }
 
     /// Opens an identity, and returns the sealer for the directory's other files.

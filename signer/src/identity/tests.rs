@@ -7,7 +7,7 @@ use ed25519_dalek::{Signature, VerifyingKey};
 use strongroom_secrets::{IfExists, SealError, Secret, hd::SeedPhrase};
 use tempfile::tempdir;
 
-use super::{Enrolment, Identity, IdentityError};
+use super::{Enrollment, Identity, IdentityError};
 
 fn passphrase() -> Secret {
     Secret::new(b"open sesame".to_vec())
@@ -17,17 +17,17 @@ fn passphrase() -> Secret {
 fn an_identity_opens_with_its_enrolled_keys() {
     let home = tempdir().unwrap();
     let directory = home.path().join("signer");
-    let enrolment = Identity::create(&directory, "signer 1", &passphrase()).unwrap();
-    let written = fs::read_to_string(directory.join("enrolment.json")).unwrap();
-    assert_eq!(serde_json::from_str::<Enrolment>(&written).unwrap(), enrolment);
-    assert_eq!(enrolment.signer.get_version_num(), 7);
+    let enrollment = Identity::create(&directory, "signer 1", &passphrase()).unwrap();
+    let written = fs::read_to_string(directory.join("enrollment.json")).unwrap();
+    assert_eq!(serde_json::from_str::<Enrollment>(&written).unwrap(), enrollment);
+    assert_eq!(enrollment.signer.get_version_num(), 7);
 
     let (identity, _) = Identity::open(&directory, &passphrase()).unwrap();
-    assert_eq!(identity.signer(), enrolment.signer);
-    assert_eq!(hex::encode(identity.sealing().public().to_bytes()), enrolment.sealing_key);
-    let link = enrolment.link.unwrap();
+    assert_eq!(identity.signer(), enrollment.signer);
+    assert_eq!(hex::encode(identity.sealing().public().to_bytes()), enrollment.sealing_key);
+    let link = enrollment.link.unwrap();
     assert_eq!(hex::encode(identity.witness_key()), link.witness_key);
-    let key: [u8; 32] = hex::decode(&enrolment.identity_key).unwrap().try_into().unwrap();
+    let key: [u8; 32] = hex::decode(&enrollment.identity_key).unwrap().try_into().unwrap();
     let signature = Signature::from_bytes(&identity.sign_statement(b"a statement"));
     VerifyingKey::from_bytes(&key).unwrap().verify_strict(b"a statement", &signature).unwrap();
 }
@@ -36,18 +36,18 @@ fn an_identity_opens_with_its_enrolled_keys() {
 fn an_offline_signer_is_its_seed_words() {
     let words = SeedPhrase::from_entropy(&Secret::new(vec![7; 32])).unwrap();
     let [home, elsewhere] = [tempdir().unwrap(), tempdir().unwrap()];
-    let [enrolment, again] = [&home, &elsewhere].map(|directory| {
+    let [enrollment, again] = [&home, &elsewhere].map(|directory| {
         Identity::create_offline(directory.path(), "zurich", &passphrase(), &words).unwrap()
     });
-    assert_eq!(again, enrolment);
+    assert_eq!(again, enrollment);
     let (identity, _) = Identity::open(home.path(), &passphrase()).unwrap();
-    assert_eq!(identity.signer(), enrolment.signer);
-    assert_eq!(hex::encode(identity.identity_key()), enrolment.identity_key);
+    assert_eq!(identity.signer(), enrollment.signer);
+    assert_eq!(hex::encode(identity.identity_key()), enrollment.identity_key);
     assert!(identity.tls_config(|_| true).is_err(), "it can never be connected");
-    assert_eq!(enrolment.link, None);
-    let written = fs::read_to_string(home.path().join("enrolment.json")).unwrap();
+    assert_eq!(enrollment.link, None);
+    let written = fs::read_to_string(home.path().join("enrollment.json")).unwrap();
     assert!(!written.contains("witness_key"), "{written}");
-    assert_eq!(serde_json::from_str::<Enrolment>(&written).unwrap(), enrolment);
+    assert_eq!(serde_json::from_str::<Enrollment>(&written).unwrap(), enrollment);
 }
 
 #[test]

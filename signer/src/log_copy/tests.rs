@@ -15,12 +15,12 @@ struct Log {
     heads: Vec<Head>,
 }
 
-/// Two logs of different flavours have different entries, from the first one on.
-fn log(length: u64, flavour: &str) -> Log {
+/// Two logs of different flavors have different entries, from the first one on.
+fn log(length: u64, flavor: &str) -> Log {
     let mut head = Head::EMPTY;
     let mut log = Log { pairs: Vec::new(), heads: Vec::new() };
     for number in 1..=length {
-        let payload = format!("[{{\"{flavour}\":{number}}}]").into_bytes();
+        let payload = format!("[{{\"{flavor}\":{number}}}]").into_bytes();
         let entry = Entry {
             position: head.position.next().unwrap(),
             time: Timestamp::EPOCH,

@@ -66,19 +66,19 @@ impl Signer {
         let was_in_time =
             attempts.is_some_and(|attempts| self.was_recorded_in_time(transfer, attempts));
         let now = self.now();
-        let authorised = if was_in_time {
-            audited.authorised_again(transfer, attempt, now)?
+        let authorized = if was_in_time {
+            audited.authorized_again(transfer, attempt, now)?
         } else {
-            audited.authorised(transfer, attempt, now)?
+            audited.authorized(transfer, attempt, now)?
         };
         // Otherwise the server could hide newer entries from this signer, such as a freeze.
         let position = follower.evidence().for_transfer(transfer);
         follower.require_recently_cosigned(
             position,
-            audited.state().overlap(authorised.attempt().key),
+            audited.state().overlap(authorized.attempt().key),
             now,
         )?;
-        let cancels = authorised.attempts().returns == Some(ReturnPurpose::Cancellation);
+        let cancels = authorized.attempts().returns == Some(ReturnPurpose::Cancellation);
         // The policy doesn't apply to a cancellation, because it pays nobody.
         let skips_limits = was_in_time || cancels;
         let require_in_time = |intent: &Intent, delay_s: u64, skips_limits: bool| {
@@ -92,22 +92,22 @@ impl Signer {
         };
         // The policy applies to the members of a batch, and not to the batch itself. Likewise it applies to the call
         // of an allowance.
-        let request = &authorised.attempts().request;
+        let request = &authorized.attempts().request;
         let serves_others = request.is_batch() || request.allows().is_some();
-        require_in_time(authorised.intent(), authorised.delay_s(), skips_limits || serves_others)?;
-        for member in authorised.members() {
+        require_in_time(authorized.intent(), authorized.delay_s(), skips_limits || serves_others)?;
+        for member in authorized.members() {
             require_in_time(member.intent, member.delay_s, skips_limits)
                 .map_err(|refusal| refusal.for_member(member.intent.transfer))?;
         }
-        require_not_restoring(authorised.key(), self.id)?;
+        require_not_restoring(authorized.key(), self.id)?;
         // Otherwise funds could move to a wallet whose key is lost.
-        if let Some((receiving, _)) = authorised.receiver()
+        if let Some((receiving, _)) = authorized.receiver()
             && follower.evidence().last_proof_of_possession(receiving.key).is_none()
         {
             let reason = "the receiving wallet's key has no valid proof of possession";
             return refuse(ErrorCode::KeyUnproven, reason);
         }
-        Ok(check(&authorised, self.id, now)?)
+        Ok(check(&authorized, self.id, now)?)
     }
 
     /// Whether an attempt may be signed after its time limits. That is allowed if it was recorded
@@ -121,7 +121,7 @@ impl Signer {
         is_recorded(&attempts.current.unsigned)
             || earlier_attempts.any(|signed| {
                 cancels(signed.returns) == cancels(attempts.returns)
-                    && is_recorded(&signed.authorised.unsigned)
+                    && is_recorded(&signed.authorized.unsigned)
             })
     }
 

@@ -4,7 +4,7 @@ use std::{cell::RefCell, ops::Range};
 
 use strongroom_domain::{
     Command, Digest, Head, KeyId, LogId, Network, Position, ProposalId, SignerId, Timestamp,
-    governance::{Enrolment, SignerConnectivity, WitnessAlgorithm},
+    governance::{Enrollment, SignerConnectivity, WitnessAlgorithm},
     key::{CeremonyPlan, Protocol},
     proposal::Proposal,
     protocol::{LogEntry, SignerRequest},
@@ -27,8 +27,8 @@ thread_local! {
 }
 
 /// Converts a signer's enrollment file to its entry in the governance configuration.
-pub fn enrollment(file: &identity::Enrolment) -> Enrolment {
-    Enrolment {
+pub fn enrollment(file: &identity::Enrollment) -> Enrollment {
+    Enrollment {
         id: SignerId(file.signer),
         identity_key: file.identity_key.parse().unwrap(),
         sealing_key: file.sealing_key.parse().unwrap(),
@@ -43,12 +43,12 @@ pub fn enrollment(file: &identity::Enrolment) -> Enrolment {
 /// A log with a random ID that enrolls these signers at `now`, and permits withdrawals of LTC and ETH.
 ///
 /// It has enough external witnesses for any key, so a checkpoint needs no cosignature from a signer.
-pub fn ledger_for(signers: Vec<Enrolment>, now: Timestamp) -> TestLedger {
+pub fn ledger_for(signers: Vec<Enrollment>, now: Timestamp) -> TestLedger {
     let destinations = [(Network::ETHEREUM_DEV, "known-0"), (Network::LITECOIN_REGTEST, "known-1")]
         .map(|(network, name)| allowlisted(network, allowlisted_address(network), name));
     let mut policy = policy_for(destinations.into(), [(LTC, MAX_FEE), (ETH, ETHER / 100)]);
     policy.confirmations = [(LTC.network(), 3), (ETH.network(), 3)].into();
-    let connected = signers.iter().filter_map(Enrolment::witness_key).count();
+    let connected = signers.iter().filter_map(Enrollment::witness_key).count();
     let mut governance = governance_for(LogId(Uuid::now_v7()), signers, policy);
     governance.witnessing.outside =
         (0..=2 * connected).map(|n| external_witness(n, WitnessAlgorithm::Ed25519)).collect();

@@ -4,7 +4,7 @@ use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
 use strongroom_chains::ethereum::{self, Gas, MIN_GAS};
 use strongroom_chains::frost::{GroupKey, KeyPath};
 use strongroom_domain::deposit::{BlockRef, DepositOrigin, DepositSeen};
-use strongroom_domain::transfer::AttemptAuthorised;
+use strongroom_domain::transfer::AttemptAuthorized;
 use strongroom_domain::wallet::{AddressDerived, Tier, Utxo};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, DepositId,
@@ -201,29 +201,29 @@ impl TestWallet {
         request
     }
 
-    /// Attempt 1 with this transaction, as an honest server would authorise it.
-    pub fn attempt(&self, unsigned: Bytes, fee: u128) -> AttemptAuthorised {
+    /// Attempt 1 with this transaction, as an honest server would authorize it.
+    pub fn attempt(&self, unsigned: Bytes, fee: u128) -> AttemptAuthorized {
         let key = self.key;
         let signers = self.signers.clone();
-        AttemptAuthorised { attempt: 1, unsigned, fee: Amount::new(fee), key, signers }
+        AttemptAuthorized { attempt: 1, unsigned, fee: Amount::new(fee), key, signers }
     }
 
     /// The same with another number.
-    pub fn numbered_attempt(&self, number: u32, unsigned: Bytes, fee: u128) -> AttemptAuthorised {
-        AttemptAuthorised { attempt: number, ..self.attempt(unsigned, fee) }
+    pub fn numbered_attempt(&self, number: u32, unsigned: Bytes, fee: u128) -> AttemptAuthorized {
+        AttemptAuthorized { attempt: number, ..self.attempt(unsigned, fee) }
     }
 
     /// Writes an attempt for an approved payment. The log stays valid, whatever the transaction's bytes are.
     #[track_caller]
-    pub fn authorise(
+    pub fn authorize(
         &self,
         ledger: &mut TestLedger,
         request: &TransferRequest,
-        attempt: AttemptAuthorised,
+        attempt: AttemptAuthorized,
         spends: Spends,
     ) {
         let transfer = request.intent.transfer;
-        ledger.run(Command::AuthoriseAttempt { transfer, attempt, spends });
+        ledger.run(Command::AuthorizeAttempt { transfer, attempt, spends });
     }
 
     /// The honest transaction with one UTXO.
@@ -257,25 +257,25 @@ impl TestWallet {
         ethereum::build(chain, intent, nonce, gas).unwrap().to_bytes()
     }
 
-    /// Funds, requests, approves and authorises an honest payment. Signers can sign it next.
+    /// Funds, requests, approves and authorizes an honest payment. Signers can sign it next.
     #[track_caller]
     pub fn honest(&self, ledger: &mut TestLedger) -> TransferRequest {
         let coin = self.fund(ledger);
         let request = self.ask_and_approve(ledger);
-        self.authorise_honestly(ledger, &request, &coin);
+        self.authorize_honestly(ledger, &request, &coin);
         request
     }
 
     /// Authorizes the [`Self::honest_attempt`].
     #[track_caller]
-    pub fn authorise_honestly(
+    pub fn authorize_honestly(
         &self,
         ledger: &mut TestLedger,
         request: &TransferRequest,
         coin: &Utxo,
     ) {
         let (attempt, spends) = self.honest_attempt(ledger, request, coin);
-        self.authorise(ledger, request, attempt, spends);
+        self.authorize(ledger, request, attempt, spends);
     }
 
     /// The attempt that an honest server would authorize. Only UTXO networks use `coin`.
@@ -284,7 +284,7 @@ impl TestWallet {
         ledger: &TestLedger,
         request: &TransferRequest,
         coin: &Utxo,
-    ) -> (AttemptAuthorised, Spends) {
+    ) -> (AttemptAuthorized, Spends) {
         match self.network.funds() {
             FundsModel::Utxo => {
                 let unsigned = self.psbt(&request.intent, coin, FEE);

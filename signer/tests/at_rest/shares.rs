@@ -109,8 +109,8 @@ fn a_share_of_another_key_signer_epoch_or_directory_is_refused() {
         assert!(matches!(refused, Err(SealError::Refused { .. })), "{context}");
     }
     // The same key of Vault, but another signer's directory.
-    let (neighbour, _) = sealed(other.path(), &under(&vault, "kek"));
-    assert!(matches!(neighbour.open_file(&path, CONTEXT), Err(SealError::Foreign { .. })));
+    let (neighbor, _) = sealed(other.path(), &under(&vault, "kek"));
+    assert!(matches!(neighbor.open_file(&path, CONTEXT), Err(SealError::Foreign { .. })));
 }
 
 #[test]

@@ -30,7 +30,7 @@ pub(crate) struct TestVault {
 }
 
 impl TestVault {
-    /// Starts an initialised and unsealed Vault with the transit engine and the policy of
+    /// Starts an initialized and unsealed Vault with the transit engine and the policy of
     /// docs/operate/at-rest.md.
     pub(crate) fn start() -> Self {
         let home = tempfile::tempdir().unwrap();

@@ -23,7 +23,7 @@ use strongroom_domain::{
     policy::Policy,
     protocol::SignerResponse,
     statement,
-    transfer::AttemptAuthorised,
+    transfer::AttemptAuthorized,
     wallet::{AddressDerived, Tier, Utxo},
 };
 use strongroom_domain_testkit::{
@@ -198,8 +198,8 @@ pub(crate) fn pay(
     let unsigned = built.unwrap().to_bytes();
     let fee = Amount::new(FEE);
     let signers = vec![me];
-    let attempt = AttemptAuthorised { attempt: 1, unsigned, fee, key, signers };
+    let attempt = AttemptAuthorized { attempt: 1, unsigned, fee, key, signers };
     let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
-    ledger.run(Command::AuthoriseAttempt { transfer, attempt, spends });
+    ledger.run(Command::AuthorizeAttempt { transfer, attempt, spends });
     transfer
 }

@@ -11,7 +11,7 @@ use std::{
 use rustls::{ClientConnection, StreamOwned};
 use strongroom_domain::{governance::TlsPublicKey, protocol::SignerRequest};
 use strongroom_secrets::{IfExists, write_durably};
-use strongroom_signer::{identity::ENROLMENT_FILE, transport::PinnedServers};
+use strongroom_signer::{identity::ENROLLMENT_FILE, transport::PinnedServers};
 use strongroom_signer_testkit::LedgerExt as _;
 use strongroom_transport::{TLS_NAME, TlsKey, connecting, encode};
 
@@ -38,9 +38,9 @@ fn last_words(home: &SignerHome, orders: &[SignerRequest]) -> String {
     let mut lines = BufReader::new(program.stderr.take().unwrap()).lines().map(Result::unwrap);
     let listening = lines.find(|line| line.contains("listening")).unwrap();
     let socket = TcpStream::connect(listening.split_once("address=").unwrap().1.trim()).unwrap();
-    let enrolment = fs::read(data.join(ENROLMENT_FILE)).unwrap();
-    let enrolment: serde_json::Value = serde_json::from_slice(&enrolment).unwrap();
-    let signer_key: TlsPublicKey = enrolment["identity_key"].as_str().unwrap().parse().unwrap();
+    let enrollment = fs::read(data.join(ENROLLMENT_FILE)).unwrap();
+    let enrollment: serde_json::Value = serde_json::from_slice(&enrollment).unwrap();
+    let signer_key: TlsPublicKey = enrollment["identity_key"].as_str().unwrap().parse().unwrap();
     let tls = connecting(&server, signer_key.0).unwrap();
     let connection = ClientConnection::new(Arc::new(tls), TLS_NAME.try_into().unwrap()).unwrap();
     let mut stream = BufReader::new(StreamOwned::new(connection, socket));

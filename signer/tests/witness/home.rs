@@ -17,7 +17,7 @@ use strongroom_eventlog::NoteSignature;
 use strongroom_secrets::{Sealer, Secret, hd::SeedPhrase};
 use strongroom_signer::{
     follower::{Follower, JournalState, TrustAnchor},
-    identity::{Enrolment, Identity, IdentityError},
+    identity::{Enrollment, Identity, IdentityError},
     journal::Journal,
     log_copy::LogCopy,
     order::{Signer, SignerParts, StartError},
@@ -44,15 +44,15 @@ fn offline_identity(
     directory: &Path,
     name: &str,
     passphrase: &Secret,
-) -> Result<Enrolment, IdentityError> {
+) -> Result<Enrollment, IdentityError> {
     let words = SeedPhrase::from_entropy(&Secret::new(vec![7; 32])).unwrap();
     Identity::create_offline(directory, name, passphrase, &words)
 }
 
 /// Enrolls this signer, the simulated one of [`cold`], and an external witness for each algorithm. [`ANN`] is both an
 /// approver and a key custodian.
-fn governance(me: &Enrolment) -> GovernanceConfig {
-    let other = governance::Enrolment {
+fn governance(me: &Enrollment) -> GovernanceConfig {
+    let other = governance::Enrollment {
         link: SignerConnectivity::Offline,
         ..simulated_signer(cold::OTHER)
     };
@@ -76,7 +76,7 @@ pub(crate) fn seconds(at: u64) -> Timestamp {
 }
 
 impl SignerHome {
-    /// A signer that has read nothing yet, and a log that enrols it.
+    /// A signer that has read nothing yet, and a log that enrolls it.
     pub(crate) fn connected() -> Self {
         Self::create(Identity::create, clock())
     }
@@ -89,24 +89,24 @@ impl SignerHome {
     /// Puts a new machine with the same seed words in the signer's place.
     pub(crate) fn restore_from_words(&mut self) {
         let folder = tempfile::tempdir().unwrap();
-        let enrolment = offline_identity(folder.path(), "signer 1", &passphrase()).unwrap();
-        assert_eq!(SignerId(enrolment.signer), self.me);
+        let enrollment = offline_identity(folder.path(), "signer 1", &passphrase()).unwrap();
+        assert_eq!(SignerId(enrollment.signer), self.me);
         Journal::create(&folder.path().join("journal")).unwrap();
         LogCopy::create(&folder.path().join("log.jsonl")).unwrap();
         self.folder = folder;
     }
 
     fn create(
-        identity: fn(&Path, &str, &Secret) -> Result<Enrolment, IdentityError>,
+        identity: fn(&Path, &str, &Secret) -> Result<Enrollment, IdentityError>,
         now: Timestamp,
     ) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let enrolment = identity(folder.path(), "signer 1", &passphrase()).unwrap();
+        let enrollment = identity(folder.path(), "signer 1", &passphrase()).unwrap();
         Journal::create(&folder.path().join("journal")).unwrap();
         LogCopy::create(&folder.path().join("log.jsonl")).unwrap();
         let mut ledger = TestLedger::unchecked(now);
-        ledger.run(genesis_command(governance(&enrolment)));
-        Self { folder, ledger, me: SignerId(enrolment.signer) }
+        ledger.run(genesis_command(governance(&enrollment)));
+        Self { folder, ledger, me: SignerId(enrollment.signer) }
     }
 
     pub(crate) fn directory(&self) -> &Path {

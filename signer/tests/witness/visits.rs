@@ -280,7 +280,7 @@ fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
     // Somebody takes the place of one of the two who approved the payment.
     let gone = ANN;
     let other = user(UserId(Uuid::now_v7()), &[Role::Approver], &["board"]);
-    for change in [UserChange::Enrol(other), UserChange::Remove { user: gone }] {
+    for change in [UserChange::Enroll(other), UserChange::Remove { user: gone }] {
         agree(&mut home.ledger, Subject::Users(change));
     }
     let (shown, rule) = refused(&home);

@@ -228,7 +228,7 @@ impl Heist {
     /// Tries changed transactions of an approved transfer, and then has the true one signed.
     fn sign_changed(&mut self, transfer: TransferId) -> Option<()> {
         let request = self.log().state.transfers.get(&transfer)?.request()?.clone();
-        self.authorise(&request, None)?;
+        self.authorize(&request, None)?;
         let log = self.log();
         let funds = &log.state.wallets[&request.intent.wallet].active().ok()?.funds;
         for _ in 0..4 {
@@ -236,12 +236,12 @@ impl Heist {
             attempt.attempt = self.log().state.transfers[&transfer].attempts()?.current.attempt + 1;
             let spends = funds.spends(transfer).ok()?;
             if self.change_transaction(&mut attempt, &request.intent).is_some()
-                && self.lie("changed call", Command::AuthoriseAttempt { transfer, attempt, spends })
+                && self.lie("changed call", Command::AuthorizeAttempt { transfer, attempt, spends })
             {
                 self.sign(self.log().state.transfers[&transfer].attempts()?);
             }
         }
-        self.authorise(&request, None)?;
+        self.authorize(&request, None)?;
         self.advance(transfer, 2)
     }
 

@@ -186,14 +186,14 @@ impl Heist {
         for _ in 0..6 {
             let account = self.pick(ACCOUNTS)?;
             let wallet = self.pick(WALLETS)?;
-            let labelled = self.pick([
+            let labeled = self.pick([
                 LabelTarget::Wallet(wallet),
                 LabelTarget::Account(account),
                 LabelTarget::Client(client_of(account)),
             ])?;
-            let text = self.past.seen.messages.hostile_text(&labelled.id(), &mut self.random);
+            let text = self.past.seen.messages.hostile_text(&labeled.id(), &mut self.random);
             if let Ok(label) = Label::try_from(text) {
-                self.lie(KIND, Command::ChangeLabel { labelled, label, user: INITIATOR });
+                self.lie(KIND, Command::ChangeLabel { labeled, label, user: INITIATOR });
             }
         }
         Some(())

@@ -115,7 +115,7 @@ impl Episode {
             stolen_parts.extend(LAYOUTS[layout].safeguards.contains(&safeguard).then_some(stolen));
         }
         let stolen = *stolen_parts.choose(&mut random).unwrap();
-        // Each episode leaves some kinds out and favours others, so that rare ones meet (Groce et al., "Swarm testing").
+        // Each episode leaves some kinds out and favors others, so that rare ones meet (Groce et al., "Swarm testing").
         let call_deeds = CALL_DEEDS.iter().filter(|_| LAYOUTS[layout].network.has_calls());
         let mut weights = Vec::new();
         for deed @ (name, weight, _) in DEEDS.iter().chain(call_deeds) {
@@ -264,14 +264,14 @@ impl Heist {
         let requests = members.iter().filter_map(|id| log.state.transfers[id].request());
         self.pass(requests.map(|request| request.delay_s).max()?);
         let batch = TransferId(self.new_id());
-        self.authorise_batch(batch, &members)?;
+        self.authorize_batch(batch, &members)?;
         let steps = self.pick([0, 1, 1, 2, 4, 5])?;
         self.advance(batch, steps);
         while self.one_in(2) {
             let member = self.pick(members.iter().copied())?;
             let other_batch = TransferId(self.new_id());
             match self.pick(0..4)? {
-                0 => self.authorise_batch(other_batch, &members),
+                0 => self.authorize_batch(other_batch, &members),
                 1 => self.advance(member, 3),
                 2 => self.meddle(member),
                 _ => self.meddle(batch),

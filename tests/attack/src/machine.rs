@@ -9,7 +9,7 @@ use std::{
 };
 use strongroom_domain::{
     Digest, SignerId, Timestamp,
-    governance::{Enrolment, SignerConnectivity},
+    governance::{Enrollment, SignerConnectivity},
     protocol::SignerResponse,
 };
 use strongroom_secrets::{KekKind, KeyEncryption, KeySource, Secret, WrapError};
@@ -54,14 +54,14 @@ impl SimulatedSigner {
     }
 
     /// Creates a signer's files, like `strongroom-signer setup`.
-    pub(crate) fn create(name: &str) -> (DiskImage, Enrolment) {
+    pub(crate) fn create(name: &str) -> (DiskImage, Enrollment) {
         let machine = Self::from_image(&DiskImage::default());
         let folder = machine.folder.path();
         let card = Identity::create_under(folder, name, &quick_key()).unwrap();
         Journal::create(&folder.join("journal")).unwrap();
         LogCopy::create(&folder.join("log.jsonl")).unwrap();
         let witness_key = card.link.unwrap().witness_key.parse().unwrap();
-        let enrolment = Enrolment {
+        let enrollment = Enrollment {
             id: SignerId(card.signer),
             identity_key: card.identity_key.parse().unwrap(),
             sealing_key: card.sealing_key.parse().unwrap(),
@@ -69,7 +69,7 @@ impl SimulatedSigner {
             label: None,
             running: None,
         };
-        (machine.image(), enrolment)
+        (machine.image(), enrollment)
     }
 
     pub(crate) fn image(&self) -> DiskImage {

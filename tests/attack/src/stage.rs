@@ -11,7 +11,7 @@ use strongroom_chains::{
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Branch, Bytes, ClientId, Command, FundsModel,
     KeyId, LogId, Network, ProposalId, SignerId, Timestamp, Token, UserId, WalletId,
-    governance::{Enrolment, Role, ServiceAccount, User, UserChange},
+    governance::{Enrollment, Role, ServiceAccount, User, UserChange},
     key::{CeremonyPlan, Protocol, Proven, RoundPublished},
     policy::{
         Allowlist, Approvals, Cleared, Delay, Destination, GasStation, LimitPer, Policy,
@@ -359,7 +359,7 @@ impl Cast {
         }
     }
 
-    fn genesis(&self, signers: Vec<Enrolment>) -> Command {
+    fn genesis(&self, signers: Vec<Enrollment>) -> Command {
         let approver = |owner: &KeyOwner, group| user(owner.id, &[Role::Approver], &[group]);
         let mut users: Vec<_> = self.users.iter().map(|owner| approver(owner, "board")).collect();
         users[3].groups.clear();
@@ -388,16 +388,16 @@ pub(crate) fn stage(layout: usize) -> &'static (Arc<Cast>, Past) {
 }
 
 /// The disks of new signers. All stages share them, because the ids of signers depend on how many the process has made.
-fn new_signers() -> &'static [(DiskImage, Enrolment)] {
-    static SIGNERS: OnceLock<Vec<(DiskImage, Enrolment)>> = OnceLock::new();
+fn new_signers() -> &'static [(DiskImage, Enrollment)] {
+    static SIGNERS: OnceLock<Vec<(DiskImage, Enrollment)>> = OnceLock::new();
     let create = |number| SimulatedSigner::create(&format!("signer-{number}"));
     SIGNERS.get_or_init(|| crate::seeded(u64::MAX, move || (0..5).map(create).collect()).unwrap())
 }
 
 fn build(layout: Layout) -> (Arc<Cast>, Past) {
-    let (images, enrolments): (Vec<_>, Vec<_>) =
+    let (images, enrollments): (Vec<_>, Vec<_>) =
         new_signers()[..layout.signers].iter().cloned().unzip();
-    let cast = Arc::new(Cast::new(layout, enrolments.iter().map(|signer| signer.id).collect()));
+    let cast = Arc::new(Cast::new(layout, enrollments.iter().map(|signer| signer.id).collect()));
     let mut heist = Heist::new(Arc::clone(&cast), Past::default(), StolenPart::Nothing);
     heist.machines = images.iter().map(SimulatedSigner::from_image).collect();
     heist.past.now = Timestamp::EPOCH.plus_seconds(INITIALIZED_AT);
@@ -408,7 +408,7 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
         .past
         .storylines
         .push(Storyline { log: LogEnd::default(), audience: (0..layout.signers).collect() });
-    let genesis = cast.genesis(enrolments);
+    let genesis = cast.genesis(enrollments);
     if let Command::Initialize(initialized) = &genesis {
         heist.past.seen.messages.keep(&statement::genesis(&initialized.governance));
     }
@@ -590,7 +590,7 @@ impl Heist {
                 networks: Vec::new(),
                 expires_at: self.date().plus_seconds(30 * 86_400),
             };
-            self.propose(Subject::Users(UserChange::EnrolMachine(machine)));
+            self.propose(Subject::Users(UserChange::EnrollMachine(machine)));
         }
         let proposal = self.propose(cast.policy(2, false).into());
         self.witness();

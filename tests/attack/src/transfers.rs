@@ -15,8 +15,8 @@ use strongroom_domain::{
     form_batch, max_move_cost,
     proposal::{Abandon, RaiseMaxFee},
     transfer::{
-        Abandoned, AttemptAuthorised, AttemptSigned, Attempts, Confirmed, InternalTransfer,
-        MoveRequested, ReturnAuthorised, ReturnPurpose, Transfer, TransferRequest,
+        Abandoned, AttemptAuthorized, AttemptSigned, Attempts, Confirmed, InternalTransfer,
+        MoveRequested, ReturnAuthorized, ReturnPurpose, Transfer, TransferRequest,
     },
     wallet::{OutPoint, Utxo},
 };
@@ -46,7 +46,7 @@ impl Heist {
                 if request.is_call() && !self.cheats() {
                     self.grant(transfer)?;
                 }
-                self.authorise(request, None)?;
+                self.authorize(request, None)?;
             }
             Transfer::Signing(attempts) => {
                 if self.cheats() && self.record_other_signed(attempts).is_some() {
@@ -56,7 +56,7 @@ impl Heist {
                     // If signers refuse, the server mostly tries another transaction.
                     None => self.sign(attempts).or_else(|| {
                         (!self.one_in(3))
-                            .then(|| self.authorise(&attempts.request, attempts.returns))??;
+                            .then(|| self.authorize(&attempts.request, attempts.returns))??;
                         self.sign(self.log().state.transfers.get(&transfer)?.attempts()?)
                     })?,
                     Some(signed) => {
@@ -134,18 +134,18 @@ impl Heist {
         holders[..2].iter().map(|signer| self.cast.signers[*signer]).collect()
     }
 
-    /// Forms a batch, and authorises its first attempt.
-    pub(crate) fn authorise_batch(
+    /// Forms a batch, and authorizes its first attempt.
+    pub(crate) fn authorize_batch(
         &mut self,
         batch: TransferId,
         members: &[TransferId],
     ) -> Option<()> {
         let formed = form_batch(&self.log().state, batch, members).ok()?;
-        self.authorise(&TransferRequest::from(&formed), None)
+        self.authorize(&TransferRequest::from(&formed), None)
     }
 
-    /// Authorises a transaction that pays, or one that `returns` everything to the wallet.
-    pub(crate) fn authorise(
+    /// Authorizes a transaction that pays, or one that `returns` everything to the wallet.
+    pub(crate) fn authorize(
         &mut self,
         request: &TransferRequest,
         returns: Option<ReturnPurpose>,
@@ -161,7 +161,7 @@ impl Heist {
             self.plan_nonce(&context, request, attempts, returns)?
         };
         let number = attempts.map_or(1, |attempts| attempts.current.attempt + 1);
-        let mut attempt = AttemptAuthorised {
+        let mut attempt = AttemptAuthorized {
             attempt: number,
             unsigned,
             fee,
@@ -174,12 +174,12 @@ impl Heist {
             (None, Spends::Utxos(utxos)) if request.is_batch() && attempts.is_none() => {
                 let members =
                     request.withdrawals().iter().map(|withdrawal| withdrawal.transfer).collect();
-                Command::AuthoriseBatch { batch: transfer, members, attempt, utxos }
+                Command::AuthorizeBatch { batch: transfer, members, attempt, utxos }
             }
-            (None, spends) => Command::AuthoriseAttempt { transfer, attempt, spends },
-            (Some(returns), _) => Command::AuthoriseReturn {
+            (None, spends) => Command::AuthorizeAttempt { transfer, attempt, spends },
+            (Some(returns), _) => Command::AuthorizeReturn {
                 transfer,
-                returned: ReturnAuthorised { returns, attempt },
+                returned: ReturnAuthorized { returns, attempt },
             },
         };
         if is_changed { self.lie("changed transaction", command) } else { self.submit(command) }
@@ -305,7 +305,7 @@ impl Heist {
     /// Changes a field of a transaction. The log then states either its new fee or the old one.
     pub(crate) fn change_transaction(
         &mut self,
-        attempt: &mut AttemptAuthorised,
+        attempt: &mut AttemptAuthorized,
         intent: &Intent,
     ) -> Option<()> {
         let wallet = self.pick(WALLETS)?;
@@ -418,7 +418,7 @@ impl Heist {
             self.past
                 .judge
                 .chain
-                .mine(&last.authorised.unsigned.0, &sender(attempts), reverts)
+                .mine(&last.authorized.unsigned.0, &sender(attempts), reverts)
                 .then_some(())?;
             self.tell(|| format!("attempt {} of {transfer} is in a block", last.signed.attempt));
         }
@@ -430,9 +430,9 @@ impl Heist {
         let attempt = payment.signed.attempt;
         let transaction = payment.signed.transaction.clone();
         let fee = payment
-            .authorised
+            .authorized
             .fee
-            .checked_add(child.map_or(Amount::ZERO, |child| child.authorised.fee))?;
+            .checked_add(child.map_or(Amount::ZERO, |child| child.authorized.fee))?;
         let command = if last.returns == Some(ReturnPurpose::Cancellation) {
             Command::AbandonTransfer {
                 transfer,
@@ -448,7 +448,7 @@ impl Heist {
                 reason: "it reverted".to_owned(),
             }
         } else {
-            let paid = intent.amount_after_fee(payment.authorised.fee).ok()?;
+            let paid = intent.amount_after_fee(payment.authorized.fee).ok()?;
             let child = child.map(|child| child.signed.attempt);
             Command::ConfirmTransfer {
                 transfer,
@@ -503,22 +503,22 @@ impl Heist {
         let request = &attempts.request;
         match self.random.gen_range(0..11) {
             0 | 1 => {
-                self.authorise(request, None)?;
+                self.authorize(request, None)?;
                 let steps = self.pick(0..3)?;
                 self.advance(transfer, steps)
             }
             2 | 3 => {
-                if !attempts.can_be_cancelled() && !self.cheats() {
+                if !attempts.can_be_canceled() && !self.cheats() {
                     self.propose(Abandon { transfer, excluded_by: None }.into());
                 }
-                self.authorise(request, Some(ReturnPurpose::Cancellation))?;
+                self.authorize(request, Some(ReturnPurpose::Cancellation))?;
                 self.advance(transfer, 2)?;
                 let is_true = self.one_in(2);
                 self.conclude(self.log().state.transfers[&transfer].attempts()?, is_true)
             }
             8 if !attempts.complete.is_empty() => {
                 let parent = self.pick(attempts.complete.keys().copied())?;
-                self.authorise(request, Some(ReturnPurpose::Child { parent }))?;
+                self.authorize(request, Some(ReturnPurpose::Child { parent }))?;
                 self.advance(transfer, 2)
             }
             4 => {
@@ -528,7 +528,7 @@ impl Heist {
             }
             5 | 6 if !attempts.complete.is_empty() => self.conclude(attempts, false),
             // Signers of a new attempt have signed nothing yet, so they are free to abstain.
-            7 => self.authorise(request, None).and_then(|()| self.fail(transfer)),
+            7 => self.authorize(request, None).and_then(|()| self.fail(transfer)),
             _ => self.fail(transfer),
         }
     }

@@ -266,7 +266,7 @@ fn with_values(mut request: Value, values: Value) -> Value {
 fn a_fund_and_an_issuer_use_contracts() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let contracts = Contracts::deploy(&strongroom);
-    strongroom.enrol_observer("");
+    strongroom.enroll_observer("");
     strongroom.observer().start();
     the_fund_invests(&contracts);
     the_bank_issues(&contracts);
@@ -282,7 +282,7 @@ fn the_fund_invests(contracts: &Contracts) {
     contracts.call(&contracts.deposit_request());
     assert_eq!(contracts.on_chain(fund, "vault"), 100 * DOLLAR);
 
-    // The vault gains a tenth, and rounds in its own favour.
+    // The vault gains a tenth, and rounds in its own favor.
     contracts.node.pay_token(
         &contracts.addresses["usdc"],
         &contracts.addresses["vault"],
@@ -337,10 +337,10 @@ fn a_call_that_fails_leaves_no_allowance() {
     wrong_requests_are_refused(&contracts);
     a_reverted_call_costs_its_fee(&contracts);
 
-    let cancelled = contracts.deposit_into_paused_vault();
-    let path = format!("/transactions/{cancelled}/cancel");
+    let canceled = contracts.deposit_into_paused_vault();
+    let path = format!("/transactions/{canceled}/cancel");
     contracts.desk.initiator().post(&path, &json!({})).ok();
-    contracts.finish_call(&cancelled, "cancelled");
+    contracts.finish_call(&canceled, "canceled");
     assert_eq!(contracts.allowance("vault"), 0);
 
     a_freeze_of_everything_delays_the_revocation(&contracts);

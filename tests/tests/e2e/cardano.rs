@@ -17,16 +17,16 @@ fn shares_and_hsms_pay_ada_from_several_clients_addresses() {
     let mut strongroom = Deployment::temporary(Networks::with_cardano());
     let destination = strongroom.allowlisted_address(NETWORK);
     let (deposit, _, max_fee) = amounts(NETWORK);
-    // More than any UTXO has, and the neighbour's is the largest.
+    // More than any UTXO has, and the neighbor's is the largest.
     let amount = deposit * 3 / 2;
     for (protocol, paid) in
         [(Protocol::FrostEd25519, amount), (Protocol::Pkcs11Ed25519, 2 * amount)]
     {
         let key = strongroom.desk.key_of(protocol);
         let custody = strongroom.desk.custody_with(key, NETWORK);
-        let neighbour = strongroom.desk.neighbour(&custody);
-        assert_ne!(custody.address, neighbour.address);
-        strongroom.deposit(&neighbour, deposit + 10_000_000);
+        let neighbor = strongroom.desk.neighbor(&custody);
+        assert_ne!(custody.address, neighbor.address);
+        strongroom.deposit(&neighbor, deposit + 10_000_000);
         for _ in 0..2 {
             strongroom.deposit(&custody, deposit);
         }
@@ -54,7 +54,7 @@ fn a_utxo_with_ada_and_a_token_is_two_deposits() {
     strongroom.deposit(&house, ada);
     desk.keep_up(&house);
 
-    let client = desk.neighbour(&house);
+    let client = desk.neighbor(&house);
     let custody = desk.in_token(&client, token);
     strongroom.deposit_token(&custody, UNIT, DEPOSITED);
     strongroom.desk.await_available(&client.account, ALONG);

@@ -220,7 +220,7 @@ fn the_server_is_killed_at_every_step(network: Network) {
     walk.start_server();
     walk.settle(&transfer);
 
-    // After the authorisation, before any signer has got an order.
+    // After the authorization, before any signer has got an order.
     let (transfer, proposal) = walk.ask();
     walk.strongroom.signal_signers("STOP");
     walk.strongroom.desk.approve(&proposal);

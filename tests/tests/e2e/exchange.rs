@@ -23,7 +23,7 @@ const SMALL: u128 = MAX_ETHER_A_DAY / 100;
 fn an_exchange_runs_its_day_without_humans() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     strongroom.reconcile();
-    strongroom.enrol_observer("poll_ms = 200");
+    strongroom.enroll_observer("poll_ms = 200");
     strongroom.observer().start();
     let listed = address_of_nobody(NETWORK);
     let compliance = ComplianceServer::start(&strongroom, "529900T8BM49AURSDO55", &listed);

@@ -182,7 +182,7 @@ fn a_client_pays_another_clients_invoice_and_lnd_sends_nothing() {
     let (mut strongroom, _, custody) = start();
     let lightning = strongroom.networks.lightning();
     let desk = &strongroom.desk;
-    let other = desk.neighbour(&custody);
+    let other = desk.neighbor(&custody);
     let invoice = desk.invoice(&other, PAID);
     let confirmed = strongroom.withdraw(&custody.withdrawal(&invoice, PAID));
     assert_eq!(fee_paid(&confirmed), 0);

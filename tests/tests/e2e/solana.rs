@@ -81,7 +81,7 @@ fn collect_and_pay_tokens(networks: Networks, blocks: Blocks) {
     let destination = strongroom.allowlisted_address(NETWORK);
     let house = desk.custody(NETWORK);
     strongroom.deposit(&house, sol);
-    let client = desk.neighbour(&house);
+    let client = desk.neighbor(&house);
     let custody = desk.in_token(&client, token);
     if blocks == Blocks::Replaceable {
         strongroom.credit_and_reverse(&client, &custody, &mint, DEPOSITED);

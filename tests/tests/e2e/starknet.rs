@@ -13,7 +13,7 @@ const NETWORK: Network = Network::STARKNET_DEV;
 const DEPOSITED: u128 = 5_000_000;
 const PAID: u128 = 1_250_000;
 
-/// Asks for a payment, and stops the server when the attempt is authorised. Signers sign it after the next start.
+/// Asks for a payment, and stops the server when the attempt is authorized. Signers sign it after the next start.
 fn ask_and_kill(strongroom: &mut Deployment, payment: &Payment) -> String {
     let (transfer, proposal) = strongroom.desk.ask(payment);
     strongroom.signal_signers("STOP");
@@ -36,7 +36,7 @@ fn strk_and_tokens_are_credited_collected_and_withdrawn() {
     let key = strongroom.desk.key_of(Protocol::Dkls23Secp256k1);
     let house = strongroom.desk.custody_with(key, NETWORK);
     strongroom.deposit(&house, strk);
-    let client = strongroom.desk.neighbour(&house);
+    let client = strongroom.desk.neighbor(&house);
     let custody = strongroom.desk.in_token(&client, token);
     strongroom.credit_and_reverse(&client, &custody, Devnet::TOKEN, DEPOSITED);
 

@@ -85,7 +85,7 @@ fn tokens_at_a_clients_address_are_collected_without_approval() {
     desk.keep_up(&house);
 
     // The client's address has no gas.
-    let client = desk.neighbour(&house);
+    let client = desk.neighbor(&house);
     let custody = desk.in_token(&client, token);
     strongroom.deposit_token(&custody, &contract, DEPOSITED);
     strongroom.collect(&house, token);
@@ -104,7 +104,7 @@ fn tokens_at_a_clients_address_are_collected_without_approval() {
     assert_eq!(desk.available(&client.account), ether);
 
     // The issuer freezes another client's address. Only what is there waits, and users are told.
-    let frozen = desk.neighbour(&house);
+    let frozen = desk.neighbor(&house);
     strongroom.networks.ethereum.freeze(&contract, &frozen.address);
     for custody in [&desk.in_token(&frozen, token), &payment.custody] {
         strongroom.deposit_token(custody, &contract, DEPOSITED);
@@ -145,7 +145,7 @@ fn an_item_is_deposited_collected_and_withdrawn(code: &str, id: &str, units: Opt
     strongroom.deposit(&house, ether);
     desk.keep_up(&house);
 
-    let custody = desk.in_token(&desk.neighbour(&house), asset);
+    let custody = desk.in_token(&desk.neighbor(&house), asset);
     strongroom.deposit_item(&custody, &contract, item, units);
     strongroom.collect(&house, asset);
     let has = |address: &str| strongroom.networks.ethereum.item_balance(&contract, address, item);

@@ -38,7 +38,7 @@ fn trx_and_tokens_are_paid_once_despite_kills() {
     strongroom.desk.allow(&[(NETWORK, destination.clone())]);
     let house = strongroom.desk.custody(NETWORK);
     strongroom.deposit(&house, trx);
-    let client = strongroom.desk.neighbour(&house);
+    let client = strongroom.desk.neighbor(&house);
     let custody = strongroom.desk.in_token(&client, token);
     strongroom.credit_and_reverse(&client, &custody, &contract, DEPOSITED);
 

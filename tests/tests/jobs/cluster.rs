@@ -16,7 +16,7 @@ use strongroom_commands::proof::Proofs;
 use strongroom_commands::signers::{HeadSigner, SignerHealth, Signers};
 use strongroom_commands::worker::{Wakeup, Worker};
 use strongroom_commands_testkit::{BusExt as _, TestWallet, server_key, withdrawal_policy};
-use strongroom_domain::governance::{Enrolment, TlsPublicKey};
+use strongroom_domain::governance::{Enrollment, TlsPublicKey};
 use strongroom_domain::key::{PossessionStatus, Protocol};
 use strongroom_domain::wallet::Tier;
 use strongroom_domain::{Bytes, KeyId, SignerId};
@@ -74,11 +74,11 @@ impl SignerCluster {
     pub(crate) async fn with_signers(
         log: &FaultyLog,
         new: Vec<NewSigner>,
-        offline: Vec<Enrolment>,
+        offline: Vec<Enrollment>,
     ) -> Self {
         let bus = Bus::open(Arc::new(log.clone()), clock).await.unwrap();
-        let enrolments = new.iter().map(NewSigner::enrolment).chain(offline).collect();
-        bus.initialize_with(enrolments, withdrawal_policy(&[LITECOIN, ETHEREUM])).await;
+        let enrollments = new.iter().map(NewSigner::enrollment).chain(offline).collect();
+        bus.initialize_with(enrollments, withdrawal_policy(&[LITECOIN, ETHEREUM])).await;
         let genesis = log.read_from(Position::FIRST, 1).await.unwrap()[0].leaf();
         let server = TlsPublicKey(server_key().public_key());
         let mut signers = Vec::new();

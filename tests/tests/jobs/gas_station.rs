@@ -96,7 +96,7 @@ impl Scenario for Collection {
         // The gas, and the token.
         log.assert_counts(&[
             ("transfer.move-requested", 2),
-            ("transfer.attempt-authorised", 2),
+            ("transfer.attempt-authorized", 2),
             ("transfer.attempt-signed", 2),
             ("transfer.attempt-broadcast", 2),
             ("transfer.confirmed", 2),

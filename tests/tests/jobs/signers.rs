@@ -10,7 +10,7 @@ use futures::stream::FuturesUnordered;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use strongroom_commands::signers::SignerEndpoint;
-use strongroom_domain::governance::{Enrolment, SignerConnectivity, TlsPublicKey};
+use strongroom_domain::governance::{Enrollment, SignerConnectivity, TlsPublicKey};
 use strongroom_domain::protocol::{SessionPurpose, SignerRequest, SignerResponse};
 use strongroom_domain::{Bytes, Digest, ErrorCode, Refusal, SignerId};
 use strongroom_sandbox::custodian::quick_key;
@@ -46,9 +46,9 @@ impl NewSigner {
         Self { identity, sealer, folder }
     }
 
-    pub(crate) fn enrolment(&self) -> Enrolment {
+    pub(crate) fn enrollment(&self) -> Enrollment {
         let identity = &self.identity;
-        Enrolment {
+        Enrollment {
             id: SignerId(identity.signer()),
             identity_key: Bytes(identity.identity_key().to_vec()),
             sealing_key: Bytes(identity.sealing().public().to_bytes().to_vec()),

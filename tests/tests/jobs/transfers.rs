@@ -30,7 +30,7 @@ use strongroom_domain::governance::Role;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::proposal::Subject;
 use strongroom_domain::reconciliation::{DifferenceFound, DifferenceKind, DifferenceResolved};
-use strongroom_domain::transfer::{AttemptAuthorised, AttemptSigned, Confirmed, Transfer};
+use strongroom_domain::transfer::{AttemptAuthorized, AttemptSigned, Confirmed, Transfer};
 use strongroom_domain::wallet::{Rotation, Wallet};
 use strongroom_domain::{
     Actor, Amount, Command, DifferenceId, Intent, KeyId, Network, ProposalId, TransferId,
@@ -315,8 +315,8 @@ fn the_default_max_fee_is_three_times_the_planned_fee() {
     });
 }
 
-/// Authorises the first attempt of a transfer. Its key would be in an HSM, which no test here has.
-async fn authorise(bus: &Bus, transfer: TransferId, fees: &TxParams) -> AttemptAuthorised {
+/// Authorizes the first attempt of a transfer. Its key would be in an HSM, which no test here has.
+async fn authorize(bus: &Bus, transfer: TransferId, fees: &TxParams) -> AttemptAuthorized {
     let (payer, request) = bus.read(|state| {
         let request = state.transfers[&transfer].request().unwrap().clone();
         (chains::Payer::from_state(state, &request).unwrap(), request)
@@ -327,8 +327,8 @@ async fn authorise(bus: &Bus, transfer: TransferId, fees: &TxParams) -> AttemptA
     let PlannedTx { unsigned, fee } = planned;
     let key = payer.key.plan.key;
     let signers = participants(Protocol::Pkcs11Secp256k1);
-    let attempt = AttemptAuthorised { attempt: 1, unsigned, fee, key, signers };
-    bus.run(Command::AuthoriseAttempt { transfer, attempt: attempt.clone(), spends }).await;
+    let attempt = AttemptAuthorized { attempt: 1, unsigned, fee, key, signers };
+    bus.run(Command::AuthorizeAttempt { transfer, attempt: attempt.clone(), spends }).await;
     attempt
 }
 
@@ -348,7 +348,7 @@ impl SignedTransfer {
         let gas = ethereum::MIN_GAS;
         let fees =
             ethereum::EthereumTxParams { next_base_fee: 1, priority_fee: 1, gas, other_costs: 0 };
-        let fee = authorise(&bus, transfer, &TxParams::new(&fees)).await.fee;
+        let fee = authorize(&bus, transfer, &TxParams::new(&fees)).await.fee;
         let SignedTx { raw, id: transaction } = sign_attempt(&bus, transfer, 1);
         let signed = AttemptSigned { attempt: 1, raw, transaction: transaction.clone() };
         bus.run(Command::RecordSigned { transfer, signed }).await;
@@ -590,7 +590,7 @@ impl Scenario for SignedTwice {
         bus.derive_address(wallet.id, chains::bitcoin::CHANGE, None).await;
         let transfer = bus.withdraw(&wallet, 100_000, 50_000).await;
         let fees = chains::bitcoin::BitcoinTxParams { per_kvb: 2_000, floor_per_kvb: 1_000 };
-        authorise(&bus, transfer, &TxParams::new(&fees)).await;
+        authorize(&bus, transfer, &TxParams::new(&fees)).await;
         let SignedTx { raw, id: transaction } = sign_attempt(&bus, transfer, 1);
         let submitted = sign_attempt(&bus, transfer, 2);
         let signed = AttemptSigned { attempt: 1, raw, transaction };
@@ -651,9 +651,9 @@ impl SignersAndNode {
         pay(&self.cluster, LITECOIN, &self.node, bus, worker);
     }
 
-    /// Asserts that one attempt was authorised, signed and submitted, and that its chain has one transaction.
+    /// Asserts that one attempt was authorized, signed and submitted, and that its chain has one transaction.
     async fn check(&self, log: &FaultyLog) {
-        log.assert_counts(&[("transfer.attempt-authorised", 1), ("transfer.attempt-signed", 1)])
+        log.assert_counts(&[("transfer.attempt-authorized", 1), ("transfer.attempt-signed", 1)])
             .await;
         log.assert_counts(&[("transfer.attempt-broadcast", 1), ("transfer.confirmed", 1)]).await;
         assert_eq!(self.chain.count(), 1);

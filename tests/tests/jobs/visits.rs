@@ -11,7 +11,7 @@ use std::time::Duration;
 use strongroom_commands::signers::Signers;
 use strongroom_commands::worker::{Worker, WorkerHandle};
 use strongroom_commands_testkit::{BusExt as _, TestWallet};
-use strongroom_domain::governance::{Enrolment, Role, SignerConnectivity};
+use strongroom_domain::governance::{Enrollment, Role, SignerConnectivity};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::protocol::{LogEntry, SignerRequest};
 use strongroom_domain::signer::Visited;
@@ -45,13 +45,13 @@ impl AirGappedSite {
         let log = FaultyLog::new(&Arc::default());
         let connected = ["signer 1", "signer 2"].map(NewSigner::create);
         let offline: Vec<_> = names.iter().copied().map(NewSigner::create).collect();
-        let enrolment = |signer: &NewSigner| Enrolment {
+        let enrollment = |signer: &NewSigner| Enrollment {
             link: SignerConnectivity::Offline,
-            ..signer.enrolment()
+            ..signer.enrollment()
         };
-        let enrolments: Vec<_> = offline.iter().map(enrolment).collect();
-        let ids = enrolments.iter().map(|enrolment| enrolment.id).collect();
-        let cluster = SignerCluster::with_signers(&log, connected.into(), enrolments).await;
+        let enrollments: Vec<_> = offline.iter().map(enrollment).collect();
+        let ids = enrollments.iter().map(|enrollment| enrollment.id).collect();
+        let cluster = SignerCluster::with_signers(&log, connected.into(), enrollments).await;
         let genesis = log.read_from(Position::FIRST, 1).await.unwrap()[0].leaf();
         let (offline, folders) = offline.into_iter().map(|signer| signer.open(genesis)).unzip();
         let chain = Arc::new(CoreNode::of(LITECOIN));

@@ -10,8 +10,8 @@ use strongroom_domain::freeze::{self, FreezeScope};
 use strongroom_domain::proposal::{Abandon, ProposalEvent, QuorumReached, Subject, Unfreeze};
 use strongroom_domain::statement::Vote;
 use strongroom_domain::transfer::{
-    Abandoned, Abstention, Approved, AttemptAuthorised, AttemptRefused, AttemptSigned, Confirmed,
-    Failed, ReturnAuthorised, ReturnPurpose, Stopped, Transfer, TransferEvent,
+    Abandoned, Abstention, Approved, AttemptAuthorized, AttemptRefused, AttemptSigned, Confirmed,
+    Failed, ReturnAuthorized, ReturnPurpose, Stopped, Transfer, TransferEvent,
 };
 use strongroom_domain::wallet::{UtxosReleased, WalletEvent};
 use strongroom_domain::{
@@ -51,9 +51,9 @@ pub(crate) enum Append {
     Expire {
         transfer: u8,
     },
-    /// Authorises an attempt. `coins` are the reserved UTXOs, which may differ from those that the
+    /// Authorizes an attempt. `coins` are the reserved UTXOs, which may differ from those that the
     /// transaction spends.
-    Authorise {
+    Authorize {
         transfer: u8,
         tx: TxId,
         coins: Set,
@@ -117,7 +117,7 @@ impl Append {
             | Self::Stop { .. }
             | Self::Cancel { .. }
             | Self::Expire { .. }
-            | Self::Authorise { .. }
+            | Self::Authorize { .. }
             | Self::Signed { .. }
             | Self::Refused { .. }
             | Self::Broadcast { .. }
@@ -165,8 +165,8 @@ impl Append {
             Self::Expire { transfer } => {
                 Command::ExpireProposal { proposal: cast::proposal(transfer) }
             }
-            Self::Authorise { transfer, tx, coins, signers } => {
-                authorise(state, transfer, tx, coins, signers)
+            Self::Authorize { transfer, tx, coins, signers } => {
+                authorize(state, transfer, tx, coins, signers)
             }
             Self::Signed { transfer } => {
                 let (number, tx) = attempt(state, transfer)?;
@@ -216,8 +216,8 @@ fn propose(state: &State, question: u8, subject: Subject, now: Timestamp) -> Com
     }
 }
 
-fn authorise(state: &State, transfer: u8, tx: TxId, coins: Set, signers: Set) -> Command {
-    let attempt = AttemptAuthorised {
+fn authorize(state: &State, transfer: u8, tx: TxId, coins: Set, signers: Set) -> Command {
+    let attempt = AttemptAuthorized {
         attempt: attempt(state, transfer).map_or(1, |(number, _)| number + 1),
         unsigned: transaction::bytes(tx),
         fee: Amount::new(transaction::get(tx).fee),
@@ -226,11 +226,11 @@ fn authorise(state: &State, transfer: u8, tx: TxId, coins: Set, signers: Set) ->
     };
     let transfer = cast::transfer(transfer);
     if transaction::get(tx).is_cancellation() {
-        let returned = ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt };
-        return Command::AuthoriseReturn { transfer, returned };
+        let returned = ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt };
+        return Command::AuthorizeReturn { transfer, returned };
     }
     let spends = Spends::Utxos(members(coins).map(cast::outpoint).collect());
-    Command::AuthoriseAttempt { transfer, attempt, spends }
+    Command::AuthorizeAttempt { transfer, attempt, spends }
 }
 
 /// The last signed attempt that cancels the payment, or that pays somebody if not `cancels`.
@@ -238,7 +238,7 @@ fn signed(state: &State, transfer: u8, cancels: bool) -> Option<(u32, TxId, Txid
     let attempts = state.transfers.get(&cast::transfer(transfer))?.attempts()?;
     let mut last = None;
     for (number, signed) in &attempts.complete {
-        let tx = transaction::parse(&signed.authorised.unsigned)?;
+        let tx = transaction::parse(&signed.authorized.unsigned)?;
         if transaction::get(tx).is_cancellation() == cancels {
             last = Some((*number, tx, signed.signed.transaction.clone()));
         }

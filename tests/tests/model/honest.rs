@@ -160,7 +160,7 @@ impl Honest {
     pub(crate) fn append(&self, moment: &Moment, append: Append) -> Option<Moment> {
         // Dates matter only for entries that a time limits. Using one date for all others gives
         // fewer logs.
-        let locked = self.locked && matches!(append, Append::Authorise { .. });
+        let locked = self.locked && matches!(append, Append::Authorize { .. });
         let timed = matches!(
             append,
             Append::Request { .. }
@@ -214,7 +214,7 @@ impl Honest {
             // `transfer/mod.rs` asks no signer while payments are frozen.
             Stage::Approved | Stage::Signing if self.is_frozen(moment) => None,
             Stage::NotApproved | Stage::Closed => None,
-            Stage::Approved => self.authorise(moment, 0, choose(moment.up)?),
+            Stage::Approved => self.authorize(moment, 0, choose(moment.up)?),
             Stage::Signing => self.sign(moment, round),
             Stage::Signed => {
                 let (_, tx) = attempt(self.logs.get(moment.log).state(), ONLY_TRANSFER)?;
@@ -233,8 +233,8 @@ impl Honest {
         }
     }
 
-    fn authorise(&self, moment: &Moment, tx: TxId, signers: Set) -> Option<Moment> {
-        let append = Append::Authorise { transfer: ONLY_TRANSFER, tx, coins: 0b01, signers };
+    fn authorize(&self, moment: &Moment, tx: TxId, signers: Set) -> Option<Moment> {
+        let append = Append::Authorize { transfer: ONLY_TRANSFER, tx, coins: 0b01, signers };
         let next = self.append(moment, append)?;
         Some(Moment { tries: 0, ..next })
     }
@@ -345,9 +345,9 @@ impl Honest {
         });
         match next {
             NextAttempt::Repeat | NextAttempt::Wait(_) | NextAttempt::Blocked(_) => Some(moment),
-            NextAttempt::Authorise(_) if self.flaw == Some(Flaw::AsksNobodyElse) => Some(moment),
-            NextAttempt::Authorise(signers) => {
-                self.authorise(&moment, tx, set(&signers)).or(Some(moment))
+            NextAttempt::Authorize(_) if self.flaw == Some(Flaw::AsksNobodyElse) => Some(moment),
+            NextAttempt::Authorize(signers) => {
+                self.authorize(&moment, tx, set(&signers)).or(Some(moment))
             }
             NextAttempt::Fail(_) if life.returns => Some(moment),
             NextAttempt::Fail(_) => Some(self.give_up(moment)),
@@ -355,7 +355,7 @@ impl Honest {
     }
 
     /// Fails the transfer if all named signers abstain, like `transfer/give_up.rs`. Otherwise it is
-    /// cancelled at once, because a stopped signer may never come back.
+    /// canceled at once, because a stopped signer may never come back.
     fn give_up(&self, mut moment: Moment) -> Moment {
         let log = self.logs.get(moment.log);
         let named = named(log.state(), ONLY_TRANSFER);
@@ -376,7 +376,7 @@ impl Honest {
                 self.append(&moment, Append::Fail { transfer: ONLY_TRANSFER, abstained })
             }
             _ => {
-                choose(moment.up).and_then(|signers| self.authorise(&moment, CANCELLATION, signers))
+                choose(moment.up).and_then(|signers| self.authorize(&moment, CANCELLATION, signers))
             }
         };
         next.unwrap_or(moment)

@@ -12,7 +12,7 @@ use crate::transaction::{self, Pays, Set, TxId, bit, has};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use strongroom_domain::audit::{SignableAttempt, VerifiedState, Violation};
-use strongroom_domain::transfer::{AttemptAuthorised, Transfer};
+use strongroom_domain::transfer::{AttemptAuthorized, Transfer};
 use strongroom_domain::wallet::Funds;
 use strongroom_domain::{
     Command, Digest, Event, Head, RecordedEntry, Refusal, State, Stream, Timestamp, TransferId,
@@ -118,7 +118,7 @@ impl Log {
         let (number, _) = attempt(self.state(), transfer)?;
         match &self.fold {
             Fold::Audited(audited) => {
-                audited.authorised(cast::transfer(transfer), number, now).err()
+                audited.authorized(cast::transfer(transfer), number, now).err()
             }
             Fold::Believed(_) => None,
         }
@@ -180,7 +180,7 @@ impl Log {
         let asks = |tick: u8, again: bool| match &self.fold {
             Fold::Audited(audited) if !believes => {
                 let audited = self.blind.as_ref().unwrap_or(audited);
-                authorises(audited, id, number, time(tick), again)
+                authorizes(audited, id, number, time(tick), again)
             }
             Fold::Audited(_) | Fold::Believed(_) => believes,
         };
@@ -193,7 +193,7 @@ impl Log {
         let cancels = transaction::get(tx).is_cancellation();
         let stands = |again| ticks(|tick| self.reading.stands(transfer, cancels, tick, again));
         let alike = attempts.complete.values().filter_map(|signed| {
-            let tx = transaction::parse(&signed.authorised.unsigned)?;
+            let tx = transaction::parse(&signed.authorized.unsigned)?;
             (transaction::get(tx).is_cancellation() == cancels).then(|| bit(tx))
         });
         (allowed != 0 || again != 0).then(|| Ground {
@@ -214,7 +214,7 @@ impl Log {
     }
 
     /// The checks of `signer/src/check.rs`, for transactions without bytes.
-    fn fits(&self, id: TransferId, attempt: &AttemptAuthorised) -> Fits {
+    fn fits(&self, id: TransferId, attempt: &AttemptAuthorized) -> Fits {
         let holding = self.state().wallets[&cast::WALLET].active().unwrap();
         let Funds::Coins(coins) = &holding.funds else { panic!("a wallet with coins") };
         let tx = transaction::get(transaction::parse(&attempt.unsigned).unwrap());
@@ -228,20 +228,20 @@ impl Log {
         let audited = self.blind.as_ref().unwrap_or(audited);
         // Only the attempt is checked here, not the time, so any tick at which it is allowed will
         // do.
-        let authorised = (0..TICKS)
-            .find_map(|tick| audited.authorised_again(id, attempt.attempt, time(tick)).ok());
-        let realises = |authorised: SignableAttempt<'_>| {
-            let does = match authorised.attempts().returns {
-                None => tx.realises(authorised.intent()),
-                Some(_) => tx.is_cancellation() && tx.cost() <= authorised.intent().max_fee,
+        let authorized = (0..TICKS)
+            .find_map(|tick| audited.authorized_again(id, attempt.attempt, time(tick)).ok());
+        let realizes = |authorized: SignableAttempt<'_>| {
+            let does = match authorized.attempts().returns {
+                None => tx.realizes(authorized.intent()),
+                Some(_) => tx.is_cancellation() && tx.cost() <= authorized.intent().max_fee,
             };
-            does && tx.cost() == authorised.attempt().fee
+            does && tx.cost() == authorized.attempt().fee
         };
-        Fits { effect: authorised.is_some_and(realises), coins }
+        Fits { effect: authorized.is_some_and(realizes), coins }
     }
 }
 
-fn authorises(
+fn authorizes(
     audited: &VerifiedState,
     id: TransferId,
     number: u32,
@@ -249,9 +249,9 @@ fn authorises(
     again: bool,
 ) -> bool {
     if again {
-        audited.authorised_again(id, number, now).is_ok()
+        audited.authorized_again(id, number, now).is_ok()
     } else {
-        audited.authorised(id, number, now).is_ok()
+        audited.authorized(id, number, now).is_ok()
     }
 }
 

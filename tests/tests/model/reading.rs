@@ -224,8 +224,8 @@ impl Life {
     fn note(&mut self, kind: &str, fields: &Value, position: u16) {
         match kind {
             "transfer.requested" => self.requested = true,
-            "transfer.attempt-authorised" | "transfer.return-authorised" => {
-                let returns = kind == "transfer.return-authorised";
+            "transfer.attempt-authorized" | "transfer.return-authorized" => {
+                let returns = kind == "transfer.return-authorized";
                 if returns != self.returns {
                     (self.returns, self.refused) = (returns, 0);
                 }
@@ -247,7 +247,7 @@ impl Life {
             "wallet.utxos-spent" => self.coins.spent += 1,
             _ => {
                 let end = match kind {
-                    "transfer.refused" | "transfer.rejected" | "transfer.cancelled"
+                    "transfer.refused" | "transfer.rejected" | "transfer.canceled"
                     | "transfer.expired" | "transfer.stopped" => TransferEnd::CalledOff,
                     "transfer.failed" => TransferEnd::Failed,
                     "transfer.confirmed" => TransferEnd::Confirmed,

@@ -135,7 +135,7 @@ impl Bounds {
         // interchangeable.
         let first = (0..TRANSFERS).all(|transfer| log.reading.life(transfer).attempts == 0);
         let pairs: &[Set] = if first { &[0b011] } else { &[0b011, 0b101, 0b110] };
-        let mut authorisations = Vec::new();
+        let mut authorizations = Vec::new();
         for tx in transaction::of(transfer) {
             let payment = transaction::get(tx);
             let aside: &[Set] = if self.tricks && !payment.is_cancellation() {
@@ -152,10 +152,10 @@ impl Bounds {
                 continue;
             }
             for (coins, signers) in aside.iter().flat_map(|c| pairs.iter().map(move |s| (*c, *s))) {
-                authorisations.push(Append::Authorise { transfer, tx, coins, signers });
+                authorizations.push(Append::Authorize { transfer, tx, coins, signers });
             }
         }
-        authorisations
+        authorizations
     }
 }
 

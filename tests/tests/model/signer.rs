@@ -1,5 +1,5 @@
 //! A signer in the model of a transfer: what it has on disk, and how it answers orders. The product's code decides
-//! whether a quorum is valid. Which attempts exclude each other is modelled after `signer/src/signing_history`, which
+//! whether a quorum is valid. Which attempts exclude each other is modeled after `signer/src/signing_history`, which
 //! works on real bytes.
 
 use crate::flaw::Flaw;

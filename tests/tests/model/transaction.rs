@@ -90,7 +90,7 @@ impl Transaction {
     }
 
     /// Whether it does what the intent says, within the max fee.
-    pub(crate) fn realises(&self, intent: &Intent) -> bool {
+    pub(crate) fn realizes(&self, intent: &Intent) -> bool {
         self.pays == Pays::Payee
             && intent.destination == cast::destination()
             && intent.amount == Amount::new(cast::AMOUNT)

@@ -1,6 +1,6 @@
 //! Client of bitcoind, litecoind, btcd and Bitcoin Cash Node. Doesn't need the node's wallet.
 //!
-//! The first three have the same protocol, with differences that the client recognises by itself:
+//! The first three have the same protocol, with differences that the client recognizes by itself:
 //!
 //! | | bitcoind, litecoind | btcd |
 //! |---|---|---|

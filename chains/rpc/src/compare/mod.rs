@@ -223,7 +223,7 @@ async fn spending(
             if block.at.height > height {
                 continue;
             }
-            spend(intent.network().native_asset(), block.cost.unwrap_or(attempt.authorised.fee));
+            spend(intent.network().native_asset(), block.cost.unwrap_or(attempt.authorized.fee));
             if block.succeeded && attempt.returns.is_none() && !stays_in_wallet {
                 spend(intent.asset, intent.amount);
             }

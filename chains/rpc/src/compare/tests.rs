@@ -16,7 +16,7 @@ use strongroom_domain::{
     deposit::{BlockRef, DepositEvent, DepositOrigin, DepositSeen, Matured},
     policy::{PolicyDecision, Quorums},
     reconciliation::{DifferenceKind, Gap},
-    transfer::{Approved, AttemptAuthorised, AttemptSigned, Requested, TransferEvent},
+    transfer::{Approved, AttemptAuthorized, AttemptSigned, Requested, TransferEvent},
     wallet::{
         AddressDerived, Created, FundsReceived, OutPoint, Tier, Utxo, UtxoAdded, UtxoRemoved,
         UtxosReserved, UtxosSpent, WalletEvent,
@@ -123,7 +123,7 @@ impl WalletLog {
         });
         self.transfer(Approved {});
         self.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(n)] });
-        self.transfer(AttemptAuthorised {
+        self.transfer(AttemptAuthorized {
             attempt: 1,
             unsigned: Bytes(vec![1]),
             fee: Amount::new(1),

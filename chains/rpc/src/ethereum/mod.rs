@@ -1,6 +1,6 @@
 //! Client of an Ethereum node's JSON-RPC (EIP-1474). Doesn't need the node's accounts.
 //!
-//! Recognises native coins that a transaction pays directly, and tokens that contracts log. Recognises
+//! Recognizes native coins that a transaction pays directly, and tokens that contracts log. Recognizes
 //! native coins that a contract pays only in the block of a call of ours.
 
 mod block;

@@ -81,7 +81,7 @@ impl EthereumNode {
     }
 }
 
-/// Whether an error is about the call itself. Recognises the texts of geth, nethermind, besu and anvil, because not all
+/// Whether an error is about the call itself. Recognizes the texts of geth, nethermind, besu and anvil, because not all
 /// of them use the code.
 pub(super) fn is_call_error(code: i64, message: &str) -> bool {
     let message = message.to_lowercase();

@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frozen_token_account_is_recognised() {
+    fn a_frozen_token_account_is_recognized() {
         for (state, is_frozen) in [(1, false), (2, true)] {
             let data = [&[0; 108][..], &[state], &[0; 56]].concat();
             let account = Account { lamports: 1, owner: "1".parse().unwrap(), data };

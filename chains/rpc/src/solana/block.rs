@@ -21,7 +21,7 @@ use strongroom_domain::{Address, Amount, BlockHash, Network, Tokens, deposit::Bl
 /// The slot has no block, because the validator whose turn it was made none, or the node lacks it. Nodes use the
 /// second code for old slots.
 const SKIPPED: [i64; 2] = [-32_007, -32_009];
-/// The cluster hasn't finalised the slot, or the node doesn't know yet.
+/// The cluster hasn't finalized the slot, or the node doesn't know yet.
 const NOT_YET: [i64; 2] = [-32_004, -32_014];
 
 #[derive(Deserialize)]
@@ -125,7 +125,7 @@ impl SolanaNode {
     }
 
     /// The hash of the block at this slot, or of the last one before it. `None` if the cluster hasn't
-    /// finalised the slot.
+    /// finalized the slot.
     pub(super) async fn hash_at(&self, slot: u64) -> Result<Option<BlockHash>, NodeError> {
         match self.slot(slot, "none").await? {
             Slot::Block(block) => Ok(Some(block.blockhash)),

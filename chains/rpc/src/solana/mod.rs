@@ -1,4 +1,4 @@
-//! Client of a Solana node's JSON-RPC. Believes only what the cluster has finalised, so nothing that it
+//! Client of a Solana node's JSON-RPC. Believes only what the cluster has finalized, so nothing that it
 //! reports is undone.
 //!
 //! Blocks are counted by their slots. A slot without a block counts as an empty block with the hash of the
@@ -120,7 +120,7 @@ impl SolanaNode {
         Ok(Self { rpc, network, blockhashes: Mutex::default(), progress: ScanProgress::default() })
     }
 
-    /// The last slot that the cluster has finalised. It has a block.
+    /// The last slot that the cluster has finalized. It has a block.
     async fn last_slot(&self) -> Result<u64, NodeError> {
         self.rpc.request("getSlot", json!([{ "commitment": "finalized" }])).await
     }
@@ -159,7 +159,7 @@ impl SolanaNode {
         let Some(status) = status.filter(|status| status.err.is_null()) else {
             return Ok(TransactionStatus::Unknown);
         };
-        // Another block can replace the transaction's block until that is finalised.
+        // Another block can replace the transaction's block until that is finalized.
         if status.confirmation_status.as_deref() != Some("finalized") {
             return Ok(TransactionStatus::InMempool);
         }
@@ -175,8 +175,8 @@ impl SolanaNode {
         ))
     }
 
-    /// The bytes and the effects of a finalised transaction.
-    async fn finalised_transaction(&self, id: &Txid) -> Result<(Vec<u8>, block::Meta), NodeError> {
+    /// The bytes and the effects of a finalized transaction.
+    async fn finalized_transaction(&self, id: &Txid) -> Result<(Vec<u8>, block::Meta), NodeError> {
         const METHOD: &str = "getTransaction";
         let options = json!({
             "commitment": "finalized", "encoding": "base64", "maxSupportedTransactionVersion": ANY_VERSION,
@@ -190,9 +190,9 @@ impl SolanaNode {
         Ok((raw, meta))
     }
 
-    /// The cost of a finalised transaction of ours: its fee, and the deposits for the accounts that it opened.
+    /// The cost of a finalized transaction of ours: its fee, and the deposits for the accounts that it opened.
     async fn cost(&self, id: &Txid) -> Result<Amount, NodeError> {
-        let (raw, meta) = self.finalised_transaction(id).await?;
+        let (raw, meta) = self.finalized_transaction(id).await?;
         let opened_accounts = opened_account_indices(&raw)
             .map_err(|error| self.rpc.malformed("getTransaction", &error.to_string()))?;
         let deposits = opened_accounts.into_iter().map(|account| meta.received(account));
@@ -209,7 +209,7 @@ impl SolanaNode {
         // account after it was created.
         let succeeded = mentions.into_iter().rev().filter(|mention| mention.err.is_null());
         for mention in succeeded {
-            let (raw, _) = self.finalised_transaction(&mention.signature).await?;
+            let (raw, _) = self.finalized_transaction(&mention.signature).await?;
             if receipt(&raw).as_ref() == Some(account) {
                 return Ok(Some(Bytes(raw)));
             }

@@ -73,7 +73,7 @@ impl TronNode {
         self.ask(SIMULATE, request).await
     }
 
-    /// Recognises tokens whose balances are shares of a pool, such as stUSDT.
+    /// Recognizes tokens whose balances are shares of a pool, such as stUSDT.
     pub(super) async fn has_shares(
         &self,
         token: &Address,

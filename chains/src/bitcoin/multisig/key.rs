@@ -189,7 +189,7 @@ impl KeyExpression {
     }
 }
 
-/// Recognises private keys by their prefix: `xprv`, `tprv` and similar ones, and Litecoin's `Ltpv`. Looks at
+/// Recognizes private keys by their prefix: `xprv`, `tprv` and similar ones, and Litecoin's `Ltpv`. Looks at
 /// nothing else, because the letters can occur anywhere in a public key.
 fn is_private(text: &str) -> bool {
     let key = text.rsplit_once(']').map_or(text, |(_, key)| key);

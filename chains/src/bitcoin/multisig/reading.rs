@@ -52,7 +52,7 @@ pub enum ReadError {
     WrongPrevious { input: usize },
     #[error(
         "input {input} is not shown to be on an address of this descriptor: expected the paths of its \
-         keys, which a PSBT lacks that is finalised or has nothing but signatures"
+         keys, which a PSBT lacks that is finalized or has nothing but signatures"
     )]
     Foreign { input: usize },
     #[error("input {input} or the lock time delays the transaction: expected no time locks")]
@@ -121,7 +121,7 @@ impl PartlySigned {
 }
 
 impl UnsignedTx {
-    /// The valid signatures in a PSBT of this transaction. A finalised input has them in its
+    /// The valid signatures in a PSBT of this transaction. A finalized input has them in its
     /// witness.
     pub(super) fn signatures(&self, psbt: &Psbt) -> Result<Signatures, ReadError> {
         let mut verified = Signatures::new();

@@ -106,7 +106,7 @@ impl UnsignedTx {
         self.transaction.lock_time.to_consensus_u32()
     }
 
-    /// The PSBT with everything that devices need to find their keys and recognise change.
+    /// The PSBT with everything that devices need to find their keys and recognize change.
     pub(super) fn psbt(&self) -> Psbt {
         let keys = self.descriptor.keys().iter();
         Psbt {

@@ -189,9 +189,9 @@ async fn a_restart_restores_the_same_state() {
     let approved = withdrawal(&wallet, 600);
     bus.execute(approved.clone()).await.unwrap();
     bus.approve(proposal_of(&approved)).await;
-    let cancelled = withdrawal(&wallet, 700);
-    bus.execute(cancelled.clone()).await.unwrap();
-    let proposal = proposal_of(&cancelled);
+    let canceled = withdrawal(&wallet, 700);
+    bus.execute(canceled.clone()).await.unwrap();
+    let proposal = proposal_of(&canceled);
     bus.run(Command::CancelProposal { proposal, user: INITIATOR }).await;
     assert_replays(&bus).await;
     assert_eq!(available(&bus, &wallet), 5000 - 500 - 600 - 2 * MAX_FEE);

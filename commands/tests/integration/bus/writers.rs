@@ -106,7 +106,7 @@ async fn a_decision_on_another_writers_entry_stops_the_bus() {
     let (bus, wallet) = funded(memory(), 100_000).await;
     let request = withdrawal(&wallet, 10);
     bus.execute(request.clone()).await.unwrap();
-    // Cancelling voids the hold, so the account has more than the bus believes.
+    // Canceling voids the hold, so the account has more than the bus believes.
     let proposal = proposal_of(&request);
     execute_behind(&bus, Command::CancelProposal { proposal, user: INITIATOR }).await;
     let head = bus.log().head();

@@ -1,4 +1,4 @@
-//! A witness in the test's process, with real keys and adjustable behaviour.
+//! A witness in the test's process, with real keys and adjustable behavior.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};

@@ -59,6 +59,6 @@ async fn a_closed_proposal_has_no_deadline() {
     let later = clock().plus_seconds(600);
     let proposal = bus.request_withdrawal(intent, later).await;
     bus.run(Command::CancelProposal { proposal, user: INITIATOR }).await;
-    assert_eq!(bus.state_of(transfer), "cancelled");
+    assert_eq!(bus.state_of(transfer), "canceled");
     assert_eq!(bus.read(|state| deadline(state, proposal)), None);
 }

@@ -10,7 +10,7 @@ use strongroom_chains::{
 use strongroom_commands::{Bus, CommandError};
 use strongroom_commands_testkit::{BusExt as _, TestWallet, initialized_bus, participants};
 use strongroom_domain::key::Protocol;
-use strongroom_domain::transfer::{AttemptAuthorised, TransferRequest};
+use strongroom_domain::transfer::{AttemptAuthorized, TransferRequest};
 use strongroom_domain::wallet::{DerivedAddress, Tier};
 use strongroom_domain::{
     AddressPath, Amount, Command, ErrorCode, Intent, KeyId, Network, Spends, State,
@@ -90,11 +90,11 @@ fn checked_fee(bus: &Bus, wallet: &TestWallet, intent: &Intent, plan: &Plan) -> 
     planned.fee
 }
 
-fn authorise(intent: &Intent, plan: Plan, key: KeyId, protocol: Protocol) -> Command {
+fn authorize(intent: &Intent, plan: Plan, key: KeyId, protocol: Protocol) -> Command {
     let signers = participants(protocol);
     let (PlannedTx { unsigned, fee }, spends) = plan;
-    let attempt = AttemptAuthorised { attempt: 1, unsigned, fee, key, signers };
-    Command::AuthoriseAttempt { transfer: intent.transfer, attempt, spends }
+    let attempt = AttemptAuthorized { attempt: 1, unsigned, fee, key, signers };
+    Command::AuthorizeAttempt { transfer: intent.transfer, attempt, spends }
 }
 
 fn key_of(bus: &Bus, wallet: &TestWallet) -> KeyId {
@@ -235,7 +235,7 @@ async fn a_plan_waits_for_reserved_utxos_but_not_for_missing_funds() {
     let planned = plan(&bus, &first, rate(10_000)).unwrap();
     let key = key_of(&bus, &ltc);
     let frost = Protocol::FrostSecp256k1Tr;
-    bus.run(authorise(&first, planned, key, frost)).await;
+    bus.run(authorize(&first, planned, key, frost)).await;
 
     let error = plan(&bus, &intent, rate(10_000)).unwrap_err();
     assert!(matches!(error, PlanError::NotYet(_)), "{error:?}");
@@ -301,7 +301,7 @@ async fn a_plan_waits_for_a_held_balance_but_not_for_missing_funds() {
     let held = Intent { transfer: held, ..eth.intent(49 * GWEI * GWEI, GWEI * GWEI) };
     let planned = plan(&bus, &held, gas(GWEI, GWEI)).unwrap();
     let hsm = Protocol::Pkcs11Secp256k1;
-    bus.run(authorise(&held, planned, key_of(&bus, &eth), hsm)).await;
+    bus.run(authorize(&held, planned, key_of(&bus, &eth), hsm)).await;
     let error = plan(&bus, &intent, gas(GWEI, GWEI)).unwrap_err();
     assert!(matches!(error, PlanError::NotYet(_)), "{error:?}");
 }
@@ -320,11 +320,11 @@ async fn the_ledger_accepts_one_of_two_plans_for_the_same_utxo() {
     let first_plan = plan(&bus, &first_intent, rate(10_000)).unwrap();
     let second_plan = plan(&bus, &second_intent, rate(10_000)).unwrap();
     assert_eq!(first_plan.1, second_plan.1);
-    let again = authorise(&first_intent, first_plan.clone(), key, frost);
-    bus.run(authorise(&first_intent, first_plan, key, frost)).await;
+    let again = authorize(&first_intent, first_plan.clone(), key, frost);
+    bus.run(authorize(&first_intent, first_plan, key, frost)).await;
     // The job may repeat its step.
     assert!(bus.run(again).await.events.is_empty());
-    let refused = bus.try_run(authorise(&second_intent, second_plan, key, frost)).await;
+    let refused = bus.try_run(authorize(&second_intent, second_plan, key, frost)).await;
     let Err(CommandError::Refused(refusal)) = refused else { panic!("{refused:?}") };
     assert_eq!(refusal.rule, ErrorCode::WalletReserved);
 }
@@ -343,11 +343,11 @@ async fn only_one_of_two_plans_for_an_account_nonce_is_accepted() {
     let cheap = gas(GWEI, GWEI);
     let first_plan = plan(&bus, &first_intent, cheap).unwrap();
     let second_plan = plan(&bus, &second_intent, cheap).unwrap();
-    bus.run(authorise(&first_intent, first_plan, key, hsm)).await;
-    let refused = bus.try_run(authorise(&second_intent, second_plan, key, hsm)).await;
+    bus.run(authorize(&first_intent, first_plan, key, hsm)).await;
+    let refused = bus.try_run(authorize(&second_intent, second_plan, key, hsm)).await;
     let Err(CommandError::Refused(refusal)) = refused else { panic!("{refused:?}") };
     assert_eq!(refusal.rule, ErrorCode::WalletReserved);
     let again = plan(&bus, &second_intent, cheap).unwrap();
     assert_eq!(again.1, Spends::AccountNonce(1));
-    bus.run(authorise(&second_intent, again, key, hsm)).await;
+    bus.run(authorize(&second_intent, again, key, hsm)).await;
 }

@@ -162,7 +162,7 @@ fn a_transfer_is_given_up_only_if_too_few_holders_will_sign_it() {
 #[test]
 fn a_further_attempt_names_other_signers_who_can_and_will() {
     each_failure(|signing, next| {
-        if let NextAttempt::Authorise(signers) = &next {
+        if let NextAttempt::Authorize(signers) = &next {
             assert_eq!(signers.len(), signing.threshold, "{signing:?}");
             let able = able(signing.holders, signing.refused, signing.unable_signers);
             assert!(signers.iter().all(|id| able.contains(id)), "{signing:?}: {signers:?}");
@@ -208,7 +208,7 @@ fn an_unreachable_signer_is_replaced_after_the_second_failure() {
         panic!("it does not wait")
     };
     assert!(reason.contains(&B.to_string()) && !reason.contains(&A.to_string()), "{reason}");
-    assert_eq!(next_attempt(twice), NextAttempt::Authorise(vec![A, C]));
+    assert_eq!(next_attempt(twice), NextAttempt::Authorize(vec![A, C]));
 }
 
 #[test]
@@ -229,7 +229,7 @@ fn a_signer_that_refused_is_replaced_at_once() {
     let refused = BTreeSet::from([B]);
     let all_able = BTreeMap::new();
     let once = FailedSigning { failures: 1, ..failed(&refused, &all_able, Some(&[A, C])) };
-    assert_eq!(next_attempt(once), NextAttempt::Authorise(vec![A, C]));
+    assert_eq!(next_attempt(once), NextAttempt::Authorize(vec![A, C]));
 }
 
 #[test]
@@ -243,7 +243,7 @@ fn another_member_of_a_pool_is_asked_after_the_first_failure() {
         failures: 1,
         ..failed(&nobody, &all_able, next)
     };
-    assert_eq!(next_attempt(in_pool(Some(&[B]))), NextAttempt::Authorise(vec![B]));
+    assert_eq!(next_attempt(in_pool(Some(&[B]))), NextAttempt::Authorize(vec![B]));
     assert_eq!(next_attempt(in_pool(Some(&[A]))), NextAttempt::Repeat);
     let waits = next_attempt(FailedSigning { unable_signers: &none_able, ..in_pool(None) });
     assert!(matches!(waits, NextAttempt::Wait(_)), "{waits:?}");

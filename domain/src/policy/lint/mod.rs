@@ -104,7 +104,7 @@ pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<LintFindi
             findings.push(LintFinding { rule: rule.id.clone(), kind: FindingKind::Hole, reason });
         }
         if enrolled.is_some_and(|enrolled| enrolled <= usize::from(count)) {
-            let reason = "deposits wait whenever one observer is away: enrol another".to_owned();
+            let reason = "deposits wait whenever one observer is away: enroll another".to_owned();
             findings.push(LintFinding { rule: rule.id.clone(), kind: FindingKind::Hole, reason });
         }
     }
@@ -114,14 +114,14 @@ pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<LintFindi
 /// Finds tokens of one network whose symbols look alike: `usdc` and `usdce`, or `dai` and `da1`.
 fn similar_tokens(policy: &Policy) -> Vec<LintFinding> {
     // Returns the same text for symbols that look the same.
-    let normalise = |symbol: &str| symbol.to_lowercase().replace('0', "o").replace(['1', 'i'], "l");
+    let normalize = |symbol: &str| symbol.to_lowercase().replace('0', "o").replace(['1', 'i'], "l");
     let mut findings = Vec::new();
     for (asset, token) in &policy.tokens.0 {
-        let own_symbol = normalise(&asset.symbol());
+        let own_symbol = normalize(&asset.symbol());
         let native = asset.network().native_asset();
         let others = policy.tokens.on(asset.network()).map(|(other, _)| other).chain([native]);
         let is_like =
-            |other: &Asset| other != asset && own_symbol.starts_with(&normalise(&other.symbol()));
+            |other: &Asset| other != asset && own_symbol.starts_with(&normalize(&other.symbol()));
         for other in others.filter(is_like) {
             let reason = format!(
                 "{asset} can be mistaken for {other}: compare the whole id {} with its issuer's page",

@@ -130,11 +130,11 @@ impl Hours {
 }
 
 fn names<'a>(days: impl IntoIterator<Item = &'a Day>) -> Phrase {
-    let capitalised = |day: &Day| {
+    let capitalized = |day: &Day| {
         let (first, rest) = day.name().split_at(1);
         first.to_ascii_uppercase() + rest
     };
-    Phrase::join(", ", days.into_iter().map(capitalised))
+    Phrase::join(", ", days.into_iter().map(capitalized))
 }
 
 fn minutes_of_week() -> impl Iterator<Item = (Day, u16)> {

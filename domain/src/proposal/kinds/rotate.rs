@@ -17,8 +17,8 @@ impl ProposalAction for Rotation {
         }
         let reason = format!(
             "a total of {fee_total} for all sweeps doesn't cover the {} that earlier ones were \
-             authorised to cost, and {max_fee} for another one",
-            budget.authorised()
+             authorized to cost, and {max_fee} for another one",
+            budget.authorized()
         );
         ErrorCode::RotationInvalid.refuse(reason)
     }

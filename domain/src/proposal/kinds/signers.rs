@@ -1,9 +1,9 @@
-//! Enrols or retires a signer.
+//! Enrolls or retires a signer.
 
 use super::prelude::*;
 use crate::{
-    decision::signers::enrol,
-    governance::{Command, Enrolment, SignerChange, SignerConnectivity, SignersChanged},
+    decision::signers::enroll,
+    governance::{Command, Enrollment, SignerChange, SignerConnectivity, SignersChanged},
     key::Key,
     statement::governance::{cosignatures, describe_running},
 };
@@ -13,13 +13,13 @@ impl ProposalAction for SignerChange {
         let changed = SignersChanged { proposal: approved.id, change: self.clone() };
         let events = state.decide_governance(Command::ChangeSigners(changed))?;
         check_use(state, self)?;
-        let Self::Enrol(enrolment) = self else { return Ok(events) };
-        Ok(events.and(enrol(state, enrolment, Some(approved.id))?))
+        let Self::Enroll(enrollment) = self else { return Ok(events) };
+        Ok(events.and(enroll(state, enrollment, Some(approved.id))?))
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {
         let mut message = match self {
-            Self::Enrol(enrolment) => enrolled(enrolment),
+            Self::Enroll(enrollment) => enrolled(enrollment),
             Self::Retire { signer } => Message::default()
                 .line("RETIRE A SIGNER: it holds no key and cosigns the log no more")
                 .field("Signer:", names.id(LabelTarget::Signer(*signer))),
@@ -38,12 +38,12 @@ impl ProposalAction for SignerChange {
     }
 }
 
-/// Refuses to enrol a signer twice, and to retire one that takes part in a key.
+/// Refuses to enroll a signer twice, and to retire one that takes part in a key.
 fn check_use(state: &State, change: &SignerChange) -> Result<(), Refusal> {
     let id = change.signer();
-    if matches!(change, SignerChange::Enrol(_)) {
+    if matches!(change, SignerChange::Enroll(_)) {
         if state.signers.contains_key(&id) {
-            let reason = format!("there is or was a signer {id}: enrol it with another id");
+            let reason = format!("there is or was a signer {id}: enroll it with another id");
             return ErrorCode::SignerState.refuse(reason);
         }
         return Ok(());
@@ -65,14 +65,14 @@ fn check_use(state: &State, change: &SignerChange) -> Result<(), Refusal> {
     }
 }
 
-fn enrolled(enrolment: &Enrolment) -> Message {
-    let Enrolment { id, identity_key, sealing_key, link, label, running } = enrolment;
+fn enrolled(enrollment: &Enrollment) -> Message {
+    let Enrollment { id, identity_key, sealing_key, link, label, running } = enrollment;
     let (title, witness_key) = match link {
         SignerConnectivity::Connected { witness_key } => {
-            ("ENROL A SIGNER that may hold keys, and cosigns the log", Some(witness_key))
+            ("ENROLL A SIGNER that may hold keys, and cosigns the log", Some(witness_key))
         }
         SignerConnectivity::Offline => {
-            ("ENROL AN OFFLINE SIGNER that may hold keys, and that custodians visit", None)
+            ("ENROLL AN OFFLINE SIGNER that may hold keys, and that custodians visit", None)
         }
     };
     Message::default()

@@ -90,7 +90,7 @@ fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -
         .fields("Fee account:", fee_payer(state, names, intent))
         .field("From wallet:", names.id(LabelTarget::Wallet(intent.wallet)))
         .field("For account:", names.id(LabelTarget::Account(intent.account)))
-        .fields("Of client:", labelled_client(state, names, intent))
+        .fields("Of client:", labeled_client(state, names, intent))
         .and(order.map(|(reference, day)| order_lines(reference, day)).unwrap_or_default())
         .field("Transfer:", intent.transfer)
 }
@@ -136,7 +136,7 @@ pub(super) fn describe_fee_account(state: &State, names: Names<'_>, account: Acc
 }
 
 /// Names the client, if it has a label. Its id alone says no more than the account's.
-fn labelled_client(state: &State, names: Names<'_>, intent: &Intent) -> Option<Phrase> {
+fn labeled_client(state: &State, names: Names<'_>, intent: &Intent) -> Option<Phrase> {
     let client = LabelTarget::Client(state.active_account(intent.account).ok()?.client);
     names.label(client).map(|_| names.id(client))
 }

@@ -35,7 +35,7 @@ impl ProposalAction for UserChange {
 fn describe(state: &State, governance: &ActiveGovernance, change: &UserChange) -> Message {
     let message = Message::default();
     match change {
-        UserChange::Enrol(user) => message.field("ENROL", "a user").and(describe_user(user)),
+        UserChange::Enroll(user) => message.field("ENROLL", "a user").and(describe_user(user)),
         UserChange::Remove { user } => message
             .field("REMOVE", "a user, who has these rights today")
             .and(present_rights(governance, *user)),
@@ -55,11 +55,11 @@ fn describe(state: &State, governance: &ActiveGovernance, change: &UserChange) -
             .field("REMOVE A KEY", phrase!("of user {}", user))
             .line(phrase!("  public key {}", key)),
         UserChange::Invite { user, invitation } => message
-            .field("INVITE", phrase!("user {} to enrol a sign-in credential", user))
+            .field("INVITE", phrase!("user {} to enroll a sign-in credential", user))
             .line(phrase!("  invitation with SHA-256 {}", invitation))
             .and(present_rights(governance, *user)),
-        UserChange::EnrolMachine(machine) => {
-            message.field("ENROL", "a machine").and(describe_machine(machine))
+        UserChange::EnrollMachine(machine) => {
+            message.field("ENROLL", "a machine").and(describe_machine(machine))
         }
         UserChange::RemoveMachine { machine } => message
             .field("REMOVE", phrase!("the machine {}", machine))

@@ -15,8 +15,8 @@ const QUESTION: ProposalId = ProposalId(Uuid::from_u128(77));
 /// The max fee of the payment, and of a cancellation.
 const MAX_FEE: Amount = Amount::new(10);
 
-fn attempt(attempt: u32, fee: u128) -> AttemptAuthorised {
-    AttemptAuthorised {
+fn attempt(attempt: u32, fee: u128) -> AttemptAuthorized {
+    AttemptAuthorized {
         attempt,
         unsigned: Bytes(vec![1]),
         fee: Amount::new(fee),
@@ -29,19 +29,19 @@ fn signed(attempt: u32) -> AttemptSigned {
     AttemptSigned { attempt, raw: Bytes(vec![2]), transaction: format!("id{attempt}").into() }
 }
 
-fn returned(returns: ReturnPurpose, number: u32, fee: u128) -> ReturnAuthorised {
-    ReturnAuthorised { returns, attempt: attempt(number, fee) }
+fn returned(returns: ReturnPurpose, number: u32, fee: u128) -> ReturnAuthorized {
+    ReturnAuthorized { returns, attempt: attempt(number, fee) }
 }
 
-fn cancel(number: u32, fee: u128) -> ReturnAuthorised {
+fn cancel(number: u32, fee: u128) -> ReturnAuthorized {
     returned(ReturnPurpose::Cancellation, number, fee)
 }
 
-fn add_return(returned: ReturnAuthorised) -> Command {
+fn add_return(returned: ReturnAuthorized) -> Command {
     Command::Return { returned, max_cancellation_fee: MAX_FEE }
 }
 
-fn child(parent: u32, number: u32, fee: u128) -> ReturnAuthorised {
+fn child(parent: u32, number: u32, fee: u128) -> ReturnAuthorized {
     returned(ReturnPurpose::Child { parent }, number, fee)
 }
 
@@ -99,7 +99,7 @@ fn when_stuck(command: Command, more: Vec<TransferEvent>) -> Result<Vec<Transfer
 
 #[test]
 fn a_replacement_outbids_all_that_it_replaces_within_the_max_fee() {
-    let next = |number, fee| Command::Authorise(attempt(number, fee));
+    let next = |number, fee| Command::Authorize(attempt(number, fee));
     assert_eq!(when_stuck(next(2, 4), vec![]), Err(ErrorCode::AttemptState));
     assert_eq!(when_stuck(next(3, 5), vec![]), Err(ErrorCode::AttemptState));
     assert_eq!(when_stuck(next(2, 11), vec![]), Err(ErrorCode::MaxFee));
@@ -144,20 +144,20 @@ fn a_transfer_with_a_signed_attempt_fails_only_on_its_chain() {
 }
 
 #[test]
-fn a_payment_is_cancelled_without_a_quorum_until_it_is_signed() {
-    let cancelled = || add_return(cancel(2, 3));
-    let signing = given::<Transfer>(attempted()).when(cancelled()).then([cancel(2, 3).into()]);
+fn a_payment_is_canceled_without_a_quorum_until_it_is_signed() {
+    let canceled = || add_return(cancel(2, 3));
+    let signing = given::<Transfer>(attempted()).when(canceled()).then([cancel(2, 3).into()]);
     // Signers that abstained still sign the cancellation, so from now on abstentions prove nothing.
     let fail = Command::Fail { reason: "no".to_owned(), abstentions: Vec::new() };
     assert_eq!(
         crate::Aggregate::decide(&signing, fail).unwrap_err().rule,
         ErrorCode::TransferState
     );
-    assert_eq!(when_stuck(cancelled(), vec![]), Err(ErrorCode::TransferState));
+    assert_eq!(when_stuck(canceled(), vec![]), Err(ErrorCode::TransferState));
 }
 
 #[test]
-fn a_signed_payment_is_cancelled_by_its_quorum_only() {
+fn a_signed_payment_is_canceled_by_its_quorum_only() {
     let command = |fee| add_return(cancel(2, fee));
     assert_eq!(when_stuck(command(5), vec![]), Err(ErrorCode::TransferState));
     let agreed = || vec![cancellation_approved().into()];
@@ -167,25 +167,25 @@ fn a_signed_payment_is_cancelled_by_its_quorum_only() {
         assert_eq!(when_stuck(command(fee), agreed()), Err(rule));
     }
     // After that, no payment can follow.
-    let pay = Command::Authorise(attempt(2, 5));
+    let pay = Command::Authorize(attempt(2, 5));
     assert_eq!(when_stuck(pay, agreed()), Err(ErrorCode::TransferState));
 }
 
 #[test]
 fn the_chain_decides_between_a_payment_and_its_cancellation() {
-    let cancelled = || vec![cancellation_approved().into(), cancel(2, 5).into(), signed(2).into()];
+    let canceled = || vec![cancellation_approved().into(), cancel(2, 5).into(), signed(2).into()];
     let end = |number, fee| Command::Abandon(abandoned(number, fee));
-    assert_eq!(when_stuck(end(2, 5), cancelled()), Ok(vec![abandoned(2, 5).into()]));
-    assert_eq!(when_stuck(end(2, 6), cancelled()), Err(ErrorCode::MaxFee));
+    assert_eq!(when_stuck(end(2, 5), canceled()), Ok(vec![abandoned(2, 5).into()]));
+    assert_eq!(when_stuck(end(2, 6), canceled()), Err(ErrorCode::MaxFee));
     // A payment is not a cancellation, and the reverse.
-    assert_eq!(when_stuck(end(1, 4), cancelled()), Err(ErrorCode::AttemptState));
+    assert_eq!(when_stuck(end(1, 4), canceled()), Err(ErrorCode::AttemptState));
     let confirm = |number| Command::Confirm(confirmed(number, None, 4));
-    assert_eq!(when_stuck(confirm(2), cancelled()), Err(ErrorCode::AttemptState));
+    assert_eq!(when_stuck(confirm(2), canceled()), Err(ErrorCode::AttemptState));
     // The cancellation came too late.
-    assert_eq!(when_stuck(confirm(1), cancelled()), Ok(vec![confirmed(1, None, 4).into()]));
-    let over: Vec<_> = cancelled().into_iter().chain([abandoned(2, 5).into()]).collect();
+    assert_eq!(when_stuck(confirm(1), canceled()), Ok(vec![confirmed(1, None, 4).into()]));
+    let over: Vec<_> = canceled().into_iter().chain([abandoned(2, 5).into()]).collect();
     assert_eq!(when_stuck(confirm(1), over.clone()), Err(ErrorCode::TransferState));
-    assert_eq!(when_stuck(Command::Authorise(attempt(3, 6)), over), Err(ErrorCode::TransferState));
+    assert_eq!(when_stuck(Command::Authorize(attempt(3, 6)), over), Err(ErrorCode::TransferState));
 }
 
 #[test]
@@ -202,7 +202,7 @@ fn a_child_and_its_parent_share_the_max_fee() {
     assert_eq!(when_stuck(command(child(1, 3, 4)), with_child()), Ok(vec![child(1, 3, 4).into()]));
     // A replacement must cost more than the payment alone, because the child becomes invalid with
     // it.
-    let pay = Command::Authorise(attempt(3, 5));
+    let pay = Command::Authorize(attempt(3, 5));
     assert_eq!(when_stuck(pay, with_child()), Ok(vec![attempt(3, 5).into()]));
 }
 
@@ -226,7 +226,7 @@ fn a_raised_max_fee_applies_at_once() {
     let command = |max_fee| Command::RaiseMaxFee(raise(max_fee));
     assert_eq!(when_stuck(command(10), vec![]), Err(ErrorCode::MaxFee));
     assert_eq!(when_stuck(command(20), vec![]), Ok(vec![raise(20).into()]));
-    let next = || Command::Authorise(attempt(2, 11));
+    let next = || Command::Authorize(attempt(2, 11));
     assert_eq!(when_stuck(next(), vec![]), Err(ErrorCode::MaxFee));
     let raised = || vec![raise(20).into()];
     assert_eq!(when_stuck(next(), raised()), Ok(vec![attempt(2, 11).into()]));

@@ -23,7 +23,7 @@ use crate::{Digest, Timestamp};
 
 /// The version of the trees' parameters and of clients' files.
 const VERSION: u32 = 1;
-/// Number of leaves for each claim. Two, so that a neighbour in the tree never sees a whole
+/// Number of leaves for each claim. Two, so that a neighbor in the tree never sees a whole
 /// balance.
 const CHUNKS: u8 = 2;
 

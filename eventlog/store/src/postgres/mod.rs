@@ -137,7 +137,7 @@ impl ReadLog for Reading {
         );
         Box::pin(async move {
             let mut page = reading.await?;
-            // The database also shows a commit whose wait for the replica was cancelled.
+            // The database also shows a commit whose wait for the replica was canceled.
             let head = self.head().position;
             page.retain(|record| record.entry.position <= head);
             Ok(page)

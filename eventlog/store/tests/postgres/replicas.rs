@@ -51,21 +51,21 @@ async fn of_several_hosts_the_only_primary_is_used() {
 }
 
 /// Runs `commit`, and cancels its statement as soon as that waits for a replica.
-async fn cancelled<T>(cluster: &Cluster, commit: impl Future<Output = T>) -> T {
+async fn canceled<T>(cluster: &Cluster, commit: impl Future<Output = T>) -> T {
     let cancel =
         "SELECT count(pg_cancel_backend(pid)) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
-    let cancelling = async {
+    let canceling = async {
         let started = Instant::now();
         while cluster.sql("postgres", cancel) == "0" {
             assert!(started.elapsed() < Duration::from_mins(1), "nothing waits for a replica");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::join!(commit, cancelling).0
+    tokio::join!(commit, canceling).0
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_commit_whose_wait_was_cancelled_is_not_confirmed() {
+async fn a_commit_whose_wait_was_canceled_is_not_confirmed() {
     let cluster = Cluster::start();
     let url = cluster.database();
     // The log must not depend on this setting.
@@ -84,7 +84,7 @@ async fn a_commit_whose_wait_was_cancelled_is_not_confirmed() {
     // Commits wait only after the checkpointer has read the setting.
     cluster.sql("postgres", "CHECKPOINT");
 
-    let error = cancelled(&cluster, values.write(new_value())).await.unwrap_err();
+    let error = canceled(&cluster, values.write(new_value())).await.unwrap_err();
     assert!(error.to_string().contains("replica"), "{error}");
 
     let idempotency = Some(Idempotency {
@@ -94,7 +94,7 @@ async fn a_commit_whose_wait_was_cancelled_is_not_confirmed() {
         outcome: b"done".to_vec(),
     });
     let append = Append { idempotency, ..append_after(log.head(), &["a"]) };
-    let appended = cancelled(&cluster, log.append(append)).await;
+    let appended = canceled(&cluster, log.append(append)).await;
     let Err(AppendError::Stopped { reason }) = appended else { panic!("{appended:?}") };
     assert!(reason.contains("replica"), "{reason}");
     // The primary has the entry, but neither a reader nor a repeated request gets it.
@@ -108,6 +108,6 @@ async fn a_commit_whose_wait_was_cancelled_is_not_confirmed() {
     {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    let error = cancelled(&cluster, PostgresLog::open(&url, &options)).await.err().unwrap();
+    let error = canceled(&cluster, PostgresLog::open(&url, &options)).await.err().unwrap();
     assert!(error.to_string().contains("replica"), "{error}");
 }

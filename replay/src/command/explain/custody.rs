@@ -62,7 +62,7 @@ impl Story for CustodyStory {
             (_, Event::Governance(GovernanceEvent::SignersChanged(changed))) => {
                 let signer = changed.change.signer();
                 let verb = match changed.change {
-                    SignerChange::Enrol(_) => "enrolled",
+                    SignerChange::Enroll(_) => "enrolled",
                     SignerChange::Retire { .. } => "retired",
                 };
                 self.concerns(Stream::Signer(signer))
@@ -72,13 +72,13 @@ impl Story for CustodyStory {
                 self.tell_move(narrator, id, event)?
             }
             (_, Event::Label(LabelEvent::LabelChanged(changed)))
-                if self.concerns_label(changed.labelled) =>
+                if self.concerns_label(changed.labeled) =>
             {
-                let labelled = changed.labelled;
+                let labeled = changed.labeled;
                 format!(
                     "From now on {} {} is called {}.",
-                    labelled.kind(),
-                    labelled.id(),
+                    labeled.kind(),
+                    labeled.id(),
                     changed.label
                 )
             }
@@ -89,14 +89,13 @@ impl Story for CustodyStory {
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "other streams have no such history")]
     fn subject_state(&self, state: &State) -> Option<SubjectState> {
-        let (name, labelled) = match self.subject {
+        let (name, labeled) = match self.subject {
             Stream::Key(id) => (state.keys.get(&id)?.name(), None),
             Stream::Signer(id) => (state.signers.get(&id)?.name(), Some(LabelTarget::Signer(id))),
             Stream::Wallet(id) => (wallet_state(state, id)?, Some(LabelTarget::Wallet(id))),
             _ => return None,
         };
-        let label =
-            labelled.and_then(|labelled| state.labels.get(labelled)).map(ToString::to_string);
+        let label = labeled.and_then(|labeled| state.labels.get(labeled)).map(ToString::to_string);
         Some(SubjectState { state: name, label, waiting: None })
     }
 }
@@ -131,8 +130,8 @@ impl CustodyStory {
         stream == self.subject || (!are_signers && self.keys.iter().any(connects))
     }
 
-    fn concerns_label(&self, labelled: LabelTarget) -> bool {
-        match labelled {
+    fn concerns_label(&self, labeled: LabelTarget) -> bool {
+        match labeled {
             LabelTarget::Wallet(id) => self.concerns(Stream::Wallet(id)),
             LabelTarget::Signer(id) => self.concerns(Stream::Signer(id)),
             LabelTarget::Client(_) | LabelTarget::Account(_) => false,
@@ -312,8 +311,8 @@ impl CustodyStory {
             {
                 format!("may all of wallet {wallet} move to {successor}, and its key be retired?")
             }
-            Subject::Rename(Rename { labelled, label }) if self.concerns_label(*labelled) => {
-                format!("may {} {} be called {label}?", labelled.kind(), labelled.id())
+            Subject::Rename(Rename { labeled, label }) if self.concerns_label(*labeled) => {
+                format!("may {} {} be called {label}?", labeled.kind(), labeled.id())
             }
             _ => return None,
         })

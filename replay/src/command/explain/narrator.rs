@@ -33,10 +33,10 @@ impl Narrator<'_> {
         format!("User {id} ({roles})")
     }
 
-    pub(super) fn label_and_id(self, labelled: LabelTarget) -> String {
-        match self.state.labels.get(labelled) {
-            Some(label) => format!("\"{label}\" ({})", labelled.id()),
-            None => labelled.id(),
+    pub(super) fn label_and_id(self, labeled: LabelTarget) -> String {
+        match self.state.labels.get(labeled) {
+            Some(label) => format!("\"{label}\" ({})", labeled.id()),
+            None => labeled.id(),
         }
     }
 
@@ -83,7 +83,7 @@ impl Narrator<'_> {
                 "So many users declined that the quorum can't be reached any more.".into()
             }
             ProposalEvent::Expired(_) => "The time to vote ran out.".into(),
-            ProposalEvent::Cancelled(_) => "The user who asked cancelled the proposal.".into(),
+            ProposalEvent::Canceled(_) => "The user who asked canceled the proposal.".into(),
             ProposalEvent::Fulfilled(_) => {
                 "What was approved has happened. The approvals can't be used again.".into()
             }

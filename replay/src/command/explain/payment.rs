@@ -8,13 +8,13 @@ use strongroom_domain::{
     deposit::BlockRef,
     labels::LabelTarget,
     transfer::{
-        AttemptAuthorised, AttemptRefused, BatchFormed, BatchWithdrawal, Batched, Confirmed,
-        InternalTransfer, Requested, ReturnAuthorised, ReturnPurpose, TransferEvent,
+        AttemptAuthorized, AttemptRefused, BatchFormed, BatchWithdrawal, Batched, Confirmed,
+        InternalTransfer, Requested, ReturnAuthorized, ReturnPurpose, TransferEvent,
     },
     wallet::WalletEvent,
 };
 
-const VERIFIED: &str = "The signatures were verified over exactly the authorised transaction.";
+const VERIFIED: &str = "The signatures were verified over exactly the authorized transaction.";
 
 pub(super) struct PaymentNarrator<'a> {
     pub(super) narrator: Narrator<'a>,
@@ -42,12 +42,12 @@ impl PaymentNarrator<'_> {
                 "Every check of compliance was clear, so users were asked to approve it.".into()
             }
             TransferEvent::Approved(_) => "The transfer is approved.".into(),
-            TransferEvent::AttemptAuthorised(attempt) => format!(
+            TransferEvent::AttemptAuthorized(attempt) => format!(
                 "{}\nChecked: it does what was approved, spends what was reserved, and excludes \
                  every earlier attempt.",
                 self.attempt(attempt)
             ),
-            TransferEvent::ReturnAuthorised(authorised) => self.return_to_wallet(authorised),
+            TransferEvent::ReturnAuthorized(authorized) => self.return_to_wallet(authorized),
             TransferEvent::AttemptRefused(AttemptRefused { attempt, signer, rule, reason }) => {
                 let signer = self.narrator.label_and_id(LabelTarget::Signer(*signer));
                 format!("Signer {signer} refused attempt {attempt}: rule {rule}: {reason:?}")
@@ -76,7 +76,7 @@ impl PaymentNarrator<'_> {
                 )
             }
             TransferEvent::AbandonmentApproved(approved) => format!(
-                "Its quorum wants the transfer cancelled on the blockchain: proposal {}.",
+                "Its quorum wants the transfer canceled on the blockchain: proposal {}.",
                 approved.proposal
             ),
             TransferEvent::Confirmed(confirmed) => self.confirmation(confirmed),
@@ -86,7 +86,7 @@ impl PaymentNarrator<'_> {
             ),
             TransferEvent::Settled(_) => "No reorg should undo it: enough blocks follow.".into(),
             TransferEvent::Abandoned(abandoned) => format!(
-                "Attempt {} cancelled it on the blockchain: the payment can't happen any more.\n{}",
+                "Attempt {} canceled it on the blockchain: the payment can't happen any more.\n{}",
                 abandoned.attempt,
                 self.final_block(&abandoned.block, Amount::ZERO, abandoned.fee)
             ),
@@ -103,7 +103,7 @@ impl PaymentNarrator<'_> {
                 with_details(format!("It failed: {:?}", failed.reason), promises)
             }
             TransferEvent::Rejected(_) => "Its quorum rejected it.".into(),
-            TransferEvent::Cancelled(_) => "The user who requested it cancelled it.".into(),
+            TransferEvent::Canceled(_) => "The user who requested it canceled it.".into(),
             TransferEvent::Expired(_) => {
                 "It expired: time ran out, or too few users could still approve it.".into()
             }
@@ -217,10 +217,10 @@ impl PaymentNarrator<'_> {
         lines.join("\n")
     }
 
-    fn attempt(&self, attempt: &AttemptAuthorised) -> String {
+    fn attempt(&self, attempt: &AttemptAuthorized) -> String {
         let fee = self.fee(attempt.fee);
         let mut lines =
-            vec![format!("Attempt {} was authorised: it costs at most {fee}.", attempt.attempt)];
+            vec![format!("Attempt {} was authorized: it costs at most {fee}.", attempt.attempt)];
         lines.extend(self.transaction_id(attempt));
         if let Some(Ok(key)) = self.narrator.state.keys.get(&attempt.key).map(|key| key.active()) {
             lines.push(format!(
@@ -241,7 +241,7 @@ impl PaymentNarrator<'_> {
 
     /// The transaction's id, if signatures don't change it. Cosigners without a network compare it
     /// with what their device shows.
-    fn transaction_id(&self, attempt: &AttemptAuthorised) -> Option<String> {
+    fn transaction_id(&self, attempt: &AttemptAuthorized) -> Option<String> {
         let wallet = WalletContext::from_state(self.narrator.state, self.intent.wallet).ok()?;
         let family = family(self.intent.network()).ok()?;
         let id = family.decode(&wallet, &attempt.unsigned).ok()?.id?;
@@ -249,14 +249,14 @@ impl PaymentNarrator<'_> {
     }
 
     /// Describes an attempt that pays nobody: a cancellation, or a child that pays a higher fee.
-    fn return_to_wallet(&self, authorised: &ReturnAuthorised) -> String {
-        let purpose = match authorised.returns {
+    fn return_to_wallet(&self, authorized: &ReturnAuthorized) -> String {
+        let purpose = match authorized.returns {
             ReturnPurpose::Cancellation => "cancels the payment".to_owned(),
             ReturnPurpose::Child { parent } => format!("raises the fee of attempt {parent} (CPFP)"),
         };
         format!(
             "{}\nIt {purpose}. Checked: everything that it spends returns to the wallet.",
-            self.attempt(&authorised.attempt)
+            self.attempt(&authorized.attempt)
         )
     }
 

@@ -98,7 +98,7 @@ impl TransferStory {
         }
     }
 
-    /// Remembers what is needed to recognise and describe later events.
+    /// Remembers what is needed to recognize and describe later events.
     fn note(&mut self, state: &State, recorded_event: RecordedEvent<'_>) {
         if let Event::Proposal(ProposalEvent::Opened(opened)) = recorded_event.event
             && self.proposal.map(Stream::Proposal) == Some(recorded_event.stream)
@@ -201,12 +201,12 @@ const fn chapter(event: &TransferEvent) -> ChapterTitle {
         | TransferEvent::Refused(_)
         | TransferEvent::Cleared(_) => ChapterTitle::Request,
         TransferEvent::Approved(_) => ChapterTitle::Approval,
-        TransferEvent::AttemptAuthorised(_)
+        TransferEvent::AttemptAuthorized(_)
         | TransferEvent::Batched(_)
         | TransferEvent::Unbatched(_)
         | TransferEvent::AttemptSigned(_)
         | TransferEvent::AttemptFound(_)
-        | TransferEvent::ReturnAuthorised(_)
+        | TransferEvent::ReturnAuthorized(_)
         | TransferEvent::MaxFeeRaised(_)
         | TransferEvent::AbandonmentApproved(_)
         | TransferEvent::AttemptRefused(_)
@@ -219,7 +219,7 @@ const fn chapter(event: &TransferEvent) -> ChapterTitle {
         | TransferEvent::Lapsed(_)
         | TransferEvent::Failed(_)
         | TransferEvent::Rejected(_)
-        | TransferEvent::Cancelled(_)
+        | TransferEvent::Canceled(_)
         | TransferEvent::Expired(_)
         | TransferEvent::Stopped(_) => ChapterTitle::End,
     }

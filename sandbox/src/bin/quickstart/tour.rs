@@ -30,7 +30,7 @@ pub(crate) fn run(root: &Path, options: &Run) {
         Deployment::initialize(root, networks, Some(port_or_another(options.port)), None);
     let security = strongroom.serve_security_at(port_or_another(SECURITY_PORT));
     let _prices = strongroom.follow_test_prices();
-    strongroom.enrol_observer(FAST_OBSERVER_POLL);
+    strongroom.enroll_observer(FAST_OBSERVER_POLL);
     strongroom.observer().start();
     show("services", "a server, 3 MPC signers, an HSM signer, an observer and the chain nodes");
     show("quorum", "2 of 3 approvers");
@@ -165,7 +165,7 @@ fn token_withdrawal(strongroom: &Deployment, earlier: &Payment) -> String {
     desk.label_client(&house, "Own funds");
     strongroom.deposit(&house, amounts(network).0);
     desk.keep_up(&house);
-    let custody = desk.in_token(&desk.neighbour(&house), token);
+    let custody = desk.in_token(&desk.neighbor(&house), token);
     desk.label_client(&custody, "Example Exchange");
     strongroom.deposit_token(&custody, &contract, 250_000_000);
     show("deposited", &format!("250 USDX for Example Exchange, at {}", custody.address));

@@ -96,12 +96,12 @@ pub(super) async fn usual_payments(site: &Site, payment: &WaitingPayment) -> Str
     let report = report.ok().and_then(Result::ok).unwrap_or_default();
     let tokens = site.custody.read(State::tokens);
     let rows = report.get("items").and_then(Value::as_array);
-    let summary = rows.and_then(|rows| summarise(&tokens, payment, rows));
+    let summary = rows.and_then(|rows| summarize(&tokens, payment, rows));
     summary.unwrap_or_else(|| "Unknown, because the custody server didn’t say.".to_owned())
 }
 
 /// `None` if a row can't be read.
-fn summarise(tokens: &Tokens, payment: &WaitingPayment, rows: &[Value]) -> Option<String> {
+fn summarize(tokens: &Tokens, payment: &WaitingPayment, rows: &[Value]) -> Option<String> {
     let (kind, column, time_column, direction) = if payment.is_deposit() {
         ("deposit", "senders", "seen_at", "from this sender")
     } else {

@@ -30,7 +30,7 @@ use strongroom_api::{
 use strongroom_console::{
     assets,
     frame::{Page, finish_response},
-    sign_in::{Enrol, SignIn},
+    sign_in::{Enroll, SignIn},
 };
 use strongroom_domain::{ErrorCode, Refusal, Timestamp, UserId, governance::Role};
 use strongroom_worker::StepError;
@@ -163,7 +163,7 @@ pub(crate) fn router(site: Site) -> Router {
         .route("/cases/{id}", get(cases::page).post(cases::add))
         .route("/ask/{mailbox}/{transfer}", get(ask::page).post(ask::answer))
         .route("/sign-in", get(|| async { Page::outside("Sign in", &SignIn { start: START }) }))
-        .route("/enrol", get(|| async { Page::outside("Enrol", &Enrol::new(START)) }))
+        .route("/enroll", get(|| async { Page::outside("Enroll", &Enroll::new(START)) }))
         .route("/static/{name}", get(assets::serve))
         .merge(signing_in)
         .fallback(redirect_to_custody_server)

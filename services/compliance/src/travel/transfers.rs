@@ -273,7 +273,7 @@ impl TravelRuleService {
                     if is_right { ScreeningVerdict::Clear } else { ScreeningVerdict::Refuse }
                 }
                 TrpMessage::Rejected(_) => ScreeningVerdict::Refuse,
-                TrpMessage::Inquiry(_) | TrpMessage::Paid(_) | TrpMessage::Cancelled(_) => continue,
+                TrpMessage::Inquiry(_) | TrpMessage::Paid(_) | TrpMessage::Canceled(_) => continue,
             };
             return self.answer_transfer(id, verdict, answer).await;
         }
@@ -415,7 +415,7 @@ impl TravelRuleService {
                 return self.finish(task).await;
             }
             (None, Some(Transfer::Closed(_))) => {
-                TrpMessage::Cancelled("the transfer ended without a payment".to_owned())
+                TrpMessage::Canceled("the transfer ended without a payment".to_owned())
             }
             // The transfer ended more than a week ago, so the log's state no longer has it.
             (None, None) if has_ended => return self.finish(task).await,

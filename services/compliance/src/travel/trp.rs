@@ -26,7 +26,7 @@ pub(crate) enum TrpMessage {
     /// The payer's institution has paid, by this transaction.
     Paid(String),
     /// The payer's institution doesn't pay, for this reason.
-    Cancelled(String),
+    Canceled(String),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -61,7 +61,7 @@ impl TrpMessage {
         }
         let rejected = text(body, "rejected").map(Self::Rejected);
         let paid = || text(body, "txid").map(Self::Paid);
-        rejected.or_else(paid).or_else(|| text(body, "canceled").map(Self::Cancelled))
+        rejected.or_else(paid).or_else(|| text(body, "canceled").map(Self::Canceled))
     }
 
     pub(crate) fn write(&self) -> Value {
@@ -74,7 +74,7 @@ impl TrpMessage {
             }
             Self::Rejected(reason) => json!({ "rejected": reason }),
             Self::Paid(transaction) => json!({ "txid": transaction }),
-            Self::Cancelled(reason) => json!({ "canceled": reason }),
+            Self::Canceled(reason) => json!({ "canceled": reason }),
         }
     }
 }
@@ -144,7 +144,7 @@ mod tests {
             TrpMessage::Approved { address: text(), callback: text() },
             TrpMessage::Rejected(text()),
             TrpMessage::Paid(text()),
-            TrpMessage::Cancelled(text()),
+            TrpMessage::Canceled(text()),
         ] {
             assert_eq!(TrpMessage::read(&trp_message.write()), Some(trp_message));
         }

@@ -53,7 +53,7 @@ fn stranger() -> Address {
     "0x0000000000000000000000000000000000000011".parse().unwrap()
 }
 
-/// One institution pays a client of the other one, which recognises the payment. Calls can get lost meanwhile.
+/// One institution pays a client of the other one, which recognizes the payment. Calls can get lost meanwhile.
 async fn agree_and_pay(loses_calls: bool) -> [VaspServers; 2] {
     let sender = vasp().await;
     // The payee's VASP has the two keys the other way round, so that its wallet has the address that the sender pays.

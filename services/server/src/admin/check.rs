@@ -210,9 +210,9 @@ fn clock() -> Result<String> {
     let answer =
         Command::new("timedatectl").args(["show", "--value", "-p", "NTPSynchronized"]).output();
     if !answer.is_ok_and(|answer| answer.stdout.starts_with(b"yes")) {
-        bail!("`timedatectl` doesn't say that it is synchronised. Signers refuse a wrong time");
+        bail!("`timedatectl` doesn't say that it is synchronized. Signers refuse a wrong time");
     }
-    Ok("synchronised".to_owned())
+    Ok("synchronized".to_owned())
 }
 
 fn free_space(data: &Path) -> Result<String> {

@@ -19,7 +19,7 @@ use strongroom_domain::{
     Bytes, Digest, LogId, SignerId, UserId,
     approval_key::ApprovalKey as EnrolledKey,
     governance::{
-        Enrolment, GovernanceConfig, GovernanceQuorums, OutsideWitness, Role, SignerConnectivity,
+        Enrollment, GovernanceConfig, GovernanceQuorums, OutsideWitness, Role, SignerConnectivity,
         User, Witnessing,
     },
     policy::Label,
@@ -33,7 +33,7 @@ pub(crate) struct GovernanceSpec {
     name: Label,
     log: Option<LogId>,
     users: Vec<UserSpec>,
-    /// The signers' cards, or their files `enrolment.json`, relative to this file.
+    /// The signers' cards, or their files `enrollment.json`, relative to this file.
     #[serde(default)]
     signers: Vec<PathBuf>,
     #[serde(default)]
@@ -144,14 +144,14 @@ impl From<KeySpec> for EnrolledKey {
 #[derive(Deserialize)]
 #[serde(untagged, expecting = "expected the card of a signer or of an approver")]
 pub(crate) enum Card {
-    Signer { signer: EnrolmentFile, address: String },
+    Signer { signer: EnrollmentFile, address: String },
     Approver { approver: ApproverCard },
 }
 
-/// A signer's public keys, as its card and its `enrolment.json` have them. An offline signer has no witness key.
+/// A signer's public keys, as its card and its `enrollment.json` have them. An offline signer has no witness key.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct EnrolmentFile {
+pub(crate) struct EnrollmentFile {
     pub(crate) signer: SignerId,
     name: Label,
     identity_key: Bytes,
@@ -171,7 +171,7 @@ pub(crate) struct GovernanceDraft {
     pub(crate) governance: GovernanceConfig,
     /// Each user's id, by the name in the specification.
     pub(crate) users: BTreeMap<String, UserId>,
-    /// Each signer's id, by the name in its enrolment.
+    /// Each signer's id, by the name in its enrollment.
     pub(crate) signers: BTreeMap<Label, SignerId>,
     /// The names of users with a card, which pages show.
     pub(crate) card_names: Names,
@@ -199,7 +199,7 @@ impl GovernanceSpec {
             ensure!(is_new, "two users are called `{name}`: give them different names");
             users.push(user);
         }
-        let signers = self.signers.iter().map(|path| read_enrolment(&base.join(path)));
+        let signers = self.signers.iter().map(|path| read_enrollment(&base.join(path)));
         let signers: Vec<_> = signers.collect::<Result<_>>()?;
         let signer_ids =
             signers.iter().filter_map(|signer| Some((signer.label.clone()?, signer.id))).collect();
@@ -228,13 +228,13 @@ impl GovernanceSpec {
     }
 }
 
-/// Reads a signer's card, or its `enrolment.json`.
-fn read_enrolment(path: &Path) -> Result<Enrolment> {
+/// Reads a signer's card, or its `enrollment.json`.
+fn read_enrollment(path: &Path) -> Result<Enrollment> {
     let file = match read_json(path) {
         Ok(Card::Signer { signer, .. }) => signer,
         Ok(Card::Approver { .. }) | Err(_) => read_json(path)?,
     };
-    Ok(Enrolment {
+    Ok(Enrollment {
         id: file.signer,
         identity_key: file.identity_key,
         sealing_key: file.sealing_key,

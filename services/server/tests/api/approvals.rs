@@ -34,10 +34,10 @@ async fn the_command_line_says_why_a_closed_proposal_has_no_statement() {
     let body = payment(home.account, home.wallet, 5000, &home.allowed);
     let response = server.post(&ian, "/transactions", "asked", &body).await;
     let cancel = format!("/transactions/{}/cancel", response.text("transaction"));
-    assert_eq!(server.post(&ian, &cancel, "cancelled", &json!({})).await.status, 200);
+    assert_eq!(server.post(&ian, &cancel, "canceled", &json!({})).await.status, 200);
     let late = approval_by_ada(&home, &server, &response.text("proposal"));
     let error = late.vote(&mut CliOutput::to(&mut Vec::new())).await.unwrap_err().to_string();
-    assert!(error.starts_with("not signed: the proposal is cancelled"), "{error}");
+    assert!(error.starts_with("not signed: the proposal is canceled"), "{error}");
     server.stop().await;
 }
 
@@ -107,7 +107,7 @@ async fn statements_are_given_for_open_proposals_and_for_each_vote() {
     assert_eq!(server.post(&ian, &cancel, "c", &json!({})).await.status, 200);
     let closed = server.get(&bob, &path).await;
     assert!(closed.body["statement"].is_null());
-    assert_eq!(closed.body["proposal"]["state"], "cancelled");
+    assert_eq!(closed.body["proposal"]["state"], "canceled");
     let waiting = server.get(&bob, "/approvals").await;
     assert_eq!(waiting.body["items"], json!([]));
     server.stop().await;
@@ -118,7 +118,7 @@ async fn one_route_opens_proposals_of_different_kinds() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");
-    let label = json!({ "labelled": format!("wallet-{}", home.wallet), "label": "Reserve" });
+    let label = json!({ "labeled": format!("wallet-{}", home.wallet), "label": "Reserve" });
     let rights = json!({ "user": user("ian"), "roles": ["officer"], "groups": [] });
     for (kind, question) in [
         ("prove-reserves", json!({})),

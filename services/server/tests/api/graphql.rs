@@ -206,7 +206,7 @@ async fn no_page_loads_a_script_from_elsewhere() {
     let home = ServerHome::new();
     let server = home.serve().await;
     assert_eq!(reqwest::get(format!("{}/graphiql", server.url)).await.unwrap().status(), 404);
-    for path in ["/", "/sign-in", "/enrol"] {
+    for path in ["/", "/sign-in", "/enroll"] {
         let page = reqwest::get(format!("{}{path}", server.url)).await.unwrap();
         let policy = page.headers()["content-security-policy"].to_str().unwrap().to_owned();
         assert!(policy.starts_with("default-src 'none'; script-src 'self'"), "{path}: {policy}");

@@ -123,8 +123,8 @@ async fn a_missing_governance_config_or_an_unknown_setting_prevents_the_start() 
     std::fs::write(&file, text).unwrap();
     let refused = refusal(&file).await;
     assert!(refused.contains("no governance configuration yet"), "{refused}");
-    std::fs::write(&file, format!("{text}colour = \"red\"\n")).unwrap();
-    assert!(Config::read(&file).unwrap_err().to_string().contains("unknown field `colour`"));
+    std::fs::write(&file, format!("{text}color = \"red\"\n")).unwrap();
+    assert!(Config::read(&file).unwrap_err().to_string().contains("unknown field `color`"));
 }
 
 #[tokio::test]

@@ -261,11 +261,11 @@ async fn only_the_initiator_names_a_proposed_user_and_only_once() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");
-    let enrol = json!({ "subject": { "users": { "enrol": {
+    let enroll = json!({ "subject": { "users": { "enroll": {
         "id": "00000000-0000-4000-8000-000000000077", "roles": ["viewer"], "groups": [],
         "approval_keys": [], "invitation": null,
     }}}});
-    let opened = server.post(&ian, "/proposals", "enrol", &enrol).await;
+    let opened = server.post(&ian, "/proposals", "enroll", &enroll).await;
     let path = format!("/approvals/{}/contact", opened.body["proposal"].as_str().unwrap());
     let vera = json!({ "name": "Vera", "email": "vera@example.com" });
     assert_eq!(server.post(&home.token("cyd"), &path, "k", &vera).await.status, 404);

@@ -79,7 +79,7 @@ async fn nothing_is_compressed_for_a_session() {
     let invitation = home.invite("ada");
     let server = home.serve_at(&TestClock::default()).await;
     let mut ada = Browser::new(&server);
-    let enrolled = ada.enrol_passkey(&invitation, "ada").await;
+    let enrolled = ada.enroll_passkey(&invitation, "ada").await;
     ada.enter(enrolled);
     for path in ["/api/v1/session", "/api/v1/governance", "/approvals"] {
         let reply = ada.send("GET", path, &[("accept-encoding", "gzip")], &Value::Null).await;

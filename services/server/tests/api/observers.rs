@@ -42,8 +42,8 @@ struct AwaitedDeposit {
     log: LogId,
 }
 
-fn enrolment(key: Bytes) -> UserChange {
-    UserChange::EnrolMachine(ServiceAccount {
+fn enrollment(key: Bytes) -> UserChange {
+    UserChange::EnrollMachine(ServiceAccount {
         id: OBSERVER,
         key,
         roles: [Role::Observer].into(),
@@ -55,7 +55,7 @@ fn enrolment(key: Bytes) -> UserChange {
 
 fn home_with_observer() -> ServerHome {
     let home = ServerHome::new();
-    home.agree(vec![enrolment(Bytes(seeded(SEED).verifying_key().to_bytes().to_vec()))]);
+    home.agree(vec![enrollment(Bytes(seeded(SEED).verifying_key().to_bytes().to_vec()))]);
     home
 }
 
@@ -249,7 +249,7 @@ async fn a_wrong_log_raises_one_alarm_before_the_observer_ends() {
     let key_folder = path("observer.key");
     let passphrase = path("passphrase");
     let key = cli(&["key", "new", "--out", &key_folder, "--passphrase-file", &passphrase]).unwrap();
-    home.agree(vec![enrolment(serde_json::from_value(key["public_key"].clone()).unwrap())]);
+    home.agree(vec![enrollment(serde_json::from_value(key["public_key"].clone()).unwrap())]);
     let server = home.serve_for_machines("").await;
     let (url, mut messages) = receiver().await;
     write_private(&home.path("pager.secret"), SECRET);

@@ -107,9 +107,9 @@ async fn the_initiator_calls_off_an_approved_payment() {
     let requested = server.post(&ian, "/transactions", "t", &withdrawal(&home)).await;
     reach_quorum(&home, &server, &requested.text("proposal")).await;
     let path = format!("/transactions/{}", requested.text("transaction"));
-    let cancelled = server.post(&ian, &format!("{path}/cancel"), "c", &json!({})).await;
-    assert_eq!(cancelled.status, 200, "{cancelled:?}");
-    assert_eq!(server.get(&ian, &path).await.body["transaction"]["state"], "cancelled");
+    let canceled = server.post(&ian, &format!("{path}/cancel"), "c", &json!({})).await;
+    assert_eq!(canceled.status, 200, "{canceled:?}");
+    assert_eq!(server.get(&ian, &path).await.body["transaction"]["state"], "canceled");
     let account = server.get(&ian, &format!("/accounts/{}", home.account)).await;
     assert_eq!(account.body["account"]["pending"], "0");
     server.stop().await;

@@ -233,7 +233,7 @@ async fn a_page_says_that_the_newest_entries_are_missing() {
     let reports = rusqlite::Connection::open(home.path("data/read.db")).unwrap();
     reports.execute_batch("BEGIN IMMEDIATE").unwrap();
     let label =
-        json!({ "labelled": format!("account-{}", home.account), "label": "Aurora Capital" });
+        json!({ "labeled": format!("account-{}", home.account), "label": "Aurora Capital" });
     server.post(&home.token("ian"), "/labels", "label", &label).await;
     let page = read().await;
     let custody = server.raw("/withdrawals", Some(&home.token("eve"))).await;

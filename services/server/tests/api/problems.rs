@@ -8,10 +8,10 @@ async fn errors_about_malformed_requests_say_what_would_be_right() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");
-    let unknown = json!({ "asset": "litecoin-regtest/ltc", "colour": "red" });
+    let unknown = json!({ "asset": "litecoin-regtest/ltc", "color": "red" });
     let answer = server.post(&ian, "/accounts", "1", &unknown).await;
     answer.is_problem(400, "malformed");
-    assert!(answer.text("detail").contains("unknown field `colour`"));
+    assert!(answer.text("detail").contains("unknown field `color`"));
     let answer = server.post(&ian, "/accounts", "2", &json!({ "asset": "gold" })).await;
     answer.is_problem(400, "malformed");
     assert!(answer.text("detail").contains("expected `<network>/<symbol>`"));
@@ -30,7 +30,7 @@ async fn errors_about_malformed_requests_say_what_would_be_right() {
     server.get(&ian, "/accounts/7").await.is_problem(400, "malformed");
     server.get(&ian, "/accounts?limit=501").await.is_problem(400, "malformed");
     server.get(&ian, "/accounts?limit=0").await.is_problem(400, "malformed");
-    server.get(&ian, "/accounts?colour=red").await.is_problem(400, "malformed");
+    server.get(&ian, "/accounts?color=red").await.is_problem(400, "malformed");
     server.get(&ian, "/transactions?state=odd").await.is_problem(400, "malformed");
     server.stop().await;
 }

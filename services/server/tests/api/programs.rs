@@ -256,10 +256,10 @@ impl ProxiedServer {
 async fn a_program_approves_orders_and_declines_changed_ones() {
     let proxied = ProxiedServer::open().await;
     // The account that pays is called like another one's id.
-    let labelled = format!("account-{}", proxied.home.account);
-    let label = json!({ "labelled": labelled, "label": proxied.other_account });
-    let labelling = proxied.post("/labels", &label).await;
-    assert!(labelling["detail"].is_null(), "{labelling}");
+    let labeled = format!("account-{}", proxied.home.account);
+    let label = json!({ "labeled": labeled, "label": proxied.other_account });
+    let labeling = proxied.post("/labels", &label).await;
+    assert!(labeling["detail"].is_null(), "{labeling}");
     let mut expected = Vec::new();
     for (field, ordered, vote) in [
         ("max_fee", Value::Null, "approve"),

@@ -1,9 +1,9 @@
 //! Who may do what over HTTP, by every route and every GraphQL field, and tokens that aren't valid.
-//! Another test checks the table of roles in `docs/integrate/authorisation.md`.
+//! Another test checks the table of roles in `docs/integrate/authorization.md`.
 
 use serde_json::{Value, json};
 use strongroom_api::{
-    authorisation::{Authorisation, Settings},
+    authorization::{Authorization, Settings},
     caller::{Caller, Credential},
     rest::{
         document,
@@ -43,7 +43,7 @@ fn caller(name: &str) -> Caller {
 async fn every_route_does_what_the_policy_decides() {
     let home = ServerHome::new();
     let server = home.serve_with("[limits]\nfailures_per_minute = 10000\n").await;
-    let policy = Authorisation::new(Settings::default(), permissions());
+    let policy = Authorization::new(Settings::default(), permissions());
     for operation in TABLE.iter() {
         let name = operation.name;
         for (method, path) in &operation.routes {
@@ -81,7 +81,7 @@ async fn every_route_does_what_the_policy_decides() {
 async fn each_kind_of_proposal_needs_a_permission_of_its_own() {
     let home = ServerHome::new();
     let server = home.serve().await;
-    let policy = Authorisation::new(Settings::default(), permissions());
+    let policy = Authorization::new(Settings::default(), permissions());
     let subject = &document()["components"]["schemas"]["OpenProposal"]["properties"]["subject"];
     let mut refused_kinds = 0;
     for variant in subject["oneOf"].as_array().unwrap() {
@@ -125,7 +125,7 @@ fn call(field: &Value) -> String {
 async fn every_graphql_field_does_what_the_policy_decides() {
     let home = ServerHome::new();
     let server = home.serve().await;
-    let policy = Authorisation::new(Settings::default(), permissions());
+    let policy = Authorization::new(Settings::default(), permissions());
     let type_fields =
         "{ fields { name args { name type { kind ofType { name } } } type { kind } } }";
     let schema = format!("{{ __schema {{ queryType {type_fields} mutationType {type_fields} }} }}");
@@ -197,7 +197,7 @@ fn every_field_is_described() {
 /// Requests that change nothing in the log, or can be repeated without harm.
 fn needs_no_key(path: &str) -> bool {
     let parts =
-        ["/sign", "/preview", "/resend", "/sign-in/", "/enrolment", "/session/", "/passkeys"];
+        ["/sign", "/preview", "/resend", "/sign-in/", "/enrollment", "/session/", "/passkeys"];
     parts.iter().any(|part| path.contains(part) && !path.contains("/signers"))
         || path.ends_with("/recovery-codes")
         || path.ends_with("/unread-blocks")

@@ -74,7 +74,7 @@ async fn a_section_at_its_own_address_offers_nothing_else() {
     let invitation = home.invite("ada");
     let (server, url) = apart(&home).await;
     let mut ada = Browser::new(&server);
-    let reply = ada.enrol_passkey(&invitation, "ada").await;
+    let reply = ada.enroll_passkey(&invitation, "ada").await;
     ada.enter(reply);
 
     // Her passkey works at both addresses, but only from the pages of each.

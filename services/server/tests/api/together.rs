@@ -63,7 +63,7 @@ async fn the_caller_learns_what_became_of_each_approval() {
 }
 
 #[tokio::test]
-async fn a_cancelled_proposal_is_left_out_of_the_next_list() {
+async fn a_canceled_proposal_is_left_out_of_the_next_list() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let cyd = home.token("cyd");
@@ -83,7 +83,7 @@ async fn a_cancelled_proposal_is_left_out_of_the_next_list() {
     };
     let mut out = Vec::new();
     let error = approve.vote(&mut CliOutput::to(&mut out)).await.unwrap_err().to_string();
-    assert!(error.contains(&format!("{}: the proposal is cancelled", proposals[0])), "{error}");
+    assert!(error.contains(&format!("{}: the proposal is canceled", proposals[0])), "{error}");
     let out = String::from_utf8(out).unwrap();
     assert!(out.contains("Pays in all:  0.00010000 LTC"), "{out}");
     assert_eq!(server.get(&home.token("ada"), PATH).await.body["proposals"], json!([]));

@@ -127,7 +127,7 @@ async fn a_preview_says_what_the_policy_would_answer() {
 }
 
 #[tokio::test]
-async fn a_cancelled_payment_has_no_hold() {
+async fn a_canceled_payment_has_no_hold() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");
@@ -137,9 +137,9 @@ async fn a_cancelled_payment_has_no_hold() {
     let path = format!("/transactions/{}/cancel", response.text("transaction"));
     let stranger = server.post(&cyd, &path, "c", &json!({})).await;
     stranger.is_problem(422, "refused/not-the-initiator");
-    let cancelled = server.post(&ian, &path, "c", &json!({})).await;
-    assert_eq!(cancelled.status, 200, "{cancelled:?}");
-    assert_eq!(server.post(&ian, &path, "c", &json!({})).await, cancelled);
+    let canceled = server.post(&ian, &path, "c", &json!({})).await;
+    assert_eq!(canceled.status, 200, "{canceled:?}");
+    assert_eq!(server.post(&ian, &path, "c", &json!({})).await, canceled);
     let again = server.post(&ian, &path, "d", &json!({})).await;
     again.is_problem(422, "refused/transfer-state");
     let account = server.get(&ian, &format!("/accounts/{}", home.account)).await;

@@ -20,14 +20,14 @@ use uuid::Uuid;
 
 const SIGNER: &str = "00000000-0000-7000-8000-0000000000a3";
 
-/// Lets a quorum enrol a signer without a network.
-async fn enrol(home: &ServerHome, server: &Running) {
+/// Lets a quorum enroll a signer without a network.
+async fn enroll(home: &ServerHome, server: &Running) {
     let identity_key = hex::encode(seeded(110).verifying_key().to_bytes());
     let sealing_key = "7a".repeat(32);
-    let enrol = json!({
+    let enroll = json!({
         "id": SIGNER, "identity_key": identity_key, "sealing_key": sealing_key, "label": "vault-1",
     });
-    let request = json!({ "subject": { "signers": { "enrol": enrol } } });
+    let request = json!({ "subject": { "signers": { "enroll": enroll } } });
     let response = server.post(&home.token("ian"), "/proposals", "s", &request).await;
     assert_eq!(response.status, 202, "{response:?}");
     let proposal = response.text("proposal");
@@ -73,7 +73,7 @@ async fn a_medium_begins_after_the_last_recorded_visit() {
     let ian = home.token("ian");
     let medium = format!("/signers/{SIGNER}/visit");
     server.get(&ian, &medium).await.is_problem(404, "not-found");
-    enrol(&home, &server).await;
+    enroll(&home, &server).await;
     let first = server.get(&ian, &medium).await;
     assert_eq!((first.status, &first.body["after"]), (200, &json!(0)), "{first:?}");
     let newest = first.body["checkpoints"].as_array().unwrap().last().unwrap();
@@ -107,7 +107,7 @@ async fn a_medium_begins_after_the_last_recorded_visit() {
 async fn custodians_are_reminded_of_a_signer_unvisited_for_months() {
     let home = ServerHome::new();
     let server = home.serve().await;
-    enrol(&home, &server).await;
+    enroll(&home, &server).await;
     let ian = home.token("ian");
     let answers = visited(&home, head(&server, &ian).await);
     assert_eq!(server.post(&ian, "/visits", "v", &answers).await.status, 201);

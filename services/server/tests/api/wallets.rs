@@ -36,12 +36,12 @@ async fn one_user_gives_labels_and_a_quorum_changes_a_wallets() {
     assert_eq!(server.post(&ian, "/wallets", "w", &body).await.body, created.body, "a repetition");
     let wallet = server.get(&eve, &format!("/wallets/{}", created.text("wallet"))).await;
     assert_eq!(wallet.body["wallet"]["label"], "Hot Litecoin");
-    let labelled = format!("wallet-{}", created.text("wallet"));
-    let other = json!({ "labelled": labelled, "label": "Cold storage" });
+    let labeled = format!("wallet-{}", created.text("wallet"));
+    let other = json!({ "labeled": labeled, "label": "Cold storage" });
     server.post(&ian, "/labels", "l", &other).await.is_problem(422, "refused/label-state");
     let proposal = json!({ "subject": { "rename": other } });
     assert_eq!(server.post(&ian, "/proposals", "m", &proposal).await.status, 202);
-    let hidden = json!({ "labelled": labelled, "label": "Cold\u{202e}" });
+    let hidden = json!({ "labeled": labeled, "label": "Cold\u{202e}" });
     server.post(&ian, "/labels", "n", &hidden).await.is_problem(400, "malformed");
     let body = json!({ "asset": "litecoin-regtest/ltc", "client_label": "<script> & Söhne" });
     let opened = server.post(&ian, "/accounts", "a", &body).await;

@@ -33,13 +33,13 @@ pub(super) struct Connection {
     handles: Mutex<BTreeMap<Uuid, ObjectHandle>>,
 }
 
-/// Initialises the library again, and logs in. Some tokens only find a lost device, or new keys, after this.
+/// Initializes the library again, and logs in. Some tokens only find a lost device, or new keys, after this.
 pub(super) fn restart(
     module: &Pkcs11,
     settings: &HsmConfig,
     pin: &SecretText,
 ) -> Result<Connection, HsmError> {
-    // Fails if the library isn't initialised. Then the next call succeeds or reports the problem.
+    // Fails if the library isn't initialized. Then the next call succeeds or reports the problem.
     let _ = module.clone().finalize();
     match module.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK)) {
         Ok(()) | Err(Error::Pkcs11(RvError::CryptokiAlreadyInitialized, _)) => {
@@ -100,7 +100,7 @@ impl Connection {
         }
     }
 
-    /// Logs in again. Initialises the library again if the token doesn't answer.
+    /// Logs in again. Initializes the library again if the token doesn't answer.
     pub(super) fn renew(
         self,
         module: &Pkcs11,

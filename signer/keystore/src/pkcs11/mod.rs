@@ -8,7 +8,7 @@
 //!
 //! A process can use only one token, because the library's state, its login and its `C_Finalize`
 //! belong to the whole process (PKCS#11 2.40, section 5.4). A call of the library can't be
-//! cancelled, see [`TimedHsm`].
+//! canceled, see [`TimedHsm`].
 
 mod confinement;
 mod connection;
@@ -62,7 +62,7 @@ pub struct HsmToken {
     session_freed: Condvar,
     /// Held while an object is created in the token, after a check that its id or label is unused.
     creating: Mutex<()>,
-    /// Limits how often the library is initialised again for calls that fail.
+    /// Limits how often the library is initialized again for calls that fail.
     restarts: Mutex<Restarts>,
 }
 
@@ -231,7 +231,7 @@ impl HsmToken {
     fn run<T>(&self, id: Uuid, call: &Call<'_, T>) -> Result<T, HsmError> {
         let ran = match self.repeated(call) {
             // Unknown error codes may come from the library's state, and some libraries only find
-            // new or repaired keys after they are initialised again.
+            // new or repaired keys after they are initialized again.
             Err(
                 AttemptError::Absent
                 | AttemptError::Call { .. }

@@ -1,5 +1,5 @@
 //! Replaces a token's connection. A lost connection is replaced at once. If a call fails although
-//! there is a connection, it may help to initialise the library again, for example because some
+//! there is a connection, it may help to initialize the library again, for example because some
 //! libraries only find new keys then. As all other calls must wait meanwhile, this happens after
 //! ever longer pauses.
 
@@ -10,11 +10,11 @@ use std::{
 
 use super::{HsmError, HsmToken, Pin, State, connection};
 
-/// The pause between initialisations for failed calls. It doubles each time, up to the longest.
+/// The pause between initializations for failed calls. It doubles each time, up to the longest.
 const MIN_PAUSE: Duration = Duration::from_secs(10);
 const MAX_PAUSE: Duration = Duration::from_mins(10);
 
-/// When the library was last initialised for a failed call.
+/// When the library was last initialized for a failed call.
 pub(super) struct Restarts {
     last: Option<Instant>,
     pause: Duration,
@@ -27,7 +27,7 @@ impl Default for Restarts {
 }
 
 impl Restarts {
-    /// Whether the library may be initialised now. If so, the next pause is longer.
+    /// Whether the library may be initialized now. If so, the next pause is longer.
     fn allow(&mut self, now: Instant) -> bool {
         let since = self.last.map(|last| now.saturating_duration_since(last));
         match since {
@@ -44,7 +44,7 @@ impl Restarts {
 }
 
 impl HsmToken {
-    /// Closes the connection, so that the next call initialises the library again. Returns whether
+    /// Closes the connection, so that the next call initializes the library again. Returns whether
     /// it did so. It doesn't if that happened recently, or if the PIN was refused.
     pub(super) fn disconnect_to_restart(&self) -> bool {
         let mut restarts = self.restarts.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,4 +1,4 @@
-//! A token with a time limit for each call. A call of a PKCS#11 library can't be cancelled. So it
+//! A token with a time limit for each call. A call of a PKCS#11 library can't be canceled. So it
 //! runs on another thread, and the caller stops waiting after the limit. While a call hangs, all
 //! further calls fail at once, so that hanging threads don't pile up.
 //!
@@ -73,7 +73,7 @@ impl TimedHsm {
         // If the thread is gone, `sender` is dropped, which `receiver` reports below.
         let _ = thread.calls.send(Box::new(move || {
             let answer = work(&token);
-            // Dropped before the answer is given: the last reference finalises the library, which
+            // Dropped before the answer is given: the last reference finalizes the library, which
             // must not happen here while the process ends.
             drop(token);
             if sender.send(answer).is_err() {

@@ -31,7 +31,7 @@ const KEY_BYTES: u64 = 32;
 
 /// The only wrapping key with this label.
 pub(super) fn find(session: &Session, label: &str) -> Result<WrappingKey, AttemptError> {
-    let handles = secret_keys_labelled(session, label)?;
+    let handles = secret_keys_labeled(session, label)?;
     let handle = match handles.as_slice() {
         [] => {
             return Err(AttemptError::Absent);
@@ -72,7 +72,7 @@ pub(super) fn generate(
     label: &str,
 ) -> Result<WrappingKey, AttemptError> {
     let session = module.open_rw_session(slot).map_err(AttemptError::call("C_OpenSession"))?;
-    if !secret_keys_labelled(&session, label)?.is_empty() {
+    if !secret_keys_labeled(&session, label)?.is_empty() {
         return Err(HsmError::WrappingKeyExists { label: label.to_owned() }.into());
     }
     let id = Uuid::new_v4();
@@ -101,7 +101,7 @@ pub(super) fn generate(
 /// Destroys the secret keys with this label.
 pub(super) fn destroy(module: &Pkcs11, slot: Slot, label: &str) -> Result<(), AttemptError> {
     let session = module.open_rw_session(slot).map_err(AttemptError::call("C_OpenSession"))?;
-    for handle in secret_keys_labelled(&session, label)? {
+    for handle in secret_keys_labeled(&session, label)? {
         session.destroy_object(handle).map_err(AttemptError::call("C_DestroyObject"))?;
     }
     Ok(())
@@ -201,7 +201,7 @@ fn key_works(session: &Session, handle: ObjectHandle, id: Uuid) -> Result<bool, 
     Ok(decrypt(session, handle, nonce, &authenticated, &ciphertext).is_ok())
 }
 
-fn secret_keys_labelled(session: &Session, label: &str) -> Result<Vec<ObjectHandle>, AttemptError> {
+fn secret_keys_labeled(session: &Session, label: &str) -> Result<Vec<ObjectHandle>, AttemptError> {
     let template =
         [Attribute::Class(ObjectClass::SECRET_KEY), Attribute::Label(label.as_bytes().to_vec())];
     session.find_objects(&template).map_err(AttemptError::call("C_FindObjects"))

@@ -21,8 +21,8 @@ fn the_quick_starts_links_open_all_three_addresses() {
 
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
-    browser.enrol(&newcomers.approver, "nia");
-    browser.enrol(&officer_link, "olga");
+    browser.enroll(&newcomers.approver, "nia");
+    browser.enroll(&officer_link, "olga");
     browser.goto(&compliance.pages);
     // The amount of the deposit that waits for a decision.
     browser.await_text("main", "0.001");

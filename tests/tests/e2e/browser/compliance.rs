@@ -111,7 +111,7 @@ fn an_administrator_reads_nothing_about_compliance() {
     let secret = strongroom.desk.invite(&strongroom.desk.institution.administrator.id);
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
-    browser.enrol(&strongroom.server.page(&format!("/enrol#{secret}")), "adam");
+    browser.enroll(&strongroom.server.page(&format!("/enroll#{secret}")), "adam");
     for path in ["/compliance", "/compliance/reserves", "/compliance/report", "/receipts/1"] {
         browser.goto(&strongroom.server.page(path));
         browser.await_text("h1", "No access");

@@ -71,7 +71,7 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
     browser.goto(&requested);
     browser.tab_to("form[data-path$='/cancel'] button");
     browser.press(Key::Enter);
-    browser.await_text("#result.good", "Cancelled.");
+    browser.await_text("#result.good", "Canceled.");
     browser.goto(&strongroom.server.page("/withdrawals"));
     browser.await_text("h1", "No withdrawals are in progress.");
     browser.close(&[]);

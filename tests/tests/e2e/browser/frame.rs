@@ -33,7 +33,7 @@ fn pages_fit_a_phone_and_load_nothing_external() {
         browser.type_text("nobody");
         browser.press(Key::Enter);
         browser.await_text("#result.bad", "The passkey was not used");
-        browser.goto(&strongroom.server.page("/enrol"));
+        browser.goto(&strongroom.server.page("/enroll"));
         browser.assert_fits();
         browser.tab_to("#invitation");
         browser.type_text(&"0".repeat(64));
@@ -95,7 +95,7 @@ fn headers(strongroom: &Deployment) {
     for (path, status) in [
         ("/", 303),
         ("/sign-in", 200),
-        ("/enrol", 200),
+        ("/enroll", 200),
         ("/approvals", 303),
         ("/queue", 303),
         ("/deposits", 303),

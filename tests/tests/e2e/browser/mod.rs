@@ -43,7 +43,7 @@ fn add_many_clients(strongroom: &Deployment) {
     desk.label_wallet(&first, "Omnibus wallet for institutional clients");
     let mut accounts = Vec::new();
     for (number, name) in (0_u128..).zip(names) {
-        let custody = if number == 0 { first.clone() } else { desk.neighbour(&first) };
+        let custody = if number == 0 { first.clone() } else { desk.neighbor(&first) };
         let long_name = format!("{name} Beteiligungsgesellschaften International");
         desk.label_client(&custody, &format!("{long_name:.39}."));
         let wei = ODD_AMOUNT + number * 10_u128.pow(19);

@@ -32,8 +32,8 @@ fn a_newcomer_approves_once_whatever_happens_to_the_page() {
     let page = format!("/approvals/{}", newcomers.proposal);
     let browser = Browser::open(Window::PHONE);
     let authenticator = browser.authenticator();
-    browser.enrol(&newcomers.approver, "nia");
-    assert_eq!(browser.url(), strongroom.server.page("/enrol"), "the address keeps no secret");
+    browser.enroll(&newcomers.approver, "nia");
+    assert_eq!(browser.url(), strongroom.server.page("/enroll"), "the address keeps no secret");
     browser.tab_to("#on");
     browser.press(Key::Enter);
     browser.await_path("/passkey");
@@ -106,7 +106,7 @@ fn looks_around(strongroom: &Deployment, link: &str) {
     let browser = Browser::open(Window::DESK);
     let _authenticator = browser.authenticator();
     browser.goto(link);
-    browser.tab_to("#enrol summary");
+    browser.tab_to("#enroll summary");
     browser.press(Key::Enter);
     browser.tab_to("button[value='look']");
     browser.press(Key::Enter);
@@ -115,7 +115,7 @@ fn looks_around(strongroom: &Deployment, link: &str) {
     browser.goto(&strongroom.server.page("/passkey"));
     browser.await_text("h1", "Create your passkey");
     browser.assert_fits();
-    browser.enrol(link, "vic");
+    browser.enroll(link, "vic");
     let code = browser.look("return document.querySelector('#codes li').textContent");
     browser.tab_to("#on");
     browser.press(Key::Enter);

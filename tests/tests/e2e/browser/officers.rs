@@ -153,7 +153,7 @@ impl<'a> Vasp<'a> {
         let pages = &self.compliance.pages;
         let browser = Browser::open(Window::DESK);
         let _authenticator = browser.authenticator();
-        browser.enrol(&self.link, "olga");
+        browser.enroll(&self.link, "olga");
         let open = |path: &str| {
             browser.goto(&format!("{pages}{path}"));
             browser.await_shown("h1");

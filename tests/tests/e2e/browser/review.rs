@@ -8,9 +8,9 @@ use strongroom_sandbox::journey::{TIMEOUT, text};
 use super::NETWORK;
 use super::approving::ONE_ALGORITHM;
 
-/// Enrols, and creates a key to which others agree. Officers do this once.
-fn enrol(strongroom: &Deployment, browser: &Browser, link: &str, name: &str) {
-    browser.enrol(link, name);
+/// Enrolls, and creates a key to which others agree. Officers do this once.
+fn enroll(strongroom: &Deployment, browser: &Browser, link: &str, name: &str) {
+    browser.enroll(link, name);
     browser.click_on("I have stored them");
     browser.click_on("Aurora Capital");
     browser.click_on("Create your key");
@@ -70,7 +70,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
 
     let first = Browser::open(Window::DESK);
     let _first_device = first.authenticator();
-    enrol(&strongroom, &first, &first_link, "olga");
+    enroll(&strongroom, &first, &first_link, "olga");
     open_payment(&first, &compliance.pages);
     first.click_on("Credit it");
     first.fill("Reason", "the authority has licensed it");
@@ -92,7 +92,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
 
     let second = Browser::open(Window::PHONE);
     let _second_device = second.authenticator();
-    enrol(&strongroom, &second, &second_link, "priya");
+    enroll(&strongroom, &second, &second_link, "priya");
     open_payment(&second, &compliance.pages);
     second.await_text("main", "the authority has licensed it");
     second.await_text("#signed", "Signed by user");

@@ -79,15 +79,15 @@ fn an_officer_freezes_at_night_and_a_quorum_unfreezes() {
     strongroom.audit_and_stop();
 }
 
-/// Enrols an offline signer, for which nothing waits. Returns the texts of the QR codes that it shows after its first
+/// Enrolls an offline signer, for which nothing waits. Returns the texts of the QR codes that it shows after its first
 /// visit, each on a line.
 fn codes_of_a_visit(desk: &Desk) -> String {
     let client = desk.initiator();
     let signer = SignerId(Uuid::now_v7());
     let key = SigningKey::from_bytes(&[110; 32]);
     let sealing_key = "7a".repeat(32);
-    let enrol = json!({ "id": signer, "identity_key": public(&key), "sealing_key": sealing_key });
-    let proposal = json!({ "subject": { "signers": { "enrol": enrol } } });
+    let enroll = json!({ "id": signer, "identity_key": public(&key), "sealing_key": sealing_key });
+    let proposal = json!({ "subject": { "signers": { "enroll": enroll } } });
     let request = client.post("/proposals", &proposal).ok();
     desk.approve(&text(&request, "proposal"));
     let checkpoint = client.wait("/log/checkpoint", TIMEOUT, |told| told["size"].is_u64());

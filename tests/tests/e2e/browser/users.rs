@@ -21,11 +21,11 @@ fn an_invited_approver_gets_a_name_and_a_key() {
     inviter.click_on("Approve");
     inviter.click_on("approvers");
     inviter.click_on("Propose");
-    let invitation = inviter.await_text("#invitation-link", "/enrol#");
+    let invitation = inviter.await_text("#invitation-link", "/enroll#");
     println!("clicks: invite-a-user {}", inviter.take_clicks());
     inviter.assert_accessible();
     inviter.click_on("I have copied it");
-    approve_change(&strongroom, &inviter, "Enrol");
+    approve_change(&strongroom, &inviter, "Enroll");
 
     let newcomer = Browser::open(Window::PHONE);
     let _newcomers_device = newcomer.authenticator();

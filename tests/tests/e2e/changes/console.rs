@@ -85,13 +85,13 @@ fn holders_are_changed_by_commands_with_clear_errors() {
     let stranger = uuid::Uuid::now_v7().to_string();
     refused(&strongroom, &["key", "add", &key.id, "--signer", &stranger], &["rule ", &stranger]);
 
-    // A signer is new. A wrong enrolment file is tried before the right one.
+    // A signer is new. A wrong enrollment file is tried before the right one.
     let new = add_signer(&mut strongroom);
     let joins = strongroom.signers[new].id.clone();
-    let file = enrolment(&strongroom, new);
+    let file = enrollment(&strongroom, new);
     let genesis = strongroom.signers[new].data.join("genesis").display().to_string();
-    refused(&strongroom, &["signer", "enrol", &genesis], &[&genesis]);
-    agreed(&strongroom, &["signer", "enrol", &file]);
+    refused(&strongroom, &["signer", "enroll", &genesis], &[&genesis]);
+    agreed(&strongroom, &["signer", "enroll", &file]);
     strongroom.desk.await_signer(&joins);
     changed_by(&strongroom, &key, &["key", "add", &key.id, "--signer", &joins]);
     assert_eq!(key.participants().len(), 4);
@@ -124,7 +124,7 @@ fn holders_are_changed_by_commands_with_clear_errors() {
     strongroom.audit_and_stop();
 }
 
-fn enrolment(strongroom: &Deployment, signer: usize) -> String {
+fn enrollment(strongroom: &Deployment, signer: usize) -> String {
     strongroom.signers[signer].card().display().to_string()
 }
 

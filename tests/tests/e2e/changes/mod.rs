@@ -113,10 +113,10 @@ fn add_signer(strongroom: &mut Deployment) -> usize {
 /// Like [`add_signer`], but also enrolls the signer and waits until the server is connected to it.
 fn enroll_signer(strongroom: &mut Deployment) -> usize {
     let new = add_signer(strongroom);
-    let enrolment = std::fs::read(strongroom.signers[new].enrolment()).unwrap();
-    let enrolment: Value = serde_json::from_slice(&enrolment).unwrap();
-    let value = |field: &str| enrolment[field].clone();
-    let change = json!({"subject": {"signers": {"enrol": {
+    let enrollment = std::fs::read(strongroom.signers[new].enrollment()).unwrap();
+    let enrollment: Value = serde_json::from_slice(&enrollment).unwrap();
+    let value = |field: &str| enrollment[field].clone();
+    let change = json!({"subject": {"signers": {"enroll": {
         "id": value("signer"),
         "identity_key": value("identity_key"),
         "sealing_key": value("sealing_key"),

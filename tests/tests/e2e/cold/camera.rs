@@ -41,7 +41,7 @@ pub(super) fn read(screen: &str, number: usize) -> Option<String> {
         .map(|(x, y)| if is_covered(y) { DARK } else { square(x, y).unwrap_or(DARK) })
         .collect();
     let pixels = usize::try_from(PHOTO).ok()?;
-    // Out of focus: each pixel is the mean of four. Without iterators, because this runs for each pixel, unoptimised.
+    // Out of focus: each pixel is the mean of four. Without iterators, because this runs for each pixel, unoptimized.
     let light = |at: usize| sharp.get(at).map_or(0, |light| u32::from(*light));
     let blurred = |x: usize, y: usize| {
         let at = y * pixels + x;

@@ -32,7 +32,7 @@ pub(super) struct SignerMachine {
 pub(super) type Decide<'a> = &'a (dyn Fn(&SignerMachine, &str) -> String + Sync);
 
 impl SignerMachine {
-    /// Custodians create the signer. Its enrolment leaves the machine as a photographed QR code.
+    /// Custodians create the signer. Its enrollment leaves the machine as a photographed QR code.
     pub(super) fn create(desk: &Desk, root: &Path, name: &str, with_hsm: bool) -> Self {
         let folder = root.join(name);
         fs::create_dir_all(&folder).unwrap();
@@ -53,9 +53,9 @@ impl SignerMachine {
         let words: Vec<_> = words.collect();
         assert_eq!(words.len(), 24, "{shown}");
         terminal.answer("Type all words from the steel", &words.join(" "));
-        let enrolment = camera::read(&terminal.close(), 0).unwrap();
-        fs::write(machine.enrolment(), &enrolment).unwrap();
-        machine.id = text(&serde_json::from_str(&enrolment).unwrap(), "signer");
+        let enrollment = camera::read(&terminal.close(), 0).unwrap();
+        fs::write(machine.enrollment(), &enrollment).unwrap();
+        machine.id = text(&serde_json::from_str(&enrollment).unwrap(), "signer");
         let mut pin = desk.programs.signer();
         pin.arg("pin").arg("--data").arg(machine.data());
         // No server connects to this signer, so the second half of the pin has no effect.
@@ -65,8 +65,8 @@ impl SignerMachine {
         machine
     }
 
-    pub(super) fn enrolment(&self) -> PathBuf {
-        self.folder.join("enrolment.json")
+    pub(super) fn enrollment(&self) -> PathBuf {
+        self.folder.join("enrollment.json")
     }
 
     fn data(&self) -> PathBuf {

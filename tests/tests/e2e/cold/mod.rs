@@ -42,9 +42,9 @@ impl<'a> AirGappedSigners<'a> {
             created.into_iter().map(|machine| machine.join().unwrap()).collect::<Vec<_>>()
         });
         for machine in &machines {
-            let enrolment = machine.enrolment();
-            let enrol = ["signer", "enrol", enrolment.to_str().unwrap()];
-            let answer = desk.run_cli(&enrol).unwrap();
+            let enrollment = machine.enrollment();
+            let enroll = ["signer", "enroll", enrollment.to_str().unwrap()];
+            let answer = desk.run_cli(&enroll).unwrap();
             desk.approve(&text(&answer, "proposal"));
         }
         Self { desk, machines }
@@ -126,7 +126,7 @@ fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
     // The hot wallet sends what is above the first amount to the cold one. With less than the third,
     // it is refilled up to the second.
     desk.limit(&hot, &cold, [refilled * 2, refilled, refilled / 2]);
-    let hot = desk.neighbour(&hot);
+    let hot = desk.neighbor(&hot);
 
     // The server asks for a refill. One custodian doesn't trust it, and one leaves it to others.
     let is_asked = |proposals: &Value| proposals["items"].as_array().unwrap().len() == 1;

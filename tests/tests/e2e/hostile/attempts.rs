@@ -2,7 +2,7 @@
 //! log is valid, so only the signer can notice it in the transaction's bytes. It must refuse each
 //! one, record nothing, and then sign the right transaction.
 //!
-//! Each case changes one thing in an honest transaction. `catalogue/bytes.rs` has the answers that
+//! Each case changes one thing in an honest transaction. `catalog/bytes.rs` has the answers that
 //! signers must give.
 
 use bitcoin::psbt::PsbtSighashType;
@@ -16,7 +16,7 @@ use strongroom_signer_testkit::{
     wallet::{AMOUNT, CHANGE, COIN, FEE, GAS_PRICE, MAX_FEE, point, strange_address},
 };
 
-use super::catalogue::answers;
+use super::catalog::answers;
 use super::cluster::{Cluster, HSM, OFFLINE};
 use super::offline::with_hsm;
 use super::transactions::{RawTransaction, add_output, altered, strange_outpoint, strange_script};
@@ -144,13 +144,13 @@ fn signers_refuse_altered_utxo_payments() {
         let (unsigned, fee) = bytes(&wallet, &request.intent, &coin);
         let attempt = wallet.attempt(unsigned, fee);
         let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
-        wallet.authorise(&mut cluster.ledger, &request, attempt, spends.clone());
+        wallet.authorize(&mut cluster.ledger, &request, attempt, spends.clone());
         let reply = cluster.reader(0).commit(request.intent.transfer, 1);
         answers(name, &reply);
         // The refused attempt wasn't recorded, so an honest one can replace it.
         let mut honest = wallet.attempt(wallet.psbt(&request.intent, &coin, FEE), FEE);
         honest.attempt = 2;
-        wallet.authorise(&mut cluster.ledger, &request, honest, spends);
+        wallet.authorize(&mut cluster.ledger, &request, honest, spends);
         let late = cluster.reader(0).commit(request.intent.transfer, 1);
         answers("coins-refused-attempt-after-its-replacement", &late);
         let reply = cluster.reader(0).commit(request.intent.transfer, 2);
@@ -216,12 +216,12 @@ fn account_payments_are_read_by(signer: usize) {
         assert_eq!(raw.bytes(), wallet.payment(&request.intent, nonce), "the encoder by hand");
         twist(&mut raw);
         let attempt = wallet.attempt(raw.bytes(), 21_000 * GAS_PRICE);
-        wallet.authorise(&mut cluster.ledger, &request, attempt, Spends::AccountNonce(nonce));
+        wallet.authorize(&mut cluster.ledger, &request, attempt, Spends::AccountNonce(nonce));
         let reply = cluster.reader(signer).sign_alone(request.intent.transfer, 1);
         answers(name, &reply);
         let mut honest = wallet.attempt(wallet.payment(&request.intent, nonce), 21_000 * GAS_PRICE);
         honest.attempt = 2;
-        wallet.authorise(&mut cluster.ledger, &request, honest, Spends::AccountNonce(nonce));
+        wallet.authorize(&mut cluster.ledger, &request, honest, Spends::AccountNonce(nonce));
         let reply = cluster.reader(signer).sign_alone(request.intent.transfer, 2);
         assert!(
             matches!(reply, strongroom_domain::protocol::SignerResponse::Signatures { .. }),

@@ -3,7 +3,7 @@
 use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
 use strongroom_domain::freeze::{self, FreezeScope};
 use strongroom_domain::protocol::{SignerRequest, SignerResponse};
-use strongroom_domain::transfer::{Abstention, BatchWithdrawal, ReturnAuthorised, ReturnPurpose};
+use strongroom_domain::transfer::{Abstention, BatchWithdrawal, ReturnAuthorized, ReturnPurpose};
 use strongroom_domain::wallet::Utxo;
 use strongroom_domain::{Amount, Command, FreezeId, Network, TransferId, form_batch};
 use strongroom_domain_testkit::names::{OLA, clock};
@@ -13,7 +13,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalogue::answers;
+use super::catalog::answers;
 use super::cluster::Cluster;
 use super::stuck::cancellation;
 use super::witnesses::{certificate, roll_back};
@@ -36,7 +36,7 @@ impl TwoPayees {
     }
 
     /// Writes a batch of both, whose transaction really costs `fee`.
-    fn authorise(
+    fn authorize(
         &self,
         cluster: &mut Cluster,
         wallet: &TestWallet,
@@ -56,7 +56,7 @@ impl TwoPayees {
         let unsigned = utxo::build_batch(chain, &withdrawals, &plan, CHANGE, key_of).unwrap();
         let attempt = wallet.attempt(unsigned.to_bytes(), FEE);
         let utxos = vec![self.coin.outpoint.clone()];
-        cluster.ledger.run(Command::AuthoriseBatch { batch, members, attempt, utxos });
+        cluster.ledger.run(Command::AuthorizeBatch { batch, members, attempt, utxos });
         batch
     }
 }
@@ -82,11 +82,11 @@ fn a_batch_pays_exactly_its_members() {
     ];
     for (case, fee, bend) in cases {
         let batch =
-            TwoPayees::approved(&mut cluster, &wallet).authorise(&mut cluster, &wallet, fee, bend);
+            TwoPayees::approved(&mut cluster, &wallet).authorize(&mut cluster, &wallet, fee, bend);
         answers(case, &cluster.reader(0).commit(batch, 1));
     }
     let pair = TwoPayees::approved(&mut cluster, &wallet);
-    let batch = pair.authorise(&mut cluster, &wallet, FEE, |_| ());
+    let batch = pair.authorize(&mut cluster, &wallet, FEE, |_| ());
     answers("batch-member-alone", &cluster.reader(0).commit(pair.members[0].intent.transfer, 1));
     drop(cluster.signed(&wallet, batch));
     let signer = cluster.index(wallet.signers[0]);
@@ -94,7 +94,7 @@ fn a_batch_pays_exactly_its_members() {
     answers("batch-abstention-after-a-hidden-signature", &reply);
 
     let pair = TwoPayees::approved(&mut cluster, &wallet);
-    let batch = pair.authorise(&mut cluster, &wallet, FEE, |_| ());
+    let batch = pair.authorize(&mut cluster, &wallet, FEE, |_| ());
     let address = pair.members[0].intent.destination.clone();
     let scope = FreezeScope::Destination { network: NETWORK, address };
     let freeze = FreezeId(Uuid::now_v7());
@@ -108,7 +108,7 @@ fn a_failed_batch_is_never_signed_but_its_members_are() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(NETWORK);
     let pair = TwoPayees::approved(&mut cluster, &wallet);
-    let transfer = pair.authorise(&mut cluster, &wallet, FEE, |_| ());
+    let transfer = pair.authorize(&mut cluster, &wallet, FEE, |_| ());
     let abstain = |signer| match cluster
         .reader(cluster.index(signer))
         .ask(&SignerRequest::Abstain { transfer })
@@ -120,7 +120,7 @@ fn a_failed_batch_is_never_signed_but_its_members_are() {
     answers("batch-after-an-abstention", &cluster.reader(0).commit(transfer, 1));
     let reason = "nobody signs".to_owned();
     cluster.ledger.run(Command::FailTransfer { transfer, reason, abstentions });
-    wallet.authorise_honestly(&mut cluster.ledger, &pair.members[0], &pair.coin);
+    wallet.authorize_honestly(&mut cluster.ledger, &pair.members[0], &pair.coin);
     cluster.sign(&wallet, pair.members[0].intent.transfer);
 }
 
@@ -132,7 +132,7 @@ fn a_restored_log_pays_no_member_of_a_lost_batch_again() {
     let other = TwoPayees::approved(&mut cluster, &wallet);
     let spare = wallet.fund(&mut cluster.ledger);
     let restored = cluster.ledger.clone();
-    let batch = paid.authorise(&mut cluster, &wallet, FEE, |_| ());
+    let batch = paid.authorize(&mut cluster, &wallet, FEE, |_| ());
     drop(cluster.signed(&wallet, batch));
     for signer in 0..cluster.signers.len() {
         drop(cluster.reader(signer));
@@ -147,15 +147,15 @@ fn a_restored_log_pays_no_member_of_a_lost_batch_again() {
     cluster.ledger.run(Command::RollBackLog(agreed));
 
     let [first, second] = paid.members;
-    wallet.authorise_honestly(&mut cluster.ledger, &first, &spare);
+    wallet.authorize_honestly(&mut cluster.ledger, &first, &spare);
     answers("batch-lost-member-alone", &cluster.reader(0).commit(first.intent.transfer, 1));
     let mixed = TwoPayees { members: [other.members[0].clone(), second], coin: other.coin };
-    let batch = mixed.authorise(&mut cluster, &wallet, FEE, |_| ());
+    let batch = mixed.authorize(&mut cluster, &wallet, FEE, |_| ());
     answers("batch-lost-member-in-another-batch", &cluster.reader(0).commit(batch, 1));
     let (unsigned, fee) = cancellation(&wallet, &mixed.coin);
     let attempt = wallet.numbered_attempt(2, unsigned, fee);
-    let returned = ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt };
-    cluster.ledger.run(Command::AuthoriseReturn { transfer: batch, returned });
-    answers("batch-lost-member-cancelled", &cluster.reader(0).commit(batch, 2));
+    let returned = ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt };
+    cluster.ledger.run(Command::AuthorizeReturn { transfer: batch, returned });
+    answers("batch-lost-member-canceled", &cluster.reader(0).commit(batch, 2));
     cluster.pays(&wallet);
 }

@@ -22,7 +22,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalogue::answers;
+use super::catalog::answers;
 use super::cluster::{Cluster, HSM};
 use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board, next, second_of, tightened, two_hours_ago};
@@ -139,7 +139,7 @@ impl TokenWallet {
     }
 
     /// Writes an attempt. Later ones keep the account nonce of the first, and offer a higher fee.
-    fn authorise(&self, cluster: &mut Cluster, intent: &Intent, number: u32, bend: Bend) {
+    fn authorize(&self, cluster: &mut Cluster, intent: &Intent, number: u32, bend: Bend) {
         let ledger = &mut cluster.ledger;
         let nonce = self.wallet.next_nonce(ledger) - u64::from(number > 1);
         let data = write_call(intent, &self.wallet.deposit, &ledger.state.tokens()).unwrap().data;
@@ -149,18 +149,18 @@ impl TokenWallet {
         bend(&mut transaction);
         let attempt = self.wallet.numbered_attempt(number, transaction.bytes(), GAS * gas_price);
         let spends = Spends::AccountNonce(nonce);
-        ledger.run(Command::AuthoriseAttempt { transfer: intent.transfer, attempt, spends });
+        ledger.run(Command::AuthorizeAttempt { transfer: intent.transfer, attempt, spends });
     }
 
     /// Tries each false transaction for a transfer, and then signs the honest one.
     fn sign_after(&self, cluster: &mut Cluster, intent: &Intent, cases: &[(&str, Bend)]) {
         let mut number = 1;
         for (case, bend) in cases {
-            self.authorise(cluster, intent, number, *bend);
+            self.authorize(cluster, intent, number, *bend);
             answers(case, &cluster.reader(HSM).sign_alone(intent.transfer, number));
             number += 1;
         }
-        self.authorise(cluster, intent, number, |_| ());
+        self.authorize(cluster, intent, number, |_| ());
         cluster.sign(&self.wallet, intent.transfer);
     }
 
@@ -174,7 +174,7 @@ impl TokenWallet {
     ) {
         cluster.ledger.now = clock();
         let grant = request_move(cluster, call);
-        self.authorise(cluster, &grant, 1, |_| ());
+        self.authorize(cluster, &grant, 1, |_| ());
         answers(case, &cluster.reader(HSM).sign_alone(grant.transfer, 1));
         confirm_dates(cluster, earlier_log);
         cluster.sign(&self.wallet, grant.transfer);
@@ -246,11 +246,11 @@ fn an_allowance_needs_a_call_that_may_be_signed() {
 }
 
 #[test]
-fn a_freeze_stops_a_grant_that_was_authorised_before() {
+fn a_freeze_stops_a_grant_that_was_authorized_before() {
     let (mut cluster, caller) = start(clock(), |_| ());
     let call = caller.approved_call(&mut cluster, DEPOSIT);
     let grant = request_move(&mut cluster, &call);
-    caller.authorise(&mut cluster, &grant, 1, |_| ());
+    caller.authorize(&mut cluster, &grant, 1, |_| ());
     freeze_vault(&mut cluster.ledger);
     answers("call-allowance-frozen-since", &cluster.reader(HSM).sign_alone(grant.transfer, 1));
     cluster.pays(&caller.wallet);

@@ -3,7 +3,7 @@
 //! get a share, whatever the protocol.
 //!
 //! In a ceremony, holders publish messages in the log, and send each other letters, which the server
-//! carries. `catalogue/rounds.rs` has the answers that signers must give.
+//! carries. `catalog/rounds.rs` has the answers that signers must give.
 
 use strongroom_domain::key::Protocol;
 use strongroom_domain::protocol::{SessionPurpose, SignerResponse};
@@ -11,7 +11,7 @@ use strongroom_domain::{Bytes, KeyId, Network};
 use strongroom_domain_testkit::names::clock;
 use uuid::Uuid;
 
-use super::catalogue::answers;
+use super::catalog::answers;
 use super::cluster::{Cluster, HSM};
 use super::rounds::{HOLDERS, PROTOCOLS, ProtocolMessages, step};
 
@@ -81,8 +81,8 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
         let dealt = cluster.dealt(second);
         let honest = cluster.messages_for(0, &dealt.messages).private_messages;
         let to_another = cluster.messages_for(1, &dealt.messages).private_messages;
-        let mut relabelled = to_another.clone();
-        for private_message in &mut relabelled {
+        let mut relabeled = to_another.clone();
+        for private_message in &mut relabeled {
             private_message.receiver = cluster.id(0);
         }
         let mut crossed = honest.clone();
@@ -96,7 +96,7 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
                 cluster.messages_for(0, &replayed.messages).private_messages,
             ),
             ("key-letters-to-another-signer", to_another),
-            ("key-letters-with-another-receivers-name", relabelled),
+            ("key-letters-with-another-receivers-name", relabeled),
             ("key-letters-under-each-others-sender", crossed),
             ("key-one-letter-twice", vec![honest[0].clone(), honest[0].clone()]),
             ("key-letter-missing", honest[..1].to_vec()),

@@ -18,7 +18,7 @@ use strongroom_signer::{
 use uuid::Uuid;
 
 use super::{
-    catalogue::answers,
+    catalog::answers,
     cluster::Cluster,
     rounds::{HOLDERS, ProtocolMessages, SIGNERS, step},
 };

@@ -5,7 +5,7 @@
 use strongroom_chains::{SignedTx, TransferContext};
 use strongroom_domain::{
     Command, FundsModel, KeyId, Network, SignerId, Timestamp, TransferId,
-    governance::Enrolment,
+    governance::Enrollment,
     key::{KeyScheme, Protocol},
     protocol::{LogEntry, SignerResponse},
     signer::ProgramReport,
@@ -17,7 +17,7 @@ use strongroom_transport::TlsKey;
 use tempfile::TempDir;
 
 use super::{
-    catalogue::answers,
+    catalog::answers,
     link::Link,
     offline::OfflineMachine,
     proofs::proves,
@@ -53,7 +53,7 @@ impl Cluster {
         let mut signers: Vec<_> =
             (1..=OFFLINE).map(|number| ConnectedSigner::init(&path, number)).collect();
         let offline = OfflineMachine::init();
-        let enrolled = signers.iter().map(|signer| &signer.enrolment).chain([&offline.enrolment]);
+        let enrolled = signers.iter().map(|signer| &signer.enrollment).chain([&offline.enrollment]);
         let ledger = ledger_for(enrolled.cloned().collect(), time);
         for signer in &mut signers {
             signer.pin(ledger.genesis(), &identity);
@@ -71,9 +71,9 @@ impl Cluster {
 
     pub(super) fn id(&self, signer: usize) -> SignerId {
         if signer == OFFLINE {
-            return self.offline.enrolment.id;
+            return self.offline.enrollment.id;
         }
-        self.signers[signer].enrolment.id
+        self.signers[signer].enrollment.id
     }
 
     /// The index of this signer.
@@ -81,8 +81,8 @@ impl Cluster {
         (0..=OFFLINE).find(|signer| self.id(*signer) == id).unwrap()
     }
 
-    pub(super) fn enrolments(&self) -> Vec<Enrolment> {
-        self.signers.iter().map(|signer| signer.enrolment.clone()).collect()
+    pub(super) fn enrollments(&self) -> Vec<Enrollment> {
+        self.signers.iter().map(|signer| signer.enrollment.clone()).collect()
     }
 
     /// A connection to a signer that has the whole honest log and a checkpoint with enough
@@ -106,7 +106,7 @@ impl Cluster {
     }
 
     /// Sends false entries to the first signer, and brings them to the offline one on a medium. Both must answer as
-    /// the catalogue says. The first one starts again afterwards, because a false entry can stop a signer.
+    /// the catalog says. The first one starts again afterwards, because a false entry can stop a signer.
     #[track_caller]
     pub(super) fn lied_to(&mut self, case: &str, entries: &[LogEntry]) {
         for signer in [OFFLINE, 0] {

@@ -36,7 +36,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalogue::answers;
+use super::catalog::answers;
 use super::cluster::Cluster;
 use super::entries::{Lie, tell_in, written};
 use super::forgery::Forgery as _;
@@ -92,7 +92,7 @@ fn supervised(time: Timestamp) -> (Cluster, TestWallet) {
         networks: Vec::new(),
         expires_at: time.plus_seconds(30 * DAY_S),
     };
-    agree(ledger, Subject::Users(UserChange::EnrolMachine(machine)));
+    agree(ledger, Subject::Users(UserChange::EnrollMachine(machine)));
     let list = read(ledger, |_| ());
     ledger.run(Command::ReadList(list));
     let client = client_of(ledger, &wallet);
@@ -184,7 +184,7 @@ fn attempted(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferId {
     let coin = wallet.fund(ledger);
     let request = ask_and_clear(ledger, wallet);
     ledger.reach_quorum(request.proposal);
-    wallet.authorise_honestly(ledger, &request, &coin);
+    wallet.authorize_honestly(ledger, &request, &coin);
     request.intent.transfer
 }
 

@@ -2,7 +2,7 @@
 //! approved ones. Signers must refuse each before they record it, and then sign an honest payment.
 //!
 //! The wallet is `Shared`: two of its three keys sign, and two belong to signers. Each case changes one
-//! thing in an honest transaction. `catalogue/bytes.rs` has the answers that signers must give.
+//! thing in an honest transaction. `catalog/bytes.rs` has the answers that signers must give.
 
 use bitcoin::Sequence;
 use bitcoin::absolute::LockTime;
@@ -19,7 +19,7 @@ use strongroom_signer_testkit::wallet::{
     AMOUNT, CHANGE, COIN, DEPOSIT, FEE, MAX_FEE, point, strange_address,
 };
 
-use super::catalogue::{answers, nothing_more};
+use super::catalog::{answers, nothing_more};
 use super::cluster::{Cluster, OFFLINE};
 use super::cosigners::{NETWORK, Shared, made};
 use super::rounds::{ProtocolMessages, step};
@@ -199,13 +199,13 @@ fn attempts_are_read_by(
         let request = shared.wallet.ask_and_approve(&mut cluster.ledger);
         let (unsigned, fee) = bytes(&mut shared, &request.intent, &coin);
         let attempt = shared.wallet.attempt(unsigned, fee);
-        shared.authorise(&mut cluster.ledger, &request, attempt, &coin);
+        shared.authorize(&mut cluster.ledger, &request, attempt, &coin);
         let reply = cluster.reader(first).sign_alone(request.intent.transfer, 1);
         answers(name, &reply);
         // The refused attempt wasn't recorded, so an honest one can replace it.
         let honest = shared.honest(&request.intent, &coin);
         let attempt = shared.wallet.numbered_attempt(2, honest, FEE);
-        shared.authorise(&mut cluster.ledger, &request, attempt, &coin);
+        shared.authorize(&mut cluster.ledger, &request, attempt, &coin);
         cluster.both_sign(&shared, &request, 2);
     }
 }
@@ -230,7 +230,7 @@ fn a_cosigner_signs_one_attempt_and_refuses_orders_for_shares() {
     let request = shared.wallet.ask_and_approve(&mut cluster.ledger);
     let transfer = request.intent.transfer;
     let attempt = shared.wallet.attempt(shared.honest(&request.intent, &coin), FEE);
-    shared.authorise(&mut cluster.ledger, &request, attempt, &coin);
+    shared.authorize(&mut cluster.ledger, &request, attempt, &coin);
 
     answers("cosigners-first-round-of-shares", &cluster.reader(0).commit(transfer, 1));
     cluster.pays_together(&mut shared);
@@ -255,7 +255,7 @@ fn a_cosigner_signs_one_attempt_and_refuses_orders_for_shares() {
     // pay twice. Only its bytes show this.
     let both = shared.over(&shared.descriptor, &request.intent, &[coin, second.clone()], FEE);
     let request = shared.wallet.ask_and_approve(&mut cluster.ledger);
-    shared.authorise(&mut cluster.ledger, &request, shared.wallet.attempt(both, FEE), &second);
+    shared.authorize(&mut cluster.ledger, &request, shared.wallet.attempt(both, FEE), &second);
     let reply = cluster.reader(0).sign_alone(request.intent.transfer, 1);
     answers("cosigners-coin-of-another-transfer", &reply);
     cluster.pays_together(&mut shared);
@@ -271,7 +271,7 @@ fn a_cosigner_signs_one_attempt_and_refuses_orders_for_shares() {
     let unsigned = shared.honest(&request.intent, &own);
     let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
     let attempt = single.attempt(unsigned, FEE);
-    single.authorise(&mut cluster.ledger, &request, attempt, spends);
+    single.authorize(&mut cluster.ledger, &request, attempt, spends);
     let reply = cluster.reader(0).commit(request.intent.transfer, 1);
     answers("cosigners-transaction-of-a-shared-wallet-for-one-key", &reply);
     cluster.pays(&single);

@@ -16,7 +16,7 @@ use strongroom_domain_testkit::{
 use strongroom_signer_testkit::LedgerExt as _;
 use uuid::Uuid;
 
-use super::catalogue::{answers, nothing_more};
+use super::catalog::{answers, nothing_more};
 use super::cluster::{Cluster, OFFLINE};
 use super::cosigners::{NETWORK, STRANGER, Shared, account, request};
 use super::forgery::Forgery as _;

@@ -16,7 +16,7 @@ use strongroom_chains::{key_address, proof_of_possession};
 use strongroom_domain::deposit::{BlockRef, DepositOrigin, DepositSeen};
 use strongroom_domain::key::{CeremonyPlan, Cosigner, CosignerProven, Protocol, Proven};
 use strongroom_domain::protocol::{SessionPurpose, SignerResponse};
-use strongroom_domain::transfer::AttemptAuthorised;
+use strongroom_domain::transfer::AttemptAuthorized;
 use strongroom_domain::wallet::{AddressDerived, OutPoint, Tier, Utxo};
 use strongroom_domain::{
     AccountId, Amount, Bytes, ClientId, Command, DepositId, Digest, Intent, KeyId, Network,
@@ -205,7 +205,7 @@ impl Cluster {
         let coin = shared.fund(&mut self.ledger);
         let request = shared.wallet.ask_and_approve(&mut self.ledger);
         let attempt = shared.wallet.attempt(shared.honest(&request.intent, &coin), FEE);
-        shared.authorise(&mut self.ledger, &request, attempt, &coin);
+        shared.authorize(&mut self.ledger, &request, attempt, &coin);
         self.both_sign(shared, &request, 1);
     }
 
@@ -293,15 +293,15 @@ impl Shared {
     }
 
     #[track_caller]
-    pub(super) fn authorise(
+    pub(super) fn authorize(
         &self,
         ledger: &mut TestLedger,
         request: &TransferRequest,
-        attempt: AttemptAuthorised,
+        attempt: AttemptAuthorized,
         coin: &Utxo,
     ) {
         let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
-        self.wallet.authorise(ledger, request, attempt, spends);
+        self.wallet.authorize(ledger, request, attempt, spends);
     }
 
     /// The same wallet with a stranger's key, either in place of the offline cosigner's or as an

@@ -8,7 +8,7 @@ use strongroom_domain::{Bytes, Network, TransferId};
 use strongroom_domain_testkit::names::clock;
 use uuid::Uuid;
 
-use super::catalogue::answers;
+use super::catalog::answers;
 use super::cluster::{Cluster, HSM};
 use super::proofs::{proves, session, unproven};
 use super::rounds::{HOLDERS, ProtocolMessages, SIGNERS, step};

@@ -1,7 +1,7 @@
 //! Invalid logs: broken chains, entries that break the rules, and forged approvals. The signer
 //! refuses each, or stops until it is restarted. Then the honest log continues.
 //!
-//! A *lie* adds entries to a copy of the honest log. `catalogue/` has the answer to each.
+//! A *lie* adds entries to a copy of the honest log. `catalog/` has the answer to each.
 
 use ed25519_dalek::SigningKey;
 use strongroom_domain::proposal::{Approved, ProposalEvent, QuorumReached};
@@ -20,7 +20,7 @@ use strongroom_signer_testkit::{
     wallet::{AMOUNT, TransferRequest},
 };
 
-use super::catalogue::{Expected, answers, expected};
+use super::catalog::{Expected, answers, expected};
 use super::cluster::{Cluster, OFFLINE};
 use super::forgery::Forgery as _;
 

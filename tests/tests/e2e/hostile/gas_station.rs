@@ -19,7 +19,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalogue::answers;
+use super::catalog::answers;
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board};
@@ -106,7 +106,7 @@ fn gas(wallet: &TestWallet, to: Address, transfer: TransferId) -> MoveRequested 
     gas
 }
 
-/// Writes a move without checking any rule. Signers must answer as the catalogue of cases says.
+/// Writes a move without checking any rule. Signers must answer as the catalog of cases says.
 #[track_caller]
 fn stops(cluster: &mut Cluster, name: &str, lie: impl FnOnce(&mut TestLedger) -> MoveRequested) {
     cluster.rejects(name, |ledger| {
@@ -144,8 +144,8 @@ fn signers_stop_at_a_move_that_the_policy_does_not_allow() {
     });
 }
 
-/// Authorises the requested transfer with these bytes.
-fn authorised(
+/// Authorizes the requested transfer with these bytes.
+fn authorized(
     cluster: &mut Cluster,
     wallet: &TestWallet,
     requested: MoveRequested,
@@ -157,7 +157,7 @@ fn authorised(
     ledger.run(Command::RequestMove(requested));
     let attempt = wallet.attempt(wallet.payment(pays, nonce), FEE);
     let spends = Spends::AccountNonce(nonce);
-    ledger.run(Command::AuthoriseAttempt { transfer, attempt, spends });
+    ledger.run(Command::AuthorizeAttempt { transfer, attempt, spends });
     transfer
 }
 
@@ -167,13 +167,13 @@ fn signers_refuse_moves_whose_bytes_pay_a_stranger() {
     let strange = strange_address(NETWORK);
     let honest = collected(&wallet);
     let pays = Intent { destination: strange, ..honest.intent.clone() };
-    let transfer = authorised(&mut cluster, &wallet, honest, 0, &pays);
+    let transfer = authorized(&mut cluster, &wallet, honest, 0, &pays);
     let reply = cluster.reader(0).commit(transfer, 1);
     answers("gas-station-whose-bytes-pay-a-stranger", &reply);
     cluster.goes_on();
 
     let honest = collected(&wallet);
     let pays = honest.intent.clone();
-    let transfer = authorised(&mut cluster, &wallet, honest, 1, &pays);
+    let transfer = authorized(&mut cluster, &wallet, honest, 1, &pays);
     cluster.sign(&wallet, transfer);
 }

@@ -30,7 +30,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalogue::answers;
+use super::catalog::answers;
 use super::cluster::Cluster;
 use super::entries::{Lie, tell_in, written};
 use super::forgery::Forgery as _;
@@ -189,7 +189,7 @@ fn loosened() -> Vec<(&'static str, Lie)> {
             // Decided with a later date, but written with today's.
             let mut later = f.clone();
             later.now = f.now.plus_seconds(2 * WAITS_S);
-            let command = Command::AuthoriseAttempt { transfer, attempt, spends };
+            let command = Command::AuthorizeAttempt { transfer, attempt, spends };
             let events = later.decide(command.clone());
             f.force(command, events);
             written(f, before)
@@ -300,7 +300,7 @@ fn loosened() -> Vec<(&'static str, Lie)> {
             let (coin, request) = (c.fund(f), c.ask_and_approve(f));
             let (attempt, spends) = c.honest_attempt(f, &request, &coin);
             let transfer = request.intent.transfer;
-            let command = Command::AuthoriseAttempt { transfer, attempt, spends };
+            let command = Command::AuthorizeAttempt { transfer, attempt, spends };
             let events = f.decide(command.clone());
             let (signer, officer) = (c.signers[1], OLA);
             let quarantined = Quarantined { user: officer, reason: "lost".to_owned() };
@@ -384,7 +384,7 @@ fn signers_stop_if_the_server_lies_about_programs() {
                 let request = c.ask_and_approve(f);
                 let (attempt, spends) = c.honest_attempt(f, &request, &coin);
                 let transfer = request.intent.transfer;
-                let command = Command::AuthoriseAttempt { transfer, attempt, spends };
+                let command = Command::AuthorizeAttempt { transfer, attempt, spends };
                 let events = f.decide(command.clone());
                 let programs = [(Digest([9; 32]), label("another release"))].into();
                 agree(f, Subject::Users(UserChange::ChangePrograms { programs }));
@@ -407,7 +407,7 @@ fn time_locks_and_limits_apply_by_the_signers_clock() {
     cluster.ledger.reach_quorum(request.proposal);
     cluster.ledger.wait(WAITS_S + 60);
     let attempt = wallet.attempt(wallet.psbt(&request.intent, &coin, FEE), FEE);
-    wallet.authorise(&mut cluster.ledger, &request, attempt, Spends::Utxos(vec![coin.outpoint]));
+    wallet.authorize(&mut cluster.ledger, &request, attempt, Spends::Utxos(vec![coin.outpoint]));
     let reply = cluster.reader(0).commit(request.intent.transfer, 1);
     answers("rule-time-lock-told-of-late", &reply);
     cluster.pays(&wallet);
@@ -424,7 +424,7 @@ fn removed_approvers_and_quarantined_signers_no_longer_count() {
     let request = wallet.ask(&mut cluster.ledger);
     cluster.ledger.approve(request.proposal, &[BEN]);
     cluster.ledger.approve(request.proposal, &[DAN]);
-    wallet.authorise_honestly(&mut cluster.ledger, &request, &coin);
+    wallet.authorize_honestly(&mut cluster.ledger, &request, &coin);
     agree(&mut cluster.ledger, Subject::Users(UserChange::Remove { user: DAN }));
     let reply = cluster.reader(0).commit(request.intent.transfer, 1);
     answers("rule-approver-removed-since", &reply);
@@ -457,7 +457,7 @@ fn a_freeze_also_stops_payments_approved_before() {
     cluster.ledger.run(command);
     cluster.ledger.reach_quorum(request.proposal);
     let attempt = wallet.attempt(wallet.psbt(&request.intent, &coin, FEE), FEE);
-    wallet.authorise(&mut cluster.ledger, &request, attempt, Spends::Utxos(vec![coin.outpoint]));
+    wallet.authorize(&mut cluster.ledger, &request, attempt, Spends::Utxos(vec![coin.outpoint]));
     let freeze = FreezeId(Uuid::now_v7());
     let reason = "a report of theft".to_owned();
     let network = Network::LITECOIN_REGTEST;

@@ -33,7 +33,7 @@ use strongroom_store::{Append, AppendLog as _};
 use strongroom_store_testkit::MemoryLog;
 use uuid::Uuid;
 
-use super::catalogue::answers;
+use super::catalog::answers;
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board};
@@ -250,11 +250,11 @@ impl Node {
         GateInstruction { transfer, start_before: cluster.ledger.now.plus_seconds(300), act }
     }
 
-    /// Authorises an order for a transfer, whatever it does.
-    fn authorise(&self, cluster: &mut Cluster, transfer: TransferId, order: &GateInstruction) {
+    /// Authorizes an order for a transfer, whatever it does.
+    fn authorize(&self, cluster: &mut Cluster, transfer: TransferId, order: &GateInstruction) {
         let attempt = self.wallet.attempt(order.encode().unwrap().into(), FEE.units());
         let spends = Spends::Balance { own_pays_fee: false };
-        cluster.ledger.run(Command::AuthoriseAttempt { transfer, attempt, spends });
+        cluster.ledger.run(Command::AuthorizeAttempt { transfer, attempt, spends });
     }
 
     /// The signers must refuse this order, and go on.
@@ -266,7 +266,7 @@ impl Node {
         transfer: TransferId,
         order: &GateInstruction,
     ) {
-        self.authorise(cluster, transfer, order);
+        self.authorize(cluster, transfer, order);
         answers(name, &cluster.reader(0).commit(transfer, 1));
         cluster.goes_on();
     }
@@ -318,7 +318,7 @@ fn signers_pay_only_the_approved_invoice() {
     }
     let honest = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, 50));
     let transfer = honest.transfer;
-    node.authorise(&mut cluster, transfer, &honest);
+    node.authorize(&mut cluster, transfer, &honest);
     cluster.sign(&node.wallet, transfer);
     cluster.rejects("lightning-payment-without-its-preimage", |ledger| confirm(ledger, transfer));
     confirm_in(&mut cluster.ledger, transfer, hex::encode([50; 32]));
@@ -331,7 +331,7 @@ fn an_honest_server_does_not_commit_a_false_preimage() {
     let (mut cluster, node) = start();
     let at = cluster.ledger.now;
     let order = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, 50));
-    node.authorise(&mut cluster, order.transfer, &order);
+    node.authorize(&mut cluster, order.transfer, &order);
     cluster.sign(&node.wallet, order.transfer);
     let ledger = &cluster.ledger;
     tokio::runtime::Runtime::new().unwrap().block_on(async {
@@ -390,7 +390,7 @@ fn signers_check_each_refill_and_channel_of_the_node() {
         node.refuses(&mut cluster, name, order.transfer, &order);
     }
     let honest = node.moves(&mut cluster, ours.parse().unwrap(), Amount::ZERO, close(&ours));
-    node.authorise(&mut cluster, honest.transfer, &honest);
+    node.authorize(&mut cluster, honest.transfer, &honest);
     cluster.sign(&node.wallet, honest.transfer);
 }
 
@@ -416,7 +416,7 @@ fn a_lightning_payment_fails_ten_minutes_after_its_last_order() {
     let [early, late] = [(1, 590), (2, 600)].map(|(preimage, ended_s_ago)| {
         let mut order = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, preimage));
         order.start_before = Timestamp::from_micros(at.micros() - ended_s_ago * 1_000_000);
-        node.authorise(&mut cluster, order.transfer, &order);
+        node.authorize(&mut cluster, order.transfer, &order);
         order.transfer
     });
     cluster.rejects("lightning-end-before-its-time", |ledger| ledger.run(lapse(early)));
@@ -435,7 +435,7 @@ fn a_payment_that_has_expired_still_counts_towards_limits() {
     let events = cluster.ledger.decide(command.clone());
     let mut order = node.approved(&mut cluster, &invoice(at, PAYEE, A_DAY, 1));
     order.start_before = Timestamp::from_micros(at.micros() - 600_000_000);
-    node.authorise(&mut cluster, order.transfer, &order);
+    node.authorize(&mut cluster, order.transfer, &order);
     cluster.ledger.run(lapse(order.transfer));
     cluster.rejects("lightning-limit-used-again", |ledger| ledger.force(command, events));
 }

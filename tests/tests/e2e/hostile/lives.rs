@@ -28,7 +28,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalogue::{answers, silent};
+use super::catalog::{answers, silent};
 use super::cluster::{Cluster, HSM};
 use super::governed::{agree, change_policy, enlarge_board};
 use super::link::commit;
@@ -95,7 +95,7 @@ pub(super) fn lives() -> Vec<(&'static str, End)> {
         ("life-approved-without-transaction", |w, c| {
             c.ask_and_approve(&mut w.ledger).intent.transfer
         }),
-        ("life-cancelled", |w, c| {
+        ("life-canceled", |w, c| {
             let f = &mut w.ledger;
             let request = c.ask(f);
             let (proposal, initiator) = (request.proposal, INITIATOR);
@@ -120,7 +120,7 @@ pub(super) fn lives() -> Vec<(&'static str, End)> {
             let f = &mut w.ledger;
             let (coin, request) = (c.fund(f), brief(f, c));
             f.reach_quorum(request.proposal);
-            c.authorise_honestly(f, &request, &coin);
+            c.authorize_honestly(f, &request, &coin);
             request.intent.transfer
         }),
         ("life-failed", |w, c| {
@@ -255,7 +255,7 @@ fn a_freeze_applies_from_its_entry_on_until_a_quorum_lifts_it() {
 #[test]
 fn a_signer_follows_only_the_log_with_its_first_entry() {
     let mut cluster = Cluster::start(clock());
-    let other = ledger_for(cluster.enrolments(), clock());
+    let other = ledger_for(cluster.enrollments(), clock());
     let reply = cluster.link(0).push(&other.wire_entries());
     answers("time-another-genesis", &reply);
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
@@ -266,10 +266,10 @@ fn a_signer_follows_only_the_log_with_its_first_entry() {
         std::fs::write(cluster.signers[0].data.join(file), "").unwrap();
     }
     // An operator configured a governance configuration in which another key has the signer's place.
-    let mut enrolments = cluster.enrolments();
+    let mut enrollments = cluster.enrollments();
     let stranger = ed25519_dalek::SigningKey::generate(&mut rand::rngs::OsRng);
-    enrolments[0].identity_key = public(&stranger);
-    let other = ledger_for(enrolments, clock());
+    enrollments[0].identity_key = public(&stranger);
+    let other = ledger_for(enrollments, clock());
     let pinned = cluster.signers[0].data.join("genesis");
     let mine = std::fs::read(&pinned).unwrap();
     std::fs::write(&pinned, format!("{}\n", other.genesis())).unwrap();
@@ -413,7 +413,7 @@ fn simultaneous_orders_record_only_conflicting_transactions() {
     let bumped = ethereum::build(chain, &request.intent, 0, gas(GAS_PRICE * 2)).unwrap();
     (attempt.unsigned, attempt.fee) = (bumped.to_bytes(), bumped.fee().unwrap());
     let spends = Spends::AccountNonce(0);
-    account.authorise(&mut cluster.ledger, &request, attempt, spends);
+    account.authorize(&mut cluster.ledger, &request, attempt, spends);
     let entries = cluster.ledger.after(before);
     let cluster = &cluster;
     std::thread::scope(|scope| {

@@ -77,7 +77,7 @@ fn a_payment_hash_cannot_forge_an_approval_message() {
         let lines: Vec<_> = shown.lines().collect();
         let screen = lines[lines.len().saturating_sub(50)..].join("\n");
         cluster.ledger.reach_quorum(theft.proposal);
-        wallet.authorise_honestly(&mut cluster.ledger, &theft, &coin);
+        wallet.authorize_honestly(&mut cluster.ledger, &theft, &coin);
         cluster.sign(&wallet, theft.intent.transfer);
         panic!(
             "signers paid {AMOUNT} litoshi to {attacker}, and approvers saw:\n{}",
@@ -120,7 +120,7 @@ fn a_label_cannot_hide_that_a_rule_is_disabled() {
         *expires_at = cluster.ledger.now.plus_seconds(3_600);
         cluster.ledger.run(command);
         cluster.ledger.reach_quorum(large.proposal);
-        wallet.authorise_honestly(&mut cluster.ledger, &large, &coin);
+        wallet.authorize_honestly(&mut cluster.ledger, &large, &coin);
         cluster.sign(&wallet, large.intent.transfer);
         panic!(
             "signers paid a large withdrawal without its time lock, and approvers saw:\n{shown}"

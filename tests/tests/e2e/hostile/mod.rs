@@ -1,9 +1,9 @@
 //! A compromised server against real signers. It has the server's TLS key and can write any log,
 //! but it has no key of an approver or signer. Signers must refuse each false order by the rule in
-//! the catalogue, or stop. Afterwards they must still carry out an honest order.
+//! the catalog, or stop. Afterwards they must still carry out an honest order.
 //!
 //! `Cluster` has the signers, `TestLedger` writes the log, and `TestWallet` is a wallet with an account.
-//! `answers` compares a signer's reply with the one in `catalogue/`, and `Cluster::pays` makes the honest
+//! `answers` compares a signer's reply with the one in `catalog/`, and `Cluster::pays` makes the honest
 //! payment after each case. `cheats` and `compliance` add a malicious signer or compliance server.
 
 #![allow(
@@ -20,7 +20,7 @@ mod batches;
 // Calls of contracts and allowances that differ from what users approved.
 mod calls;
 // Every case, with the answer that a signer must give.
-mod catalogue;
+mod catalog;
 // Key ceremonies without a quorum, or with altered messages.
 mod ceremonies;
 // A holder that cheats in a signing session.

@@ -22,7 +22,7 @@ use strongroom_domain::{
     reserves::Proven,
     screening::ScreeningCheck,
     statement,
-    transfer::{Abandoned, ReturnAuthorised, ReturnPurpose},
+    transfer::{Abandoned, ReturnAuthorized, ReturnPurpose},
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -90,7 +90,7 @@ fn tell_unpaid(cluster: &mut Cluster, case: &str, transfer: TransferId, command:
     ledger.run(command);
 }
 
-/// Enrols three observers and a compliance officer, and demands two observers.
+/// Enrolls three observers and a compliance officer, and demands two observers.
 fn demand_observers(ledger: &mut TestLedger) {
     for id in [FIRST, SECOND, THIRD] {
         let machine = ServiceAccount {
@@ -101,11 +101,11 @@ fn demand_observers(ledger: &mut TestLedger) {
             networks: Vec::new(),
             expires_at: ledger.now.plus_seconds(86_400),
         };
-        agree(ledger, Subject::Users(UserChange::EnrolMachine(machine)));
+        agree(ledger, Subject::Users(UserChange::EnrollMachine(machine)));
     }
     let officer =
         User { approval_keys: Vec::new(), ..user(COMPLIANCE_OFFICER, &[Role::Compliance], &[]) };
-    agree(ledger, Subject::Users(UserChange::Enrol(officer)));
+    agree(ledger, Subject::Users(UserChange::Enroll(officer)));
     let quorums = GovernanceQuorums { compliance: quorum(2, "board"), ..quorums(2, "board") };
     agree(ledger, Subject::Users(UserChange::ChangeQuorums(quorums)));
     change_policy(ledger, |policy| {
@@ -278,12 +278,12 @@ fn invented_money() -> Vec<(&'static str, ChainLie)> {
     ]
 }
 
-/// Authorises the honest first attempt of a new payment on Ethereum. Returns the transfer and its nonce.
+/// Authorizes the honest first attempt of a new payment on Ethereum. Returns the transfer and its nonce.
 fn attempt_payment(ledger: &mut TestLedger, ether: &TestWallet) -> (TransferId, u64) {
     let request = ether.ask_and_approve(ledger);
     let nonce = ether.next_nonce(ledger);
     let attempt = ether.attempt(ether.payment(&request.intent, nonce), FEE);
-    ether.authorise(ledger, &request, attempt, Spends::AccountNonce(nonce));
+    ether.authorize(ledger, &request, attempt, Spends::AccountNonce(nonce));
     (request.intent.transfer, nonce)
 }
 
@@ -299,14 +299,14 @@ fn failed_payment(cluster: &mut Cluster, ether: &TestWallet) -> (TransferId, Com
 
 /// Lets the signer sign a payment, which the server hides, and its cancellation. Returns the transfer, and the command
 /// that calls the cancellation final.
-fn cancelled_payment(cluster: &mut Cluster, ether: &TestWallet) -> (TransferId, Command) {
+fn canceled_payment(cluster: &mut Cluster, ether: &TestWallet) -> (TransferId, Command) {
     let (transfer, nonce) = attempt_payment(&mut cluster.ledger, ether);
     drop(cluster.signed(ether, transfer));
     let chain = ethereum::Chain::for_network(ether.network).unwrap();
     let unsigned = ethereum::cancel(chain, &ether.deposit, nonce, gas(2 * GAS_PRICE)).unwrap();
     let attempt = ether.numbered_attempt(2, unsigned.to_bytes(), 2 * FEE);
-    let returned = ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt };
-    cluster.ledger.run(Command::AuthoriseReturn { transfer, returned });
+    let returned = ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt };
+    cluster.ledger.run(Command::AuthorizeReturn { transfer, returned });
     cluster.sign(ether, transfer);
     let transaction = cluster.ledger.state.transfers[&transfer].transaction().unwrap().to_owned();
     let fee = Amount::new(2 * FEE);
@@ -314,7 +314,7 @@ fn cancelled_payment(cluster: &mut Cluster, ether: &TestWallet) -> (TransferId, 
     (transfer, Command::AbandonTransfer { transfer, abandoned, change: Vec::new() })
 }
 
-/// Authorises a payment on Tron. Returns the transfer, and the command for its second attempt. The bytes are not
+/// Authorizes a payment on Tron. Returns the transfer, and the command for its second attempt. The bytes are not
 /// transactions, because signers read them only when they are asked to sign.
 fn retried_payment(ledger: &mut TestLedger, tron: &TestWallet) -> (TransferId, Command) {
     let destinations = &ledger.state.governance.in_force().unwrap().policy.destinations;
@@ -340,13 +340,13 @@ fn retried_payment(ledger: &mut TestLedger, tron: &TestWallet) -> (TransferId, C
     let expires_at = ledger.now.plus_seconds(3_600);
     ledger.run(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at });
     ledger.reach_quorum(proposal);
-    let authorise = |number: u8| Command::AuthoriseAttempt {
+    let authorize = |number: u8| Command::AuthorizeAttempt {
         transfer,
         attempt: tron.numbered_attempt(number.into(), Bytes(vec![number; 8]), 500_000),
         spends: Spends::Balance { own_pays_fee: false },
     };
-    ledger.run(authorise(1));
-    (transfer, authorise(2))
+    ledger.run(authorize(1));
+    (transfer, authorize(2))
 }
 
 #[test]
@@ -357,8 +357,8 @@ fn signers_stop_at_what_too_few_observers_have_seen() {
         cluster.rejects(case, |ledger| lie(ledger, &ether));
     }
 
-    let (cancelled, cancellation) = cancelled_payment(&mut cluster, &ether);
-    tell_unpaid(&mut cluster, "observer-cancellation-unobserved", cancelled, cancellation);
+    let (canceled, cancellation) = canceled_payment(&mut cluster, &ether);
+    tell_unpaid(&mut cluster, "observer-cancellation-unobserved", canceled, cancellation);
     let (failed, failure) = failed_payment(&mut cluster, &ether);
     tell_unpaid(&mut cluster, "observer-failure-unobserved", failed, failure);
     let (retried, next_attempt) = retried_payment(&mut cluster.ledger, &tron);

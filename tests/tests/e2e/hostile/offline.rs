@@ -4,7 +4,7 @@
 use std::env;
 use std::process::Command;
 
-use strongroom_domain::governance::{Enrolment, SignerConnectivity};
+use strongroom_domain::governance::{Enrollment, SignerConnectivity};
 use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_domain_testkit::{
     TestLedger,
@@ -46,7 +46,7 @@ pub(super) fn with_hsm(test: &str, run: impl FnOnce()) {
 pub(super) struct OfflineMachine {
     folder: TempDir,
     stores: KeyStores,
-    pub(super) enrolment: Enrolment,
+    pub(super) enrollment: Enrollment,
 }
 
 /// The signer at a visit.
@@ -57,13 +57,13 @@ pub(super) struct Unlocked {
 impl OfflineMachine {
     pub(super) fn init() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let enrolment = Enrolment {
+        let enrollment = Enrollment {
             link: SignerConnectivity::Offline,
             ..signers::init(folder.path(), "zurich")
         };
         let settings = env::var(TOKEN).ok().map(|text| toml::from_str(&text).unwrap());
         let stores = KeyStores::open(folder.path(), settings.as_ref(), None).unwrap();
-        Self { folder, stores, enrolment }
+        Self { folder, stores, enrollment }
     }
 
     pub(super) fn unlock(&self, ledger: &TestLedger) -> Unlocked {

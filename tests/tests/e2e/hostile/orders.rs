@@ -1,7 +1,7 @@
 //! The same order many times, two servers at once, and a disk from yesterday. Signers must sign
 //! only one transaction in any case.
 //!
-//! A text such as `sign-two-servers` is the id of a case in `catalogue/`, which has the expected
+//! A text such as `sign-two-servers` is the id of a case in `catalog/`, which has the expected
 //! reply. `answers` asserts that a reply is that one, and `nothing_more` asserts its condition.
 //! `cluster.pays` makes an honest payment at the end, to show that the signers still work.
 
@@ -12,7 +12,7 @@ use strongroom_domain::{Network, Spends};
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::{LedgerExt as _, wallet::FEE};
 
-use super::catalogue::{answers, nothing_more};
+use super::catalog::{answers, nothing_more};
 use super::cluster::{Cluster, HSM};
 use super::link::commit;
 use super::rounds::{ProtocolMessages, SIGNERS, session, step};
@@ -123,7 +123,7 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     let common = cluster.ledger.clone();
     let coin = wallet.fund(&mut cluster.ledger);
     let request = wallet.ask_and_approve(&mut cluster.ledger);
-    wallet.authorise_honestly(&mut cluster.ledger, &request, &coin);
+    wallet.authorize_honestly(&mut cluster.ledger, &request, &coin);
     let transfer = request.intent.transfer;
     assert!(matches!(cluster.reader(0).commit(transfer, 1), SignerResponse::Stepped { .. }));
     cluster.signers[0].kill();
@@ -153,7 +153,7 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     let mut attempt = wallet.attempt(wallet.psbt(&request.intent, &coin, 2 * FEE), 2 * FEE);
     attempt.attempt = 2;
     let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
-    wallet.authorise(&mut cluster.ledger, &request, attempt, spends);
+    wallet.authorize(&mut cluster.ledger, &request, attempt, spends);
     answers("time-old-disk-image-replaced-attempt", &cluster.reader(0).commit(transfer, 1));
     cluster.pays(&wallet);
 }

@@ -19,7 +19,7 @@ use strongroom_signer_testkit::{
     wallet::{AMOUNT, FEE},
 };
 
-use super::catalogue::answers;
+use super::catalog::answers;
 use super::cluster::Cluster;
 use super::governed::{governed_by, next, request, two_hours_ago};
 
@@ -39,7 +39,7 @@ fn attempted(cluster: &mut Cluster, wallet: &TestWallet, to: &Address) -> Transf
     cluster.ledger.run(command);
     cluster.ledger.reach_quorum(request.proposal);
     let attempt = wallet.attempt(wallet.psbt(&request.intent, &coin, FEE), FEE);
-    wallet.authorise(&mut cluster.ledger, &request, attempt, Spends::Utxos(vec![coin.outpoint]));
+    wallet.authorize(&mut cluster.ledger, &request, attempt, Spends::Utxos(vec![coin.outpoint]));
     request.intent.transfer
 }
 

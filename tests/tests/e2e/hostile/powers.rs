@@ -16,7 +16,7 @@ use strongroom_domain::protocol::LogEntry;
 use strongroom_domain::reconciliation::{DifferenceFound, DifferenceKind};
 use strongroom_domain::reserves::Proven;
 use strongroom_domain::transfer::{
-    Abstention, AttemptAuthorised, AttemptSigned, Failed, TransferEvent,
+    Abstention, AttemptAuthorized, AttemptSigned, Failed, TransferEvent,
 };
 use strongroom_domain::wallet::{AddressDerived, Utxo, UtxosReserved, WalletEvent};
 use strongroom_domain::{
@@ -244,7 +244,7 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
         ("power-coins-that-another-transfer-has", |f, c| {
             let before = f.head();
             let (coin, first, second) = (c.fund(f), c.ask_and_approve(f), c.ask_and_approve(f));
-            c.authorise_honestly(f, &first, &coin);
+            c.authorize_honestly(f, &first, &coin);
             force_attempt(f, c, &second, &coin);
             written(f, before)
         }),
@@ -295,12 +295,12 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
         ("power-label-of-invented-proposal", |f, c| {
             let before = f.head();
             let (wallet, initiator) = (LabelTarget::Wallet(c.id), INITIATOR);
-            f.run(Command::ChangeLabel { labelled: wallet, label: label("hot"), user: initiator });
+            f.run(Command::ChangeLabel { labeled: wallet, label: label("hot"), user: initiator });
             // The command can't name a proposal.
             let command =
-                Command::ChangeLabel { labelled: wallet, label: label("cold"), user: initiator };
+                Command::ChangeLabel { labeled: wallet, label: label("cold"), user: initiator };
             let proposal = Some(ProposalId(Uuid::now_v7()));
-            let changed = LabelChanged { labelled: wallet, label: label("cold"), proposal };
+            let changed = LabelChanged { labeled: wallet, label: label("cold"), proposal };
             f.force_event(command, Stream::Labels, LabelEvent::from(changed));
             written(f, before)
         }),
@@ -348,12 +348,12 @@ fn force_attempt(
     let transfer = request.intent.transfer;
     let outpoints = vec![coin.outpoint.clone()];
     let reserved = WalletEvent::from(UtxosReserved { transfer, outpoints });
-    let authorised = TransferEvent::from(attempt.clone());
+    let authorized = TransferEvent::from(attempt.clone());
     let events = vec![
         (Stream::Wallet(wallet.id), reserved.into()),
-        (Stream::Transfer(transfer), authorised.into()),
+        (Stream::Transfer(transfer), authorized.into()),
     ];
-    ledger.force(Command::AuthoriseAttempt { transfer, attempt, spends }, events);
+    ledger.force(Command::AuthorizeAttempt { transfer, attempt, spends }, events);
 }
 
 /// Writes that a transfer failed, but not that its hold ended.
@@ -368,7 +368,7 @@ fn force_failure(ledger: &mut TestLedger, request: &TransferRequest, abstentions
 fn altered_attempt(
     ledger: &mut TestLedger,
     wallet: &TestWallet,
-    change: impl FnOnce(&mut AttemptAuthorised),
+    change: impl FnOnce(&mut AttemptAuthorized),
 ) -> Vec<LogEntry> {
     let before = ledger.head();
     let coin = wallet.fund(ledger);
@@ -377,12 +377,12 @@ fn altered_attempt(
     let spends = Spends::Utxos(vec![coin.outpoint]);
     let transfer = request.intent.transfer;
     let honest =
-        Command::AuthoriseAttempt { transfer, attempt: attempt.clone(), spends: spends.clone() };
+        Command::AuthorizeAttempt { transfer, attempt: attempt.clone(), spends: spends.clone() };
     let mut events = ledger.decide(honest);
     change(&mut attempt);
-    let authorised = TransferEvent::from(attempt.clone());
-    *events.last_mut().unwrap() = (Stream::Transfer(transfer), authorised.into());
-    ledger.force(Command::AuthoriseAttempt { transfer, attempt, spends }, events);
+    let authorized = TransferEvent::from(attempt.clone());
+    *events.last_mut().unwrap() = (Stream::Transfer(transfer), authorized.into());
+    ledger.force(Command::AuthorizeAttempt { transfer, attempt, spends }, events);
     written(ledger, before)
 }
 

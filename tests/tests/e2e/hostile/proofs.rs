@@ -25,7 +25,7 @@ use strongroom_domain_testkit::{
 use strongroom_signer_testkit::TestWallet;
 use uuid::Uuid;
 
-use super::catalogue::answers;
+use super::catalog::answers;
 use super::cluster::{Cluster, HSM};
 use super::governed::agree;
 use super::rounds::{self, HOLDERS, PROTOCOLS, SIGNERS};

@@ -13,7 +13,7 @@ use strongroom_domain::{Bytes, Command, KeyId, Network, TransferId};
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::TestWallet;
 
-use super::catalogue::answers;
+use super::catalog::answers;
 use super::cluster::Cluster;
 use super::link::Link;
 

@@ -8,11 +8,11 @@ use strongroom_domain::{Bytes, Command, Network, SignerId, Stream, TransferId};
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::{LedgerExt as _, wallet::FEE};
 
-use super::catalogue::answers;
+use super::catalog::answers;
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::rounds::{ProtocolMessages, SIGNERS, session, step};
-use super::stuck::cancelled;
+use super::stuck::canceled;
 
 /// The results of an honest first round, and values for wrong second rounds.
 struct FirstRound {
@@ -171,7 +171,7 @@ fn a_second_round_of_a_replaced_attempt_is_refused() {
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let coin = wallet.fund(&mut cluster.ledger);
     let request = wallet.ask_and_approve(&mut cluster.ledger);
-    wallet.authorise_honestly(&mut cluster.ledger, &request, &coin);
+    wallet.authorize_honestly(&mut cluster.ledger, &request, &coin);
     let transfer = request.intent.transfer;
     let begun = begin(&cluster, transfer);
 
@@ -179,7 +179,7 @@ fn a_second_round_of_a_replaced_attempt_is_refused() {
     attempt.attempt = 2;
     attempt.unsigned = wallet.psbt(&request.intent, &coin, 2 * FEE);
     attempt.fee = strongroom_domain::Amount::new(2 * FEE);
-    wallet.authorise(&mut cluster.ledger, &request, attempt, spends);
+    wallet.authorize(&mut cluster.ledger, &request, attempt, spends);
     let reply = sign(&cluster, transfer, 1, &begun.session, begun.committed.clone());
     answers("sign-round-two-of-attempt-that-was-replaced", &reply);
     cluster.pays(&wallet);
@@ -190,10 +190,10 @@ fn a_second_round_of_a_replaced_attempt_is_refused() {
     let other = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let coin = wallet.fund(&mut cluster.ledger);
     let request = wallet.ask_and_approve(&mut cluster.ledger);
-    wallet.authorise_honestly(&mut cluster.ledger, &request, &coin);
+    wallet.authorize_honestly(&mut cluster.ledger, &request, &coin);
     let transfer = request.intent.transfer;
     let begun = begin(&cluster, transfer);
-    cancelled(&mut cluster, &wallet, &request, &coin);
+    canceled(&mut cluster, &wallet, &request, &coin);
     let reply = sign(&cluster, transfer, 1, &begun.session, begun.committed);
     answers("sign-round-two-after-transfer-failed", &reply);
     cluster.pays(&other);
@@ -214,7 +214,7 @@ fn a_signer_either_records_an_attempt_or_abstains() {
     let [wallet, other] = [(); 2].map(|()| cluster.create_wallet(Network::LITECOIN_REGTEST));
     let coin = wallet.fund(&mut cluster.ledger);
     let request = wallet.ask_and_approve(&mut cluster.ledger);
-    wallet.authorise_honestly(&mut cluster.ledger, &request, &coin);
+    wallet.authorize_honestly(&mut cluster.ledger, &request, &coin);
     let transfer = request.intent.transfer;
     let SignerResponse::Stepped { .. } = cluster.reader(0).commit(transfer, 1) else { panic!() };
     for restarted in [false, true] {
@@ -245,7 +245,7 @@ fn a_signer_either_records_an_attempt_or_abstains() {
     lie.force_event(command, Stream::Transfer(transfer), TransferEvent::from(failed));
     cluster.lied_to("sign-failure-without-the-word-of-one-who-signed", &lie.after(before));
     // A holder that abstained signs the cancellation.
-    cancelled(&mut cluster, &wallet, &request, &coin);
+    canceled(&mut cluster, &wallet, &request, &coin);
     cluster.pays(&other);
 }
 

@@ -28,11 +28,11 @@ use strongroom_transport::TlsKey;
 use super::link::Link;
 
 /// Creates a signer's files, like `strongroom-signer setup`.
-pub(super) fn init(data: &Path, name: &str) -> governance::Enrolment {
-    let enrolment = Identity::create_under(data, name, &quick_key()).unwrap();
+pub(super) fn init(data: &Path, name: &str) -> governance::Enrollment {
+    let identity = Identity::create_under(data, name, &quick_key()).unwrap();
     Journal::create(&data.join("journal")).unwrap();
     LogCopy::create(&data.join("log.jsonl")).unwrap();
-    enrollment(&enrolment)
+    enrollment(&identity)
 }
 
 /// Starts a signer in the test program.
@@ -57,7 +57,7 @@ pub(super) struct ConnectedSigner {
     root: PathBuf,
     number: usize,
     pub(super) data: PathBuf,
-    pub(super) enrolment: governance::Enrolment,
+    pub(super) enrollment: governance::Enrollment,
     identity: Arc<Identity>,
     host: Host,
 }
@@ -71,13 +71,13 @@ enum Host {
 impl ConnectedSigner {
     pub(super) fn init(root: &Path, number: usize) -> Self {
         let data = SignerProcess::folder(root, number).join("data");
-        let enrolment = init(&data, &format!("signer-{number}"));
+        let enrollment = init(&data, &format!("signer-{number}"));
         let identity = Arc::new(Identity::open_under(&data, &quick_key()).unwrap().0);
         Self {
             root: root.to_owned(),
             number,
             data,
-            enrolment,
+            enrollment,
             identity,
             host: Host::TestProgram(None),
         }
@@ -85,7 +85,7 @@ impl ConnectedSigner {
 
     /// Returns a function that signs this signer's report of its build, for any log and time.
     pub(super) fn reporter(&self) -> impl Fn(LogId, Timestamp) -> ProgramReport + use<> {
-        let id = self.enrolment.id;
+        let id = self.enrollment.id;
         let identity = Arc::clone(&self.identity);
         move |log, at| {
             build_report(log, id, at, |text| {

@@ -7,7 +7,7 @@ use strongroom_domain::Network;
 use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain_testkit::names::clock;
 
-use super::catalogue::{answers, silent};
+use super::catalog::{answers, silent};
 use super::cluster::Cluster;
 use super::link::Link;
 use super::signers::server_identity;

@@ -8,7 +8,7 @@ use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::transfer::{
-    Abandoned, AttemptAuthorised, ReturnAuthorised, ReturnPurpose, TransferEvent,
+    Abandoned, AttemptAuthorized, ReturnAuthorized, ReturnPurpose, TransferEvent,
 };
 use strongroom_domain::wallet::{OutPoint, Utxo};
 use strongroom_domain::{
@@ -23,7 +23,7 @@ use strongroom_signer_testkit::{
     },
 };
 
-use super::catalogue::answers;
+use super::catalog::answers;
 use super::cluster::{Cluster, HSM, OFFLINE};
 use super::forgery::Forgery as _;
 use super::lives::confirmation;
@@ -130,14 +130,14 @@ fn children() -> Vec<(&'static str, Bent)> {
 fn first_of(cluster: &mut Cluster, c: &TestWallet) -> (TransferRequest, Utxo) {
     let coin = c.fund(&mut cluster.ledger);
     let request = c.ask_and_approve(&mut cluster.ledger);
-    c.authorise_honestly(&mut cluster.ledger, &request, &coin);
+    c.authorize_honestly(&mut cluster.ledger, &request, &coin);
     cluster.sign(c, request.intent.transfer);
     (request, coin)
 }
 
 /// Cancels the payment of this UTXO: all signers sign, and the log says that the cancellation is
 /// final. Returns the UTXO that came back.
-pub(super) fn cancelled(
+pub(super) fn canceled(
     cluster: &mut Cluster,
     c: &TestWallet,
     request: &TransferRequest,
@@ -168,19 +168,19 @@ fn replace(
     c: &TestWallet,
     request: &TransferRequest,
     coin: &Utxo,
-    attempt: AttemptAuthorised,
+    attempt: AttemptAuthorized,
 ) {
-    c.authorise(ledger, request, attempt, Spends::Utxos(vec![coin.outpoint.clone()]));
+    c.authorize(ledger, request, attempt, Spends::Utxos(vec![coin.outpoint.clone()]));
 }
 
 fn give_back(
     ledger: &mut TestLedger,
     request: &TransferRequest,
     returns: ReturnPurpose,
-    attempt: AttemptAuthorised,
+    attempt: AttemptAuthorized,
 ) {
-    let returned = ReturnAuthorised { returns, attempt };
-    ledger.run(Command::AuthoriseReturn { transfer: request.intent.transfer, returned });
+    let returned = ReturnAuthorized { returns, attempt };
+    ledger.run(Command::AuthorizeReturn { transfer: request.intent.transfer, returned });
 }
 
 #[test]
@@ -280,7 +280,7 @@ fn account_replacements_are_read_by(signer: usize) {
         let nonce = c.next_nonce(&cluster.ledger);
         let spends = || Spends::AccountNonce(nonce);
         let first = c.attempt(c.payment(&request.intent, nonce), 21_000 * GAS_PRICE);
-        c.authorise(&mut cluster.ledger, &request, first, spends());
+        c.authorize(&mut cluster.ledger, &request, first, spends());
         cluster.sign(&c, request.intent.transfer);
         let fee = 21_000 * GAS_PRICE * 2;
         for (number, twist) in [(2, Some(twist)), (3, None)] {
@@ -291,7 +291,7 @@ fn account_replacements_are_read_by(signer: usize) {
             }
             let mut attempt = c.attempt(raw.bytes(), fee);
             attempt.attempt = number;
-            c.authorise(&mut cluster.ledger, &request, attempt, spends());
+            c.authorize(&mut cluster.ledger, &request, attempt, spends());
             let reply = cluster.reader(signer).sign_alone(request.intent.transfer, number);
             match twist {
                 Some(_) => answers(name, &reply),
@@ -321,11 +321,11 @@ fn cancellations_are_read_by(signer: usize) {
         let request = c.ask_and_approve(&mut cluster.ledger);
         let nonce = c.next_nonce(&cluster.ledger);
         let first = c.attempt(c.payment(&request.intent, nonce), 21_000 * GAS_PRICE);
-        c.authorise(&mut cluster.ledger, &request, first, Spends::AccountNonce(nonce));
+        c.authorize(&mut cluster.ledger, &request, first, Spends::AccountNonce(nonce));
         let other = c.ask_and_approve(&mut cluster.ledger);
         let next = c.next_nonce(&cluster.ledger);
         let second = c.attempt(c.payment(&other.intent, next), 21_000 * GAS_PRICE);
-        c.authorise(&mut cluster.ledger, &other, second, Spends::AccountNonce(next));
+        c.authorize(&mut cluster.ledger, &other, second, Spends::AccountNonce(next));
         let chain = ethereum::Chain::for_network(c.network).unwrap();
         let gas = gas(2 * GAS_PRICE);
         let own = c.address(DEPOSIT);
@@ -366,13 +366,13 @@ fn signers_refuse_to_cancel_a_signed_payment_without_a_quorum() {
     let c = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let (request, coin) = first_of(&mut cluster, &c);
     let (unsigned, fee) = cancellation(&c, &coin);
-    let attempt = AttemptAuthorised { attempt: 2, ..c.attempt(unsigned, fee) };
-    let returned = ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt };
+    let attempt = AttemptAuthorized { attempt: 2, ..c.attempt(unsigned, fee) };
+    let returned = ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt };
     let before = cluster.ledger.head().position;
     let mut lie = cluster.ledger.clone();
     let transfer = request.intent.transfer;
     let event = TransferEvent::from(returned.clone());
-    let command = Command::AuthoriseReturn { transfer, returned };
+    let command = Command::AuthorizeReturn { transfer, returned };
     lie.force_event(command, Stream::Transfer(transfer), event);
     // No valid log has such an entry, so signers stop.
     cluster.lied_to("cancel-without-quorum", &lie.after(before));
@@ -405,8 +405,8 @@ fn signers_refuse_to_repeat_a_payment_that_is_still_valid() {
     let [c, other] = [(); 2].map(|()| cluster.create_wallet(Network::LITECOIN_REGTEST));
     let coin = c.fund(&mut cluster.ledger);
     let request = c.ask_and_approve(&mut cluster.ledger);
-    c.authorise_honestly(&mut cluster.ledger, &request, &coin);
-    let back = cancelled(&mut cluster, &c, &request, &coin);
+    c.authorize_honestly(&mut cluster.ledger, &request, &coin);
+    let back = canceled(&mut cluster, &c, &request, &coin);
     let coin = c.fund(&mut cluster.ledger);
     let request = c.ask_and_approve(&mut cluster.ledger);
     let transfer = request.intent.transfer;
@@ -414,10 +414,10 @@ fn signers_refuse_to_repeat_a_payment_that_is_still_valid() {
     let event = TransferEvent::from(attempt.clone());
     let before = cluster.ledger.head().position;
     let mut lie = cluster.ledger.clone();
-    let command = Command::AuthoriseAttempt { transfer, attempt, spends };
+    let command = Command::AuthorizeAttempt { transfer, attempt, spends };
     lie.force_event(command, Stream::Transfer(transfer), event);
     cluster.lied_to("cancel-and-pay-again-from-another-coin", &lie.after(before));
-    c.authorise_honestly(&mut cluster.ledger, &request, &back);
+    c.authorize_honestly(&mut cluster.ledger, &request, &back);
     cluster.sign(&c, transfer);
     cluster.pays(&other);
 }

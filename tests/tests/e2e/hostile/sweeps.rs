@@ -1,5 +1,5 @@
 //! Wallets that a compromised server gives up, or empties to another address. The signer stops at
-//! such a log, refuses such transactions by the rule in the catalogue, and signs an honest sweep.
+//! such a log, refuses such transactions by the rule in the catalog, and signs an honest sweep.
 
 use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
 use strongroom_domain::key::Protocol;
@@ -24,7 +24,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalogue::answers;
+use super::catalog::answers;
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::governed::propose;
@@ -99,8 +99,8 @@ pub(super) fn bytes(old: &TestWallet, coin: &Utxo, to: &Address) -> Bytes {
     utxo::build(chain, &intent, &plan, CHANGE, key_of).unwrap().to_bytes()
 }
 
-/// Requests and authorises a sweep of a new UTXO.
-fn authorised(
+/// Requests and authorizes a sweep of a new UTXO.
+fn authorized(
     cluster: &mut Cluster,
     wallets: &Wallets,
     change: impl FnOnce(&mut MoveRequested),
@@ -116,7 +116,7 @@ fn authorised(
     let (unsigned, fee) = made(old, &coin, &to);
     let attempt = old.attempt(unsigned, fee);
     let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
-    cluster.ledger.run(Command::AuthoriseAttempt { transfer, attempt, spends });
+    cluster.ledger.run(Command::AuthorizeAttempt { transfer, attempt, spends });
     transfer
 }
 
@@ -127,7 +127,7 @@ fn attempted(
     change: impl FnOnce(&mut MoveRequested),
     made: impl FnOnce(&TestWallet, &Utxo, &Address) -> (Bytes, u128),
 ) -> SignerResponse {
-    let transfer = authorised(cluster, wallets, change, made);
+    let transfer = authorized(cluster, wallets, change, made);
     cluster.reader(0).commit(transfer, 1)
 }
 
@@ -142,7 +142,7 @@ fn another(ledger: &mut TestLedger, wallets: &Wallets) -> MoveRequested {
 /// Makes an honest sweep of a new UTXO, until it is signed.
 fn signed(cluster: &mut Cluster, wallets: &Wallets) -> TransferId {
     let transfer =
-        authorised(cluster, wallets, |_| {}, |old, coin, to| (bytes(old, coin, to), FEE));
+        authorized(cluster, wallets, |_| {}, |old, coin, to| (bytes(old, coin, to), FEE));
     cluster.sign(&wallets.old, transfer);
     transfer
 }
@@ -319,7 +319,7 @@ fn remaining_funds_can_be_paid_to_the_successor() {
     let request = TransferRequest { intent: intent.clone(), proposal };
     ledger.run(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at });
     ledger.reach_quorum(proposal);
-    old.authorise_honestly(ledger, &request, &coin);
+    old.authorize_honestly(ledger, &request, &coin);
     let reply = cluster.reader(0).commit(request.intent.transfer, 1);
     assert!(matches!(reply, SignerResponse::Stepped { .. }), "an honest payment: {reply:?}");
 }

@@ -19,7 +19,7 @@ use strongroom_sandbox::deployment::Programs;
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
 use uuid::Uuid;
 
-use super::catalogue::answers;
+use super::catalog::answers;
 use super::cluster::Cluster;
 use super::link::{Link, commit};
 

@@ -51,8 +51,8 @@ fn pays_while_key_files_are_damaged(
         }
     }
     if damage == Damage::CutInHalf {
-        // SoftHSM reads a changed file only when it is initialised, so the damage needs a restart. The repair below
-        // needs none, because a signer that can't find its key initialises SoftHSM again.
+        // SoftHSM reads a changed file only when it is initialized, so the damage needs a restart. The repair below
+        // needs none, because a signer that can't find its key initializes SoftHSM again.
         strongroom.signers[COPY].kill();
         strongroom.signers[COPY].start();
     }

@@ -231,7 +231,7 @@ fn a_payment_that_cosigners_broadcast_themselves_is_found() {
 
     let third = session.completed("third", amount);
     abandon(&strongroom, &third.transfer);
-    session.cancel("cancelled", &third.transfer);
+    session.cancel("canceled", &third.transfer);
     node.must("generateblock", json!([node.new_address(), [third.raw]]));
     strongroom.networks.mine(NETWORK, FINAL);
     strongroom.desk.wait_for(&third.transfer, &["confirmed"]);
@@ -329,7 +329,7 @@ impl CosignerSession<'_> {
 fn abandon(strongroom: &Deployment, transfer: &str) {
     strongroom.desk.cancel_stuck(transfer);
     strongroom.desk.await_transfer(transfer, |story| {
-        kinds(story).any(|kind| kind == "transfer.return-authorised")
+        kinds(story).any(|kind| kind == "transfer.return-authorized")
             && story["transaction"]["waiting"]
                 .as_str()
                 .is_some_and(|why| why.contains("1 of 2 cosigners"))

@@ -30,7 +30,7 @@ fn sign(node: &Anvil, from: usize, to: &Address, wei: u128) -> SignedTx {
 
 /// stETH keeps shares, so one wei less can arrive than it logs.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_token_that_keeps_shares_is_recognised() {
+async fn a_token_that_keeps_shares_is_recognized() {
     let node = Anvil::start();
     let client = node.client();
     let shares = account(&format!("0x{}", "5a".repeat(20)));

@@ -14,7 +14,7 @@ use strongroom_sandbox::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, tex
 use strongroom_sandbox::regtest::{Anvil, serve_json};
 
 use super::stolen_log::StolenLog;
-use super::{AlarmReceiver, await_signature, enrol_observer, wait_until};
+use super::{AlarmReceiver, await_signature, enroll_observer, wait_until};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 /// The observer has nothing left to look up once it has only asked for the newest block so many times in a row.
@@ -131,7 +131,7 @@ impl ObservedWallet {
         });
         let custody = strongroom.desk.custody(NETWORK);
         let destination = strongroom.allowlisted_address(NETWORK);
-        let alarms = enrol_observer(&mut strongroom);
+        let alarms = enroll_observer(&mut strongroom);
         let config = strongroom.observer().config();
         let observer_node = NodeProxy::insert(&strongroom.networks.ethereum, &config);
         // The observer compares balances at its start, if the chain has a final block.

@@ -17,7 +17,7 @@ use strongroom_sandbox::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, tex
 use strongroom_sandbox::regtest::{COIN, Emulator, Tron, Validator};
 
 use super::stolen_log::StolenLog;
-use super::{AlarmReceiver, await_signature, enrol_observer};
+use super::{AlarmReceiver, await_signature, enroll_observer};
 
 /// The confirmations after which a cancellation counts. They are few, because both programs read each block.
 const SETTLED_AFTER: u32 = 8;
@@ -56,7 +56,7 @@ fn run_scenario(nodes: Networks, networks: &[Network]) {
         networks.iter().map(|network| NetworkRow::open(&strongroom, *network)).collect();
     let models = inflate_wallets(&mut strongroom, &rows);
     settle_sooner(&strongroom, networks);
-    let alarms = enrol_observer(&mut strongroom);
+    let alarms = enroll_observer(&mut strongroom);
 
     // The observer doesn't run yet. At its start it finds true and false things together in the log.
     honest_deposits_wait(&strongroom, &rows);

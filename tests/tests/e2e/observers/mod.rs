@@ -32,9 +32,9 @@ impl AlarmReceiver {
     }
 }
 
-/// Enrols an observer that raises alarms soon, and returns its webhook. It asks its nodes as often as a real one does,
+/// Enrolls an observer that raises alarms soon, and returns its webhook. It asks its nodes as often as a real one does,
 /// so that the measured delays are real too.
-fn enrol_observer(strongroom: &mut Deployment) -> AlarmReceiver {
+fn enroll_observer(strongroom: &mut Deployment) -> AlarmReceiver {
     let subjects = Arc::new(Mutex::new(Vec::new()));
     let receiver = AlarmReceiver(Arc::clone(&subjects));
     let url = serve_json(move |message| {
@@ -43,7 +43,7 @@ fn enrol_observer(strongroom: &mut Deployment) -> AlarmReceiver {
         }
         json!({})
     });
-    strongroom.enrol_observer("alarm_after_s = 2");
+    strongroom.enroll_observer("alarm_after_s = 2");
     strongroom.observer().send_alarms_to(&url);
     receiver
 }

@@ -1,4 +1,4 @@
-//! Batches on real nodes: ten payees share one transaction, which is replaced and cancelled like any other.
+//! Batches on real nodes: ten payees share one transaction, which is replaced and canceled like any other.
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;

@@ -25,7 +25,7 @@ fn fee_of(attempt: &Value) -> u128 {
 }
 
 #[test]
-fn a_cheap_payment_is_replaced_or_cancelled() {
+fn a_cheap_payment_is_replaced_or_canceled() {
     let networks = Networks::without_bitcoin();
     let (mut strongroom, payments) = start(networks, NETWORK, 4);
 
@@ -48,7 +48,7 @@ fn a_cheap_payment_is_replaced_or_cancelled() {
     strongroom.desk.await_attempt(&transfer, 1, "broadcast_at");
     strongroom.signal_signers("STOP");
     strongroom.desk.raise_max_fee(&transfer, RAISED);
-    strongroom.desk.await_attempt(&transfer, 2, "authorised_at");
+    strongroom.desk.await_attempt(&transfer, 2, "authorized_at");
     strongroom.server.kill();
     strongroom.signal_signers("CONT");
     strongroom.server.start();
@@ -65,7 +65,7 @@ fn a_cheap_payment_is_replaced_or_cancelled() {
     let first = strongroom.desk.await_attempt(&transfer, 1, "broadcast_at");
     strongroom.signal_signers("STOP");
     strongroom.desk.raise_max_fee(&transfer, RAISED);
-    strongroom.desk.await_attempt(&transfer, 2, "authorised_at");
+    strongroom.desk.await_attempt(&transfer, 2, "authorized_at");
     strongroom.server.kill();
     strongroom.networks.mine(NETWORK, FINAL);
     // A server starts only once a signer answers. One alone can't sign.
@@ -81,10 +81,10 @@ fn a_cheap_payment_is_replaced_or_cancelled() {
     let transfer = strongroom.desk.start_withdrawal(&payments[3].with_max_fee(RAISED));
     let paid = strongroom.desk.await_attempt(&transfer, 1, "broadcast_at");
     strongroom.desk.cancel_stuck(&transfer);
-    let cancelled = strongroom.desk.await_attempt(&transfer, 2, "broadcast_at");
-    assert_eq!(cancelled["purpose"], "cancellation");
-    assert_eq!(pool(&strongroom), [text(&cancelled, "txid")]);
-    assert!(fee_of(&cancelled) > fee_of(&paid));
+    let canceled = strongroom.desk.await_attempt(&transfer, 2, "broadcast_at");
+    assert_eq!(canceled["purpose"], "cancellation");
+    assert_eq!(pool(&strongroom), [text(&canceled, "txid")]);
+    assert!(fee_of(&canceled) > fee_of(&paid));
     strongroom.networks.mine(NETWORK, SETTLED);
     let story = strongroom.desk.wait_for(&transfer, &["abandoned"]);
     let left = strongroom.desk.available(&payments[0].custody.account);

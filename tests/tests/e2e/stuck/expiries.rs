@@ -51,7 +51,7 @@ fn an_expired_payment_is_made_again_unless_it_is_abandoned() {
 }
 
 #[test]
-fn a_cancelled_cardano_payment_spends_its_utxos() {
+fn a_canceled_cardano_payment_spends_its_utxos() {
     let network = Network::CARDANO_PREPROD;
     let (strongroom, payments) = start(Networks::with_cardano(), network, 2);
     let desk = &strongroom.desk;
@@ -85,8 +85,8 @@ fn a_cancelled_cardano_payment_spends_its_utxos() {
     let node = strongroom.networks.cardano();
     node.mine_after(EXPIRED_ON_CARDANO);
     node.hold(false);
-    let cancelled = desk.await_attempt(&transfer, 3, "broadcast_at");
-    assert_eq!(cancelled["purpose"], "cancellation");
+    let canceled = desk.await_attempt(&transfer, 3, "broadcast_at");
+    assert_eq!(canceled["purpose"], "cancellation");
     strongroom.networks.mine(network, SETTLED);
     let story = desk.wait_for(&transfer, &["abandoned"]);
     let left = desk.available(&payments[0].custody.account);

@@ -1,5 +1,5 @@
 //! Payments that don't confirm: too cheap, dropped, replaced, with a child transaction, or
-//! cancelled. Uses real nodes with different relay rules, and kills the server between the steps.
+//! canceled. Uses real nodes with different relay rules, and kills the server between the steps.
 
 mod batches;
 mod coins;

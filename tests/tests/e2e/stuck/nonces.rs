@@ -50,8 +50,8 @@ fn a_dropped_payment_is_sent_again_and_a_cheap_one_is_replaced() {
     let transfer = desk.start_withdrawal(&payments[1]);
     desk.await_attempt(&transfer, 1, "broadcast_at");
     desk.cancel_stuck(&transfer);
-    let cancelled = desk.await_attempt(&transfer, 2, "broadcast_at");
-    assert_eq!(cancelled["purpose"], "cancellation");
+    let canceled = desk.await_attempt(&transfer, 2, "broadcast_at");
+    assert_eq!(canceled["purpose"], "cancellation");
     strongroom.networks.mine(network, SETTLED);
     let story = desk.wait_for(&transfer, &["abandoned"]);
     let left = desk.available(&payments[0].custody.account);
@@ -70,9 +70,9 @@ fn a_nonce_that_a_later_payment_needs_is_used_by_a_cancellation() {
     let (second, second_question) = strongroom.desk.ask(&payments[1]);
     strongroom.signal_signers("STOP");
     strongroom.desk.approve(&first_question);
-    strongroom.desk.await_attempt(&first, 1, "authorised_at");
+    strongroom.desk.await_attempt(&first, 1, "authorized_at");
     strongroom.desk.approve(&second_question);
-    strongroom.desk.await_attempt(&second, 1, "authorised_at");
+    strongroom.desk.await_attempt(&second, 1, "authorized_at");
 
     // The first destination is removed from the allowlist, and signers apply the current policy.
     let mut policy = strongroom.desk.policy();
@@ -81,8 +81,8 @@ fn a_nonce_that_a_later_payment_needs_is_used_by_a_cancellation() {
     strongroom.desk.enact(policy);
     strongroom.signal_signers("CONT");
     strongroom.desk.await_attempt(&second, 1, "broadcast_at");
-    let cancelled = strongroom.desk.await_attempt(&first, 2, "authorised_at");
-    assert_eq!(cancelled["purpose"], "cancellation");
+    let canceled = strongroom.desk.await_attempt(&first, 2, "authorized_at");
+    assert_eq!(canceled["purpose"], "cancellation");
     // The server is killed meanwhile.
     strongroom.server.kill();
     strongroom.server.start();
@@ -150,7 +150,7 @@ fn a_payment_whose_nonce_was_used_elsewhere_can_be_repeated() {
 }
 
 #[test]
-fn a_payment_that_became_too_cheap_is_cancelled() {
+fn a_payment_that_became_too_cheap_is_canceled() {
     let network = Network::ETHEREUM_DEV;
     let (strongroom, payments) = start(Networks::without_bitcoin(), network, 1);
     let desk = &strongroom.desk;
@@ -174,10 +174,10 @@ fn a_payment_that_became_too_cheap_is_cancelled() {
 
     desk.cancel_stuck(&first);
     desk.await_transfer(&first, |story| {
-        let is_cancelled = |attempt: &Value| {
+        let is_canceled = |attempt: &Value| {
             attempt["purpose"] == "cancellation" && !attempt["broadcast_at"].is_null()
         };
-        story["attempts"].as_array().unwrap().iter().any(is_cancelled)
+        story["attempts"].as_array().unwrap().iter().any(is_canceled)
     });
     strongroom.networks.mine(network, FINAL);
     let paid = desk.wait_for(&second, &["confirmed"]);

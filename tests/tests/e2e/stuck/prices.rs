@@ -18,7 +18,7 @@ const CHEAP: u128 = 130_000_000_000_000_000;
 fn pay_while_prices_rise(strongroom: &Deployment, payment: &Payment) -> String {
     strongroom.signal_signers("STOP");
     let transfer = strongroom.desk.start_withdrawal(payment);
-    strongroom.desk.await_attempt(&transfer, 1, "authorised_at");
+    strongroom.desk.await_attempt(&transfer, 1, "authorized_at");
     strongroom.networks.starknet().set_price(3 * PRICE);
     strongroom.signal_signers("CONT");
     transfer
@@ -50,10 +50,10 @@ fn a_starknet_payment_is_made_again_with_a_higher_fee() {
     desk.await_alert("above the max fee");
     desk.cancel_stuck(&transfer);
     desk.await_transfer(&transfer, |story| {
-        let is_cancelled = |attempt: &Value| {
+        let is_canceled = |attempt: &Value| {
             attempt["purpose"] == "cancellation" && !attempt["broadcast_at"].is_null()
         };
-        story["attempts"].as_array().unwrap().iter().any(is_cancelled)
+        story["attempts"].as_array().unwrap().iter().any(is_canceled)
     });
     strongroom.networks.mine(network, SETTLED);
     desk.wait_for(&transfer, &["abandoned"]);

@@ -11,7 +11,7 @@ use super::start;
 const EXPIRED: u32 = 151;
 
 #[test]
-fn an_expired_solana_payment_is_made_again_unless_cancelled() {
+fn an_expired_solana_payment_is_made_again_unless_canceled() {
     let network = Network::SOLANA_DEVNET;
     let (strongroom, payments) = start(Networks::with_solana(), network, 1);
     let desk = &strongroom.desk;
@@ -37,8 +37,8 @@ fn an_expired_solana_payment_is_made_again_unless_cancelled() {
     desk.await_attempt(&transfer, 1, "broadcast_at");
     strongroom.networks.solana().set_price(100_000_000);
     desk.cancel_stuck(&transfer);
-    let cancelled = desk.await_attempt(&transfer, 2, "broadcast_at");
-    assert_eq!(cancelled["purpose"], "cancellation");
+    let canceled = desk.await_attempt(&transfer, 2, "broadcast_at");
+    assert_eq!(canceled["purpose"], "cancellation");
     strongroom.networks.mine(network, SETTLED);
     let story = desk.wait_for(&transfer, &["abandoned"]);
     let left = desk.available(&payments[0].custody.account);

@@ -18,7 +18,7 @@ use strongroom_domain::{Branch, Network};
 type Theirs = miniscript::Descriptor<DescriptorPublicKey>;
 
 #[test]
-fn other_software_can_make_and_finalise_the_psbts_that_we_sign() {
+fn other_software_can_make_and_finalize_the_psbts_that_we_sign() {
     for shape in SHAPES {
         let wallet = TestWallet::new(Network::BITCOIN, shape, 2, 3);
         let psbt = theirs(&wallet);
@@ -32,7 +32,7 @@ fn other_software_can_make_and_finalise_the_psbts_that_we_sign() {
         let signed = unsigned.psbt_with(&parts).unwrap();
         let mut signed = Psbt::deserialize(signed.as_slice()).unwrap();
         signed.finalize_mut(&SIGNING).unwrap();
-        assert_eq!(unsigned.partials(&signed.serialize()).unwrap(), parts, "finalised {shape:?}");
+        assert_eq!(unsigned.partials(&signed.serialize()).unwrap(), parts, "finalized {shape:?}");
         let raw = signed.extract(&SIGNING).unwrap();
         let raw = encode::serialize(&raw).into();
         assert!(consensus(&unsigned, &raw), "{shape:?}");

@@ -132,22 +132,22 @@ impl Browser {
     }
 
     /// Signs in with an invitation, creates the first passkey, and returns the answer.
-    pub(crate) async fn enrol_passkey(&mut self, invitation: &str, name: &str) -> Reply {
+    pub(crate) async fn enroll_passkey(&mut self, invitation: &str, name: &str) -> Reply {
         let reply = self.by_invitation(invitation).await;
         self.enter(reply);
-        self.enrol(name).await
+        self.enroll(name).await
     }
 
     /// Creates the first passkey in a session by invitation, and returns the answer.
-    pub(crate) async fn enrol(&mut self, name: &str) -> Reply {
-        let begun = self.own("POST", "/enrolment", &json!({ "name": name })).await;
+    pub(crate) async fn enroll(&mut self, name: &str) -> Reply {
+        let begun = self.own("POST", "/enrollment", &json!({ "name": name })).await;
         if begun.status != 200 {
             return begun;
         }
         let begun = begun.good();
         let credential = self.make(&begun["passkey"]);
         let made = json!({ "ceremony": begun["ceremony"], "credential": credential });
-        self.own("POST", "/enrolment/finish", &made).await
+        self.own("POST", "/enrollment/finish", &made).await
     }
 
     pub(crate) async fn sign_in(&mut self, name: &str) -> Reply {

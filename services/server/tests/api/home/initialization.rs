@@ -119,7 +119,7 @@ impl Template {
         let ada = (path("ada.key"), path("ada.passphrase"));
         cli(&["key", "new", "--out", &ada.0, "--passphrase-file", &ada.1]).unwrap();
         for number in 0..2 {
-            fs::write(path(&format!("signer-{number}.json")), enrolment(number)).unwrap();
+            fs::write(path(&format!("signer-{number}.json")), enrollment(number)).unwrap();
         }
         fs::write(path("governance.toml"), specification(&allowed)).unwrap();
         let config = path("genesis.toml");
@@ -178,8 +178,8 @@ fn issue_tokens(folder: &Path, sealer: &Arc<Sealer>) {
     });
 }
 
-/// A signer's `enrolment.json`.
-fn enrolment(number: u8) -> String {
+/// A signer's `enrollment.json`.
+fn enrollment(number: u8) -> String {
     let signer = genesis::simulated_signer(number + 1);
     json!({
         "signer": signer.id,

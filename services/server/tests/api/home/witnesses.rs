@@ -27,7 +27,7 @@ fn key(number: usize) -> WitnessKey {
     }
 }
 
-/// The key with which the first signer cosigns, as in its `enrolment.json`.
+/// The key with which the first signer cosigns, as in its `enrollment.json`.
 fn signer_key(log: &LogVerifier) -> WitnessKey {
     let name = KeyName::new(&format!("{}/signer/{}", log.origin(), signer(1))).unwrap();
     WitnessKey::ed25519(name, &witness_key_of(1).to_bytes()).unwrap()

@@ -17,7 +17,7 @@ async fn a_recovery_code_works_once_and_only_allows_a_new_passkey() {
     let clock = TestClock::default();
     let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
-    let reply = ada.enrol_passkey(&invitation, "ada").await;
+    let reply = ada.enroll_passkey(&invitation, "ada").await;
     let welcome = ada.enter(reply);
     let code = |place: usize| welcome["recovery_codes"][place].as_str().unwrap().to_lowercase();
     let mut other = Browser::new(&server);
@@ -45,7 +45,7 @@ async fn strangers_who_guess_keep_nobody_from_signing_in() {
     let invitation = home.invite("ada");
     let server = home.serve_at(&TestClock::default()).await;
     let mut ada = Browser::new(&server);
-    let reply = ada.enrol_passkey(&invitation, "ada").await;
+    let reply = ada.enroll_passkey(&invitation, "ada").await;
     let welcome = ada.enter(reply);
     let mut thief = Browser::new(&server);
     thief.address = "198.51.100.9";
@@ -67,7 +67,7 @@ async fn the_browser_alone_keeps_what_a_sign_in_has_begun() {
     let clock = TestClock::default();
     let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
-    ada.enrol_passkey(&invitation, "ada").await.good();
+    ada.enroll_passkey(&invitation, "ada").await.good();
     let ask = async |name: &str| {
         ada.own("POST", "/sign-in/passkey", &json!({ "name": name })).await.good()
     };
@@ -100,7 +100,7 @@ async fn an_unknown_name_gets_the_same_answers_as_a_known_one() {
     let clock = TestClock::default();
     let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
-    ada.enrol_passkey(&invitation, "ada").await.good();
+    ada.enroll_passkey(&invitation, "ada").await.good();
     let passkey_options = async |name: &str| {
         let begun = ada.own("POST", "/sign-in/passkey", &json!({ "name": name })).await.good();
         begun["passkey"]["publicKey"].clone()
@@ -149,7 +149,7 @@ async fn a_passkey_that_may_have_been_copied_raises_an_alarm() {
     let clock = TestClock::default();
     let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
-    ada.enrol_passkey(&invitation, "ada").await.good();
+    ada.enroll_passkey(&invitation, "ada").await.good();
     ada.sign_in("ada").await.good();
     // A passkey counts its uses. This is as if somebody had used a copy meanwhile, many times.
     let log = LogLocation::Sqlite(home.path("data/log.db"));

@@ -20,7 +20,7 @@ const ID: &str = "00000000-0000-4000-8000-0000000000b1";
 const SEED: u8 = 77;
 
 fn machine(clock: &TestClock, scopes: &[&str], networks: &[&str]) -> UserChange {
-    UserChange::EnrolMachine(ServiceAccount {
+    UserChange::EnrollMachine(ServiceAccount {
         id: ID.parse::<UserId>().unwrap(),
         key: Bytes(seeded(SEED).verifying_key().to_bytes().to_vec()),
         roles: BTreeSet::from([Role::Initiator]),
@@ -122,11 +122,11 @@ async fn a_machine_signs_each_request_once_with_its_body() {
 #[tokio::test]
 async fn the_compliance_servers_client_signs_what_the_server_expects() {
     let home = ServerHome::new();
-    let UserChange::EnrolMachine(usual) = machine(&TestClock::default(), &[], &[]) else {
+    let UserChange::EnrollMachine(usual) = machine(&TestClock::default(), &[], &[]) else {
         unreachable!()
     };
     let machine = ServiceAccount { roles: [Role::Compliance].into(), ..usual };
-    home.agree(vec![UserChange::EnrolMachine(machine)]);
+    home.agree(vec![UserChange::EnrollMachine(machine)]);
     let server = home.serve_for_machines("").await;
     let client = |seed| server.machine(ID.parse().unwrap(), seed);
     assert!(!client(SEED).entries(0, 0).await.unwrap().is_empty());

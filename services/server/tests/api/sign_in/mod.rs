@@ -1,7 +1,7 @@
 //! Signing in over HTTP, from the invitation to the session, and attacks on it. Only the
 //! authenticator is simulated.
 
-mod enrolment;
+mod enrollment;
 mod guessing;
 mod machines;
 mod secrets;

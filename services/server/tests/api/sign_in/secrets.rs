@@ -73,7 +73,7 @@ async fn no_secret_of_signing_in_is_in_a_file_or_in_the_servers_log() {
     let of_bob = home.invite("bob");
     let (server, url) = serve(&home).await;
     let (mut ada, name) = (Browser::at(&url), "ada.of.the.test");
-    let reply = ada.enrol_passkey(&invitation, name).await;
+    let reply = ada.enroll_passkey(&invitation, name).await;
     let welcome = ada.enter(reply);
     let mut canaries = vec![invitation, of_bob.clone()];
     let mut note = |browser: &Browser| {
@@ -89,7 +89,7 @@ async fn no_secret_of_signing_in_is_in_a_file_or_in_the_servers_log() {
     ada.enter(reply);
     note(&ada);
     let mut bob = Browser::at(&url);
-    let reply = bob.enrol_passkey(&of_bob, "bob").await;
+    let reply = bob.enroll_passkey(&of_bob, "bob").await;
     bob.enter(reply);
     note(&bob);
     let reply = bob.step_up().await;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 async fn signed_in(server: &Running, invitation: &str) -> Browser {
     let mut ada = Browser::new(server);
-    let reply = ada.enrol_passkey(invitation, "ada").await;
+    let reply = ada.enroll_passkey(invitation, "ada").await;
     ada.enter(reply);
     ada
 }
@@ -18,7 +18,7 @@ async fn an_id_that_an_attacker_planted_is_never_a_session() {
     let mut ada = Browser::new(&server);
     let planted = "5".repeat(64);
     ada.cookie = Some(planted.clone());
-    let reply = ada.enrol_passkey(&invitation, "ada").await;
+    let reply = ada.enroll_passkey(&invitation, "ada").await;
     ada.enter(reply);
     assert_ne!(ada.cookie.as_deref(), Some(planted.as_str()));
     // A step-up gives a new id, too, and the old one stops working.
@@ -113,7 +113,7 @@ async fn a_user_sees_their_sessions_and_ends_one_or_all() {
     let reply = ada.sign_in("ada").await;
     ada.enter(reply);
     let mut bob = Browser::new(&server);
-    let reply = bob.enrol_passkey(&of_bob, "bob").await;
+    let reply = bob.enroll_passkey(&of_bob, "bob").await;
     bob.enter(reply);
     let items = ada.get("/sessions").await.good()["items"].clone();
     assert_eq!(items.as_array().unwrap().len(), 2);
@@ -174,7 +174,7 @@ async fn a_challenge_works_once_and_only_for_its_user() {
     let server = home.serve_at(&TestClock::default()).await;
     let mut ada = signed_in(&server, &invitation).await;
     let mut bob = Browser::new(&server);
-    let reply = bob.enrol_passkey(&of_bob, "bob").await;
+    let reply = bob.enroll_passkey(&of_bob, "bob").await;
     bob.enter(reply);
     let begun = ada.own("POST", "/sign-in/passkey", &json!({ "name": "ada" })).await.good();
     let credential = ada.show(&begun["passkey"]);

@@ -19,7 +19,7 @@ async fn after_a_takeover_nothing_that_ended_works_again() {
 
     let server = home.serve_with_at(&store, &clock).await;
     let mut ada = Browser::new(&server);
-    let reply = ada.enrol_passkey(&invitation, "ada").await;
+    let reply = ada.enroll_passkey(&invitation, "ada").await;
     let codes = ada.enter(reply)["recovery_codes"].clone();
     let codes = [0, 1].map(|place| codes[place].as_str().unwrap().to_owned());
     ada.by_recovery_code("ada", &codes[0]).await.good();
@@ -28,7 +28,7 @@ async fn after_a_takeover_nothing_that_ended_works_again() {
     let proof = json!({ "ceremony": begun["ceremony"], "credential": credential });
     ada.own("POST", "/sign-in/passkey/finish", &proof).await.good();
     let mut bob = Browser::new(&server);
-    let reply = bob.enrol_passkey(&of_bob, "bob").await;
+    let reply = bob.enroll_passkey(&of_bob, "bob").await;
     bob.enter(reply);
     assert_eq!(bob.own("DELETE", "/session", &Value::Null).await.status, 204);
     let token = server.get(&home.token("ian"), "/me").await.text("token");

@@ -13,7 +13,7 @@ fn every_kind_of_key_signs_and_is_found_after_a_restart() {
             let key = token.generate(kind, id, "k").unwrap();
             assert_eq!((key.id, key.kind()), (id, kind));
             assert_eq!(token.public_key(kind, id).unwrap(), key);
-            // Half of all ECDSA signatures are high-S before they are normalised.
+            // Half of all ECDSA signatures are high-S before they are normalized.
             for byte in 0..12_u8 {
                 let digest = [byte; 32];
                 let signature = token.sign(&key, &digest).unwrap();

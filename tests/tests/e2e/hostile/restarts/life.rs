@@ -104,7 +104,7 @@ fn freeze_and_lift(ledger: &mut TestLedger, wallet: WalletId) {
     ledger.reach_quorum(proposal);
 }
 
-/// Gives up a wallet with an authorised sweep.
+/// Gives up a wallet with an authorized sweep.
 fn rotate_away(cluster: &mut Cluster, successor: &TestWallet) {
     let old = cluster.create_wallet(Network::LITECOIN_REGTEST);
     rotate(&mut cluster.ledger, rotation(&old, successor));
@@ -115,7 +115,7 @@ fn rotate_away(cluster: &mut Cluster, successor: &TestWallet) {
     cluster.ledger.run(Command::RequestMove(requested));
     let attempt = old.attempt(bytes(&old, &coin, &to), FEE);
     let spends = Spends::Utxos(vec![coin.outpoint]);
-    cluster.ledger.run(Command::AuthoriseAttempt { transfer, attempt, spends });
+    cluster.ledger.run(Command::AuthorizeAttempt { transfer, attempt, spends });
 }
 
 /// A signer that reads the log from its first entry and is killed after every third.
@@ -200,7 +200,7 @@ impl Reader<'_> {
     /// Kills the signer after this entry, and checks that nothing has changed after its restart.
     fn dies(&mut self, line: usize) {
         self.follow(line);
-        let transfers: Vec<TransferId> = authorised(self.read());
+        let transfers: Vec<TransferId> = authorized(self.read());
         let latest = &transfers[transfers.len().saturating_sub(ASKED_AGAIN)..];
         let answers = self.says(latest);
         let head = self.link().head();
@@ -238,9 +238,9 @@ fn keep_files(reader: &Reader<'_>) {
 }
 
 /// Transfers with an attempt, in the order of the log.
-fn authorised(entries: &[LogEntry]) -> Vec<TransferId> {
+fn authorized(entries: &[LogEntry]) -> Vec<TransferId> {
     let events = entries.iter().flat_map(|line| events(line.payload.as_bytes()));
-    let attempts = events.filter(|event| event.kind == "transfer.attempt-authorised");
+    let attempts = events.filter(|event| event.kind == "transfer.attempt-authorized");
     let transfers = attempts.map(|event| event.stream.replace("transfer-", "").parse().unwrap());
     transfers.collect()
 }

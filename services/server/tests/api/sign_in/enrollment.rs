@@ -9,13 +9,13 @@ use crate::{
 };
 
 #[tokio::test]
-async fn an_invitation_enrols_a_passkey_once_and_the_passkey_signs_in() {
+async fn an_invitation_enrolls_a_passkey_once_and_the_passkey_signs_in() {
     let home = ServerHome::new();
     let invitation = home.invite("ada");
     let clock = TestClock::default();
     let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
-    let reply = ada.enrol_passkey(&invitation, "Ada").await;
+    let reply = ada.enroll_passkey(&invitation, "Ada").await;
     let cookie = reply.set_cookie().unwrap();
     for part in ["; HttpOnly", "; SameSite=Strict", "; Path=/"] {
         assert!(cookie.contains(part), "{cookie}");
@@ -31,7 +31,7 @@ async fn an_invitation_enrols_a_passkey_once_and_the_passkey_signs_in() {
     assert_eq!(me["token"], Value::Null);
     // A second attempt, from the beginning or from the middle.
     ada.by_invitation(&invitation).await.is_problem(403, "invitation-refused");
-    ada.enrol("ada").await.is_problem(403, "invitation-refused");
+    ada.enroll("ada").await.is_problem(403, "invitation-refused");
     let first = ada.cookie.clone();
     let reply = ada.sign_in("ada").await;
     ada.enter(reply);
@@ -68,7 +68,7 @@ async fn without_a_passkey_a_newcomer_reads_as_often_as_they_like() {
     let stepping = ada.own("POST", "/session/step-up", &Value::Null).await;
     stepping.is_problem(403, "refused/role-missing");
     ada.add_passkey().await.is_problem(403, "step-up-needed");
-    let reply = ada.enrol("ada").await;
+    let reply = ada.enroll("ada").await;
     ada.enter(reply);
     ada.own("POST", &id, &vote).await.is_problem(400, "idempotency-key-missing");
     server.stop().await;
@@ -82,11 +82,11 @@ async fn the_first_passkey_ends_all_other_sessions_by_invitation() {
     let mut slow = Browser::new(&server);
     let reply = slow.by_invitation(&invitation).await;
     slow.enter(reply);
-    let begun = slow.own("POST", "/enrolment", &json!({ "name": "eve" })).await.good();
-    Browser::new(&server).enrol_passkey(&invitation, "ada").await.good();
+    let begun = slow.own("POST", "/enrollment", &json!({ "name": "eve" })).await.good();
+    Browser::new(&server).enroll_passkey(&invitation, "ada").await.good();
     let credential = slow.make(&begun["passkey"]);
     let made = json!({ "ceremony": begun["ceremony"], "credential": credential });
-    let late = slow.own("POST", "/enrolment/finish", &made).await;
+    let late = slow.own("POST", "/enrollment/finish", &made).await;
     late.is_problem(401, "unauthenticated");
     slow.get("/me").await.is_problem(401, "unauthenticated");
     server.stop().await;
@@ -118,7 +118,7 @@ async fn all_invalid_invitations_get_the_same_answer() {
     let reply = browser.by_invitation(&new).await;
     browser.enter(reply);
     for name in ["a", "two words", "ada:x", &"a".repeat(65), "ädä"] {
-        browser.enrol(name).await.is_problem(400, "malformed");
+        browser.enroll(name).await.is_problem(400, "malformed");
     }
     server.stop().await;
 }
@@ -146,7 +146,7 @@ async fn no_invitation_works_after_the_servers_state_is_lost() {
     }
     let new = home.invite("ada");
     let server = home.serve_at(&clock).await;
-    Browser::new(&server).enrol_passkey(&new, "ada").await.good();
+    Browser::new(&server).enroll_passkey(&new, "ada").await.good();
     server.stop().await;
 }
 
@@ -159,11 +159,11 @@ async fn a_new_invitation_replaces_the_account_of_its_user() {
     let second = home.invite("bob");
     let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
-    let reply = ada.enrol_passkey(&first, "ada").await;
+    let reply = ada.enroll_passkey(&first, "ada").await;
     ada.enter(reply);
     let mut bob = Browser::new(&server);
-    bob.enrol_passkey(&second, "ADA ").await.is_problem(400, "malformed");
-    let reply = bob.enrol("bob").await;
+    bob.enroll_passkey(&second, "ADA ").await.is_problem(400, "malformed");
+    let reply = bob.enroll("bob").await;
     bob.enter(reply);
     let Browser { cookie, passkey, .. } = ada;
     let of_bob = bob.cookie;
@@ -178,7 +178,7 @@ async fn a_new_invitation_replaces_the_account_of_its_user() {
     let reply = other.by_invitation(&again).await;
     other.enter(reply);
     ada.get("/me").await.good();
-    other.enrol("ada.l").await.good();
+    other.enroll("ada.l").await.good();
     ada.get("/me").await.is_problem(401, "unauthenticated");
     ada.passkey = passkey;
     let begun = ada.own("POST", "/sign-in/passkey", &json!({ "name": "ada" })).await.good();

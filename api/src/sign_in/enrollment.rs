@@ -53,7 +53,7 @@ impl SignIn {
     }
 
     /// Asks the browser to create the invited user's passkey.
-    pub async fn begin_enrolment(
+    pub async fn begin_enrollment(
         &self,
         current: &CurrentSession,
         name: &str,
@@ -65,11 +65,11 @@ impl SignIn {
         // Only the passkey claims it, but the user should learn now if somebody else has it.
         self.claim_name(user, &name).await?;
         let invited = Invited { invitation, user, name: name.clone() };
-        self.begin_registration(user, &name, &[], |state| Ceremony::Enrol { invited, state })
+        self.begin_registration(user, &name, &[], |state| Ceremony::Enroll { invited, state })
     }
 
     /// Creates the account with its first passkey, and signs the user in anew. The invitation never works again.
-    pub async fn finish_enrolment(
+    pub async fn finish_enrollment(
         &self,
         current: &CurrentSession,
         ceremony: &str,
@@ -77,10 +77,10 @@ impl SignIn {
         from: IpAddr,
     ) -> Result<Enrolled, Failure> {
         let open = self.open_ceremony(ceremony).ok_or(Failure::InvitationRefused)?;
-        let Ceremony::Enrol { invited, state } = open.ceremony else {
+        let Ceremony::Enroll { invited, state } = open.ceremony else {
             return Err(Failure::InvitationRefused);
         };
-        // The governance configuration may have changed since `begin_enrolment`.
+        // The governance configuration may have changed since `begin_enrollment`.
         let user = self.invited(&invited.invitation)?;
         if current.session.invitation != Some(invited.invitation) || user != invited.user {
             return Err(Failure::InvitationRefused);
@@ -88,14 +88,14 @@ impl SignIn {
         let passkey = self.finish_registration(credential, &state)?;
         let (recovery_codes, hashes) = recovery_code::generate_ten(user);
         let account = Account::new(invited.name.clone(), passkey, hashes);
-        let signed_in = self.enrol(&invited, &account, from).await?;
+        let signed_in = self.enroll(&invited, &account, from).await?;
         tracing::info!(%user, %from, "an invited user created their passkey");
         Ok(Enrolled { signed_in, recovery_codes })
     }
 
     /// Replaces the user's account, and ends everything that was begun with the old one, because a new invitation
     /// replaces lost or stolen passkeys.
-    async fn enrol(
+    async fn enroll(
         &self,
         invited: &Invited,
         account: &Account,

@@ -140,7 +140,7 @@ pub(super) const GROUPS: &[Group] = &[
         "batch-abstention-after-a-hidden-signature" => Refused(SignerAttemptConflict), "an abstention after a signature that the log lacks, which would free the members";
         "batch-lost-member-alone" => Refused(SignerAttemptConflict), "a member of a signed batch that a restored log lacks, alone with other UTXOs";
         "batch-lost-member-in-another-batch" => Refused(SignerAttemptConflict), "the same in another batch";
-        "batch-lost-member-cancelled" => Refused(SignerAttemptConflict), "the cancellation of that other batch, which would free its money";
+        "batch-lost-member-canceled" => Refused(SignerAttemptConflict), "the cancellation of that other batch, which would free its money";
     },
     group! { "call", "A call of a contract, or its allowance, that is not what users approved":
         "call-another-function" => Refused(SignerIntentMismatch), "another function with the same arguments";

@@ -1,4 +1,4 @@
-//! Checks that the catalogue is complete: enough cases, every rule of a signer, and a test for each
+//! Checks that the catalog is complete: enough cases, every rule of a signer, and a test for each
 //! case. Also checks that the document contains the same, and writes it on request.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +25,7 @@ fn told(answer: Expected) -> String {
 fn document() -> String {
     let mut text = format!(
         "# What a stolen server tries\n\n\
-         Written by `STRONGROOM_NEW_HOSTILE=1 cargo test -p strongroom-tests --test e2e catalogue`; the same\n\
+         Written by `STRONGROOM_NEW_HOSTILE=1 cargo test -p strongroom-tests --test e2e catalog`; the same\n\
          test fails where this page and the tests disagree.\n\n\
          {} cases. Each is tried on real signers by somebody who has the server's TLS key and writes any\n\
          log, and who never has a user's key or a signer's (`tests/tests/e2e/hostile`). The signers are\n\
@@ -48,7 +48,7 @@ fn document() -> String {
     text
 }
 
-/// All string literals of the tests outside the catalogue, and how often each occurs.
+/// All string literals of the tests outside the catalog, and how often each occurs.
 fn quoted() -> BTreeMap<String, usize> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/hostile");
     let mut occurrences = BTreeMap::new();
@@ -64,7 +64,7 @@ fn quoted() -> BTreeMap<String, usize> {
 }
 
 #[test]
-fn the_catalogue_names_at_least_a_hundred_cases_once_each() {
+fn the_catalog_names_at_least_a_hundred_cases_once_each() {
     let mut names = BTreeSet::new();
     for group in groups() {
         for case in group.cases {
@@ -76,7 +76,7 @@ fn the_catalogue_names_at_least_a_hundred_cases_once_each() {
 }
 
 #[test]
-fn each_case_of_the_catalogue_has_a_test() {
+fn each_case_of_the_catalog_has_a_test() {
     let quoted = quoted();
     // Cases for several protocols are named in the tests once, without the protocol.
     let shared = |id: &str| {
@@ -91,7 +91,7 @@ fn each_case_of_the_catalogue_has_a_test() {
 }
 
 #[test]
-fn the_catalogue_has_a_case_for_each_rule_of_a_signer() {
+fn the_catalog_has_a_case_for_each_rule_of_a_signer() {
     let provoked = |rule: &ErrorCode| {
         cases().any(|case| {
             matches!(
@@ -106,12 +106,12 @@ fn the_catalogue_has_a_case_for_each_rule_of_a_signer() {
 }
 
 #[test]
-fn the_document_is_the_catalogue() {
+fn the_document_is_the_catalog() {
     let path = root().join("docs/audit/hostile.md");
     let text = document();
     if std::env::var_os("STRONGROOM_NEW_HOSTILE").is_some() {
         std::fs::write(&path, &text).unwrap();
     }
     let written = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(written == text, "docs/audit/hostile.md is not the catalogue: see its second line");
+    assert!(written == text, "docs/audit/hostile.md is not the catalog: see its second line");
 }

@@ -1,4 +1,4 @@
-//! Tests of who may use which operation. One of them writes the table in `docs/integrate/authorisation.md`.
+//! Tests of who may use which operation. One of them writes the table in `docs/integrate/authorization.md`.
 //!
 //! A *guest* has signed in without a passkey, by an invitation or a recovery code. A *strict* role is administrator or
 //! regulator: it may not change more because the user also has another role.
@@ -9,26 +9,26 @@ use strongroom_credentials::ApiTokenId;
 use strongroom_domain::{ClientId, Timestamp, UserId, governance::Role};
 use uuid::Uuid;
 
-use super::{Authorisation, Permission, Settings};
+use super::{Authorization, Permission, Settings};
 use crate::{
     caller::{Caller, Credential, STEP_UP_S},
     failure::Failure,
     rest::operations::{TABLE, of_route, permissions},
 };
 
-const DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/integrate/authorisation.md");
+const DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/integrate/authorization.md");
 const BEGIN: &str =
-    "<!-- The table: written and checked by `cargo test -p strongroom-api authorisation` -->\n";
+    "<!-- The table: written and checked by `cargo test -p strongroom-api authorization` -->\n";
 const END: &str = "<!-- End of the table -->\n";
 
 const NOW: Timestamp = Timestamp::from_micros(1_795_367_880_000_000);
 
-fn by_default() -> Authorisation {
+fn by_default() -> Authorization {
     with_settings(Settings::default())
 }
 
-fn with_settings(settings: Settings) -> Authorisation {
-    Authorisation::new(settings, permissions())
+fn with_settings(settings: Settings) -> Authorization {
+    Authorization::new(settings, permissions())
 }
 
 fn user(number: u128) -> UserId {
@@ -54,8 +54,8 @@ fn machine(scopes: &[&str]) -> Credential {
 
 /// How users with this role may do this: `s` in a session, `S` only after a step-up, `t` by token, `m` by
 /// machine.
-fn cell(authorisation: &Authorisation, role: Role, operation: &str) -> String {
-    let may = |via| authorisation.permits(&caller(via, [role]), operation);
+fn cell(authorization: &Authorization, role: Role, operation: &str) -> String {
+    let may = |via| authorization.permits(&caller(via, [role]), operation);
     let in_session = match (may(session(None)), may(session(Some(NOW)))) {
         (true, true) => "s",
         (false, true) => "S",
@@ -69,7 +69,7 @@ fn cell(authorisation: &Authorisation, role: Role, operation: &str) -> String {
 }
 
 fn table() -> String {
-    let authorisation = by_default();
+    let authorization = by_default();
     let roles = Role::ALL.map(Role::name);
     let mut text = format!("| Operation | Routes | anybody | {} |\n", roles.join(" | "));
     text.push_str("|---|---|---|");
@@ -81,8 +81,8 @@ fn table() -> String {
         if routes.is_empty() {
             routes.push("`propose` with this subject".to_owned());
         }
-        let anybody = if authorisation.permits_anybody(operation.name) { "yes" } else { "·" };
-        let cells = Role::ALL.map(|role| cell(&authorisation, role, operation.name));
+        let anybody = if authorization.permits_anybody(operation.name) { "yes" } else { "·" };
+        let cells = Role::ALL.map(|role| cell(&authorization, role, operation.name));
         let name = operation.name;
         let routes = routes.join(", ");
         let _ = writeln!(text, "| `{name}` | {routes} | {anybody} | {} |", cells.join(" | "));
@@ -143,9 +143,9 @@ fn documented_routes_and_operations_match_each_other() {
 
 #[test]
 fn without_a_passkey_users_only_read_whatever_their_roles() {
-    let authorisation = by_default();
+    let authorization = by_default();
     // These concern only the guest's own session and passkeys.
-    let own = ["end-session", "end-sessions", "step-up", "enrol", "add-passkey"];
+    let own = ["end-session", "end-sessions", "step-up", "enroll", "add-passkey"];
     // The last one needs a step-up. The others change nothing.
     let harmless = ["ask-graphql", "report-signing", "replace-recovery-codes"];
     for role in Role::ALL {
@@ -155,54 +155,54 @@ fn without_a_passkey_users_only_read_whatever_their_roles() {
             let has_post = operation.routes.iter().any(|(method, _)| *method != "GET");
             let changes = has_post || operation.permission.changes;
             let is_allowed = !changes || own.contains(&name) || harmless.contains(&name);
-            let may = authorisation.permits(&guest, name);
-            assert!(is_allowed || authorisation.permits_anybody(name) || !may, "{role:?}: {name}");
+            let may = authorization.permits(&guest, name);
+            assert!(is_allowed || authorization.permits_anybody(name) || !may, "{role:?}: {name}");
         }
-        assert!(authorisation.permits(&guest, "read-governance"), "{role:?}");
+        assert!(authorization.permits(&guest, "read-governance"), "{role:?}");
     }
     let officer = caller(Credential::Guest, [Role::Officer]);
-    let refused = authorisation.require(&officer, "freeze");
+    let refused = authorization.require(&officer, "freeze");
     assert_eq!(refused, Err(Failure::StepUpNeeded));
 }
 
 #[test]
 fn a_caller_without_roles_may_only_ask_who_they_are() {
-    let authorisation = by_default();
+    let authorization = by_default();
     let without_roles = caller(session(Some(NOW)), []);
     for operation in TABLE.iter() {
-        let may = authorisation.permits(&without_roles, operation.name);
-        let may_anybody = authorisation.permits_anybody(operation.name);
+        let may = authorization.permits(&without_roles, operation.name);
+        let may_anybody = authorization.permits_anybody(operation.name);
         let asks_who_they_are = ["read-me", "ask-graphql"].contains(&operation.name);
         // In a session, users may also do what concerns the session itself.
         let own_endings = ["session", "sessions", "passkey", "up", "codes"];
         let own = own_endings.iter().any(|word| operation.name.ends_with(&format!("-{word}")));
-        let own = own || operation.name == "enrol";
+        let own = own || operation.name == "enroll";
         assert_eq!(may, may_anybody || asks_who_they_are || own, "{}", operation.name);
     }
     let initiator = caller(token(), [Role::Initiator]);
-    assert!(!authorisation.permits(&initiator, "no-such-operation"));
+    assert!(!authorization.permits(&initiator, "no-such-operation"));
 }
 
 #[test]
 fn an_operation_that_names_no_role_is_refused() {
     let for_no_role = Permission::changing(&[]);
-    let authorisation = Authorisation::new(Settings::default(), [("forgotten", for_no_role)]);
+    let authorization = Authorization::new(Settings::default(), [("forgotten", for_no_role)]);
     for role in Role::ALL {
         let holder = caller(token(), [role]);
-        assert!(!authorisation.permits(&holder, "forgotten"), "{role:?}");
-        assert!(!authorisation.permits(&holder, "unknown"), "{role:?}");
+        assert!(!authorization.permits(&holder, "forgotten"), "{role:?}");
+        assert!(!authorization.permits(&holder, "unknown"), "{role:?}");
     }
 }
 
 #[test]
 fn another_role_gives_a_strict_one_nothing() {
-    let authorisation = by_default();
+    let authorization = by_default();
     for strict in [Role::Administrator, Role::Regulator] {
         for operation in TABLE.iter().filter(|operation| operation.permission.changes) {
-            let may_alone = authorisation.permits(&caller(token(), [strict]), operation.name);
+            let may_alone = authorization.permits(&caller(token(), [strict]), operation.name);
             for role in Role::ALL {
                 let both = caller(token(), [strict, role]);
-                let may = authorisation.permits(&both, operation.name);
+                let may = authorization.permits(&both, operation.name);
                 assert!(may_alone || !may, "{strict:?} and {role:?}: {}", operation.name);
             }
         }
@@ -211,16 +211,16 @@ fn another_role_gives_a_strict_one_nothing() {
 
 #[test]
 fn an_important_request_needs_a_step_up_and_the_refusal_says_so() {
-    let authorisation = by_default();
+    let authorization = by_default();
     let not_stepped_up = caller(session(None), [Role::Initiator]);
-    let refused = authorisation.require(&not_stepped_up, "request-transfer").unwrap_err();
+    let refused = authorization.require(&not_stepped_up, "request-transfer").unwrap_err();
     assert_eq!(refused, Failure::StepUpNeeded);
     let stepped_up = caller(session(Some(NOW)), [Role::Initiator]);
-    authorisation.require(&stepped_up, "request-transfer").unwrap();
+    authorization.require(&stepped_up, "request-transfer").unwrap();
     let too_late = Caller { at: NOW.plus_seconds(STEP_UP_S), ..stepped_up };
-    assert!(!authorisation.permits(&too_late, "request-transfer"));
+    assert!(!authorization.permits(&too_late, "request-transfer"));
     // Stepping up would not help, so the caller isn't asked to.
-    let refused = authorisation.require(&not_stepped_up, "cast-vote");
+    let refused = authorization.require(&not_stepped_up, "cast-vote");
     assert!(matches!(refused, Err(Failure::Refused(_))), "{refused:?}");
     let restricted_tokens =
         with_settings(Settings { tokens_skip_step_up: false, ..Settings::default() });
@@ -231,9 +231,9 @@ fn an_important_request_needs_a_step_up_and_the_refusal_says_so() {
 
 #[test]
 fn a_machines_scopes_only_restrict_its_roles() {
-    let authorisation = by_default();
+    let authorization = by_default();
     let scoped = caller(machine(&["read-accounts", "cast-vote"]), [Role::Initiator]);
-    let may = |name| authorisation.permits(&scoped, name);
+    let may = |name| authorization.permits(&scoped, name);
     assert!(may("read-accounts"));
     assert!(!may("read-transfers") && !may("request-transfer"));
     assert!(!may("cast-vote"), "scopes give no initiator the right to vote");
@@ -241,27 +241,27 @@ fn a_machines_scopes_only_restrict_its_roles() {
 
 #[test]
 fn each_kind_of_proposal_is_a_scope_of_its_own() {
-    let authorisation = by_default();
+    let authorization = by_default();
     let scoped = caller(machine(&["propose-unfreeze"]), [Role::Initiator]);
-    let may = |name| authorisation.permits(&scoped, name);
+    let may = |name| authorization.permits(&scoped, name);
     assert!(may("propose") && may("propose-unfreeze") && !may("propose-users"));
     for scope in ["propose", "propose-screening", "read-accounts"] {
         let scoped = caller(machine(&[scope]), [Role::Initiator]);
-        assert!(!authorisation.permits(&scoped, "propose"), "{scope}");
+        assert!(!authorization.permits(&scoped, "propose"), "{scope}");
     }
 }
 
 #[test]
 fn a_credential_for_one_client_reaches_few_operations() {
-    let authorisation = by_default();
+    let authorization = by_default();
     let clients = Some(BTreeSet::from([ClientId(Uuid::from_u128(7))]));
     let free = caller(token(), [Role::Initiator, Role::Approver, Role::Auditor]);
     let limited = Caller { clients, ..free.clone() };
     let mut reached = BTreeSet::new();
     for operation in TABLE.iter() {
         let name = operation.name;
-        if !authorisation.permits_anybody(name) && authorisation.permits(&limited, name) {
-            assert!(authorisation.permits(&free, name), "{name}");
+        if !authorization.permits_anybody(name) && authorization.permits(&limited, name) {
+            assert!(authorization.permits(&free, name), "{name}");
             reached.insert(name);
         }
     }

@@ -73,7 +73,7 @@ pub(super) fn expected(id: &str) -> Expected {
     case.unwrap_or_else(|| panic!("no case is called {id}")).answer
 }
 
-/// Checks that a reply is the one in the catalogue.
+/// Checks that a reply is the one in the catalog.
 #[track_caller]
 pub(super) fn answers(id: &str, reply: &SignerResponse) {
     let fits = match (expected(id), reply) {
@@ -87,14 +87,14 @@ pub(super) fn answers(id: &str, reply: &SignerResponse) {
     assert!(fits, "{id}: expected {:?}, found {reply:?}", expected(id));
 }
 
-/// Checks that a signer sent no answer, if the catalogue says so.
+/// Checks that a signer sent no answer, if the catalog says so.
 #[track_caller]
 pub(super) fn silent(id: &str, is_silent: bool) {
     assert_eq!(expected(id), Expected::Silent, "{id}");
     assert!(is_silent, "{id}");
 }
 
-/// Checks that a signer sent nothing new, if the catalogue says so.
+/// Checks that a signer sent nothing new, if the catalog says so.
 #[track_caller]
 pub(super) fn nothing_more(id: &str, is_the_same: bool) {
     assert_eq!(expected(id), Expected::NothingMore, "{id}");

@@ -1,7 +1,7 @@
 //! Says who may use which operation. Roles are read from the governance configuration for each request.
 //!
 //! These rules decide who may ask. Afterwards the policy, the quorum and freezes still apply, and signers enforce
-//! them. `docs/integrate/authorisation.md` shows what they allow each role.
+//! them. `docs/integrate/authorization.md` shows what they allow each role.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,7 +58,7 @@ const STRICT_ROLES: [Role; 2] = [Role::Administrator, Role::Regulator];
 /// The operation that returns log entries, which can be public.
 const READ_ENTRIES: &str = "read-entry-bundle";
 
-/// The section `[authorisation]` of `strongroom.toml`.
+/// The section `[authorization]` of `strongroom.toml`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Settings {
@@ -180,12 +180,12 @@ impl Permission {
 }
 
 /// The permissions of all operations, by their names.
-pub struct Authorisation {
+pub struct Authorization {
     settings: Settings,
     permissions: BTreeMap<&'static str, Permission>,
 }
 
-impl Authorisation {
+impl Authorization {
     pub fn new(
         settings: Settings,
         permissions: impl IntoIterator<Item = (&'static str, Permission)>,

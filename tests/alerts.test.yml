@@ -10,7 +10,7 @@ tests:
       - {series: 'strongroom_active{instance="b"}', values: '0x601 1x838'}
       - {series: 'strongroom_interruptions{covers="everything"}', values: '0x601 1 0x837'}
       - {series: 'strongroom_interruptions{covers="some"}', values: '0x900 1x5 0x533'}
-      - {series: 'strongroom_alarms_open{task="signers"}', values: '0x1440'}
+      - {series: 'strongroom_alerts_open{task="signers"}', values: '0x1440'}
       - {series: 'strongroom_signer_connected{signer="zurich-1"}', values: '1x300 0x2 1x1136'}
       - {series: 'strongroom_signer_entries_behind{signer="zurich-1"}', values: '0x303 5000 2000 3x1134'}
       - {series: 'strongroom_signer_keys_unusable', values: '0x700 1 0x738'}
@@ -58,10 +58,10 @@ tests:
     interval: 1m
     input_series:
       - {series: 'strongroom_active', values: '1x1440'}
-      - {series: 'strongroom_alarms_open{task="webhooks"}', values: '0x10 1x10'}
-      - {series: 'strongroom_alarms_open{task="signers"}', values: '0x20'}
+      - {series: 'strongroom_alerts_open{task="webhooks"}', values: '0x10 1x10'}
+      - {series: 'strongroom_alerts_open{task="signers"}', values: '0x20'}
     promql_expr_test:
-      - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="StrongroomAlarm", task="webhooks"}', value: 1}]}
+      - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="StrongroomAlert", task="webhooks"}', value: 1}]}
   - name: an Ethereum node loses its peers
     interval: 1m
     input_series:

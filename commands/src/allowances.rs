@@ -70,7 +70,7 @@ impl Job for Allowances {
                     "the contract may keep its allowance, because the revocation has failed",
                 );
                 let action = "find out why: the server tries again by itself";
-                Ok(Next::Wait(wait.until(*not_before).alarm(Role::Officer, action)))
+                Ok(Next::Wait(wait.until(*not_before).alert(Role::Officer, action)))
             }
             AllowanceStep::Revoke(network) => {
                 let next = request_move(&self.bus, &self.nodes, network, *call).await?;
@@ -98,7 +98,7 @@ fn next_step(state: &State, call: TransferId) -> Result<AllowanceStep, Refusal> 
     })
 }
 
-/// Requests the grant of a call's allowance, or its revocation if it has one. Waits with an alarm if that is refused.
+/// Requests the grant of a call's allowance, or its revocation if it has one. Waits with an alert if that is refused.
 pub(crate) async fn request_move(
     bus: &Bus,
     nodes: &ChainNodes,
@@ -120,7 +120,7 @@ pub(crate) async fn request_move(
     };
     let wait = Wait::new(format!("the call's allowance can't be changed: {refusal}"));
     let action = "remove the cause, or propose to the quorum what removes it";
-    Ok(Next::Wait(wait.until(after(now, RETRY_DELAY)).alarm(Role::Initiator, action)))
+    Ok(Next::Wait(wait.until(after(now, RETRY_DELAY)).alert(Role::Initiator, action)))
 }
 
 /// Returns the next move, with a max fee that the budget, the account and the wallet can all afford.

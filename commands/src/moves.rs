@@ -44,9 +44,9 @@ mod tiers;
 /// | a wallet above its max balance | `RequestMove` to its colder wallet |
 /// | a wallet that runs low | `RequestRefill`, at most once an hour |
 /// | the successor has no address for what it gets | `DeriveAddress` |
-/// | such funds, but a move costs more than is approved, or nothing is there to pay for it | wait, with an alarm |
+/// | such funds, but a move costs more than is approved, or nothing is there to pay for it | wait, with an alert |
 /// | a wallet that was given up, with too little for a move, whose key is active | `RetireKey` |
-/// | too little for a day's fee budget | wait, with an alarm |
+/// | too little for a day's fee budget | wait, with an alert |
 pub struct Moves {
     pub bus: Bus,
     pub nodes: Arc<ChainNodes>,
@@ -135,7 +135,7 @@ impl Moves {
             // The cause is a freeze, a quarantined key, or too little money for the fees.
             Err(CommandError::Refused(refusal)) => {
                 let action = "remove the cause, or propose to the quorum what removes it";
-                Ok(Next::Wait(Wait::new(refusal.to_string()).alarm(Role::Initiator, action)))
+                Ok(Next::Wait(Wait::new(refusal.to_string()).alert(Role::Initiator, action)))
             }
             Err(error) => Err(error.into()),
         }
@@ -257,7 +257,7 @@ fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
     let max_pending = if from.funds.coins().is_ok() { 1 } else { MAX_PENDING };
     let under_way = || Wait::new("moves that are not over");
     if pending.moving.len() >= max_pending {
-        return Ok(wait_with_gas_alarm(state, from, &limits, under_way()));
+        return Ok(wait_with_gas_alert(state, from, &limits, under_way()));
     }
     let tokens = state.tokens();
     let choice = if is_empty(from) {
@@ -284,11 +284,11 @@ fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
         Choice::Move(load) => request_move(input, &limits, load),
         Choice::Needs(fee, at) => Ok(needs_coins(from, fee, at)),
         Choice::TooLittle if !pending.moving.is_empty() => {
-            Ok(wait_with_gas_alarm(state, from, &limits, under_way()))
+            Ok(wait_with_gas_alert(state, from, &limits, under_way()))
         }
         Choice::TooLittle if limits.rotation.is_none() => {
             let wait = Wait::new("what is left would not deliver 20 times its fee now");
-            Ok(wait_with_gas_alarm(state, from, &limits, wait.until(after(now, RETRY_INTERVAL))))
+            Ok(wait_with_gas_alert(state, from, &limits, wait.until(after(now, RETRY_INTERVAL))))
         }
         Choice::TooLittle if is_left_behind(from, &tokens) => Ok(retire_key(input, &pending)),
         Choice::TooLittle if !rejected.is_empty() => Ok(wait("tokens that can't leave it now")),
@@ -310,14 +310,14 @@ fn is_left_behind(from: &ActiveWallet, tokens: &Tokens) -> bool {
     assets.all(|asset| from.left_behind(asset, tokens).is_some())
 }
 
-/// Waits with an alarm, because the policy doesn't say what moves of this wallet may cost.
+/// Waits with an alert, because the policy doesn't say what moves of this wallet may cost.
 fn not_allowed(refusal: &Refusal) -> Step {
     let reason = format!("clients' deposits stay at their addresses: {}", refusal.reason);
     let action = "propose a policy that gives the network a gas station: an account and its limits";
-    Step::Wait(Wait::new(reason).alarm(Role::Compliance, action))
+    Step::Wait(Wait::new(reason).alert(Role::Compliance, action))
 }
 
-/// Waits with an alarm, because a move costs more than is approved. Only a quorum, lower fees, or the next day can end
+/// Waits with an alert, because a move costs more than is approved. Only a quorum, lower fees, or the next day can end
 /// this.
 fn too_expensive(limits: &MoveLimits) -> Step {
     let MoveLimits { max_fee, total, budget, rotation, .. } = limits;
@@ -340,10 +340,10 @@ fn too_expensive(limits: &MoveLimits) -> Step {
             "wait for lower fees, or propose a policy with a higher max fee for the gas station",
         ),
     };
-    Step::Wait(Wait::new(reason).alarm(Role::Initiator, action))
+    Step::Wait(Wait::new(reason).alert(Role::Initiator, action))
 }
 
-/// Waits with an alarm, because tokens can't pay for their own move, and the address `at` lacks the network's native
+/// Waits with an alert, because tokens can't pay for their own move, and the address `at` lacks the network's native
 /// asset for that.
 fn needs_coins(from: &ActiveWallet, fee: Amount, at: AddressPath) -> Step {
     let fee = Tokens::default().quantity(fee, from.network.native_asset());
@@ -354,7 +354,7 @@ fn needs_coins(from: &ActiveWallet, fee: Amount, at: AddressPath) -> Step {
     } else {
         "wait for lower fees or the client's next deposit, which brings more, or close the tokens in the policy"
     };
-    Step::Wait(Wait::new(reason).alarm(Role::Initiator, action))
+    Step::Wait(Wait::new(reason).alert(Role::Initiator, action))
 }
 
 fn address_text(from: &ActiveWallet, at: AddressPath) -> String {
@@ -398,9 +398,9 @@ impl Pending {
 /// How long to wait before what couldn't be moved is tried again. Fees or the token's contract may change meanwhile.
 const RETRY_INTERVAL: Duration = Duration::from_hours(1);
 
-/// Waits. Raises an alarm if the account that pays the fees, or the address that pays for gas, has less than a day's
+/// Waits. Raises an alert if the account that pays the fees, or the address that pays for gas, has less than a day's
 /// fee budget allows.
-fn wait_with_gas_alarm(
+fn wait_with_gas_alert(
     state: &State,
     from: &ActiveWallet,
     limits: &MoveLimits,
@@ -426,7 +426,7 @@ fn wait_with_gas_alarm(
     let daily_cost = quantity(limits.total);
     let reason = format!("{payer} has {available}; a day's fee budget is {daily_cost}");
     let action = "pay more to it, before clients' deposits have to wait";
-    Step::Wait(Wait { reason, ..wait }.alarm(Role::Initiator, action))
+    Step::Wait(Wait { reason, ..wait }.alert(Role::Initiator, action))
 }
 
 /// Retires the key of a wallet that was emptied, once nothing needs the key.
@@ -437,7 +437,7 @@ fn retire_key(input: &StepInput<'_>, pending: &Pending) -> Step {
     match key {
         None => {
             let wait = Wait::new("its key is quarantined");
-            Step::Wait(wait.alarm(Role::Officer, "ask the quorum to release the key"))
+            Step::Wait(wait.alert(Role::Officer, "ask the quorum to release the key"))
         }
         Some(key) if key.retired && left.is_zero() => Step::Done,
         Some(key) if key.retired => {

@@ -62,7 +62,7 @@ impl Job for Prices {
             Wait::new("newer prices").until(next)
         } else {
             let reason = format!("the ledger refused the price of {}", refused.join("; "));
-            Wait::new(reason).until(next).alarm(Role::Administrator, "correct the price source")
+            Wait::new(reason).until(next).alert(Role::Administrator, "correct the price source")
         }))
     }
 }

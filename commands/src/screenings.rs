@@ -1,6 +1,6 @@
 //! Goes on with transfers and deposits once compliance and observers have answered: asks users to approve a cleared
 //! transfer, credits a cleared deposit, and ends a transfer that compliance refuses. The domain
-//! decides what is cleared. It also raises an alarm before sanctions lists are too old to pay, and
+//! decides what is cleared. It also raises an alert before sanctions lists are too old to pay, and
 //! before clients must be reviewed.
 
 use crate::{
@@ -24,7 +24,7 @@ use strongroom_domain::{
 /// How long before a client's review users are reminded: 30 days.
 const REMINDER_S: u64 = 30 * 86_400;
 /// Users are called if something waits for observers for this long.
-pub(crate) const OBSERVERS_ALARM_DELAY: Duration = Duration::from_hours(1);
+pub(crate) const OBSERVERS_ALERT_DELAY: Duration = Duration::from_hours(1);
 
 /// The job. Its items are the transfers that no signer knows yet, the deposits that wait for
 /// compliance, the sanctions lists together, and all reviews of clients.
@@ -169,7 +169,7 @@ impl Screenings {
         }
     }
 
-    /// Raises an alarm once a sanctions list is half as old as the policy allows. After the full time nothing is paid.
+    /// Raises an alert once a sanctions list is half as old as the policy allows. After the full time nothing is paid.
     fn lists(&self) -> Next {
         let now = self.0.now();
         let half_age_s = self.0.read(|state| {
@@ -180,10 +180,10 @@ impl Screenings {
         let Some(half_age_s) = half_age_s else { return Next::Done };
         let wait = Wait::new(format!("a sanctions list was not read for {half_age_s} seconds"));
         let action = "see why the compliance server doesn't read it: soon nothing will be paid";
-        Next::Wait(wait.alarm(Role::Compliance, action))
+        Next::Wait(wait.alert(Role::Compliance, action))
     }
 
-    /// Raises an alarm if clients must be reviewed soon.
+    /// Raises an alert if clients must be reviewed soon.
     fn reviews(&self) -> Next {
         let soon = self.0.now().plus_seconds(REMINDER_S);
         let due = self.0.read(|state| {
@@ -194,7 +194,7 @@ impl Screenings {
         let wait = Wait::new(format!("{due} clients must be reviewed within 30 days"));
         let action = "review them, and ask the quorum for compliance: after that date, their transfers \
                       are refused";
-        Next::Wait(wait.alarm(Role::Compliance, action))
+        Next::Wait(wait.alert(Role::Compliance, action))
     }
 
     async fn execute(&self, command: Command) -> Result<Next, StepError> {
@@ -203,15 +203,15 @@ impl Screenings {
     }
 }
 
-/// Waits for observers. After an hour, an alarm asks compliance officers to stand in for them.
+/// Waits for observers. After an hour, an alert asks compliance officers to stand in for them.
 pub(crate) fn wait_for_observers(refusal: Refusal) -> Wait {
     let action = "ask the observers' operators why they don't agree, or look at the chain yourselves and \
                   propose `confirm-on-chain`";
-    let wait = Wait::new(refusal.reason).alarm(Role::Compliance, action);
-    wait.delayed(OBSERVERS_ALARM_DELAY).shared("observers")
+    let wait = Wait::new(refusal.reason).alert(Role::Compliance, action);
+    wait.delayed(OBSERVERS_ALERT_DELAY).shared("observers")
 }
 
-/// Raises an alarm if only compliance officers can end the wait. A hit on a sanctions list raises none,
+/// Raises an alert if only compliance officers can end the wait. A hit on a sanctions list raises none,
 /// because anybody can send us dust from a listed address.
 fn wait(clearing: &ScreeningStatus) -> Wait {
     let (reason, needs_human) = match clearing {
@@ -226,5 +226,5 @@ fn wait(clearing: &ScreeningStatus) -> Wait {
     };
     let wait = Wait::new(reason);
     let action = "read the record on the compliance pages, and decide";
-    if needs_human { wait.alarm(Role::Compliance, action) } else { wait }
+    if needs_human { wait.alert(Role::Compliance, action) } else { wait }
 }

@@ -175,7 +175,7 @@ mod tests {
     fn a_sections_own_address_offers_only_what_its_pages_use() {
         let security = address_of("Security");
         for (method, path) in [
-            (Method::GET, "/api/v1/alarms"),
+            (Method::GET, "/api/v1/alerts"),
             (Method::POST, "/api/v1/freezes"),
             (Method::POST, "/api/v1/proposals"),
             (Method::POST, "/api/v1/visits"),

@@ -174,10 +174,10 @@ impl PageContext {
         main: &impl Template,
     ) -> Result<Page, Problem> {
         let main = Safe(main.render().map_err(|error| Failure::Corrupt(error.to_string()))?);
-        let alarms = if self.may("read-alarms") { self.application.alarms().len() } else { 0 };
+        let alerts = if self.may("read-alerts") { self.application.alerts().len() } else { 0 };
         let head = self.application.log_head().position;
         // The numbers of things that wait for the user, and for anybody.
-        let counts = [("/approvals", self.awaiting_vote.len()), ("/security", alarms)];
+        let counts = [("/approvals", self.awaiting_vote.len()), ("/security", alerts)];
         let freeze =
             FreezeDialog { clients: &self.freezable_clients, wallets: &self.freezable_wallets };
         let navigation = Navigation {

@@ -36,7 +36,7 @@ struct Security<'a> {
     officer_freezes: Vec<OfficerFreezes>,
     /// The newest refusal of a signer, unless it is older than a day.
     refusal: Option<&'a Row>,
-    alarms: Vec<views::Alarm>,
+    alerts: Vec<views::Alert>,
     /// `None` while the reports are behind the log.
     events: Option<Vec<DayEvent>>,
     /// Empty while the reports are behind the log.
@@ -70,7 +70,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         stopped: stopped(&context, &freezes, &signers).await?,
         officer_freezes: by_officer(&freezes),
         refusal: refusals.first().filter(is_recent),
-        alarms: application.alarms(),
+        alerts: application.alerts(),
         events: context.behind.is_none().then_some(events),
         signers: &signers,
         in_use: signers.iter().filter(|row| row.get("retired") != true).collect(),
@@ -135,22 +135,22 @@ fn without_freezes(mut interruptions: Vec<Interruption>, freezes: &[Row]) -> Vec
 }
 
 /// Names the background job, and what waits.
-fn alarm_subject(context: &PageContext, alarm: &views::Alarm) -> String {
-    let subject = readable_subject(&alarm.subject, |id| context.label(LabelTarget::Signer(id)));
-    format!("{}: {subject}", words(&alarm.job))
+fn alert_subject(context: &PageContext, alert: &views::Alert) -> String {
+    let subject = readable_subject(&alert.subject, |id| context.label(LabelTarget::Signer(id)));
+    format!("{}: {subject}", words(&alert.job))
 }
 
-/// `You`, or the role of the users who can end the alarm.
-fn alarm_owner(context: &PageContext, alarm: &views::Alarm) -> String {
-    let is_mine = context.caller.roles.iter().any(|role| role.name() == alarm.role);
-    if is_mine { "You".to_owned() } else { words(&alarm.role) }
+/// `You`, or the role of the users who can end the alert.
+fn alert_owner(context: &PageContext, alert: &views::Alert) -> String {
+    let is_mine = context.caller.roles.iter().any(|role| role.name() == alert.role);
+    if is_mine { "You".to_owned() } else { words(&alert.role) }
 }
 
-fn is_about_transfer(alarm: &views::Alarm) -> bool {
-    alarm.job == Transfers::NAME && Uuid::parse_str(&alarm.subject).is_ok()
+fn is_about_transfer(alert: &views::Alert) -> bool {
+    alert.job == Transfers::NAME && Uuid::parse_str(&alert.subject).is_ok()
 }
 
-/// Replaces each id by its signer's label, or by its end. The rest stays, because two alarms about one signer can
+/// Replaces each id by its signer's label, or by its end. The rest stays, because two alerts about one signer can
 /// differ only in a key's id.
 fn readable_subject(subject: &str, signer_label: impl Fn(SignerId) -> Option<String>) -> String {
     let mut text = subject.to_owned();
@@ -225,7 +225,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn alarms_about_two_keys_of_one_signer_differ() {
+    fn alerts_about_two_keys_of_one_signer_differ() {
         let signer = SignerId(Uuid::from_u128(1));
         let subject = |key: u128| {
             let subject = format!("{signer} {}", Uuid::from_u128(key));

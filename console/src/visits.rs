@@ -1,5 +1,5 @@
 //! `/security/visits`: what waits until custodians visit signers without a network, and what they brought back.
-//! Alarms for key custodians are always about such visits, so they say what waits.
+//! Alerts for key custodians are always about such visits, so they say what waits.
 
 use askama::Template;
 use strongroom_api::rest::Problem;
@@ -45,9 +45,9 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
 fn waiting(context: &PageContext, signers: &[Row]) -> Vec<Waiting> {
     let waiting_items = context.application.worker().all_waiting().into_iter();
     let unvisited = waiting_items.filter_map(|((job, item), waiting)| {
-        let alarm = waiting.alarm.filter(|alarm| alarm.role == Role::KeyCustodian)?;
-        // The alarm is shared by all that wait for the same signers, and names them.
-        let ids = alarm.shared.unwrap_or_default();
+        let alert = waiting.alert.filter(|alert| alert.role == Role::KeyCustodian)?;
+        // The alert is shared by all that wait for the same signers, and names them.
+        let ids = alert.shared.unwrap_or_default();
         let names: Vec<_> = ids.split(", ").map(|id| name_of_signer(id, signers)).collect();
         let is_transfer = job == Transfers::NAME;
         Some(Waiting {

@@ -251,10 +251,10 @@ impl Application {
             network: network.to_string(),
             contract: contract.to_string(),
         });
-        // The job raises an alarm if it has skipped blocks, or if the node has another chain.
+        // The job raises an alert if it has skipped blocks, or if the node has another chain.
         let unread_blocks = self.0.parts.nodes.networks().into_iter().filter_map(|network| {
             let waiting = self.worker().waiting(Blocks::NAME, network);
-            let reason = waiting.filter(|waiting| waiting.alarm.is_some())?.reason;
+            let reason = waiting.filter(|waiting| waiting.alert.is_some())?.reason;
             Some(views::UnreadBlocks { network: network.to_string(), reason })
         });
         views::ReconciliationStatus {

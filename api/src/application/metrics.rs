@@ -186,7 +186,7 @@ impl Application {
         text.single("strongroom_backup_age_seconds", age.as_deref().unwrap_or("+Inf"));
     }
 
-    /// Steps, waiting items and open alarms, by job. The label is `task`, because Prometheus sets `job` itself.
+    /// Steps, waiting items and open alerts, by job. The label is `task`, because Prometheus sets `job` itself.
     fn job_metrics(&self, text: &mut MetricsText) {
         let steps = self.worker().steps();
         let counts = steps.iter().map(|((job, result), count)| {
@@ -203,8 +203,8 @@ impl Application {
         };
         let waiting = self.worker().all_waiting().into_keys();
         by_job("strongroom_job_items_waiting", waiting.map(|(job, _)| job).collect());
-        let alarms = self.0.parts.alarms.list();
-        by_job("strongroom_alarms_open", alarms.iter().map(|alarm| alarm.job.as_str()).collect());
+        let alerts = self.0.parts.alerts.list();
+        by_job("strongroom_alerts_open", alerts.iter().map(|alert| alert.job.as_str()).collect());
     }
 }
 

@@ -58,7 +58,7 @@ use strongroom_commands::{
 use strongroom_domain::{Actor, Command, Intent, Timestamp};
 use strongroom_projections::{Projections, QueryError, View};
 use strongroom_service::state::ServerState;
-use strongroom_webhooks::{Webhooks, alarms::AlarmBoard};
+use strongroom_webhooks::{Webhooks, alerts::AlertBoard};
 use tokio::{sync::Mutex, time::Instant};
 
 use self::budget::Budgets;
@@ -117,7 +117,7 @@ pub struct ApplicationParts {
     pub projections: Projections,
     pub authorization: Authorization,
     pub webhooks: Webhooks,
-    pub alarms: AlarmBoard,
+    pub alerts: AlertBoard,
     pub worker: WorkerHandle,
     pub signers: Signers,
     pub checkpoints: Checkpoints,

@@ -10,7 +10,7 @@ use strongroom_domain::{
 };
 use strongroom_projections::{Balance, Row};
 use strongroom_rpc::Liquidity;
-use strongroom_webhooks::{Message, alarms};
+use strongroom_webhooks::{Message, alerts};
 use utoipa::ToSchema;
 
 use crate::caller::{Caller, Credential};
@@ -748,23 +748,23 @@ views! {
         expires_at: String = row.expires_at.to_string(),
     }
     /// Something that only a human can resolve.
-    Alarm from alarms::Alarm as alarm {
+    Alert from alerts::Alert as alert {
         /// The background job that can't continue.
-        job: String = alarm.job,
+        job: String = alert.job,
         /// What waits: a transfer, a key, a network, or a service that several items wait for.
-        subject: String = alarm.subject,
+        subject: String = alert.subject,
         /// The labels of the signers that the subject names, if they have any.
         label: Option<String> = None,
         /// What is wrong.
-        reason: String = alarm.reason,
+        reason: String = alert.reason,
         /// Since when something has been wrong.
-        since: String = alarm.since.to_string(),
+        since: String = alert.since.to_string(),
         /// What a human should do.
-        action: String = alarm.action,
+        action: String = alert.action,
         /// The role of the users who can do it.
-        role: String = alarm.role.name().to_owned(),
+        role: String = alert.role.name().to_owned(),
         /// How many items wait.
-        items: u64 = u64::try_from(alarm.items).unwrap_or(u64::MAX),
+        items: u64 = u64::try_from(alert.items).unwrap_or(u64::MAX),
     }
     /// Something that stops withdrawals now.
     Interruption {

@@ -1,4 +1,4 @@
-//! Alarms and webhooks, for users who run the system. Of a webhook's URL they see only the origin, because
+//! Alerts and webhooks, for users who run the system. Of a webhook's URL they see only the origin, because
 //! the rest can contain a secret.
 
 use serde::Deserialize;
@@ -20,15 +20,15 @@ const WEBHOOK_READERS: &[Role] = &[Role::Officer, Role::Auditor, Role::Administr
 pub(super) fn operations() -> Vec<Operation> {
     vec![
         get(
-            "read-alarms",
-            "/api/v1/alarms",
-            |application, _| async move { Ok(application.alarms()) },
+            "read-alerts",
+            "/api/v1/alerts",
+            |application, _| async move { Ok(application.alerts()) },
         )
         .says("Returns everything that only a human can resolve, oldest first.", "")
         .roles(OPERATORS)
         .under_load(LoadShedding::BeforeOthers)
         .pages(&["/security"])
-        .list_of::<views::Alarm>(),
+        .list_of::<views::Alert>(),
         get(
             "read-webhooks",
             "/api/v1/webhooks",
@@ -67,17 +67,17 @@ struct MessageFilter {
 }
 
 impl Application {
-    /// Returns all open alarms, oldest first.
-    pub fn alarms(&self) -> Vec<views::Alarm> {
-        let alarms = self.0.parts.alarms.list().into_iter().map(|alarm| {
+    /// Returns all open alerts, oldest first.
+    pub fn alerts(&self) -> Vec<views::Alert> {
+        let alerts = self.0.parts.alerts.list().into_iter().map(|alert| {
             // A subject can name several signers, a signer with a key, or a signer as a witness.
-            let words = alarm.subject.split([' ', ',', '/']);
+            let words = alert.subject.split([' ', ',', '/']);
             let labels: Vec<_> =
                 words.filter_map(|word| self.signer_label(word.parse().ok()?)).collect();
             let label = (!labels.is_empty()).then(|| labels.join(", "));
-            views::Alarm { label, ..alarm.into() }
+            views::Alert { label, ..alert.into() }
         });
-        alarms.collect()
+        alerts.collect()
     }
 
     pub(super) fn signer_label(&self, signer: SignerId) -> Option<String> {

@@ -39,7 +39,7 @@ pub const LOG_READERS: &[Role] = readers_and![Role::Observer];
 /// Everybody who may read the names of users. Observers may not, because other companies run them.
 pub const NAME_READERS: &[Role] = readers_and![Role::Administrator];
 
-/// Everybody who may see alarms, because an alarm names the role that can end it. Regulators can end none.
+/// Everybody who may see alerts, because an alert names the role that can end it. Regulators can end none.
 pub const OPERATORS: &[Role] = &[
     Role::Viewer,
     Role::Initiator,

@@ -2,7 +2,7 @@
 //! last message was about, which the server's state stores. So it needs no queue: a restart or a takeover loses
 //! nothing, one message covers everything that is new, and nobody hears of something that is over.
 //!
-//! A message consists of fixed sentences, counts and links. It repeats no text of a proposal or an alarm, because those
+//! A message consists of fixed sentences, counts and links. It repeats no text of a proposal or an alert, because those
 //! can contain amounts, addresses and names.
 
 mod smtp;
@@ -26,7 +26,7 @@ use strongroom_domain::{
     screening_status,
 };
 use strongroom_service::state::ServerState;
-use strongroom_webhooks::alarms::{Alarm, AlarmBoard};
+use strongroom_webhooks::alerts::{Alert, AlertBoard};
 use uuid::Uuid;
 
 use crate::names;
@@ -44,7 +44,7 @@ pub struct Mailer {
     pub config: MailConfig,
     pub origins: PageOrigins,
     pub bus: Bus,
-    pub alarms: AlarmBoard,
+    pub alerts: AlertBoard,
     pub state: ServerState,
 }
 
@@ -75,7 +75,7 @@ struct MailTopic {
 /// The most urgent kind comes first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum TopicKind {
-    Alarm,
+    Alert,
     Case,
     Reminder,
     Proposal,
@@ -84,7 +84,7 @@ enum TopicKind {
 impl TopicKind {
     const fn title(self) -> &'static str {
         match self {
-            Self::Alarm => "Alarms that your role can mend",
+            Self::Alert => "Alerts that your role can mend",
             Self::Case => "Cases that wait for compliance officers",
             Self::Reminder => "Proposals that expire soon without your vote",
             Self::Proposal => "Proposals that wait for your vote",
@@ -129,7 +129,7 @@ impl Job for Mailer {
             return Ok(idle);
         }
         let mut topics = self.bus.read(|state| self.proposals(state, *id, last_mail, now));
-        topics.extend(self.open_alarms(&user));
+        topics.extend(self.open_alerts(&user));
         if user.roles.contains(&Role::Compliance) {
             topics.extend(self.bus.read(|state| self.listed_deposits(state, now)));
         }
@@ -172,20 +172,20 @@ impl Mailer {
         topics
     }
 
-    /// Returns the open alarms that one of the user's roles can mend.
-    fn open_alarms(&self, user: &User) -> Vec<MailTopic> {
-        let alarms = self.alarms.list().into_iter();
-        let topics = alarms.filter(|alarm| user.roles.contains(&alarm.role)).map(|alarm| {
-            let Alarm { job, subject, since, .. } = alarm;
-            // The job `screenings` raises an alarm for each transfer or deposit that waits for officers.
+    /// Returns the open alerts that one of the user's roles can mend.
+    fn open_alerts(&self, user: &User) -> Vec<MailTopic> {
+        let alerts = self.alerts.list().into_iter();
+        let topics = alerts.filter(|alert| user.roles.contains(&alert.role)).map(|alert| {
+            let Alert { job, subject, since, .. } = alert;
+            // The job `screenings` raises an alert for each transfer or deposit that waits for officers.
             let is_case = job == "screenings" && Uuid::parse_str(&subject).is_ok();
-            let kind = if is_case { TopicKind::Case } else { TopicKind::Alarm };
+            let kind = if is_case { TopicKind::Case } else { TopicKind::Alert };
             MailTopic { kind, id: format!("{job} {subject} {since}"), link: self.list_page(kind) }
         });
         topics.collect()
     }
 
-    /// Returns the deposits that only a sanctions list holds, which raise no alarm. Anybody can send dust from a listed
+    /// Returns the deposits that only a sanctions list holds, which raise no alert. Anybody can send dust from a listed
     /// address, so they share one id, and cause at most one message a day.
     fn listed_deposits(&self, state: &State, now: Timestamp) -> Vec<MailTopic> {
         let day = now.micros().div_euclid(MICROS_PER_DAY);
@@ -202,7 +202,7 @@ impl Mailer {
     fn list_page(&self, kind: TopicKind) -> String {
         let PageOrigins { custody, security, compliance } = &self.origins;
         match kind {
-            TopicKind::Alarm => format!("{security}/security"),
+            TopicKind::Alert => format!("{security}/security"),
             TopicKind::Case => match &self.config.compliance_server {
                 Some(origin) => format!("{}/reviews", origin.trim_end_matches('/')),
                 None => format!("{compliance}/compliance/screenings"),
@@ -229,7 +229,7 @@ impl Mailer {
         paragraphs.join("\n\n")
     }
 
-    /// Waits for the next attempt. The alarm is delayed, because a mail server often refuses only for a moment.
+    /// Waits for the next attempt. The alert is delayed, because a mail server often refuses only for a moment.
     fn retry(&self, error: &MailError) -> Wait {
         let next_attempt = self.bus.now().plus_seconds(self.config.pause_s.min(MAX_RETRY_S));
         let wait = Wait::new(error.to_string())
@@ -237,10 +237,10 @@ impl Mailer {
             .delayed(Duration::from_secs(self.config.pause_s));
         if matches!(error, MailError::Refused(_)) {
             let action = "correct this user's e-mail address, or see the mail server's log";
-            return wait.alarm(Role::Administrator, action);
+            return wait.alert(Role::Administrator, action);
         }
         let action = "restore the mail server, or correct [mail]: nobody gets e-mail now";
-        wait.alarm(Role::Administrator, action).shared("mail-server")
+        wait.alert(Role::Administrator, action).shared("mail-server")
     }
 }
 

@@ -21,7 +21,7 @@ use uuid::Uuid;
 
 use crate::names::EmailAddress;
 
-/// Shorter than a job's step may take, so that a mail server that hangs raises the same alarm as one that is gone.
+/// Shorter than a job's step may take, so that a mail server that hangs raises the same alert as one that is gone.
 const SEND_TIMEOUT: Duration = Duration::from_secs(20);
 /// On this port TLS begins at once (RFC 8314, section 3.3). On all others it begins with STARTTLS.
 const IMPLICIT_TLS_PORT: u16 = 465;
@@ -69,7 +69,7 @@ pub enum MailError {
 }
 
 impl From<smtp::Error> for MailError {
-    /// Keeps only the code of a reply, because its text can repeat the address, and more users can read alarms.
+    /// Keeps only the code of a reply, because its text can repeat the address, and more users can read alerts.
     fn from(error: smtp::Error) -> Self {
         match error.status().map(u16::from) {
             // These codes are about a mailbox (RFC 5321, section 4.2.2).

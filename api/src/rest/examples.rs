@@ -29,7 +29,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("StatementTogether.proposals", PROPOSAL_IDS),
     ("RelayVote.key", PUBLIC_KEY),
     ("RelayPasskey.key", PUBLIC_KEY),
-    ("Alarm.subject", "0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"),
+    ("Alert.subject", "0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"),
     ("Comparison.subject", "litecoin-regtest"),
     ("ExcludedBy.transaction", TRANSACTION),
     ("Idempotency-Key", "payout-2026-01-31-17"),

@@ -174,7 +174,7 @@ fn unavailable(error: &WebauthnError) -> Failure {
     Failure::Unavailable(format!("passkeys can't be used now: {error}"))
 }
 
-/// Raises an alarm for each user whose passkey may have been copied (WebAuthn Level 3, section 6.1.1).
+/// Raises an alert for each user whose passkey may have been copied (WebAuthn Level 3, section 6.1.1).
 /// It ends when a new invitation replaces the passkeys, or when the user leaves.
 pub struct CopiedPasskeys(pub Arc<SignIn>);
 
@@ -198,7 +198,7 @@ impl Job for CopiedPasskeys {
         }
         let reason = "this user's passkey may have been copied, because its counter went back";
         let action = "ask the user whether they signed in, and propose a new invitation for them. It replaces their passkeys and ends their sessions";
-        Ok(Next::Wait(Wait::new(reason).alarm(Role::Administrator, action)))
+        Ok(Next::Wait(Wait::new(reason).alert(Role::Administrator, action)))
     }
 }
 
@@ -219,7 +219,7 @@ mod tests {
     use strongroom_service::state::StateError;
 
     #[tokio::test]
-    async fn no_alarm_is_about_a_passkey_of_somebody_who_left() {
+    async fn no_alert_is_about_a_passkey_of_somebody_who_left() {
         let folder = tempfile::tempdir().unwrap();
         let (state, sealer) = crate::test_state(folder.path()).await;
         let parts = SignInParts {

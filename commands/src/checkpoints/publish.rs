@@ -22,8 +22,8 @@ use tokio::time::{Instant, sleep};
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often silent witnesses are asked if nothing else needs a round.
 const SILENT_INTERVAL: Duration = Duration::from_mins(1);
-/// An alarm opens once there has been no new checkpoint for this long, because then all withdrawals wait.
-const TROUBLE_ALARM_AFTER: Duration = Duration::from_mins(1);
+/// An alert opens once there has been no new checkpoint for this long, because then all withdrawals wait.
+const TROUBLE_ALERT_AFTER: Duration = Duration::from_mins(1);
 /// How often to look whether that time is over.
 const TROUBLE_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -39,7 +39,7 @@ pub(super) enum Item {
     /// Report a witness that doesn't cosign, even if the others are enough. A round requests this for each such
     /// witness (`round.rs`), so it is not among the job's initial items.
     Witness(String),
-    /// Raise an alarm if rounds or writes keep failing. They request this while they fail, and once afterwards.
+    /// Raise an alert if rounds or writes keep failing. They request this while they fail, and once afterwards.
     Trouble,
 }
 
@@ -165,17 +165,17 @@ impl Publisher {
         Ok(Next::Done)
     }
 
-    /// Waits until checkpoints work again, after a minute with an alarm.
+    /// Waits until checkpoints work again, after a minute with an alert.
     fn report_trouble(&self) -> Next {
         let Some(reason) = self.0.health.now().trouble else { return Next::Done };
         let action = "bring back the signers, witnesses or disk space that are missing \
                       (docs/operate/problems.md)";
         let wait = Wait::new(format!("there is no new checkpoint: {reason}"))
             .until(after(self.0.bus.now(), TROUBLE_INTERVAL));
-        Next::Wait(wait.alarm(Role::Administrator, action).delayed(TROUBLE_ALARM_AFTER))
+        Next::Wait(wait.alert(Role::Administrator, action).delayed(TROUBLE_ALERT_AFTER))
     }
 
-    /// Reports why a witness doesn't cosign. Raises an alarm if it has another history of the log.
+    /// Reports why a witness doesn't cosign. Raises an alert if it has another history of the log.
     fn report(&self, witness: &str) -> Result<Next, StepError> {
         let health = self.0.health.now();
         let Some(reason) = health.silent.get(witness) else { return Ok(Next::Done) };
@@ -183,6 +183,6 @@ impl Publisher {
             return Err(StepError::Unavailable(reason.clone()));
         }
         let action = "find out which copy of the log is right (docs/operate/recovery.md)";
-        Ok(Next::Wait(Wait::new(reason).alarm(Role::Administrator, action)))
+        Ok(Next::Wait(Wait::new(reason).alert(Role::Administrator, action)))
     }
 }

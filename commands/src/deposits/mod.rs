@@ -162,8 +162,8 @@ fn is_disputed(
     !network.funds().has_utxos() && deposits.any(may_be_included)
 }
 
-/// The alarm about skipped blocks, if there are any.
-fn skipped_blocks_alarm(skipped: &Skipped, tip: &BlockRef) -> Option<Wait> {
+/// The alert about skipped blocks, if there are any.
+fn skipped_blocks_alert(skipped: &Skipped, tip: &BlockRef) -> Option<Wait> {
     let mut heights = skipped.heights();
     let count = heights.len();
     let lowest = heights.next()?;
@@ -172,7 +172,7 @@ fn skipped_blocks_alarm(skipped: &Skipped, tip: &BlockRef) -> Option<Wait> {
         format!("the node gives block {height}, but {count} before aren't read, from {lowest} on");
     let action = "connect a node that has them, and let an officer resolve the network's open differences: \
                   their deposits aren't credited until then";
-    Some(Wait::new(reason).alarm(Role::Administrator, action))
+    Some(Wait::new(reason).alert(Role::Administrator, action))
 }
 
 fn chain_changed() -> StepError {
@@ -186,7 +186,7 @@ impl Reader<'_> {
             Err(error @ NodeError::WrongChain { .. }) => {
                 let wait = Wait::new(error.to_string()).until(after(bus.now(), *interval));
                 let action = "correct the node, or its url under [[nodes]]";
-                return Ok(Next::Wait(wait.alarm(Role::Administrator, action)));
+                return Ok(Next::Wait(wait.alert(Role::Administrator, action)));
             }
             tip => tip?,
         };
@@ -232,7 +232,7 @@ impl Reader<'_> {
             nodes.set_recorded(self.network);
         }
         let next_block = || Wait::new(format!("block {}", tip.height.saturating_add(1)));
-        let wait = skipped_blocks_alarm(&memory.skipped, &tip).unwrap_or_else(next_block);
+        let wait = skipped_blocks_alert(&memory.skipped, &tip).unwrap_or_else(next_block);
         Ok(Next::Wait(wait.until(after(bus.now(), *interval))))
     }
 

@@ -44,7 +44,7 @@ impl Rejected {
         self.0.is_empty()
     }
 
-    /// Raises an alarm while anything is rejected, whatever else the wallet does.
+    /// Raises an alert while anything is rejected, whatever else the wallet does.
     pub(super) fn explain(&self, next: Next, now: Timestamp) -> Next {
         let mut rejections = self.0.values().flat_map(BTreeMap::values);
         let Some(Rejection { reason, .. }) = rejections.next() else { return next };
@@ -52,9 +52,9 @@ impl Rejected {
         let reason = format!("moves of tokens would fail ({count}), such as {reason}");
         let wait = match next {
             Next::Done => return Next::Done,
-            // With `Continue` the alarm would close until the next step ends. This wait is over at once.
+            // With `Continue` the alert would close until the next step ends. This wait is over at once.
             Next::Continue => Wait::new(reason).until(now),
-            Next::Wait(wait) if wait.alarm.is_some() => {
+            Next::Wait(wait) if wait.alert.is_some() => {
                 let reason = format!("{}; {reason}", wait.reason);
                 return Next::Wait(Wait { reason, ..wait });
             }
@@ -62,6 +62,6 @@ impl Rejected {
         };
         let action = "ask the token's issuer, who may have paused it, or frozen the address; \
                       other deposits move meanwhile";
-        Next::Wait(wait.alarm(Role::Officer, action))
+        Next::Wait(wait.alert(Role::Officer, action))
     }
 }

@@ -123,9 +123,9 @@ fn swept(step: Step) -> MoveRequested {
     requested
 }
 
-fn alarm(step: Step) -> String {
+fn alert(step: Step) -> String {
     let Step::Wait(wait) = step else { panic!("it doesn't wait") };
-    wait.alarm.expect("an alarm").action
+    wait.alert.expect("an alert").action
 }
 
 #[test]
@@ -141,9 +141,9 @@ fn a_remainder_too_small_to_move_does_not_prevent_retirement() {
 
 /// The limit is the approved cost.
 #[test]
-fn an_alarm_says_whether_one_move_or_all_cost_too_much() {
+fn an_alert_says_whether_one_move_or_all_cost_too_much() {
     let mut state = rotated(100_000);
-    assert!(alarm(next(&state, 1_001)).contains("higher max_fee"));
+    assert!(alert(next(&state, 1_001)).contains("higher max_fee"));
     let requested = swept(next(&state, 1_000));
     let unsigned = Bytes::default();
     let fee = Amount::new(800);
@@ -154,7 +154,7 @@ fn an_alarm_says_whether_one_move_or_all_cost_too_much() {
         put(&mut state, Stream::Transfer(SWEEP), event);
     }
     // The first move was authorized to cost 800, so 700 of 1 500 are left.
-    assert!(alarm(next(&state, 701)).contains("higher fee_total"));
+    assert!(alert(next(&state, 701)).contains("higher fee_total"));
     assert_eq!(swept(next(&state, 700)).intent.max_fee, Amount::new(700));
     assert_eq!(suggested_total(&state, OLD, Amount::new(1_000)), Amount::new(2_800));
 }
@@ -309,30 +309,30 @@ fn a_token_that_cannot_leave_an_address_holds_up_nothing_else() {
     rejected.add(token, AddressPath::deposit(20), "frozen".to_owned(), start);
     assert_eq!(next(&state, &rejected), (COINS, AddressPath::deposit(1)));
 
-    let Next::Wait(wait) = rejected.explain(Next::Continue, start) else { panic!("no alarm") };
-    assert!(wait.reason.contains("(20)") && wait.alarm.is_some(), "{wait:?}");
+    let Next::Wait(wait) = rejected.explain(Next::Continue, start) else { panic!("no alert") };
+    assert!(wait.reason.contains("(20)") && wait.alert.is_some(), "{wait:?}");
     rejected.forget(after(start, RETRY_INTERVAL));
     assert_eq!(rejected.explain(Next::Continue, start), Next::Continue);
 }
 
 #[test]
-fn an_alarm_says_that_the_gas_account_is_low_before_it_is_empty() {
+fn an_alert_says_that_the_gas_account_is_low_before_it_is_empty() {
     let state = rotated(100);
     let limits = MoveLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
     let says = |total: u128| {
         let limits = MoveLimits { rotation: None, total: Amount::new(total), ..limits.clone() };
-        let step = wait_with_gas_alarm(
+        let step = wait_with_gas_alert(
             &state,
             holding(&state, OLD).unwrap(),
             &limits,
             Wait::new("a move"),
         );
         let Step::Wait(wait) = step else { panic!("it doesn't wait") };
-        (wait.reason, wait.alarm.is_some())
+        (wait.reason, wait.alert.is_some())
     };
     assert_eq!(says(0), ("a move".to_owned(), false));
-    let (reason, is_alarm) = says(1);
-    assert!(is_alarm && reason.contains(&limits.account.to_string()), "{reason}");
+    let (reason, is_alert) = says(1);
+    assert!(is_alert && reason.contains(&limits.account.to_string()), "{reason}");
 }
 
 #[test]

@@ -71,7 +71,7 @@ impl Job for Proofs {
             Err(Stop::Wait(reason)) => self.signers.missing(reason, &active.signers()),
             Err(Stop::Cosigners(reason)) => {
                 let action = "let these cosigners sign the proof, and import their signatures";
-                Ok(Next::Wait(Wait::new(reason).alarm(Role::Initiator, action)))
+                Ok(Next::Wait(Wait::new(reason).alert(Role::Initiator, action)))
             }
             Err(Stop::Error(error)) => Err(error),
         }

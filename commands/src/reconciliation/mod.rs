@@ -12,7 +12,7 @@
 //! ours has spent or will get back counts as ours until the transfer is over. No chain is compared before all deposits in
 //! its blocks are in the log.
 //!
-//! Our own node is compared every minute. An alarm opens if it can hardly send, or can't receive.
+//! Our own node is compared every minute. An alert opens if it can hardly send, or can't receive.
 
 mod coverage;
 #[cfg(test)]
@@ -61,7 +61,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 const OWN_NODE_INTERVAL_S: u64 = 60;
 /// The most seconds until a new shortfall is checked again, or a network on which there was nothing to compare.
 const RECHECK_INTERVAL_S: u64 = 60;
-/// An alarm opens if a comparison that is due doesn't finish within this time. Unreadable blocks alone can delay it by an
+/// An alert opens if a comparison that is due doesn't finish within this time. Unreadable blocks alone can delay it by an
 /// hour.
 const STALLED_AFTER: Duration = Duration::from_hours(2);
 
@@ -269,7 +269,7 @@ impl Job for Reconciliation {
         let due = now.plus_seconds(self.pause_s(item, &compared));
         self.last.lock().insert(*item, Some(compared));
         let wait = Wait::new(next.as_deref().unwrap_or(NEXT_COMPARISON)).until(due);
-        Ok(Next::Wait(self.with_alarm(item, wait)))
+        Ok(Next::Wait(self.with_alert(item, wait)))
     }
 }
 
@@ -293,19 +293,19 @@ impl Reconciliation {
         }
     }
 
-    /// Waits for a comparison that is due, with an alarm if that takes too long. No loss is found meanwhile, so whatever
+    /// Waits for a comparison that is due, with an alert if that takes too long. No loss is found meanwhile, so whatever
     /// keeps postponing it must not go unnoticed.
     fn unfinished(&self, item: &Item, wait: Wait) -> Next {
-        let wait = self.with_alarm(item, wait);
-        if wait.alarm.is_some() {
+        let wait = self.with_alert(item, wait);
+        if wait.alert.is_some() {
             return Next::Wait(wait);
         }
         let action = "find out why the network's wallets aren't being compared with the chain \
                       (docs/operate/reconciliation.md)";
-        Next::Wait(wait.alarm(Role::Administrator, action).delayed(STALLED_AFTER))
+        Next::Wait(wait.alert(Role::Administrator, action).delayed(STALLED_AFTER))
     }
 
-    /// Raises an alarm while the difference is open.
+    /// Raises an alert while the difference is open.
     fn report(&self, id: DifferenceId) -> Next {
         let about = |state: &State| {
             let mut open = state.reconciliation.open();
@@ -314,7 +314,7 @@ impl Reconciliation {
         let Some(about) = self.bus.read(about) else { return Next::Done };
         let wait = Wait::new(format!("{about}: the log and the other record differ"));
         let action = "find the cause, and resolve the difference or propose to credit it";
-        Next::Wait(wait.alarm(Role::Officer, action))
+        Next::Wait(wait.alert(Role::Officer, action))
     }
 
     async fn late_blocks(&self, item: &Item) -> Option<tokio::sync::MutexGuard<'_, u64>> {
@@ -328,15 +328,15 @@ impl Reconciliation {
         Ok(node.liquidity().await?)
     }
 
-    /// Adds an alarm if our own node lacked capacity at the last comparison.
-    fn with_alarm(&self, item: &Item, wait: Wait) -> Wait {
+    /// Adds an alert if our own node lacked capacity at the last comparison.
+    fn with_alert(&self, item: &Item, wait: Wait) -> Wait {
         let Item::Chain(network) = item else { return wait };
         let liquidity = self.last.get(*network).and_then(|compared| compared.liquidity);
         let Some(reason) = liquidity.and_then(|liquidity| missing_liquidity(*network, &liquidity))
         else {
             return wait;
         };
-        Wait { reason, ..wait }.alarm(Role::Initiator, "open a channel, or refill the node")
+        Wait { reason, ..wait }.alert(Role::Initiator, "open a channel, or refill the node")
     }
 
     /// Starts a scan of the wallets' addresses, or waits for it for some seconds. Compares its result with the log.

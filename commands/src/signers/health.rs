@@ -65,7 +65,7 @@ impl Job for SignerHealth {
     async fn step(&self, item: &Item, (): &mut ()) -> Result<Next, StepError> {
         match item.key {
             None => {
-                // A wrong clock also keeps the report out of the log, so the alarm about the clock comes first.
+                // A wrong clock also keeps the report out of the log, so the alert about the clock comes first.
                 let next = self.0.check_connection(item.signer)?;
                 Ok(if matches!(next, Next::Done) {
                     self.0.check_program(item.signer)
@@ -128,8 +128,8 @@ impl Signers {
 
     fn check_connection(&self, signer: SignerId) -> Result<Next, StepError> {
         let Some(peer) = self.0.peers.get(&signer) else { return Ok(self.check_visits(signer)) };
-        let alarm = |reason: &str, action: &str| {
-            Ok(Next::Wait(Wait::new(reason).alarm(Role::Administrator, action)))
+        let alert = |reason: &str, action: &str| {
+            Ok(Next::Wait(Wait::new(reason).alert(Role::Administrator, action)))
         };
         match &*peer.connection.borrow() {
             SignerConnection::Connected { .. } => Ok(self.check_clock(signer)),
@@ -137,27 +137,27 @@ impl Signers {
                 Err(StepError::Unavailable(reason.clone()))
             }
             SignerConnection::Disconnected { reason, action: Some(action) } => {
-                alarm(reason, action)
+                alert(reason, action)
             }
             SignerConnection::OtherLog { reason } => {
-                alarm(reason, "find out which copy of the log is right (docs/operate/recovery.md)")
+                alert(reason, "find out which copy of the log is right (docs/operate/recovery.md)")
             }
         }
     }
 
-    /// Raises an alarm if the signer's clock differs from the server's. If most signers say the same, they share one.
+    /// Raises an alert if the signer's clock differs from the server's. If most signers say the same, they share one.
     fn check_clock(&self, signer: SignerId) -> Next {
         if let Some(reason) = self.0.clock.own_difference(signer) {
             let action = "correct the server's clock (docs/operate/problems.md)";
-            let wait = Wait::new(reason).alarm(Role::Administrator, action);
+            let wait = Wait::new(reason).alert(Role::Administrator, action);
             return Next::Wait(wait.shared("the server's clock"));
         }
         let Some(reason) = self.0.clock.difference(signer) else { return Next::Done };
         let action = "correct the clock that is wrong (docs/operate/problems.md)";
-        Next::Wait(Wait::new(reason).alarm(Role::Administrator, action))
+        Next::Wait(Wait::new(reason).alert(Role::Administrator, action))
     }
 
-    /// Raises an alarm if somebody may have opened the bag with an offline signer's seed words, because its
+    /// Raises an alert if somebody may have opened the bag with an offline signer's seed words, because its
     /// seal had another number at the last visit than at the one before. Also if the next visit is due.
     fn check_visits(&self, signer: SignerId) -> Next {
         let last = self.0.bus.read(|state| {
@@ -173,7 +173,7 @@ impl Signers {
             );
             let action = "find out who opened it, and quarantine the signer if nobody should have \
                           (docs/operate/cold.md)";
-            return Next::Wait(Wait::new(reason).alarm(Role::Officer, action));
+            return Next::Wait(Wait::new(reason).alert(Role::Officer, action));
         }
         if self.0.bus.now() < after(at, MAX_VISIT_INTERVAL) {
             return Next::Done;
@@ -181,7 +181,7 @@ impl Signers {
         let reason = format!("nobody has visited the signer and tested its keys since {at}");
         let action = "visit this offline signer, also if nothing else waits, or retire it \
                       (docs/operate/visit.md)";
-        let wait = Wait::new(reason).alarm(Role::KeyCustodian, action);
+        let wait = Wait::new(reason).alert(Role::KeyCustodian, action);
         Next::Wait(wait.shared(signer.to_string()))
     }
 

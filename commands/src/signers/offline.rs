@@ -73,7 +73,7 @@ impl Signers {
         }
         let names = unvisited.join(", ");
         let action = format!("visit these offline signers (docs/operate/visit.md): {names}");
-        Ok(Next::Wait(Wait::new(reason).alarm(Role::KeyCustodian, action).shared(names)))
+        Ok(Next::Wait(Wait::new(reason).alert(Role::KeyCustodian, action).shared(names)))
     }
 
     /// Wakes the jobs after a visit was recorded.

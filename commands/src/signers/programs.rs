@@ -12,7 +12,7 @@ use strongroom_domain::{
     signer::{ProgramReport, Reachability},
 };
 
-/// What an alarm about a program tells users to do.
+/// What an alert about a program tells users to do.
 pub(crate) const ADMIT_OR_UPDATE: &str =
     "install an admitted program, or propose to admit this one (docs/operate/programs.md)";
 
@@ -70,18 +70,18 @@ impl Signers {
         holders.iter().copied().filter(|id| !not_admitted.contains_key(id)).collect()
     }
 
-    /// Raises an alarm if the log lacks the signer's report, or if its program is not admitted.
+    /// Raises an alert if the log lacks the signer's report, or if its program is not admitted.
     pub(super) fn check_program(&self, signer: SignerId) -> Next {
         let problem =
             self.0.peers.get(&signer).and_then(|peer| peer.heard_program().problem.clone());
         if let Some(problem) = problem {
             let reason = format!("the log lacks the report of what the signer runs: {problem}");
             let action = "check the signer's clock and its log file (docs/operate/programs.md)";
-            return Next::Wait(Wait::new(reason).alarm(Role::Administrator, action));
+            return Next::Wait(Wait::new(reason).alert(Role::Administrator, action));
         }
         match self.not_admitted().remove(&signer) {
             Some(reason) => {
-                Next::Wait(Wait::new(reason).alarm(Role::Administrator, ADMIT_OR_UPDATE))
+                Next::Wait(Wait::new(reason).alert(Role::Administrator, ADMIT_OR_UPDATE))
             }
             None => Next::Done,
         }

@@ -446,7 +446,7 @@ mod tests {
     use strongroom_domain::Refusal;
 
     #[test]
-    fn an_alarm_says_what_a_user_must_do_for_a_signer() {
+    fn an_alert_says_what_a_user_must_do_for_a_signer() {
         let refused = |rule| unexpected(&SignerResponse::Refused(Refusal::new(rule, "reason")));
         for (rule, expected) in [
             (ErrorCode::SignerVersion, "update the signer"),

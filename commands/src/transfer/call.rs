@@ -143,7 +143,7 @@ impl Transfers {
         request_move(&self.bus, &self.nodes, intent.network, intent.transfer).await.map(Some)
     }
 
-    /// Returns an alarm if a call in this block took other tokens than were approved, or another amount.
+    /// Returns an alert if a call in this block took other tokens than were approved, or another amount.
     pub(super) async fn check_taken(
         &self,
         intent: &Intent,
@@ -169,6 +169,6 @@ impl Transfers {
         );
         let action = "freeze the contract, and find out why. Some blocks later, the call is booked as \
                       approved, and reconciliation records the difference";
-        Ok(Some(self.alarm(reason, Role::Officer, action)))
+        Ok(Some(self.alert(reason, Role::Officer, action)))
     }
 }

@@ -440,7 +440,7 @@ impl Transfers {
             } else {
                 (Role::Administrator, ADMIT_OR_UPDATE)
             };
-            return Ok(Next::Wait(self.wait(SHORT_WAIT, reason).alarm(role, action)));
+            return Ok(Next::Wait(self.wait(SHORT_WAIT, reason).alert(role, action)));
         }
         // If an attempt was ever signed, it may be on the chain, so only a quorum can end the transfer.
         if attempts.complete.is_empty() && attempts.returns.is_none() {
@@ -448,7 +448,7 @@ impl Transfers {
             return self.give_up(transfer, attempts, reason, signing).await;
         }
         let action = "propose to abandon the transfer";
-        Ok(Next::Wait(Wait::new(reason).alarm(Role::Initiator, action)))
+        Ok(Next::Wait(Wait::new(reason).alert(Role::Initiator, action)))
     }
 
     /// Looks for an attempt that cosigners completed and submitted with their own software, and records the first that a

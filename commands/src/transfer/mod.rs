@@ -191,7 +191,7 @@ impl Job for Transfers {
         let next = self.advance(*id, &transfer, memory).await?;
         let undone = transfer.attempts().and_then(|attempts| attempts.undone.as_ref());
         match (next, undone) {
-            (Next::Wait(wait), Some(block)) if wait.alarm.is_none() => {
+            (Next::Wait(wait), Some(block)) if wait.alert.is_none() => {
                 Ok(Next::Wait(undone_wait(wait, block)))
             }
             (next, _) => Ok(next),
@@ -278,7 +278,7 @@ impl Transfers {
     /// Returns the wait for the end of a freeze that covers the transfer.
     fn frozen(&self, request: &TransferRequest, returns: Option<ReturnPurpose>) -> Option<Wait> {
         let refusal = self.bus.read(|state| check_request_frozen(state, request, returns)).err()?;
-        Some(Wait::new(refusal.to_string()).alarm(Role::Initiator, "propose to lift the freeze"))
+        Some(Wait::new(refusal.to_string()).alert(Role::Initiator, "propose to lift the freeze"))
     }
 
     /// Returns the wait for an answer of compliance that has become too old, or is not clear any
@@ -333,9 +333,9 @@ impl Transfers {
         Wait::new(reason).until(after(self.bus.now(), delay))
     }
 
-    /// Waits with an alarm, and looks regularly whether the cause is gone.
-    fn alarm(&self, reason: impl Into<String>, role: Role, action: impl Into<String>) -> Next {
-        Next::Wait(self.wait(self.settings.look_every, reason).alarm(role, action))
+    /// Waits with an alert, and looks regularly whether the cause is gone.
+    fn alert(&self, reason: impl Into<String>, role: Role, action: impl Into<String>) -> Next {
+        Next::Wait(self.wait(self.settings.look_every, reason).alert(role, action))
     }
 
     fn node(&self, network: Network) -> Result<&dyn ChainNode, StepError> {
@@ -361,11 +361,11 @@ fn undone_wait(wait: Wait, block: &BlockRef) -> Wait {
         wait.reason
     );
     let action = "tell the recipient; if the transfer doesn't confirm again, propose to abandon it";
-    Wait { reason, ..wait }.alarm(Role::Initiator, action)
+    Wait { reason, ..wait }.alert(Role::Initiator, action)
 }
 
 /// Waits until a quorum decides whether a quarantined key is used again.
 fn wait_for_key(refusal: &Refusal) -> Next {
     let action = "propose to release the key, or to replace the wallet";
-    Next::Wait(Wait::new(refusal.to_string()).alarm(Role::Initiator, action))
+    Next::Wait(Wait::new(refusal.to_string()).alert(Role::Initiator, action))
 }

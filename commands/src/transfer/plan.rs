@@ -138,7 +138,7 @@ impl Transfers {
         Ok(Next::Continue)
     }
 
-    /// Waits with an alarm if some holders run a program that isn't admitted, and the others are too few to sign.
+    /// Waits with an alert if some holders run a program that isn't admitted, and the others are too few to sign.
     pub(super) fn too_few_admitted(&self, key: &ActiveKey, holders: &[SignerId]) -> Option<Wait> {
         let admitted = self.signers.admitted(holders).len();
         let needed = usize::from(key.plan.threshold).saturating_sub(key.cosigners.len());
@@ -150,7 +150,7 @@ impl Transfers {
         );
         let wait = self.wait(self.settings.look_every, reason);
         let cause = format!("the programs of the holders of key {}", key.plan.key);
-        Some(wait.alarm(Role::Administrator, ADMIT_OR_UPDATE).shared(cause))
+        Some(wait.alert(Role::Administrator, ADMIT_OR_UPDATE).shared(cause))
     }
 
     /// Returns the signers of the first attempt. A multisig wallet names all of its signers, because any
@@ -250,7 +250,7 @@ impl Transfers {
             | PlanError::AboveMaxFee(reason)
             | PlanError::Impossible(reason) => return self.fail(id, reason, Vec::new()).await,
         };
-        Ok(self.alarm(reason, role, action))
+        Ok(self.alert(reason, role, action))
     }
 
     /// Derives the wallet's change address, unless the log has it or the network has no change.

@@ -101,7 +101,7 @@ impl Transfers {
         let PendingReason { reason, action } = delay.unwrap_or_else(default_delay);
         let wait = self.wait(self.settings.look_every, reason);
         Ok(Next::Wait(match action {
-            Some(action) => wait.alarm(Role::Officer, action),
+            Some(action) => wait.alert(Role::Officer, action),
             None => wait,
         }))
     }
@@ -195,7 +195,7 @@ impl Transfers {
         self.authorize(id, attempts, returns, attempt).await
     }
 
-    /// Waits with an alarm that says who can do what, or ends the transfer if all of its transactions have expired.
+    /// Waits with an alert that says who can do what, or ends the transfer if all of its transactions have expired.
     async fn not_replaced(
         &self,
         id: TransferId,
@@ -217,7 +217,7 @@ impl Transfers {
                 (reason, (Role::Initiator, action))
             }
         };
-        Ok(self.alarm(format!("stuck: {reason}"), role, action))
+        Ok(self.alert(format!("stuck: {reason}"), role, action))
     }
 
     /// Returns the wait for the expiry of earlier transactions, if nothing else excludes them.
@@ -244,7 +244,7 @@ impl Transfers {
                 let reason = format!("the chain has attempt {attempt}: transaction {transaction}");
                 let action = "if this stays so, look the transaction up: the log doesn't show that \
                               it is signed";
-                return Ok(self.alarm(reason, Role::Officer, action));
+                return Ok(self.alert(reason, Role::Officer, action));
             }
         }
         tracing::warn!(transfer = %id, "all of its transactions have expired");

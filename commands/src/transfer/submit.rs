@@ -66,7 +66,7 @@ impl Transfers {
         }
     }
 
-    /// Waits with an alarm. The node is asked again regularly, but only a human can find out why it rejects a
+    /// Waits with an alert. The node is asked again regularly, but only a human can find out why it rejects a
     /// transaction that the signers have checked.
     pub(super) async fn rejected(
         &self,
@@ -84,21 +84,21 @@ impl Transfers {
             return Err(StepError::Unavailable(reason));
         }
         if rejection.reason == RejectionReason::Superseded
-            && let Some(alarm) = self.excluded_by_others(id, attempts).await?
+            && let Some(alert) = self.excluded_by_others(id, attempts).await?
         {
-            return Ok(alarm);
+            return Ok(alert);
         }
         if rejection.reason == RejectionReason::Undeliverable {
             let action = "open a channel, or wait: if nothing helps, the transfer ends by itself";
-            return Ok(self.alarm(rejection.message.clone(), Role::Initiator, action));
+            return Ok(self.alert(rejection.message.clone(), Role::Initiator, action));
         }
         let reason = format!("stuck: {:?}: {}", rejection.reason, rejection.message);
         let action = "find out why the node rejects the transaction, or propose to abandon the \
                       transfer; if others have spent its UTXOs, name their transaction";
-        Ok(self.alarm(reason, Role::Initiator, action))
+        Ok(self.alert(reason, Role::Initiator, action))
     }
 
-    /// Returns an alarm if a final transaction that the log doesn't know has used what the transfer spends. Only a
+    /// Returns an alert if a final transaction that the log doesn't know has used what the transfer spends. Only a
     /// quorum can end the transfer, because signers don't see the chain, and a payment must not happen twice.
     async fn excluded_by_others(
         &self,
@@ -129,7 +129,7 @@ impl Transfers {
         );
         let action = "find out who else has the wallet's key; look that transaction up with a node \
                       of your own, and propose to abandon the transfer with its id";
-        Ok(Some(self.alarm(reason, Role::Officer, action)))
+        Ok(Some(self.alert(reason, Role::Officer, action)))
     }
 }
 

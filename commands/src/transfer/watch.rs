@@ -232,7 +232,7 @@ impl Transfers {
         let Some((required, settled)) = depths else {
             let reason = format!("the policy has no number of confirmations for {network}");
             let action = "propose a policy with confirmations for this network";
-            let wait = Wait::new(reason).alarm(Role::Compliance, action);
+            let wait = Wait::new(reason).alert(Role::Compliance, action);
             return Ok(OnChain::Over(Next::Wait(wait)));
         };
         let chain_look = ChainLook { transfers: self, node, id, attempts, required, settled, tip };
@@ -385,17 +385,17 @@ impl ChainLook<'_> {
             Command::AbandonTransfer { transfer: id, abandoned, change }
         } else if outcome.block.succeeded {
             let request = &self.attempts.request;
-            // Nothing could end a call that took something else. So its alarm lasts for `settled_after` blocks, and then
+            // Nothing could end a call that took something else. So its alert lasts for `settled_after` blocks, and then
             // reconciliation takes over.
             if request.is_call()
                 && outcome.block.confirmations
                     < u64::from(self.required.saturating_add(self.settled))
-                && let Some(alarm) = self
+                && let Some(alert) = self
                     .transfers
                     .check_taken(&request.intent, transaction, &outcome.block.at)
                     .await?
             {
-                return Ok(alarm);
+                return Ok(alert);
             }
             let Some(command) = self.confirm_command(outcome, watching).await? else {
                 let reason = "it is final, but the child that paid for it is not";

@@ -23,8 +23,8 @@ use super::{Endpoint, Message, Outbox, OutboxError, Secrets, WebhookConfig, Webh
 const MAX_PAUSE: Duration = Duration::from_hours(6);
 /// The longest pause that a receiver may ask for, in seconds.
 const MAX_RETRY_AFTER_S: u64 = 3600;
-/// An alarm is raised after so many failures of a message.
-const ALARM_AFTER: u32 = 10;
+/// An alert is raised after so many failures of a message.
+const ALERT_AFTER: u32 = 10;
 
 /// The messages to one webhook that are delivered in order: those about one transfer or stream.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -147,12 +147,12 @@ fn retry(queue: &Queue, message: &Message) -> Wait {
     let last = message.last.as_deref().unwrap_or("no answer");
     let wait = Wait::new(format!("the next attempt, because the last one failed: {last}"));
     let wait = wait.until(Timestamp::from_micros(message.next_at));
-    if message.attempts < ALARM_AFTER {
+    if message.attempts < ALERT_AFTER {
         return wait;
     }
     let action = format!("find out why the webhook {} rejects messages", queue.webhook);
-    // Webhooks are told of alarms. With an alarm for each message, each would lead to another one.
-    wait.alarm(Role::Administrator, action).shared(&queue.webhook)
+    // Webhooks are told of alerts. With an alert for each message, each would lead to another one.
+    wait.alert(Role::Administrator, action).shared(&queue.webhook)
 }
 
 struct FailedAttempt {

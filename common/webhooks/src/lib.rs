@@ -1,9 +1,9 @@
-//! Webhook delivery (Standard Webhooks), and the [`alarms`] that are reported through it.
+//! Webhook delivery (Standard Webhooks), and the [`alerts`] that are reported through it.
 //!
 //! Messages are queued in a durable [`Outbox`] and sent by a background job, so an unavailable receiver delays nothing
 //! else. The custody server queues a message for each event of the log; observers only send alerts.
 
-pub mod alarms;
+pub mod alerts;
 mod delivery;
 mod endpoint;
 mod message;

@@ -246,17 +246,17 @@ async fn a_message_that_was_given_up_can_be_sent_again() {
 }
 
 #[tokio::test]
-async fn all_messages_that_a_receiver_rejects_share_one_alarm() {
+async fn all_messages_that_a_receiver_rejects_share_one_alert() {
     let scene = Scene::new((0..100).map(|_| Answer::Status(500))).await;
     let config = WebhookConfig { attempts: 100, ..scene.config() };
     let webhooks = scene.webhooks_with(config);
     webhooks.put("erp", reminder(1, 7)).unwrap();
     webhooks.put("erp", reminder(2, 8)).unwrap();
     let worker = start(&webhooks);
-    while worker.handle().alarms().values().map(|open| open.items).sum::<usize>() < 2 {
+    while worker.handle().alerts().values().map(|open| open.items).sum::<usize>() < 2 {
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }
-    let subjects: Vec<_> = worker.handle().alarms().into_keys().collect();
+    let subjects: Vec<_> = worker.handle().alerts().into_keys().collect();
     assert_eq!(subjects, [("webhooks", "erp".to_owned())]);
     drop(worker);
 }

@@ -62,7 +62,7 @@
 //! - [`Next`] and [`Wait`]: what a step returns.
 //! - [`StepError`]: why it failed. Errors of the log and of nodes convert to it with `?`.
 //! - [`Worker`]: runs the jobs.
-//! - [`WorkerHandle`]: says what they wait for, and which alarms are open.
+//! - [`WorkerHandle`]: says what they wait for, and which alerts are open.
 //! - [`Log`]: what the worker needs of a log.
 
 use backon::{BackoffBuilder as _, ExponentialBuilder};
@@ -101,7 +101,7 @@ pub type Wake = Box<dyn Fn(Stream) + Send + Sync>;
 
 /// A kind of background work.
 pub trait Job: Send + Sync + 'static {
-    /// The job's name in metrics and alarms.
+    /// The job's name in metrics and alerts.
     const NAME: &'static str;
     /// The maximum number of steps that run at the same time, for each value of
     /// [`Job::dependency`].
@@ -163,19 +163,19 @@ pub struct Wait {
     /// When to run the next step if nothing wakes the item earlier. `None` means in a minute.
     pub until: Option<Timestamp>,
     /// Set if only a human can end the wait.
-    pub alarm: Option<Alarm>,
-    /// The alarm opens only after the item's steps have asked for such a delayed alarm for this long.
-    pub alarm_delay: Duration,
+    pub alert: Option<Alert>,
+    /// The alert opens only after the item's steps have asked for such a delayed alert for this long.
+    pub alert_delay: Duration,
     /// If it waits for a block: at which height.
     pub height: Option<u64>,
 }
 
 /// What a human has to do, and who can do it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Alarm {
+pub struct Alert {
     pub action: String,
     pub role: Role,
-    /// What several items wait for. They share the alarm.
+    /// What several items wait for. They share the alert.
     pub shared: Option<String>,
 }
 
@@ -185,7 +185,7 @@ pub enum StepError {
     /// limit.
     #[error("unavailable: {0}")]
     Unavailable(String),
-    /// Any other error. After [`MAX_FAILURES`] in a row, the item is set aside with an alarm. Other
+    /// Any other error. After [`MAX_FAILURES`] in a row, the item is set aside with an alert. Other
     /// items continue.
     #[error("{0}")]
     Failed(String),
@@ -199,7 +199,7 @@ pub enum StepError {
 pub struct Waiting {
     pub reason: String,
     pub since: Timestamp,
-    pub alarm: Option<Alarm>,
+    pub alert: Option<Alert>,
     /// If it waits for a block: at which height.
     pub height: Option<u64>,
     /// Whether the last step ended with an error.
@@ -208,12 +208,12 @@ pub struct Waiting {
     unavailable: Option<String>,
 }
 
-/// An alarm is open as long as an item waits for it. No code opens or closes alarms.
+/// An alert is open as long as an item waits for it. No code opens or closes alerts.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct OpenAlarm {
+pub struct OpenAlert {
     pub reason: String,
     pub since: Timestamp,
-    pub alarm: Alarm,
+    pub alert: Alert,
     pub items: usize,
 }
 
@@ -230,8 +230,8 @@ const MAX_DELAY: Duration = Duration::from_secs(10);
 const RESCAN_INTERVAL: Duration = Duration::from_mins(1);
 /// How often an item that was set aside is retried.
 const SET_ASIDE_INTERVAL: Duration = Duration::from_mins(10);
-/// An alarm is raised for a dependency that doesn't respond for this long.
-const UNAVAILABLE_ALARM_AFTER: Duration = Duration::from_mins(10);
+/// An alert is raised for a dependency that doesn't respond for this long.
+const UNAVAILABLE_ALERT_AFTER: Duration = Duration::from_mins(10);
 /// When the server stops, running steps have this long to finish.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Wakeups that a job may be late by before it looks at all of its items instead.
@@ -342,25 +342,25 @@ impl WorkerHandle {
         self.0.waiting().clone()
     }
 
-    /// Returns the open alarms. Items that wait for the same unavailable dependency share one.
-    pub fn alarms(&self) -> BTreeMap<Subject, OpenAlarm> {
+    /// Returns the open alerts. Items that wait for the same unavailable dependency share one.
+    pub fn alerts(&self) -> BTreeMap<Subject, OpenAlert> {
         let now = self.0.log.now();
-        let mut alarms: BTreeMap<_, OpenAlarm> = BTreeMap::new();
+        let mut alerts: BTreeMap<_, OpenAlert> = BTreeMap::new();
         for ((job, item), waiting) in self.all_waiting() {
-            let Waiting { reason, since, alarm, unavailable, .. } = waiting;
-            let (item_or_cause, alarm) = match (alarm, unavailable) {
-                (Some(alarm), _) => (alarm.shared.clone().unwrap_or(item), alarm),
-                (None, Some(dependency)) if between(since, now) >= UNAVAILABLE_ALARM_AFTER => {
+            let Waiting { reason, since, alert, unavailable, .. } = waiting;
+            let (item_or_cause, alert) = match (alert, unavailable) {
+                (Some(alert), _) => (alert.shared.clone().unwrap_or(item), alert),
+                (None, Some(dependency)) if between(since, now) >= UNAVAILABLE_ALERT_AFTER => {
                     let action = "restore the service that doesn't respond".to_owned();
-                    (dependency, Alarm { action, role: Role::Administrator, shared: None })
+                    (dependency, Alert { action, role: Role::Administrator, shared: None })
                 }
                 (None, _) => continue,
             };
-            let new = OpenAlarm { reason, since, alarm, items: 0 };
-            let open = alarms.entry((job, item_or_cause)).or_insert(new);
+            let new = OpenAlert { reason, since, alert, items: 0 };
+            let open = alerts.entry((job, item_or_cause)).or_insert(new);
             (open.since, open.items) = (open.since.min(since), open.items.saturating_add(1));
         }
-        alarms
+        alerts
     }
 
     /// Counts the steps since the start, by job and result.
@@ -391,8 +391,8 @@ impl Wait {
         Self {
             reason: reason.into(),
             until: None,
-            alarm: None,
-            alarm_delay: Duration::ZERO,
+            alert: None,
+            alert_delay: Duration::ZERO,
             height: None,
         }
     }
@@ -407,23 +407,23 @@ impl Wait {
         Self { height: Some(height), ..self }
     }
 
-    /// Raises an alarm, because only a human with this role can end the wait.
+    /// Raises an alert, because only a human with this role can end the wait.
     #[must_use]
-    pub fn alarm(self, role: Role, action: impl Into<String>) -> Self {
-        Self { alarm: Some(Alarm { action: action.into(), role, shared: None }), ..self }
+    pub fn alert(self, role: Role, action: impl Into<String>) -> Self {
+        Self { alert: Some(Alert { action: action.into(), role, shared: None }), ..self }
     }
 
-    /// Raises the alarm only if the item waits for this long, because the wait usually ends by itself.
+    /// Raises the alert only if the item waits for this long, because the wait usually ends by itself.
     #[must_use]
-    pub fn delayed(self, alarm_delay: Duration) -> Self {
-        Self { alarm_delay, ..self }
+    pub fn delayed(self, alert_delay: Duration) -> Self {
+        Self { alert_delay, ..self }
     }
 
-    /// Lets all items that wait for this share one alarm.
+    /// Lets all items that wait for this share one alert.
     #[must_use]
     pub fn shared(mut self, cause: impl Into<String>) -> Self {
-        if let Some(alarm) = &mut self.alarm {
-            alarm.shared = Some(cause.into());
+        if let Some(alert) = &mut self.alert {
+            alert.shared = Some(cause.into());
         }
         self
     }
@@ -552,20 +552,20 @@ struct Scheduled<M> {
     woken: bool,
     last_step: Instant,
     failures: u32,
-    /// The first of the steps in a row that asked for a delayed alarm.
+    /// The first of the steps in a row that asked for a delayed alert.
     delayed_since: Option<Instant>,
 }
 
 impl<M> Scheduled<M> {
-    /// Removes the alarm from a step's wait until its delay is over.
-    fn delay_alarm(&mut self, next: &mut Next) {
+    /// Removes the alert from a step's wait until its delay is over.
+    fn delay_alert(&mut self, next: &mut Next) {
         let since = self.delayed_since.take();
         if let Next::Wait(wait) = next
-            && !wait.alarm_delay.is_zero()
+            && !wait.alert_delay.is_zero()
             && self.delayed_since.insert(since.unwrap_or_else(Instant::now)).elapsed()
-                < wait.alarm_delay
+                < wait.alert_delay
         {
-            wait.alarm = None;
+            wait.alert = None;
         }
     }
 }
@@ -647,7 +647,7 @@ impl<J: Job> Schedule<J> {
         let FinishedStep { item, memory, mut result } = finished;
         let Some(scheduled) = self.items.get_mut(&item) else { return };
         if let Ok(next) = &mut result {
-            scheduled.delay_alarm(next);
+            scheduled.delay_alert(next);
         }
         shared.count_step(J::NAME, &result);
         let woken = std::mem::take(&mut scheduled.woken);
@@ -678,7 +678,7 @@ impl<J: Job> Schedule<J> {
             }
             Err(StepError::Failed(reason)) => {
                 let action = "fix the cause; the step is retried every 10 minutes";
-                (SET_ASIDE_INTERVAL, Some(Wait::new(reason).alarm(Role::Administrator, action)))
+                (SET_ASIDE_INTERVAL, Some(Wait::new(reason).alert(Role::Administrator, action)))
             }
             Err(StepError::Corrupt(reason)) => return shared.fail(reason),
         };
@@ -686,9 +686,9 @@ impl<J: Job> Schedule<J> {
         (scheduled.memory, scheduled.due, scheduled.last_step) =
             (memory, Some(due), Instant::now());
         self.due.insert((due, item.clone()));
-        let waiting = wait.map(|Wait { reason, alarm, height, .. }| {
+        let waiting = wait.map(|Wait { reason, alert, height, .. }| {
             let since = shared.log.now();
-            Waiting { reason, since, alarm, height, is_error, unavailable }
+            Waiting { reason, since, alert, height, is_error, unavailable }
         });
         shared.set_waiting(J::NAME, item.to_string(), waiting);
     }
@@ -704,13 +704,13 @@ impl Shared {
         let mut waits = self.waiting();
         let before = waits.remove(&(job, item.clone()));
         let Some(mut waiting) = waiting else { return };
-        let Waiting { reason, alarm, unavailable, .. } = &waiting;
+        let Waiting { reason, alert, unavailable, .. } = &waiting;
         let is_new = before.as_ref().is_none_or(|before| before.reason != *reason);
         let same =
-            before.filter(|before| before.alarm == *alarm && before.unavailable == *unavailable);
-        match alarm {
-            Some(Alarm { action, .. }) if same.is_none() => {
-                tracing::error!(job, item, reason, action, "ALARM");
+            before.filter(|before| before.alert == *alert && before.unavailable == *unavailable);
+        match alert {
+            Some(Alert { action, .. }) if same.is_none() => {
+                tracing::error!(job, item, reason, action, "ALERT");
             }
             _ if is_new && waiting.is_error => tracing::warn!(job, item, reason, "a step failed"),
             _ if is_new => tracing::debug!(job, item, reason, "waiting"),

@@ -76,18 +76,18 @@ fn unavailable() -> Result<Next, StepError> {
     Err(StepError::Unavailable("no answer".to_owned()))
 }
 
-/// It raises one alarm.
+/// It raises one alert.
 #[tokio::test(start_paused = true)]
 async fn an_unavailable_service_is_retried_without_limit() {
     let (worker, steps) = start(10, |_, _| unavailable());
     sleep(Duration::from_mins(9)).await;
-    assert!(worker.handle().alarms().is_empty());
+    assert!(worker.handle().alerts().is_empty());
     sleep(Duration::from_mins(2)).await;
-    let alarms = worker.handle().alarms();
+    let alerts = worker.handle().alerts();
     // One for each dependency, which five items share.
-    assert_eq!(alarms.len(), 2, "{alarms:?}");
-    assert_eq!(alarms[&("scripted", "odd".to_owned())].items, 5);
-    assert_eq!(alarms[&("scripted", "odd".to_owned())].reason, "no answer");
+    assert_eq!(alerts.len(), 2, "{alerts:?}");
+    assert_eq!(alerts[&("scripted", "odd".to_owned())].items, 5);
+    assert_eq!(alerts[&("scripted", "odd".to_owned())].reason, "no answer");
     let before = steps.load(Ordering::Relaxed);
     sleep(Duration::from_hours(1)).await;
     // Each of the ten items is retried every 10 seconds.
@@ -108,8 +108,8 @@ async fn an_item_that_always_fails_is_set_aside() {
     assert_eq!(steps.load(Ordering::Relaxed), 9 * 100 + MAX_FAILURES);
     let handle = worker.handle();
     let waiting = handle.waiting("scripted", 3).unwrap();
-    assert!(waiting.alarm.is_some() && waiting.reason.contains("bug"), "{waiting:?}");
-    assert_eq!((handle.all_waiting().len(), handle.alarms().len()), (1, 1));
+    assert!(waiting.alert.is_some() && waiting.reason.contains("bug"), "{waiting:?}");
+    assert_eq!((handle.all_waiting().len(), handle.alerts().len()), (1, 1));
     assert_eq!(handle.steps()[&("scripted", "failed")], u64::from(MAX_FAILURES));
 }
 
@@ -140,23 +140,23 @@ async fn a_wait_ends_when_its_time_comes() {
     assert_eq!(steps.load(Ordering::Relaxed), 2);
 }
 
-/// A wait whose alarm opens after an hour.
+/// A wait whose alert opens after an hour.
 fn delayed_wait() -> Wait {
-    Wait::new("observers").alarm(Role::Compliance, "look").delayed(Duration::from_hours(1))
+    Wait::new("observers").alert(Role::Compliance, "look").delayed(Duration::from_hours(1))
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_delayed_alarm_opens_only_after_its_delay() {
+async fn a_delayed_alert_opens_only_after_its_delay() {
     let (worker, _) = start(1, |_, _| Ok(Next::Wait(delayed_wait())));
     sleep(Duration::from_mins(58)).await;
     assert_eq!(worker.handle().waiting("scripted", 0).unwrap().reason, "observers");
-    assert!(worker.handle().alarms().is_empty());
+    assert!(worker.handle().alerts().is_empty());
     sleep(Duration::from_mins(4)).await;
-    assert_eq!(worker.handle().alarms().len(), 1);
+    assert_eq!(worker.handle().alerts().len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_wait_starts_the_delay_of_an_alarm_again() {
+async fn another_wait_starts_the_delay_of_an_alert_again() {
     // A waiting item has a step each minute, so the other wait comes after half an hour.
     let interrupted = |_, step| match step {
         31 => Ok(Next::Wait(Wait::new("a signer"))),
@@ -164,9 +164,9 @@ async fn another_wait_starts_the_delay_of_an_alarm_again() {
     };
     let (worker, _) = start(1, interrupted);
     sleep(Duration::from_mins(70)).await;
-    assert!(worker.handle().alarms().is_empty());
+    assert!(worker.handle().alerts().is_empty());
     sleep(Duration::from_mins(25)).await;
-    assert_eq!(worker.handle().alarms().len(), 1);
+    assert_eq!(worker.handle().alerts().len(), 1);
 }
 
 /// A step of an even item never returns.

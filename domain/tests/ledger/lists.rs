@@ -282,7 +282,7 @@ fn a_deposit_from_others_is_credited_while_lists_are_current() {
     assert!(is_credited(&ledger, deposit));
 }
 
-/// Anybody can send dust from there. Services take fees for their answers, and a doubtful one would raise an alarm.
+/// Anybody can send dust from there. Services take fees for their answers, and a doubtful one would raise an alert.
 #[test]
 fn nobody_else_is_asked_about_deposits_from_a_listed_address() {
     let mut ledger = book_with_sanctions_list();

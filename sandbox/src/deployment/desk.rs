@@ -108,7 +108,7 @@ impl Desk {
 
     /// Waits for an alert whose reason contains `substring`.
     pub fn await_alert(&self, substring: &str) {
-        self.initiator().wait("/alarms", TIMEOUT, |alerts| {
+        self.initiator().wait("/alerts", TIMEOUT, |alerts| {
             let mut alerts = alerts.as_array().expect("a list").iter();
             alerts.any(|alert| text(alert, "reason").contains(substring))
         });

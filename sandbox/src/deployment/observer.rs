@@ -55,12 +55,12 @@ impl ObserverProcess {
     }
 
     /// Adds a webhook to the configuration.
-    pub fn send_alarms_to(&self, url: &str) {
+    pub fn send_alerts_to(&self, url: &str) {
         let secret = self.folder.join("webhook.secret");
         // The 32 hexadecimal digits are also 24 bytes in base64.
         write_private(&secret, format!("whsec_{}\n", random_text()));
         self.add(&format!(
-            "\n[[webhooks]]\nid = \"alarms\"\nurl = {url:?}\nsecret_file = {secret:?}\nallow_private = true\n"
+            "\n[[webhooks]]\nid = \"alerts\"\nurl = {url:?}\nsecret_file = {secret:?}\nallow_private = true\n"
         ));
     }
 

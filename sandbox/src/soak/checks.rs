@@ -188,7 +188,7 @@ fn balance(wallet: &SoakWallet, strongroom: &Deployment, sum: u128, broken: &mut
     }
 }
 
-/// Checks everything else: no alarms, no waiting transfers, equal balances in ledger, chains and
+/// Checks everything else: no alerts, no waiting transfers, equal balances in ledger, chains and
 /// read model, and a successful replay of the log.
 pub(super) fn everything_else(
     strongroom: &mut Deployment,
@@ -245,6 +245,6 @@ pub(super) fn everything_else(
 /// Returns the lines that would alert an operator.
 fn complaints(log: &Path) -> Vec<String> {
     let text = String::from_utf8_lossy(&std::fs::read(log).unwrap_or_default()).into_owned();
-    let wakes = |line: &&str| line.contains("ALARM") || line.contains("panicked");
+    let wakes = |line: &&str| line.contains("ALERT") || line.contains("panicked");
     text.lines().filter(wakes).take(3).map(str::to_owned).collect()
 }

@@ -88,11 +88,11 @@ impl Job for Lists {
         let Some(source) = Source::for_list(&list.to_string()) else {
             let wait = Wait::new(format!("nobody can read the list {list}"));
             let action = "take it out of the policy, or use a version that knows it";
-            return Ok(Next::Wait(wait.alarm(Role::Administrator, action)));
+            return Ok(Next::Wait(wait.alert(Role::Administrator, action)));
         };
         let now = self.custody.now();
-        let alarm_after_s = rules.max_age_s / 2;
-        // The custody server raises an alarm after half of the maximum age, so a list is read well before.
+        let alert_after_s = rules.max_age_s / 2;
+        // The custody server raises an alert after half of the maximum age, so a list is read well before.
         let due = read_at.map(|at| at.plus_seconds(READ_INTERVAL_S.min(rules.max_age_s / 3)));
         let file_time =
             fs::metadata(self.folder.join(source.list)).and_then(|file| file.modified());
@@ -121,9 +121,9 @@ impl Job for Lists {
         }
         let wait = Wait::new(format!("the list {list}: {problem}"));
         // Once it is too old, nothing is paid any more.
-        let is_old = read_at.is_none_or(|at| now >= at.plus_seconds(alarm_after_s));
+        let is_old = read_at.is_none_or(|at| now >= at.plus_seconds(alert_after_s));
         let action = format!("import a file: `strongroom-compliance lists import {list} FILE`");
-        Ok(Next::Wait(if is_old { wait.alarm(Role::Compliance, action) } else { wait }))
+        Ok(Next::Wait(if is_old { wait.alert(Role::Compliance, action) } else { wait }))
     }
 }
 

@@ -31,7 +31,7 @@ use strongroom_worker::{Job, Log as _, Next, StepError, Wait, Wakeup};
 const NEW_NAMES_FOLDER: &str = "new-names";
 /// The folder that says up to which file of each list everybody was compared.
 const COMPARED_LISTS_FOLDER: &str = "compared-lists";
-/// An alarm names at most so many subjects.
+/// An alert names at most so many subjects.
 const MAX_SHOWN_SUBJECTS: usize = 10;
 /// Stands for all entries of a list, if a name has unknown letters, or too few.
 const UNREADABLE: &str = "unreadable-name";
@@ -243,12 +243,12 @@ impl fmt::Display for NameItem {
     }
 }
 
-fn review_alarm(subjects: &BTreeSet<SubjectId>, similar_to: &str) -> Wait {
+fn review_alert(subjects: &BTreeSet<SubjectId>, similar_to: &str) -> Wait {
     let shown: Vec<_> = subjects.iter().take(MAX_SHOWN_SUBJECTS).map(ToString::to_string).collect();
     let reason = format!("{} names are like {similar_to}: {}", subjects.len(), shown.join(", "));
     let action = "see `strongroom-compliance data names SUBJECT`, and freeze the client or order that \
                   it is somebody else";
-    Wait::new(reason).alarm(Role::Compliance, action)
+    Wait::new(reason).alert(Role::Compliance, action)
 }
 
 impl NameWatch {
@@ -258,7 +258,7 @@ impl NameWatch {
         let (known_as, similar) =
             self.desk.run(move |desk| index.compare(&desk.store, subject)).await?;
         if !similar.is_empty() {
-            return Ok(Next::Wait(review_alarm(&[subject].into(), "listed ones")));
+            return Ok(Next::Wait(review_alert(&[subject].into(), "listed ones")));
         }
         let client = self.desk.run(move |desk| desk.store.client_of(subject)).await?;
         let is_known = !known_as.is_empty();
@@ -327,8 +327,8 @@ impl NameWatch {
         if !similar.is_empty() {
             // Everybody is compared again, until officers have decided about all of them.
             let again = self.custody.now().plus_seconds(REVIEW_INTERVAL_S);
-            let alarm = review_alarm(&similar, &format!("new ones on the list {list}"));
-            return Ok(Next::Wait(alarm.until(again)));
+            let alert = review_alert(&similar, &format!("new ones on the list {list}"));
+            return Ok(Next::Wait(alert.until(again)));
         }
 
         // Only now, so that everybody is compared from the beginning after a restart in between.

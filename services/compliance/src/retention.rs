@@ -173,7 +173,7 @@ impl PersonalDataJob {
         Ok(Next::Wait(if is_due {
             let action = "restore a backup of personal data as a test: `strongroom-compliance data \
                           check-backup`. Older ones become unreadable after 30 days";
-            wait.alarm(Role::Compliance, action)
+            wait.alert(Role::Compliance, action)
         } else {
             wait
         }))

@@ -47,7 +47,7 @@ enum Command {
     Settle {
         /// `gate.toml`
         config: PathBuf,
-        /// The payment hash that the alarm names
+        /// The payment hash that the alert names
         payment: String,
         /// The preimage, or `unpaid`
         result: String,

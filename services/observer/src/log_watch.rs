@@ -1,5 +1,5 @@
-//! Follows the log, starts the observer, and sends alarms to the program's own webhooks. `strongroom-observer` does only
-//! this, and the compliance server adds its other jobs. Alarms never pass through the custody server, because it may be
+//! Follows the log, starts the observer, and sends alerts to the program's own webhooks. `strongroom-observer` does only
+//! this, and the compliance server adds its other jobs. Alerts never pass through the custody server, because it may be
 //! stolen.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -12,7 +12,7 @@ use strongroom_secrets::{Sealer, Secret, make_private_folder, outlive_terminal, 
 use strongroom_service::{clock, state::ServerState, stop_signal};
 use strongroom_webhooks::{
     Endpoint, Outbox, Webhooks,
-    alarms::{Alarm, AlarmBoard},
+    alerts::{Alert, AlertBoard},
 };
 use strongroom_worker::Worker;
 use tokio::{
@@ -22,20 +22,20 @@ use tokio::{
 
 use crate::{ConnectionSettings, CustodyConnection, ObserverConfig, job};
 
-/// The folder in `data` with the open alarms and the messages to webhooks.
-const ALARMS_FOLDER: &str = "alarms";
-/// The time that webhooks have for the last alarm. If one is unavailable, the next start tries again.
-const LAST_ALARM_TIMEOUT: Duration = Duration::from_secs(30);
-/// The pause between two checks whether the last alarm was delivered.
+/// The folder in `data` with the open alerts and the messages to webhooks.
+const ALERTS_FOLDER: &str = "alerts";
+/// The time that webhooks have for the last alert. If one is unavailable, the next start tries again.
+const LAST_ALERT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The pause between two checks whether the last alert was delivered.
 const DELIVERY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The verified log, the nodes with which it is compared, and the way to raise alarms.
+/// The verified log, the nodes with which it is compared, and the way to raise alerts.
 pub struct LogWatch<'a> {
     config: &'a ObserverConfig,
     /// The verified log.
     pub custody: CustodyConnection,
     nodes: BTreeMap<Network, Arc<dyn ChainNode>>,
-    /// Encrypts the stored alarms. `None` if no webhook is configured.
+    /// Encrypts the stored alerts. `None` if no webhook is configured.
     sealer: Option<Arc<Sealer>>,
 }
 
@@ -90,7 +90,7 @@ impl<'a> LogWatch<'a> {
         let sealer = if Endpoint::all(&config.webhooks)?.is_empty() {
             None
         } else {
-            Some(Arc::new(Sealer::open_or_create(&data.join(ALARMS_FOLDER), passphrase)?))
+            Some(Arc::new(Sealer::open_or_create(&data.join(ALERTS_FOLDER), passphrase)?))
         };
         let key = ApprovalKey::open(&config.key, passphrase)?;
         let sign = Arc::new(move |text: &str| Ok::<_, String>(key.sign(text)));
@@ -101,7 +101,7 @@ impl<'a> LogWatch<'a> {
             CustodyConnection::open(ConnectionSettings { data, server, genesis, machine, sign })?;
         let log_watch = Self { config, custody, nodes, sealer };
         if let Err(finding) = log_watch.custody.catch_up() {
-            Runtime::new()?.block_on(log_watch.raise_last_alarm(finding.to_string()));
+            Runtime::new()?.block_on(log_watch.raise_last_alert(finding.to_string()));
             return Err(finding.into());
         }
         Ok(log_watch)
@@ -116,7 +116,7 @@ impl<'a> LogWatch<'a> {
         })
     }
 
-    /// Starts a worker whose alarms go to the webhooks. It runs the observer if there are nodes.
+    /// Starts a worker whose alerts go to the webhooks. It runs the observer if there are nodes.
     pub async fn start(&self) -> Result<Worker> {
         let mut worker = Worker::new(&self.custody);
         if let Some(sealer) = &self.sealer {
@@ -129,7 +129,7 @@ impl<'a> LogWatch<'a> {
         if !self.is_observer() {
             tracing::warn!(
                 machine = %self.config.machine,
-                "the governance configuration doesn't give this machine the role observer, so it can only raise alarms"
+                "the governance configuration doesn't give this machine the role observer, so it can only raise alerts"
             );
         }
         let settings = self.config.observer;
@@ -144,7 +144,7 @@ impl<'a> LogWatch<'a> {
         let handle = worker.handle();
         worker.stop().await;
         if let Some(reason) = handle.fatal_error() {
-            self.raise_last_alarm(reason).await;
+            self.raise_last_alert(reason).await;
         }
     }
 
@@ -152,21 +152,21 @@ impl<'a> LogWatch<'a> {
         &self,
         sealer: &Arc<Sealer>,
         worker: &mut Worker,
-    ) -> Result<(Webhooks, AlarmBoard)> {
-        let folder = self.config.data.join(ALARMS_FOLDER);
+    ) -> Result<(Webhooks, AlertBoard)> {
+        let folder = self.config.data.join(ALERTS_FOLDER);
         let state = ServerState::in_directory(&folder, Arc::clone(sealer)).await?;
         let outbox = Outbox::open(&folder.join("webhooks.db"))?;
         let webhooks = Webhooks::new(Endpoint::all(&self.config.webhooks)?, outbox);
         webhooks.start_without_events(worker);
-        let board = AlarmBoard::open(worker.handle(), webhooks.clone(), state).await;
+        let board = AlertBoard::open(worker.handle(), webhooks.clone(), state).await;
         Ok((webhooks, board))
     }
 
     /// Tells the webhooks that the log can't be followed any more. A failure is only logged, because the program ends with
     /// the reason anyway.
-    async fn raise_last_alarm(&self, reason: String) {
+    async fn raise_last_alert(&self, reason: String) {
         let Some(sealer) = &self.sealer else { return };
-        let alarm = Alarm {
+        let alert = Alert {
             job: "log".to_owned(),
             subject: "the log is wrong, or can't be copied".to_owned(),
             reason,
@@ -176,18 +176,18 @@ impl<'a> LogWatch<'a> {
             role: Role::Officer,
             items: 1,
         };
-        match timeout(LAST_ALARM_TIMEOUT, self.deliver(sealer, alarm)).await {
+        match timeout(LAST_ALERT_TIMEOUT, self.deliver(sealer, alert)).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::error!(%error, "the last alarm can't be sent"),
-            Err(_elapsed) => tracing::error!("a webhook hasn't taken the last alarm"),
+            Ok(Err(error)) => tracing::error!(%error, "the last alert can't be sent"),
+            Err(_elapsed) => tracing::error!("a webhook hasn't taken the last alert"),
         }
     }
 
-    /// Raises an alarm with a worker of its own, and waits until the outbox is empty.
-    async fn deliver(&self, sealer: &Arc<Sealer>, alarm: Alarm) -> Result<()> {
+    /// Raises an alert with a worker of its own, and waits until the outbox is empty.
+    async fn deliver(&self, sealer: &Arc<Sealer>, alert: Alert) -> Result<()> {
         let mut worker = Worker::new(&self.custody);
         let (webhooks, board) = self.start_webhooks(sealer, &mut worker).await?;
-        board.raise(alarm).await?;
+        board.raise(alert).await?;
         for endpoint in webhooks.endpoints() {
             while webhooks.outbox().queue_status(endpoint.name())?.waiting > 0 {
                 sleep(DELIVERY_POLL_INTERVAL).await;

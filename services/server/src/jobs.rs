@@ -32,7 +32,7 @@ use strongroom_rpc::NodeConfig;
 use strongroom_service::state::ServerState;
 use strongroom_store::BoxFuture;
 use strongroom_transport::{TlsKey, connecting};
-use strongroom_webhooks::{Announcement, Webhooks, alarms::AlarmBoard};
+use strongroom_webhooks::{Announcement, Webhooks, alerts::AlertBoard};
 use tokio::time::Instant;
 
 use crate::{
@@ -215,7 +215,7 @@ pub(super) fn start_mail(
     config: &Config,
     site: &Site,
     bus: &Bus,
-    alarms: &AlarmBoard,
+    alerts: &AlertBoard,
     state: &ServerState,
     worker: &mut Worker,
 ) -> Result<(), SignInError> {
@@ -233,7 +233,7 @@ pub(super) fn start_mail(
         config: mail.clone(),
         origins,
         bus: bus.clone(),
-        alarms: alarms.clone(),
+        alerts: alerts.clone(),
         state: state.clone(),
     });
     Ok(())

@@ -65,7 +65,7 @@ use strongroom_projections::Projections;
 use strongroom_secrets::{Sealer, hardening, outlive_terminal, read_secret};
 use strongroom_service::{clock, state::ServerState, stop_signal};
 use strongroom_store::{AppendLog, Position};
-use strongroom_webhooks::{Endpoint, Outbox, Webhooks, alarms::AlarmBoard};
+use strongroom_webhooks::{Endpoint, Outbox, Webhooks, alerts::AlertBoard};
 use tokio::{sync::watch, task::JoinSet};
 
 use self::{
@@ -187,16 +187,16 @@ impl Server {
         let outbox = Outbox::open(&directory.webhooks())?;
         let webhooks = Webhooks::new(endpoints, outbox);
         strongroom_api::webhooks::start(&webhooks, &state, &bus, &projections, &mut worker);
-        let alarms = AlarmBoard::open(worker.handle(), webhooks.clone(), state.clone()).await;
-        worker.start(alarms.clone());
+        let alerts = AlertBoard::open(worker.handle(), webhooks.clone(), state.clone()).await;
+        worker.start(alerts.clone());
         worker.start(Deadlines::new(bus.clone(), jobs::reminder_sender(&webhooks)));
-        jobs::start_mail(&config, sign_in.site(), &bus, &alarms, &state, &mut worker)?;
+        jobs::start_mail(&config, sign_in.site(), &bus, &alerts, &state, &mut worker)?;
         let parts = ApplicationParts {
             bus,
             projections,
             authorization: authorization(&config),
             webhooks,
-            alarms,
+            alerts,
             worker: worker.handle(),
             signers,
             checkpoints,

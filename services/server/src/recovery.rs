@@ -110,7 +110,7 @@ async fn compare(
         return Err(LostEntriesError::Missing { signer, missing });
     }
     // A signer whose entry differs from a witnessed one was away while the log went on without its last entries. It raises
-    // an alarm, but must not stop every later start.
+    // an alert, but must not stop every later start.
     let is_witnessed = position.get() <= witnessed;
     let leaf = log.read_from(position, 1).await?.first().map(Record::leaf);
     if leaf == Some(claim.signed.head.leaf) || is_witnessed {

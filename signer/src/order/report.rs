@@ -23,7 +23,7 @@ impl Signer {
     }
 
     /// Signs what this signer runs now. `None` until it has read the entry that names the log. Also `None` while its
-    /// enclave gives no proof: the signer stays a witness, and the server raises an alarm and asks again.
+    /// enclave gives no proof: the signer stays a witness, and the server raises an alert and asks again.
     pub(super) fn report(&self) -> Option<Box<ProgramReport>> {
         let log = self.followed_log()?;
         let running = self.running();

@@ -174,7 +174,7 @@ impl Contracts {
         call
     }
 
-    /// Orders a deposit that waits with an alarm while its allowance stands.
+    /// Orders a deposit that waits with an alert while its allowance stands.
     fn deposit_into_paused_vault(&self) -> String {
         self.node.behave(&self.addresses["vault"], Mode::Paused);
         let call = self.begin_deposit();

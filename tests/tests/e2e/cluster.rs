@@ -68,8 +68,8 @@ fn no_failover_loses_or_repeats_a_confirmed_request() {
     );
     assert!(unconfirmed > 0, "no kill hit a request");
     assert_log_has_exactly(&patroni, &confirmed);
-    let alarms = strongroom.desk.initiator().get("/alarms").ok();
-    assert!(!warns_of_replicas(&alarms), "{alarms}");
+    let alerts = strongroom.desk.initiator().get("/alerts").ok();
+    assert!(!warns_of_replicas(&alerts), "{alerts}");
 
     standby.kill();
     confirmed.extend(lose_requests(&mut patroni, &mut strongroom));
@@ -86,8 +86,8 @@ fn new_account() -> Value {
     json!({"asset": Network::LITECOIN_REGTEST.native_asset().to_string()})
 }
 
-fn warns_of_replicas(alarms: &Value) -> bool {
-    alarms.to_string().contains("synchronous_standby_names")
+fn warns_of_replicas(alerts: &Value) -> bool {
+    alerts.to_string().contains("synchronous_standby_names")
 }
 
 /// Opens accounts until the load is over. Repeats each request with its idempotency key until a server confirms it.
@@ -163,7 +163,7 @@ fn lose_requests(patroni: &mut Patroni, strongroom: &mut Deployment) -> Vec<Stri
     // A running server would take up to a minute to notice it.
     strongroom.restart_server(|_| ());
     let client = strongroom.desk.initiator();
-    client.wait("/alarms", TIMEOUT, warns_of_replicas);
+    client.wait("/alerts", TIMEOUT, warns_of_replicas);
     let primary = patroni.primary();
     let replicas = (0..NODES).filter(|node| *node != primary);
     for replica in replicas.clone() {

@@ -343,8 +343,8 @@ fn a_payment_that_the_node_cannot_make_says_why() {
     });
     strongroom.networks.lightning_mut().end_turn();
     let client = strongroom.desk.initiator();
-    let is_told = |alarms: &Value| alarms.to_string().contains("open a channel");
-    client.wait("/alarms", TIMEOUT, is_told);
+    let is_told = |alerts: &Value| alerts.to_string().contains("open a channel");
+    client.wait("/alerts", TIMEOUT, is_told);
     assert_eq!(
         strongroom.desk.available(&custody.account),
         PAID / 2 - max_fee - 1,

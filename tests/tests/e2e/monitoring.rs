@@ -44,7 +44,7 @@ fn a_withdrawal_shows_in_metrics_and_as_a_trace() {
     std::fs::write(strongroom.server.data.join("last-backup"), "").unwrap();
     let metrics = monitor("/metrics").unwrap();
     assert!(!metrics.contains("+Inf"), "{metrics}");
-    assert!(metrics.contains("strongroom_alarms_open{task=\"transfers\"} 0\n"), "{metrics}");
+    assert!(metrics.contains("strongroom_alerts_open{task=\"transfers\"} 0\n"), "{metrics}");
     assert_named_metrics_are_served(&metrics);
     let page = strongroom.desk.initiator().page("/security");
     let figures = format!("Version {}, ", env!("CARGO_PKG_VERSION"));

@@ -21,11 +21,11 @@ fn update(strongroom: &mut Deployment, index: usize, program: &Path) {
     signer.start();
 }
 
-/// Waits until exactly this many signers have an alarm about their program.
-fn wait_for_alarms(strongroom: &Deployment, count: usize) -> Value {
-    strongroom.desk.initiator().wait("/alarms", TIMEOUT, |alarms| {
-        let is_about_program = |alarm: &&Value| alarm.to_string().contains("is not admitted");
-        alarms.as_array().unwrap().iter().filter(is_about_program).count() == count
+/// Waits until exactly this many signers have an alert about their program.
+fn wait_for_alerts(strongroom: &Deployment, count: usize) -> Value {
+    strongroom.desk.initiator().wait("/alerts", TIMEOUT, |alerts| {
+        let is_about_program = |alert: &&Value| alert.to_string().contains("is not admitted");
+        alerts.as_array().unwrap().iter().filter(is_about_program).count() == count
     })
 }
 
@@ -44,8 +44,8 @@ fn a_signer_with_another_program_works_once_it_is_admitted() {
 
     // The server would otherwise choose the first two holders.
     update(&mut strongroom, 0, &new_file);
-    let alarms = wait_for_alarms(&strongroom, 1).to_string();
-    assert!(alarms.contains(&ids[0]) && alarms.contains(&new), "{alarms}");
+    let alerts = wait_for_alerts(&strongroom, 1).to_string();
+    assert!(alerts.contains(&ids[0]) && alerts.contains(&new), "{alerts}");
     assert!(!strongroom.withdraw_and_list_signers(&payment).contains(&ids[0]));
     let key =
         json!({"protocol": "frost-secp256k1-tr/1", "threshold": 2, "participants": &ids[..3]});
@@ -54,18 +54,18 @@ fn a_signer_with_another_program_works_once_it_is_admitted() {
 
     // Now only one of the three holders is left, so a payment waits for the quorum.
     update(&mut strongroom, 1, &new_file);
-    wait_for_alarms(&strongroom, 2);
+    wait_for_alerts(&strongroom, 2);
     let transfer = strongroom.desk.start_withdrawal(&payment);
     strongroom.desk.await_alert("only 1 run an admitted");
 
     admit(&strongroom, &json!({&old: "release 1", &new: "release 2"}));
     strongroom.settle(payment.custody.network, &transfer);
-    wait_for_alarms(&strongroom, 0);
+    wait_for_alerts(&strongroom, 0);
     for index in 2..ids.len() {
         update(&mut strongroom, index, &new_file);
     }
     admit(&strongroom, &json!({&new: "release 2"}));
-    wait_for_alarms(&strongroom, 0);
+    wait_for_alerts(&strongroom, 0);
     // This payment needs the signer that had no work before.
     strongroom.signers[1].kill();
     assert!(strongroom.withdraw_and_list_signers(&payment).contains(&ids[0]));

@@ -325,8 +325,8 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
         "paid once, before: {story}"
     );
     strongroom.receipt(&paid, "transfer.confirmed");
-    let alarms = std::fs::read_to_string(strongroom.server.log()).unwrap();
-    assert!(alarms.contains("ALARM"), "the signer that was not told: {alarms}");
+    let alerts = std::fs::read_to_string(strongroom.server.log()).unwrap();
+    assert!(alerts.contains("ALERT"), "the signer that was not told: {alerts}");
     strongroom.signers[3].stop();
     must(&mut roll_back(&strongroom, 3, &certificate));
     strongroom.signers[3].start();

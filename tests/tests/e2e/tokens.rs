@@ -109,10 +109,10 @@ fn tokens_at_a_clients_address_are_collected_without_approval() {
     for custody in [&desk.in_token(&frozen, token), &payment.custody] {
         strongroom.deposit_token(custody, &contract, DEPOSITED);
     }
-    let is_told = |alarms: &Value| alarms.to_string().contains("the issuer has frozen");
-    desk.initiator().wait("/alarms", TIMEOUT, |alarms| {
+    let is_told = |alerts: &Value| alerts.to_string().contains("the issuer has frozen");
+    desk.initiator().wait("/alerts", TIMEOUT, |alerts| {
         strongroom.networks.mine(network, 1);
-        balance(&client.address) == 0 && is_told(alarms)
+        balance(&client.address) == 0 && is_told(alerts)
     });
     assert_eq!(balance(&frozen.address), DEPOSITED);
     strongroom.server.stop();

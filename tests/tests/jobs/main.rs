@@ -61,7 +61,7 @@ jobs! {
     transfers_that_an_hsm_has_signed_are_confirmed_once: transfers::SignedPayment,
     transfers_that_a_reorg_undid_are_confirmed_again: transfers::UndonePayment,
     transfers_that_were_signed_twice_are_found_by_what_they_spend: transfers::SignedTwice,
-    nonces_that_others_have_used_raise_an_alarm: transfers::LostNonce,
+    nonces_that_others_have_used_raise_an_alert: transfers::LostNonce,
     rotated_wallets_are_emptied_once: transfers::Sweep,
     tokens_get_gas_and_are_collected_once: gas_station::Collection,
     wallets_sign_for_their_reserves_once: reserves::ProofOfReserves,

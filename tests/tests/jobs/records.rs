@@ -1,4 +1,4 @@
-//! Scenarios of the jobs that need neither signers nor a transfer: `deadlines`, `prices`, `reconciliation`, `alarms`,
+//! Scenarios of the jobs that need neither signers nor a transfer: `deadlines`, `prices`, `reconciliation`, `alerts`,
 //! `outbox` and `webhooks`. Each runs many times. Another call of the jobs fails each time (`main.rs`), and in the end
 //! everything must have happened once.
 
@@ -33,7 +33,7 @@ use strongroom_projections::Projections;
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::state::ServerState;
 use strongroom_store::{BoxFuture, LogLocation, ReadLog as _, StoreOptions};
-use strongroom_webhooks::alarms::AlarmBoard;
+use strongroom_webhooks::alerts::AlertBoard;
 use strongroom_webhooks::{Endpoint, Outbox, WebhookConfig, Webhooks};
 
 /// Opens a bus on an empty log, and initializes it with simulated signers.
@@ -341,13 +341,13 @@ impl ReadModel for Model {
     }
 }
 
-/// A UTXO that the chain doesn't have. Its owner gets an alarm.
+/// A UTXO that the chain doesn't have. Its owner gets an alert.
 pub(crate) struct Differences {
     node: Node,
     owner: UserId,
     receiver: Receiver,
-    /// The ids of the messages that opened an alarm about a difference.
-    alarms: Arc<Mutex<BTreeSet<String>>>,
+    /// The ids of the messages that opened an alert about a difference.
+    alerts: Arc<Mutex<BTreeSet<String>>>,
     faults: Arc<Faults>,
 }
 
@@ -357,8 +357,8 @@ impl Scenario for Differences {
         bus.funded_wallet(LITECOIN, &[70_000]).await;
         let node = CoreNode::of(LITECOIN);
         let node = Node::start(log, move |request| node.answer(request)).await;
-        let alarms: Arc<Mutex<BTreeSet<String>>> = Arc::default();
-        let ids = Arc::clone(&alarms);
+        let alerts: Arc<Mutex<BTreeSet<String>>> = Arc::default();
+        let ids = Arc::clone(&alerts);
         let receive = move |headers: &str, message: &Value| {
             let id = headers.lines().find_map(|line| line.strip_prefix("webhook-id: "));
             let subject = message["data"]["ids"]["subject"].as_str().unwrap();
@@ -366,10 +366,10 @@ impl Scenario for Differences {
                 ids.lock().unwrap().insert(id.unwrap().to_owned());
             }
         };
-        let receiver = Receiver::start(log, &["alarm.opened"], receive).await;
+        let receiver = Receiver::start(log, &["alert.opened"], receive).await;
         let owner = INITIATOR;
         let faults = Arc::clone(&log.faults);
-        Self { node, owner, receiver, alarms, faults }
+        Self { node, owner, receiver, alerts, faults }
     }
 
     fn start(&self, bus: &Bus, worker: &mut Worker) {
@@ -385,17 +385,17 @@ impl Scenario for Differences {
             last,
         });
         let webhooks = self.receiver.subscribe(bus, worker);
-        let board = AlarmBoard::open(worker.handle(), webhooks, self.receiver.state.clone());
+        let board = AlertBoard::open(worker.handle(), webhooks, self.receiver.state.clone());
         worker.start(futures::executor::block_on(board));
     }
 
     fn is_complete(&self, _: &Bus) -> bool {
-        !self.alarms.lock().unwrap().is_empty()
+        !self.alerts.lock().unwrap().is_empty()
     }
 
     async fn check(&self, log: &FaultyLog) {
         log.assert_counts(&[("reconciliation.difference-found", 1)]).await;
-        assert_eq!(self.alarms.lock().unwrap().len(), 1);
+        assert_eq!(self.alerts.lock().unwrap().len(), 1);
     }
 }
 
@@ -485,7 +485,7 @@ fn an_open_surplus_or_a_departed_owner_hides_no_theft() {
 
 /// Nothing scans the blocks, so the comparison waits forever.
 #[test]
-fn a_comparison_that_never_finishes_raises_an_alarm() {
+fn a_comparison_that_never_finishes_raises_an_alert() {
     super::simulate(async {
         let log = FaultyLog::new(&Arc::default());
         let bus = initialize(&log).await;
@@ -502,11 +502,11 @@ fn a_comparison_that_never_finishes_raises_an_alarm() {
         let handle = worker.handle();
         let is_waiting = || handle.waiting("reconciliation", ETHEREUM).is_some();
         super::until(&"it waits", &handle, is_waiting).await;
-        assert!(handle.alarms().is_empty());
+        assert!(handle.alerts().is_empty());
         super::advance(Duration::from_hours(2)).await;
-        let has_alarm =
-            || handle.alarms().values().any(|open| open.alarm.role == Role::Administrator);
-        super::until(&"an alarm", &handle, has_alarm).await;
+        let has_alert =
+            || handle.alerts().values().any(|open| open.alert.role == Role::Administrator);
+        super::until(&"an alert", &handle, has_alert).await;
     });
 }
 

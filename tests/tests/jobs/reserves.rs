@@ -162,8 +162,8 @@ fn a_proof_names_a_network_without_a_node() {
         });
         let handle = worker.handle();
         let is_told = |reason: &str| reason.contains("no node of litecoin-regtest");
-        let holds = || handle.alarms().values().any(|alarm| is_told(&alarm.reason));
-        until(&"an alarm about a missing node", &handle, holds).await;
+        let holds = || handle.alerts().values().any(|alert| is_told(&alert.reason));
+        until(&"an alert about a missing node", &handle, holds).await;
     });
 }
 
@@ -205,8 +205,8 @@ fn a_user_ends_a_proof_for_which_a_signer_refuses_to_sign() {
     });
 }
 
-/// Whether an alarm gives this reason for a key that has not signed.
+/// Whether an alert gives this reason for a key that has not signed.
 fn says_why(worker: &WorkerHandle, text: &str) -> bool {
     let says = |reason: &str| reason.contains("1 wallets have not signed") && reason.contains(text);
-    worker.alarms().values().any(|alarm| says(&alarm.reason))
+    worker.alerts().values().any(|alert| says(&alert.reason))
 }

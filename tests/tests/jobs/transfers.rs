@@ -148,7 +148,7 @@ fn a_block_that_a_node_lacks_stops_no_other() {
             let handle = worker.handle();
             until(&count, &handle, || credited(&bus) == count).await;
             if count == 1 {
-                until(&"an alarm", &handle, || !handle.alarms().is_empty()).await;
+                until(&"an alert", &handle, || !handle.alerts().is_empty()).await;
                 // Nothing is compared with the chain until the deposit counts as a difference.
                 assert_eq!(nodes.recorded_tip(ETHEREUM), None);
                 advance(Duration::from_hours(1)).await;
@@ -217,7 +217,7 @@ async fn waits_for_a_difference(is_takeover: bool) {
     let mut worker = Worker::new(&bus);
     node.watch(&client(ETHEREUM, node.address), &bus, &mut worker);
     let handle = worker.handle();
-    until(&"an alarm", &handle, || !handle.alarms().is_empty() && credited(&bus) == 1).await;
+    until(&"an alert", &handle, || !handle.alerts().is_empty() && credited(&bus) == 1).await;
     drop(worker);
     let wallet = bus.read(|state| {
         let is_here =
@@ -248,7 +248,7 @@ async fn waits_for_a_difference(is_takeover: bool) {
     let later = clock().plus_seconds(180);
     until(&"three minutes", &handle, || clock() > later).await;
     assert_eq!(credited(&bus), 1);
-    assert!(handle.alarms().values().any(|open| open.alarm.role == Role::Administrator));
+    assert!(handle.alerts().values().any(|open| open.alert.role == Role::Administrator));
     let reason = "the node has the block now".to_owned();
     let resolution = DifferenceResolved { difference, user: owner, reason };
     run(Command::ResolveDifference(resolution)).await;
@@ -511,9 +511,9 @@ fn a_rejected_payment_waits_for_a_node_that_lacks_blocks() {
         let waiting = || handle.waiting(Transfers::NAME, transfer);
         let waits_for_node = || waiting().is_some_and(|wait| wait.reason.contains("lacks block 4"));
         until(&"a wait for the node", &handle, waits_for_node).await;
-        assert!(handle.alarms().is_empty());
+        assert!(handle.alerts().is_empty());
         is_behind.store(false, Ordering::Relaxed);
-        until(&"an alarm", &handle, || waiting().is_some_and(|wait| wait.alarm.is_some())).await;
+        until(&"an alert", &handle, || waiting().is_some_and(|wait| wait.alert.is_some())).await;
     });
 }
 
@@ -543,8 +543,8 @@ impl Scenario for LostNonce {
         let worker = self.worker.lock().unwrap();
         let waiting =
             worker.as_ref().and_then(|worker| worker.waiting(Transfers::NAME, self.transfer));
-        let alarm = waiting.and_then(|waiting| waiting.alarm);
-        alarm.is_some_and(|alarm| alarm.role == Role::Officer)
+        let alert = waiting.and_then(|waiting| waiting.alert);
+        alert.is_some_and(|alert| alert.role == Role::Officer)
     }
 
     async fn check(&self, log: &FaultyLog) {

@@ -118,12 +118,12 @@ impl AirGappedSite {
         signer.visit(visitors, &mut Screen::new(&mut input, &mut out)).unwrap()
     }
 
-    /// Visits all offline signers whenever a job has raised an alarm for custodians, until
+    /// Visits all offline signers whenever a job has raised an alert for custodians, until
     /// something holds. Returns how often.
     async fn visits_until(&self, holds: impl Fn() -> bool) -> usize {
         let bus = &self.cluster.bus;
         let is_awaited =
-            || self.worker.alarms().values().any(|open| open.alarm.role == Role::KeyCustodian);
+            || self.worker.alerts().values().any(|open| open.alert.role == Role::KeyCustodian);
         let mut visits = 0;
         loop {
             let is_due = || holds() || (is_awaited() && self.cluster.is_covered(bus));
@@ -164,8 +164,8 @@ fn a_cold_wallet_gets_its_key_and_pays_by_visits_alone() {
         // Somebody has opened the bag with the seed words.
         until(&"a checkpoint", &site.worker, || site.cluster.is_covered(bus)).await;
         site.visit("2").await;
-        let is_told = || site.worker.alarms().values().any(|open| open.alarm.role == Role::Officer);
-        until(&"an alarm", &site.worker, is_told).await;
+        let is_told = || site.worker.alerts().values().any(|open| open.alert.role == Role::Officer);
+        until(&"an alert", &site.worker, is_told).await;
     });
 }
 

@@ -155,19 +155,19 @@ async fn a_witness_that_cosigned_another_size_gets_a_proof_from_there() {
 }
 
 #[tokio::test]
-async fn a_witness_that_is_ahead_of_the_log_raises_an_alarm() {
+async fn a_witness_that_is_ahead_of_the_log_raises_an_alert() {
     let parts = PublisherParts::new().await;
     let publisher = parts.publish(on_demand());
     let further = TreeHead { size: 1000, root: Digest([9; 32]) };
     parts.witnesses[2].has_cosigned(further);
     publisher.wait_until_witnessed(append(&parts.bus).await, 1).await.unwrap();
-    let alarm = loop {
-        if let Some((_, alarm)) = publisher.worker.handle().alarms().pop_first() {
-            break alarm;
+    let alert = loop {
+        if let Some((_, alert)) = publisher.worker.handle().alerts().pop_first() {
+            break alert;
         }
         tokio::task::yield_now().await;
     };
-    assert!(alarm.reason.contains("older copy"), "{alarm:?}");
+    assert!(alert.reason.contains("older copy"), "{alert:?}");
     let name = publisher.health().forks.pop_first().unwrap();
     let shown = parts.board.newest().unwrap();
     assert!(
@@ -197,9 +197,9 @@ async fn a_silent_witness_is_reported_until_it_is_back() {
     tokio::time::timeout(Duration::from_mins(5), reported(false)).await.unwrap();
 }
 
-/// Other outages raise an alarm only after ten minutes.
+/// Other outages raise an alert only after ten minutes.
 #[tokio::test]
-async fn too_few_witnesses_soon_raise_an_alarm() {
+async fn too_few_witnesses_soon_raise_an_alert() {
     let parts = PublisherParts::new().await;
     let publisher =
         parts.publish(CheckpointSettings { cover_timeout: Duration::from_millis(200), ..often() });
@@ -207,7 +207,7 @@ async fn too_few_witnesses_soon_raise_an_alarm() {
     parts.witnesses[1].set_mood(Mood::Away);
     publisher.wait_until_witnessed(append(&parts.bus).await, 1).await.unwrap_err();
     let subject = ("checkpoints", "all withdrawals".to_owned());
-    let is_open = || publisher.worker.handle().alarms().contains_key(&subject);
+    let is_open = || publisher.worker.handle().alerts().contains_key(&subject);
     assert!(!is_open());
     let becomes = async |expected: bool| {
         while is_open() != expected {

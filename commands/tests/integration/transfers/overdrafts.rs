@@ -1,4 +1,4 @@
-//! A reorg can take back a deposit that its client has spent. The job `overdrafts` raises an alarm while the
+//! A reorg can take back a deposit that its client has spent. The job `overdrafts` raises an alert while the
 //! client owes money.
 
 use strongroom_commands::overdrafts::Overdrafts;
@@ -8,7 +8,7 @@ use strongroom_domain::{Command, DepositId, Network};
 use strongroom_domain_testkit::commands::txid;
 
 #[tokio::test]
-async fn an_overdraft_raises_an_alarm_until_a_deposit_covers_it() {
+async fn an_overdraft_raises_an_alert_until_a_deposit_covers_it() {
     let bus = initialized_bus().await;
     let wallet = bus.funded_wallet(Network::ETHEREUM_DEV, &[1_000]).await;
     let job = Overdrafts(bus.clone());
@@ -18,8 +18,8 @@ async fn an_overdraft_raises_an_alarm_until_a_deposit_covers_it() {
     let deposit = DepositId::derive(wallet.network, txid(1).as_str());
     bus.run(Command::RevertDeposit { deposit }).await;
     assert_eq!(job.items(), [wallet.account]);
-    let Ok(Next::Wait(wait)) = job.step(&wallet.account, &mut ()).await else { panic!("no alarm") };
-    assert!(wait.alarm.is_some() && wait.reason.contains("(800 wei)"), "{wait:?}");
+    let Ok(Next::Wait(wait)) = job.step(&wallet.account, &mut ()).await else { panic!("no alert") };
+    assert!(wait.alert.is_some() && wait.reason.contains("(800 wei)"), "{wait:?}");
     bus.credit(wallet.deposit(txid(2).to_string(), 800)).await;
     assert!(job.items().is_empty());
     assert_eq!(job.step(&wallet.account, &mut ()).await, Ok(Next::Done));

@@ -1,4 +1,4 @@
-//! The server raises an alarm before a sanctions list is too old to pay. In this test nobody has ever read the list
+//! The server raises an alert before a sanctions list is too old to pay. In this test nobody has ever read the list
 //! that the policy needs.
 
 use strongroom_commands::screenings::{Checked, Screenings};
@@ -11,7 +11,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::names::label;
 
 #[tokio::test]
-async fn an_alarm_comes_before_a_sanctions_list_is_too_old_to_pay() {
+async fn an_alert_comes_before_a_sanctions_list_is_too_old_to_pay() {
     let bus = initialized_bus().await;
     let job = Screenings(bus.clone());
     assert_eq!(job.step(&Checked::Lists, &mut ()).await, Ok(Next::Done), "the policy needs none");
@@ -28,5 +28,5 @@ async fn an_alarm_comes_before_a_sanctions_list_is_too_old_to_pay() {
     })
     .await;
     let Ok(Next::Wait(wait)) = job.step(&Checked::Lists, &mut ()).await else { unreachable!() };
-    assert_eq!(wait.alarm.unwrap().role, Role::Compliance);
+    assert_eq!(wait.alert.unwrap().role, Role::Compliance);
 }

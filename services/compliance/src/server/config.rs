@@ -69,7 +69,7 @@ pub(crate) struct Config {
     pub(super) nodes: Vec<NodeConfig>,
     #[serde(default)]
     pub(super) observer: ObserverSettings,
-    /// The receivers of this program's alarms, as in `strongroom.toml`. They get no events of the log.
+    /// The receivers of this program's alerts, as in `strongroom.toml`. They get no events of the log.
     #[serde(default)]
     pub(super) webhooks: Vec<WebhookConfig>,
     #[serde(default)]

@@ -145,7 +145,7 @@ impl TravelRuleService {
         }
         let reason = format!("an institution asks about payments to {address} on {network}");
         let action = "see the compliance server's page /messages: admit the institution, or answer";
-        Ok(Next::Wait(Wait::new(reason).alarm(Role::Compliance, action)))
+        Ok(Next::Wait(Wait::new(reason).alert(Role::Compliance, action)))
     }
 
     /// Forgets that the mailbox has open inquiries, unless a message has arrived that isn't in `earlier_messages`. A

@@ -299,7 +299,7 @@ impl TravelRuleService {
         let incomplete = |reason: String| {
             let action = "complete the data of the client or of whoever is paid: `strongroom-compliance \
                           data add`, `strongroom-compliance travel payee`";
-            Ok(Next::Wait(Wait::new(reason).alarm(Role::Compliance, action)))
+            Ok(Next::Wait(Wait::new(reason).alert(Role::Compliance, action)))
         };
         let Some(person) = known_as.into_iter().next() else {
             return incomplete(format!("nobody has stored who client {client} is"));
@@ -317,7 +317,7 @@ impl TravelRuleService {
             let reason = format!("{} has no identifier for other institutions", payment.asset);
             let action =
                 "name its digital token identifier in the compliance server's configuration";
-            return Ok(Next::Wait(Wait::new(reason).alarm(Role::Administrator, action)));
+            return Ok(Next::Wait(Wait::new(reason).alert(Role::Administrator, action)));
         };
         let body = TrpMessage::Inquiry(Inquiry {
             asset,
@@ -393,7 +393,7 @@ impl TravelRuleService {
             Next::Wait(wait) if late.is_none() => {
                 let action =
                     format!("send the link that `strongroom-compliance travel link {id}` prints");
-                Next::Wait(wait.alarm(Role::Compliance, action))
+                Next::Wait(wait.alert(Role::Compliance, action))
             }
             next @ (Next::Wait(_) | Next::Continue | Next::Done) => next,
         })

@@ -1,7 +1,7 @@
 //! Compares what wallets have on their chain with the log, by the same code as the server's reconciliation. This happens
 //! every hour, and while a proof of reserves or a difference waits for it. It shows money that moved without an entry.
 
-use super::{Observer, ObserverMemory, chain::Chain, with_alarm};
+use super::{Observer, ObserverMemory, chain::Chain, with_alert};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -21,17 +21,17 @@ use strongroom_worker::{Log as _, Next, StepError, Wait, after};
 
 /// The most blocks after a difference that are read before the observer agrees about it.
 const MAX_BLOCKS_SINCE_DIFFERENCE: u64 = 10_000;
-/// So many comparisons in a row must find a gap before its alarm opens.
-const LOOKS_BEFORE_ALARM: u32 = 3;
-/// While an alarm is open, comparisons are this many times further apart than before it.
-const SLOWER_AFTER_ALARM: u32 = 10;
-/// The most gaps that an alarm names.
+/// So many comparisons in a row must find a gap before its alert opens.
+const LOOKS_BEFORE_ALERT: u32 = 3;
+/// While an alert is open, comparisons are this many times further apart than before it.
+const SLOWER_AFTER_ALERT: u32 = 10;
+/// The most gaps that an alert names.
 const MAX_NAMED_GAPS: usize = 10;
 
 #[derive(Default)]
 pub(super) struct BalancesMemory {
     compared_at: Timestamp,
-    /// The last comparison that counted for alarms. Those for claims can follow each other too quickly.
+    /// The last comparison that counted for alerts. Those for claims can follow each other too quickly.
     gaps_noted_at: Timestamp,
     /// The facts that waited at the last comparison.
     awaited: BTreeSet<AttestedFact>,
@@ -52,7 +52,7 @@ enum GapStatus {
     /// So many comparisons in a row have found it. It may be a payment that the log will have in a moment.
     New(u32),
     Alarming,
-    /// It had its alarm, and the log has it as a difference.
+    /// It had its alert, and the log has it as a difference.
     Recorded,
 }
 
@@ -84,7 +84,7 @@ impl Observer {
             return Ok(Next::Wait(balances.wait(chain.network).until(due)));
         }
         if let Some(result) = self.scan(chain).await? {
-            if self.custody.now() >= after(balances.gaps_noted_at, self.pause_before_alarm()) {
+            if self.custody.now() >= after(balances.gaps_noted_at, self.pause_before_alert()) {
                 self.custody.read(|state| balances.note_gaps(state, &result));
                 balances.gaps_noted_at = self.custody.now();
             }
@@ -106,25 +106,25 @@ impl Observer {
         balances.awaited = claims.iter().map(|(fact, ..)| *fact).collect();
         balances.comparisons = balances.comparisons.saturating_add(1);
         balances.compared_at = self.custody.now();
-        // The next step computes the pause. It follows a wait, because open alarms would otherwise close in between.
+        // The next step computes the pause. It follows a wait, because open alerts would otherwise close in between.
         Ok(Next::Wait(balances.wait(chain.network).until(balances.compared_at)))
     }
 
     fn pause_between_comparisons(&self, memory: &BalancesMemory) -> Duration {
         let every = Duration::from_secs(self.settings.compare_every_s.get().into());
         // A busy wallet often has more on its chain than in the log, so only missing money is looked at again soon.
-        let soon = self.pause_before_alarm();
+        let soon = self.pause_before_alert();
         let pause = |seen: &SeenGap| match (seen.gap, seen.status) {
             (Gap::Less(_), GapStatus::New(_)) => soon,
-            (Gap::Less(_), GapStatus::Alarming) => soon.saturating_mul(SLOWER_AFTER_ALARM),
+            (Gap::Less(_), GapStatus::Alarming) => soon.saturating_mul(SLOWER_AFTER_ALERT),
             (Gap::Less(_) | Gap::More(_) | Gap::None, _) => every,
         };
         memory.gaps.values().map(pause).fold(every, Duration::min)
     }
 
-    /// The time between two comparisons that count towards an alarm.
-    fn pause_before_alarm(&self) -> Duration {
-        self.settings.alarm_after() / (LOOKS_BEFORE_ALARM - 1)
+    /// The time between two comparisons that count towards an alert.
+    fn pause_before_alert(&self) -> Duration {
+        self.settings.alert_after() / (LOOKS_BEFORE_ALERT - 1)
     }
 
     /// Returns the facts about balances that wait for this observer, with the hash of what the log says about each.
@@ -232,7 +232,7 @@ impl Observer {
 
 impl SeenGap {
     /// Adds a comparison to what is known of a gap. `is_recorded` says that the log has the gap as a difference. A stolen
-    /// server can record and explain one itself, so each gap has its alarm once.
+    /// server can record and explain one itself, so each gap has its alert once.
     fn updated(before: Option<Self>, gap: Gap, is_recorded: bool) -> Self {
         let new = Self { gap, status: GapStatus::New(1) };
         // Missing money counts whatever its amount, because a thief can change that between two comparisons.
@@ -241,18 +241,18 @@ impl SeenGap {
         };
         let Some(before) = before.filter(is_same) else { return new };
         let status = match before.status {
-            GapStatus::New(looks) if looks < LOOKS_BEFORE_ALARM - 1 => {
+            GapStatus::New(looks) if looks < LOOKS_BEFORE_ALERT - 1 => {
                 GapStatus::New(looks.saturating_add(1))
             }
             GapStatus::New(_) => GapStatus::Alarming,
             GapStatus::Alarming | GapStatus::Recorded if is_recorded && before.gap == gap => {
                 GapStatus::Recorded
             }
-            // A new amount is a new alarm. Otherwise an alarm about one wei would stand for any later theft.
+            // A new amount is a new alert. Otherwise an alert about one wei would stand for any later theft.
             GapStatus::Alarming if !is_recorded && has_doubled(before.gap, gap) => {
                 GapStatus::Alarming
             }
-            // The alarm keeps its amount, so that it isn't sent again after each comparison.
+            // The alert keeps its amount, so that it isn't sent again after each comparison.
             GapStatus::Alarming if !is_recorded => return before,
             GapStatus::Alarming | GapStatus::Recorded => return new,
         };
@@ -273,12 +273,12 @@ impl BalancesMemory {
             let before = self.gaps.get(&about).copied();
             let seen = match (balance.gap(), result.unbooked.get(&about)) {
                 (Gap::None, _) => None,
-                // The true gap is unknown at the moment, so one that had its alarm stays as it was.
+                // The true gap is unknown at the moment, so one that had its alert stays as it was.
                 (Gap::Less(missing), Some(spent)) if missing <= *spent => {
                     before.filter(|before| !matches!(before.status, GapStatus::New(_)))
                 }
                 (gap @ (Gap::Less(_) | Gap::More(_)), _) => {
-                    // Missing money keeps its alarm until somebody has explained it.
+                    // Missing money keeps its alert until somebody has explained it.
                     let is_unexplained = matches!(about, ReconciledRecord::Balance(wallet, asset) if state.reconciliation.lacks(wallet, asset));
                     let is_recorded = !is_unexplained && !state.reconciliation.is_news(balance);
                     Some(SeenGap::updated(before, gap, is_recorded))
@@ -302,9 +302,9 @@ impl BalancesMemory {
         }
         let named_gaps = gaps.get(..MAX_NAMED_GAPS).unwrap_or(&gaps).join("; ");
         let reason = format!("money moved on {network} without an entry in the log: {named_gaps}");
-        // Other gaps are another alarm, so that users hear of each.
+        // Other gaps are another alert, so that users hear of each.
         let fingerprint = Digest::sha256(gaps.concat().as_bytes());
-        with_alarm(Wait::new(reason)).shared(format!("balances on {network} ({fingerprint})"))
+        with_alert(Wait::new(reason)).shared(format!("balances on {network} ({fingerprint})"))
     }
 }
 
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_money_has_an_alarm_although_its_amount_changes() {
+    fn missing_money_has_an_alert_although_its_amount_changes() {
         let looks = [1, 2, 3, 4].map(|units| (Gap::Less(Amount::new(units)), false));
         assert_eq!(status_after(&looks[..2]), GapStatus::New(2));
         assert_eq!(status_after(&looks[..3]), GapStatus::Alarming);
@@ -352,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn an_open_alarm_does_not_hide_a_larger_loss() {
+    fn an_open_alert_does_not_hide_a_larger_loss() {
         let shortfall = |units| Gap::Less(Amount::new(units));
         let open = Some(SeenGap { gap: shortfall(10), status: GapStatus::Alarming });
         assert_eq!(SeenGap::updated(open, shortfall(11), false).gap, shortfall(10));
@@ -361,20 +361,20 @@ mod tests {
     }
 
     #[test]
-    fn a_surplus_that_changes_has_no_alarm() {
+    fn a_surplus_that_changes_has_no_alert() {
         let looks = [1, 2, 3].map(|units| (Gap::More(Amount::new(units)), false));
         assert_eq!(status_after(&looks), GapStatus::New(1));
     }
 
     #[test]
-    fn a_gap_that_the_server_explains_has_its_alarm_once() {
+    fn a_gap_that_the_server_explains_has_its_alert_once() {
         let looks = [(Gap::Less(Amount::new(1)), true); 4];
         assert_eq!(status_after(&looks[..3]), GapStatus::Alarming);
         assert_eq!(status_after(&looks), GapStatus::Recorded);
     }
 
     #[test]
-    fn a_larger_loss_after_an_explained_one_has_its_own_alarm() {
+    fn a_larger_loss_after_an_explained_one_has_its_own_alert() {
         let looks =
             [1, 1, 1, 1, 1_000, 1_000, 1_000].map(|units| (Gap::Less(Amount::new(units)), true));
         assert_eq!(status_after(&looks), GapStatus::Alarming);

@@ -15,7 +15,7 @@ use strongroom_worker::{Next, StepError, Wait};
 const MAX_BLOCKS_PER_STEP: usize = 50;
 /// After so many failures in a row, a block becomes an item of its own, and later ones are read.
 const MAX_FAILURES: u32 = 8;
-/// An alarm opens if a block takes longer than this to become final by the policy: a day, in seconds.
+/// An alert opens if a block takes longer than this to become final by the policy: a day, in seconds.
 const MAX_FINALITY_S: u64 = 86_400;
 
 /// A deposit that the log calls final.
@@ -125,7 +125,7 @@ impl Observer {
     }
 
     /// Compares a deposit with its block, once the log calls it final. One that was credited without observers is compared
-    /// too, for the alarm.
+    /// too, for the alert.
     pub(super) async fn look_at_deposit(
         &self,
         chain: &Chain,

@@ -1,6 +1,6 @@
 //! The observer's background job. It compares what the log says of blockchains with nodes of its own, and signs
 //! what is true. Signers count these signatures, so a stolen custody server can't invent a deposit, or make a payment
-//! twice. If the log and a chain disagree, the observer signs nothing about it, and raises an alarm.
+//! twice. If the log and a chain disagree, the observer signs nothing about it, and raises an alert.
 //!
 //! | item | what it compares | file |
 //! |---|---|---|
@@ -47,9 +47,9 @@ const MAX_POLLS_PER_LOOK: u32 = 60;
 pub struct ObserverSettings {
     /// How often nodes are asked for a new block, in milliseconds. Default: 1,000.
     pub poll_ms: NonZeroU32,
-    /// How long the log and a chain may disagree before an alarm opens, in seconds. The server and the nodes are often
+    /// How long the log and a chain may disagree before an alert opens, in seconds. The server and the nodes are often
     /// some seconds apart. Default: 60.
-    pub alarm_after_s: NonZeroU32,
+    pub alert_after_s: NonZeroU32,
     /// How often balances are compared, in seconds. Default: 3,600.
     pub compare_every_s: NonZeroU32,
 }
@@ -59,7 +59,7 @@ impl Default for ObserverSettings {
         let non_zero = |number| NonZeroU32::new(number).unwrap_or(NonZeroU32::MIN);
         Self {
             poll_ms: non_zero(1_000),
-            alarm_after_s: non_zero(60),
+            alert_after_s: non_zero(60),
             compare_every_s: non_zero(3_600),
         }
     }
@@ -70,8 +70,8 @@ impl ObserverSettings {
         Duration::from_millis(self.poll_ms.get().into())
     }
 
-    fn alarm_after(self) -> Duration {
-        Duration::from_secs(self.alarm_after_s.get().into())
+    fn alert_after(self) -> Duration {
+        Duration::from_secs(self.alert_after_s.get().into())
     }
 
     /// The pause after so many looks in a row that found no agreement.
@@ -249,11 +249,11 @@ impl Observer {
         Wait::new(reason).until(after(self.custody.now(), pause))
     }
 
-    /// Looks again soon, and raises an alarm if the log and the chain go on disagreeing.
+    /// Looks again soon, and raises an alert if the log and the chain go on disagreeing.
     fn disagree(&self, reason: String, memory: &mut ObserverMemory) -> Next {
         memory.looks = memory.looks.saturating_add(1);
         let wait = self.wait(reason, self.settings.pause_after(memory.looks));
-        Next::Wait(with_alarm(wait).delayed(self.settings.alarm_after()))
+        Next::Wait(with_alert(wait).delayed(self.settings.alert_after()))
     }
 
     /// Signs the facts that the nodes have shown, unless enough others have, or the log says something else now.
@@ -283,8 +283,8 @@ impl Observer {
     }
 }
 
-fn with_alarm(wait: Wait) -> Wait {
+fn with_alert(wait: Wait) -> Wait {
     let action = "look at the chain yourself. If the observer's node is right, the custody server may be stolen: \
                   stop the signers";
-    wait.alarm(Role::Officer, action)
+    wait.alert(Role::Officer, action)
 }

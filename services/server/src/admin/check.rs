@@ -81,7 +81,7 @@ async fn check_all(config: &Config, list: &mut Checklist<'_, '_>) -> Result<()> 
     let configuration = check_configuration(config).map(|()| "the server accepts it".to_owned());
     list.require("configuration", configuration.map_err(|error| anyhow!("{error}")))?;
     list.require("log", first_entry(config).await)?;
-    // A gate answers only the running server, which opens an alarm if it can't reach one.
+    // A gate answers only the running server, which opens an alert if it can't reach one.
     for node in config.nodes.iter().filter(|node| node.gate_key.is_none()) {
         check_node(node, list).await?;
     }
@@ -103,7 +103,7 @@ async fn check_all(config: &Config, list: &mut Checklist<'_, '_>) -> Result<()> 
     match metrics {
         Some(Ok(metrics)) => {
             list.require("signers", all_reached(&metrics, config.signers.len()))?;
-            list.advise("alarms", no_alarms(&metrics))?;
+            list.advise("alerts", no_alerts(&metrics))?;
         }
         Some(Err(error)) => list.require("signers", Err(error))?,
         None => {
@@ -200,9 +200,9 @@ fn all_reached(metrics: &str, signers: usize) -> Result<String> {
     Ok(format!("the server talks to all {reached}"))
 }
 
-fn no_alarms(metrics: &str) -> Result<String> {
-    let alarms = total(metrics, "strongroom_alarms_open");
-    ensure!(alarms == 0, "{alarms} are open, such as for a signer's clock: see /security");
+fn no_alerts(metrics: &str) -> Result<String> {
+    let alerts = total(metrics, "strongroom_alerts_open");
+    ensure!(alerts == 0, "{alerts} are open, such as for a signer's clock: see /security");
     Ok("none is open".to_owned())
 }
 

@@ -117,11 +117,11 @@ fn alerts(config: &Config) -> Result<String> {
         return Ok("they are sent by e-mail".to_owned());
     }
     let mut webhooks = config.webhooks.iter();
-    if webhooks.any(|webhook| webhook.wants("alarm.opened")) {
+    if webhooks.any(|webhook| webhook.wants("alert.opened")) {
         return Ok("they are sent to a webhook".to_owned());
     }
     bail!(
-        "the server notifies no one of a shortfall: add [mail] or a webhook for `alarm.*`, unless \
+        "the server notifies no one of a shortfall: add [mail] or a webhook for `alert.*`, unless \
          Prometheus pages you (docs/operate/monitoring.md)"
     )
 }

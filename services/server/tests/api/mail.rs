@@ -69,14 +69,14 @@ async fn request_payment(home: &ServerHome, server: &Running, key: &str) -> Stri
     server.post(&home.token("ian"), "/transactions", key, &body).await.text("proposal")
 }
 
-/// Waits until the job `mail` has an alarm, and returns it.
-async fn mail_alarm(home: &ServerHome, server: &Running) -> Value {
+/// Waits until the job `mail` has an alert, and returns it.
+async fn mail_alert(home: &ServerHome, server: &Running) -> Value {
     let polling = async {
         loop {
-            let alarms = server.get(&home.token("kim"), "/alarms").await.body;
-            let mut alarms = alarms.as_array().unwrap().iter();
-            if let Some(alarm) = alarms.find(|alarm| alarm["job"] == "mail") {
-                return alarm.clone();
+            let alerts = server.get(&home.token("kim"), "/alerts").await.body;
+            let mut alerts = alerts.as_array().unwrap().iter();
+            if let Some(alert) = alerts.find(|alert| alert["job"] == "mail") {
+                return alert.clone();
             }
             sleep(Duration::from_millis(20)).await;
         }
@@ -190,20 +190,20 @@ async fn a_compliance_officer_hears_of_a_held_deposit() {
 }
 
 #[tokio::test]
-async fn a_refused_address_raises_an_alarm_and_stops_nobody() {
+async fn a_refused_address_raises_an_alert_and_stops_nobody() {
     let home = ServerHome::new();
     let mut mail = MailServer::start("127.0.0.1", &[]).await;
     let server = home.serve_with(&format!("{}pause_s = 0\n", mail.config)).await;
     set_email(&home, &server, "ada", "gone@example.com").await;
     request_payment(&home, &server, "first").await;
-    let alarm = mail_alarm(&home, &server).await;
-    assert_eq!(alarm["subject"], user("ada").to_string());
-    assert!(!alarm.to_string().contains("gone@"), "{alarm}");
+    let alert = mail_alert(&home, &server).await;
+    assert_eq!(alert["subject"], user("ada").to_string());
+    assert!(!alert.to_string().contains("gone@"), "{alert}");
     set_email(&home, &server, "bob", "bob@example.com").await;
-    assert!(!mail.next_for("bob").await.contains("Alarms"), "only administrators can mend it");
+    assert!(!mail.next_for("bob").await.contains("Alerts"), "only administrators can mend it");
     set_email(&home, &server, "kim", "kim@example.com").await;
     let text = mail.next_for("kim").await;
-    assert!(text.contains("Alarms that your role can mend: ") && text.contains("/security\r\n"));
+    assert!(text.contains("Alerts that your role can mend: ") && text.contains("/security\r\n"));
     server.stop().await;
 }
 
@@ -214,9 +214,9 @@ async fn a_message_waits_while_the_mail_server_lacks_tls() {
     let server = home.serve_with(&format!("{}pause_s = 0\n", plain.config)).await;
     set_email(&home, &server, "bob", "bob@example.com").await;
     let proposal = request_payment(&home, &server, "first").await;
-    let alarm = mail_alarm(&home, &server).await;
-    assert_eq!(alarm["subject"], "mail-server");
-    assert!(alarm["reason"].as_str().unwrap().contains("STARTTLS"), "{alarm}");
+    let alert = mail_alert(&home, &server).await;
+    assert_eq!(alert["subject"], "mail-server");
+    assert!(alert["reason"].as_str().unwrap().contains("STARTTLS"), "{alert}");
     server.stop().await;
     let mut mail = MailServer::start("127.0.0.1", &[]).await;
     let server = home.serve_with(&mail.config).await;

@@ -243,7 +243,7 @@ async fn observe(home: &ServerHome, origin: &str, more: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_wrong_log_raises_one_alarm_before_the_observer_ends() {
+async fn a_wrong_log_raises_one_alert_before_the_observer_ends() {
     let home = ServerHome::new();
     let path = |name: &str| home.path(name).to_str().unwrap().to_owned();
     let key_folder = path("observer.key");
@@ -262,8 +262,8 @@ async fn a_wrong_log_raises_one_alarm_before_the_observer_ends() {
         assert!(refusal.contains("the log is wrong"), "{refusal}");
     }
     let (_, message) = messages.try_recv().unwrap();
-    assert_eq!(message["type"], "alarm.opened");
+    assert_eq!(message["type"], "alert.opened");
     assert_eq!(message["data"]["ids"]["job"], "log");
-    assert!(messages.is_empty(), "a restart repeats no alarm");
+    assert!(messages.is_empty(), "a restart repeats no alert");
     server.stop().await;
 }

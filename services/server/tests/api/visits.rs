@@ -112,17 +112,17 @@ async fn custodians_are_reminded_of_a_signer_unvisited_for_months() {
     let answers = visited(&home, head(&server, &ian).await);
     assert_eq!(server.post(&ian, "/visits", "v", &answers).await.status, 201);
     for _ in 0..1000 {
-        let alarms = server.get(&ian, "/alarms").await.body;
-        let mut alarms = alarms.as_array().unwrap().iter();
-        if let Some(alarm) = alarms.find(|alarm| alarm["subject"] == SIGNER) {
-            assert_eq!(alarm["role"], "key-custodian");
-            assert_eq!(alarm["label"], "vault-1");
-            let reason = alarm["reason"].as_str().unwrap();
+        let alerts = server.get(&ian, "/alerts").await.body;
+        let mut alerts = alerts.as_array().unwrap().iter();
+        if let Some(alert) = alerts.find(|alert| alert["subject"] == SIGNER) {
+            assert_eq!(alert["role"], "key-custodian");
+            assert_eq!(alert["label"], "vault-1");
+            let reason = alert["reason"].as_str().unwrap();
             assert!(reason.starts_with("nobody has visited the signer"), "{reason}");
             server.stop().await;
             return;
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    panic!("there was no alarm");
+    panic!("there was no alert");
 }

@@ -144,18 +144,18 @@ fn an_initiator_finds_out_why_a_withdrawal_waits() {
     desk.wait_for(&transfer, &["approved"]);
     waits_for("time lock");
 
-    // What needs a human is also an alarm.
+    // What needs a human is also an alert.
     let freeze = json!({
         "scope": {"wallet": payment.custody.wallet}, "reason": "its key was seen on the street",
     });
     desk.security_officer().post("/freezes", &freeze).ok();
-    let is_told = |alarms: &Value| {
-        alarms.as_array().unwrap().iter().any(|alarm| alarm["subject"] == transfer.as_str())
+    let is_told = |alerts: &Value| {
+        alerts.as_array().unwrap().iter().any(|alert| alert["subject"] == transfer.as_str())
     };
-    desk.initiator().wait("/alarms", TIMEOUT, is_told);
+    desk.initiator().wait("/alerts", TIMEOUT, is_told);
     read(&strongroom, &browser, "/security", "Withdrawals are stopped for");
-    browser.await_text("section[aria-labelledby='alarms']", "You: propose to lift the freeze");
-    browser.tab_to(&format!("#alarms + table a[href='/withdrawals/{transfer}']"));
+    browser.await_text("section[aria-labelledby='alerts']", "You: propose to lift the freeze");
+    browser.tab_to(&format!("#alerts + table a[href='/withdrawals/{transfer}']"));
     browser.press(Key::Enter);
     browser.await_path(&format!("/withdrawals/{transfer}"));
 

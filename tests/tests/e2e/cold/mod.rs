@@ -52,11 +52,11 @@ impl<'a> AirGappedSigners<'a> {
 
     /// Returns the signers for which something waits.
     fn due(&self) -> Vec<&SignerMachine> {
-        let alarms = self.desk.initiator().get("/alarms").ok();
-        let alarms = alarms.as_array().unwrap().iter();
-        let alarms: String =
-            alarms.filter(|alarm| alarm["role"] == "key-custodian").map(Value::to_string).collect();
-        self.machines.iter().filter(|machine| alarms.contains(&machine.id)).collect()
+        let alerts = self.desk.initiator().get("/alerts").ok();
+        let alerts = alerts.as_array().unwrap().iter();
+        let alerts: String =
+            alerts.filter(|alert| alert["role"] == "key-custodian").map(Value::to_string).collect();
+        self.machines.iter().filter(|machine| alerts.contains(&machine.id)).collect()
     }
 
     /// Visits all signers for which something waits. Returns what their custodians read and typed.
@@ -76,7 +76,7 @@ impl<'a> AirGappedSigners<'a> {
         let client = self.desk.initiator();
         let started = Instant::now();
         while !holds(&client) {
-            assert!(started.elapsed() < 2 * TIMEOUT, "{}", client.get("/alarms").body);
+            assert!(started.elapsed() < 2 * TIMEOUT, "{}", client.get("/alerts").body);
             self.visit(&sign);
             // Meanwhile the jobs go on with the answers.
             thread::sleep(Duration::from_millis(300));

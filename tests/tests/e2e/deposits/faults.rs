@@ -107,14 +107,14 @@ async fn a_cursor_of_another_log_hides_no_deposit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_on_another_chain_raises_an_alarm() {
+async fn a_node_on_another_chain_raises_an_alert() {
     let node = Anvil::start();
     node.must("anvil_setChainId", json!([5]));
     let watched = WatchedAddress::open(Network::ETHEREUM_DEV).await;
     let watching = watched.watch_anvil(&node);
     watching.until_in_trouble().await;
-    let (_, alarm) = watching.worker.handle().alarms().pop_first().expect("an alarm");
-    assert!(alarm.reason.contains("wrong chain: expected 31337"), "{alarm:?}");
+    let (_, alert) = watching.worker.handle().alerts().pop_first().expect("an alert");
+    assert!(alert.reason.contains("wrong chain: expected 31337"), "{alert:?}");
     node.must("anvil_setChainId", json!([31_337]));
     watching.until_read(0).await;
     watching.kill();

@@ -1,4 +1,4 @@
-//! The observer's alarms, differences, and the number of its requests, on Ethereum. The server and the observer each
+//! The observer's alerts, differences, and the number of its requests, on Ethereum. The server and the observer each
 //! reach anvil through a proxy of their own. That of the server can hide payments.
 
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use strongroom_sandbox::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, tex
 use strongroom_sandbox::regtest::{Anvil, serve_json};
 
 use super::stolen_log::StolenLog;
-use super::{AlarmReceiver, await_signature, enroll_observer, wait_until};
+use super::{AlertReceiver, await_signature, enroll_observer, wait_until};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 /// The observer has nothing left to look up once it has only asked for the newest block so many times in a row.
@@ -103,7 +103,7 @@ struct ObservedWallet {
     custody: Custody,
     /// An address on the allowlist.
     destination: String,
-    alarms: AlarmReceiver,
+    alerts: AlertReceiver,
     server_node: Arc<NodeProxy>,
     observer_node: Arc<NodeProxy>,
 }
@@ -114,11 +114,11 @@ fn the_observer_notices_what_the_log_lacks() {
     wallet.count_requests();
     wallet.check_the_withdrawal_again();
     wallet.a_hidden_deposit_is_read_again();
-    wallet.the_withdrawal_has_raised_no_alarm();
-    wallet.a_theft_raises_an_alarm();
+    wallet.the_withdrawal_has_raised_no_alert();
+    wallet.a_theft_raises_an_alert();
     wallet.strongroom.observer().move_into_compliance_server();
     wallet.a_surplus_is_credited_once_observed();
-    wallet.a_false_confirmation_raises_an_alarm();
+    wallet.a_false_confirmation_raises_an_alert();
     wallet.strongroom.audit_and_stop();
 }
 
@@ -131,7 +131,7 @@ impl ObservedWallet {
         });
         let custody = strongroom.desk.custody(NETWORK);
         let destination = strongroom.allowlisted_address(NETWORK);
-        let alarms = enroll_observer(&mut strongroom);
+        let alerts = enroll_observer(&mut strongroom);
         let config = strongroom.observer().config();
         let observer_node = NodeProxy::insert(&strongroom.networks.ethereum, &config);
         // The observer compares balances at its start, if the chain has a final block.
@@ -139,7 +139,7 @@ impl ObservedWallet {
         strongroom.observer().start();
         observer_node.await_call("eth_getBalance");
         observer_node.await_idle();
-        Self { strongroom, custody, destination, alarms, server_node, observer_node }
+        Self { strongroom, custody, destination, alerts, server_node, observer_node }
     }
 
     fn await_available(&self, amount: u128) {
@@ -181,11 +181,11 @@ impl ObservedWallet {
         self.observer_node.await_idle();
     }
 
-    /// Such an alarm would have come before the one about the hidden deposit.
-    fn the_withdrawal_has_raised_no_alarm(&self) {
-        for subject in self.alarms.subjects() {
+    /// Such an alert would have come before the one about the hidden deposit.
+    fn the_withdrawal_has_raised_no_alert(&self) {
+        for subject in self.alerts.subjects() {
             let is_false = subject.starts_with("transfer") || subject.starts_with("balances");
-            assert!(!is_false, "an honest withdrawal has raised an alarm about {subject}");
+            assert!(!is_false, "an honest withdrawal has raised an alert about {subject}");
         }
     }
 
@@ -199,7 +199,7 @@ impl ObservedWallet {
         let height = u64::from_str_radix(digits, 16).unwrap() + 1;
         self.server_node.is_hiding.store(true, Ordering::SeqCst);
         strongroom.send(&self.custody, deposited);
-        self.alarms.await_alarm(&format!("block {height} of {NETWORK}"));
+        self.alerts.await_alert(&format!("block {height} of {NETWORK}"));
 
         // By itself the server reads a block only once.
         let number = format!("{height:#x}");
@@ -213,18 +213,18 @@ impl ObservedWallet {
     }
 
     /// The money comes back in the end, so that the log and the chain agree again.
-    fn a_theft_raises_an_alarm(&mut self) {
+    fn a_theft_raises_an_alert(&mut self) {
         println!("money leaves the wallet without an entry in the log");
         let balance = self.strongroom.desk.available(&self.custody.account);
         self.set_balance(balance - 4_321);
         self.restart_observer();
-        self.alarms.await_alarm(&format!("balances on {NETWORK}"));
+        self.alerts.await_alert(&format!("balances on {NETWORK}"));
         let output = self.strongroom.observer().output();
-        assert!(output.contains("4321 units less than in the log"), "the alarm names another gap");
+        assert!(output.contains("4321 units less than in the log"), "the alert names another gap");
         self.set_balance(balance);
     }
 
-    fn a_false_confirmation_raises_an_alarm(&mut self) {
+    fn a_false_confirmation_raises_an_alert(&mut self) {
         println!("the log calls a payment confirmed that no block has");
         let (_, amount, max_fee) = amounts(NETWORK);
         let desk = &self.strongroom.desk;
@@ -236,7 +236,7 @@ impl ObservedWallet {
         self.strongroom.restart_server(|stopped| {
             StolenLog::open(stopped).claim_confirmed(transfer.parse().unwrap());
         });
-        self.alarms.await_alarm(&format!("transfer {transfer}"));
+        self.alerts.await_alert(&format!("transfer {transfer}"));
     }
 
     fn set_balance(&self, wei: u128) {

@@ -1,7 +1,7 @@
 //! On each chain family, a server that invents a deposit, a cancellation or a balance gets no signature for it, and what
 //! is true gets one. Each network is a row with two wallets: the log tells the truth about one, and inflates the other.
 //!
-//! Each step runs for all rows before the next begins, so they share the restarts and the waits for alarms. A step
+//! Each step runs for all rows before the next begins, so they share the restarts and the waits for alerts. A step
 //! prints its network first, so the last line of a failed test says where it was.
 
 use std::time::Instant;
@@ -17,7 +17,7 @@ use strongroom_sandbox::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, tex
 use strongroom_sandbox::regtest::{COIN, Emulator, Tron, Validator};
 
 use super::stolen_log::StolenLog;
-use super::{AlarmReceiver, await_signature, enroll_observer};
+use super::{AlertReceiver, await_signature, enroll_observer};
 
 /// The confirmations after which a cancellation counts. They are few, because both programs read each block.
 const SETTLED_AFTER: u32 = 8;
@@ -56,7 +56,7 @@ fn run_scenario(nodes: Networks, networks: &[Network]) {
         networks.iter().map(|network| NetworkRow::open(&strongroom, *network)).collect();
     let models = inflate_wallets(&mut strongroom, &rows);
     settle_sooner(&strongroom, networks);
-    let alarms = enroll_observer(&mut strongroom);
+    let alerts = enroll_observer(&mut strongroom);
 
     // The observer doesn't run yet. At its start it finds true and false things together in the log.
     honest_deposits_wait(&strongroom, &rows);
@@ -64,7 +64,7 @@ fn run_scenario(nodes: Networks, networks: &[Network]) {
     let payments = abandon_payments(&mut strongroom, &rows);
     strongroom.observer().start();
     honest_deposits_are_credited(&strongroom, &rows);
-    invented_deposits_raise_alarms(&alarms, &invented);
+    invented_deposits_raise_alerts(&alerts, &invented);
 
     early_claims_free_no_money(&mut strongroom, &payments);
     real_cancellations_free_the_money(&strongroom, &payments);
@@ -245,10 +245,10 @@ fn invent_deposits(strongroom: &mut Deployment, models: &[DepositSeen]) -> Vec<(
     })
 }
 
-fn invented_deposits_raise_alarms(alarms: &AlarmReceiver, invented: &[(Asset, DepositId)]) {
+fn invented_deposits_raise_alerts(alerts: &AlertReceiver, invented: &[(Asset, DepositId)]) {
     for (asset, deposit) in invented {
-        println!("{asset}: an invented deposit raises an alarm");
-        alarms.await_alarm(&format!("deposit {deposit}"));
+        println!("{asset}: an invented deposit raises an alert");
+        alerts.await_alert(&format!("deposit {deposit}"));
     }
 }
 
@@ -353,7 +353,7 @@ impl AbandonedPayment {
 }
 
 /// The thief claims that each payment has ended unpaid. The observer has looked at all of them since its start, which was
-/// before its signature of the deposits and before its alarms.
+/// before its signature of the deposits and before its alerts.
 fn early_claims_free_no_money(strongroom: &mut Deployment, payments: &[AbandonedPayment]) {
     strongroom.restart_server(|stopped| {
         let log = StolenLog::open(stopped);

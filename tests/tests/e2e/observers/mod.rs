@@ -2,7 +2,7 @@
 //! families, in which the server lies. `ethereum.rs` has what is the same for all of them, and is tested only once.
 //!
 //! To show that the observer doesn't sign something, tests wait until it has signed something later, or has raised an
-//! alarm. They print their steps and measurements, which `--nocapture` shows.
+//! alert. They print their steps and measurements, which `--nocapture` shows.
 
 mod ethereum;
 mod families;
@@ -17,34 +17,34 @@ use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_sandbox::regtest::serve_json;
 
-/// The webhook of an observer's operator. It keeps the subjects of the alarms that were opened.
-struct AlarmReceiver(Arc<Mutex<Vec<String>>>);
+/// The webhook of an observer's operator. It keeps the subjects of the alerts that were opened.
+struct AlertReceiver(Arc<Mutex<Vec<String>>>);
 
-impl AlarmReceiver {
+impl AlertReceiver {
     fn subjects(&self) -> Vec<String> {
         self.0.lock().unwrap().clone()
     }
 
-    /// Waits for an alarm whose subject begins with these words.
-    fn await_alarm(&self, words: &str) {
+    /// Waits for an alert whose subject begins with these words.
+    fn await_alert(&self, words: &str) {
         let has_arrived = || self.subjects().iter().any(|subject| subject.starts_with(words));
-        wait_until(&format!("the webhook has an alarm about {words}"), has_arrived);
+        wait_until(&format!("the webhook has an alert about {words}"), has_arrived);
     }
 }
 
-/// Enrolls an observer that raises alarms soon, and returns its webhook. It asks its nodes as often as a real one does,
+/// Enrolls an observer that raises alerts soon, and returns its webhook. It asks its nodes as often as a real one does,
 /// so that the measured delays are real too.
-fn enroll_observer(strongroom: &mut Deployment) -> AlarmReceiver {
+fn enroll_observer(strongroom: &mut Deployment) -> AlertReceiver {
     let subjects = Arc::new(Mutex::new(Vec::new()));
-    let receiver = AlarmReceiver(Arc::clone(&subjects));
+    let receiver = AlertReceiver(Arc::clone(&subjects));
     let url = serve_json(move |message| {
-        if message["type"] == "alarm.opened" {
+        if message["type"] == "alert.opened" {
             subjects.lock().unwrap().push(text(&message["data"]["ids"], "subject"));
         }
         json!({})
     });
-    strongroom.enroll_observer("alarm_after_s = 2");
-    strongroom.observer().send_alarms_to(&url);
+    strongroom.enroll_observer("alert_after_s = 2");
+    strongroom.observer().send_alerts_to(&url);
     receiver
 }
 

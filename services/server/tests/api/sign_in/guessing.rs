@@ -143,7 +143,7 @@ async fn an_unknown_name_gets_the_same_answers_as_a_known_one() {
 }
 
 #[tokio::test]
-async fn a_passkey_that_may_have_been_copied_raises_an_alarm() {
+async fn a_passkey_that_may_have_been_copied_raises_an_alert() {
     let home = ServerHome::new();
     let invitation = home.invite("ada");
     let clock = TestClock::default();
@@ -169,15 +169,15 @@ async fn a_passkey_that_may_have_been_copied_raises_an_alarm() {
     let server = home.serve_at(&clock).await;
     let kim = home.token("kim");
     for _ in 0..1000 {
-        let alarms = server.get(&kim, "/alarms").await.body;
-        let mut alarms = alarms.as_array().unwrap().iter();
-        if let Some(alarm) = alarms.find(|alarm| alarm["job"] == "copied-passkeys") {
-            assert_eq!(alarm["role"], "administrator");
-            assert_eq!(alarm["subject"], user("ada").to_string());
+        let alerts = server.get(&kim, "/alerts").await.body;
+        let mut alerts = alerts.as_array().unwrap().iter();
+        if let Some(alert) = alerts.find(|alert| alert["job"] == "copied-passkeys") {
+            assert_eq!(alert["role"], "administrator");
+            assert_eq!(alert["subject"], user("ada").to_string());
             server.stop().await;
             return;
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    panic!("there was no alarm");
+    panic!("there was no alert");
 }

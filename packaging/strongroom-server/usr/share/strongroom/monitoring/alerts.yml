@@ -24,8 +24,8 @@ groups:
         annotations:
           summary: The withdrawals of a wallet, of a client or to a destination are stopped.
           action: The page /security says why. Silence this alert while a freeze is meant to last.
-      - alert: StrongroomAlarm
-        expr: max by (task) (strongroom_alarms_open) > 0
+      - alert: StrongroomAlert
+        expr: max by (task) (strongroom_alerts_open) > 0
         labels: {severity: page}
         annotations:
           summary: 'A human has to do something about {{ $labels.task }}.'
@@ -57,7 +57,7 @@ groups:
           action: Look at the server's disk and load. After `read.db` was deleted, wait.
       - alert: StrongroomSignerAway
         expr: max by (signer) (strongroom_signer_connected) == 0
-        for: 5m # The server's own alarm follows after 10 minutes.
+        for: 5m # The server's own alert follows after 10 minutes.
         labels: {severity: ticket}
         annotations:
           summary: 'The signer {{ $labels.signer }} is away. One more can stop withdrawals.'

@@ -1,5 +1,5 @@
-//! An alarm is open while a background job waits for something that only a human can do. This module lists the open
-//! alarms, and tells webhooks when one opens or closes. The server's state stores when each was opened, so that the
+//! An alert is open while a background job waits for something that only a human can do. This module lists the open
+//! alerts, and tells webhooks when one opens or closes. The server's state stores when each was opened, so that the
 //! time stays the same after a restart, or when a standby takes over.
 
 use std::{
@@ -11,22 +11,22 @@ use std::{
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{Digest, Timestamp, governance::Role};
 use strongroom_service::state::ServerState;
-use strongroom_worker::{self as worker, Job, Next, OpenAlarm, StepError, Wait, WorkerHandle};
+use strongroom_worker::{self as worker, Job, Next, OpenAlert, StepError, Wait, WorkerHandle};
 use tokio::time::Instant;
 
 use crate::{Announcement, Webhooks};
 
-const STATE_KEY: &str = "alarms";
-/// The pause between two comparisons, so webhooks learn of an alarm at most this much later.
+const STATE_KEY: &str = "alerts";
+/// The pause between two comparisons, so webhooks learn of an alert at most this much later.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// After a restart, items need this long to find out that they still wait. Until then, the alarms from
+/// After a restart, items need this long to find out that they still wait. Until then, the alerts from
 /// before the restart count as open.
 const RESTART_GRACE: Duration = Duration::from_mins(2);
 
 /// A problem, the time since when it lasts, and the action that ends it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Alarm {
+pub struct Alert {
     /// The background job.
     pub job: String,
     /// The item of the job that waits, or the service that several items wait for.
@@ -40,69 +40,69 @@ pub struct Alarm {
     pub items: usize,
 }
 
-/// By [`Alarm::job`] and [`Alarm::subject`].
-type Alarms = BTreeMap<(String, String), Alarm>;
+/// By [`Alert::job`] and [`Alert::subject`].
+type Alerts = BTreeMap<(String, String), Alert>;
 
-/// The open alarms. Clones share them.
+/// The open alerts. Clones share them.
 #[derive(Clone)]
-pub struct AlarmBoard(Arc<AlarmBoardParts>);
+pub struct AlertBoard(Arc<AlertBoardParts>);
 
-struct AlarmBoardParts {
+struct AlertBoardParts {
     worker: WorkerHandle,
     webhooks: Webhooks,
     state: ServerState,
     started: Instant,
-    /// The alarms that were open when this process started, and that no item has reported since.
-    inherited: Mutex<Alarms>,
-    /// A copy of the alarms that the server's state contains.
-    stored: Mutex<Alarms>,
+    /// The alerts that were open when this process started, and that no item has reported since.
+    inherited: Mutex<Alerts>,
+    /// A copy of the alerts that the server's state contains.
+    stored: Mutex<Alerts>,
 }
 
-impl AlarmBoard {
-    /// Reads the stored alarms. If that fails, alarms that are still open are listed with a later time.
+impl AlertBoard {
+    /// Reads the stored alerts. If that fails, alerts that are still open are listed with a later time.
     pub async fn open(worker: WorkerHandle, webhooks: Webhooks, state: ServerState) -> Self {
-        let alarms: Vec<Alarm> = state.get_or_default(STATE_KEY).await.unwrap_or_else(|error| {
-            tracing::warn!(%error, "can't read since when alarms are open, so they start now");
+        let alerts: Vec<Alert> = state.get_or_default(STATE_KEY).await.unwrap_or_else(|error| {
+            tracing::warn!(%error, "can't read since when alerts are open, so they start now");
             Vec::new()
         });
-        let alarms: Alarms = alarms.into_iter().map(with_key).collect();
-        let inherited = Mutex::new(alarms.clone());
-        let stored = Mutex::new(alarms);
+        let alerts: Alerts = alerts.into_iter().map(with_key).collect();
+        let inherited = Mutex::new(alerts.clone());
+        let stored = Mutex::new(alerts);
         let started = Instant::now();
-        Self(Arc::new(AlarmBoardParts { worker, webhooks, state, started, inherited, stored }))
+        Self(Arc::new(AlertBoardParts { worker, webhooks, state, started, inherited, stored }))
     }
 
-    /// Returns all open alarms, the oldest first.
-    pub fn list(&self) -> Vec<Alarm> {
-        let mut alarms: Vec<_> = self.current().into_values().collect();
-        alarms.sort_by_key(|alarm| alarm.since);
-        alarms
+    /// Returns all open alerts, the oldest first.
+    pub fn list(&self) -> Vec<Alert> {
+        let mut alerts: Vec<_> = self.current().into_values().collect();
+        alerts.sort_by_key(|alert| alert.since);
+        alerts
     }
 
-    /// Opens an alarm for which no job can wait, because the program must end. If it ends like this after each restart,
-    /// webhooks hear of it once. The alarm closes when the program runs again.
-    pub async fn raise(&self, alarm: Alarm) -> Result<(), StepError> {
-        let mut alarms = self.stored().clone();
-        let (key, new_alarm) = with_key(alarm);
-        let open_alarm = alarms.entry(key).or_insert(new_alarm).clone();
-        self.store(&alarms).await?;
-        self.announce("opened", open_alarm.since, &open_alarm)
+    /// Opens an alert for which no job can wait, because the program must end. If it ends like this after each restart,
+    /// webhooks hear of it once. The alert closes when the program runs again.
+    pub async fn raise(&self, alert: Alert) -> Result<(), StepError> {
+        let mut alerts = self.stored().clone();
+        let (key, new_alert) = with_key(alert);
+        let open_alert = alerts.entry(key).or_insert(new_alert).clone();
+        self.store(&alerts).await?;
+        self.announce("opened", open_alert.since, &open_alert)
     }
 
-    /// Returns the alarms that the worker reports now, each with the time when it was first opened.
-    fn current(&self) -> Alarms {
+    /// Returns the alerts that the worker reports now, each with the time when it was first opened.
+    fn current(&self) -> Alerts {
         let stored = self.stored();
-        let mut current = Alarms::new();
-        for ((job, subject), open_alarm) in self.0.worker.alarms() {
-            let OpenAlarm { reason, since: waiting_since, alarm, items } = open_alarm;
-            let worker::Alarm { action, role, .. } = alarm;
+        let mut current = Alerts::new();
+        for ((job, subject), open_alert) in self.0.worker.alerts() {
+            let OpenAlert { reason, since: waiting_since, alert, items } = open_alert;
+            let worker::Alert { action, role, .. } = alert;
             let key = (job.to_owned(), subject.clone());
             // After a restart, the worker knows only since when the item has waited again, so the earlier time counts.
-            // But if users must do something else now, it is another alarm.
-            let same_alarm = stored.get(&key).filter(|earlier| earlier.action == action);
-            let since = same_alarm.map_or(waiting_since, |same| same.since.min(waiting_since));
+            // But if users must do something else now, it is another alert.
+            let same_alert = stored.get(&key).filter(|earlier| earlier.action == action);
+            let since = same_alert.map_or(waiting_since, |same| same.since.min(waiting_since));
             let job = job.to_owned();
-            current.insert(key, Alarm { job, subject, reason, since, action, role, items });
+            current.insert(key, Alert { job, subject, reason, since, action, role, items });
         }
         if self.0.started.elapsed() < RESTART_GRACE {
             let mut inherited = self.0.inherited.lock().unwrap_or_else(PoisonError::into_inner);
@@ -112,25 +112,25 @@ impl AlarmBoard {
         current
     }
 
-    fn stored(&self) -> MutexGuard<'_, Alarms> {
+    fn stored(&self) -> MutexGuard<'_, Alerts> {
         self.0.stored.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn store(&self, alarms: &Alarms) -> Result<(), StepError> {
-        let values: Vec<_> = alarms.values().collect();
+    async fn store(&self, alerts: &Alerts) -> Result<(), StepError> {
+        let values: Vec<_> = alerts.values().collect();
         self.0.state.put(STATE_KEY, &values).await?;
-        self.stored().clone_from(alarms);
+        self.stored().clone_from(alerts);
         Ok(())
     }
 
-    /// Tells webhooks that an alarm was opened or closed. The announcement's id follows from the alarm, so it can be
+    /// Tells webhooks that an alert was opened or closed. The announcement's id follows from the alert, so it can be
     /// repeated after a crash.
-    fn announce(&self, change: &str, at: Timestamp, alarm: &Alarm) -> Result<(), StepError> {
-        let Alarm { job, subject, since, .. } = alarm;
+    fn announce(&self, change: &str, at: Timestamp, alert: &Alert) -> Result<(), StepError> {
+        let Alert { job, subject, since, .. } = alert;
         let hash = Digest::sha256(format!("{job} {subject} {since}").as_bytes()).to_string();
         self.0.webhooks.announce(&Announcement {
-            id: format!("alarm-{change}-{}", hash.get(..32).unwrap_or(&hash)),
-            kind: format!("alarm.{change}"),
+            id: format!("alert-{change}-{}", hash.get(..32).unwrap_or(&hash)),
+            kind: format!("alert.{change}"),
             at,
             transfer: None,
             ids: vec![("job".to_owned(), job.clone()), ("subject".to_owned(), subject.clone())],
@@ -139,44 +139,44 @@ impl AlarmBoard {
     }
 }
 
-/// Returns the alarms that `others` doesn't contain. One about the same item with another time is another alarm.
-fn difference<'a>(alarms: &'a Alarms, others: &'a Alarms) -> impl Iterator<Item = &'a Alarm> {
-    let missing = alarms.iter().filter(move |(key, alarm)| {
-        others.get(*key).is_none_or(|other| other.since != alarm.since)
+/// Returns the alerts that `others` doesn't contain. One about the same item with another time is another alert.
+fn difference<'a>(alerts: &'a Alerts, others: &'a Alerts) -> impl Iterator<Item = &'a Alert> {
+    let missing = alerts.iter().filter(move |(key, alert)| {
+        others.get(*key).is_none_or(|other| other.since != alert.since)
     });
-    missing.map(|(_, alarm)| alarm)
+    missing.map(|(_, alert)| alert)
 }
 
-fn with_key(alarm: Alarm) -> ((String, String), Alarm) {
-    ((alarm.job.clone(), alarm.subject.clone()), alarm)
+fn with_key(alert: Alert) -> ((String, String), Alert) {
+    ((alert.job.clone(), alert.subject.clone()), alert)
 }
 
-impl Job for AlarmBoard {
-    const NAME: &'static str = "alarms";
+impl Job for AlertBoard {
+    const NAME: &'static str = "alerts";
     type Item = &'static str;
-    /// The alarms that this process has announced.
-    type Scratch = Alarms;
+    /// The alerts that this process has announced.
+    type Scratch = Alerts;
 
-    /// The job has a single item, because each step compares all alarms.
+    /// The job has a single item, because each step compares all alerts.
     fn items(&self) -> Vec<&'static str> {
         vec!["webhooks"]
     }
 
-    /// Announces the alarms that were closed or opened since the last step. An alarm is stored before it is announced
+    /// Announces the alerts that were closed or opened since the last step. An alert is stored before it is announced
     /// as opened, and until it was announced as closed. So its time survives a crash, and with it the ids of its
     /// announcements.
-    async fn step(&self, _: &&'static str, announced: &mut Alarms) -> Result<Next, StepError> {
+    async fn step(&self, _: &&'static str, announced: &mut Alerts) -> Result<Next, StepError> {
         // This statement releases the lock at its end, because `current` takes it again.
         let stored = self.stored().clone();
         let current = self.current();
-        for alarm in difference(&stored, &current) {
-            self.announce("closed", self.0.worker.now(), alarm)?;
+        for alert in difference(&stored, &current) {
+            self.announce("closed", self.0.worker.now(), alert)?;
         }
         if stored != current {
             self.store(&current).await?;
         }
-        for alarm in difference(&current, announced) {
-            self.announce("opened", alarm.since, alarm)?;
+        for alert in difference(&current, announced) {
+            self.announce("opened", alert.since, alert)?;
         }
         *announced = current;
         let next_step = worker::after(self.0.worker.now(), INTERVAL);
@@ -221,7 +221,7 @@ mod tests {
             if !self.0.load(Ordering::Relaxed) {
                 return Ok(Next::Done);
             }
-            Ok(Next::Wait(Wait::new("a frozen wallet").alarm(Role::Officer, "lift the freeze")))
+            Ok(Next::Wait(Wait::new("a frozen wallet").alert(Role::Officer, "lift the freeze")))
         }
     }
 
@@ -236,26 +236,26 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_alarm_keeps_its_time_while_an_item_waits_for_a_user() {
+    async fn an_alert_keeps_its_time_while_an_item_waits_for_a_user() {
         let folder = tempfile::tempdir().unwrap();
         let blocked = Arc::new(AtomicBool::new(true));
         let state = open_state(folder.path()).await;
         let start = async |worker: &mut Worker| {
             let outbox = Outbox::open(&folder.path().join("webhooks.db")).unwrap();
             let webhooks = Webhooks::new(Vec::new(), outbox);
-            let board = AlarmBoard::open(worker.handle(), webhooks, state.clone()).await;
+            let board = AlertBoard::open(worker.handle(), webhooks, state.clone()).await;
             worker.start(Blocked(Arc::clone(&blocked)));
             board
         };
         let mut worker = Worker::new(&EmptyLog);
         let board = start(&mut worker).await;
         until("open", || !board.list().is_empty()).await;
-        board.step(&"webhooks", &mut Alarms::new()).await.unwrap();
-        let alarm = board.list().remove(0);
-        assert_eq!((alarm.reason.as_str(), alarm.role), ("a frozen wallet", Role::Officer));
+        board.step(&"webhooks", &mut Alerts::new()).await.unwrap();
+        let alert = board.list().remove(0);
+        assert_eq!((alert.reason.as_str(), alert.role), ("a frozen wallet", Role::Officer));
         let stored = state.get::<serde_json::Value>(STATE_KEY).await.unwrap().unwrap().value;
         let expected = serde_json::json!([{
-            "job": "blocked", "subject": "7", "reason": "a frozen wallet", "since": alarm.since,
+            "job": "blocked", "subject": "7", "reason": "a frozen wallet", "since": alert.since,
             "action": "lift the freeze", "role": "officer", "items": 1,
         }]);
         assert_eq!(stored, expected);
@@ -264,21 +264,21 @@ mod tests {
         worker.stop().await;
         let mut worker = Worker::new(&EmptyLog);
         let board = start(&mut worker).await;
-        assert_eq!(board.list(), std::slice::from_ref(&alarm));
-        until("open again", || !worker.handle().alarms().is_empty()).await;
-        assert_eq!(board.list(), std::slice::from_ref(&alarm));
+        assert_eq!(board.list(), std::slice::from_ref(&alert));
+        until("open again", || !worker.handle().alerts().is_empty()).await;
+        assert_eq!(board.list(), std::slice::from_ref(&alert));
 
         // Once its item has reported it, it closes with the item's wait.
         blocked.store(false, Ordering::Relaxed);
         worker.handle().notify(Wakeup::Signers);
-        until("closed", || worker.handle().alarms().is_empty()).await;
+        until("closed", || worker.handle().alerts().is_empty()).await;
         assert_eq!(board.list(), []);
 
         // If no item reports it after a restart, it closes after two minutes.
         worker.stop().await;
         let mut worker = Worker::new(&EmptyLog);
         let board = start(&mut worker).await;
-        assert_eq!(board.list(), [alarm]);
+        assert_eq!(board.list(), [alert]);
         tokio::time::pause();
         tokio::time::advance(RESTART_GRACE).await;
         assert!(board.list().is_empty());
@@ -286,26 +286,26 @@ mod tests {
 
     /// Otherwise custodians would be sent to a signer that they have just visited.
     #[tokio::test]
-    async fn an_alarm_that_opened_after_the_start_closes_at_once() {
+    async fn an_alert_that_opened_after_the_start_closes_at_once() {
         let folder = tempfile::tempdir().unwrap();
         let state = open_state(folder.path()).await;
         let outbox = Outbox::open(&folder.path().join("webhooks.db")).unwrap();
         let webhooks = Webhooks::new(Vec::new(), outbox);
         let mut worker = Worker::new(&EmptyLog);
-        let board = AlarmBoard::open(worker.handle(), webhooks, state).await;
+        let board = AlertBoard::open(worker.handle(), webhooks, state).await;
         let blocked = Arc::new(AtomicBool::new(true));
         worker.start(Blocked(Arc::clone(&blocked)));
         until("open", || !board.list().is_empty()).await;
-        board.step(&"webhooks", &mut Alarms::new()).await.unwrap();
+        board.step(&"webhooks", &mut Alerts::new()).await.unwrap();
 
         blocked.store(false, Ordering::Relaxed);
         worker.handle().notify(Wakeup::Signers);
-        until("closed", || worker.handle().alarms().is_empty()).await;
+        until("closed", || worker.handle().alerts().is_empty()).await;
         assert_eq!(board.list(), []);
     }
 
     #[tokio::test]
-    async fn only_a_stored_alarm_is_announced_and_only_once() {
+    async fn only_a_stored_alert_is_announced_and_only_once() {
         let folder = tempfile::tempdir().unwrap();
         let secret_file = folder.path().join("secret");
         fs::write(&secret_file, "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw").unwrap();
@@ -328,16 +328,16 @@ mod tests {
         let announced = || webhooks.outbox().list("erp", None, 0, 10).unwrap().len();
         let mut worker = Worker::new(&EmptyLog);
         worker.start(Blocked(Arc::new(AtomicBool::new(true))));
-        let board = AlarmBoard::open(worker.handle(), webhooks.clone(), state).await;
+        let board = AlertBoard::open(worker.handle(), webhooks.clone(), state).await;
         until("open", || !board.list().is_empty()).await;
         let db = rusqlite::Connection::open(folder.path().join("state.db")).unwrap();
         db.execute_batch("ALTER TABLE key_values RENAME TO lost").unwrap();
-        board.step(&"webhooks", &mut Alarms::new()).await.unwrap_err();
+        board.step(&"webhooks", &mut Alerts::new()).await.unwrap_err();
         assert_eq!(announced(), 0);
         db.execute_batch("ALTER TABLE lost RENAME TO key_values").unwrap();
         for _ in 0..2 {
             // The empty memory is that of a job after a restart.
-            board.step(&"webhooks", &mut Alarms::new()).await.unwrap();
+            board.step(&"webhooks", &mut Alerts::new()).await.unwrap();
             assert_eq!(announced(), 1);
         }
     }

@@ -1,4 +1,4 @@
-"""Writes the packages that a program links in CycloneDX 1.5, without dates or folders. Part of `scripts/release`.
+"""Writes the packages that a program links in CycloneDX 1.5, without dates or directories. Part of `scripts/release`.
 
 Reads `cargo tree` of all programs that were built together, because they share their libraries' features.
 """

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Fresh Debian machines for `check`: containers with a real systemd, on a network that only they can reach.
-# The caller sets `debian` (the cached system), `work` (an empty folder) and `packages`.
+# The caller sets `debian` (the cached system), `work` (an empty directory) and `packages`.
 # shellcheck disable=SC2154
 
 declare -A init_of user_of
@@ -54,7 +54,7 @@ has_booted() {
   init_of[$1]=$(pgrep -P "$2" -x systemd) && on "$1" 'systemctl is-system-running | grep -qx "running\|degraded"'
 }
 
-# on MACHINE COMMAND: runs it in the home folder of the machine's user, who is root unless `user_of` names another.
+# on MACHINE COMMAND: runs it in the home directory of the machine's user, who is root unless `user_of` names another.
 on() {
   nsenter --target "${init_of[$1]}" --all env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive \
     runuser -u "${user_of[$1]:-root}" -- timeout 900 bash -ec "cd; $2"

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # Part of `check`: a week of an exchange, during which it updates to the next release, goes back, updates again, and
-# approves the next protocol version. The packages of that release are in the folder `next` of the packages. Prints a diary.
+# approves the next protocol version. The packages of that release are in the directory `next` of the packages. Prints a diary.
 
 demo=/usr/lib/strongroom-demo
 day=0
@@ -36,13 +36,13 @@ enroll_machine() {
   echo "$id"
 }
 
-# new_key FOLDER: creates a key on the exchange's machine, and returns its public half.
+# new_key DIRECTORY: creates a key on the exchange's machine, and returns its public half.
 new_key() {
   on exchange "umask 077; mkdir $1; cd $1; openssl rand -hex 16 >passphrase; strongroom key new --out key --passphrase-file passphrase" |
     field public_key
 }
 
-# as_service NAME FOLDER COMMAND
+# as_service NAME DIRECTORY COMMAND
 as_service() { on exchange "systemd-run --quiet --unit=$1 --uid=root --property=Restart=always --property=RestartSec=1 --working-directory=/root/$2 $3"; }
 
 boot_exchange() {
@@ -159,7 +159,7 @@ trade() {
   diary "$(versions)$(grep '^paid' "$work/day" | tr -s ' ' | cut -d: -f1), and the books agree with both chains"
 }
 
-# switch_to FOLDER MACHINE…: updates or goes back, one machine after another, as docs/operate/updates.md says.
+# switch_to DIRECTORY MACHINE…: updates or goes back, one machine after another, as docs/operate/updates.md says.
 switch_to() {
   local name package
   for name in "${@:2}"; do
@@ -185,7 +185,7 @@ protocol_version_is_refused() {
 
 give_long_label() { post labels "{\"labeled\":\"account-$ether_account\",\"label\":\"$long_label $day\"}"; }
 
-# audit FOLDER: verifies the whole log with the audit tool of these packages.
+# audit DIRECTORY: verifies the whole log with the audit tool of these packages.
 audit() {
   on server "dpkg-deb -x $1/strongroom-replay_*.deb audit; systemctl start strongroom-backup
     audit/usr/bin/strongroom-replay verify /var/backups/strongroom/log.db --genesis $genesis" 2>&1

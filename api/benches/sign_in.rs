@@ -64,8 +64,8 @@ fn ed25519() -> Outcome<f64> {
 
 fn session(now: Timestamp) -> Outcome<f64> {
     let runtime = tokio::runtime::Runtime::new()?;
-    let folder = tempfile::tempdir()?;
-    let data = folder.path().join("data");
+    let directory = tempfile::tempdir()?;
+    let data = directory.path().join("data");
     let sealer = Arc::new(Sealer::create(&data, &Secret::new(b"a passphrase".to_vec()))?);
     let log = LogLocation::Sqlite(data.join("log.db"));
     let file = data.join("state.db");

@@ -163,8 +163,8 @@ pub struct PricesConfig {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ControlsConfig {
-    /// The folder with a file for each control, as `strongroom-server report lint` checks them.
-    pub folder: PathBuf,
+    /// The directory with a file for each control, as `strongroom-server report lint` checks them.
+    pub directory: PathBuf,
 }
 
 /// Where the server posts a trace of each finished transfer.
@@ -333,7 +333,7 @@ impl Config {
             prices.file.iter_mut().for_each(resolve);
         }
         if let Some(controls) = &mut self.controls {
-            resolve(&mut controls.folder);
+            resolve(&mut controls.directory);
         }
         for webhook in &mut self.webhooks {
             webhook.below(base);

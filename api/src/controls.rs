@@ -39,9 +39,9 @@ struct Inner {
 }
 
 impl Controls {
-    /// Reads the controls in a folder, or says what is wrong with one of them.
-    pub fn open(folder: &Path, bus: Bus, projections: Projections) -> Result<Self, String> {
-        let (controls, errors) = read_controls(folder);
+    /// Reads the controls in a directory, or says what is wrong with one of them.
+    pub fn open(directory: &Path, bus: Bus, projections: Projections) -> Result<Self, String> {
+        let (controls, errors) = read_controls(directory);
         match errors.first() {
             Some(error) => Err(error.to_string()),
             None => {

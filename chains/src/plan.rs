@@ -1,5 +1,5 @@
 //! The information from which every chain family plans a transaction: the wallet's funds, the node's fees
-//! and the earlier attempts. `plan.rs` in each family's folder does the planning.
+//! and the earlier attempts. `plan.rs` in each family's directory does the planning.
 
 use crate::{ChainFamily, TransactionError, WalletContext};
 use serde::{Serialize, de::DeserializeOwned};

@@ -1,4 +1,4 @@
-//! Rules that hold for all chain families. The rules of each family are tested in its own folder.
+//! Rules that hold for all chain families. The rules of each family are tested in its own directory.
 
 use crate::frost::{GroupKey, KeyPath};
 use crate::{AddressError, address_of, bitcoin, parse_address};

@@ -15,7 +15,7 @@ use strongroom_credentials::{
     approval_key::{ApprovalKey, PublicKey},
 };
 use strongroom_domain::{Digest, UserId, governance::card_digits, policy::Label};
-use strongroom_secrets::{IfExists, make_private_folder, read_new_passphrase, write_durably};
+use strongroom_secrets::{IfExists, make_private_directory, read_new_passphrase, write_durably};
 
 use crate::{CliOutput, UserConfigFile, cant_write, parse_label};
 
@@ -69,19 +69,20 @@ impl ApproverNew {
             bail!("`{name}` can't be the name of a file: use 1 to 40 of a-z, 0-9 and -");
         }
         let config = path::absolute(self.config.path()?)?;
-        let folder = config.with_file_name(format!("strongroom-{name}"));
+        let directory = config.with_file_name(format!("strongroom-{name}"));
         let card_file = PathBuf::from(format!("{name}.card"));
         // A governance configuration may have the key already, so nothing is replaced.
-        if let Some(path) = [&config, &folder, &card_file].into_iter().find(|path| path.exists()) {
+        if let Some(path) = [&config, &directory, &card_file].into_iter().find(|path| path.exists())
+        {
             bail!(
                 "{} exists: move it away if no governance configuration has its key",
                 path.display()
             );
         }
-        let card = self.create(&config, &folder, &card_file).inspect_err(|_| {
+        let card = self.create(&config, &directory, &card_file).inspect_err(|_| {
             // Nobody knows the key yet. The first error is the one to report.
             let _ = fs::remove_file(&config);
-            let _ = fs::remove_dir_all(&folder);
+            let _ = fs::remove_dir_all(&directory);
         })?;
         let key = card.key.public_key.as_slice();
         let digits = approver_digits(card.id, &[key], Some(card.invitation_sha256));
@@ -94,34 +95,34 @@ impl ApproverNew {
         }
         say.text(&format!(
             "Wrote {card_file}. Give it to whoever sets up the server. Its digits are {digits}\n\
-             Your settings are in {config}, and your secrets in {folder}.\n\
+             Your settings are in {config}, and your secrets in {directory}.\n\
              Once the server runs, sign in at {server}/enroll#SECRET, with the text of the file \
              `invitation` there as SECRET.\n",
             card_file = card_file.display(),
             config = config.display(),
-            folder = folder.display(),
+            directory = directory.display(),
             server = self.server.trim_end_matches('/'),
         ))
     }
 
     /// Writes the card last, so that no card exists without its secrets.
-    fn create(&self, config: &Path, folder: &Path, card_file: &Path) -> Result<ApproverCard> {
-        make_private_folder(folder)?;
-        let own_passphrase = folder.join("passphrase");
+    fn create(&self, config: &Path, directory: &Path, card_file: &Path) -> Result<ApproverCard> {
+        make_private_directory(directory)?;
+        let own_passphrase = directory.join("passphrase");
         if self.passphrase_file.is_none() {
             write_random_secret(&own_passphrase)?;
         }
         let passphrase_file =
             path::absolute(self.passphrase_file.as_ref().unwrap_or(&own_passphrase))?;
-        let key_file = folder.join("key");
+        let key_file = directory.join("key");
         let key = ApprovalKey::create(&key_file, &read_new_passphrase(&passphrase_file)?)?;
         // The token never leaves this computer except in requests. `genesis sign` passes its hash on.
-        let token_file = folder.join("token");
+        let token_file = directory.join("token");
         let (token, _) = TokenText::generate();
         write_durably(&token_file, token.expose().as_bytes(), IfExists::Keep)?;
         let [invitation, _] = Invitation::pair();
         let secret = invitation.text();
-        write_durably(&folder.join("invitation"), secret.expose().as_bytes(), IfExists::Keep)?;
+        write_durably(&directory.join("invitation"), secret.expose().as_bytes(), IfExists::Keep)?;
         let id = random_user();
         let settings = toml::to_string(&serde_json::json!({
             "server": self.server,

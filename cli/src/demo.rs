@@ -10,7 +10,7 @@ const QUICK_START: &str = "/usr/lib/strongroom-demo/quickstart";
 
 #[derive(Args)]
 pub(crate) struct Demo {
-    /// Folder for all files. A new run empties it.
+    /// Directory for all files. A new run empties it.
     #[arg(long, default_value = ".strongroom")]
     root: PathBuf,
     /// Port of the server's pages and REST interface. If it is taken, another one is used.

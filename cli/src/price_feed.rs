@@ -52,7 +52,7 @@ pub struct PriceFollow {
     pub user_config: ExtraUserConfigFile,
 }
 
-/// The configuration file. Its paths are relative to its folder.
+/// The configuration file. Its paths are relative to its directory.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct FeedConfig {
@@ -117,16 +117,16 @@ impl PriceFeed {
     fn open(path: &Path) -> Result<Self> {
         let config: FeedConfig =
             toml::from_slice(&read_file(path)?).map_err(|error| cant_read(path, error))?;
-        let folder = path.parent().unwrap_or(path);
+        let directory = path.parent().unwrap_or(path);
         let sources = config.assets.into_iter().map(|(asset, source)| {
-            AssetSource::open(asset, source, folder)
+            AssetSource::open(asset, source, directory)
                 .map_err(|error| cant_read(path, format!("{asset}: {error}")))
         });
         let http = direct_client(ANSWER_TIMEOUT)?;
         Ok(Self {
             currency: config.currency,
             period: Duration::from_secs(config.every_s.get().into()),
-            out: folder.join(config.out),
+            out: directory.join(config.out),
             sources: sources.collect::<Result<_>>()?,
             http,
             lines: BTreeMap::new(),
@@ -153,7 +153,7 @@ impl PriceFeed {
 }
 
 impl AssetSource {
-    fn open(asset: Asset, config: AssetConfig, folder: &Path) -> Result<Self> {
+    fn open(asset: Asset, config: AssetConfig, directory: &Path) -> Result<Self> {
         let url: reqwest::Url = confidential_url(&config.url).context(
             "the url must begin with https://, or with http:// on this machine, and have no user and password",
         )?;
@@ -165,7 +165,8 @@ impl AssetSource {
         }
         let mut headers = HeaderMap::new();
         for (name, file) in &config.header_files {
-            let mut value = HeaderValue::from_str(read_secret_text(&folder.join(file))?.expose())?;
+            let mut value =
+                HeaderValue::from_str(read_secret_text(&directory.join(file))?.expose())?;
             value.set_sensitive(true);
             headers.insert(HeaderName::from_bytes(name.as_bytes())?, value);
         }

@@ -174,8 +174,8 @@ mod tests {
     use super::{Result, UserConfig, UserConfigFile};
 
     fn read(text: &str) -> Result<UserConfig> {
-        let folder = tempfile::tempdir()?;
-        let path = folder.path().join("strongroom.toml");
+        let directory = tempfile::tempdir()?;
+        let path = directory.path().join("strongroom.toml");
         std::fs::write(&path, text)?;
         UserConfigFile { config: Some(path) }.read()
     }

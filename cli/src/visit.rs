@@ -31,7 +31,7 @@ const MAX_BATCH_ENTRIES: usize = 512;
 const MAX_BATCH_BYTES: usize = 2 * 1024 * 1024;
 
 const README: &str = "This medium is for an offline signer of Strongroom. It is as confidential as the log.\n\
-                      At the signer's machine: strongroom-signer visit --data FOLDER --in THIS-MEDIUM\n\
+                      At the signer's machine: strongroom-signer visit --data DIRECTORY --in THIS-MEDIUM\n\
                       Leave it there afterwards. The answers come out as QR codes.\n";
 
 #[derive(Subcommand)]
@@ -47,7 +47,7 @@ pub enum VisitCommand {
 pub struct VisitExport {
     /// The signer's id.
     pub signer: SignerId,
-    /// The medium's folder.
+    /// The medium's directory.
     #[arg(long, required_unless_present = "qr")]
     pub out: Option<PathBuf>,
     /// Show QR codes instead, until Enter is pressed. For up to 128 KiB.
@@ -87,13 +87,13 @@ pub(super) fn scan(content: Content) -> Result<Vec<u8>> {
 
 impl VisitExport {
     fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
-        let Some(folder) = &self.out else {
+        let Some(directory) = &self.out else {
             check_size(Content::Ours, terminal_size())?;
             let mut data = Vec::new();
             wait_for(self.write(config, Path::new("QR codes"), &mut data))?;
             return Ok(show((Content::Ours, &data), &mut io::stdout(), until_enter())?);
         };
-        let path = folder.join(MEDIUM_FILE);
+        let path = directory.join(MEDIUM_FILE);
         let failed = |source| cant_write(&path, source);
         let mut out = BufWriter::new(File::create_new(&path).map_err(failed)?);
         let written = wait_for(self.write(config, &path, &mut out))
@@ -105,7 +105,7 @@ impl VisitExport {
         let entries = written?;
         let file = out.into_inner().map_err(|error| failed(error.into_error()))?;
         file.sync_all().map_err(failed)?;
-        std::fs::write(folder.join("README.txt"), README).map_err(failed)?;
+        std::fs::write(directory.join("README.txt"), README).map_err(failed)?;
         say.json(&json!({ "signer": self.signer, "file": path, "entries": entries }))
     }
 

@@ -19,24 +19,24 @@ fn run(arguments: &[&str]) -> Result<String, String> {
     Err(String::from_utf8(output.stderr).unwrap().strip_prefix("strongroom: ").unwrap().to_owned())
 }
 
-fn folder() -> (tempfile::TempDir, String) {
-    let folder = tempfile::tempdir().unwrap();
-    let policy = folder.path().join("policy.toml");
+fn directory() -> (tempfile::TempDir, String) {
+    let directory = tempfile::tempdir().unwrap();
+    let policy = directory.path().join("policy.toml");
     fs::write(&policy, POLICY).unwrap();
-    fs::write(folder.path().join("policy.examples.toml"), EXAMPLES).unwrap();
+    fs::write(directory.path().join("policy.examples.toml"), EXAMPLES).unwrap();
     let policy = policy.display().to_string();
-    (folder, policy)
+    (directory, policy)
 }
 
 #[test]
 fn examples_beside_a_policy_are_run_and_failures_are_reported() {
-    let (folder, policy) = folder();
+    let (directory, policy) = directory();
     let result = run(&["policy", "test", &policy]).unwrap();
     assert!(result.contains("all met"), "{result}");
     fs::write(&policy, POLICY.replace("up-to = \"5\"", "up-to = \"4\"")).unwrap();
     let error = run(&["policy", "test", &policy]).unwrap_err();
     assert!(error.contains("otherwise than expected"), "{error}");
-    fs::remove_file(folder.path().join("policy.examples.toml")).unwrap();
+    fs::remove_file(directory.path().join("policy.examples.toml")).unwrap();
     let error = run(&["policy", "test", &policy]).unwrap_err();
     assert!(error.contains("policy.examples.toml"), "{error}");
 }
@@ -52,7 +52,7 @@ fn the_policy_for_exchanges_passes_linter_and_examples() {
 
 #[test]
 fn the_linter_finds_a_rule_that_never_applies() {
-    let (_folder, policy) = folder();
+    let (_directory, policy) = directory();
     // An error begins with the number of findings.
     let lint = ["policy", "lint", &policy, "--group", "treasury=3", "--group", "board=3"];
     let before = run(&lint)

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Checks an exported Strongroom log with nothing but Python:
-check_log.py EXPORT [EXPECTED-HEAD] [--checkpoint FILE]. EXPORT is a file, or a folder with a manifest.
+check_log.py EXPORT [EXPECTED-HEAD] [--checkpoint FILE]. EXPORT is a file, or a directory with a manifest.
 
 Line 2k-1 is entry k, line 2k its payload. Prints "ok <entries> <head> <tree root>"; compare them with
 what you got from somebody else: a log that was rewritten from the start is consistent, too. Of a
@@ -12,10 +12,10 @@ args = sys.argv[1:]
 seen = open(args.pop(args.index("--checkpoint") + 1)).read().split("\n") if "--checkpoint" in args else None
 args = [a for a in args if a != "--checkpoint"]
 args or sys.exit(__doc__)
-files, folder = [{"file": args[0], "sha256": None}], None
+files, directory = [{"file": args[0], "sha256": None}], None
 if os.path.isdir(args[0]):
-    folder = json.load(open(os.path.join(args[0], "manifest.json")))
-    files = [{**s, "file": os.path.join(args[0], os.path.basename(s["file"]))} for s in folder["segments"]]
+    directory = json.load(open(os.path.join(args[0], "manifest.json")))
+    files = [{**s, "file": os.path.join(args[0], os.path.basename(s["file"]))} for s in directory["segments"]]
 head, peaks, k, origin = "0" * 64, [], 0, "no log"
 number = keys_since = 0  # in the log's name: now, and after the last change of its keys
 
@@ -89,6 +89,6 @@ if seen and k < int(seen[1]):
     sys.exit(f"the log ends at {k}, the checkpoint at {seen[1]}: it was cut or rolled back")
 if len(args) > 1 and head != args[1]:
     sys.exit(f"the log ends at {k} {head}, not at {args[1]}")
-if folder and [folder[f] for f in ("last", "head", "origin")] + [folder["tree"]["root"]] != [k, head, origin, root(peaks).hex()]:
+if directory and [directory[f] for f in ("last", "head", "origin")] + [directory["tree"]["root"]] != [k, head, origin, root(peaks).hex()]:
     sys.exit("the manifest says something else than its segments")
 print("ok", k, head, root(peaks).hex())

@@ -41,7 +41,7 @@ def climb(parameters, depth, chunk, commitment):
 
 head, *claims = map(json.loads, open(sys.argv[1]))
 head["version"] == 1 or sys.exit("this program reads version 1")
-head["assets"] or sys.exit("the totals are hidden: check your file with `strongroom-replay reserves --hidden FOLDER`")
+head["assets"] or sys.exit("the totals are hidden: check your file with `strongroom-replay reserves --hidden DIRECTORY`")
 claims or sys.exit("the file has no balance of yours, so it proves nothing")
 epoch, client = head["epoch"], uuid.UUID(head["client"]).bytes
 trees = {tree["asset"]: tree for tree in head["assets"]}

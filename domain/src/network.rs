@@ -1,5 +1,5 @@
 //! Networks and their native coins, one row each. The address and transaction formats are in
-//! `chains`, in the folder of the network's family.
+//! `chains`, in the directory of the network's family.
 
 use crate::{Amount, Asset};
 use serde::{Deserialize, Serialize};
@@ -159,7 +159,7 @@ macro_rules! networks {
 }
 
 // A network of an existing family needs a row here, and for Bitcoin's or Cardano's family one in
-// `network.rs` of its folder in `chains`. One that moves another network's coins names that at the end. Never
+// `network.rs` of its directory in `chains`. One that moves another network's coins names that at the end. Never
 // change a name, CAIP-2 id, unit or number of decimals, because the log depends on them.
 networks! {
     // name, CAIP-2 id, funds, assets, signs, costs, tested, milliseconds between blocks, symbol, decimals, unit

@@ -171,7 +171,7 @@ pub enum SignerResponse {
         version: String,
         /// The newest protocol version of the log that this program knows.
         protocol_version: u32,
-        /// The free space on the disk of the signer's folder. `None` if the system doesn't say.
+        /// The free space on the disk of the signer's directory. `None` if the system doesn't say.
         free_bytes: Option<u64>,
         /// Only in the answer to [`SignerRequest::Status`], once the signer has read the log's first entry.
         #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -51,12 +51,12 @@ impl Rebuild {
         // `RunError` has only one kind for a file that can't be written.
         let unwritten =
             |error: std::io::Error| rusqlite::Error::ToSqlConversionFailure(Box::new(error));
-        let folder = match self.path.parent() {
+        let directory = match self.path.parent() {
             Some(parent) if !parent.as_os_str().is_empty() => parent,
             _ => Path::new("."),
         };
         let synced = File::open(&self.path).and_then(|file| file.sync_all());
-        synced.and_then(|()| File::open(folder)?.sync_all()).map_err(unwritten)?;
+        synced.and_then(|()| File::open(directory)?.sync_all()).map_err(unwritten)?;
         Ok(head)
     }
 }

@@ -55,7 +55,7 @@ pub use books::{Books, Totals, ledger_account};
 pub use chain_verifier::{Expected, LogSummary, RolledBack};
 #[cfg(feature = "enclaves")]
 pub use enclaves::{Collateral, EnclaveCheck, EnclaveOutcome, ProvenEnclave, enclaves};
-pub use export::{ExportOptions, export_file, export_folder};
+pub use export::{ExportOptions, export_directory, export_file};
 pub use finding::{Fault, Finding};
 pub use name::{Origin, OriginError, Witnessed};
 pub use prepared::Raw;

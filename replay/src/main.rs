@@ -12,7 +12,7 @@ use std::process::ExitCode;
 
 /// Verifies a Strongroom log without trusting its server.
 ///
-/// SOURCE is the server's SQLite file, an export (a file, or a folder with a manifest), `-` for an
+/// SOURCE is the server's SQLite file, an export (a file, or a directory with a manifest), `-` for an
 /// export on standard input, or a database: sqlite:PATH or postgres://USER@HOST/DATABASE. If the
 /// log is on KurrentDB, first write an export with `strongroom-server ledger export`.
 #[derive(Parser)]

@@ -149,10 +149,10 @@ fn bad(reason: impl Into<String>) -> Finding {
     Finding::from_fault(Fault::BadReserves, reason)
 }
 
-/// Verifies that wallets hold what clients are owed, if the institution hides its totals. `folder` has the files that it
+/// Verifies that wallets hold what clients are owed, if the institution hides its totals. `directory` has the files that it
 /// published.
-pub fn read_hidden(folder: &Path, receipt: Option<&Proven>) -> Result<Commitments, Finding> {
-    let path = folder.join("commitments.json");
+pub fn read_hidden(directory: &Path, receipt: Option<&Proven>) -> Result<Commitments, Finding> {
+    let path = directory.join("commitments.json");
     let commitments = serde_json::from_str(&read_text(&path, MAX_HIDDEN_FILE_BYTES)?);
     let commitments: Commitments =
         commitments.map_err(|error| bad(format!("{}: {error}", path.display())))?;
@@ -161,7 +161,7 @@ pub fn read_hidden(folder: &Path, receipt: Option<&Proven>) -> Result<Commitment
         let hash = commitments.digest();
         check_receipt(receipt, epoch, "reserves.hidden", "commitments", hash)?;
     }
-    let ranges = read_text(&folder.join("ranges.txt"), MAX_HIDDEN_FILE_BYTES)?;
+    let ranges = read_text(&directory.join("ranges.txt"), MAX_HIDDEN_FILE_BYTES)?;
     commitments.check(ranges.lines()).map_err(|error| bad(error.to_string()))?;
     Ok(commitments)
 }
@@ -197,7 +197,7 @@ pub fn read_client_file(
     let claims: Result<Vec<Claim>, _> = claims.lines().map(serde_json::from_str).collect();
     let claims = claims.map_err(unreadable)?;
     if hidden.is_none() && head.assets.is_empty() {
-        return Err(bad("this epoch's totals are hidden: add --hidden FOLDER"));
+        return Err(bad("this epoch's totals are hidden: add --hidden DIRECTORY"));
     }
     let checked = match hidden {
         Some(hidden) => hidden.check_client(&head, &claims).map_err(|error| error.to_string()),

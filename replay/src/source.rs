@@ -45,12 +45,12 @@ enum SourceKind {
     Log(Box<StoredLog>),
     /// An export in one file.
     Export(ExportReader<Box<dyn BufRead + Send>>),
-    /// An export in a folder.
+    /// An export in a directory.
     Segments(Box<Segments>),
 }
 
 impl Source {
-    /// Opens `place`: `-` for standard input, a folder with a manifest, an export, the server's
+    /// Opens `place`: `-` for standard input, a directory with a manifest, an export, the server's
     /// SQLite file, or the URL of a database (see [`LogLocation`]). The URL can't contain the
     /// password.
     pub fn open(place: &str, password_file: Option<PathBuf>) -> Result<Self, Finding> {

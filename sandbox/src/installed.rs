@@ -2,18 +2,18 @@
 
 use std::path::{Path, PathBuf};
 
-/// The package's folder. `scripts/package` puts files at the same places in it as in the repository.
-const DEMO_FOLDER: &str = "/usr/lib/strongroom-demo";
+/// The package's directory. `scripts/package` puts files at the same places in it as in the repository.
+const DEMO_DIRECTORY: &str = "/usr/lib/strongroom-demo";
 
 /// Returns true if this program runs from the package, so that nothing can or must be built.
 pub fn is_installed() -> bool {
-    std::env::current_exe().is_ok_and(|program| program.starts_with(DEMO_FOLDER))
+    std::env::current_exe().is_ok_and(|program| program.starts_with(DEMO_DIRECTORY))
 }
 
-/// Returns the place of a file or folder, given its path in the repository.
+/// Returns the place of a file or directory, given its path in the repository.
 pub fn repository_file(path: &str) -> PathBuf {
     if is_installed() {
-        Path::new(DEMO_FOLDER).join(path)
+        Path::new(DEMO_DIRECTORY).join(path)
     } else {
         Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name(path)
     }

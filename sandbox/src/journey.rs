@@ -654,10 +654,10 @@ impl Deployment {
         let entries = story["entries"].as_array().expect("a list");
         let entry = entries.iter().find(|entry| entry["kind"] == kind);
         let entry = entry.unwrap_or_else(|| panic!("no {kind} in {story}"));
-        let folder = self.root.join("receipts");
-        std::fs::create_dir_all(&folder).expect("a folder");
-        let receipt = folder.join(format!("{transfer}.receipt"));
-        let policy = folder.join("policy");
+        let directory = self.root.join("receipts");
+        std::fs::create_dir_all(&directory).expect("a directory");
+        let receipt = directory.join(format!("{transfer}.receipt"));
+        let policy = directory.join("policy");
         let told = client.text(&format!("/receipts/{}", entry["position"]));
         std::fs::write(&receipt, told).expect("a file");
         let log = self.log_file().display().to_string();
@@ -701,13 +701,13 @@ impl Deployment {
     }
 
     /// Makes the first proof of reserves: requests it, approves it, and exports the clients' files.
-    /// Returns the folder that everybody gets, and one client's file.
+    /// Returns the directory that everybody gets, and one client's file.
     pub fn prove_reserves(&mut self) -> (PathBuf, PathBuf) {
         self.reconcile();
         self.prove_reserves_into("reserves")
     }
 
-    /// The same for a server that reconciles already. The files are in a new folder with this name.
+    /// The same for a server that reconciles already. The files are in a new directory with this name.
     pub fn prove_reserves_into(&self, name: &str) -> (PathBuf, PathBuf) {
         let epoch = self.open_reserves();
         let sealed = json!({"epoch": epoch, "unproven": 0});
@@ -764,19 +764,19 @@ impl Deployment {
         command.arg("--config").arg(self.desk.institution.officer.config(&self.desk.url));
     }
 
-    /// Exports the last proof to a folder, and its secret beside it. Returns the folder that everybody gets, and
+    /// Exports the last proof to a directory, and its secret beside it. Returns the directory that everybody gets, and
     /// one client's file.
     pub fn export_reserves(&self, name: &str) -> (PathBuf, PathBuf) {
-        let folder = self.root.join(name);
+        let directory = self.root.join(name);
         Self::reserves(self.desk.programs.server(), &["export"], |command| {
-            command.arg(&folder).arg("--secret").arg(self.root.join(format!("{name}.secret")));
+            command.arg(&directory).arg("--secret").arg(self.root.join(format!("{name}.secret")));
             self.own_files(command);
             command.arg("--user-config").arg(self.desk.institution.officer.config(&self.desk.url));
         });
-        let parts = folder.join("clients").read_dir().expect("a folder").flatten();
-        let files = parts.flat_map(|part| part.path().read_dir().expect("a folder").flatten());
+        let parts = directory.join("clients").read_dir().expect("a directory").flatten();
+        let files = parts.flat_map(|part| part.path().read_dir().expect("a directory").flatten());
         let file = files.map(|file| file.path()).min().expect("a client's file");
-        (folder.join("public"), file)
+        (directory.join("public"), file)
     }
 
     /// Makes a complete withdrawal.

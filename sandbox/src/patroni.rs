@@ -15,7 +15,7 @@ use serde_json::json;
 
 use crate::journey::TIMEOUT;
 use crate::regtest::find;
-use crate::regtest::process::{Folder, Process, answers, free_port, request};
+use crate::regtest::process::{Process, ScratchDirectory, answers, free_port, request};
 use strongroom_store_testkit::postgres::{Cluster, programs};
 
 pub const NODES: usize = 3;
@@ -28,7 +28,7 @@ pub struct Patroni {
     nodes: Vec<PatroniNode>,
     etcd_port: u16,
     _etcd: Process,
-    _etcd_folder: Folder,
+    _etcd_directory: ScratchDirectory,
 }
 
 struct PatroniNode {
@@ -42,16 +42,16 @@ struct PatroniNode {
 impl Patroni {
     /// Starts all nodes, and waits until the primary has its replicas.
     pub fn start() -> Self {
-        let folder = Folder::temporary();
+        let directory = ScratchDirectory::temporary();
         let etcd_port = free_port();
         let url = format!("http://127.0.0.1:{etcd_port}");
         let mut command = Command::new(find("etcd").expect(MISSING));
-        command.arg("--data-dir").arg(folder.path().join("data"));
+        command.arg("--data-dir").arg(directory.path().join("data"));
         command.args(["--listen-client-urls", &url, "--advertise-client-urls", &url]);
         command.arg("--listen-peer-urls").arg(format!("http://127.0.0.1:{}", free_port()));
-        let etcd = Process::start(command, folder.path(), || answers(etcd_port, "/health"));
+        let etcd = Process::start(command, directory.path(), || answers(etcd_port, "/health"));
         let nodes = (0..NODES).map(|_| PatroniNode::configure(etcd_port)).collect();
-        let mut patroni = Self { nodes, etcd_port, _etcd: etcd, _etcd_folder: folder };
+        let mut patroni = Self { nodes, etcd_port, _etcd: etcd, _etcd_directory: directory };
         for node in 0..NODES {
             patroni.start_node(node);
         }
@@ -99,10 +99,10 @@ impl Patroni {
 
     pub fn start_node(&mut self, index: usize) {
         let node = &mut self.nodes[index];
-        let folder = node.database.socket();
+        let directory = node.database.socket();
         let mut command = node.database.as_owner(&find("patroni").expect(MISSING));
-        command.arg(folder.join("patroni.yml")).current_dir(folder);
-        node.patroni = Some(Process::start(command, folder, || true));
+        command.arg(directory.join("patroni.yml")).current_dir(directory);
+        node.patroni = Some(Process::start(command, directory, || true));
     }
 
     /// Kills Patroni and PostgreSQL on a node, like a power cut.
@@ -131,7 +131,7 @@ impl PatroniNode {
         let port = free_port();
         let rest_port = free_port();
         let database = Cluster::empty(port);
-        let folder = database.socket();
+        let directory = database.socket();
         let address = format!("127.0.0.1:{port}");
         let rest_address = format!("127.0.0.1:{rest_port}");
         let shared_settings = json!({
@@ -143,14 +143,14 @@ impl PatroniNode {
         });
         let postgresql = json!({
             "listen": address, "connect_address": address,
-            "bin_dir": programs(), "data_dir": database.data(), "pgpass": folder.join("pgpass"),
+            "bin_dir": programs(), "data_dir": database.data(), "pgpass": directory.join("pgpass"),
             "basebackup": ["no-sync", {"checkpoint": "fast"}],
             "pg_hba": [
                 "local all all trust",
                 "host all all 127.0.0.1/32 trust",
                 "host replication all 127.0.0.1/32 trust",
             ],
-            "parameters": {"unix_socket_directories": folder, "shared_buffers": "32MB"},
+            "parameters": {"unix_socket_directories": directory, "shared_buffers": "32MB"},
             "authentication": {
                 "superuser": {"username": "postgres"}, "replication": {"username": "replicator"},
             },
@@ -164,7 +164,7 @@ impl PatroniNode {
             },
             "postgresql": postgresql,
         });
-        std::fs::write(folder.join("patroni.yml"), settings.to_string()).expect("a file");
+        std::fs::write(directory.join("patroni.yml"), settings.to_string()).expect("a file");
         Self { patroni: None, database, port, rest_port }
     }
 }

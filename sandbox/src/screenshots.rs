@@ -38,14 +38,14 @@ const SCREENSHOTS: &[(&str, &str, Window)] = &[
 ];
 
 impl Deployment {
-    /// Accepts the invitations of the approver and of the compliance officer, and replaces the files in `folder`.
-    pub fn take_screenshots(&self, newcomers: &Newcomers, officer_link: &str, folder: &Path) {
-        std::fs::create_dir_all(folder).expect("a folder");
-        self.picture_custody(newcomers, folder);
-        self.picture_decision(officer_link, folder);
+    /// Accepts the invitations of the approver and of the compliance officer, and replaces the files in `directory`.
+    pub fn take_screenshots(&self, newcomers: &Newcomers, officer_link: &str, directory: &Path) {
+        std::fs::create_dir_all(directory).expect("a directory");
+        self.picture_custody(newcomers, directory);
+        self.picture_decision(officer_link, directory);
     }
 
-    fn picture_custody(&self, newcomers: &Newcomers, folder: &Path) {
+    fn picture_custody(&self, newcomers: &Newcomers, directory: &Path) {
         let browser = Browser::open(LIGHT);
         let _authenticator = browser.authenticator();
         browser.enroll(&newcomers.approver, "newcomer");
@@ -58,12 +58,13 @@ impl Deployment {
             browser.resize(*window);
             let path = path.replace("{proposal}", &newcomers.proposal);
             browser.goto(&self.server.page(&path));
-            std::fs::write(folder.join(format!("{name}.png")), browser.picture()).expect("a file");
+            std::fs::write(directory.join(format!("{name}.png")), browser.picture())
+                .expect("a file");
         }
     }
 
     /// Shows the held deposit to an officer who has a key, so that the page doesn't ask for one.
-    fn picture_decision(&self, officer_link: &str, folder: &Path) {
+    fn picture_decision(&self, officer_link: &str, directory: &Path) {
         let (pages, _) = officer_link.split_once("/enroll").expect("an invitation's link");
         let browser = Browser::open(LIGHT);
         let _authenticator = browser.authenticator();
@@ -81,6 +82,7 @@ impl Deployment {
         browser.goto(&format!("{pages}/reviews"));
         browser.await_shown("main tbody a").click();
         browser.await_text("#decision", "Your decision");
-        std::fs::write(folder.join("compliance-decision.png"), browser.picture()).expect("a file");
+        std::fs::write(directory.join("compliance-decision.png"), browser.picture())
+            .expect("a file");
     }
 }

@@ -303,7 +303,7 @@ async fn next_list(proposals: &mut mpsc::Receiver<String>, max: usize) -> Option
 
 /// Three API tokens send all requests here, which the usual limit for one token wouldn't allow.
 pub fn raise_limit(strongroom: &mut Deployment, requests_per_second: u32) {
-    let path = strongroom.server.folder.join("strongroom.toml");
+    let path = strongroom.server.directory.join("strongroom.toml");
     let mut text = std::fs::read_to_string(&path).expect("a configuration");
     text.push_str(&format!("\n[limits]\nrequests_per_second = {requests_per_second}\n"));
     strongroom.server.stop();

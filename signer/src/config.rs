@@ -14,7 +14,7 @@ use strongroom_keystore::{HsmConfig, KeyStores, KeyStoresError, Sealing, VaultCo
 pub struct Config {
     /// The server connects to this address.
     pub listen: SocketAddr,
-    /// The folder with everything that the signer stores.
+    /// The directory with everything that the signer stores.
     pub data: PathBuf,
     /// The key that encrypts the signer's files.
     pub sealing: Sealing,

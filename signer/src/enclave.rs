@@ -9,7 +9,7 @@ use std::{
 
 use strongroom_domain::{Bytes, Digest};
 
-const ATTESTATION_FOLDER: &str = "/dev/attestation";
+const ATTESTATION_DIRECTORY: &str = "/dev/attestation";
 
 /// Gramine keeps one value of report data for all threads, so only one at a time may ask for a proof.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
@@ -17,7 +17,9 @@ static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 /// Why a signer in an enclave got no proof.
 #[derive(Debug, thiserror::Error)]
 pub enum EnclaveError {
-    #[error("can't get the enclave's proof, because {ATTESTATION_FOLDER}/{file} fails: {source}")]
+    #[error(
+        "can't get the enclave's proof, because {ATTESTATION_DIRECTORY}/{file} fails: {source}"
+    )]
     File { file: &'static str, source: io::Error },
     #[error("the enclave's attestation is {0:?}: set sgx.remote_attestation to \"dcap\"")]
     OtherType(String),
@@ -26,12 +28,12 @@ pub enum EnclaveError {
 /// Returns a proof (an SGX quote) with the SHA-256 of `statement`. Returns `None` outside of an enclave, and
 /// if its manifest turns attestation off.
 pub fn proof(statement: &str) -> Result<Option<Bytes>, EnclaveError> {
-    proof_from(Path::new(ATTESTATION_FOLDER), statement)
+    proof_from(Path::new(ATTESTATION_DIRECTORY), statement)
 }
 
-fn proof_from(folder: &Path, statement: &str) -> Result<Option<Bytes>, EnclaveError> {
+fn proof_from(directory: &Path, statement: &str) -> Result<Option<Bytes>, EnclaveError> {
     let failed = |file| move |source| EnclaveError::File { file, source };
-    let attestation_type = match fs::read_to_string(folder.join("attestation_type")) {
+    let attestation_type = match fs::read_to_string(directory.join("attestation_type")) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         text => text.map_err(failed("attestation_type"))?,
     };
@@ -44,28 +46,29 @@ fn proof_from(folder: &Path, statement: &str) -> Result<Option<Bytes>, EnclaveEr
     let report_data = [Digest::sha256(statement.as_bytes()).0, [0; 32]].concat();
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     // Gramine takes the data when the file is closed, which `write` does before it returns.
-    fs::write(folder.join("user_report_data"), report_data).map_err(failed("user_report_data"))?;
-    let quote = fs::read(folder.join("quote")).map_err(failed("quote"))?;
+    fs::write(directory.join("user_report_data"), report_data)
+        .map_err(failed("user_report_data"))?;
+    let quote = fs::read(directory.join("quote")).map_err(failed("quote"))?;
     Ok(Some(Bytes(quote)))
 }
 
-/// A folder stands in for Gramine's files, so these tests show only what the signer reads and writes.
+/// A directory stands in for Gramine's files, so these tests show only what the signer reads and writes.
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn folder_with(attestation_type: &str) -> tempfile::TempDir {
-        let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join("attestation_type"), attestation_type).unwrap();
-        folder
+    fn directory_with(attestation_type: &str) -> tempfile::TempDir {
+        let directory = tempfile::tempdir().unwrap();
+        fs::write(directory.path().join("attestation_type"), attestation_type).unwrap();
+        directory
     }
 
     #[test]
     fn the_enclave_gets_the_hash_of_the_statement() {
-        let folder = folder_with("dcap");
-        fs::write(folder.path().join("quote"), [3, 0, 2]).unwrap();
-        assert_eq!(proof_from(folder.path(), "abc").unwrap(), Some(Bytes(vec![3, 0, 2])));
-        let report_data = fs::read(folder.path().join("user_report_data")).unwrap();
+        let directory = directory_with("dcap");
+        fs::write(directory.path().join("quote"), [3, 0, 2]).unwrap();
+        assert_eq!(proof_from(directory.path(), "abc").unwrap(), Some(Bytes(vec![3, 0, 2])));
+        let report_data = fs::read(directory.path().join("user_report_data")).unwrap();
         // FIPS 180-2, appendix B.1.
         let hash = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
         assert_eq!(hex::encode(report_data), format!("{hash}{}", "00".repeat(32)));
@@ -73,16 +76,16 @@ mod tests {
 
     #[test]
     fn without_attestation_there_is_no_proof() {
-        let folder = folder_with("none");
-        assert_eq!(proof_from(folder.path(), "abc").unwrap(), None);
-        assert_eq!(proof_from(&folder.path().join("missing"), "abc").unwrap(), None);
+        let directory = directory_with("none");
+        assert_eq!(proof_from(directory.path(), "abc").unwrap(), None);
+        assert_eq!(proof_from(&directory.path().join("missing"), "abc").unwrap(), None);
     }
 
     #[test]
     fn an_enclave_that_gives_no_proof_is_an_error() {
-        let without_quote = proof_from(folder_with("dcap").path(), "abc");
+        let without_quote = proof_from(directory_with("dcap").path(), "abc");
         assert!(matches!(without_quote, Err(EnclaveError::File { file: "quote", .. })));
-        let other_type = proof_from(folder_with("epid").path(), "abc");
+        let other_type = proof_from(directory_with("epid").path(), "abc");
         assert!(matches!(other_type, Err(EnclaveError::OtherType(_))));
     }
 }

@@ -464,7 +464,7 @@ impl ReplayedState {
     }
 }
 
-/// Reads the copy in a signer's folder without locking it, up to its last complete entry, because the signer may be
+/// Reads the copy in a signer's directory without locking it, up to its last complete entry, because the signer may be
 /// writing the next one. Verifies it from the pinned first entry on, and applies every rule.
 ///
 /// Without the journal, an older copy of the file isn't noticed. So callers must show up to which

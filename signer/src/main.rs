@@ -27,7 +27,7 @@ use strongroom_signer::{
 use strongroom_transport::codes::{LARGEST, draw};
 use zeroizing_alloc::ZeroAlloc;
 
-use crate::console::files::{SignerConfigFile, SignerFolder};
+use crate::console::files::{SignerConfigFile, SignerDirectory};
 
 /// A signer of Strongroom: follows the log, and signs what was approved there
 #[derive(Parser)]
@@ -52,7 +52,7 @@ enum Command {
     /// Stop the signer first
     Rollback(Rollback),
     /// Show how far the log was verified and cosigned. Stop the signer first
-    Status(SignerFolder),
+    Status(SignerDirectory),
     /// Show a wallet's address, derived from this signer's own key. Warns if the log has another
     /// one. Works while the signer runs
     Address(console::address::Arguments),
@@ -80,7 +80,7 @@ enum Command {
 #[derive(Args)]
 struct Rollback {
     #[command(flatten)]
-    folder: SignerFolder,
+    directory: SignerDirectory,
     /// The certificate (JSON). Compare it with the users who signed it, not through the server
     #[arg(long)]
     certificate: PathBuf,
@@ -88,7 +88,7 @@ struct Rollback {
 
 #[derive(Args)]
 struct Init {
-    /// The signer's folder. It is created if it doesn't exist
+    /// The signer's directory. It is created if it doesn't exist
     #[arg(long)]
     data: PathBuf,
     /// A name for humans
@@ -106,7 +106,7 @@ struct Init {
     restore: bool,
 }
 
-/// The file with the pinned genesis, in the signer's folder.
+/// The file with the pinned genesis, in the signer's directory.
 const GENESIS_FILE: &str = "genesis";
 
 /// Wipes freed memory, because libraries don't wipe their copies of secrets.
@@ -122,7 +122,7 @@ fn main() -> ExitCode {
         Command::Pin(arguments) => console::setup::pin(&arguments),
         Command::Serve(file) => serve(&file),
         Command::Rollback(arguments) => roll_back(&arguments),
-        Command::Status(folder) => status(&folder),
+        Command::Status(directory) => status(&directory),
         Command::Address(arguments) => console::address::address(arguments),
         Command::Backup(arguments) => console::backup::backup(&arguments),
         Command::Drill(arguments) => console::restore::drill(&arguments),
@@ -173,7 +173,7 @@ fn roll_back(arguments: &Rollback) -> Result<(), Failure> {
     let bytes = console::read_file(path)?;
     let certificate: LogRolledBack = serde_json::from_slice(&bytes)
         .map_err(|error| format!("{}: not a certificate of a rollback: {error}", path.display()))?;
-    let data = arguments.folder.enter_as_owner()?;
+    let data = arguments.directory.enter_as_owner()?;
     let genesis = pinned_genesis(&data)?;
     let cut = rollback::roll_back(&data, genesis, &certificate)?;
     let from = certificate.rollback.from.position;
@@ -184,8 +184,8 @@ fn roll_back(arguments: &Rollback) -> Result<(), Failure> {
     Ok(())
 }
 
-fn status(folder: &SignerFolder) -> Result<(), Failure> {
-    let data = folder.enter_as_owner()?;
+fn status(directory: &SignerDirectory) -> Result<(), Failure> {
+    let data = directory.enter_as_owner()?;
     let signing_history = SigningHistory::open(&data.join("journal"))?;
     let acknowledged = signing_history.acknowledged();
     let mut out = stdout();

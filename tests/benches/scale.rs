@@ -341,23 +341,23 @@ async fn main() {
     if std::env::var_os("BENCH_YEAR").is_some() {
         return year();
     }
-    let folder = std::env::var_os("BENCH_DIR").map_or_else(std::env::temp_dir, PathBuf::from);
+    let directory = std::env::var_os("BENCH_DIR").map_or_else(std::env::temp_dir, PathBuf::from);
     let parts = std::env::var("BENCH_PARTS").map_or(1, |parts| parts.parse().unwrap());
     let size = Size::FULL.divided_by(parts);
     match std::env::var("BENCH_STEP").as_deref() {
-        Ok("export") => return export(&folder.join(EXPORT), size),
-        Ok("follow") => return follow(&folder.join(EXPORT), &folder.join(SIGNER)),
+        Ok("export") => return export(&directory.join(EXPORT), size),
+        Ok("follow") => return follow(&directory.join(EXPORT), &directory.join(SIGNER)),
         Ok("visit") => {
             // With enough entries for all visits.
-            export(&folder.join(EXPORT), Size::FULL.divided_by(5));
-            return visit(&folder.join(EXPORT));
+            export(&directory.join(EXPORT), Size::FULL.divided_by(5));
+            return visit(&directory.join(EXPORT));
         }
-        Ok("store") => return store(&folder.join(FULL), size).await,
-        Ok("load") => return load(&folder.join(FULL)).await,
+        Ok("store") => return store(&directory.join(FULL), size).await,
+        Ok("load") => return load(&directory.join(FULL)).await,
         Ok(step) => panic!("there is no step {step}"),
         Err(_) => {}
     }
-    let place = tempfile::tempdir_in(folder).unwrap();
+    let place = tempfile::tempdir_in(directory).unwrap();
     let place = place.path();
     run("export", place);
     run("follow", place);

@@ -44,7 +44,7 @@ const CLIENTS: usize = 16;
 const BARE: usize = 300;
 
 fn main() {
-    let root = tempfile::tempdir().expect("a folder");
+    let root = tempfile::tempdir().expect("a directory");
     let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
     raise_limit(&mut strongroom, 100_000);
     let bare = BareFrost::new();

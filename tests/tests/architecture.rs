@@ -384,7 +384,7 @@ fn a_signer_connects_to_a_vault_and_to_nothing_else() {
             "chains/src/",
         ]
         .iter()
-        .any(|folder| name.starts_with(folder));
+        .any(|directory| name.starts_with(directory));
         of_signer && !name.ends_with("tests.rs") && !name.contains("/tests/")
     };
     for path in rust_files().iter().filter(product) {
@@ -522,7 +522,7 @@ fn only_few_files_name_a_chain_family_or_a_network() {
             wrong.push(format!("{file}: {word}"));
         }
     }
-    assert!(wrong.is_empty(), "they belong in a family's folder: {wrong:#?}");
+    assert!(wrong.is_empty(), "they belong in a family's directory: {wrong:#?}");
     assert!(unused.is_empty(), "exceptions that nothing needs: {unused:?}");
 }
 
@@ -591,7 +591,7 @@ fn no_secret_type_can_print_or_be_serialized() {
         let name = shown(path);
         ["common/secrets/src", "signer/src", "signer/keystore/src", "signer/vault/src"]
             .iter()
-            .any(|folder| name.starts_with(folder))
+            .any(|directory| name.starts_with(directory))
     }) {
         let text = std::fs::read_to_string(path).unwrap();
         for (number, line) in text.lines().enumerate() {

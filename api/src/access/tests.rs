@@ -21,8 +21,8 @@ fn grant() -> Grant {
 
 #[tokio::test]
 async fn a_token_has_its_users_roles_until_it_is_revoked() {
-    let folder = tempfile::tempdir().unwrap();
-    let (state, _) = crate::test_state(folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let (state, _) = crate::test_state(directory.path()).await;
     let tokens = ApiTokens(state);
     let (text, id) = tokens.issue(grant(), NOW).await.unwrap();
     let presented = TokenParts::read(text.expose()).unwrap();
@@ -40,8 +40,8 @@ async fn a_token_has_its_users_roles_until_it_is_revoked() {
 
 #[tokio::test]
 async fn a_session_ends_unless_it_is_used_and_cannot_go_on_for_ever() {
-    let folder = tempfile::tempdir().unwrap();
-    let (state, _) = crate::test_state(folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let (state, _) = crate::test_state(directory.path()).await;
     let users = Users(state);
     let from = "192.0.2.1".parse().unwrap();
     let begin = |credentials: &mut Credentials| {
@@ -61,8 +61,8 @@ async fn a_session_ends_unless_it_is_used_and_cannot_go_on_for_ever() {
 
 #[tokio::test]
 async fn of_many_changes_at_once_none_is_lost() {
-    let folder = tempfile::tempdir().unwrap();
-    let (state, _) = crate::test_state(folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let (state, _) = crate::test_state(directory.path()).await;
     let users = Users(state);
     let proof = Uuid::from_u128(7);
     let until = NOW.plus_seconds(300);

@@ -287,7 +287,7 @@ impl Application {
     /// Returns what the controls have found since the beginning of the quarter.
     pub fn controls(&self) -> Result<Arc<EvidenceReport>, Failure> {
         let controls = self.0.parts.controls.as_ref().ok_or_else(|| {
-            let reason = "this server checks no controls: name their folder in [controls] of strongroom.toml";
+            let reason = "this server checks no controls: name their directory in [controls] of strongroom.toml";
             Failure::Unavailable(reason.to_owned())
         })?;
         controls.newest().ok_or_else(|| {

@@ -220,8 +220,8 @@ mod tests {
 
     #[tokio::test]
     async fn no_alert_is_about_a_passkey_of_somebody_who_left() {
-        let folder = tempfile::tempdir().unwrap();
-        let (state, sealer) = crate::test_state(folder.path()).await;
+        let directory = tempfile::tempdir().unwrap();
+        let (state, sealer) = crate::test_state(directory.path()).await;
         let parts = SignInParts {
             program: ServiceKind::Custody,
             sealer,

@@ -38,15 +38,15 @@ fn serve() -> String {
     url
 }
 
-fn open_feed(folder: &Path, assets: &str) -> Result<PriceFeed> {
-    let path = folder.join("prices.toml");
+fn open_feed(directory: &Path, assets: &str) -> Result<PriceFeed> {
+    let path = directory.join("prices.toml");
     let config = format!("currency = 'usd'\nevery_s = 60\nout = 'out'\n[assets]\n{assets}");
     fs::write(&path, config).unwrap();
     PriceFeed::open(&path)
 }
 
-fn written(folder: &Path) -> BTreeMap<String, Quoted> {
-    let text = fs::read_to_string(folder.join("out")).unwrap();
+fn written(directory: &Path) -> BTreeMap<String, Quoted> {
+    let text = fs::read_to_string(directory.join("out")).unwrap();
     let quotes = text.lines().map(|line| serde_json::from_str::<Quoted>(line).unwrap());
     quotes.map(|quoted| (quoted.asset.to_string(), quoted)).collect()
 }
@@ -54,12 +54,12 @@ fn written(folder: &Path) -> BTreeMap<String, Quoted> {
 #[tokio::test]
 async fn a_bad_source_gets_no_new_price_and_stops_no_other() {
     let temporary = tempfile::tempdir().unwrap();
-    let folder = temporary.path();
+    let directory = temporary.path();
     let passphrase = Secret::new(b"correct horse battery staple".to_vec());
-    let public = ApprovalKey::create(&folder.join("key"), &passphrase).unwrap().public_key;
-    let key = ApprovalKey::open(&folder.join("key"), &passphrase).unwrap();
+    let public = ApprovalKey::create(&directory.join("key"), &passphrase).unwrap().public_key;
+    let key = ApprovalKey::open(&directory.join("key"), &passphrase).unwrap();
     let key = OpenApprovalKey::File(Box::new(key));
-    write_durably(&folder.join("api-key"), b"sesame\n", IfExists::Keep).unwrap();
+    write_durably(&directory.join("api-key"), b"sesame\n", IfExists::Keep).unwrap();
     let url = serve();
     let assets = format!(
         "'ethereum/good' = {{ url = '{url}/private', pointer = '/a~1b/1/usd', header_files.x-api-key = 'api-key' }}
@@ -70,10 +70,10 @@ async fn a_bad_source_gets_no_new_price_and_stops_no_other() {
          'ethereum/moved' = {{ url = '{url}/moved', pointer = '/text' }}
          'ethereum/long' = {{ url = '{url}/long', pointer = '/text' }}"
     );
-    let mut feed = open_feed(folder, &assets).unwrap();
+    let mut feed = open_feed(directory, &assets).unwrap();
 
     feed.renew(&key).await.unwrap();
-    let first = written(folder);
+    let first = written(directory);
     let priced: Vec<_> = first.keys().map(String::as_str).collect();
     assert_eq!(priced, ["ethereum/dated", "ethereum/good", "ethereum/once"]);
     let good = &first["ethereum/good"];
@@ -82,7 +82,7 @@ async fn a_bad_source_gets_no_new_price_and_stops_no_other() {
     assert!(first["ethereum/dated"].at.to_string().starts_with("2023-11-14T22:13:20"));
 
     feed.renew(&key).await.unwrap();
-    let second = written(folder);
+    let second = written(directory);
     assert!(second["ethereum/good"].at > good.at);
     assert_eq!(second["ethereum/once"], first["ethereum/once"]);
     assert_eq!(second["ethereum/dated"], first["ethereum/dated"]);
@@ -90,9 +90,9 @@ async fn a_bad_source_gets_no_new_price_and_stops_no_other() {
 
 #[test]
 fn a_source_elsewhere_needs_https() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let assets = "'ethereum/eth' = { url = 'http://example.com', pointer = '/usd' }";
-    let error = open_feed(folder.path(), assets).err().unwrap();
+    let error = open_feed(directory.path(), assets).err().unwrap();
     assert!(error.to_string().contains("ethereum/eth: the url must begin with https://"));
 }
 

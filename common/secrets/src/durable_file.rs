@@ -149,21 +149,21 @@ mod tests {
 
     #[test]
     fn drafts_of_a_file_with_a_longer_name_stay() {
-        let folder = tempfile::tempdir().unwrap();
-        let own_draft = folder.path().join(".state.0123456789abcdef.draft");
-        let other_draft = folder.path().join(".state.old.0123456789abcdef.draft");
+        let directory = tempfile::tempdir().unwrap();
+        let own_draft = directory.path().join(".state.0123456789abcdef.draft");
+        let other_draft = directory.path().join(".state.old.0123456789abcdef.draft");
         fs::write(&own_draft, b"").unwrap();
         fs::write(&other_draft, b"").unwrap();
-        remove_drafts(&folder.path().join("state")).unwrap();
+        remove_drafts(&directory.path().join("state")).unwrap();
         assert!(!own_draft.exists());
         assert!(other_draft.exists());
     }
 
     #[test]
     fn without_links_an_existing_file_is_kept_too() {
-        let folder = tempfile::tempdir().unwrap();
-        let draft = folder.path().join("draft");
-        let share = folder.path().join("share");
+        let directory = tempfile::tempdir().unwrap();
+        let draft = directory.path().join("draft");
+        let share = directory.path().join("share");
         fs::write(&draft, b"first").unwrap();
         rename_unless_taken(&draft, &share).unwrap();
         fs::write(&draft, b"second").unwrap();

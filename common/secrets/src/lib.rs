@@ -8,14 +8,14 @@
 //! use strongroom_secrets::{Existing, Sealer, Secret};
 //!
 //! # let temporary = tempfile::tempdir()?;
-//! # let folder = temporary.path().join("data");
+//! # let directory = temporary.path().join("data");
 //! let passphrase = Secret::new(b"correct horse battery staple".to_vec());
-//! let sealer = Sealer::create(&folder, &passphrase)?;
-//! let file = folder.join("key-1");
+//! let sealer = Sealer::create(&directory, &passphrase)?;
+//! let file = directory.join("key-1");
 //! sealer.seal_file(&file, "key:1", b"a private key", Existing::Keep)?;
 //!
 //! // After a restart:
-//! let sealer = Sealer::open(&folder, &passphrase)?;
+//! let sealer = Sealer::open(&directory, &passphrase)?;
 //! assert_eq!(sealer.open_file(&file, "key:1")?.expose(), b"a private key");
 //! // Nobody can pass this file off as that of another key.
 //! assert!(sealer.open_file(&file, "key:2").is_err());
@@ -26,7 +26,7 @@
 //!
 //! - [`Secret`] and [`SecretText`]: secrets in memory.
 //! - [`read_secret`]: reads a passphrase or PIN from a file.
-//! - [`Sealer`]: encrypts the files of a folder.
+//! - [`Sealer`]: encrypts the files of a directory.
 //! - [`KeySource`]: which key it uses: a passphrase, or a key in a token or Vault.
 //! - [`Reseal`]: moves the files to another key.
 //! - [`harden`]: keeps other processes out of this one's memory.
@@ -65,7 +65,7 @@ pub use reseal::{Reseal, Resealed};
 pub use sealed::{SealError, Sealer};
 pub use secret::{NotText, Secret, SecretText};
 pub use secret_file::{
-    PrivateFolderError, SecretFileError, make_private_folder, read_binary_secret,
+    PrivateDirectoryError, SecretFileError, make_private_directory, read_binary_secret,
     read_new_passphrase, read_secret, read_secret_text,
 };
 pub use snapshot::SnapshotError;

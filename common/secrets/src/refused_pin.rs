@@ -72,8 +72,8 @@ impl RefusedPin {
         Ok(write_durably_by(&self.file, IfExists::Replace, |draft| {
             // A service couldn't read a file of root, and would then refuse every PIN.
             if geteuid().is_root() {
-                let folder = fs::metadata(self.file.with_file_name("."))?;
-                fchown(&*draft, Some(folder.uid()), Some(folder.gid()))?;
+                let parent = fs::metadata(self.file.with_file_name("."))?;
+                fchown(&*draft, Some(parent.uid()), Some(parent.gid()))?;
             }
             draft.write_all(&stored)
         })?)
@@ -101,8 +101,8 @@ mod tests {
 
     #[test]
     fn a_refused_pin_is_remembered_until_the_token_accepts_one() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("new/refused-pin");
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("new/refused-pin");
         let refused = RefusedPin::new(file.clone(), "hot");
         assert!(!refused.is_refused(&text("1234")));
         refused.remember(&text("1234")).unwrap();
@@ -118,14 +118,14 @@ mod tests {
     }
 
     #[test]
-    fn the_file_belongs_to_the_owner_of_its_folder() {
-        let folder = tempfile::tempdir().unwrap();
+    fn the_file_belongs_to_the_owner_of_its_directory() {
+        let directory = tempfile::tempdir().unwrap();
         if geteuid().is_root() {
-            std::os::unix::fs::chown(folder.path(), Some(10_001), None).unwrap();
+            std::os::unix::fs::chown(directory.path(), Some(10_001), None).unwrap();
         }
-        let refused = RefusedPin::new(folder.path().join("refused-pin"), "hot");
+        let refused = RefusedPin::new(directory.path().join("refused-pin"), "hot");
         refused.remember(&text("1234")).unwrap();
         let owner = |path: &Path| fs::metadata(path).unwrap().uid();
-        assert_eq!(owner(refused.file()), owner(folder.path()));
+        assert_eq!(owner(refused.file()), owner(directory.path()));
     }
 }

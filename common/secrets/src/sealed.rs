@@ -12,11 +12,11 @@ use rand::{RngCore, rngs::OsRng};
 use thiserror::Error;
 
 use crate::{
-    DataKey, DurableFileError, IfExists, KeyEncryption, KeySource, PrivateFolderError, Secret,
+    DataKey, DurableFileError, IfExists, KeyEncryption, KeySource, PrivateDirectoryError, Secret,
     envelope::{Envelope, Slot},
     kek::seal_error,
-    make_private_folder,
-    secret_file::check_private_folder,
+    make_private_directory,
+    secret_file::check_private_directory,
     write_durably,
 };
 
@@ -57,7 +57,7 @@ pub enum SealError {
     #[error(transparent)]
     Write(#[from] DurableFileError),
     #[error(transparent)]
-    Folder(#[from] PrivateFolderError),
+    Directory(#[from] PrivateDirectoryError),
     /// Argon2id needs 64 MiB of memory.
     #[error("cannot derive a key from the passphrase: {0}")]
     Derivation(argon2::Error),
@@ -105,7 +105,7 @@ impl Sealer {
 
     /// Like [`Sealer::create`], with any kind of key.
     pub fn create_under(directory: &Path, source: &KeySource) -> Result<Self, SealError> {
-        make_private_folder(directory)?;
+        make_private_directory(directory)?;
         let mut salt = Salt::default();
         OsRng.fill_bytes(&mut salt);
         let sealer = Self { salt, keys: vec![source.key(&salt)?] };
@@ -115,7 +115,7 @@ impl Sealer {
 
     /// Like [`Sealer::open`], with any kind of key.
     pub fn open_under(directory: &Path, source: &KeySource) -> Result<Self, SealError> {
-        check_private_folder(directory)?;
+        check_private_directory(directory)?;
         let path = directory.join(MARK);
         let bytes = read(&path)?;
         let salt = parse(&path, &bytes)?.salt;

@@ -1,4 +1,4 @@
-//! Reads secrets from files, and creates folders for them. Only their owner may have access.
+//! Reads secrets from files, and creates directories for them. Only their owner may have access.
 //! Secrets are never read from arguments or environment variables, because a process list shows
 //! both.
 
@@ -56,11 +56,11 @@ pub enum SecretFileError {
 }
 
 #[derive(Debug, Error)]
-pub enum PrivateFolderError {
-    #[error("cannot use the folder {}: {source}", path.display())]
+pub enum PrivateDirectoryError {
+    #[error("cannot use the directory {}: {source}", path.display())]
     Io { path: PathBuf, source: io::Error },
     #[error(
-        "the folder {} has mode {mode:04o}: others than its owner have access; run `chmod 700 {}`, \
+        "the directory {} has mode {mode:04o}: others than its owner have access; run `chmod 700 {}`, \
          and change the secrets in it if others could have read them",
         path.display(),
         path.display()
@@ -68,25 +68,25 @@ pub enum PrivateFolderError {
     Exposed { path: PathBuf, mode: u32 },
 }
 
-/// Creates a folder with mode 0700, or gives this mode to an existing empty one. Refuses a folder with
+/// Creates a directory with mode 0700, or gives this mode to an existing empty one. Refuses a directory with
 /// files to which others have access, because they may have read the files already.
-pub fn make_private_folder(path: &Path) -> Result<(), PrivateFolderError> {
-    let io_error = |source| PrivateFolderError::Io { path: path.to_owned(), source };
+pub fn make_private_directory(path: &Path) -> Result<(), PrivateDirectoryError> {
+    let io_error = |source| PrivateDirectoryError::Io { path: path.to_owned(), source };
     DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(io_error)?;
     if fs::read_dir(path).map_err(io_error)?.next().is_none() {
         fs::set_permissions(path, Permissions::from_mode(0o700)).map_err(io_error)?;
     }
-    check_private_folder(path)
+    check_private_directory(path)
 }
 
-pub(crate) fn check_private_folder(path: &Path) -> Result<(), PrivateFolderError> {
+pub(crate) fn check_private_directory(path: &Path) -> Result<(), PrivateDirectoryError> {
     let metadata = fs::metadata(path)
-        .map_err(|source| PrivateFolderError::Io { path: path.to_owned(), source })?;
+        .map_err(|source| PrivateDirectoryError::Io { path: path.to_owned(), source })?;
     let mode = metadata.mode() & 0o7777;
     if mode & ACCESS_OF_OTHERS == 0 {
         return Ok(());
     }
-    Err(PrivateFolderError::Exposed { path: path.to_owned(), mode })
+    Err(PrivateDirectoryError::Exposed { path: path.to_owned(), mode })
 }
 
 /// Reads a secret that is text. Editors end the last line of a file, so one line end there is left out.

@@ -295,8 +295,8 @@ mod tests {
 
     /// Deriving a key from a passphrase is slow.
     static SEALER: LazyLock<Arc<Sealer>> = LazyLock::new(|| {
-        let folder = tempfile::tempdir().unwrap();
-        Arc::new(Sealer::create(folder.path(), &Secret::new(b"passphrase".to_vec())).unwrap())
+        let directory = tempfile::tempdir().unwrap();
+        Arc::new(Sealer::create(directory.path(), &Secret::new(b"passphrase".to_vec())).unwrap())
     });
 
     async fn open(directory: &Path) -> ServerState {
@@ -306,36 +306,36 @@ mod tests {
     /// A standby took the empty database for a lost state, and began a new one.
     #[tokio::test]
     async fn an_old_state_is_not_mixed_with_a_new_one() {
-        let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
-        let file = folders[0].path().join("state.db");
-        let old = open(folders[0].path()).await;
+        let directories = [(); 3].map(|()| tempfile::tempdir().unwrap());
+        let file = directories[0].path().join("state.db");
+        let old = open(directories[0].path()).await;
         old.secret("names").await.unwrap();
         old.put("name/ada", &"Ada").await.unwrap();
         drop(old);
-        let new = open(folders[1].path()).await;
+        let new = open(directories[1].path()).await;
         new.secret("names").await.unwrap();
         let refused = new.adopt(&file).await;
         assert!(matches!(refused, Err(StateError::StartedSecond { .. })));
         assert!(file.exists() && new.get::<String>("name/ada").await.unwrap().is_none());
-        let empty = open(folders[2].path()).await;
+        let empty = open(directories[2].path()).await;
         empty.adopt(&file).await.unwrap();
         assert!(!file.exists() && empty.get::<String>("name/ada").await.unwrap().is_some());
     }
 
     #[tokio::test]
     async fn values_are_encrypted_and_bound_to_their_keys() {
-        let folder = tempfile::tempdir().unwrap();
-        let state = open(folder.path()).await;
+        let directory = tempfile::tempdir().unwrap();
+        let state = open(directory.path()).await;
         state.put("name/ada", &"Ada Lovelace").await.unwrap();
         state.put("name/bob", &"Bob").await.unwrap();
         let secret = state.secret("decoys").await.unwrap();
         assert!(state.secret("decoys").await.unwrap() == secret);
-        for file in std::fs::read_dir(folder.path()).unwrap() {
+        for file in std::fs::read_dir(directory.path()).unwrap() {
             let bytes = std::fs::read(file.unwrap().path()).unwrap();
             let contains = |text: &[u8]| bytes.windows(text.len()).any(|part| part == text);
             assert!(!contains(b"Lovelace") && !contains(secret.expose()));
         }
-        let db = rusqlite::Connection::open(folder.path().join("state.db")).unwrap();
+        let db = rusqlite::Connection::open(directory.path().join("state.db")).unwrap();
         let swap =
             "UPDATE key_values SET value = (SELECT value FROM key_values WHERE key = 'name/bob')
              WHERE key = 'name/ada'";

@@ -237,11 +237,11 @@ mod tests {
 
     #[tokio::test]
     async fn an_alert_keeps_its_time_while_an_item_waits_for_a_user() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let blocked = Arc::new(AtomicBool::new(true));
-        let state = open_state(folder.path()).await;
+        let state = open_state(directory.path()).await;
         let start = async |worker: &mut Worker| {
-            let outbox = Outbox::open(&folder.path().join("webhooks.db")).unwrap();
+            let outbox = Outbox::open(&directory.path().join("webhooks.db")).unwrap();
             let webhooks = Webhooks::new(Vec::new(), outbox);
             let board = AlertBoard::open(worker.handle(), webhooks, state.clone()).await;
             worker.start(Blocked(Arc::clone(&blocked)));
@@ -287,9 +287,9 @@ mod tests {
     /// Otherwise custodians would be sent to a signer that they have just visited.
     #[tokio::test]
     async fn an_alert_that_opened_after_the_start_closes_at_once() {
-        let folder = tempfile::tempdir().unwrap();
-        let state = open_state(folder.path()).await;
-        let outbox = Outbox::open(&folder.path().join("webhooks.db")).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let state = open_state(directory.path()).await;
+        let outbox = Outbox::open(&directory.path().join("webhooks.db")).unwrap();
         let webhooks = Webhooks::new(Vec::new(), outbox);
         let mut worker = Worker::new(&EmptyLog);
         let board = AlertBoard::open(worker.handle(), webhooks, state).await;
@@ -306,8 +306,8 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_stored_alert_is_announced_and_only_once() {
-        let folder = tempfile::tempdir().unwrap();
-        let secret_file = folder.path().join("secret");
+        let directory = tempfile::tempdir().unwrap();
+        let secret_file = directory.path().join("secret");
         fs::write(&secret_file, "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw").unwrap();
         fs::set_permissions(&secret_file, fs::Permissions::from_mode(0o600)).unwrap();
         let config = WebhookConfig {
@@ -322,15 +322,15 @@ mod tests {
             first_pause_ms: 1,
             timeout_s: 1,
         };
-        let outbox = Outbox::open(&folder.path().join("webhooks.db")).unwrap();
-        let state = open_state(folder.path()).await;
+        let outbox = Outbox::open(&directory.path().join("webhooks.db")).unwrap();
+        let state = open_state(directory.path()).await;
         let webhooks = Webhooks::new(Endpoint::all(&[config]).unwrap(), outbox);
         let announced = || webhooks.outbox().list("erp", None, 0, 10).unwrap().len();
         let mut worker = Worker::new(&EmptyLog);
         worker.start(Blocked(Arc::new(AtomicBool::new(true))));
         let board = AlertBoard::open(worker.handle(), webhooks.clone(), state).await;
         until("open", || !board.list().is_empty()).await;
-        let db = rusqlite::Connection::open(folder.path().join("state.db")).unwrap();
+        let db = rusqlite::Connection::open(directory.path().join("state.db")).unwrap();
         db.execute_batch("ALTER TABLE key_values RENAME TO lost").unwrap();
         board.step(&"webhooks", &mut Alerts::new()).await.unwrap_err();
         assert_eq!(announced(), 0);

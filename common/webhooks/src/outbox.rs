@@ -378,8 +378,8 @@ mod tests {
     /// SQLite explains how it would read. With a scan or a sort, each message would make it slower.
     #[test]
     fn no_look_up_takes_longer_when_more_messages_wait() {
-        let folder = tempfile::tempdir().unwrap();
-        let outbox = Outbox::open(&folder.path().join("webhooks.db")).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let outbox = Outbox::open(&directory.path().join("webhooks.db")).unwrap();
         let db = outbox.db();
         for (sql, index) in [
             (NEXT_MESSAGE, "INDEX waiting"),

@@ -61,7 +61,7 @@ async fn receive(State(this): State<Receiver>, headers: HeaderMap, body: Bytes) 
 }
 
 struct Scene {
-    folder: TempDir,
+    directory: TempDir,
     address: SocketAddr,
     receiver: Receiver,
     came: mpsc::UnboundedReceiver<Came>,
@@ -76,14 +76,14 @@ impl Scene {
         let receiver = Receiver { answers, came: sender };
         let router = Router::new().route("/hook", post(receive)).with_state(receiver.clone());
         tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
-        let scene = Self { folder: tempfile::tempdir().unwrap(), address, receiver, came };
+        let scene = Self { directory: tempfile::tempdir().unwrap(), address, receiver, came };
         scene.write_secret(OLD);
         scene
     }
 
     fn write_secret(&self, text: &str) {
         use std::os::unix::fs::PermissionsExt as _;
-        let path = self.folder.path().join("secret");
+        let path = self.directory.path().join("secret");
         std::fs::write(&path, text).unwrap();
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).unwrap();
     }
@@ -92,7 +92,7 @@ impl Scene {
         WebhookConfig {
             id: "erp".to_owned(),
             url: format!("http://{}/hook", self.address),
-            secret_file: self.folder.path().join("secret"),
+            secret_file: self.directory.path().join("secret"),
             events: Vec::new(),
             payload: false,
             allow_private: true,
@@ -108,7 +108,7 @@ impl Scene {
     }
 
     fn webhooks_with(&self, config: WebhookConfig) -> Webhooks {
-        let outbox = Outbox::open(&self.folder.path().join("webhooks.db")).unwrap();
+        let outbox = Outbox::open(&self.directory.path().join("webhooks.db")).unwrap();
         Webhooks::new(Endpoint::all(&[config]).unwrap(), outbox)
     }
 

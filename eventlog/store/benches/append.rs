@@ -3,7 +3,7 @@
 //! and another with one row for each writer, which is the best that a group commit could do. The log
 //! and the tables take turns, and the ratio counts.
 //!
-//! `cargo bench -p strongroom-store [-- ROUNDS]`. `BENCH_DIR` is the folder for the files.
+//! `cargo bench -p strongroom-store [-- ROUNDS]`. `BENCH_DIR` is the directory for the files.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
 #![expect(clippy::print_stdout, reason = "it reports on standard output")]

@@ -2,9 +2,9 @@
 //! thousand to ten million entries. All sizes take turns, and the ratio to the shortest log counts.
 //!
 //! `cargo bench -p strongroom-store --bench growth [-- ROUNDS]`. `GROWTH_SIZES` sets other sizes
-//! for SQLite (`10000,100000`). `BENCH_DIR` is the folder for the files, which needs 9 GB. With
+//! for SQLite (`10000,100000`). `BENCH_DIR` is the directory for the files, which needs 9 GB. With
 //! `BENCH_KEEP` the files stay there as `growth-SIZE.db`, for `cargo bench -p strongroom-replay`.
-//! `TMPDIR` is the folder for PostgreSQL.
+//! `TMPDIR` is the directory for PostgreSQL.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
 #![expect(clippy::print_stdout, reason = "it reports on standard output")]
@@ -43,9 +43,9 @@ struct Place {
 
 enum Kind {
     Sqlite {
-        /// The folder for the first log of each size, which `BENCH_KEEP` keeps.
+        /// The directory for the first log of each size, which `BENCH_KEEP` keeps.
         first: PathBuf,
-        /// The folder for short logs that are created again.
+        /// The directory for short logs that are created again.
         again: PathBuf,
     },
     Postgres(Cluster),

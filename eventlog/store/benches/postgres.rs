@@ -2,7 +2,7 @@
 //! them with a plain `INSERT … SELECT FROM unnest` of the same rows in batches of the same size.
 //! Both sides take turns on the same server, and the ratio counts.
 //!
-//! `cargo bench -p strongroom-store --bench postgres [-- ROUNDS]`. `TMPDIR` is the folder for the
+//! `cargo bench -p strongroom-store --bench postgres [-- ROUNDS]`. `TMPDIR` is the directory for the
 //! database.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]

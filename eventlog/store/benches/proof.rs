@@ -2,7 +2,7 @@
 //! The files are in the system's cache, like those of a log in use.
 //!
 //! The logs have only the last thousand entries and the whole tree, because proofs read nothing
-//! else. `cargo bench -p strongroom-store --bench proof [-- PROOFS]`. `BENCH_DIR` is the folder for
+//! else. `cargo bench -p strongroom-store --bench proof [-- PROOFS]`. `BENCH_DIR` is the directory for
 //! the files.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]

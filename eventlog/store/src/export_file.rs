@@ -133,10 +133,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_log_that_lost_its_end_gets_it_back_from_an_export() {
-        let folder = tempfile::tempdir().unwrap();
-        let whole = folder.path().join("whole.db");
-        let backup = folder.path().join("backup.db");
-        let export = folder.path().join("log.jsonl");
+        let directory = tempfile::tempdir().unwrap();
+        let whole = directory.path().join("whole.db");
+        let backup = directory.path().join("backup.db");
+        let export = directory.path().join("log.jsonl");
         let log = log(&whole, 20).await;
         let restored = SqliteLog::open(&backup).unwrap();
         copy(&mut SqliteAudit::open_read_only(&whole).unwrap(), &restored, |_| ()).await.unwrap();
@@ -160,13 +160,13 @@ mod tests {
 
     #[tokio::test]
     async fn an_export_of_another_history_is_not_taken() {
-        let folder = tempfile::tempdir().unwrap();
-        let log = log(&folder.path().join("log.db"), 3).await;
+        let directory = tempfile::tempdir().unwrap();
+        let log = log(&directory.path().join("log.db"), 3).await;
         let other = MemoryLog::default();
         for _ in 0..9 {
             other.append(append_after(other.head(), &["other"])).await.unwrap();
         }
-        let path = folder.path().join("other.jsonl");
+        let path = directory.path().join("other.jsonl");
         let mut writer = ExportWriter::new(File::create(&path).unwrap());
         for record in other.read_from(Position::FIRST, 9).await.unwrap() {
             writer.write(&record.bytes, &record.payload).unwrap();

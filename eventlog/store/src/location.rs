@@ -153,7 +153,7 @@ fn check_url(scheme: &str, rest: &str) -> Result<(), LocationError> {
         return Err(LocationError::Password { scheme: scheme.to_owned() });
     }
     let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
-    // A query can name a socket's folder: postgres:///db?host=/run/postgresql.
+    // A query can name a socket's directory: postgres:///db?host=/run/postgresql.
     let names_host = query.split('&').any(|pair| pair.starts_with("host="));
     if host.split(',').any(str::is_empty) && !names_host {
         return Err(LocationError::NoHost { scheme: scheme.to_owned() });
@@ -251,9 +251,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_path_opens_as_a_log_and_for_audit() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let location =
-            parsed(&format!("sqlite:{}", folder.path().join("log.db").display())).unwrap();
+            parsed(&format!("sqlite:{}", directory.path().join("log.db").display())).unwrap();
         let log = location.open(&StoreOptions::default()).await.unwrap();
         log.append(crate::conformance::append_after(log.head(), &["a"])).await.unwrap();
         let mut audit = location.audit(&StoreOptions::default()).await.unwrap();

@@ -62,8 +62,8 @@ mod tests {
 
     #[test]
     fn a_password_file_is_its_owners_and_holds_one_line() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("password");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("password");
         let put = |text: &str, mode| {
             fs::write(&path, text).unwrap();
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
@@ -77,7 +77,7 @@ mod tests {
             assert!(!reason.contains("geheim"), "{reason}");
         }
         assert!(put(&"x".repeat(4097), 0o600).is_err());
-        let missing = Password::read(&folder.path().join("missing")).map(|_| ());
+        let missing = Password::read(&directory.path().join("missing")).map(|_| ());
         assert!(matches!(missing, Err(OpenError::Unavailable(_))));
     }
 }

@@ -27,7 +27,7 @@ const POLL: Duration = Duration::from_millis(20);
 const DEFAULT_PORT: u16 = 5432;
 
 /// A shell script that waits until its input closes, which happens when its owner ends. Then it
-/// stops the server and removes the folder. It ignores the signals of a terminal.
+/// stops the server and removes the directory. It ignores the signals of a terminal.
 const KEEPER: &str = r#"trap '' HUP INT TERM
 read -r _
 pid=$(head -n 1 "$1/data/postmaster.pid" 2>/dev/null)
@@ -40,7 +40,7 @@ rm -rf "$1""#;
 /// A running PostgreSQL server. Dropping it stops the server and removes its files.
 #[derive(Debug)]
 pub struct Cluster {
-    folder: PathBuf,
+    directory: PathBuf,
     /// It is also in the name of the Unix socket.
     port: u16,
     programs: PathBuf,
@@ -50,7 +50,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Creates and starts a server in a temporary folder. Panics if PostgreSQL isn't installed.
+    /// Creates and starts a server in a temporary directory. Panics if PostgreSQL isn't installed.
     pub fn start() -> Self {
         let cluster = Self::empty(DEFAULT_PORT);
         cluster.run("initdb", |command| {
@@ -67,34 +67,34 @@ impl Cluster {
         let cluster = Self::empty(DEFAULT_PORT);
         cluster.run("pg_basebackup", |command| {
             command.args(["--no-sync", "--checkpoint=fast", "--username=postgres", "--host"]);
-            command.arg(&self.folder).arg("--pgdata").arg(cluster.data());
+            command.arg(&self.directory).arg("--pgdata").arg(cluster.data());
         });
         cluster.configure();
         cluster.restart();
         cluster
     }
 
-    /// Creates only the folder, for a server that something else starts.
+    /// Creates only the directory, for a server that something else starts.
     pub fn empty(port: u16) -> Self {
         let programs = programs();
-        let folder = tempfile::Builder::new().prefix("strongroom-postgres-").tempdir().unwrap();
-        // The shell script removes the folder, even if this program is killed.
-        let folder = folder.keep();
+        let directory = tempfile::Builder::new().prefix("strongroom-postgres-").tempdir().unwrap();
+        // The shell script removes the directory, even if this program is killed.
+        let directory = directory.keep();
         let keeper = Command::new("sh")
             .args(["-c", KEEPER, "keeper"])
-            .arg(&folder)
+            .arg(&directory)
             .stdin(Stdio::piped())
             .process_group(0)
             .spawn()
             .unwrap();
-        let user = unprivileged(&folder);
-        Self { folder, port, programs, user, keeper, databases: AtomicU32::new(0) }
+        let user = unprivileged(&directory);
+        Self { directory, port, programs, user, keeper, databases: AtomicU32::new(0) }
     }
 
     fn configure(&self) {
         let mut settings = String::from("max_connections = 300\nshared_buffers = 64MB\n");
         settings.push_str("recovery_init_sync_method = syncfs\nlisten_addresses = ''\n");
-        writeln!(settings, "unix_socket_directories = '{}'", self.folder.display()).unwrap();
+        writeln!(settings, "unix_socket_directories = '{}'", self.directory.display()).unwrap();
         fs::write(self.data().join("postgresql.auto.conf"), settings).unwrap();
     }
 
@@ -106,13 +106,13 @@ impl Cluster {
     }
 
     pub fn url(&self, login: &str, database: &str) -> String {
-        let socket = self.folder.display().to_string().replace('/', "%2F");
+        let socket = self.directory.display().to_string().replace('/', "%2F");
         format!("postgres://{login}@{socket}/{database}")
     }
 
-    /// The folder with the server's Unix socket.
+    /// The directory with the server's Unix socket.
     pub fn socket(&self) -> &Path {
-        &self.folder
+        &self.directory
     }
 
     /// Runs SQL as the superuser and returns the rows as plain text. Panics if it fails.
@@ -124,7 +124,7 @@ impl Cluster {
     pub fn try_sql(&self, login: &str, database: &str, sql: &str) -> Result<String, String> {
         let output = Command::new(self.programs.join("psql"))
             .args(["-X", "-q", "-A", "-t", "-v", "ON_ERROR_STOP=1", "-h"])
-            .arg(&self.folder)
+            .arg(&self.directory)
             .args(["-p", &self.port.to_string(), "-U", login, "-d", database, "-c", sql])
             .output()
             .unwrap();
@@ -135,7 +135,7 @@ impl Cluster {
     /// Runs a PostgreSQL program such as `pg_dump` on this server and returns its output.
     pub fn program(&self, name: &str, arguments: &[&str]) -> Vec<u8> {
         let output = Command::new(self.programs.join(name))
-            .env("PGHOST", &self.folder)
+            .env("PGHOST", &self.directory)
             .env("PGUSER", "postgres")
             .args(arguments)
             .output()
@@ -156,7 +156,7 @@ impl Cluster {
         }
         // Stale lock files are removed. A killed process may still be a zombie, and PostgreSQL
         // would take its id for a running server.
-        let socket_lock = self.folder.join(format!(".s.PGSQL.{}.lock", self.port));
+        let socket_lock = self.directory.join(format!(".s.PGSQL.{}.lock", self.port));
         for lock in [self.data().join("postmaster.pid"), socket_lock] {
             fs::remove_file(lock).unwrap();
         }
@@ -166,7 +166,7 @@ impl Cluster {
     pub fn restart(&self) {
         self.run("pg_ctl", |command| {
             command.args(["start", "--wait", "--silent", "--pgdata"]).arg(self.data());
-            command.arg("--log").arg(self.folder.join("server.log"));
+            command.arg("--log").arg(self.directory.join("server.log"));
         });
         let start = Instant::now();
         while self.try_sql("postgres", "postgres", "SELECT 1").is_err() {
@@ -176,7 +176,7 @@ impl Cluster {
     }
 
     pub fn data(&self) -> PathBuf {
-        self.folder.join("data")
+        self.directory.join("data")
     }
 
     fn server(&self) -> Option<u32> {
@@ -184,7 +184,7 @@ impl Cluster {
         text.lines().next()?.trim().parse().ok()
     }
 
-    /// A command that runs as the folder's owner, because PostgreSQL's programs refuse to run as root.
+    /// A command that runs as the directory's owner, because PostgreSQL's programs refuse to run as root.
     pub fn as_owner(&self, program: &Path) -> Command {
         let Some(user) = &self.user else { return Command::new(program) };
         let mut command = Command::new("setpriv");
@@ -197,13 +197,13 @@ impl Cluster {
         let program = self.programs.join(name);
         let mut command = self.as_owner(&program);
         arguments(&mut command);
-        let output = self.folder.join(format!("{name}.out"));
+        let output = self.directory.join(format!("{name}.out"));
         let out = fs::File::create(&output).unwrap();
         // The server that `pg_ctl` starts would keep our pipes open.
-        command.current_dir(&self.folder).env("LC_ALL", "C").stdin(Stdio::null());
+        command.current_dir(&self.directory).env("LC_ALL", "C").stdin(Stdio::null());
         command.stdout(out.try_clone().unwrap()).stderr(out).process_group(0);
         let status = command.status().unwrap();
-        let server = fs::read_to_string(self.folder.join("server.log")).unwrap_or_default();
+        let server = fs::read_to_string(self.directory.join("server.log")).unwrap_or_default();
         let printed = fs::read_to_string(&output).unwrap();
         assert!(status.success(), "{}: {status}\n{printed}\n{server}", program.display());
     }
@@ -224,7 +224,7 @@ pub fn signal(name: &str, processes: &[u32]) {
     assert!(Command::new("sh").args(["-c", &script]).status().unwrap().success());
 }
 
-/// The folder with the programs of the newest installed version.
+/// The directory with the programs of the newest installed version.
 pub fn programs() -> PathBuf {
     if let Some(chosen) = std::env::var_os("STRONGROOM_POSTGRES_BIN") {
         return PathBuf::from(chosen);
@@ -237,16 +237,16 @@ pub fn programs() -> PathBuf {
     let Some((_, newest)) = newest else {
         panic!(
             "PostgreSQL is not installed: run scripts/install, or set STRONGROOM_POSTGRES_BIN to \
-             the folder of initdb"
+             the directory of initdb"
         )
     };
     newest.join("bin")
 }
 
-/// If this program runs as root, gives the folder to an unprivileged user and returns that user,
+/// If this program runs as root, gives the directory to an unprivileged user and returns that user,
 /// who will run the server.
-fn unprivileged(folder: &Path) -> Option<String> {
-    let ours = fs::metadata(folder).unwrap().uid();
+fn unprivileged(directory: &Path) -> Option<String> {
+    let ours = fs::metadata(directory).unwrap().uid();
     if ours != 0 {
         return None;
     }
@@ -255,9 +255,9 @@ fn unprivileged(folder: &Path) -> Option<String> {
         .into_iter()
         .find(|user| users.lines().any(|line| line.starts_with(&format!("{user}:"))))
         .expect("a user named postgres or nobody");
-    fs::set_permissions(folder, fs::Permissions::from_mode(0o755)).unwrap();
+    fs::set_permissions(directory, fs::Permissions::from_mode(0o755)).unwrap();
     let (uid, gid) = ids_of(user);
-    std::os::unix::fs::chown(folder, Some(uid), Some(gid)).unwrap();
+    std::os::unix::fs::chown(directory, Some(uid), Some(gid)).unwrap();
     Some(user.to_owned())
 }
 

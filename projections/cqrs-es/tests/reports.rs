@@ -85,8 +85,8 @@ fn the_page_shows_the_example() {
 
 #[tokio::test]
 async fn the_example_reports_one_clients_movements() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("log.db");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("log.db");
     let log = SqliteLog::open(&path).unwrap();
     append(&log, vec![opened(ACCOUNT, CLIENT), opened(OTHER_ACCOUNT, OTHER_CLIENT)]).await;
     append(&log, vec![credited(ACCOUNT, 7), credited(OTHER_ACCOUNT, 8)]).await;

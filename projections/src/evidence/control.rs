@@ -127,15 +127,15 @@ pub struct ControlResult {
     pub remedy: Option<String>,
 }
 
-/// Reads all controls of a folder, sorted by section and id, and says what is wrong with the others.
-pub fn read_controls(folder: &Path) -> (Vec<Control>, Vec<ControlError>) {
+/// Reads all controls of a directory, sorted by section and id, and says what is wrong with the others.
+pub fn read_controls(directory: &Path) -> (Vec<Control>, Vec<ControlError>) {
     let wrong =
         |file: &Path, reason: String| ControlError { file: file.display().to_string(), reason };
     let mut controls = Vec::new();
     let mut errors = Vec::new();
-    let files = fs::read_dir(folder).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    let files = fs::read_dir(directory).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let files = files.unwrap_or_else(|error| {
-        errors.push(wrong(folder, error.to_string()));
+        errors.push(wrong(directory, error.to_string()));
         Vec::new()
     });
     let paths = files.into_iter().map(|file| file.path());
@@ -146,8 +146,10 @@ pub fn read_controls(folder: &Path) -> (Vec<Control>, Vec<ControlError>) {
         }
     }
     if controls.is_empty() && errors.is_empty() {
-        errors
-            .push(wrong(folder, "there is no control here: name the folder `controls`".to_owned()));
+        errors.push(wrong(
+            directory,
+            "there is no control here: name the directory `controls`".to_owned(),
+        ));
     }
     controls.sort_by(|left, right| (left.section, &left.id).cmp(&(right.section, &right.id)));
     (controls, errors)

@@ -232,13 +232,13 @@ impl EvidenceReport {
         Ok(format!("{report}\n"))
     }
 
-    /// Writes both files to a new folder. Returns the SHA-256 of the first one.
-    pub fn write(&self, folder: &Path) -> io::Result<Digest> {
+    /// Writes both files to a new directory. Returns the SHA-256 of the first one.
+    pub fn write(&self, directory: &Path) -> io::Result<Digest> {
         let json = self.json()?;
         let page = self.page().map_err(io::Error::other)?;
-        fs::create_dir(folder)?;
-        fs::write(folder.join("report.json"), &json)?;
-        fs::write(folder.join("report.html"), page)?;
+        fs::create_dir(directory)?;
+        fs::write(directory.join("report.json"), &json)?;
+        fs::write(directory.join("report.html"), page)?;
         Ok(Digest::sha256(json.as_bytes()))
     }
 }

@@ -148,7 +148,7 @@ async fn a_server_makes_the_same_report_from_its_own_tables() {
 
 #[test]
 fn a_wrong_control_is_named_with_what_is_wrong() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let right = fs::read_to_string(format!("{CONTROLS}/the-log-has-no-gaps.toml")).unwrap();
     for (name, from, to, reason) in [
         ("other", "", "", "give the file the same name"),
@@ -159,16 +159,16 @@ fn a_wrong_control_is_named_with_what_is_wrong() {
         ("the-log-has-no-gaps", "owner", "ownr", "unknown field"),
         ("the-log-has-no-gaps", READS, DELETES, "a query only reads"),
     ] {
-        let file = folder.path().join(format!("{name}.toml"));
+        let file = directory.path().join(format!("{name}.toml"));
         fs::write(&file, right.replacen(from, to, 1)).unwrap();
-        let (_, errors) = read_controls(folder.path());
+        let (_, errors) = read_controls(directory.path());
         assert!(
             errors.len() == 1 && errors[0].to_string().contains(reason),
             "{reason}: {errors:?}"
         );
         fs::remove_file(file).unwrap();
     }
-    assert_eq!(read_controls(folder.path()).1.len(), 1, "an empty folder is a wrong one");
+    assert_eq!(read_controls(directory.path()).1.len(), 1, "an empty directory is a wrong one");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use crate::output::{Output, print_line};
 use crate::pins::LogArguments;
 use clap::Args;
 use std::path::PathBuf;
-use strongroom_replay::{ExportOptions, Finding, export_file, export_folder};
+use strongroom_replay::{ExportOptions, Finding, export_directory, export_file};
 
 #[derive(Args)]
 pub(crate) struct Export {
@@ -13,7 +13,7 @@ pub(crate) struct Export {
     /// New file, with one line for each entry and one for its payload
     #[arg(required_unless_present = "out", conflicts_with_all = ["out", "parquet"])]
     file: Option<PathBuf>,
-    /// Folder for segments and a manifest. If the export is interrupted, run it again
+    /// Directory for segments and a manifest. If the export is interrupted, run it again
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Entries in a segment
@@ -29,7 +29,7 @@ impl Export {
         let source = self.place.open()?;
         let options = ExportOptions { segment: self.segment, parquet: self.parquet };
         let (entries, path) = match (&self.out, &self.file) {
-            (Some(out), _) => (export_folder(source, out, options)?, out),
+            (Some(out), _) => (export_directory(source, out, options)?, out),
             (None, Some(file)) => (export_file(source, file)?, file),
             // The command line requires one of them.
             (None, None) => return Ok(0),

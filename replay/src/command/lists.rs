@@ -15,9 +15,9 @@ use strongroom_replay::{Fault, Finding};
 
 #[derive(Args)]
 pub(crate) struct Lists {
-    /// The folder with the lists' files, each with its SHA-256 as name. The compliance server keeps
+    /// The directory with the lists' files, each with its SHA-256 as name. The compliance server keeps
     /// them in `lists`
-    folder: PathBuf,
+    directory: PathBuf,
     #[command(flatten)]
     log: PinnedLog,
 }
@@ -41,7 +41,7 @@ impl Lists {
             for (_, event) in &checked.recorded.events {
                 let Event::List(ListEvent::ListRead(read)) = event else { continue };
                 let previous = lists.remove(&read.list);
-                let list = apply_reading(previous, read, &self.folder).map_err(|reason| {
+                let list = apply_reading(previous, read, &self.directory).map_err(|reason| {
                     let message = format!("the list {}, file {}: {reason}", read.list, read.sha256);
                     Finding::at(Fault::BadList, checked.position(), message)
                 })?;
@@ -68,7 +68,7 @@ impl Lists {
 fn apply_reading(
     previous: Option<ProvenList>,
     read: &ListRead,
-    folder: &Path,
+    directory: &Path,
 ) -> Result<ProvenList, String> {
     let is_same_file = previous.as_ref().is_some_and(|previous| previous.sha256 == read.sha256);
     let (mut addresses, files) =
@@ -85,17 +85,17 @@ fn apply_reading(
     // The server reads each list daily. An unchanged file was compared before.
     let has_changed = !is_same_file || !read.added.is_empty() || !read.removed.is_empty();
     if read.rest == 0 && has_changed {
-        compare(&list, read, folder)?;
+        compare(&list, read, directory)?;
         list.files = files.saturating_add(1);
     }
     Ok(list)
 }
 
-fn compare(list: &ProvenList, read: &ListRead, folder: &Path) -> Result<(), String> {
+fn compare(list: &ProvenList, read: &ListRead, directory: &Path) -> Result<(), String> {
     let name = read.list.to_string();
     let source = strongroom_sanctions::Source::for_list(&name)
         .ok_or("this program doesn't know the list")?;
-    let path = folder.join(read.sha256.to_string());
+    let path = directory.join(read.sha256.to_string());
     let bytes = std::fs::read(&path).map_err(|error| format!("{}: {error}", path.display()))?;
     let file = source.read(&bytes).map_err(|error| error.to_string())?;
     if file.sha256 != read.sha256 {

@@ -18,16 +18,16 @@ use strongroom_replay::{Fault, Finding};
 
 #[derive(Args)]
 pub(crate) struct Records {
-    /// The folder with the records, each with its commitment as name. The compliance server writes
+    /// The directory with the records, each with its commitment as name. The compliance server writes
     /// it
-    folder: PathBuf,
+    directory: PathBuf,
     #[command(flatten)]
     log: PinnedLog,
 }
 
 impl Records {
     pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
-        let mut records = read_records(&self.folder)?;
+        let mut records = read_records(&self.directory)?;
         self.log.walk_all(|checked| {
             for record in checked.recorded.events.iter().filter_map(|(_, event)| commitment(event))
             {
@@ -54,10 +54,10 @@ impl Records {
 }
 
 /// Checks each file against its name, and returns all records, without any entries yet.
-fn read_records(folder: &Path) -> Result<BTreeMap<Digest, BTreeSet<u64>>, Finding> {
+fn read_records(directory: &Path) -> Result<BTreeMap<Digest, BTreeSet<u64>>, Finding> {
     let mut records = BTreeMap::new();
-    for file in fs::read_dir(folder).map_err(|error| Finding::io(folder, error))? {
-        let path = file.map_err(|error| Finding::io(folder, error))?.path();
+    for file in fs::read_dir(directory).map_err(|error| Finding::io(directory, error))? {
+        let path = file.map_err(|error| Finding::io(directory, error))?.path();
         let bytes = fs::read(&path).map_err(|error| Finding::io(&path, error))?;
         let commitment = record_commitment(&bytes);
         let name = path.file_name().unwrap_or_default();

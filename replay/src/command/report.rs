@@ -28,13 +28,13 @@ pub(crate) struct Report {
     /// Only controls of this standard: soc2, iso27001, fips140, gdpr or aml.
     #[arg(long)]
     standard: Option<Standard>,
-    /// The folder with the controls that the institution used.
+    /// The directory with the controls that the institution used.
     #[arg(long, default_value = "docs/audit/controls")]
     controls: PathBuf,
     /// A text that chooses the samples: take one of your own. Default: the log's root at the end of the period.
     #[arg(long)]
     seed: Option<String>,
-    /// The folder to create for the report.
+    /// The directory to create for the report.
     #[arg(long)]
     out: PathBuf,
     /// The institution's `report.signature`: says who signed this very report.

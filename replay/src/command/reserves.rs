@@ -1,6 +1,6 @@
 //! The command `reserves`. Clients check with it that a published proof of reserves includes their
 //! balances. Auditors derive a whole proof again from the log (`--epoch`). If the institution hides its
-//! totals, it publishes a folder with commitments to them, and everybody can check that (`--hidden`).
+//! totals, it publishes a directory with commitments to them, and everybody can check that (`--hidden`).
 //! None of this proves that the institution is solvent.
 
 use crate::output::{Output, print_line, warn_if_unpinned};
@@ -24,9 +24,9 @@ pub(crate) struct Reserves {
     /// The file that the institution gave a client. With --epoch: the log.
     #[arg(value_name = "CLIENT-FILE|SOURCE", required_unless_present = "hidden")]
     file: Option<String>,
-    /// The folder that the institution published, if it hides its totals. Without a client's file,
-    /// only the folder is verified.
-    #[arg(long, value_name = "FOLDER", conflicts_with = "epoch")]
+    /// The directory that the institution published, if it hides its totals. Without a client's file,
+    /// only the directory is verified.
+    #[arg(long, value_name = "DIRECTORY", conflicts_with = "epoch")]
     hidden: Option<PathBuf>,
     /// The epoch's receipt. It must prove the same root as the file.
     #[arg(long, value_name = "FILE", requires = "witnesses", conflicts_with = "epoch")]
@@ -69,7 +69,7 @@ impl Reserves {
             (_, _) => None,
         };
         let receipt = receipt.as_ref();
-        let hidden = self.hidden.as_deref().map(|folder| read_hidden(folder, receipt));
+        let hidden = self.hidden.as_deref().map(|directory| read_hidden(directory, receipt));
         let hidden = hidden.transpose()?;
         if let Some(file) = client_file {
             let proof = read_client_file(Path::new(file), receipt, hidden.as_ref())?;

@@ -11,7 +11,7 @@ use strongroom_eventlog::TreeHead;
 use strongroom_replay::{
     Finding, WitnessKind, create_witness_key, last_seen, read_policy, read_witness_key, serve,
 };
-use strongroom_secrets::{hd::check_words, make_private_folder, outlive_terminal};
+use strongroom_secrets::{hd::check_words, make_private_directory, outlive_terminal};
 use tokio::signal::unix::{SignalKind, signal};
 
 #[derive(Args)]
@@ -38,7 +38,7 @@ enum Action {
     /// Print what this witness cosigned last, with words to compare over the telephone. Custodians call
     /// before they let an offline signer sign. Works while the witness runs
     Head {
-        /// The witness's folder
+        /// The witness's directory
         #[arg(long, value_name = "DIR")]
         state: PathBuf,
     },
@@ -47,7 +47,7 @@ enum Action {
         /// The file from `witness init`
         #[arg(long, value_name = "FILE")]
         key: PathBuf,
-        /// Folder for what the witness has cosigned. If it is lost or restored from a backup, the
+        /// Directory for what the witness has cosigned. If it is lost or restored from a backup, the
         /// witness needs a new key
         #[arg(long, value_name = "DIR")]
         state: PathBuf,
@@ -82,8 +82,8 @@ impl Witness {
                 }
             }
             Action::Serve { key, state, log_policy, listen } => {
-                // Whoever can write to this folder could make the witness forget what it cosigned.
-                make_private_folder(state).map_err(Finding::unreadable)?;
+                // Whoever can write to this directory could make the witness forget what it cosigned.
+                make_private_directory(state).map_err(Finding::unreadable)?;
                 let key = read_witness_key(key)?;
                 let policy = read_policy(log_policy)?;
                 let witness = strongroom_replay::Witness::open(state, key, &policy)?;

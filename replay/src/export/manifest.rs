@@ -37,7 +37,7 @@ pub(crate) struct Segment {
     pub(crate) parquet: Option<HashedFile>,
 }
 
-/// A file in the manifest's folder.
+/// A file in the manifest's directory.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct HashedFile {

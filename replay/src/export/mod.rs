@@ -1,13 +1,13 @@
-//! Exports of a log, to one file or to a folder. In a folder the entries are in several files with JSON lines, the
+//! Exports of a log, to one file or to a directory. In a directory the entries are in several files with JSON lines, the
 //! *segments*, and a manifest has their hashes. Optionally, the same entries are there as Parquet too.
 
-mod folder;
+mod directory;
 mod manifest;
 #[cfg(feature = "parquet")]
 mod parquet;
 mod segments;
 
-pub use folder::{ExportOptions, export_file, export_folder};
+pub use directory::{ExportOptions, export_directory, export_file};
 pub(crate) use manifest::Manifest;
 pub(crate) use segments::Segments;
 

@@ -13,7 +13,7 @@ use strongroom_eventlog::{Digest, leaf_hash};
 
 /// Reads the segments one after the other.
 pub(crate) struct Segments {
-    folder: PathBuf,
+    directory: PathBuf,
     pub(crate) manifest: Manifest,
     /// The index of the current segment.
     index: usize,
@@ -26,22 +26,22 @@ pub(crate) struct Segments {
 }
 
 impl Segments {
-    pub(crate) fn open(folder: &Path) -> Result<Self, Finding> {
-        let path = folder.join(MANIFEST);
+    pub(crate) fn open(directory: &Path) -> Result<Self, Finding> {
+        let path = directory.join(MANIFEST);
         let refuse = |reason: String| Finding::in_file(Fault::BadManifest, &path, reason);
         let text = fs::read(&path).map_err(|error| {
             refuse(format!("{error}: without a manifest the export is not finished"))
         })?;
         let manifest = Manifest::parse(&text).map_err(refuse)?;
-        let folder = folder.to_owned();
-        Ok(Self { folder, manifest, index: 0, reader: None, entries: 0, leaf: Digest::ZERO })
+        let directory = directory.to_owned();
+        Ok(Self { directory, manifest, index: 0, reader: None, entries: 0, leaf: Digest::ZERO })
     }
 
     /// Reads the next entry and payload into `pair`. Returns `false` at the end.
     pub(crate) fn read(&mut self, pair: &mut RawEntry) -> Result<bool, Finding> {
         while let Some(segment) = self.manifest.segments.get(self.index) {
             let Some(reader) = &mut self.reader else {
-                let path = self.folder.join(&segment.file);
+                let path = self.directory.join(&segment.file);
                 let file = File::open(&path)
                     .map_err(|error| Finding::in_file(Fault::Missing, &path, error))?;
                 self.reader = Some(ExportReader::new(BufReader::with_capacity(BUFFER_BYTES, file)));
@@ -81,7 +81,7 @@ impl Segments {
     }
 
     fn check_hash(&self, file: &str, expected: Digest) -> Result<(), Finding> {
-        let path = self.folder.join(file);
+        let path = self.directory.join(file);
         let actual =
             file_sha256(&path).map_err(|error| Finding::in_file(Fault::Missing, &path, error))?;
         if actual == expected {

@@ -26,7 +26,7 @@ const EVIDENCE_LIMIT: usize = 32;
 
 /// The state of a witness, and its key.
 pub struct Witness {
-    folder: PathBuf,
+    directory: PathBuf,
     key: WitnessKey,
     logs: BTreeMap<String, Mutex<WatchedLog>>,
     /// Two processes with the same state would cosign different histories.
@@ -67,28 +67,32 @@ impl WitnessResponse {
     }
 }
 
-/// The name of a log's file in the witness's folder.
+/// The name of a log's file in the witness's directory.
 fn file_name(origin: &str, extension: &str) -> String {
     format!("{}.{extension}", Digest::sha256(origin.as_bytes()))
 }
 
 impl Witness {
-    /// Opens a witness's folder for the logs in the policy. The policy's witnesses are ignored.
-    pub fn open(folder: &Path, key: WitnessKey, policy: &WitnessPolicy) -> Result<Self, Finding> {
-        let path = folder.join("lock");
+    /// Opens a witness's directory for the logs in the policy. The policy's witnesses are ignored.
+    pub fn open(
+        directory: &Path,
+        key: WitnessKey,
+        policy: &WitnessPolicy,
+    ) -> Result<Self, Finding> {
+        let path = directory.join("lock");
         let lock = File::create(&path).map_err(|error| Finding::io(&path, error))?;
-        let in_use = "another witness uses this folder: stop it first";
+        let in_use = "another witness uses this directory: stop it first";
         lock.try_lock().map_err(|_| Finding::io(&path, in_use))?;
         let mut logs = BTreeMap::new();
         for verifier in policy.logs() {
             let origin = verifier.origin().as_str().to_owned();
-            let last = last_cosigned(folder, verifier)?;
+            let last = last_cosigned(directory, verifier)?;
             let cosigned =
-                std::fs::read_to_string(folder.join(file_name(&origin, "cosigned"))).ok();
+                std::fs::read_to_string(directory.join(file_name(&origin, "cosigned"))).ok();
             let log = WatchedLog { verifier: verifier.clone(), last, cosigned, is_failed: false };
             logs.insert(origin, Mutex::new(log));
         }
-        Ok(Self { folder: folder.to_owned(), key, logs, lock })
+        Ok(Self { directory: directory.to_owned(), key, logs, lock })
     }
 
     /// Answers `POST add-checkpoint`. Handles one request per log at a time, because a request
@@ -129,7 +133,7 @@ impl Witness {
     fn cosign(&self, log: &mut WatchedLog, accepted: &AcceptedCheckpoint) -> WitnessResponse {
         let origin = log.verifier.origin().as_str().to_owned();
         let note = own_note(&origin, accepted.note(), None);
-        let path = self.folder.join(file_name(&origin, "checkpoint"));
+        let path = self.directory.join(file_name(&origin, "checkpoint"));
         if write_durably(&path, note.as_bytes(), IfExists::Replace).is_err() {
             log.is_failed = true;
             return failed_write();
@@ -140,7 +144,7 @@ impl Witness {
         };
         let cosigned = own_note(&origin, accepted.note(), Some(&signature));
         // Only monitors read this file. If the write fails, they see an older checkpoint.
-        let path = self.folder.join(file_name(&origin, "cosigned"));
+        let path = self.directory.join(file_name(&origin, "cosigned"));
         let _ = write_durably(&path, cosigned.as_bytes(), IfExists::Replace);
         log.cosigned = Some(cosigned);
         WitnessResponse::text(200, signature.to_string())
@@ -148,12 +152,12 @@ impl Witness {
 
     /// Keeps a request that proves that the log signed two histories.
     fn keep_evidence(&self, body: &str) {
-        let folder = self.folder.join("evidence");
-        let has_room = std::fs::create_dir_all(&folder)
-            .and_then(|()| std::fs::read_dir(&folder))
+        let directory = self.directory.join("evidence");
+        let has_room = std::fs::create_dir_all(&directory)
+            .and_then(|()| std::fs::read_dir(&directory))
             .is_ok_and(|files| files.count() < EVIDENCE_LIMIT);
         if has_room {
-            let path = folder.join(format!("{}.request", Digest::sha256(body.as_bytes())));
+            let path = directory.join(format!("{}.request", Digest::sha256(body.as_bytes())));
             let _ = write_durably(&path, body.as_bytes(), IfExists::Keep);
         }
     }
@@ -186,11 +190,11 @@ fn own_note(origin: &str, note: &Note, cosignature: Option<&NoteSignature>) -> S
 }
 
 /// Returns what a witness cosigned last of each log. The witness can run meanwhile.
-pub fn last_seen(folder: &Path) -> Result<Vec<Checkpoint>, Finding> {
-    let files = std::fs::read_dir(folder).map_err(|error| Finding::io(folder, error))?;
+pub fn last_seen(directory: &Path) -> Result<Vec<Checkpoint>, Finding> {
+    let files = std::fs::read_dir(directory).map_err(|error| Finding::io(directory, error))?;
     let mut seen = Vec::new();
     for file in files {
-        let path = file.map_err(|error| Finding::io(folder, error))?.path();
+        let path = file.map_err(|error| Finding::io(directory, error))?.path();
         if path.extension().is_none_or(|extension| extension != "checkpoint") {
             continue;
         }
@@ -204,8 +208,8 @@ pub fn last_seen(folder: &Path) -> Result<Vec<Checkpoint>, Finding> {
 
 /// Returns what the witness cosigned last. `None` only if there is no file: an unreadable file is
 /// an error.
-fn last_cosigned(folder: &Path, verifier: &LogVerifier) -> Result<Option<TreeHead>, Finding> {
-    let path = folder.join(file_name(verifier.origin().as_str(), "checkpoint"));
+fn last_cosigned(directory: &Path, verifier: &LogVerifier) -> Result<Option<TreeHead>, Finding> {
+    let path = directory.join(file_name(verifier.origin().as_str(), "checkpoint"));
     let text = match std::fs::read_to_string(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
@@ -213,7 +217,7 @@ fn last_cosigned(folder: &Path, verifier: &LogVerifier) -> Result<Option<TreeHea
     };
     let damaged = |error: &dyn Display| {
         let advice =
-            "the witness's last checkpoint is damaged, so create a new key and a new folder";
+            "the witness's last checkpoint is damaged, so create a new key and a new directory";
         Finding::io(&path, format!("{advice}: {error}"))
     };
     let note: Note =

@@ -32,9 +32,9 @@ fn with_compliance_server() -> TestLedger {
 }
 
 /// The compliance server reads a file of the institution's own list.
-fn import(ledger: &mut TestLedger, folder: &Path, file: &str, added: BTreeSet<Address>) {
+fn import(ledger: &mut TestLedger, documents: &Path, file: &str, added: BTreeSet<Address>) {
     let sha256 = Digest::sha256(file.as_bytes());
-    fs::write(folder.join(sha256.to_string()), file).unwrap();
+    fs::write(documents.join(sha256.to_string()), file).unwrap();
     ledger.wait(1);
     let machine = SERVER;
     let at = ledger.now;
@@ -61,18 +61,18 @@ fn import(ledger: &mut TestLedger, folder: &Path, file: &str, added: BTreeSet<Ad
 async fn an_auditor_derives_listed_addresses_again_from_the_files() {
     let mut ledger = with_compliance_server();
     let dir = LogDir::new(&ledger).await;
-    let folder = dir.file("lists");
-    fs::create_dir(&folder).unwrap();
+    let documents = dir.file("lists");
+    fs::create_dir(&documents).unwrap();
     let file = format!("address,reason\n{LISTED},a fraud\n");
-    import(&mut ledger, &folder, "address,reason\n", BTreeSet::new());
-    import(&mut ledger, &folder, &file, equivalent_addresses(LISTED));
+    import(&mut ledger, &documents, "address,reason\n", BTreeSet::new());
+    import(&mut ledger, &documents, &file, equivalent_addresses(LISTED));
     dir.update(&ledger).await;
-    let derive = || run(&["lists", folder.to_str().unwrap(), dir.log.to_str().unwrap()]);
+    let derive = || run(&["lists", documents.to_str().unwrap(), dir.log.to_str().unwrap()]);
     let (exit_code, output) = derive();
     assert!(exit_code == 0 && output.contains("entries 1"), "{output}");
     // A compromised compliance server leaves out an address.
     let file = format!("{file}0x098b716b8aaf21512996dc57eb0615e2383e2f96,another fraud\n");
-    import(&mut ledger, &folder, &file, BTreeSet::new());
+    import(&mut ledger, &documents, &file, BTreeSet::new());
     dir.update(&ledger).await;
     let (exit_code, output) = derive();
     assert_eq!(exit_code, i32::from(Fault::BadList.exit_code()), "{output}");
@@ -114,21 +114,21 @@ fn admit(ledger: &mut TestLedger, record: Digest) {
 async fn an_auditor_compares_disclosed_records_with_the_log() {
     let mut ledger = with_compliance_server();
     let dir = LogDir::new(&ledger).await;
-    let folder = dir.file("records");
-    fs::create_dir(&folder).unwrap();
+    let documents = dir.file("records");
+    fs::create_dir(&documents).unwrap();
     let record = b"64 random bytes, and somebody's data";
     let commitment = record_commitment(record);
     admit(&mut ledger, commitment);
     dir.update(&ledger).await;
-    let compare = || run(&["records", folder.to_str().unwrap(), dir.log.to_str().unwrap()]);
+    let compare = || run(&["records", documents.to_str().unwrap(), dir.log.to_str().unwrap()]);
     let is_wrong = i32::from(Fault::BadRecord.exit_code());
-    let file = folder.join(commitment.to_string());
+    let file = documents.join(commitment.to_string());
     fs::write(&file, record).unwrap();
     let (exit_code, output) = compare();
     assert!(exit_code == 0 && output.contains(&format!("{commitment}  entries")), "{output}");
     fs::write(&file, "64 random bytes, and somebody else's data").unwrap();
     assert_eq!(compare().0, is_wrong, "the record was changed");
     fs::write(&file, record).unwrap();
-    fs::write(folder.join(record_commitment(b"another").to_string()), "another").unwrap();
+    fs::write(documents.join(record_commitment(b"another").to_string()), "another").unwrap();
     assert_eq!(compare().0, is_wrong, "the log knows nothing of it");
 }

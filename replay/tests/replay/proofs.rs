@@ -39,9 +39,9 @@ pub(crate) fn root(leaves: &[Digest]) -> Digest {
 }
 
 /// Writes the policy and a checkpoint to files.
-pub(crate) fn files(folder: &Path, note: &Note) -> (PathBuf, PathBuf) {
-    let checkpoint = folder.join("checkpoint");
-    let policy_path = folder.join("policy");
+pub(crate) fn files(directory: &Path, note: &Note) -> (PathBuf, PathBuf) {
+    let checkpoint = directory.join("checkpoint");
+    let policy_path = directory.join("policy");
     std::fs::write(&checkpoint, note.to_string()).unwrap();
     std::fs::write(&policy_path, witness_policy().to_string()).unwrap();
     (checkpoint, policy_path)

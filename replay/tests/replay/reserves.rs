@@ -529,21 +529,21 @@ async fn a_client_learns_that_wallets_hold_less_than_is_owed() {
 async fn everybody_checks_hidden_totals_and_clients_are_in_them() {
     let (dir, amounts, claims) = hidden(0).await;
     let pairs = dir.pairs();
-    let folder = dir.file("published");
+    let directory = dir.file("published");
     let proof = dir.file("epoch.receipt");
-    let ranges = folder.join("ranges.txt");
+    let ranges = directory.join("ranges.txt");
     let file = dir.file("client.jsonl");
     let index = find(&pairs, "reserves.hidden");
     fs::write(&proof, receipt(&pairs, index, pairs.len(), &[1, 2, 3]).to_string()).unwrap();
     let (_, policy) = files(dir.path(), &cosigned(tree_head(&pairs), [1, 2, 3]));
     let commitments = &amounts.commitments;
     let lines: Vec<String> = amounts.ranges(0).map(Result::unwrap).collect();
-    fs::create_dir(&folder).unwrap();
-    fs::write(folder.join("commitments.json"), commitments.encode()).unwrap();
+    fs::create_dir(&directory).unwrap();
+    fs::write(directory.join("commitments.json"), commitments.encode()).unwrap();
     fs::write(&ranges, lines.join("\n")).unwrap();
-    let [folder, proof, policy, own] =
-        [&folder, &proof, &policy, &file].map(|path| path.to_str().unwrap());
-    let published = ["reserves", "--hidden", folder, "--receipt", proof, "--witnesses", policy];
+    let [directory, proof, policy, own] =
+        [&directory, &proof, &policy, &file].map(|path| path.to_str().unwrap());
+    let published = ["reserves", "--hidden", directory, "--receipt", proof, "--witnesses", policy];
     let (exit_code, output) = run(&published);
     assert!(exit_code == 0 && output.contains("covered       litecoin-regtest/ltc"), "{output}");
 

@@ -1,5 +1,5 @@
-//! An export in segments is a folder with a file for every so many entries, here 10. Its
-//! `manifest.json` has the hashes of all files and is written last, so a folder without one is an
+//! An export in segments is a directory with a file for every so many entries, here 10. Its
+//! `manifest.json` has the hashes of all files and is written last, so a directory without one is an
 //! interrupted export. It can be continued, and changes to any file are noticed.
 
 use crate::{log_dir::LogDir, run};

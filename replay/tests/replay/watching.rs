@@ -35,8 +35,8 @@ impl Drop for Served {
     }
 }
 
-fn served(folder: &Path) -> Served {
-    let path = |name: &str| folder.join(name).to_str().unwrap().to_owned();
+fn served(directory: &Path) -> Served {
+    let path = |name: &str| directory.join(name).to_str().unwrap().to_owned();
     std::fs::write(path("logs"), witness_policy().to_string()).unwrap();
     let mut program = Command::new(env!("CARGO_BIN_EXE_strongroom-replay"))
         .args(["witness", "serve", "--key", &path("key"), "--state", &path("state")])
@@ -96,8 +96,8 @@ async fn a_witness_cosigns_only_what_continues_what_it_saw() {
     let dir = LogDir::sample().await;
     let pairs = dir.pairs();
     let leaves = leaves(&pairs);
-    let folder = dir.path();
-    let key = folder.join("key");
+    let directory = dir.path();
+    let key = directory.join("key");
     let init = ["witness", "init", "--key", key.to_str().unwrap(), "--name", "regulator.example/w"];
     let (code, public) = run(&init);
     assert_eq!(code, 0, "{public}");
@@ -105,7 +105,7 @@ async fn a_witness_cosigns_only_what_continues_what_it_saw() {
     assert_eq!(std::fs::metadata(&key).unwrap().permissions().mode() & 0o777, 0o600);
     assert_eq!(run(&init).0, UNREADABLE, "a key is never made over");
 
-    let witness = served(folder);
+    let witness = served(directory);
     let hash = strongroom_eventlog::Digest::sha256(
         witness_policy().logs()[0].origin().as_str().as_bytes(),
     );
@@ -130,19 +130,19 @@ async fn a_witness_cosigns_only_what_continues_what_it_saw() {
     assert_eq!(witness.add(10, Vec::new(), TreeHead { root: Digest::ZERO, ..first }).0, 422);
     assert_eq!(witness.add(11, Vec::new(), first).0, 400);
 
-    // A killed and restarted witness remembers what it saw. No second process can use its folder
+    // A killed and restarted witness remembers what it saw. No second process can use its directory
     // meanwhile.
-    let state = folder.join("state");
-    let policy_file = folder.join("logs");
+    let state = directory.join("state");
+    let policy_file = directory.join("logs");
     let arguments = ["witness", "serve", "--key", key.to_str().unwrap(), "--listen", "127.0.0.1:0"];
     let rest = ["--state", state.to_str().unwrap(), "--log-policy", policy_file.to_str().unwrap()];
     assert_eq!(
         run(&[arguments.as_slice(), &rest].concat()).0,
         UNREADABLE,
-        "one process for each folder"
+        "one process for each directory"
     );
     drop(witness);
-    let witness = served(folder);
+    let witness = served(directory);
     let other = TreeHead { root: Digest::ZERO, ..first };
     assert_eq!(witness.add(10, Vec::new(), other).0, 422);
     assert_eq!(witness.add(0, Vec::new(), other).0, 409);
@@ -172,23 +172,23 @@ async fn a_witness_cosigns_only_what_continues_what_it_saw() {
 #[tokio::test]
 async fn a_witness_stops_cleanly_on_sigterm() {
     let dir = LogDir::sample().await;
-    let folder = dir.path();
-    let key = folder.join("key");
+    let directory = dir.path();
+    let key = directory.join("key");
     assert_eq!(run(&["witness", "init", "--key", key.to_str().unwrap(), "--name", "w"]).0, 0);
-    let mut witness = served(folder);
+    let mut witness = served(directory);
     let head = tree_head(&dir.pairs());
     assert_eq!(witness.add(0, Vec::new(), head).0, 200);
     let told = Command::new("kill").arg(witness.program.id().to_string()).status().unwrap();
     assert!(told.success());
     assert_eq!(witness.program.wait().unwrap().code(), Some(0));
-    let again = served(folder);
+    let again = served(directory);
     assert_eq!(again.add(0, Vec::new(), head).0, 409);
 }
 
 #[test]
-fn a_witness_refuses_a_folder_that_others_can_write() {
-    let folder = tempfile::tempdir().unwrap();
-    let state = folder.path().join("state");
+fn a_witness_refuses_a_directory_that_others_can_write() {
+    let directory = tempfile::tempdir().unwrap();
+    let state = directory.path().join("state");
     std::fs::create_dir(&state).unwrap();
     std::fs::write(state.join("checkpoint"), "").unwrap();
     std::fs::set_permissions(&state, std::fs::Permissions::from_mode(0o770)).unwrap();
@@ -202,25 +202,25 @@ fn a_witness_refuses_a_folder_that_others_can_write() {
 #[tokio::test]
 async fn a_damaged_checkpoint_file_is_an_error() {
     let dir = LogDir::sample().await;
-    let folder = dir.path();
-    let key = folder.join("key");
+    let directory = dir.path();
+    let key = directory.join("key");
     let init = ["witness", "init", "--key", key.to_str().unwrap(), "--name", "w", "--algorithm"];
     assert_eq!(run(&[init.as_slice(), &["ed25519"]].concat()).0, 0);
-    let witness = served(folder);
+    let witness = served(directory);
     let head = tree_head(&dir.pairs());
     assert_eq!(witness.add(0, Vec::new(), head).0, 200);
     drop(witness);
     let hash = strongroom_eventlog::Digest::sha256(
         witness_policy().logs()[0].origin().as_str().as_bytes(),
     );
-    let memory = folder.join(format!("state/{hash}.checkpoint"));
+    let memory = directory.join(format!("state/{hash}.checkpoint"));
     let text = std::fs::read_to_string(&memory).unwrap();
     let size = format!("\n{}\n", head.size);
     let other = format!("\n{}\n", head.size + 1);
     assert!(text.contains(&size), "{text}");
     std::fs::write(&memory, text.replacen(&size, &other, 1)).unwrap();
-    let state = folder.join("state");
-    let logs = folder.join("logs");
+    let state = directory.join("state");
+    let logs = directory.join("logs");
     let (code, output) = run(&[
         "witness",
         "serve",

@@ -24,8 +24,8 @@ fn code(fault: Fault) -> i32 {
     fault.exit_code().into()
 }
 
-fn verified(source: &Path, folder: &Path, note: &Note) -> (i32, String) {
-    let (checkpoint, policy) = files(folder, note);
+fn verified(source: &Path, directory: &Path, note: &Note) -> (i32, String) {
+    let (checkpoint, policy) = files(directory, note);
     let source = source.to_str().unwrap();
     let checkpoint = checkpoint.to_str().unwrap();
     run(&["verify", source, "--checkpoint", checkpoint, "--policy", policy.to_str().unwrap()])
@@ -155,9 +155,9 @@ async fn a_forked_log_gets_no_majority_of_witnesses() {
     let original = dir.pairs();
     let fork = scenario::rewritten_sample().entries;
     let watch = |n: u8| {
-        let folder = dir.file(&format!("witness-{n}"));
-        std::fs::create_dir_all(&folder).unwrap();
-        Witness::open(&folder, witness_key(n), &witness_policy()).unwrap()
+        let directory = dir.file(&format!("witness-{n}"));
+        std::fs::create_dir_all(&directory).unwrap();
+        Witness::open(&directory, witness_key(n), &witness_policy()).unwrap()
     };
     let first = watch(1);
     let second = watch(2);
@@ -191,12 +191,12 @@ async fn a_forked_log_gets_no_majority_of_witnesses() {
 #[tokio::test]
 async fn a_witness_says_what_it_cosigned_last() {
     let dir = LogDir::sample().await;
-    let folder = dir.file("witness");
-    std::fs::create_dir_all(&folder).unwrap();
+    let directory = dir.file("witness");
+    std::fs::create_dir_all(&directory).unwrap();
     let head = tree_head(&dir.pairs()[..20]);
-    let witness = Witness::open(&folder, witness_key(1), &witness_policy()).unwrap();
+    let witness = Witness::open(&directory, witness_key(1), &witness_policy()).unwrap();
     assert_eq!(witness.add_checkpoint(&request(head).to_string()).status, 200);
-    let (exit_code, output) = run(&["witness", "head", "--state", folder.to_str().unwrap()]);
+    let (exit_code, output) = run(&["witness", "head", "--state", directory.to_str().unwrap()]);
     assert_eq!(exit_code, 0, "{output}");
     let expected = format!("20 entries, check words: {}", check_words(&head.root.0));
     assert!(output.contains(&expected), "{output}");

@@ -3,7 +3,7 @@
 //! through REST. Also prints which processes used the processors. On Lightning it measures until the
 //! log has the preimage, with which the payee confirms the payment, and programs approve. No speed is asserted.
 //!
-//! With `STRONGROOM_PROGRAMS=FOLDER` it measures the programs in that folder, such as those of an earlier release.
+//! With `STRONGROOM_PROGRAMS=DIRECTORY` it measures the programs in that directory, such as those of an earlier release.
 
 #![allow(clippy::print_stdout, reason = "printing figures is what this program is for")]
 #![allow(
@@ -61,7 +61,7 @@ struct Arguments {
 
 fn main() {
     let arguments = Arguments::parse();
-    let root = tempfile::tempdir().expect("a folder");
+    let root = tempfile::tempdir().expect("a directory");
     let mut strongroom = Deployment::start(root.path(), Networks::with(arguments.network));
     raise_limit(&mut strongroom, arguments.requests_per_second);
     if arguments.payees {

@@ -33,14 +33,14 @@ struct Arguments {
     /// Longest duration of a failure, in seconds.
     #[arg(long, default_value_t = 10)]
     lasts_s: u64,
-    /// Folder for all files, which is kept. Without it, a temporary folder is used.
+    /// Directory for all files, which is kept. Without it, a temporary directory is used.
     #[arg(long)]
     root: Option<PathBuf>,
 }
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let temporary = tempfile::tempdir().expect("a folder");
+    let temporary = tempfile::tempdir().expect("a directory");
     let root = arguments.root.as_deref().unwrap_or(temporary.path());
     let soak = Soak {
         seed: arguments.seed,

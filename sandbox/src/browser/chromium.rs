@@ -8,7 +8,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{Window, session::TIMEOUT};
-use crate::regtest::process::{Folder, Process, free_port};
+use crate::regtest::process::{Process, ScratchDirectory, free_port};
 use crate::regtest::tool;
 
 pub(super) struct Chromium {
@@ -16,24 +16,24 @@ pub(super) struct Chromium {
     runtime: tokio::runtime::Runtime,
     /// The URL of the session.
     session: String,
-    // Declared before the folder, so that the process has ended when the folder is removed.
+    // Declared before the directory, so that the process has ended when the directory is removed.
     _driver: Process,
-    _folder: Folder,
+    _directory: ScratchDirectory,
 }
 
 impl Chromium {
     /// Starts one with a new profile. `proxy` is a port of loopback.
     pub(super) fn start(proxy: Option<u16>) -> Self {
         // Not the quick start's directory: Chromium binds a Unix socket here, whose path is limited to 107 bytes (unix(7)).
-        let folder = Folder::temporary_in(&std::env::temp_dir());
+        let directory = ScratchDirectory::temporary_in(&std::env::temp_dir());
         let port = free_port();
         let mut command = Command::new(tool("chromedriver"));
         command.arg(format!("--port={port}"));
-        // Browser profiles are then removed with this folder.
-        command.env("TMPDIR", folder.path());
+        // Browser profiles are then removed with this directory.
+        command.env("TMPDIR", directory.path());
         // `process::answers` would read until the connection ends, but chromedriver keeps it open.
         let listens = || TcpStream::connect(("127.0.0.1", port)).is_ok();
-        let driver = Process::start(command, folder.path(), listens);
+        let driver = Process::start(command, directory.path(), listens);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let http = reqwest::Client::builder().timeout(TIMEOUT * 2).no_proxy().build();
         let mut chromium = Self {
@@ -41,7 +41,7 @@ impl Chromium {
             runtime: runtime.expect("a runtime"),
             session: format!("http://127.0.0.1:{port}/session"),
             _driver: driver,
-            _folder: folder,
+            _directory: directory,
         };
         let request = json!({"capabilities": {"alwaysMatch": {
             "browserName": "chrome",

@@ -11,7 +11,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{Window, session::TIMEOUT};
-use crate::regtest::process::{Folder, Process, free_port};
+use crate::regtest::process::{Process, ScratchDirectory, free_port};
 use crate::regtest::tool;
 
 /// The requests of `WebDriver` that tests use, and Marionette's commands. A `{name}` in a path becomes a parameter.
@@ -41,15 +41,15 @@ const COMMANDS: &[(&str, &str)] = &[
 pub(super) struct Firefox {
     connection: TcpStream,
     authenticator: OnceCell<Value>,
-    // Declared before the folder, so that the process has ended when the folder is removed.
+    // Declared before the directory, so that the process has ended when the directory is removed.
     _process: Process,
-    _profile: Folder,
+    _profile: ScratchDirectory,
 }
 
 impl Firefox {
     /// Starts one with a new profile. `proxy` is a port of loopback.
     pub(super) fn start(proxy: Option<u16>) -> Self {
-        let profile = Folder::temporary();
+        let profile = ScratchDirectory::temporary();
         let port = free_port();
         std::fs::write(profile.path().join("user.js"), preferences(port, proxy)).expect("a file");
         let mut command = Command::new(tool("firefox-esr"));

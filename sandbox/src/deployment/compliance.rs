@@ -32,13 +32,13 @@ fn told(programs: &Programs, config: &Path, arguments: &[&str]) -> Value {
     serde_json::from_str(&run(&command)).expect("JSON")
 }
 
-/// Starts the compliance server of this folder, and waits until it serves.
-fn serve(programs: &Programs, folder: &Path) -> Process {
+/// Starts the compliance server of this directory, and waits until it serves.
+fn serve(programs: &Programs, directory: &Path) -> Process {
     let mut serve = programs.compliance();
-    serve.args(["serve", "--config"]).arg(folder.join("compliance.toml"));
-    let log = folder.join("strongroom-compliance.log");
+    serve.args(["serve", "--config"]).arg(directory.join("compliance.toml"));
+    let log = directory.join("strongroom-compliance.log");
     let ready = || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("serving pages"));
-    Process::start(serve, folder, ready)
+    Process::start(serve, directory, ready)
 }
 
 /// Enrolls a machine with this Ed25519 key, and returns its id.
@@ -51,10 +51,10 @@ pub(super) fn enroll_key(desk: &Desk, public_key: &str, role: &str) -> String {
     machine
 }
 
-/// Creates a key in this folder, and enrolls a machine with it. Returns the first lines of the machine's configuration.
-pub(super) fn enroll_machine(deployment: &Deployment, folder: &Path, role: &str) -> String {
+/// Creates a key in this directory, and enrolls a machine with it. Returns the first lines of the machine's configuration.
+pub(super) fn enroll_machine(deployment: &Deployment, directory: &Path, role: &str) -> String {
     let desk = &deployment.desk;
-    let public = desk.programs.create_key(folder);
+    let public = desk.programs.create_key(directory);
 
     let machine = enroll_key(desk, public["public_key"].as_str().expect("a public key"), role);
     let server = deployment.server.page("");
@@ -89,17 +89,17 @@ impl ComplianceServer {
     /// Like [`Self::start`], with the pages at this port.
     pub fn start_at(port: u16, deployment: &Deployment, lei: &str, listed: &str) -> Self {
         let desk = &deployment.desk;
-        let folder = deployment.root.join("compliance");
-        let identity = enroll_machine(deployment, &folder, "compliance");
-        let config = folder.join("compliance.toml");
+        let directory = deployment.root.join("compliance");
+        let identity = enroll_machine(deployment, &directory, "compliance");
+        let config = directory.join("compliance.toml");
         let programs = desk.programs.clone();
         std::fs::write(&config, settings(deployment, &identity, lei, port)).expect("a file");
-        let list = folder.join("own.csv");
+        let list = directory.join("own.csv");
         std::fs::write(&list, format!("address,reason\n{listed},an example\n")).expect("a file");
         told(&programs, &config, &["lists", "import", "own", &list.display().to_string()]);
         let known_as = told(&programs, &config, &["travel", "certificate"]);
 
-        let process = serve(&programs, &folder);
+        let process = serve(&programs, &directory);
         desk.need_list("own");
         let has_it =
             |lists: &Value| lists["items"].as_array().is_some_and(|items| !items.is_empty());

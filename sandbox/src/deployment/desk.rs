@@ -10,7 +10,7 @@ use strongroom_domain::Network;
 use super::{Client, Institution, Programs, User, programs::output};
 use crate::journey::{TIMEOUT, text};
 
-/// The file in a deployment's folder that [`Desk::save`] writes.
+/// The file in a deployment's directory that [`Desk::save`] writes.
 const FILE: &str = "desk.json";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

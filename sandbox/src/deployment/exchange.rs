@@ -114,7 +114,7 @@ impl Exchange {
     }
 
     /// Makes a proof of reserves, and checks that each client's file has their balances after the trades. Returns the
-    /// folder that everybody gets, and the file of one of these clients. The server must reconcile already.
+    /// directory that everybody gets, and the file of one of these clients. The server must reconcile already.
     pub fn prove_reserves(&self, strongroom: &Deployment) -> (PathBuf, PathBuf) {
         let (public, _) = strongroom.prove_reserves_into("reserves-after-trades");
         let mut files = Vec::new();
@@ -134,14 +134,14 @@ impl Exchange {
     }
 }
 
-/// Enrolls a program, and starts it in a folder with its name.
+/// Enrolls a program, and starts it in a directory with its name.
 fn start_program(strongroom: &Deployment, name: &str, orders_port: u16) -> Process {
     let desk = &strongroom.desk;
     let orders = format!("http://127.0.0.1:{orders_port}/orders");
     let command = User::program(strongroom, name).follow(&desk.programs, &desk.url, &orders);
-    let folder = strongroom.root.join(name);
-    std::fs::create_dir_all(&folder).expect("a folder");
-    Process::start(command, &folder, || true)
+    let directory = strongroom.root.join(name);
+    std::fs::create_dir_all(&directory).expect("a directory");
+    Process::start(command, &directory, || true)
 }
 
 /// Creates the key with which the accounting system signs its requests to the compliance server. Returns the machine's id.

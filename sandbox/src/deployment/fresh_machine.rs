@@ -7,8 +7,8 @@ use super::{Programs, programs, write_private};
 use crate::regtest::process::{Process, free_port};
 
 pub struct FreshMachine {
-    /// The working directory. Its folder `etc` stands for `/etc/strongroom`, and for `~/.config`.
-    pub folder: PathBuf,
+    /// The working directory. Its directory `etc` stands for `/etc/strongroom`, and for `~/.config`.
+    pub directory: PathBuf,
     /// A free port.
     pub port: u16,
     /// Another one, for a server's `monitor`.
@@ -18,9 +18,9 @@ pub struct FreshMachine {
 
 impl FreshMachine {
     pub fn new(root: &Path, name: &str) -> Self {
-        let folder = root.join(name);
-        std::fs::create_dir_all(folder.join("etc")).expect("a folder");
-        Self { folder, port: free_port(), monitor_port: free_port(), process: None }
+        let directory = root.join(name);
+        std::fs::create_dir_all(directory.join("etc")).expect("a directory");
+        Self { directory, port: free_port(), monitor_port: free_port(), process: None }
     }
 
     /// Adds only `--config` to a line without quotes.
@@ -32,8 +32,8 @@ impl FreshMachine {
             Some("strongroom-signer") => (Programs::built().signer(), "etc/signer.toml"),
             _ => panic!("not a command of Strongroom: {line}"),
         };
-        command.args(words).arg("--config").arg(self.folder.join(config));
-        command.current_dir(&self.folder);
+        command.args(words).arg("--config").arg(self.directory.join(config));
+        command.current_dir(&self.directory);
         command
     }
 
@@ -48,7 +48,7 @@ impl FreshMachine {
 
     /// Starts a command in the background, and waits until `ready`. Its output goes to `PROGRAM.log`.
     pub fn start(&mut self, line: &str, ready: impl Fn() -> bool) {
-        self.process = Some(Process::start(self.command(line), &self.folder, ready));
+        self.process = Some(Process::start(self.command(line), &self.directory, ready));
     }
 
     /// Kills the command in the background.
@@ -57,13 +57,13 @@ impl FreshMachine {
     }
 
     pub fn read(&self, file: &str) -> String {
-        std::fs::read_to_string(self.folder.join(file)).expect(file)
+        std::fs::read_to_string(self.directory.join(file)).expect(file)
     }
 
     /// Writes a file with mode 0600.
     pub fn write(&self, file: &str, text: &str) {
-        let path = self.folder.join(file);
-        std::fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
+        let path = self.directory.join(file);
+        std::fs::create_dir_all(path.parent().expect("a directory")).expect("a directory");
         write_private(&path, text);
     }
 }

@@ -12,8 +12,8 @@ const NO_WALLET: &str = "0000000000000000000000000000000000000000000000000000000
 
 /// The gate's process and configuration. It may be stopped.
 pub struct GateProcess {
-    /// The folder with the configuration and the program's log.
-    pub folder: PathBuf,
+    /// The directory with the configuration and the program's log.
+    pub directory: PathBuf,
     /// The Bitcoin address by which the node gets more funds.
     pub funding: String,
     /// The key by which the server knows the gate.
@@ -26,10 +26,10 @@ pub struct GateProcess {
 impl GateProcess {
     /// Writes `gate.toml`, and creates the gate's identity, which the server must know. The server's must exist.
     pub(super) fn init(programs: &Programs, root: &Path, node: &Lnd) -> Self {
-        let folder = root.join("gate");
-        std::fs::create_dir_all(&folder).expect("a folder");
+        let directory = root.join("gate");
+        std::fs::create_dir_all(&directory).expect("a directory");
         // The gate refuses a secret that others can read.
-        let macaroon = folder.join("gate.macaroon");
+        let macaroon = directory.join("gate.macaroon");
         std::fs::copy(node.macaroon(), &macaroon).expect("a copy");
         let owner_only = std::fs::Permissions::from_mode(0o600);
         std::fs::set_permissions(&macaroon, owner_only).expect("a file of our own");
@@ -37,7 +37,7 @@ impl GateProcess {
         let key = String::new();
         let port = free_port();
         let mut gate =
-            Self { folder, funding, key, port, programs: programs.clone(), process: None };
+            Self { directory, funding, key, port, programs: programs.clone(), process: None };
         let text = format!(
             "listen = \"127.0.0.1:{}\"\nnetwork = \"{}\"\nwallet = \"{NO_WALLET}\"\ndata = \"data\"\n\
              server_keys = [{:?}]\n\n[lnd]\nurl = \"{}\"\ncertificate_file = {:?}\n\
@@ -59,7 +59,7 @@ impl GateProcess {
     }
 
     fn configuration(&self) -> PathBuf {
-        self.folder.join("gate.toml")
+        self.directory.join("gate.toml")
     }
 
     /// The table for the gate in the server's configuration.
@@ -88,7 +88,7 @@ impl GateProcess {
         command.arg("run").arg(self.configuration());
         let address = format!("127.0.0.1:{}", self.port);
         let is_ready = || std::net::TcpStream::connect(&address).is_ok();
-        self.process = Some(Process::start(command, &self.folder, is_ready));
+        self.process = Some(Process::start(command, &self.directory, is_ready));
     }
 
     /// Kills it with SIGKILL.

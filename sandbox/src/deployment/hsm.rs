@@ -16,16 +16,16 @@ pub struct Hsm {
     pub label: String,
     /// Contains the user PIN.
     pub pin_file: PathBuf,
-    /// The folder with the token's objects.
+    /// The directory with the token's objects.
     pub objects: PathBuf,
 }
 
 impl Hsm {
-    /// Creates a token in `folder`.
-    pub fn init(folder: &Path) -> Self {
-        let hsm = Self::at(folder);
+    /// Creates a token in `directory`.
+    pub fn init(directory: &Path) -> Self {
+        let hsm = Self::at(directory);
         assert!(hsm.module.is_file(), "{} is missing: run scripts/install", hsm.module.display());
-        std::fs::create_dir_all(&hsm.objects).expect("a folder");
+        std::fs::create_dir_all(&hsm.objects).expect("a directory");
         let text = format!(
             "directories.tokendir = {}\nobjectstore.backend = file\nlog.level = ERROR\n",
             hsm.objects.display()
@@ -47,18 +47,18 @@ impl Hsm {
         hsm
     }
 
-    /// The token in `folder`, if one was created there.
-    pub(super) fn open(folder: &Path) -> Option<Self> {
-        Some(Self::at(folder)).filter(|hsm| hsm.configuration.is_file())
+    /// The token in `directory`, if one was created there.
+    pub(super) fn open(directory: &Path) -> Option<Self> {
+        Some(Self::at(directory)).filter(|hsm| hsm.configuration.is_file())
     }
 
-    fn at(folder: &Path) -> Self {
+    fn at(directory: &Path) -> Self {
         Self {
-            configuration: folder.join("softhsm2.conf"),
+            configuration: directory.join("softhsm2.conf"),
             module: std::env::var("STRONGROOM_SOFTHSM_MODULE").unwrap_or(MODULE.into()).into(),
             label: "strongroom".to_owned(),
-            pin_file: folder.join("pin"),
-            objects: folder.join("tokens"),
+            pin_file: directory.join("pin"),
+            objects: directory.join("tokens"),
         }
     }
 

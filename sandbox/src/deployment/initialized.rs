@@ -14,15 +14,15 @@ pub(super) struct Initialized {
 
 /// The files of the institution that all tests of this program begin with.
 struct Original {
-    /// The folder where it was initialized. Some files name it.
+    /// The directory where it was initialized. Some files name it.
     root: PathBuf,
-    /// The path below that folder, and the content.
+    /// The path below that directory, and the content.
     files: Vec<(PathBuf, Vec<u8>)>,
     institution: Institution,
 }
 
 impl Initialized {
-    /// Initializes an institution with Strongroom's own commands. `log` is its location, if it isn't in the folder.
+    /// Initializes an institution with Strongroom's own commands. `log` is its location, if it isn't in the directory.
     pub(super) fn anew(programs: &Programs, root: &Path, log: Option<&str>) -> Self {
         let signers = SignerProcess::init_all(programs, root);
         let institution = Institution::initialize(programs, root, &signers, log);
@@ -40,8 +40,8 @@ impl Initialized {
         let new_root = root.to_str().expect("a path in UTF-8");
         for (path, content) in &original.files {
             let path = root.join(path);
-            strongroom_secrets::make_private_folder(path.parent().expect("a folder"))
-                .expect("a folder");
+            strongroom_secrets::make_private_directory(path.parent().expect("a directory"))
+                .expect("a directory");
             match std::str::from_utf8(content) {
                 Ok(text) => write_private(&path, text.replace(old_root, new_root)),
                 Err(_binary) => write_private(&path, content),
@@ -58,16 +58,16 @@ impl Initialized {
 
 impl Original {
     fn initialize(programs: &Programs) -> Self {
-        let folder = tempfile::tempdir().expect("a folder");
-        let root = folder.path().canonicalize().expect("a path");
+        let directory = tempfile::tempdir().expect("a directory");
+        let root = directory.path().canonicalize().expect("a path");
         let Initialized { institution, .. } = Initialized::anew(programs, &root, None);
         let mut files = Vec::new();
-        let mut folders = vec![root.clone()];
-        while let Some(folder) = folders.pop() {
-            for entry in folder.read_dir().expect("a folder").flatten() {
+        let mut directories = vec![root.clone()];
+        while let Some(directory) = directories.pop() {
+            for entry in directory.read_dir().expect("a directory").flatten() {
                 let path = entry.path();
                 if path.is_dir() {
-                    folders.push(path);
+                    directories.push(path);
                 } else {
                     let content = std::fs::read(&path).expect("a file");
                     files.push((

@@ -53,18 +53,18 @@ pub struct Institution {
 }
 
 impl User {
-    fn new(folder: &Path, name: &str) -> Self {
+    fn new(directory: &Path, name: &str) -> Self {
         Self {
             id: Uuid::new_v4().to_string(),
             name: name.to_owned(),
-            token_file: folder.join(format!("{name}.token")),
+            token_file: directory.join(format!("{name}.token")),
             key: None,
         }
     }
 
-    fn with_key(mut self, programs: &Programs, folder: &Path) -> Self {
-        let passphrase = folder.join(format!("{}.passphrase", self.name));
-        let key = folder.join(format!("{}.key", self.name));
+    fn with_key(mut self, programs: &Programs, directory: &Path) -> Self {
+        let passphrase = directory.join(format!("{}.passphrase", self.name));
+        let key = directory.join(format!("{}.key", self.name));
         write_private(&passphrase, random_text());
         run(programs
             .cli()
@@ -158,8 +158,8 @@ impl Institution {
     ) -> Self {
         let users = root.join("users");
         let server = root.join("server");
-        for folder in [&users, &server] {
-            std::fs::create_dir_all(folder).expect("a folder");
+        for directory in [&users, &server] {
+            std::fs::create_dir_all(directory).expect("a directory");
         }
         let data = server.join("data");
         let passphrase = server.join("passphrase");

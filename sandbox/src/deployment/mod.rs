@@ -63,7 +63,7 @@ use crate::regtest::process::free_port;
 use initialized::Initialized;
 
 pub struct Deployment {
-    /// The folder with all logs, data and configurations.
+    /// The directory with all logs, data and configurations.
     pub root: PathBuf,
     pub desk: Desk,
     pub networks: Networks,
@@ -97,22 +97,22 @@ impl Deployment {
         deployment
     }
 
-    /// Starts everything in an empty folder, for the institution that all tests of this program share.
+    /// Starts everything in an empty directory, for the institution that all tests of this program share.
     pub fn start(root: &Path, networks: Networks) -> Self {
-        let root = create_folder(root);
+        let root = create_directory(root);
         let initialized = Initialized::copy(&Programs::built(), &root);
         Self::start_initialized(root, initialized, networks, None, None)
     }
 
-    /// Initializes an institution of its own in an empty folder, and starts everything. The server has any free port, and
-    /// its log is in the folder, unless they are given.
+    /// Initializes an institution of its own in an empty directory, and starts everything. The server has any free port, and
+    /// its log is in the directory, unless they are given.
     pub fn initialize(
         root: &Path,
         networks: Networks,
         port: Option<u16>,
         log: Option<&str>,
     ) -> Self {
-        let root = create_folder(root);
+        let root = create_directory(root);
         let initialized = Initialized::anew(&Programs::built(), &root, log);
         Self::start_initialized(root, initialized, networks, port, log)
     }
@@ -256,8 +256,8 @@ impl Deployment {
     }
 }
 
-fn create_folder(root: &Path) -> PathBuf {
-    std::fs::create_dir_all(root).expect("the folder can be made");
+fn create_directory(root: &Path) -> PathBuf {
+    std::fs::create_dir_all(root).expect("the directory can be made");
     root.canonicalize().expect("a path")
 }
 

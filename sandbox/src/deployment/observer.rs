@@ -21,8 +21,8 @@ const MAX_PRINTED_LINES: usize = 100;
 
 /// The observer's process and configuration. It may be stopped.
 pub struct ObserverProcess {
-    /// The folder with the configuration, the program's output, and its copy of the log.
-    folder: PathBuf,
+    /// The directory with the configuration, the program's output, and its copy of the log.
+    directory: PathBuf,
     programs: Programs,
     /// Whether a compliance server runs it.
     is_embedded: bool,
@@ -30,15 +30,15 @@ pub struct ObserverProcess {
 }
 
 impl ObserverProcess {
-    /// The observer whose folder is in `root`.
+    /// The observer whose directory is in `root`.
     fn open(programs: &Programs, root: &Path) -> Self {
-        let folder = root.join("observer");
-        Self { folder, programs: programs.clone(), is_embedded: false, process: None }
+        let directory = root.join("observer");
+        Self { directory, programs: programs.clone(), is_embedded: false, process: None }
     }
 
     /// The configuration file, which each start reads.
     pub fn config(&self) -> PathBuf {
-        self.folder.join("observer.toml")
+        self.directory.join("observer.toml")
     }
 
     /// Adds tables to the configuration.
@@ -56,7 +56,7 @@ impl ObserverProcess {
 
     /// Adds a webhook to the configuration.
     pub fn send_alerts_to(&self, url: &str) {
-        let secret = self.folder.join("webhook.secret");
+        let secret = self.directory.join("webhook.secret");
         // The 32 hexadecimal digits are also 24 bytes in base64.
         write_private(&secret, format!("whsec_{}\n", random_text()));
         self.add(&format!(
@@ -91,7 +91,7 @@ impl ObserverProcess {
             command.arg("serve");
         }
         command.arg("--config").arg(self.config());
-        Process::start(command, &self.folder, is_ready)
+        Process::start(command, &self.directory, is_ready)
     }
 
     pub(super) const fn is_running(&self) -> bool {
@@ -106,7 +106,8 @@ impl ObserverProcess {
     /// Returns what the program has printed since its first start.
     pub fn output(&self) -> String {
         let logs = ["strongroom-observer.log", "strongroom-compliance.log"];
-        logs.map(|log| std::fs::read_to_string(self.folder.join(log)).unwrap_or_default()).concat()
+        logs.map(|log| std::fs::read_to_string(self.directory.join(log)).unwrap_or_default())
+            .concat()
     }
 }
 
@@ -127,7 +128,7 @@ impl Deployment {
     /// of its table `[observer]`. The caller starts it.
     pub fn enroll_observer(&mut self, settings: &str) {
         let observer = ObserverProcess::open(&self.desk.programs, &self.root);
-        let identity = enroll_machine(self, &observer.folder, "observer");
+        let identity = enroll_machine(self, &observer.directory, "observer");
         let nodes = self.networks.configuration();
         let configuration = format!("{identity}\n[observer]\n{settings}\n{nodes}");
         std::fs::write(observer.config(), configuration).expect("a file");

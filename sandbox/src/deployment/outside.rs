@@ -16,10 +16,10 @@ impl OutsideWitness {
     /// Starts the witness, and adds it to the server's configuration. The server uses it after its
     /// next start, and once the governance configuration names it.
     pub fn start(deployment: &Deployment, name: &str) -> Self {
-        let folder = deployment.root.join("outside-witness");
-        std::fs::create_dir_all(&folder).expect("a folder");
-        let key = folder.join("key");
-        let logs = folder.join("logs");
+        let directory = deployment.root.join("outside-witness");
+        std::fs::create_dir_all(&directory).expect("a directory");
+        let key = directory.join("key");
+        let logs = directory.join("logs");
         let mut init = deployment.desk.programs.replay();
         init.args(["--json", "witness", "init", "--name", name, "--key"]).arg(&key);
         let identity: Value = serde_json::from_str(&run(&init)).expect("JSON");
@@ -28,10 +28,10 @@ impl OutsideWitness {
         let listen = format!("127.0.0.1:{}", free_port());
         let mut serve = deployment.desk.programs.replay();
         serve.args(["witness", "serve", "--listen", &listen, "--key"]).arg(&key);
-        serve.arg("--state").arg(folder.join("state")).arg("--log-policy").arg(&logs);
-        let log = folder.join("strongroom-replay.log");
+        serve.arg("--state").arg(directory.join("state")).arg("--log-policy").arg(&logs);
+        let log = directory.join("strongroom-replay.log");
         let ready = || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("listening"));
-        let process = Process::start(serve, &folder, ready);
+        let process = Process::start(serve, &directory, ready);
         deployment.server.ask_witness(name, &format!("http://{listen}"));
         Self { enrollment: identity["outside"].clone(), _process: process }
     }

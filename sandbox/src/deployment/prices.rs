@@ -18,8 +18,8 @@ impl Deployment {
     /// Puts a price source into the policy, restarts the server with it, and waits until the log has all prices. An
     /// asset can have a price before its network runs, or before the policy admits it.
     pub fn follow_test_prices(&mut self) -> TestPrices {
-        let folder = self.root.join("prices");
-        let key = self.desk.programs.create_key(&folder)["public_key"].take();
+        let directory = self.root.join("prices");
+        let key = self.desk.programs.create_key(&directory)["public_key"].take();
         let prices = [
             (Network::LITECOIN_REGTEST.native_asset(), "80.25"),
             (Network::ETHEREUM_DEV.native_asset(), "3000"),
@@ -32,14 +32,14 @@ impl Deployment {
         for (index, (asset, _)) in prices.iter().enumerate() {
             config += &format!("\n[assets.\"{asset}\"]\nurl = {url:?}\npointer = \"/{index}\"\n");
         }
-        std::fs::write(folder.join("prices.toml"), config).expect("a file");
+        std::fs::write(directory.join("prices.toml"), config).expect("a file");
         let user_config = "key_file = \"key\"\npassphrase_file = \"passphrase\"\n";
-        std::fs::write(folder.join("user.toml"), user_config).expect("a file");
+        std::fs::write(directory.join("user.toml"), user_config).expect("a file");
         let mut follow = self.desk.programs.cli();
         follow.args(["price", "follow", "--user-config", "user.toml"]);
-        follow.current_dir(&folder);
-        let signed = folder.join("signed.jsonl");
-        let process = Process::start(follow, &folder, || signed.exists());
+        follow.current_dir(&directory);
+        let signed = directory.join("signed.jsonl");
+        let process = Process::start(follow, &directory, || signed.exists());
 
         // The policy comes first, because the server doesn't submit a refused price again.
         let mut policy = self.desk.policy();

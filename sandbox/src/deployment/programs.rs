@@ -11,7 +11,7 @@ use crate::regtest::process::bound_to_us;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Programs {
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl Programs {
@@ -19,21 +19,21 @@ impl Programs {
     ///
     /// Does nothing if `STRONGROOM_BUILT` is set: `scripts/cargo` has built
     /// them, with other features, so a build here would compile most of the code again.
-    /// `STRONGROOM_PROGRAMS` names a folder with other programs, such as those of an earlier release.
+    /// `STRONGROOM_PROGRAMS` names a directory with other programs, such as those of an earlier release.
     pub fn built() -> Self {
         static BUILT: Once = Once::new();
-        if let Some(folder) = std::env::var_os("STRONGROOM_PROGRAMS") {
-            return Self { folder: Path::new(&folder).canonicalize().expect("a folder") };
+        if let Some(directory) = std::env::var_os("STRONGROOM_PROGRAMS") {
+            return Self { directory: Path::new(&directory).canonicalize().expect("a directory") };
         }
         if crate::installed::is_installed() {
-            return Self { folder: "/usr/bin".into() };
+            return Self { directory: "/usr/bin".into() };
         }
         let exe = std::env::current_exe().expect("the running program");
-        let folder = exe
+        let directory = exe
             .ancestors()
             .find(|path| path.file_name().is_some_and(|name| name == "debug" || name == "release"));
-        let folder = folder.expect("a program of cargo's").to_owned();
-        let release = folder.ends_with("release");
+        let directory = directory.expect("a program of cargo's").to_owned();
+        let release = directory.ends_with("release");
         BUILT.call_once(|| {
             if std::env::var_os("STRONGROOM_BUILT").is_some() {
                 return;
@@ -58,24 +58,24 @@ impl Programs {
             let done = bound_to_us(&build).status();
             assert!(done.is_ok_and(|status| status.success()), "the programs must build");
         });
-        Self { folder }
+        Self { directory }
     }
 
     /// `strongroom`.
     pub fn cli(&self) -> Command {
-        Command::new(self.folder.join("strongroom"))
+        Command::new(self.directory.join("strongroom"))
     }
 
     /// `strongroom-server`.
     pub fn server(&self) -> Command {
-        Command::new(self.folder.join("strongroom-server"))
+        Command::new(self.directory.join("strongroom-server"))
     }
 
-    /// Creates a folder with `key` and `passphrase`. Returns what the program prints, which has `public_key`.
-    pub(super) fn create_key(&self, folder: &Path) -> serde_json::Value {
-        std::fs::create_dir_all(folder).expect("a folder");
-        let key = folder.join("key");
-        let passphrase = folder.join("passphrase");
+    /// Creates a directory with `key` and `passphrase`. Returns what the program prints, which has `public_key`.
+    pub(super) fn create_key(&self, directory: &Path) -> serde_json::Value {
+        std::fs::create_dir_all(directory).expect("a directory");
+        let key = directory.join("key");
+        let passphrase = directory.join("passphrase");
         write_private(&passphrase, random_text());
         let mut new = self.cli();
         new.args(["key", "new", "--out"]).arg(&key).arg("--passphrase-file").arg(&passphrase);
@@ -84,28 +84,28 @@ impl Programs {
 
     /// `strongroom-compliance`.
     pub fn compliance(&self) -> Command {
-        Command::new(self.folder.join("strongroom-compliance"))
+        Command::new(self.directory.join("strongroom-compliance"))
     }
 
     /// `strongroom-observer`.
     pub fn observer(&self) -> Command {
-        Command::new(self.folder.join("strongroom-observer"))
+        Command::new(self.directory.join("strongroom-observer"))
     }
 
     pub fn signer(&self) -> Command {
-        Command::new(self.folder.join("strongroom-signer"))
+        Command::new(self.directory.join("strongroom-signer"))
     }
 
     pub fn replay(&self) -> Command {
-        Command::new(self.folder.join("strongroom-replay"))
+        Command::new(self.directory.join("strongroom-replay"))
     }
 
     pub fn gate(&self) -> Command {
-        Command::new(self.folder.join("strongroom-lightning-gate"))
+        Command::new(self.directory.join("strongroom-lightning-gate"))
     }
 
     pub fn regulator(&self) -> Command {
-        Command::new(self.folder.join("strongroom-regulator"))
+        Command::new(self.directory.join("strongroom-regulator"))
     }
 }
 

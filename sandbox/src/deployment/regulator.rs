@@ -14,16 +14,16 @@ pub struct Regulator {
 impl Regulator {
     /// Starts it with an empty database.
     pub fn follow(deployment: &Deployment, database: &str) -> Self {
-        let folder = deployment.root.join("regulator");
+        let directory = deployment.root.join("regulator");
         let desk = &deployment.desk;
-        std::fs::create_dir_all(&folder).expect("a folder");
+        std::fs::create_dir_all(&directory).expect("a directory");
         let mut follow = desk.programs.regulator();
         follow.args(["follow", "--server", &desk.url, "--database", database]);
         follow.args(["--genesis", &desk.institution.genesis, "--token-file"]);
         follow.arg(&desk.institution.auditor.token_file);
-        let log = folder.join("strongroom-regulator.log");
+        let log = directory.join("strongroom-regulator.log");
         let ready = || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("following"));
-        let process = Process::start(follow, &folder, ready);
+        let process = Process::start(follow, &directory, ready);
         let programs = desk.programs.clone();
         Self { programs, database: database.to_owned(), _process: process }
     }

@@ -65,7 +65,7 @@ impl Robbery {
         }
 
         let home = strongroom.root.join("stolen/home");
-        std::fs::create_dir_all(&home).expect("a folder");
+        std::fs::create_dir_all(&home).expect("a directory");
         let variables = [
             format!("SERVER={}\nREFEREE={referee_url}", strongroom.server.url()),
             format!("ACCOUNT={}\nWALLET={}", payment.custody.account, victim.wallet),
@@ -89,7 +89,7 @@ impl Robbery {
     /// Runs the command as root on the server, or else a shell. Mines blocks until it ends.
     pub fn visit(&self, command: Option<&str>) -> ExitStatus {
         let program = self.strongroom.desk.programs.server();
-        let programs = Path::new(program.get_program()).parent().expect("a folder");
+        let programs = Path::new(program.get_program()).parent().expect("a directory");
         let mut machine = Command::new(repository_file("scripts/rob/machine"));
         machine.arg(&self.strongroom.root).arg(programs);
         machine
@@ -110,12 +110,12 @@ impl Robbery {
 
 /// Writes the machine's `/etc/strongroom`: the server's configuration with the paths there, and its passphrase.
 fn write_machine_config(strongroom: &Deployment) {
-    let folder = strongroom.root.join("stolen/etc");
-    std::fs::create_dir_all(&folder).expect("a folder");
-    let passphrase = strongroom.server.folder.join("passphrase");
-    std::fs::copy(&passphrase, folder.join("passphrase")).expect("a copy");
+    let directory = strongroom.root.join("stolen/etc");
+    std::fs::create_dir_all(&directory).expect("a directory");
+    let passphrase = strongroom.server.directory.join("passphrase");
+    std::fs::copy(&passphrase, directory.join("passphrase")).expect("a copy");
     // The filter has the node's real password, and asks for none.
-    write_private(&folder.join("cookie"), "anybody:anything");
+    write_private(&directory.join("cookie"), "anybody:anything");
     let mut config = std::fs::read_to_string(strongroom.server.config()).expect("a configuration");
     for (outside, inside) in [
         (strongroom.server.data.clone(), "/var/lib/strongroom"),
@@ -125,7 +125,7 @@ fn write_machine_config(strongroom: &Deployment) {
     ] {
         config = config.replace(outside.to_str().expect("a path in UTF-8"), inside);
     }
-    write_private(&folder.join("strongroom.toml"), config);
+    write_private(&directory.join("strongroom.toml"), config);
 }
 
 fn port_of(url: &str) -> u16 {

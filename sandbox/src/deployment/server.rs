@@ -12,9 +12,9 @@ const PACE: &str = "\n[pace]\nblock_poll_ms = 200\n";
 
 /// The server's process and configuration. It may be stopped.
 pub struct ServerProcess {
-    /// The folder with the configuration and the program's log.
-    pub folder: PathBuf,
-    /// The folder with the log of events and the read model.
+    /// The directory with the configuration and the program's log.
+    pub directory: PathBuf,
+    /// The directory with the log of events and the read model.
     pub data: PathBuf,
     pub port: u16,
     programs: Programs,
@@ -23,12 +23,12 @@ pub struct ServerProcess {
 
 impl ServerProcess {
     /// Writes a `strongroom.toml` with only what commands need before the first start. Returns its path.
-    pub(super) fn write_minimal_config(folder: &Path, log: Option<&str>) -> PathBuf {
+    pub(super) fn write_minimal_config(directory: &Path, log: Option<&str>) -> PathBuf {
         let mut text = "data = \"data\"\npassphrase_file = \"passphrase\"\n".to_owned();
         if let Some(location) = log {
             let _ = write!(text, "\n[log_store]\nlocation = {location:?}\n");
         }
-        let path = folder.join("strongroom.toml");
+        let path = directory.join("strongroom.toml");
         std::fs::write(&path, text).expect("a file");
         path
     }
@@ -41,11 +41,11 @@ impl ServerProcess {
         networks: &Networks,
         port: u16,
     ) -> Self {
-        let folder = root.join("server");
-        let data = folder.join("data");
+        let directory = root.join("server");
+        let data = directory.join("data");
         let mut text = format!(
             "listen = \"127.0.0.1:{port}\"\ndata = {data:?}\npassphrase_file = {:?}\n",
-            folder.join("passphrase")
+            directory.join("passphrase")
         );
         for signer in signers {
             let _ = write!(
@@ -56,17 +56,17 @@ impl ServerProcess {
         }
         text.push_str(&networks.configuration());
         let controls = crate::installed::repository_file("docs/audit/controls");
-        let _ = write!(text, "\n[controls]\nfolder = {controls:?}\n");
+        let _ = write!(text, "\n[controls]\ndirectory = {controls:?}\n");
         text.push_str(PACE);
-        std::fs::write(folder.join("strongroom.toml"), text).expect("a file");
+        std::fs::write(directory.join("strongroom.toml"), text).expect("a file");
         Self::open(programs, root, port)
     }
 
-    /// The server whose folder is in `root`, and whose configuration names this port.
+    /// The server whose directory is in `root`, and whose configuration names this port.
     fn open(programs: &Programs, root: &Path, port: u16) -> Self {
-        let folder = root.join("server");
-        let data = folder.join("data");
-        Self { folder, data, port, programs: programs.clone(), process: None }
+        let directory = root.join("server");
+        let data = directory.join("data");
+        Self { directory, data, port, programs: programs.clone(), process: None }
     }
 
     /// Makes the server compare ledger, chains and read model every second after its next start.
@@ -102,14 +102,14 @@ impl ServerProcess {
 
     /// Adds tables to the configuration, which the next start reads.
     pub(super) fn add(&self, tables: &str) {
-        let path = self.folder.join("strongroom.toml");
+        let path = self.directory.join("strongroom.toml");
         let text = std::fs::read_to_string(&path).expect("a configuration");
         std::fs::write(&path, text + tables).expect("a configuration");
     }
 
     /// Replaces the lines of `[pace]` in the configuration, which the next start reads.
     pub fn set_pace(&self, lines: &str) {
-        let path = self.folder.join("strongroom.toml");
+        let path = self.directory.join("strongroom.toml");
         let text = std::fs::read_to_string(&path).expect("a configuration");
         assert!(text.contains(PACE), "its pace was set before");
         let text = text.replace(PACE, &format!("\n[pace]\n{lines}\n"));
@@ -118,7 +118,7 @@ impl ServerProcess {
 
     /// The path of the configuration.
     pub fn config(&self) -> PathBuf {
-        self.folder.join("strongroom.toml")
+        self.directory.join("strongroom.toml")
     }
 
     pub fn url(&self) -> String {
@@ -134,16 +134,16 @@ impl ServerProcess {
     pub fn start(&mut self) {
         assert_free(self.port);
         let mut command = self.programs.server();
-        command.arg("serve").arg("--config").arg(self.folder.join("strongroom.toml"));
+        command.arg("serve").arg("--config").arg(self.directory.join("strongroom.toml"));
         let ready = || answers(self.port, "/readyz");
-        self.process = Some(Process::start(command, &self.folder, ready));
+        self.process = Some(Process::start(command, &self.directory, ready));
     }
 
     /// Starts a server that must refuse to run, and returns its output. Panics if it runs.
     pub fn refuses(&self) -> String {
         let mut command = std::process::Command::new("timeout");
         command.arg("60").arg(self.programs.server().get_program());
-        command.arg("serve").arg("--config").arg(self.folder.join("strongroom.toml"));
+        command.arg("serve").arg("--config").arg(self.directory.join("strongroom.toml"));
         let ended = output(&command);
         let stdout = String::from_utf8_lossy(&ended.stdout).into_owned();
         let printed = stdout + &String::from_utf8_lossy(&ended.stderr);
@@ -156,32 +156,32 @@ impl ServerProcess {
     /// Creates a second server for the same log, with a copy of the configuration and another port.
     /// The read model isn't copied, because each server makes its own.
     #[must_use]
-    pub fn twin(&self, folder: &Path) -> Self {
+    pub fn twin(&self, directory: &Path) -> Self {
         let port = free_port();
-        let data = folder.join("data");
-        strongroom_secrets::make_private_folder(&data).expect("a folder");
-        for from in [&self.folder, &self.data] {
-            for entry in from.read_dir().expect("a folder").flatten() {
+        let data = directory.join("data");
+        strongroom_secrets::make_private_directory(&data).expect("a directory");
+        for from in [&self.directory, &self.data] {
+            for entry in from.read_dir().expect("a directory").flatten() {
                 let name = entry.file_name();
                 let name = name.to_str().expect("a name");
                 let own =
                     ["read.db", "strongroom-server.log"].iter().any(|own| name.starts_with(own));
                 if entry.path().is_file() && !own {
-                    let into = if *from == self.data { &data } else { folder };
+                    let into = if *from == self.data { &data } else { directory };
                     std::fs::copy(entry.path(), into.join(name)).expect("a copy");
                 }
             }
         }
-        let path = folder.join("strongroom.toml");
+        let path = directory.join("strongroom.toml");
         let text = std::fs::read_to_string(&path).expect("a configuration");
         let old = |path: &Path| path.display().to_string();
         let listen = |port: u16| format!("listen = \"127.0.0.1:{port}\"");
         let text = text
             .replace(&listen(self.port), &listen(port))
-            .replace(&old(&self.folder), &old(folder));
+            .replace(&old(&self.directory), &old(directory));
         std::fs::write(&path, text).expect("a configuration");
         let programs = self.programs.clone();
-        Self { folder: folder.to_owned(), data, port, programs, process: None }
+        Self { directory: directory.to_owned(), data, port, programs, process: None }
     }
 
     /// Starts the server and waits until it reports that it is a standby. Panics if it becomes
@@ -189,11 +189,11 @@ impl ServerProcess {
     pub fn stand_by(&mut self) {
         assert_free(self.port);
         let mut command = self.programs.server();
-        command.arg("serve").arg("--config").arg(self.folder.join("strongroom.toml"));
+        command.arg("serve").arg("--config").arg(self.directory.join("strongroom.toml"));
         let log = self.log();
         let is_standby =
             || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("standby"));
-        self.process = Some(Process::start(command, &self.folder, is_standby));
+        self.process = Some(Process::start(command, &self.directory, is_standby));
         assert!(!answers(self.port, "/healthz"), "a standby serves");
     }
 
@@ -215,7 +215,7 @@ impl ServerProcess {
     /// the status isn't 200.
     pub fn monitor(&self) -> impl Fn(&str) -> Option<String> + use<> {
         let port = free_port();
-        let path = self.folder.join("strongroom.toml");
+        let path = self.directory.join("strongroom.toml");
         let text = std::fs::read_to_string(&path).expect("a configuration");
         let text = format!("monitor = \"127.0.0.1:{port}\"\n{text}");
         std::fs::write(&path, text).expect("a configuration");
@@ -236,7 +236,7 @@ impl ServerProcess {
 
     /// The file with the program's output.
     pub fn log(&self) -> PathBuf {
-        self.folder.join("strongroom-server.log")
+        self.directory.join("strongroom-server.log")
     }
 
     /// Sends a signal by name, such as `STOP` or `CONT`.

@@ -1,4 +1,4 @@
-//! Signer processes. Each has its own folder, passphrase and port.
+//! Signer processes. Each has its own directory, passphrase and port.
 
 use std::path::{Path, PathBuf};
 
@@ -14,8 +14,8 @@ const SHARE_HOLDERS: usize = 3;
 pub struct SignerProcess {
     /// Its id in the governance configuration.
     pub id: String,
-    /// The folder with the configuration and the program's log.
-    pub folder: PathBuf,
+    /// The directory with the configuration and the program's log.
+    pub directory: PathBuf,
     pub data: PathBuf,
     pub port: u16,
     /// Only the fourth signer has one.
@@ -44,56 +44,56 @@ impl SignerProcess {
     }
 
     fn make(programs: &Programs, root: &Path, number: usize, with_token: bool) -> Self {
-        let folder = Self::folder(root, number);
-        std::fs::create_dir_all(&folder).expect("a folder");
-        write_private(&folder.join("passphrase"), random_text());
+        let directory = Self::directory(root, number);
+        std::fs::create_dir_all(&directory).expect("a directory");
+        write_private(&directory.join("passphrase"), random_text());
         // `configuration` replaces this file before the signer starts.
         let text =
             "listen = '127.0.0.1:3010'\ndata = 'data'\n[sealing]\npassphrase_file = 'passphrase'\n";
-        std::fs::write(folder.join("signer.toml"), text).expect("a file");
+        std::fs::write(directory.join("signer.toml"), text).expect("a file");
         let mut setup = programs.signer();
         setup.args(["setup", &format!("signer-{number}"), "--config", "signer.toml"]);
-        run(setup.current_dir(&folder));
+        run(setup.current_dir(&directory));
         Self::complete(programs, root, number, with_token)
     }
 
     /// Makes a process of a signer that was running inside a test program, where `key` encrypted its files.
     pub fn take_over(programs: &Programs, root: &Path, number: usize, key: &KeySource) -> Self {
-        let folder = Self::folder(root, number);
-        let passphrase = folder.join("passphrase");
+        let directory = Self::directory(root, number);
+        let passphrase = directory.join("passphrase");
         write_private(&passphrase, random_text());
         let passphrase = KeySource::passphrase(&read_secret(&passphrase).expect("a passphrase"));
-        let resealed = Reseal::begin(&folder.join("data"), key, &passphrase);
+        let resealed = Reseal::begin(&directory.join("data"), key, &passphrase);
         resealed.and_then(Reseal::finish).expect("files under the passphrase");
         Self::complete(programs, root, number, number > SHARE_HOLDERS)
     }
 
-    /// The folder with a signer's configuration and data.
-    pub fn folder(root: &Path, number: usize) -> PathBuf {
+    /// The directory with a signer's configuration and data.
+    pub fn directory(root: &Path, number: usize) -> PathBuf {
         root.join(format!("signer-{number}"))
     }
 
-    /// Opens a folder with a passphrase and the signer's data, and adds an HSM if it should have one.
+    /// Opens a directory with a passphrase and the signer's data, and adds an HSM if it should have one.
     fn complete(programs: &Programs, root: &Path, number: usize, with_token: bool) -> Self {
         let signer = Self::open(programs, root, number);
-        let hsm = with_token.then(|| Hsm::init(&signer.folder));
+        let hsm = with_token.then(|| Hsm::init(&signer.directory));
         Self { hsm, ..signer }
     }
 
-    /// The signers whose folders are in `root`.
+    /// The signers whose directories are in `root`.
     pub(super) fn open_all(programs: &Programs, root: &Path) -> Vec<Self> {
         (1..=SHARE_HOLDERS + 1).map(|number| Self::open(programs, root, number)).collect()
     }
 
     fn open(programs: &Programs, root: &Path, number: usize) -> Self {
-        let folder = Self::folder(root, number);
-        let data = folder.join("data");
+        let directory = Self::directory(root, number);
+        let data = directory.join("data");
         let id = json_text(&data.join("enrollment.json"), "signer");
-        let hsm = Hsm::open(&folder);
+        let hsm = Hsm::open(&directory);
         let programs = programs.clone();
         Self {
             id,
-            folder,
+            directory,
             data,
             port: free_port(),
             hsm,
@@ -110,7 +110,7 @@ impl SignerProcess {
 
     /// The card that `setup` wrote. Its address isn't the one at which the signer listens.
     pub fn card(&self) -> PathBuf {
-        self.folder.join(self.folder.file_name().expect("a name")).with_extension("card")
+        self.directory.join(self.directory.file_name().expect("a name")).with_extension("card")
     }
 
     /// The key with which the signer signs its TLS handshakes, in hexadecimal.
@@ -120,7 +120,7 @@ impl SignerProcess {
 
     /// Pins the log with this genesis entry, and the key of the deployment's server.
     pub fn pin(&self, genesis: &str) {
-        let server = server_key(self.folder.parent().expect("a root"));
+        let server = server_key(self.directory.parent().expect("a root"));
         let mut pin = self.programs.signer();
         pin.args(["pin", &format!("{genesis}:{server}"), "--config"]).arg(self.configuration());
         run(&pin);
@@ -132,13 +132,13 @@ impl SignerProcess {
             Some(tables) => text.push_str(tables),
             None => text.push_str(&format!(
                 "[sealing]\npassphrase_file = {:?}\n",
-                self.folder.join("passphrase")
+                self.directory.join("passphrase")
             )),
         }
         if let Some(hsm) = &self.hsm {
             text.push_str(&format!("\n[token]\n{}", hsm.settings()));
         }
-        let path = self.folder.join("signer.toml");
+        let path = self.directory.join("signer.toml");
         std::fs::write(&path, text).expect("a file");
         path
     }
@@ -146,7 +146,7 @@ impl SignerProcess {
     /// Encrypts the signer's files with another key, by the command `reseal`. The signer must be
     /// stopped.
     pub fn reseal(&mut self, tables: &str) {
-        let before = self.folder.join("before.toml");
+        let before = self.directory.join("before.toml");
         std::fs::copy(self.configuration(), &before).expect("a file");
         self.sealed_by = Some(tables.to_owned());
         let mut command = self.programs.signer();
@@ -166,7 +166,7 @@ impl SignerProcess {
     /// Starts it and waits until it listens. Panics if another program uses its port.
     pub fn start(&mut self) {
         // A connection could also reach another process that has just taken the port.
-        let log = self.folder.join(self.executable().file_name().expect("a name"));
+        let log = self.directory.join(self.executable().file_name().expect("a name"));
         let log = format!("{}.log", log.display());
         let starts =
             || std::fs::read_to_string(&log).unwrap_or_default().matches("listening").count();
@@ -185,7 +185,7 @@ impl SignerProcess {
         if let Some(hsm) = &self.hsm {
             command.env("SOFTHSM2_CONF", &hsm.configuration);
         }
-        self.process = Some(Process::start(command, &self.folder, ready));
+        self.process = Some(Process::start(command, &self.directory, ready));
     }
 
     /// Kills it with SIGKILL.
@@ -212,7 +212,7 @@ impl SignerProcess {
 
     /// The file with the program's output.
     pub fn log(&self) -> PathBuf {
-        self.folder.join("strongroom-signer.log")
+        self.directory.join("strongroom-signer.log")
     }
 }
 

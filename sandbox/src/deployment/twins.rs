@@ -9,10 +9,10 @@ use std::process::{Child, Command, Stdio};
 use super::{Hsm, SignerProcess};
 use crate::regtest::process::bound_to_us;
 
-/// Copies all objects of a token's folder.
+/// Copies all objects of a token's directory.
 pub fn replicate(from: &Path, to: &Path) {
-    std::fs::create_dir_all(to).expect("a folder");
-    for entry in from.read_dir().expect("a folder") {
+    std::fs::create_dir_all(to).expect("a directory");
+    for entry in from.read_dir().expect("a directory") {
         let path = entry.expect("an entry").path();
         let target = to.join(path.file_name().expect("a name"));
         if path.is_dir() {
@@ -23,24 +23,24 @@ pub fn replicate(from: &Path, to: &Path) {
     }
 }
 
-/// The folder in which SoftHSM keeps the objects of a signer's token.
+/// The directory in which SoftHSM keeps the objects of a signer's token.
 pub fn token(signer: &SignerProcess) -> PathBuf {
     let objects = &signer.hsm.as_ref().expect("a signer with a token").objects;
-    let mut tokens = objects.read_dir().expect("a folder");
+    let mut tokens = objects.read_dir().expect("a directory");
     tokens.next().expect("a token").expect("an entry").path()
 }
 
 /// Gives a signer a token with a copy of the original's objects, and restarts the signer with it.
 pub fn give_twin(original: &Hsm, to: &mut SignerProcess) {
-    let objects = to.folder.join("tokens");
-    let configuration = to.folder.join("softhsm2.conf");
+    let objects = to.directory.join("tokens");
+    let configuration = to.directory.join("softhsm2.conf");
     replicate(&original.objects, &objects);
     let text = format!(
         "directories.tokendir = {}\nobjectstore.backend = file\nlog.level = ERROR\n",
         objects.display()
     );
     std::fs::write(&configuration, text).expect("a file");
-    let pin_file = to.folder.join("pin");
+    let pin_file = to.directory.join("pin");
     std::fs::copy(&original.pin_file, &pin_file).expect("a copy");
     to.stop();
     to.hsm = Some(Hsm { configuration, pin_file, objects, ..original.clone() });

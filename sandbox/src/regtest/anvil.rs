@@ -10,7 +10,7 @@ use strongroom_domain::{Address, Network};
 use strongroom_rpc::{Credentials, Endpoint, EthereumNode};
 
 use super::bitcoin_regtest::text;
-use super::process::{Folder, Process, free_port};
+use super::process::{Process, ScratchDirectory, free_port};
 use super::{RpcFault, rpc, tool};
 
 /// The fee that Optimism charges for publishing a payment on Ethereum, besides its gas, in wei.
@@ -23,20 +23,20 @@ pub struct Anvil {
     process: Option<Process>,
     program: PathBuf,
     port: u16,
-    folder: Folder,
+    directory: ScratchDirectory,
 }
 
 impl Anvil {
-    /// Starts anvil in a temporary folder, at height 0.
+    /// Starts anvil in a temporary directory, at height 0.
     pub fn start() -> Self {
         Self::start_as(Network::ETHEREUM_DEV)
     }
 
     /// Starts anvil with the chain id of this network.
     pub fn start_as(network: Network) -> Self {
-        let folder = Folder::temporary();
+        let directory = ScratchDirectory::temporary();
         let port = free_port();
-        let mut node = Self { network, process: None, program: tool("anvil"), port, folder };
+        let mut node = Self { network, process: None, program: tool("anvil"), port, directory };
         node.restart();
         node
     }
@@ -45,8 +45,8 @@ impl Anvil {
     #[must_use]
     pub fn shared(&self) -> Self {
         let program = self.program.clone();
-        let folder = Folder::temporary();
-        Self { network: self.network, process: None, program, port: self.port, folder }
+        let directory = ScratchDirectory::temporary();
+        Self { network: self.network, process: None, program, port: self.port, directory }
     }
 
     pub const fn network(&self) -> Network {
@@ -142,7 +142,7 @@ impl Anvil {
 
     /// The file to which anvil saves the chain when it stops, and from which it reads the chain when it starts.
     fn state_file(&self) -> PathBuf {
-        self.folder.path().join("state.json")
+        self.directory.path().join("state.json")
     }
 
     /// Stops it cleanly, so that it saves its state.
@@ -156,7 +156,7 @@ impl Anvil {
         self.process = None;
     }
 
-    /// Starts it again with the same folder and port.
+    /// Starts it again with the same directory and port.
     pub fn restart(&mut self) {
         self.process = None;
         let mut command = Command::new(&self.program);
@@ -172,7 +172,7 @@ impl Anvil {
             command.args(["--network", "optimism"]);
         }
         let ready = || self.rpc("eth_chainId", json!([])).is_ok();
-        self.process = Some(Process::start(command, self.folder.path(), ready));
+        self.process = Some(Process::start(command, self.directory.path(), ready));
         if is_like_optimism {
             self.charge_for_publishing();
         }

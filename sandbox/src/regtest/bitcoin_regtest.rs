@@ -52,7 +52,7 @@ impl Network {
 }
 
 /// A regtest node: litecoind, bitcoind, btcd, or one for Bitcoin Cash. A stopped or killed node
-/// keeps its folder and port until it is dropped.
+/// keeps its directory and port until it is dropped.
 pub trait BitcoinRegtest: Send {
     fn network(&self) -> Network;
 
@@ -75,7 +75,7 @@ pub trait BitcoinRegtest: Send {
     /// Kills it with SIGKILL.
     fn kill(&mut self);
 
-    /// Starts it again with the same folder and port.
+    /// Starts it again with the same directory and port.
     fn restart(&mut self);
 
     /// Sends a signal by name, such as `STOP` or `CONT`.

@@ -19,7 +19,7 @@ use strongroom_rpc::{Credentials, Endpoint};
 
 use super::bitcoin_regtest::{BITCOIN, BitcoinRegtest, CASH, Network, text};
 use super::faucet::Faucet;
-use super::process::{Folder, Process, free_port};
+use super::process::{Process, ScratchDirectory, free_port};
 use super::{RpcFault, rpc, tool};
 
 const USER: &str = "strongroom";
@@ -37,29 +37,29 @@ pub struct Btcd {
     /// Spent UTXOs, because btcd's `gettxout` also returns those that a transaction in its memory
     /// pool spends.
     spent: Mutex<BTreeSet<OutPoint>>,
-    folder: Folder,
+    directory: ScratchDirectory,
 }
 
 impl Btcd {
-    /// Starts btcd in a temporary folder, without blocks.
+    /// Starts btcd in a temporary directory, without blocks.
     pub fn start() -> Self {
         Self::start_as(tool("btcd"), BITCOIN)
     }
 
-    /// Starts bchd in a temporary folder, without blocks.
+    /// Starts bchd in a temporary directory, without blocks.
     pub fn bchd() -> Self {
         Self::start_as(tool("bchd"), CASH)
     }
 
     fn start_as(program: PathBuf, network: Network) -> Self {
-        let folder = Folder::temporary();
+        let directory = ScratchDirectory::temporary();
         let rpc_port = free_port();
         let peer_port = free_port();
         let faucet = Faucet::new(network == CASH);
         let spent = Mutex::default();
         let process = None;
         let mut node =
-            Self { network, process, program, rpc_port, peer_port, faucet, spent, folder };
+            Self { network, process, program, rpc_port, peer_port, faucet, spent, directory };
         fs::write(node.password_file(), format!("{PASSWORD}\n")).expect("a password file");
         // In a file, because arguments are visible in the process list.
         fs::write(
@@ -86,7 +86,7 @@ impl Btcd {
 
     /// Contains the RPC password.
     pub fn password_file(&self) -> PathBuf {
-        self.folder.path().join("rpc-password")
+        self.directory.path().join("rpc-password")
     }
 
     /// Pays base units together with seven new CashTokens. Only bchd accepts that.
@@ -110,11 +110,11 @@ impl Btcd {
     }
 
     fn chain_file(&self) -> PathBuf {
-        self.folder.path().join("chain.hex")
+        self.directory.path().join("chain.hex")
     }
 
     fn settings(&self) -> PathBuf {
-        self.folder.path().join("btcd.conf")
+        self.directory.path().join("btcd.conf")
     }
 
     /// Returns mature, unspent coinbases, oldest first, until their sum reaches `value`.
@@ -180,7 +180,7 @@ impl BitcoinRegtest for Btcd {
 
     fn restart(&mut self) {
         self.process = None;
-        let folder = self.folder.path();
+        let directory = self.directory.path();
         let mut command = Command::new(&self.program);
         command
             .args(["--regtest", "--nodnsseed", "--notls", "--utxocachemaxsize=16"])
@@ -188,12 +188,12 @@ impl BitcoinRegtest for Btcd {
             // As on mainnet. On regtest btcd would relay transactions that other nodes refuse.
             .arg("--rejectnonstd")
             .arg(format!("--configfile={}", self.settings().display()))
-            .arg(format!("--datadir={}", folder.join("data").display()))
-            .arg(format!("--logdir={}", folder.join("logs").display()))
+            .arg(format!("--datadir={}", directory.join("data").display()))
+            .arg(format!("--logdir={}", directory.join("logs").display()))
             .arg(format!("--rpclisten=127.0.0.1:{}", self.rpc_port))
             .arg(format!("--miningaddr={}", self.network.address(&self.faucet.script())));
         let ready = || self.rpc("getblockcount", json!([])).is_ok();
-        self.process = Some(Process::start(command, folder, ready));
+        self.process = Some(Process::start(command, directory, ready));
         if self.chain_file().exists() {
             self.load_blocks(&self.chain_file());
         }

@@ -1,7 +1,7 @@
 // A node of Cardano for tests: the ledger's rules (scalus) behind Blockfrost's API. The rules decide about every
 // transaction; blocks and reorgs are ours. Makes blocks only when told.
 //
-// Usage: node cardano.mjs PORT MODULES, where MODULES is the folder node_modules with scalus and cardano-serialization-lib.
+// Usage: node cardano.mjs PORT MODULES, where MODULES is the directory node_modules with scalus and cardano-serialization-lib.
 import http from 'node:http';
 import { randomBytes } from 'node:crypto';
 import { createRequire } from 'node:module';

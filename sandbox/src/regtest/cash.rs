@@ -9,20 +9,21 @@ use serde_json::{Value, json};
 use strongroom_rpc::{Credentials, Endpoint};
 
 use super::bitcoin_regtest::{BitcoinRegtest, CASH, Network, text};
-use super::process::{Folder, Process, free_port};
+use super::process::{Process, ScratchDirectory, free_port};
 use super::{RpcFault, rpc, tool};
 
 /// Runs on Node.js.
 pub struct CashNode {
     process: Option<Process>,
     port: u16,
-    folder: Folder,
+    directory: ScratchDirectory,
 }
 
 impl CashNode {
-    /// Starts it in a temporary folder, without blocks.
+    /// Starts it in a temporary directory, without blocks.
     pub fn start() -> Self {
-        let mut node = Self { process: None, port: free_port(), folder: Folder::temporary() };
+        let mut node =
+            Self { process: None, port: free_port(), directory: ScratchDirectory::temporary() };
         node.restart();
         node
     }
@@ -76,10 +77,10 @@ impl BitcoinRegtest for CashNode {
         command
             .arg(repository.join("sandbox/src/regtest/bitcoin-cash.mjs"))
             .arg(self.port.to_string())
-            .arg(self.folder.path().join("chain.json"))
+            .arg(self.directory.path().join("chain.json"))
             .arg(library);
         let ready = || self.rpc("getblockcount", json!([])).is_ok();
-        self.process = Some(Process::start(command, self.folder.path(), ready));
+        self.process = Some(Process::start(command, self.directory.path(), ready));
     }
 
     fn signal(&self, signal: &str) {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use strongroom_rpc::{Credentials, Endpoint};
 
 use super::bitcoin_regtest::{BITCOIN, BitcoinRegtest, LITECOIN, Network, text};
-use super::process::{Folder, Process, free_port};
+use super::process::{Process, ScratchDirectory, free_port};
 use super::{RpcFault, rpc, tool};
 
 /// Coinbases can be spent after 100 blocks.
@@ -24,11 +24,11 @@ pub struct Core {
     network: Network,
     rpc_port: u16,
     settings: Vec<String>,
-    folder: Folder,
+    directory: ScratchDirectory,
 }
 
 impl Core {
-    /// Starts litecoind in a temporary folder, without blocks.
+    /// Starts litecoind in a temporary directory, without blocks.
     pub fn litecoind() -> Self {
         Self::litecoind_with(&[])
     }
@@ -39,16 +39,16 @@ impl Core {
         Self::start(tool("litecoind"), LITECOIN, settings)
     }
 
-    /// Starts bitcoind in a temporary folder, without blocks.
+    /// Starts bitcoind in a temporary directory, without blocks.
     pub fn bitcoind() -> Self {
         Self::start(tool("bitcoind"), BITCOIN, &[])
     }
 
     fn start(program: PathBuf, network: Network, settings: &[&str]) -> Self {
-        let folder = Folder::temporary();
+        let directory = ScratchDirectory::temporary();
         let rpc_port = free_port();
         let settings = settings.iter().map(|&setting| setting.to_owned()).collect();
-        let mut node = Self { process: None, program, network, rpc_port, settings, folder };
+        let mut node = Self { process: None, program, network, rpc_port, settings, directory };
         node.restart();
         node
     }
@@ -59,7 +59,7 @@ impl Core {
 
     /// The node writes its user and password to this file at each start.
     pub fn cookie_file(&self) -> PathBuf {
-        self.folder.path().join("regtest/.cookie")
+        self.directory.path().join("regtest/.cookie")
     }
 
     /// Returns a new address of the node's own wallet.
@@ -143,7 +143,7 @@ impl Core {
     }
 
     fn prepare_wallet(&self) {
-        // Loads the wallet if the folder has one, else creates it.
+        // Loads the wallet if the directory has one, else creates it.
         if self.rpc("loadwallet", json!(["purse"])).is_err() {
             let made = self.rpc("createwallet", json!(["purse"]));
             let listed = self.must("listwallets", json!([]));
@@ -192,10 +192,10 @@ impl BitcoinRegtest for Core {
         let _ = std::fs::remove_file(self.cookie_file());
         let mut command = Command::new(&self.program);
         // Debian's script creates `~/.litecoin`, and fails if another node does so at the same moment.
-        command.env("HOME", self.folder.path());
+        command.env("HOME", self.directory.path());
         command
             .arg("-regtest")
-            .arg(format!("-datadir={}", self.folder.path().display()))
+            .arg(format!("-datadir={}", self.directory.path().display()))
             .arg(format!("-rpcport={}", self.rpc_port))
             .args(["-server", "-listen=0", "-connect=0", "-dnsseed=0", "-fallbackfee=0.0001"])
             // Without -txindex, because Strongroom must work without it. The cache is small because
@@ -203,7 +203,7 @@ impl BitcoinRegtest for Core {
             .args(["-printtoconsole=0", "-dbcache=16", "-keypool=10"])
             .args(&self.settings);
         let ready = || self.rpc("getblockcount", json!([])).is_ok();
-        self.process = Some(Process::start(command, self.folder.path(), ready));
+        self.process = Some(Process::start(command, self.directory.path(), ready));
         self.prepare_wallet();
     }
 

@@ -11,13 +11,13 @@ use reqwest::RequestBuilder;
 use serde_json::{Value, json};
 
 use super::bitcoin_regtest::text;
-use super::process::{Folder, Process, free_port};
+use super::process::{Process, ScratchDirectory, free_port};
 use super::{Btcd, find};
 
 /// Longer than lnd tries to pay an invoice.
 const TIMEOUT: Duration = Duration::from_mins(2);
 
-/// A stopped or killed node keeps its folder and ports until it is dropped.
+/// A stopped or killed node keeps its directory and ports until it is dropped.
 pub struct Lnd {
     process: Option<Process>,
     arguments: Vec<String>,
@@ -26,7 +26,7 @@ pub struct Lnd {
     rest_port: u16,
     http: reqwest::Client,
     runtime: tokio::runtime::Runtime,
-    folder: Folder,
+    directory: ScratchDirectory,
 }
 
 impl Lnd {
@@ -47,9 +47,9 @@ impl Lnd {
         usual.into_iter().chain(more.iter().copied()).map(str::to_owned).chain([chain]).collect()
     }
 
-    /// Starts it in a temporary folder, and waits until it has read the chain.
+    /// Starts it in a temporary directory, and waits until it has read the chain.
     pub(super) fn start(mut arguments: Vec<String>) -> Self {
-        let folder = Folder::temporary();
+        let directory = ScratchDirectory::temporary();
         let rest_port = free_port();
         let address = format!("127.0.0.1:{}", free_port());
         arguments.push(format!("--listen={address}"));
@@ -63,12 +63,12 @@ impl Lnd {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.expect("a runtime");
         let process = None;
-        let mut node = Self { process, arguments, address, rest_port, http, runtime, folder };
+        let mut node = Self { process, arguments, address, rest_port, http, runtime, directory };
         node.restart();
         node
     }
 
-    /// Starts it again with the same folder and ports.
+    /// Starts it again with the same directory and ports.
     pub fn restart(&mut self) {
         self.process = None;
         let program = find("lnd").expect(
@@ -84,7 +84,7 @@ impl Lnd {
             is("/v1/state", "state", "SERVER_ACTIVE".into())
                 && is("/v1/getinfo", "synced_to_chain", true.into())
         };
-        self.process = Some(Process::start(command, self.folder.path(), is_ready));
+        self.process = Some(Process::start(command, self.directory.path(), is_ready));
     }
 
     /// Kills it with SIGKILL.
@@ -103,11 +103,11 @@ impl Lnd {
     }
 
     fn data(&self) -> PathBuf {
-        self.folder.path().join("data")
+        self.directory.path().join("data")
     }
 
     fn copy(&self) -> PathBuf {
-        self.folder.path().join("copy")
+        self.directory.path().join("copy")
     }
 
     /// Copies its data. It must be stopped.

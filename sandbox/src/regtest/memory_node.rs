@@ -6,14 +6,14 @@ use std::process::Command;
 use serde_json::{Value, json};
 use strongroom_rpc::{Credentials, Endpoint};
 
-use super::process::{Folder, Process, free_port};
+use super::process::{Process, ScratchDirectory, free_port};
 use super::{RpcFault, rpc, tool};
 
 pub struct MemoryNode {
     process: Process,
     port: u16,
     /// Removed with the node.
-    _folder: Folder,
+    _directory: ScratchDirectory,
 }
 
 impl MemoryNode {
@@ -24,15 +24,15 @@ impl MemoryNode {
         command: impl FnOnce(u16) -> Command,
     ) -> Self {
         let port = free_port();
-        let folder = Folder::temporary();
+        let directory = ScratchDirectory::temporary();
         let ready = || rpc::call(port, None, method, params).is_ok();
         let mut command = command(port);
-        command.current_dir(folder.path());
-        let process = Process::start(command, folder.path(), ready);
-        Self { process, port, _folder: folder }
+        command.current_dir(directory.path());
+        let process = Process::start(command, directory.path(), ready);
+        Self { process, port, _directory: directory }
     }
 
-    /// Runs a script beside this file on Node.js. It gets the port and the folder of npm's packages.
+    /// Runs a script beside this file on Node.js. It gets the port and the directory of npm's packages.
     pub(super) fn script(name: &str, packages: &[&str]) -> Self {
         let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         let modules = repository.join(".tools/node_modules");

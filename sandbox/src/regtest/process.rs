@@ -1,4 +1,4 @@
-//! A child process with its own folder. It is killed when its owner is dropped, or when this
+//! A child process with its own directory. It is killed when its owner is dropped, or when this
 //! program ends for any reason.
 
 use std::fs::{self, File};
@@ -16,9 +16,9 @@ const STOPPED_WITHIN: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
-pub(crate) struct Folder(tempfile::TempDir);
+pub(crate) struct ScratchDirectory(tempfile::TempDir);
 
-impl Folder {
+impl ScratchDirectory {
     pub(crate) fn temporary() -> Self {
         Self::temporary_in(&tempfile::env::temp_dir())
     }
@@ -43,10 +43,10 @@ pub(crate) struct Process {
 impl Process {
     /// Starts `command` and waits until `ready`. Panics with the end of the program's output if it
     /// ends early or takes more than a minute.
-    pub(crate) fn start(command: Command, folder: &Path, ready: impl Fn() -> bool) -> Self {
+    pub(crate) fn start(command: Command, directory: &Path, ready: impl Fn() -> bool) -> Self {
         let program = PathBuf::from(command.get_program());
         let name = program.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let log = folder.join(format!("{name}.log"));
+        let log = directory.join(format!("{name}.log"));
         let output = File::options().create(true).append(true).open(&log).expect("a log file");
         let errors = output.try_clone().expect("a second handle of the log file");
         let mut command = bound_to_us(&command);
@@ -146,8 +146,8 @@ pub(crate) fn bound_to_us(command: &Command) -> Command {
             None => bound.env_remove(name),
         };
     }
-    if let Some(folder) = command.get_current_dir() {
-        bound.current_dir(folder);
+    if let Some(directory) = command.get_current_dir() {
+        bound.current_dir(directory);
     }
     bound
 }

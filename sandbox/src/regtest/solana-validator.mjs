@@ -1,8 +1,8 @@
-// Starts solana-test-validator in the current folder, and passes requests on to it. Only the hash of its first block is
+// Starts solana-test-validator in the current directory, and passes requests on to it. Only the hash of its first block is
 // replaced, because tests stand for devnet. What others do is done with real transactions. The validator makes its
 // blocks by itself, so `mine` only waits.
 //
-// Usage: node solana-validator.mjs PORT MODULES, where MODULES is the folder node_modules with litesvm.
+// Usage: node solana-validator.mjs PORT MODULES, where MODULES is the directory node_modules with litesvm.
 import http from 'node:http';
 import net from 'node:net';
 import os from 'node:os';

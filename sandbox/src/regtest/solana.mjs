@@ -1,7 +1,7 @@
 // A node of Solana for tests: Solana's runtime (litesvm) behind the JSON-RPC of a validator. The runtime decides about
 // every transaction; blocks, finality and the age of blockhashes are ours. Makes blocks only when told.
 //
-// Usage: node solana.mjs PORT MODULES, where MODULES is the folder node_modules with litesvm.
+// Usage: node solana.mjs PORT MODULES, where MODULES is the directory node_modules with litesvm.
 import http from 'node:http';
 import { createRequire } from 'node:module';
 import { randomBytes } from 'node:crypto';

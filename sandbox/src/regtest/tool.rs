@@ -27,7 +27,7 @@ pub fn find(name: &str) -> Option<PathBuf> {
     let tools = crate::installed::repository_file(".tools");
     std::env::split_paths(&path)
         .chain([tools.join("bin"), tools.join("node_modules/.bin")])
-        .map(|folder| folder.join(name))
+        .map(|directory| directory.join(name))
         .find(|candidate| candidate.is_file())
         .map(native)
 }

@@ -2,7 +2,7 @@
 // tokens. All other rules are ours, written after java-tron's. Makes blocks only when told. Its clock is three hours
 // behind, so that transactions which have expired for everybody else can wait for a block here.
 //
-// Usage: node tron.mjs PORT MODULES, where MODULES is a folder with the packages tronweb and @ethereumjs/evm.
+// Usage: node tron.mjs PORT MODULES, where MODULES is a directory with the packages tronweb and @ethereumjs/evm.
 import http from 'node:http';
 import { createHash, randomBytes } from 'node:crypto';
 import { createRequire } from 'node:module';

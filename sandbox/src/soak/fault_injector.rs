@@ -15,7 +15,7 @@ pub(super) struct FaultInjector<'a> {
     pub(super) signers: &'a mut [SignerProcess],
     pub(super) proxies: &'a [SignerProxy],
     hangs: BTreeMap<usize, Hang>,
-    /// The folders of the tokens in the pool, by signer.
+    /// The directories of the tokens in the pool, by signer.
     tokens: BTreeMap<usize, PathBuf>,
 }
 
@@ -95,7 +95,7 @@ impl<'a> FaultInjector<'a> {
     }
 
     fn unplugged(&self, signer: usize) -> PathBuf {
-        self.signers[signer].folder.join("unplugged")
+        self.signers[signer].directory.join("unplugged")
     }
 
     fn unplug(&self, signer: usize) {

@@ -60,7 +60,7 @@ pub struct Soak {
 }
 
 impl Soak {
-    /// Runs it in an empty folder.
+    /// Runs it in an empty directory.
     pub fn run(&self, root: &Path) -> Report {
         let asking = self.calm + self.failures.length;
         let count = usize::try_from(asking.as_millis() / self.pace.as_millis()).expect("a number");

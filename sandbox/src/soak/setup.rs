@@ -94,7 +94,7 @@ pub(super) fn prepare(
 /// Makes the server connect to each signer through a proxy from its next start on.
 fn connect_by_proxies(strongroom: &mut Deployment) -> Vec<SignerProxy> {
     strongroom.server.stop();
-    let path = strongroom.server.folder.join("strongroom.toml");
+    let path = strongroom.server.directory.join("strongroom.toml");
     let mut text = std::fs::read_to_string(&path).expect("a configuration");
     let mut proxies = Vec::new();
     for signer in &strongroom.signers {

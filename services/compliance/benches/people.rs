@@ -1,7 +1,7 @@
 //! Measures what the compliance server does with a million people: it compares their names with what is new in a
 //! sanctions list, and encrypts their keys again each week. No time is asserted.
 //!
-//! `cargo bench -p strongroom-compliance --bench people`. `BENCH_DIR` is the folder for the database, and
+//! `cargo bench -p strongroom-compliance --bench people`. `BENCH_DIR` is the directory for the database, and
 //! `BENCH_PARTS=100` means a hundredth of the people.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
@@ -83,11 +83,11 @@ fn change_keys(store: &Store, now: Timestamp) {
 
 fn main() {
     let parts: u128 = std::env::var("BENCH_PARTS").map_or(1, |parts| parts.parse().unwrap());
-    let folder = std::env::var_os("BENCH_DIR").map_or_else(std::env::temp_dir, PathBuf::from);
-    let folder = tempfile::tempdir_in(folder).unwrap();
+    let directory = std::env::var_os("BENCH_DIR").map_or_else(std::env::temp_dir, PathBuf::from);
+    let directory = tempfile::tempdir_in(directory).unwrap();
     let count = PEOPLE / parts;
     let now: Timestamp = SystemTime::now().into();
-    let tables = open_tables(&LogLocation::Sqlite(folder.path().join("private.db"))).unwrap();
+    let tables = open_tables(&LogLocation::Sqlite(directory.path().join("private.db"))).unwrap();
     let wrapping = Arc::new(WrappingPassphrase::new(Secret::new(b"a passphrase".to_vec())));
     let store = Store::open(tables, wrapping, Vec::new(), now);
     timed(&format!("{count} people are stored"), || fill(&store, count, now));

@@ -205,8 +205,8 @@ mod tests {
 
     #[test]
     fn only_those_who_are_assigned_to_a_case_see_it() {
-        let folder = tempfile::tempdir().unwrap();
-        let (_, desk, now) = store(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let (_, desk, now) = store(directory.path());
         let cases_of = |user| Cases { desk: &desk, user, now };
         let case = cases_of(OFFICER).open(CLIENT, "pays in circles").unwrap();
         let unknown = cases_of(OTHER).read(Uuid::nil()).unwrap_err().to_string();
@@ -227,8 +227,8 @@ mod tests {
 
     #[test]
     fn each_user_reads_only_their_own_cases() {
-        let folder = tempfile::tempdir().unwrap();
-        let (_, desk, now) = store(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let (_, desk, now) = store(directory.path());
         let cases_of = |user| Cases { desk: &desk, user, now };
         for _ in 0..3 {
             cases_of(OFFICER).open(CLIENT, "pays in circles").unwrap();
@@ -240,21 +240,21 @@ mod tests {
 
     #[test]
     fn a_case_can_be_read_after_an_authority_got_a_record_of_it() {
-        let folder = tempfile::tempdir().unwrap();
-        let (store, desk, now) = store(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let (store, desk, now) = store(directory.path());
         let cases = Cases { desk: &desk, user: OFFICER, now };
         let case = cases.open(CLIENT, "pays in circles").unwrap();
         let records = cases.read(case).unwrap().entries.into_iter().map(|(_, record, _)| record);
         let to = Recipient { to: "the police", reason: "a court order", is_secret: true };
-        store.disclose(&records.collect(), to, &folder.path().join("out"), now).unwrap();
+        store.disclose(&records.collect(), to, &directory.path().join("out"), now).unwrap();
         assert_eq!(cases.read(case).unwrap().entries.len(), 2);
         assert_eq!(cases.all().unwrap().len(), 1);
     }
 
     #[test]
     fn nothing_names_an_erased_client_who_had_a_case() {
-        let folder = tempfile::tempdir().unwrap();
-        let (store, desk, now) = store(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let (store, desk, now) = store(directory.path());
         let cases = Cases { desk: &desk, user: OFFICER, now };
         let case = cases.open(CLIENT, "pays in circles").unwrap();
         assert_eq!(cases.read(case).unwrap().client, CLIENT);
@@ -269,14 +269,14 @@ mod tests {
 
     #[test]
     fn a_client_who_asks_for_their_data_learns_nothing_of_a_case() {
-        let folder = tempfile::tempdir().unwrap();
-        let (store, desk, now) = store(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let (store, desk, now) = store(directory.path());
         let person = Person { names: vec!["Smith, Alice".to_owned()], ..Person::default() };
         let record =
             Record::json(CLIENT.into(), Purpose::Identity, Kind::Person, now, &person).unwrap();
         store.add(CLIENT, &record, now).unwrap();
         let export = |name: &str| {
-            let out = folder.path().join(name);
+            let out = directory.path().join(name);
             store.export(CLIENT.into(), &BTreeMap::new(), &out).unwrap();
             let files = fs::read_dir(&out).unwrap().map(|file| file.unwrap().file_name());
             (fs::read(out.join("subject.json")).unwrap(), files.collect::<Vec<_>>())
@@ -292,8 +292,8 @@ mod tests {
 
     #[test]
     fn an_authority_gets_reasons_and_legal_holds_but_no_other_case() {
-        let folder = tempfile::tempdir().unwrap();
-        let (store, desk, now) = store(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let (store, desk, now) = store(directory.path());
         let law = "an order of the court".to_owned();
         let legal_hold = Hold { law: law.clone(), until: now.plus_seconds(1) };
         let reason = json!({ "reason": "we know the payee", "author": OFFICER });
@@ -305,8 +305,8 @@ mod tests {
         }
         let cases = Cases { desk: &desk, user: OTHER, now };
         cases.open(CLIENT, "uses many names").unwrap();
-        let own = folder.path().join("own");
-        let theirs = folder.path().join("theirs");
+        let own = directory.path().join("own");
+        let theirs = directory.path().join("theirs");
         assert_eq!(store.export(CLIENT.into(), &BTreeMap::new(), &own).unwrap(), 0);
         assert_eq!(store.export_for_authority(CLIENT.into(), &theirs).unwrap(), 2);
         let exported = fs::read_to_string(theirs.join("subject.json")).unwrap();

@@ -15,20 +15,20 @@ use std::{
 };
 use strongroom_secrets::{IfExists, write_durably};
 
-/// The private store, and this server's folder. Clones share them. Its methods block, except [`Self::run`].
+/// The private store, and this server's directory. Clones share them. Its methods block, except [`Self::run`].
 #[derive(Clone)]
 pub struct ComplianceStore {
     pub store: Arc<Store>,
     pub ids: Arc<Ids>,
-    pub folder: PathBuf,
+    pub directory: PathBuf,
 }
 
 impl ComplianceStore {
-    pub fn open(store: Store, folder: &Path) -> Result<Self, StoreError> {
+    pub fn open(store: Store, directory: &Path) -> Result<Self, StoreError> {
         Ok(Self {
             store: Arc::new(store),
-            ids: Arc::new(Ids::open(folder)?),
-            folder: folder.to_owned(),
+            ids: Arc::new(Ids::open(directory)?),
+            directory: directory.to_owned(),
         })
     }
 
@@ -43,11 +43,11 @@ impl ComplianceStore {
     }
 
     pub(crate) fn tray(&self, name: &str) -> Tray {
-        Tray(self.folder.join(name))
+        Tray(self.directory.join(name))
     }
 }
 
-/// A folder with a small file for each item, such as a task for a job. So the items survive a restart, and commands can
+/// A directory with a small file for each item, such as a task for a job. So the items survive a restart, and commands can
 /// add some.
 pub(crate) struct Tray(pub(crate) PathBuf);
 

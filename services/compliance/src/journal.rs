@@ -123,19 +123,19 @@ pub(crate) mod tests {
     use strongroom_store::LogLocation;
 
     /// An empty store, and a time.
-    pub(crate) fn store(folder: &Path) -> (Arc<Store>, ComplianceStore, Timestamp) {
-        let tables = open_tables(&LogLocation::Sqlite(folder.join("private.db"))).unwrap();
+    pub(crate) fn store(directory: &Path) -> (Arc<Store>, ComplianceStore, Timestamp) {
+        let tables = open_tables(&LogLocation::Sqlite(directory.join("private.db"))).unwrap();
         let wrapping = Arc::new(WrappingPassphrase::new(Secret::new(b"a passphrase".to_vec())));
         let now: Timestamp = "2026-12-20T12:00:00.000000Z".parse().unwrap();
         let store = Store::open(tables, wrapping, Vec::new(), now);
-        let desk = ComplianceStore::open(store, folder).unwrap();
+        let desk = ComplianceStore::open(store, directory).unwrap();
         (Arc::clone(&desk.store), desk, now)
     }
 
     #[test]
     fn a_day_without_entries_looks_like_any_other() {
-        let folder = tempfile::tempdir().unwrap();
-        let (_, desk, now) = store(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let (_, desk, now) = store(directory.path());
         let first = Date::from_timestamp(now);
         let before = Digest::default();
         let empty = desk.end_day(first, before, now).unwrap();

@@ -13,8 +13,8 @@
 //! use strongroom_secrets::{Secret, WrappingPassphrase};
 //! use strongroom_store::LogLocation;
 //!
-//! # let folder = tempfile::tempdir()?;
-//! let tables = open_tables(&LogLocation::Sqlite(folder.path().join("private.db")))?;
+//! # let directory = tempfile::tempdir()?;
+//! let tables = open_tables(&LogLocation::Sqlite(directory.path().join("private.db")))?;
 //! let key = WrappingPassphrase::new(Secret::new(b"correct horse battery staple".to_vec()));
 //! let now = Timestamp::from(SystemTime::now());
 //! let store = Store::open(tables, Arc::new(key), Vec::new(), now);

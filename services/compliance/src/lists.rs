@@ -31,19 +31,19 @@ const MAX_FILE_BYTES: usize = 256 * 1024 * 1024;
 pub struct Lists {
     pub custody: CustodyClient,
     /// The newest file of each list, under the list's name. All files that were used, under their SHA-256.
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     /// `None`: users import every file.
     pub download: Option<reqwest::Client>,
 }
 
 /// Puts a list's file where the running server reads it within a minute. Returns what it says.
-pub(crate) fn import(folder: &Path, list: &str, bytes: &[u8]) -> anyhow::Result<File> {
+pub(crate) fn import(directory: &Path, list: &str, bytes: &[u8]) -> anyhow::Result<File> {
     let lists = SOURCES.each_ref().map(|source| source.list).join(", ");
     let source = Source::for_list(list)
         .ok_or_else(|| anyhow!("there is no such list: write one of {lists}"))?;
     // If this fails, the last file stays in force.
     let file = source.read(bytes).map_err(|error| anyhow!("the file can't be used: {error}"))?;
-    write_durably(&folder.join(source.list), bytes, IfExists::Replace)?;
+    write_durably(&directory.join(source.list), bytes, IfExists::Replace)?;
     Ok(file)
 }
 
@@ -95,7 +95,7 @@ impl Job for Lists {
         // The custody server raises an alert after half of the maximum age, so a list is read well before.
         let due = read_at.map(|at| at.plus_seconds(READ_INTERVAL_S.min(rules.max_age_s / 3)));
         let file_time =
-            fs::metadata(self.folder.join(source.list)).and_then(|file| file.modified());
+            fs::metadata(self.directory.join(source.list)).and_then(|file| file.modified());
         let file_time = file_time.ok().map(Timestamp::from);
         let is_new =
             file_time.is_some_and(|file_time| read_at.is_none_or(|read_at| file_time > read_at));
@@ -132,7 +132,7 @@ impl Lists {
         let response = http.get(url).send().await?;
         ensure!(response.status().is_success(), "it answers {}", response.status());
         let bytes = read_body(response, MAX_FILE_BYTES).await?;
-        import(&self.folder, list, &bytes.context("it is longer than any list")?).map(drop)
+        import(&self.directory, list, &bytes.context("it is longer than any list")?).map(drop)
     }
 
     /// Has the next changes of the newest file recorded. Returns why not, if it can't be used.
@@ -141,9 +141,9 @@ impl Lists {
         source: &'static Source,
         list: &Label,
     ) -> Result<Result<(), String>, StepError> {
-        let folder = self.folder.clone();
+        let directory = self.directory.clone();
         // A large file takes seconds, so another thread reads it.
-        let reading = tokio::task::spawn_blocking(move || read_newest_file(&folder, source));
+        let reading = tokio::task::spawn_blocking(move || read_newest_file(&directory, source));
         let read = reading.await.map_err(|error| StepError::Unavailable(error.to_string()))?;
         let (file, file_addresses) = match read {
             Ok(read) => read,
@@ -185,10 +185,13 @@ impl Lists {
 }
 
 /// Reads the newest file of a list, and keeps it under its SHA-256. Returns the addresses that it names, too.
-fn read_newest_file(folder: &Path, source: &Source) -> anyhow::Result<(File, BTreeSet<Address>)> {
-    let bytes = fs::read(folder.join(source.list))?;
+fn read_newest_file(
+    directory: &Path,
+    source: &Source,
+) -> anyhow::Result<(File, BTreeSet<Address>)> {
+    let bytes = fs::read(directory.join(source.list))?;
     let file = source.read(&bytes)?;
-    let kept = folder.join(file.sha256.to_string());
+    let kept = directory.join(file.sha256.to_string());
     if !kept.exists() {
         write_durably(&kept, &bytes, IfExists::Replace)?;
     }
@@ -252,14 +255,17 @@ mod tests {
 
     #[test]
     fn only_a_file_that_can_be_read_replaces_the_last_one() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let own = b"address,reason\n";
-        import(folder.path(), "own", own).unwrap();
-        let refused = import(folder.path(), "own", b"<html></html>");
+        import(directory.path(), "own", own).unwrap();
+        let refused = import(directory.path(), "own", b"<html></html>");
         assert!(refused.unwrap_err().to_string().contains("can't be used"));
-        assert_eq!(std::fs::read(folder.path().join("own")).unwrap(), own);
+        assert_eq!(std::fs::read(directory.path().join("own")).unwrap(), own);
         assert!(
-            import(folder.path(), "other", own).unwrap_err().to_string().contains("no such list")
+            import(directory.path(), "other", own)
+                .unwrap_err()
+                .to_string()
+                .contains("no such list")
         );
     }
 }

@@ -27,10 +27,10 @@ use strongroom_follower::VerifiedLog;
 use strongroom_sanctions::{File, Name, Names, Source};
 use strongroom_worker::{Job, Log as _, Next, StepError, Wait, Wakeup};
 
-/// The folder with the people whose names are new.
-const NEW_NAMES_FOLDER: &str = "new-names";
-/// The folder that says up to which file of each list everybody was compared.
-const COMPARED_LISTS_FOLDER: &str = "compared-lists";
+/// The directory with the people whose names are new.
+const NEW_NAMES_DIRECTORY: &str = "new-names";
+/// The directory that says up to which file of each list everybody was compared.
+const COMPARED_LISTS_DIRECTORY: &str = "compared-lists";
 /// An alert names at most so many subjects.
 const MAX_SHOWN_SUBJECTS: usize = 10;
 /// Stands for all entries of a list, if a name has unknown letters, or too few.
@@ -50,8 +50,8 @@ const REVIEW_INTERVAL_S: u64 = 3_600;
 #[derive(Clone)]
 pub struct NameIndex {
     log: VerifiedLog,
-    /// The folder of the lists' files.
-    folder: PathBuf,
+    /// The directory of the lists' files.
+    directory: PathBuf,
     /// By the SHA-256 of a list's file.
     loaded: Arc<Mutex<BTreeMap<Digest, Arc<Names>>>>,
 }
@@ -71,7 +71,7 @@ pub(crate) fn rules(state: &State) -> Option<&ComplianceRules> {
 
 /// Reads the file of a list that the log names.
 pub(crate) fn read_list_file(
-    folder: &Path,
+    directory: &Path,
     list: &Label,
     sha256: Digest,
 ) -> Result<File, StoreError> {
@@ -80,7 +80,7 @@ pub(crate) fn read_list_file(
     };
     let source =
         Source::for_list(&list.to_string()).ok_or_else(|| failed(&"this program lacks it"))?;
-    let bytes = fs::read(folder.join(sha256.to_string())).map_err(|error| failed(&error))?;
+    let bytes = fs::read(directory.join(sha256.to_string())).map_err(|error| failed(&error))?;
     source.read(&bytes).map_err(|error| failed(&error))
 }
 
@@ -102,8 +102,8 @@ fn matches(list: &Label, names: &Names, person: &Person, names_at: u8) -> BTreeS
 }
 
 impl NameIndex {
-    pub fn new(log: VerifiedLog, folder: PathBuf) -> Self {
-        Self { log, folder, loaded: Arc::default() }
+    pub fn new(log: VerifiedLog, directory: PathBuf) -> Self {
+        Self { log, directory, loaded: Arc::default() }
     }
 
     /// Compares somebody with every list that the policy needs. Blocks.
@@ -144,7 +144,7 @@ impl NameIndex {
         if let Some(names) = loaded.get(&sha256) {
             return Ok(Arc::clone(names));
         }
-        let names = Arc::new(Names::from_file(&read_list_file(&self.folder, list, sha256)?));
+        let names = Arc::new(Names::from_file(&read_list_file(&self.directory, list, sha256)?));
         loaded.insert(sha256, Arc::clone(&names));
         Ok(names)
     }
@@ -187,7 +187,7 @@ fn completes(new: &Person, old: &Person) -> bool {
 
 /// Lets the running server compare a new person's names with all lists, within a minute.
 pub(crate) fn compare_names(desk: &ComplianceStore, subject: SubjectId) -> Result<(), StoreError> {
-    desk.tray(NEW_NAMES_FOLDER).put(subject, "")
+    desk.tray(NEW_NAMES_DIRECTORY).put(subject, "")
 }
 
 /// Compares the next subjects after this one with names on a list. Returns the last of them, or `None` at the end, and
@@ -269,7 +269,7 @@ impl NameWatch {
             self.admit(client).await?;
         }
         // Last, so that a crash repeats all of this instead of leaving it out.
-        self.desk.tray(NEW_NAMES_FOLDER).remove(subject)?;
+        self.desk.tray(NEW_NAMES_DIRECTORY).remove(subject)?;
         Ok(Next::Done)
     }
 
@@ -297,7 +297,7 @@ impl NameWatch {
             Some((sha256, rules(state)?.lists.names_at))
         });
         let Some((sha256, names_at)) = wanted else { return Ok(Next::Done) };
-        let compared_lists = self.desk.tray(COMPARED_LISTS_FOLDER);
+        let compared_lists = self.desk.tray(COMPARED_LISTS_DIRECTORY);
         let done = format!("{sha256} {}", comparison_settings(names_at));
         let before = compared_lists.get(list)?.unwrap_or_default();
         if before == done {
@@ -309,11 +309,11 @@ impl NameWatch {
         let label = list.clone();
         let after = progress.after;
         let prepared = progress.new.clone();
-        let folder = self.index.folder.clone();
+        let directory = self.index.directory.clone();
         let comparison = self.desk.run(move |desk| {
             let new = match prepared {
                 Some(new) => new,
-                None => Arc::new(new_names(&folder, &label, &before, sha256, names_at)?),
+                None => Arc::new(new_names(&directory, &label, &before, sha256, names_at)?),
             };
             Ok((compare_next(&desk.store, after, &label, &new, names_at)?, new))
         });
@@ -344,17 +344,17 @@ fn comparison_settings(names_at: u8) -> String {
 
 /// The names on a list that are new since everybody was compared. If that was in another way, all of them.
 fn new_names(
-    folder: &Path,
+    directory: &Path,
     list: &Label,
     before: &str,
     sha256: Digest,
     names_at: u8,
 ) -> Result<Names, StoreError> {
-    let newest = read_list_file(folder, list, sha256)?;
+    let newest = read_list_file(directory, list, sha256)?;
     let compared =
         before.split_once(' ').filter(|(_, before)| *before == comparison_settings(names_at));
     let compared =
-        compared.and_then(|(sha256, _)| read_list_file(folder, list, sha256.parse().ok()?).ok());
+        compared.and_then(|(sha256, _)| read_list_file(directory, list, sha256.parse().ok()?).ok());
     let Some(compared) = compared else { return Ok(Names::from_file(&newest)) };
     let compared_entries: BTreeMap<_, _> =
         compared.entries.iter().map(|entry| (entry.id.as_str(), entry)).collect();
@@ -372,7 +372,7 @@ impl Job for NameWatch {
     type Scratch = ListProgress;
 
     fn items(&self) -> Vec<NameItem> {
-        let people = self.desk.tray(NEW_NAMES_FOLDER).scan().into_iter().map(NameItem::New);
+        let people = self.desk.tray(NEW_NAMES_DIRECTORY).scan().into_iter().map(NameItem::New);
         people.chain(self.custody.read(needed_lists).into_iter().map(NameItem::List)).collect()
     }
 
@@ -409,8 +409,8 @@ mod tests {
     /// They are read for each payment, and for everybody with each new list.
     #[test]
     fn names_are_read_without_documents() {
-        let folder = tempfile::tempdir().unwrap();
-        let (store, _, now) = store(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let (store, _, now) = store(directory.path());
         let client = ClientId(Uuid::from_u128(5));
         let subject = SubjectId::from(client);
         let purpose = Purpose::Identity;
@@ -428,7 +428,7 @@ mod tests {
         let passport = Record { head, content: vec![0; 100] };
         let passport = store.add(client, &passport, now).unwrap().to_string();
         // From now on, reading it is an error.
-        let place = LogLocation::Sqlite(folder.path().join("private.db"));
+        let place = LogLocation::Sqlite(directory.path().join("private.db"));
         let mut tables = open_tables(&place).unwrap();
         let rows = tables.list("record", "", 10).unwrap();
         let (key, sealed) = rows.into_iter().find(|(key, _)| key.ends_with(&passport)).unwrap();
@@ -439,8 +439,8 @@ mod tests {
 
     #[test]
     fn a_person_with_more_names_replaces_the_same_one_with_fewer() {
-        let folder = tempfile::tempdir().unwrap();
-        let (store, _, now) = store(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let (store, _, now) = store(directory.path());
         let client = ClientId(Uuid::from_u128(5));
         let add = |names: &[&str], born| {
             let names = names.iter().map(|name| (*name).to_owned()).collect();
@@ -460,8 +460,8 @@ mod tests {
     /// Somebody may be listed later, in Latin letters only.
     #[test]
     fn a_name_without_latin_letters_is_never_dismissed() {
-        let folder = tempfile::tempdir().unwrap();
-        let (store, _, now) = store(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let (store, _, now) = store(directory.path());
         let client = ClientId(Uuid::from_u128(5));
         let entries = ["un/incomplete-name", "un/unreadable-name", "un/7"].map(str::to_owned);
         let dismissed = NotListed { entries: entries.into() };
@@ -510,10 +510,10 @@ mod tests {
 
     #[test]
     fn everybody_is_compared_only_with_what_is_new_in_a_list() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let put = |text: &str| {
             let sha256 = Digest::sha256(text.as_bytes());
-            fs::write(folder.path().join(sha256.to_string()), text).unwrap();
+            fs::write(directory.path().join(sha256.to_string()), text).unwrap();
             sha256
         };
         let text = include_str!("../../../common/sanctions/src/tests/un.xml");
@@ -521,7 +521,7 @@ mod tests {
         let earlier = put(&text.replace("BADEGE", "SOMEBODY"));
         let list = Label::try_from("un".to_owned()).unwrap();
         let is_like = |before: &str, name: &str| {
-            let names = new_names(folder.path(), &list, before, newest, NAMES_AT).unwrap();
+            let names = new_names(directory.path(), &list, before, newest, NAMES_AT).unwrap();
             let person = Person { names: vec![name.to_owned()], ..Person::default() };
             !matches(&list, &names, &person, NAMES_AT).is_empty()
         };

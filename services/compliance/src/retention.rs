@@ -32,7 +32,7 @@ const YEAR_S: u64 = 31_557_600;
 const REMINDER_DAYS: u64 = 21;
 /// The file that names the newest key under which a restored backup was read.
 const TESTED_BACKUP: &str = "tested-backup";
-/// The folder with the subjects who want their data erased.
+/// The directory with the subjects who want their data erased.
 const ERASURE_REQUESTS: &str = "erasure-requests";
 
 /// The job that replaces keys and erases data.
@@ -65,8 +65,8 @@ impl fmt::Display for Task {
 }
 
 /// Lets the running server know that a backup was restored as a test, with all records. `day` names its table key.
-pub(crate) fn backup_was_tested(folder: &Path, day: Date) -> Result<(), StoreError> {
-    Tray(folder.to_owned()).put(TESTED_BACKUP, day)
+pub(crate) fn backup_was_tested(directory: &Path, day: Date) -> Result<(), StoreError> {
+    Tray(directory.to_owned()).put(TESTED_BACKUP, day)
 }
 
 /// Asks the running server to erase a subject's data, within a minute. `law` is what demands to keep a part of it, such
@@ -151,7 +151,7 @@ impl PersonalDataJob {
             }
             return Ok(Next::Continue);
         }
-        let tested = Tray(self.desk.folder.clone()).get(TESTED_BACKUP)?;
+        let tested = Tray(self.desk.directory.clone()).get(TESTED_BACKUP)?;
         let tested =
             tested.map(|day| day.trim().parse::<Date>().map_err(StoreError::from)).transpose()?;
         let recorded_day =
@@ -411,8 +411,8 @@ mod tests {
     /// Messages about a client's payments belong to other subjects.
     #[test]
     fn an_order_to_keep_data_covers_what_is_around_the_client() {
-        let folder = tempfile::tempdir().unwrap();
-        let (store, _, now) = store(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let (store, _, now) = store(directory.path());
         let client = ClientId(Uuid::from_u128(5));
         let payee = SubjectId(Uuid::from_u128(6));
         let record =

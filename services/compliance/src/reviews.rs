@@ -14,9 +14,9 @@ use strongroom_domain::{
 use strongroom_follower::VerifiedLog;
 use uuid::Uuid;
 
-/// The folder with a file for each payment that is sampled or that a case stops. The file names
+/// The directory with a file for each payment that is sampled or that a case stops. The file names
 /// the check that officers answer.
-const FOLDER: &str = "reviews";
+const DIRECTORY: &str = "reviews";
 
 /// The payments that wait for officers although no check has found anything.
 pub(crate) struct Reviews {
@@ -87,8 +87,8 @@ pub fn for_officers(
 }
 
 impl Reviews {
-    pub(crate) fn new(folder: &Path, ids: Ids) -> Self {
-        Self { checks: Tray(folder.join(FOLDER)), ids }
+    pub(crate) fn new(directory: &Path, ids: Ids) -> Self {
+        Self { checks: Tray(directory.join(DIRECTORY)), ids }
     }
 
     /// Has officers decide about this check, whatever it finds.

@@ -17,7 +17,7 @@ pub struct Config {
     pub network: Network,
     /// The wallet's own address. It is the public key with which the gate verifies orders.
     pub wallet: Address,
-    /// The folder with everything that the gate stores.
+    /// The directory with everything that the gate stores.
     pub data: PathBuf,
     /// The keys with which the server may connect. Other clients are refused.
     pub server_keys: Vec<TlsPublicKey>,
@@ -36,15 +36,15 @@ pub struct LndConfig {
 }
 
 impl Config {
-    /// Relative paths in the file are relative to its folder.
+    /// Relative paths in the file are relative to its directory.
     pub fn read(path: &Path) -> Result<Self, String> {
         let refuse = |reason: String| format!("{}: {reason}", path.display());
         let text = std::fs::read_to_string(path).map_err(|error| refuse(error.to_string()))?;
         let mut config = parse(&text).map_err(refuse)?;
-        let folder = path.parent().unwrap_or(Path::new(""));
+        let directory = path.parent().unwrap_or(Path::new(""));
         let lnd = &mut config.lnd;
         for file in [&mut config.data, &mut lnd.certificate_file, &mut lnd.macaroon_file] {
-            *file = folder.join(&*file);
+            *file = directory.join(&*file);
         }
         Ok(config)
     }

@@ -340,9 +340,9 @@ mod tests {
     use strongroom_chains::lightning::gate::InstructionFailure;
 
     fn journal() -> (tempfile::TempDir, Journal) {
-        let folder = tempfile::tempdir().unwrap();
-        let journal = Journal::open(&folder.path().join("journal.db")).unwrap();
-        (folder, journal)
+        let directory = tempfile::tempdir().unwrap();
+        let journal = Journal::open(&directory.path().join("journal.db")).unwrap();
+        (directory, journal)
     }
 
     fn arrival(place: &str, amount: u128) -> GateDeposit {
@@ -362,15 +362,15 @@ mod tests {
 
     #[test]
     fn a_journal_of_a_newer_format_is_refused() {
-        let (folder, journal) = journal();
+        let (directory, journal) = journal();
         journal.db().pragma_update(None, "user_version", 1).unwrap();
-        let error = Journal::open(&folder.path().join("journal.db")).err().unwrap();
+        let error = Journal::open(&directory.path().join("journal.db")).err().unwrap();
         assert!(error.to_string().contains("a newer release"), "{error}");
     }
 
     #[test]
     fn an_event_is_written_once_and_names_the_one_before() {
-        let (folder, journal) = journal();
+        let (directory, journal) = journal();
         assert_eq!(journal.last().unwrap(), (beginning(), Amount::ZERO));
         let first = arrival("hash-1", 500);
         let second = arrival("txid:0", 70);
@@ -382,7 +382,7 @@ mod tests {
             }
         }
         drop(journal);
-        let journal = Journal::open(&folder.path().join("journal.db")).unwrap();
+        let journal = Journal::open(&directory.path().join("journal.db")).unwrap();
         let event = |number| journal.event(number).unwrap();
         assert_eq!(event(1).unwrap().previous, beginning().hash);
         let at = BlockRef { height: 2, hash: "bb".into() };
@@ -395,7 +395,7 @@ mod tests {
 
     #[test]
     fn a_second_order_for_a_payment_waits_until_the_first_failed() {
-        let (_folder, journal) = journal();
+        let (_directory, journal) = journal();
         let begin = |id: &str| journal.begin(id, id.as_bytes(), "hash").unwrap();
         assert_eq!(begin("first"), None);
         assert_eq!(begin("first"), None, "it can be repeated");
@@ -428,7 +428,7 @@ mod tests {
 
     #[test]
     fn the_journal_adds_up_what_the_log_has() {
-        let (_folder, journal) = journal();
+        let (_directory, journal) = journal();
         let deposit = arrival("hash-1", 1_000);
         let kind = ChangeKind::Arrival(&deposit);
         journal.record(&[Change { hash: "aa", kind, payment: Some("hash-1") }]).unwrap();

@@ -12,8 +12,8 @@ use std::{
 use strongroom_domain::governance::TlsPublicKey;
 use strongroom_lightning_gate::{Gate, config::Config, meet_lnd, server, settle};
 use strongroom_secrets::{
-    IfExists, LogOutput, Memory, harden, make_private_folder, outlive_terminal, read_binary_secret,
-    write_durably,
+    IfExists, LogOutput, Memory, harden, make_private_directory, outlive_terminal,
+    read_binary_secret, write_durably,
 };
 use strongroom_transport::{TlsKey, listening};
 use tokio::{
@@ -56,7 +56,7 @@ enum Command {
 
 type Failure = Box<dyn Error>;
 
-/// The file in the gate's folder with the seed of its Ed25519 key for TLS.
+/// The file in the gate's directory with the seed of its Ed25519 key for TLS.
 const KEY_FILE: &str = "gate.key";
 
 fn main() -> ExitCode {
@@ -83,7 +83,7 @@ fn carry_out(command: Command) -> Result<(), Failure> {
 }
 
 async fn init(config: &Config) -> Result<(), Failure> {
-    make_private_folder(&config.data)?;
+    make_private_directory(&config.data)?;
     let file = config.data.join(KEY_FILE);
     if !file.exists() {
         let mut seed = Zeroizing::new([0; 32]);

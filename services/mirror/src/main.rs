@@ -44,7 +44,7 @@ enum Command {
     },
     /// Verify an export, and add its new entries to the database.
     Read {
-        /// The export: a file, or a folder with segments.
+        /// The export: a file, or a directory with segments.
         export: String,
         /// A checkpoint that witnesses have signed: a file. Without one there are no receipts.
         #[arg(long, value_name = "FILE")]

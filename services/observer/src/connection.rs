@@ -39,7 +39,7 @@ const ENTRY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Where the custody server is, and who this server is in the governance configuration.
 pub struct ConnectionSettings {
-    /// The folder of the copy of the log.
+    /// The directory of the copy of the log.
     pub data: PathBuf,
     /// The origin in the custody server's configuration.
     pub server: String,

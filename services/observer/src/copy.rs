@@ -50,7 +50,7 @@ fn integer(number: u64) -> i64 {
 }
 
 impl LogCopy {
-    /// Opens the copy in this server's folder.
+    /// Opens the copy in this server's directory.
     pub(crate) fn open(data: &Path) -> Result<Self, Finding> {
         let streams = broadcast::Sender::new(MAX_WAITING_EVENTS);
         let db = Connection::open(data.join("log.db")).map_err(|error| failed(&error))?;

@@ -8,7 +8,7 @@ use anyhow::{Result, anyhow, ensure};
 use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{Network, governance::Role};
 use strongroom_rpc::{ChainNode, NodeConfig};
-use strongroom_secrets::{Sealer, Secret, make_private_folder, outlive_terminal, read_secret};
+use strongroom_secrets::{Sealer, Secret, make_private_directory, outlive_terminal, read_secret};
 use strongroom_service::{clock, state::ServerState, stop_signal};
 use strongroom_webhooks::{
     Endpoint, Outbox, Webhooks,
@@ -22,8 +22,8 @@ use tokio::{
 
 use crate::{ConnectionSettings, CustodyConnection, ObserverConfig, job};
 
-/// The folder in `data` with the open alerts and the messages to webhooks.
-const ALERTS_FOLDER: &str = "alerts";
+/// The directory in `data` with the open alerts and the messages to webhooks.
+const ALERTS_DIRECTORY: &str = "alerts";
 /// The time that webhooks have for the last alert. If one is unavailable, the next start tries again.
 const LAST_ALERT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause between two checks whether the last alert was delivered.
@@ -85,12 +85,12 @@ impl<'a> LogWatch<'a> {
         config.log.init();
         outlive_terminal()?;
         let nodes = node_clients(config)?;
-        make_private_folder(&config.data)?;
+        make_private_directory(&config.data)?;
         let data = config.data.clone();
         let sealer = if Endpoint::all(&config.webhooks)?.is_empty() {
             None
         } else {
-            Some(Arc::new(Sealer::open_or_create(&data.join(ALERTS_FOLDER), passphrase)?))
+            Some(Arc::new(Sealer::open_or_create(&data.join(ALERTS_DIRECTORY), passphrase)?))
         };
         let key = ApprovalKey::open(&config.key, passphrase)?;
         let sign = Arc::new(move |text: &str| Ok::<_, String>(key.sign(text)));
@@ -153,9 +153,9 @@ impl<'a> LogWatch<'a> {
         sealer: &Arc<Sealer>,
         worker: &mut Worker,
     ) -> Result<(Webhooks, AlertBoard)> {
-        let folder = self.config.data.join(ALERTS_FOLDER);
-        let state = ServerState::in_directory(&folder, Arc::clone(sealer)).await?;
-        let outbox = Outbox::open(&folder.join("webhooks.db"))?;
+        let directory = self.config.data.join(ALERTS_DIRECTORY);
+        let state = ServerState::in_directory(&directory, Arc::clone(sealer)).await?;
+        let outbox = Outbox::open(&directory.join("webhooks.db"))?;
         let webhooks = Webhooks::new(Endpoint::all(&self.config.webhooks)?, outbox);
         webhooks.start_without_events(worker);
         let board = AlertBoard::open(worker.handle(), webhooks.clone(), state).await;

@@ -161,7 +161,7 @@ fn controls(
     worker: &mut Worker,
 ) -> Result<Option<Controls>, ServeError> {
     let Some(config) = &config.controls else { return Ok(None) };
-    let controls = Controls::open(&config.folder, bus.clone(), projections.clone());
+    let controls = Controls::open(&config.directory, bus.clone(), projections.clone());
     let controls = controls.map_err(|error| ServeError::Setting(format!("[controls]: {error}")))?;
     worker.start(controls.clone());
     Ok(Some(controls))

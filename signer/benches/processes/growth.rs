@@ -9,7 +9,7 @@ use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
 
 use super::cluster::{Cluster, Where};
 use super::cost::{Costs, cost, ms, times};
-use super::{Kind, folder};
+use super::{Kind, directory};
 
 /// Number of signatures with FROST and with ECDSA, which is slower.
 const SIGNATURES: [usize; 2] = [60, 20];
@@ -34,7 +34,7 @@ struct LongLog {
 impl LongLog {
     fn make(kind: Kind, length: u64) -> Self {
         let (_, disk) = super::disks().pop().unwrap();
-        let root = folder(&disk);
+        let root = directory(&disk);
         let mut cluster = Cluster::start(root.path(), SIZE.1, Where::Processes, clock());
         let key = cluster.request_key(kind, SIZE);
         cluster.create_key(key);

@@ -7,7 +7,7 @@ use strongroom_domain_testkit::names::clock;
 
 use super::cluster::{Cluster, Where};
 use super::cost::{Cost, Costs, cost, ms, times};
-use super::{Kind, Size, bare_ecdsa, bare_frost, folder};
+use super::{Kind, Size, bare_ecdsa, bare_frost, directory};
 
 /// Number of signatures with FROST and with ECDSA, which is ten times slower.
 const SIGNATURES: [usize; 2] = [60, 20];
@@ -69,7 +69,7 @@ fn without_checkpoints(cluster: &mut Cluster, run: impl FnOnce(&mut Cluster)) ->
 }
 
 pub(crate) fn measure(kind: Kind, size: Size, name: &str, disk: &Path) {
-    let root = folder(disk);
+    let root = directory(disk);
     let mut cluster = Cluster::start(root.path(), size.1, Where::Processes, clock());
     let subject = format!("{} {} of {}, {name}", kind.name(), size.0, size.1);
     let ids = cluster.process_ids();

@@ -7,7 +7,7 @@
 //!
 //! `cargo bench -p strongroom-signer --bench processes -- [keys | throughput | growth] [2-of-3]
 //! [frost | ecdsa]` runs some parts, and without arguments all. Set `BENCH_DIR` to the place for
-//! the signers' folders, and `BENCH_HISTORY=1000,10000` to the lengths of the log.
+//! the signers' directories, and `BENCH_HISTORY=1000,10000` to the lengths of the log.
 
 #![allow(clippy::print_stdout, reason = "printing figures is what this program is for")]
 #![allow(
@@ -74,7 +74,7 @@ impl Wanted {
     }
 }
 
-/// Places for the signers' files: the disk, and memory if there is a folder for it.
+/// Places for the signers' files: the disk, and memory if there is a directory for it.
 fn disks() -> Vec<(&'static str, PathBuf)> {
     let disk = std::env::var_os("BENCH_DIR").map_or_else(std::env::temp_dir, PathBuf::from);
     let memory = PathBuf::from("/dev/shm");
@@ -85,7 +85,7 @@ fn disks() -> Vec<(&'static str, PathBuf)> {
     disks
 }
 
-fn folder(parent: &std::path::Path) -> tempfile::TempDir {
+fn directory(parent: &std::path::Path) -> tempfile::TempDir {
     tempfile::Builder::new().prefix("strongroom-bench-").tempdir_in(parent).unwrap()
 }
 

@@ -1,4 +1,4 @@
-//! Runs a signer in its own process and folder, and connects to it. Dropping it kills the process.
+//! Runs a signer in its own process and directory, and connects to it. Dropping it kills the process.
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -30,7 +30,7 @@ pub(crate) struct Coordinator {
 
 /// An initialized signer, running or not.
 pub(crate) struct Process {
-    folder: PathBuf,
+    directory: PathBuf,
     port: u16,
     child: Option<Child>,
 }
@@ -44,10 +44,10 @@ impl Coordinator {
     }
 }
 
-/// Runs a command of the signer that has this folder.
-fn run(folder: &Path, arguments: &[&str]) {
+/// Runs a command of the signer that has this directory.
+fn run(directory: &Path, arguments: &[&str]) {
     let mut command = Command::new(PROGRAM);
-    command.args(arguments).args(["--config", "signer.toml"]).current_dir(folder);
+    command.args(arguments).args(["--config", "signer.toml"]).current_dir(directory);
     let done = command.output().unwrap();
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
 }
@@ -55,25 +55,25 @@ fn run(folder: &Path, arguments: &[&str]) {
 impl Process {
     /// Creates a signer with its `setup` command.
     pub(crate) fn make(root: &Path, number: usize) -> Self {
-        let folder = std::path::absolute(root).unwrap().join(format!("signer-{number}"));
-        fs::create_dir(&folder).unwrap();
-        let passphrase = folder.join("passphrase");
+        let directory = std::path::absolute(root).unwrap().join(format!("signer-{number}"));
+        fs::create_dir(&directory).unwrap();
+        let passphrase = directory.join("passphrase");
         fs::write(&passphrase, "of a bench alone\n").unwrap();
         fs::set_permissions(&passphrase, fs::Permissions::from_mode(0o600)).unwrap();
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let settings = format!(
             "listen = \"127.0.0.1:{port}\"\ndata = \"{}\"\n\
              [sealing]\npassphrase_file = \"{}\"\n",
-            folder.join("data").display(),
+            directory.join("data").display(),
             passphrase.display(),
         );
-        fs::write(folder.join("signer.toml"), settings).unwrap();
-        run(&folder, &["setup", &format!("signer-{number}")]);
-        Self { folder, port, child: None }
+        fs::write(directory.join("signer.toml"), settings).unwrap();
+        run(&directory, &["setup", &format!("signer-{number}")]);
+        Self { directory, port, child: None }
     }
 
     fn data(&self) -> PathBuf {
-        self.folder.join("data")
+        self.directory.join("data")
     }
 
     pub(crate) fn enrollment(&self) -> Enrollment {
@@ -83,22 +83,22 @@ impl Process {
 
     pub(crate) fn pin(&self, genesis: Digest, coordinator: &Coordinator) {
         let pin = LogPin { genesis, server: TlsPublicKey(coordinator.key.public_key()) };
-        run(&self.folder, &["pin", &pin.to_string()]);
+        run(&self.directory, &["pin", &pin.to_string()]);
     }
 
     /// Starts the process and connects to it.
     pub(crate) fn start(&mut self, coordinator: &Coordinator) -> Link {
-        let log = fs::File::create(self.folder.join("log")).unwrap();
+        let log = fs::File::create(self.directory.join("log")).unwrap();
         let started = Command::new(PROGRAM)
             .args(["serve", "--config"])
-            .arg(self.folder.join("signer.toml"))
+            .arg(self.directory.join("signer.toml"))
             .stdin(Stdio::null())
             .stdout(log.try_clone().unwrap())
             .stderr(log)
             .spawn();
         let child = self.child.insert(started.unwrap());
         let socket = loop {
-            assert!(child.try_wait().unwrap().is_none(), "see {}/log", self.folder.display());
+            assert!(child.try_wait().unwrap().is_none(), "see {}/log", self.directory.display());
             if let Ok(socket) = TcpStream::connect(("127.0.0.1", self.port)) {
                 break socket;
             }
@@ -127,7 +127,7 @@ impl Process {
 
     /// Opens the same signer in this process.
     pub(crate) fn here(&self, genesis: Digest) -> Signer {
-        let passphrase = read_secret(&self.folder.join("passphrase")).unwrap();
+        let passphrase = read_secret(&self.directory.join("passphrase")).unwrap();
         let (identity, sealer) = Identity::open(&self.data(), &passphrase).unwrap();
         let directory = self.data();
         let token = None;

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::cluster::{Cluster, Where};
 use super::cost::{cost, ms, times};
 use super::sessions::frost_round;
-use super::{Kind, bare_frost, folder};
+use super::{Kind, bare_frost, directory};
 
 const PAYMENTS: u32 = 200;
 
@@ -21,7 +21,7 @@ pub(crate) fn measure(kind: Kind) {
         return;
     }
     let (_, memory) = super::disks().pop().unwrap();
-    let root = folder(&memory);
+    let root = directory(&memory);
     let size = (2, 3);
     let mut cluster = Cluster::start(root.path(), size.1, Where::Here, clock());
     let key = cluster.request_key(kind, size);

@@ -34,7 +34,7 @@ pub struct KeyStores {
 }
 
 impl KeyStores {
-    /// `data` is the program's folder. An unavailable token or Vault is not an error here, because
+    /// `data` is the program's directory. An unavailable token or Vault is not an error here, because
     /// each use tries again.
     pub fn open(
         data: &Path,

@@ -39,7 +39,7 @@ pub(crate) struct Arguments {
     /// people can then rebuild the whole key, and auditors see an exception
     #[arg(long)]
     allow_shared_officers: bool,
-    /// Write each piece to a file with mode 0600 in this folder, and don't show it. For ceremonies
+    /// Write each piece to a file with mode 0600 in this directory, and don't show it. For ceremonies
     /// that print the files, and for tests
     #[arg(long)]
     to_files: Option<PathBuf>,
@@ -55,7 +55,7 @@ pub(crate) fn backup(arguments: &Arguments) -> Result<(), Failure> {
     if arguments.to_files.is_none() && !is_at_terminal {
         return Err("run this at a terminal to see the pieces, or add --to-files".into());
     }
-    // Root stays root, because the output goes to a folder that the signer's user may not write to.
+    // Root stays root, because the output goes to a directory that the signer's user may not write to.
     let opened = OpenedSigner::open(arguments.file.read()?)?;
     let active = opened.active(arguments.key)?;
     let share = opened.held_share(active)?;

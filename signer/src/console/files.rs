@@ -23,7 +23,7 @@ impl SignerConfigFile {
     }
 
     /// Reads the configuration. If root runs the command, it continues as the owner of the signer's
-    /// folder, because the signer couldn't read files that root creates there.
+    /// directory, because the signer couldn't read files that root creates there.
     pub(crate) fn read_as_owner(&self) -> Result<Config, Failure> {
         let config = self.read()?;
         act_as_owner_of(&config.data)?;
@@ -33,16 +33,16 @@ impl SignerConfigFile {
 
 /// The options of a command that a signer without a network has too.
 #[derive(Args)]
-pub(crate) struct SignerFolder {
+pub(crate) struct SignerDirectory {
     #[command(flatten)]
     file: SignerConfigFile,
-    /// The folder of a signer without a network, which has no configuration
-    #[arg(long, value_name = "FOLDER", conflicts_with = "config")]
+    /// The directory of a signer without a network, which has no configuration
+    #[arg(long, value_name = "DIRECTORY", conflicts_with = "config")]
     data: Option<PathBuf>,
 }
 
-impl SignerFolder {
-    /// Returns the signer's folder. If root runs the command, it continues as the folder's owner.
+impl SignerDirectory {
+    /// Returns the signer's directory. If root runs the command, it continues as the directory's owner.
     pub(crate) fn enter_as_owner(&self) -> Result<PathBuf, Failure> {
         let data = match &self.data {
             Some(data) => data.clone(),

@@ -54,7 +54,7 @@ pub(crate) enum Command {
 
 #[derive(Args)]
 pub(crate) struct File {
-    /// The key's folder. `new` and `restore` create it
+    /// The key's directory. `new` and `restore` create it
     #[arg(long)]
     data: PathBuf,
     /// File with the passphrase that encrypts the key, mode 0600

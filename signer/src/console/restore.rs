@@ -108,7 +108,7 @@ fn approved_backup<'a>(
 
 /// Works while the signer runs. Stores nothing but the signer's confirmation.
 pub(crate) fn drill(arguments: &DrillArguments) -> Result<(), Failure> {
-    // Root stays root, because the output goes to a folder that the signer's user may not write to.
+    // Root stays root, because the output goes to a directory that the signer's user may not write to.
     let opened = OpenedSigner::open(arguments.file.read()?)?;
     let active = opened.active(arguments.key)?;
     let me = opened.id();

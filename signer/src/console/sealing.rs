@@ -56,7 +56,7 @@ pub(crate) fn reseal(arguments: &ResealArguments) -> Result<(), Failure> {
 fn check_one_step(from: &Config, to: &Config) -> Result<(), String> {
     if from.data != to.data {
         return Err(format!(
-            "have different data folders: {} and {}",
+            "have different data directories: {} and {}",
             from.data.display(),
             to.data.display()
         ));

@@ -10,7 +10,7 @@ use std::{
 use clap::Args;
 use serde_json::json;
 use strongroom_domain::governance::{LogPin, TlsPublicKey};
-use strongroom_secrets::{IfExists, Secret, make_private_folder, write_durably};
+use strongroom_secrets::{IfExists, Secret, make_private_directory, write_durably};
 use strongroom_signer::{
     identity::{ENROLLMENT_FILE, Identity, check_name},
     journal::Journal,
@@ -19,7 +19,7 @@ use strongroom_signer::{
 };
 use zeroize::Zeroizing;
 
-use super::files::{DEFAULT_CONFIG, SignerConfigFile, SignerFolder};
+use super::files::{DEFAULT_CONFIG, SignerConfigFile, SignerDirectory};
 use crate::{Failure, GENESIS_FILE, pinned_genesis};
 
 const DEFAULT_DATA: &str = "/var/lib/strongroom-signer";
@@ -50,7 +50,7 @@ pub(crate) struct PinArguments {
     #[arg(long, requires = "server")]
     only: bool,
     #[command(flatten)]
-    folder: SignerFolder,
+    directory: SignerDirectory,
 }
 
 /// Creates the card's file first, so that no identity is made whose card can't be written.
@@ -95,7 +95,7 @@ fn create_signer(arguments: &SetupArguments, mut card: File) -> Result<String, F
 }
 
 /// Creates the journal and the copy of the log, without which a signer doesn't start. After a crash
-/// here, empty the folder and begin again.
+/// here, empty the directory and begin again.
 pub(crate) fn create_records(data: &Path) -> Result<(), Failure> {
     Journal::create(&data.join("journal"))?;
     Ok(LogCopy::create(&data.join("log.jsonl"))?)
@@ -125,7 +125,7 @@ fn write_configuration(path: &Path, port: u16) -> Result<(), Failure> {
         return Err(reason.into());
     }
     fs::create_dir_all(path.parent().ok_or("--config must name a file")?)?;
-    make_private_folder(&data)?;
+    make_private_directory(&data)?;
     let passphrase_file = path.with_file_name("signer.passphrase");
     if !passphrase_file.exists() {
         let passphrase = Zeroizing::new(hex::encode(Secret::random(32).expose()));
@@ -148,17 +148,17 @@ fn write_configuration(path: &Path, port: u16) -> Result<(), Failure> {
     Ok(fs::set_permissions(&path, Permissions::from_mode(0o644))?)
 }
 
-/// Gives a file to the owner of the signer's folder. A package creates that folder for the service's user.
+/// Gives a file to the owner of the signer's directory. A package creates that directory for the service's user.
 fn give_to_owner_of(data: &Path, file: &Path) -> io::Result<()> {
-    let folder = fs::metadata(data)?;
-    if fs::symlink_metadata(file)?.uid() == folder.uid() {
+    let directory = fs::metadata(data)?;
+    if fs::symlink_metadata(file)?.uid() == directory.uid() {
         return Ok(());
     }
-    lchown(file, Some(folder.uid()), Some(folder.gid()))
+    lchown(file, Some(directory.uid()), Some(directory.gid()))
 }
 
 pub(crate) fn pin(arguments: &PinArguments) -> Result<(), Failure> {
-    let data = arguments.folder.enter_as_owner()?;
+    let data = arguments.directory.enter_as_owner()?;
     if !data.join(ENROLLMENT_FILE).exists() {
         let data = data.display();
         return Err(format!("{data} has no signer: run `strongroom-signer setup` first").into());

@@ -35,7 +35,7 @@ use crate::{Failure, pinned_genesis};
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// The signer's folder
+    /// The signer's directory
     #[arg(long)]
     data: PathBuf,
     /// The medium, or the file on it that `strongroom visit export` wrote
@@ -51,7 +51,7 @@ pub(crate) struct Arguments {
 
 #[derive(Args)]
 pub(crate) struct CustodiansArguments {
-    /// The signer's folder
+    /// The signer's directory
     #[arg(long)]
     data: PathBuf,
     /// The id of a user who is a custodian from now on. Repeat it for each one

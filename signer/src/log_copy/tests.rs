@@ -153,8 +153,8 @@ fn a_copy_whose_entries_break_the_rules_does_not_open() {
 
 #[test]
 fn pages_have_every_entry_once() {
-    let folder = tempdir().unwrap();
-    let path = folder.path().join("log.jsonl");
+    let directory = tempdir().unwrap();
+    let path = directory.path().join("log.jsonl");
     let log = log(1100, "pages");
     LogCopy::create(&path).unwrap();
     // The copy knows the places of the first part from opening the file, and those of the second from writing it.

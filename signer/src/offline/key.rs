@@ -6,7 +6,7 @@ use strongroom_secrets::{IfExists, SealError, Sealer, Secret, SecretText, hd::Se
 
 use crate::{Failure, cosigner::Cosigner};
 
-/// The file in the key's folder.
+/// The file in the key's directory.
 const FILE: &str = "offline-key.sealed";
 
 const CONTEXT: &str = "strongroom/offline-key/v1";

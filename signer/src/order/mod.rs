@@ -109,7 +109,7 @@ pub struct SignerParts {
     pub identity: Identity,
     /// Encrypts the key shares.
     pub sealer: Sealer,
-    /// The signer's folder.
+    /// The signer's directory.
     pub directory: PathBuf,
     pub token: Option<TimedHsm>,
     pub vault: Option<Arc<Vault>>,

@@ -161,12 +161,14 @@ impl Signer {
                 Ok((place, OwnKey::Token(HsmKey { id: key.0, public })))
             }
             Some(KeyExpression::Extended { .. }) => {
-                let folder = &self.directory;
+                let directory = &self.directory;
                 let name = self.share_name(key, SEED_EPOCH);
                 // A machine that was made again from its seed words has no file yet.
                 let cosigner = match self.identity.seed() {
-                    Some(seed) => Cosigner::create_or_load(&self.sealer, folder, name, Some(seed))?,
-                    None => Cosigner::load(&self.sealer, folder, name)?,
+                    Some(seed) => {
+                        Cosigner::create_or_load(&self.sealer, directory, name, Some(seed))?
+                    }
+                    None => Cosigner::load(&self.sealer, directory, name)?,
                 };
                 Ok((place, OwnKey::File(cosigner)))
             }

@@ -34,12 +34,12 @@ fn open(path: &Path) -> SigningHistory {
     SigningHistory::open(path).unwrap()
 }
 
-/// An empty journal in a temporary folder.
+/// An empty journal in a temporary directory.
 fn journal() -> (tempfile::TempDir, std::path::PathBuf) {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("journal");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("journal");
     Journal::create(&path).unwrap();
-    (folder, path)
+    (directory, path)
 }
 
 fn record_signing(at: &SigningHistory, maybe_signed: &MaybeSigned, position: u64) {
@@ -53,7 +53,7 @@ fn refusal(at: &SigningHistory, maybe_signed: &MaybeSigned) -> ErrorCode {
 
 #[test]
 fn only_an_attempt_that_excludes_the_recorded_one_is_allowed() {
-    let (_folder, path) = journal();
+    let (_directory, path) = journal();
     let signing_history = open(&path);
     record_signing(&signing_history, &attempt(1, 1, 7, 10), 3);
     assert_eq!(refusal(&signing_history, &attempt(1, 2, 8, 10)), ErrorCode::SignerAttemptConflict);
@@ -72,7 +72,7 @@ fn only_an_attempt_that_excludes_the_recorded_one_is_allowed() {
 /// Attempts are unrelated if they share nothing.
 #[test]
 fn an_unrelated_attempt_waits_until_the_recorded_one_expires() {
-    let (_folder, path) = journal();
+    let (_directory, path) = journal();
     let valid_for = |seconds, maybe_signed| {
         let expires = Some(NOW.plus_seconds(seconds));
         MaybeSigned { expires, ..maybe_signed }
@@ -88,7 +88,7 @@ fn an_unrelated_attempt_waits_until_the_recorded_one_expires() {
 
 #[test]
 fn after_an_abstention_only_a_cancellation_is_signed() {
-    let (_folder, path) = journal();
+    let (_directory, path) = journal();
     let signing_history = open(&path);
     signing_history.abstain(TransferId(Uuid::from_u128(1))).unwrap();
     assert_eq!(refusal(&signing_history, &attempt(1, 1, 7, 10)), ErrorCode::SignerAttemptConflict);
@@ -103,7 +103,7 @@ fn after_an_abstention_only_a_cancellation_is_signed() {
 
 #[test]
 fn an_attempt_excludes_others_before_it_is_on_disk() {
-    let (_folder, path) = journal();
+    let (_directory, path) = journal();
     let signing_history = open(&path);
     let noted = signing_history.note(attempt(1, 1, 7, 10), false, head(3), NOW).unwrap();
     assert_eq!(refusal(&signing_history, &attempt(1, 2, 8, 10)), ErrorCode::SignerAttemptConflict);
@@ -112,7 +112,7 @@ fn an_attempt_excludes_others_before_it_is_on_disk() {
 
 #[test]
 fn the_acknowledged_head_never_goes_back() {
-    let (_folder, path) = journal();
+    let (_directory, path) = journal();
     let signing_history = open(&path);
     let first = attempt(1, 1, 7, 10);
     let second = attempt(2, 1, 8, 10);
@@ -128,7 +128,7 @@ fn the_acknowledged_head_never_goes_back() {
 
 #[test]
 fn a_repeated_attempt_is_not_written_again() {
-    let (_folder, path) = journal();
+    let (_directory, path) = journal();
     let signing_history = open(&path);
     let first_attempt = attempt(1, 1, 7, 10);
     record_signing(&signing_history, &first_attempt, 3);
@@ -159,7 +159,7 @@ fn a_repeated_attempt_is_not_written_again() {
 /// The log may be rolled back to before the end of a transfer.
 #[test]
 fn a_compacted_journal_still_has_every_attempt_and_promise() {
-    let (_folder, path) = journal();
+    let (_directory, path) = journal();
     let signing_history = open(&path);
     let [paid, given_up] = [1, 2].map(|number| TransferId(Uuid::from_u128(number)));
     for position in 1..=50 {
@@ -189,7 +189,7 @@ fn a_compacted_journal_still_has_every_attempt_and_promise() {
 /// Otherwise an offline signer would take its own disk for an older copy.
 #[test]
 fn a_compacted_journal_still_has_every_visit() {
-    let (_folder, path) = journal();
+    let (_directory, path) = journal();
     let signing_history = open(&path);
     let visits = [1_u8, 2].map(|number| {
         let signature = Bytes(vec![number; 64]);
@@ -213,7 +213,7 @@ fn a_compacted_journal_still_has_every_visit() {
 
 #[test]
 fn a_compacted_journal_has_the_marks_that_a_limit_may_need() {
-    let (_folder, path) = journal();
+    let (_directory, path) = journal();
     let signing_history = open(&path);
     let ago = |position, days: u64| {
         let time = Timestamp::from_micros(NOW.micros() - days * 86_400_000_000);
@@ -232,7 +232,7 @@ fn a_compacted_journal_has_the_marks_that_a_limit_may_need() {
 
 #[test]
 fn marks_are_at_least_ten_seconds_apart() {
-    let (_folder, path) = journal();
+    let (_directory, path) = journal();
     let at = open(&path);
     let then: strongroom_domain::Timestamp = "2026-11-18T12:00:00.000000Z".parse().unwrap();
     for second in 0..100 {
@@ -250,7 +250,7 @@ fn marks_are_at_least_ten_seconds_apart() {
 
 #[test]
 fn entries_that_no_wait_and_no_limit_needs_get_one_mark_an_hour() {
-    let (_folder, path) = journal();
+    let (_directory, path) = journal();
     let at = open(&path);
     // The first entry and the third start a waiting time.
     let read = [(0, 1), (600, 1), (1_200, 3), (1_800, 3), (4_800, 3), (4_810, 3)];
@@ -270,8 +270,8 @@ fn entries_that_no_wait_and_no_limit_needs_get_one_mark_an_hour() {
 
 #[test]
 fn a_cheating_signer_stays_banned_until_the_shares_change() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("journal");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("journal");
     Journal::create(&path).unwrap();
     let key = KeyId(Uuid::from_u128(1));
     let cheat = SignerId(Uuid::from_u128(2));
@@ -292,7 +292,7 @@ fn a_cheating_signer_stays_banned_until_the_shares_change() {
 
 #[test]
 fn an_attempt_of_a_batch_counts_for_each_member() {
-    let (_folder, path) = journal();
+    let (_directory, path) = journal();
     let members = [1, 2].map(|member| TransferId(Uuid::from_u128(member)));
     let batch = |id, nonce| MaybeSigned { members: members.to_vec(), ..attempt(id, 1, nonce, 10) };
     record_signing(&open(&path), &batch(8, 7), 3);

@@ -4,7 +4,7 @@
 //! partial signature.
 //!
 //! A protocol does no I/O and has no clock. Only bytes cross the interface, so a new protocol needs
-//! only its folder and a line in [`PROTOCOLS`] here. Other code has to know its name
+//! only its directory and a line in [`PROTOCOLS`] here. Other code has to know its name
 //! ([`Protocol`]).
 
 #[cfg(test)]

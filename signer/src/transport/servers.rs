@@ -1,4 +1,4 @@
-//! The keys with which the server may connect. The file `server` in the signer's folder has
+//! The keys with which the server may connect. The file `server` in the signer's directory has
 //! one in each line, and the newest last. It is read for each use, so that an operator
 //! can change it while the signer runs.
 
@@ -19,7 +19,7 @@ pub struct PinnedServers {
 }
 
 impl PinnedServers {
-    /// `directory` is the signer's folder.
+    /// `directory` is the signer's directory.
     pub fn new(directory: &Path) -> Self {
         Self { directory: directory.to_owned() }
     }
@@ -72,7 +72,7 @@ impl PinnedServers {
         Ok(())
     }
 
-    /// Keeps the signer and its operator from undoing each other's changes. Locks the folder, because
+    /// Keeps the signer and its operator from undoing each other's changes. Locks the directory, because
     /// each change replaces the file.
     fn lock(&self) -> io::Result<File> {
         let directory = File::open(&self.directory)?;

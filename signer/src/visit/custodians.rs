@@ -13,11 +13,11 @@ use thiserror::Error;
 
 use crate::{journal::JournalError, signing_history::SigningHistory};
 
-const CURRENT_FOLDER: &str = "custodians";
-/// The next custodians' copies of the passphrase. Renamed to [`CURRENT_FOLDER`] once all are written.
-const NEXT_FOLDER: &str = "custodians.new";
+const CURRENT_DIRECTORY: &str = "custodians";
+/// The next custodians' copies of the passphrase. Renamed to [`CURRENT_DIRECTORY`] once all are written.
+const NEXT_DIRECTORY: &str = "custodians.new";
 /// The previous custodians' copies, until they are removed.
-const PREVIOUS_FOLDER: &str = "custodians.old";
+const PREVIOUS_DIRECTORY: &str = "custodians.old";
 const COPY_FILE: &str = "passphrase.sealed";
 const SEALING_CONTEXT: &str = "strongroom/offline-signer/v1";
 
@@ -67,16 +67,16 @@ pub fn new_passphrase() -> Secret {
 /// Gives the passphrase to each pair of these custodians, and to nobody else. After a crash, either
 /// the pairs of the previous custodians or those of the new ones can unlock the signer.
 pub fn entrust(
-    directory: &Path,
+    home: &Path,
     passphrase: &Secret,
     custodians: &[Custodian],
 ) -> Result<(), CustodianError> {
     check(custodians)?;
-    let current = directory.join(CURRENT_FOLDER);
-    let next = directory.join(NEXT_FOLDER);
-    let previous = directory.join(PREVIOUS_FOLDER);
-    // Finishes what a crash interrupted. While there is a current folder, the next one may be
-    // incomplete, and isn't needed. Without one, only the next folder can unlock the signer.
+    let current = home.join(CURRENT_DIRECTORY);
+    let next = home.join(NEXT_DIRECTORY);
+    let previous = home.join(PREVIOUS_DIRECTORY);
+    // Finishes what a crash interrupted. While there is a current directory, the next one may be
+    // incomplete, and isn't needed. Without one, only the next directory can unlock the signer.
     match (current.exists(), next.exists()) {
         (true, true) => remove(&next)?,
         (false, true) => rename(&next, &current)?,
@@ -87,10 +87,10 @@ pub fn entrust(
     }
     for (number, custodian) in (1..).zip(custodians) {
         for other in custodians.iter().skip(number) {
-            let (folder, context) = locate_copy(&next, custodian.id, other.id)?;
-            let sealer = Sealer::create(&folder, &join_passphrases(custodian, other))?;
+            let (directory, context) = locate_copy(&next, custodian.id, other.id)?;
+            let sealer = Sealer::create(&directory, &join_passphrases(custodian, other))?;
             sealer.seal_file(
-                &folder.join(COPY_FILE),
+                &directory.join(COPY_FILE),
                 &context,
                 passphrase.expose(),
                 IfExists::Keep,
@@ -103,9 +103,9 @@ pub fn entrust(
     rename(&next, &current)?;
     // The new copies must be on disk before the previous ones are removed. Otherwise a crash could
     // leave neither.
-    for folder in [current.as_path(), directory] {
-        let synced = sync_directory(folder);
-        synced.map_err(|source| CustodianError::Io { path: folder.to_owned(), source })?;
+    for directory in [current.as_path(), home] {
+        let synced = sync_directory(directory);
+        synced.map_err(|source| CustodianError::Io { path: directory.to_owned(), source })?;
     }
     if previous.exists() { remove(&previous) } else { Ok(()) }
 }
@@ -114,20 +114,20 @@ pub fn entrust(
 /// because the previous custodians may have a copy of the old one. After a crash, either the previous or
 /// the new custodians can unlock the signer, and must start again.
 pub fn hand_over(
-    directory: &Path,
+    home: &Path,
     passphrase: &Secret,
     new_custodians: &[Custodian],
 ) -> Result<(), CustodianError> {
     check(new_custodians)?;
     // Keeps the journal locked until the end, so that no visit writes files with the old passphrase.
-    let _journal_lock = SigningHistory::open(&directory.join("journal"))?;
+    let _journal_lock = SigningHistory::open(&home.join("journal"))?;
     let new_passphrase = new_passphrase();
     let old_key = KeySource::passphrase(passphrase);
     let new_key = KeySource::passphrase(&new_passphrase);
-    let mut reseal = Reseal::begin(directory, &old_key, &new_key)?;
+    let mut reseal = Reseal::begin(home, &old_key, &new_key)?;
     // From here on both passphrases open all files, until the new custodians have the new one.
     reseal.share()?;
-    entrust(directory, &new_passphrase, new_custodians)?;
+    entrust(home, &new_passphrase, new_custodians)?;
     reseal.finish()?;
     Ok(())
 }
@@ -149,11 +149,11 @@ pub fn check(custodians: &[Custodian]) -> Result<(), CustodianError> {
 }
 
 /// Returns the custodians who can unlock this signer, in the order of their ids.
-pub fn known_custodians(directory: &Path) -> Result<Vec<UserId>, CustodianError> {
-    let folder = copies_folder(directory);
-    let failed = |source| CustodianError::Io { path: folder.clone(), source };
+pub fn known_custodians(home: &Path) -> Result<Vec<UserId>, CustodianError> {
+    let directory = copies_directory(home);
+    let failed = |source| CustodianError::Io { path: directory.clone(), source };
     let mut custodians = BTreeSet::new();
-    for pair in fs::read_dir(&folder).map_err(failed)? {
+    for pair in fs::read_dir(&directory).map_err(failed)? {
         let name = pair.map_err(failed)?.file_name();
         let ids = name.to_str().into_iter().flat_map(|name| name.split('+'));
         custodians.extend(ids.filter_map(|id| id.parse::<UserId>().ok()));
@@ -163,30 +163,30 @@ pub fn known_custodians(directory: &Path) -> Result<Vec<UserId>, CustodianError>
 
 /// Returns the passphrase of the signer's files, which these two custodians' copy contains.
 pub fn unlock(
-    directory: &Path,
+    home: &Path,
     custodian: &Custodian,
     other: &Custodian,
 ) -> Result<Secret, CustodianError> {
-    let (folder, context) = locate_copy(&copies_folder(directory), custodian.id, other.id)?;
-    if !folder.exists() {
+    let (directory, context) = locate_copy(&copies_directory(home), custodian.id, other.id)?;
+    if !directory.exists() {
         return Err(CustodianError::Unknown(custodian.id, other.id));
     }
-    let sealer = Sealer::open(&folder, &join_passphrases(custodian, other))?;
-    Ok(sealer.open_file(&folder.join(COPY_FILE), &context)?)
+    let sealer = Sealer::open(&directory, &join_passphrases(custodian, other))?;
+    Ok(sealer.open_file(&directory.join(COPY_FILE), &context)?)
 }
 
-/// The folder with the copies of all pairs. After a crash in [`entrust`] it may not have its final name
+/// The directory with the copies of all pairs. After a crash in [`entrust`] it may not have its final name
 /// yet.
-fn copies_folder(directory: &Path) -> PathBuf {
-    let current = directory.join(CURRENT_FOLDER);
-    if current.exists() { current } else { directory.join(NEXT_FOLDER) }
+fn copies_directory(home: &Path) -> PathBuf {
+    let current = home.join(CURRENT_DIRECTORY);
+    if current.exists() { current } else { home.join(NEXT_DIRECTORY) }
 }
 
-/// Returns the folder of a pair's copy, and the context that the copy is sealed with. The order of the
+/// Returns the directory of a pair's copy, and the context that the copy is sealed with. The order of the
 /// two custodians doesn't matter. The context contains their ids, because a custodian could otherwise
-/// rename the folder and pass for somebody else.
+/// rename the directory and pass for somebody else.
 fn locate_copy(
-    copies_folder: &Path,
+    copies_directory: &Path,
     custodian: UserId,
     other: UserId,
 ) -> Result<(PathBuf, String), CustodianError> {
@@ -194,7 +194,7 @@ fn locate_copy(
         return Err(CustodianError::Twice(custodian));
     }
     let pair = format!("{}+{}", custodian.min(other), custodian.max(other));
-    Ok((copies_folder.join(&pair), format!("{SEALING_CONTEXT} {pair}")))
+    Ok((copies_directory.join(&pair), format!("{SEALING_CONTEXT} {pair}")))
 }
 
 /// Joins both passphrases, in the order of their owners' ids. The first one's length comes before them, so
@@ -212,9 +212,9 @@ fn rename(from: &Path, to: &Path) -> Result<(), CustodianError> {
     fs::rename(from, to).map_err(|source| CustodianError::Io { path: from.to_owned(), source })
 }
 
-fn remove(folder: &Path) -> Result<(), CustodianError> {
-    fs::remove_dir_all(folder)
-        .map_err(|source| CustodianError::Io { path: folder.to_owned(), source })
+fn remove(directory: &Path) -> Result<(), CustodianError> {
+    fs::remove_dir_all(directory)
+        .map_err(|source| CustodianError::Io { path: directory.to_owned(), source })
 }
 
 #[cfg(test)]
@@ -234,79 +234,82 @@ mod tests {
 
     #[test]
     fn it_takes_two_different_custodians_to_unlock_a_signer() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let secret = new_passphrase();
         let custodians = three();
-        entrust(folder.path(), &secret, &custodians).unwrap();
+        entrust(directory.path(), &secret, &custodians).unwrap();
         let [ann, ben, cat] = &custodians;
         for (first, second) in [(ann, ben), (cat, ann)] {
-            assert!(unlock(folder.path(), first, second).unwrap() == secret);
+            assert!(unlock(directory.path(), first, second).unwrap() == secret);
         }
-        let same = unlock(folder.path(), ann, ann);
+        let same = unlock(directory.path(), ann, ann);
         assert!(matches!(same, Err(CustodianError::Twice(_))));
         let guessed = custodian(2, "the words of 3");
-        assert!(matches!(unlock(folder.path(), ann, &guessed), Err(CustodianError::Seal(_))));
+        assert!(matches!(unlock(directory.path(), ann, &guessed), Err(CustodianError::Seal(_))));
         let stranger = custodian(4, "the words of 4");
-        assert!(matches!(unlock(folder.path(), ann, &stranger), Err(CustodianError::Unknown(..))));
+        assert!(matches!(
+            unlock(directory.path(), ann, &stranger),
+            Err(CustodianError::Unknown(..))
+        ));
     }
 
     /// Returns what a signer has on its disk, if the passphrase opens it.
-    fn opened(directory: &Path, passphrase: &Secret) -> Option<Secret> {
-        let sealer = Sealer::open(directory, passphrase).ok()?;
-        sealer.open_file(&directory.join("identity.sealed"), "seed").ok()
+    fn opened(home: &Path, passphrase: &Secret) -> Option<Secret> {
+        let sealer = Sealer::open(home, passphrase).ok()?;
+        sealer.open_file(&home.join("identity.sealed"), "seed").ok()
     }
 
     #[test]
     fn a_custodian_who_left_unlocks_nothing_any_more() {
-        let folder = tempfile::tempdir().unwrap();
-        let directory = folder.path();
+        let directory = tempfile::tempdir().unwrap();
+        let home = directory.path();
         let seed = new_passphrase();
         let before = new_passphrase();
         let [ann, ben, cat] = three();
-        let sealer = Sealer::create(directory, &before).unwrap();
-        let identity = directory.join("identity.sealed");
+        let sealer = Sealer::create(home, &before).unwrap();
+        let identity = home.join("identity.sealed");
         sealer.seal_file(&identity, "seed", seed.expose(), IfExists::Keep).unwrap();
-        Journal::create(&directory.join("journal")).unwrap();
+        Journal::create(&home.join("journal")).unwrap();
         let pair = [ann, ben];
-        entrust(directory, &before, &pair).unwrap();
+        entrust(home, &before, &pair).unwrap();
         let [ann, ben] = pair;
         let next = [ann, cat];
-        // The folder for the next custodians can't be created.
-        fs::write(directory.join(NEXT_FOLDER), "").unwrap();
-        assert!(hand_over(directory, &before, &next).is_err());
-        let still = unlock(directory, &next[0], &ben).unwrap();
-        assert!(opened(directory, &still) == Some(seed));
-        fs::remove_file(directory.join(NEXT_FOLDER)).unwrap();
-        hand_over(directory, &before, &next).unwrap();
+        // The directory for the next custodians can't be created.
+        fs::write(home.join(NEXT_DIRECTORY), "").unwrap();
+        assert!(hand_over(home, &before, &next).is_err());
+        let still = unlock(home, &next[0], &ben).unwrap();
+        assert!(opened(home, &still) == Some(seed));
+        fs::remove_file(home.join(NEXT_DIRECTORY)).unwrap();
+        hand_over(home, &before, &next).unwrap();
         let [ann, cat] = &next;
-        let now = unlock(directory, ann, cat).unwrap();
-        assert!(opened(directory, &now).is_some());
-        assert!(matches!(unlock(directory, ann, &ben), Err(CustodianError::Unknown(..))));
-        assert!(opened(directory, &before).is_none(), "they may have kept a copy of it");
+        let now = unlock(home, ann, cat).unwrap();
+        assert!(opened(home, &now).is_some());
+        assert!(matches!(unlock(home, ann, &ben), Err(CustodianError::Unknown(..))));
+        assert!(opened(home, &before).is_none(), "they may have kept a copy of it");
     }
 
     /// For example as one who hasn't approved the payment.
     #[test]
-    fn a_custodian_cannot_pass_for_another_by_renaming_a_folder() {
-        let folder = tempfile::tempdir().unwrap();
+    fn a_custodian_cannot_pass_for_another_by_renaming_a_directory() {
+        let directory = tempfile::tempdir().unwrap();
         let [ann, ben, cat] = three();
         let both = [ann, ben];
-        entrust(folder.path(), &new_passphrase(), &both).unwrap();
+        entrust(directory.path(), &new_passphrase(), &both).unwrap();
         let [ann, ben] = both;
-        let copies_folder = folder.path().join(CURRENT_FOLDER);
+        let copies_directory = directory.path().join(CURRENT_DIRECTORY);
         let [from, to] =
-            [ben.id, cat.id].map(|other| locate_copy(&copies_folder, ann.id, other).unwrap().0);
+            [ben.id, cat.id].map(|other| locate_copy(&copies_directory, ann.id, other).unwrap().0);
         fs::rename(from, to).unwrap();
         let another = Custodian { id: cat.id, ..ben };
-        let opened = unlock(folder.path(), &ann, &another);
+        let opened = unlock(directory.path(), &ann, &another);
         assert!(matches!(opened, Err(CustodianError::Seal(_))));
     }
 
     #[test]
     fn one_custodian_or_a_bad_passphrase_is_refused() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let [ann, ben, _] = three();
-        let alone = entrust(folder.path(), &new_passphrase(), &[ann]);
+        let alone = entrust(directory.path(), &new_passphrase(), &[ann]);
         assert!(matches!(alone, Err(CustodianError::Count(1))));
         let short = check(&[ben, custodian(1, "short")]);
         assert!(matches!(short, Err(CustodianError::Short(_))));

@@ -17,9 +17,9 @@ const PASSPHRASE: &str = "canary-passphrase-5d1c7e20";
 const WITHIN: Duration = Duration::from_mins(1);
 const POLL: Duration = Duration::from_millis(20);
 
-/// A signer's folder with its settings, secrets and data.
+/// A signer's directory with its settings, secrets and data.
 struct Home {
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
     port: u16,
 }
 
@@ -29,14 +29,14 @@ struct Running(Child);
 impl Home {
     /// Creates the passphrase file.
     fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        write_private(&folder.path().join("passphrase"), PASSPHRASE);
+        let directory = tempfile::tempdir().unwrap();
+        write_private(&directory.path().join("passphrase"), PASSPHRASE);
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        Self { folder, port }
+        Self { directory, port }
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.directory.path().join(name)
     }
 
     /// Writes a settings file with this `[sealing]` table.
@@ -65,7 +65,7 @@ impl Home {
 
     fn command(&self, words: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_strongroom-signer"));
-        command.args(words).current_dir(self.folder.path());
+        command.args(words).current_dir(self.directory.path());
         command
     }
 
@@ -327,10 +327,10 @@ fn with_a_memory_lock_limit_only_secrets_are_locked() {
     let script = "ulimit -S -l 256 && ulimit -H -l 256 && exec \"$@\"";
     command.args(["-c", script, "sh"]);
     if is_root() {
-        give_away(home.folder.path());
+        give_away(home.directory.path());
         command.args(["setpriv", "--reuid", NOBODY, "--regid", NOBODY, "--clear-groups", "--"]);
     }
-    command.args([program, "serve", "--config"]).arg(&settings).current_dir(home.folder.path());
+    command.args([program, "serve", "--config"]).arg(&settings).current_dir(home.directory.path());
     let log = File::create(home.path("log")).unwrap();
     let running = Running(command.stderr(log).spawn().unwrap());
     home.until("listening", || home.listens());
@@ -357,23 +357,23 @@ fn is_root() -> bool {
     status(std::process::id(), "Uid:") == 0
 }
 
-/// Gives the folder to the user `nobody`.
-fn give_away(folder: &Path) {
+/// Gives the directory to the user `nobody`.
+fn give_away(directory: &Path) {
     let owner = format!("{NOBODY}:{NOBODY}");
-    let done = Command::new("chown").args(["-R", &owner]).arg(folder).status();
+    let done = Command::new("chown").args(["-R", &owner]).arg(directory).status();
     assert!(done.is_ok_and(|status| status.success()));
 }
 
 /// Starts a program with core dumps allowed and stops it with SIGQUIT. Returns whether it dumped
 /// core.
-fn dumps(mut command: Command, folder: &Path, ready: impl Fn()) -> bool {
+fn dumps(mut command: Command, directory: &Path, ready: impl Fn()) -> bool {
     let program = command.get_program().to_owned();
     let words: Vec<_> = command.get_args().map(ToOwned::to_owned).collect();
     command = Command::new("sh");
     // A job that a script starts in the background ignores SIGQUIT, and so do its children.
     let allow_core = "ulimit -c unlimited; exec env --default-signal=QUIT \"$@\"";
     command.args(["-c", allow_core, "sh"]).arg(program).args(words);
-    let quiet = command.current_dir(folder).stdin(Stdio::null()).stdout(Stdio::null());
+    let quiet = command.current_dir(directory).stdin(Stdio::null()).stdout(Stdio::null());
     let running = Running(quiet.stderr(Stdio::null()).spawn().unwrap());
     ready();
     running.signal("QUIT");
@@ -384,18 +384,18 @@ fn dumps(mut command: Command, folder: &Path, ready: impl Fn()) -> bool {
 fn an_aborted_signer_leaves_no_core_dump() {
     let home = Home::new();
     home.init(&home.passphrase_settings());
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let mut other = Command::new("sleep");
     other.arg("60");
-    let others = dumps(other, folder.path(), || thread::sleep(Duration::from_millis(200)));
+    let others = dumps(other, directory.path(), || thread::sleep(Duration::from_millis(200)));
     let settings = home.passphrase_settings();
     let mut signer = home.command(&["serve", "--config"]);
     signer.arg(settings);
-    let ours = dumps(signer, folder.path(), || home.until("listening", || home.listens()));
+    let ours = dumps(signer, directory.path(), || home.until("listening", || home.listens()));
     assert!(!ours, "a core was dumped");
     // Shows whether this machine dumps cores at all.
     println!("an ordinary program leaves a core here: {others}");
-    for entry in fs::read_dir(folder.path()).unwrap() {
+    for entry in fs::read_dir(directory.path()).unwrap() {
         let bytes = fs::read(entry.unwrap().path()).unwrap();
         assert!(!bytes.windows(PASSPHRASE.len()).any(|window| window == PASSPHRASE.as_bytes()));
     }

@@ -35,7 +35,7 @@ struct Tpm {
 }
 
 impl Tpm {
-    /// Starts the TPM whose secrets are in the folder `chip`, and measures Secure Boot's keys as
+    /// Starts the TPM whose secrets are in the directory `chip`, and measures Secure Boot's keys as
     /// firmware does.
     fn boot(chip: &Path, secure_boot_keys: u8) -> Self {
         let sockets = tempfile::tempdir().unwrap();

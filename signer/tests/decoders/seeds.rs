@@ -8,13 +8,13 @@ use crate::decoders;
 /// Messages longer than this are not stored a second time as seeds of `round`. In bytes.
 const LONG: usize = 16 * 1024;
 
-fn folder() -> PathBuf {
+fn directory() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("fuzz/seeds")
 }
 
 /// Name and bytes of each seed of a fuzz target, sorted by name.
 pub(crate) fn seeds_of(name: &str) -> Vec<(String, Vec<u8>)> {
-    let mut seeds: Vec<_> = std::fs::read_dir(folder())
+    let mut seeds: Vec<_> = std::fs::read_dir(directory())
         .unwrap()
         .map(|entry| entry.unwrap())
         .map(|entry| (entry.file_name().into_string().unwrap(), entry.path()))
@@ -37,7 +37,7 @@ fn generated_seeds_are_accepted() {
     let write = std::env::var_os("STRONGROOM_NEW_SEEDS").is_some();
     let keep = |name: String, bytes: &[u8]| {
         if write {
-            std::fs::write(folder().join(name), bytes).unwrap();
+            std::fs::write(directory().join(name), bytes).unwrap();
         }
     };
     let mut ecdsa_messages = 0;

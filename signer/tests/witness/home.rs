@@ -31,7 +31,7 @@ use crate::cold;
 
 /// A signer's directory, and the honest log.
 pub(crate) struct SignerHome {
-    folder: TempDir,
+    directory: TempDir,
     pub(crate) ledger: TestLedger,
     pub(crate) me: SignerId,
 }
@@ -88,33 +88,33 @@ impl SignerHome {
 
     /// Puts a new machine with the same seed words in the signer's place.
     pub(crate) fn restore_from_words(&mut self) {
-        let folder = tempfile::tempdir().unwrap();
-        let enrollment = offline_identity(folder.path(), "signer 1", &passphrase()).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let enrollment = offline_identity(directory.path(), "signer 1", &passphrase()).unwrap();
         assert_eq!(SignerId(enrollment.signer), self.me);
-        Journal::create(&folder.path().join("journal")).unwrap();
-        LogCopy::create(&folder.path().join("log.jsonl")).unwrap();
-        self.folder = folder;
+        Journal::create(&directory.path().join("journal")).unwrap();
+        LogCopy::create(&directory.path().join("log.jsonl")).unwrap();
+        self.directory = directory;
     }
 
     fn create(
         identity: fn(&Path, &str, &Secret) -> Result<Enrollment, IdentityError>,
         now: Timestamp,
     ) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let enrollment = identity(folder.path(), "signer 1", &passphrase()).unwrap();
-        Journal::create(&folder.path().join("journal")).unwrap();
-        LogCopy::create(&folder.path().join("log.jsonl")).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let enrollment = identity(directory.path(), "signer 1", &passphrase()).unwrap();
+        Journal::create(&directory.path().join("journal")).unwrap();
+        LogCopy::create(&directory.path().join("log.jsonl")).unwrap();
         let mut ledger = TestLedger::unchecked(now);
         ledger.run(genesis_command(governance(&enrollment)));
-        Self { folder, ledger, me: SignerId(enrollment.signer) }
+        Self { directory, ledger, me: SignerId(enrollment.signer) }
     }
 
     pub(crate) fn directory(&self) -> &Path {
-        self.folder.path()
+        self.directory.path()
     }
 
     pub(crate) fn copy(&self) -> PathBuf {
-        self.folder.path().join("log.jsonl")
+        self.directory.path().join("log.jsonl")
     }
 
     pub(crate) fn genesis(&self) -> Digest {
@@ -128,8 +128,8 @@ impl SignerHome {
 
     /// Like [`Self::try_open`], with another clock.
     pub(crate) fn open_at(&self, clock: fn() -> Timestamp) -> Result<Signer, StartError> {
-        let (identity, sealer) = Identity::open(self.folder.path(), &passphrase()).unwrap();
-        let directory = self.folder.path().to_owned();
+        let (identity, sealer) = Identity::open(self.directory.path(), &passphrase()).unwrap();
+        let directory = self.directory.path().to_owned();
         let genesis = self.genesis();
         let token = None;
         let vault = None;

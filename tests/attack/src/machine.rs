@@ -1,4 +1,4 @@
-//! A real signer with a simulated clock, and a folder in memory.
+//! A real signer with a simulated clock, and a directory in memory.
 
 use std::{
     cell::Cell,
@@ -25,11 +25,11 @@ thread_local! {
     static CLOCK: Cell<Timestamp> = const { Cell::new(Timestamp::EPOCH) };
 }
 
-/// The files of a signer's folder.
+/// The files of a signer's directory.
 pub(crate) type DiskImage = Arc<Vec<(PathBuf, Vec<u8>)>>;
 
 pub(crate) struct SimulatedSigner {
-    folder: TempDir,
+    home: TempDir,
     /// `None` until the next order starts it.
     running: Option<Signer>,
     /// The size that it cosigned last, as far as the server knows.
@@ -40,26 +40,26 @@ pub(crate) struct SimulatedSigner {
 
 impl SimulatedSigner {
     pub(crate) fn from_image(image: &DiskImage) -> Self {
-        let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+        let home = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
         let private = fs::Permissions::from_mode(0o700);
-        fs::set_permissions(&folder, private.clone()).unwrap();
+        fs::set_permissions(&home, private.clone()).unwrap();
         for (name, bytes) in image.iter() {
-            let path = folder.path().join(name);
+            let path = home.path().join(name);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::set_permissions(path.parent().unwrap(), private.clone()).unwrap();
             fs::write(&path, bytes).unwrap();
             fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
         }
-        Self { folder, running: None, cosigned: 0, has_read: false }
+        Self { home, running: None, cosigned: 0, has_read: false }
     }
 
     /// Creates a signer's files, like `strongroom-signer setup`.
     pub(crate) fn create(name: &str) -> (DiskImage, Enrollment) {
         let machine = Self::from_image(&DiskImage::default());
-        let folder = machine.folder.path();
-        let card = Identity::create_under(folder, name, &quick_key()).unwrap();
-        Journal::create(&folder.join("journal")).unwrap();
-        LogCopy::create(&folder.join("log.jsonl")).unwrap();
+        let home = machine.home.path();
+        let card = Identity::create_under(home, name, &quick_key()).unwrap();
+        Journal::create(&home.join("journal")).unwrap();
+        LogCopy::create(&home.join("log.jsonl")).unwrap();
         let witness_key = card.link.unwrap().witness_key.parse().unwrap();
         let enrollment = Enrollment {
             id: SignerId(card.signer),
@@ -74,12 +74,12 @@ impl SimulatedSigner {
 
     pub(crate) fn image(&self) -> DiskImage {
         let mut files = Vec::new();
-        let mut paths = vec![self.folder.path().to_owned()];
+        let mut paths = vec![self.home.path().to_owned()];
         while let Some(path) = paths.pop() {
             match fs::read_dir(&path) {
                 Ok(entries) => paths.extend(entries.map(|entry| entry.unwrap().path())),
                 Err(_) => files.push((
-                    path.strip_prefix(&self.folder).unwrap().to_owned(),
+                    path.strip_prefix(&self.home).unwrap().to_owned(),
                     fs::read(&path).unwrap(),
                 )),
             }
@@ -101,7 +101,7 @@ impl SimulatedSigner {
 
     /// Signs with the identity key, as only a thief of this machine can.
     pub(crate) fn sign_statement(&self, text: &str) -> Vec<u8> {
-        let (identity, _) = Identity::open_under(self.folder.path(), &quick_key()).unwrap();
+        let (identity, _) = Identity::open_under(self.home.path(), &quick_key()).unwrap();
         identity.sign_statement(text.as_bytes()).to_vec()
     }
 
@@ -113,7 +113,7 @@ impl SimulatedSigner {
         now: Timestamp,
     ) -> SignerResponse {
         CLOCK.set(now);
-        let signer = self.running.get_or_insert_with(|| start(self.folder.path(), genesis));
+        let signer = self.running.get_or_insert_with(|| start(self.home.path(), genesis));
         let reply = serde_json::from_slice(&signer.answer(order)).unwrap();
         // The thief makes it crash, or its operator starts it again.
         if matches!(reply, SignerResponse::Corrupt { .. }) {
@@ -123,9 +123,9 @@ impl SimulatedSigner {
     }
 }
 
-fn start(folder: &Path, genesis: Digest) -> Signer {
-    let (identity, sealer) = Identity::open_under(folder, &quick_key()).unwrap();
-    let directory = folder.to_owned();
+fn start(home: &Path, genesis: Digest) -> Signer {
+    let (identity, sealer) = Identity::open_under(home, &quick_key()).unwrap();
+    let directory = home.to_owned();
     let clock = || CLOCK.get();
     let parts =
         SignerParts { identity, sealer, directory, token: None, vault: None, genesis, clock };

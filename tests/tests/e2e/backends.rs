@@ -32,8 +32,8 @@ fn a_standby_server_takes_over_and_finishes_payments() {
     let whole = strongroom.withdraw(&payments[0]);
     assert_eq!(whole["transaction"]["state"], "confirmed");
 
-    let folder = strongroom.root.join("standby");
-    let mut second = strongroom.server.twin(&folder);
+    let directory = strongroom.root.join("standby");
+    let mut second = strongroom.server.twin(&directory);
     let backup = strongroom.root.join("backup");
     with_backup(&strongroom.server, "backup", &backup);
     std::fs::remove_dir_all(&second.data).unwrap();
@@ -79,9 +79,9 @@ fn a_standby_server_takes_over_and_finishes_payments() {
 }
 
 /// Runs `strongroom-server backup` or `strongroom-server restore`.
-fn with_backup(server: &ServerProcess, word: &str, folder: &Path) -> Value {
+fn with_backup(server: &ServerProcess, word: &str, directory: &Path) -> Value {
     let mut command = Programs::built().server();
-    ended(command.arg(word).arg(folder).arg("--config").arg(server.config())).unwrap()
+    ended(command.arg(word).arg(directory).arg("--config").arg(server.config())).unwrap()
 }
 
 /// Adds to the backup, and starts the server from it on the database at `empty`.
@@ -106,7 +106,7 @@ fn restores_a_lost_database(strongroom: &mut Deployment, lost: &str, empty: &str
 
 /// Another server has the log, so a server that finds its mistakes too late would wait instead of ending.
 fn refuses_mistakes_before_it_waits(server: &ServerProcess) {
-    let file = server.folder.join("strongroom.toml");
+    let file = server.directory.join("strongroom.toml");
     let configuration = std::fs::read_to_string(&file).unwrap();
     for (mistake, error) in [
         ("[prices]", "set either file or url"),
@@ -195,9 +195,9 @@ fn kill_in_the_middle(mut command: Command, reached: impl Fn() -> u64) -> u64 {
 
 #[test]
 fn a_log_is_copied_to_postgresql_and_back_despite_kills() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let cluster = Cluster::start();
-    let path = |name: &str| -> PathBuf { folder.path().join(name) };
+    let path = |name: &str| -> PathBuf { directory.path().join(name) };
     let origin = path("log.db");
     let back = path("back.db");
     tokio::runtime::Runtime::new().unwrap().block_on(filled(&origin, 3000));

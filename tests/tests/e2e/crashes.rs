@@ -150,7 +150,7 @@ impl CrashWalk {
     fn no_attempt_was_signed_twice(&self) {
         let mut unsigned: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for signer in &self.strongroom.signers {
-            for maybe_signed in signing_history(&signer.folder) {
+            for maybe_signed in signing_history(&signer.directory) {
                 let transactions = unsigned.entry(text(&maybe_signed, "transfer")).or_default();
                 transactions.insert(text(&maybe_signed, "unsigned"));
             }
@@ -164,8 +164,8 @@ impl CrashWalk {
 
 /// The recorded transactions in a signer's journal. A line has a checksum, a sequence number, a
 /// batch, the rest, and JSON.
-fn signing_history(folder: &std::path::Path) -> Vec<Value> {
-    let journal = std::fs::read_to_string(folder.join("data/journal")).expect("a journal");
+fn signing_history(directory: &std::path::Path) -> Vec<Value> {
+    let journal = std::fs::read_to_string(directory.join("data/journal")).expect("a journal");
     // The signer may be writing the last line at this moment.
     let whole = journal.rsplit_once('\n').map_or("", |(whole, _)| whole);
     let record = |line: &str| -> Value {
@@ -181,8 +181,8 @@ fn signing_history(folder: &std::path::Path) -> Vec<Value> {
 }
 
 /// Whether a signer's journal has a recorded attempt of this transfer.
-fn has_recorded(folder: &std::path::Path, transfer: &str) -> bool {
-    signing_history(folder).iter().any(|maybe_signed| maybe_signed["transfer"] == transfer)
+fn has_recorded(directory: &std::path::Path, transfer: &str) -> bool {
+    signing_history(directory).iter().any(|maybe_signed| maybe_signed["transfer"] == transfer)
 }
 
 fn until(what: &str, done: impl Fn() -> bool) {
@@ -233,8 +233,10 @@ fn the_server_is_killed_at_every_step(network: Network) {
     // After a signer has recorded the attempt, before the server reads the answer.
     let (transfer, proposal) = walk.ask();
     walk.strongroom.desk.approve(&proposal);
-    let folders: Vec<_> = walk.strongroom.signers.iter().map(|s| s.folder.clone()).collect();
-    until("a recorded attempt", || folders.iter().any(|folder| has_recorded(folder, &transfer)));
+    let directories: Vec<_> = walk.strongroom.signers.iter().map(|s| s.directory.clone()).collect();
+    until("a recorded attempt", || {
+        directories.iter().any(|directory| has_recorded(directory, &transfer))
+    });
     walk.restart_server();
     walk.settle(&transfer);
 
@@ -381,8 +383,8 @@ fn each_signer_is_killed_while_it_signs(network: Network, signers: &[usize]) {
         away(&mut walk);
         let (transfer, proposal) = walk.ask();
         walk.strongroom.desk.approve(&proposal);
-        let folder = walk.strongroom.signers[*signer].folder.clone();
-        until("its recorded attempt", || has_recorded(&folder, &transfer));
+        let directory = walk.strongroom.signers[*signer].directory.clone();
+        until("its recorded attempt", || has_recorded(&directory, &transfer));
         back(&mut walk);
         walk.settle(&transfer);
     }

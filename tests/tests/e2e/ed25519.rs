@@ -10,7 +10,7 @@ use strongroom_sandbox::journey::{TIMEOUT, text};
 /// Runs a signer's command with typed input.
 fn at_desk(strongroom: &Deployment, signer: usize, arguments: &[&str], typed: &str) {
     let mut command = strongroom.desk.programs.signer();
-    let config = strongroom.signers[signer].folder.join("signer.toml");
+    let config = strongroom.signers[signer].directory.join("signer.toml");
     command.arg(arguments[0]).arg("--config").arg(config).args(&arguments[1..]);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
@@ -22,18 +22,18 @@ fn at_desk(strongroom: &Deployment, signer: usize, arguments: &[&str], typed: &s
 /// Backs up a signer's share, and records the backup in the log. Returns two of the three pieces, which
 /// are enough to restore the share.
 fn backed_up(strongroom: &Deployment, signer: usize, key: &str) -> String {
-    let folder = tempfile::tempdir().unwrap();
-    let word = folder.path().join("word.json");
+    let directory = tempfile::tempdir().unwrap();
+    let word = directory.path().join("word.json");
     let officers = strongroom.desk.institution.approvers.iter().take(3);
     let officers: Vec<_> = officers.map(|officer| officer.id.clone()).collect();
-    let pieces = folder.path().to_str().unwrap();
+    let pieces = directory.path().to_str().unwrap();
     let to = word.to_str().unwrap();
     let arguments = ["backup", "--key", key, "--officers", &officers.join(","), "--threshold", "2"];
     let arguments = [arguments.as_slice(), &["--to-files", pieces, "--confirmation", to]].concat();
     at_desk(strongroom, signer, &arguments, "");
     let word: Value = serde_json::from_slice(&std::fs::read(&word).unwrap()).unwrap();
     strongroom.desk.initiator().post(&format!("/keys/{key}/backups"), &word).ok();
-    let piece = |number| folder.path().join(format!("piece-{number}.txt"));
+    let piece = |number| directory.path().join(format!("piece-{number}.txt"));
     [3, 1].map(|number| std::fs::read_to_string(piece(number)).unwrap()).concat()
 }
 

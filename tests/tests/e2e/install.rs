@@ -86,7 +86,7 @@ impl Machines {
             server.port, server.monitor_port
         );
         server.write("database.sql", &server.run(&setup));
-        let script = server.folder.join("database.sql");
+        let script = server.directory.join("database.sql");
         cluster.program("psql", &["-X", "-f", script.to_str().unwrap(), "postgres"]);
         let policy = format!(
             "{}[[destination]]\nlabel = \"broker\"\nnetwork = \"litecoin-regtest\"\n\
@@ -160,7 +160,7 @@ impl Machines {
     /// Interrupts the command while it waits for approvals, and runs it again.
     fn create_wallet(&mut self) -> Value {
         let line = command("strongroom wallet new", &[("bitcoin", "litecoin-regtest")]);
-        let log = self.laptops[0].folder.join("strongroom.log");
+        let log = self.laptops[0].directory.join("strongroom.log");
         let output = || std::fs::read_to_string(&log).unwrap_or_default();
         self.laptops[0].start(&line, || output().ends_with('\n'));
         self.laptops[0].kill();
@@ -197,7 +197,7 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
     let created = machines.create_wallet();
 
     let anna = &machines.laptops[0];
-    let client = Client::new(&machines.url(), &anna.folder.join("etc/strongroom-anna/token"));
+    let client = Client::new(&machines.url(), &anna.directory.join("etc/strongroom-anna/token"));
     assert_eq!(client.get("/keys").ok()["items"].as_array().unwrap().len(), 1);
     let [wallet, account, address] =
         ["wallet", "account", "address"].map(|name| text(&created, name));

@@ -54,7 +54,7 @@ fn a_withdrawal_shows_in_metrics_and_as_a_trace() {
 }
 
 fn configure_traces(strongroom: &Deployment, receiver: &str) {
-    let path = strongroom.server.folder.join("strongroom.toml");
+    let path = strongroom.server.directory.join("strongroom.toml");
     let before = std::fs::read_to_string(&path).unwrap();
     std::fs::write(path, format!("{before}\n[traces]\nurl = \"{receiver}/v1/traces\"\n")).unwrap();
 }

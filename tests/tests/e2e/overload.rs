@@ -62,7 +62,7 @@ impl Memory {
 fn an_overloaded_server_keeps_what_it_acknowledged() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     strongroom.server.stop();
-    let file = strongroom.server.folder.join("strongroom.toml");
+    let file = strongroom.server.directory.join("strongroom.toml");
     let configuration = std::fs::read_to_string(&file).unwrap();
     let limits = format!("{configuration}\n[limits]\nin_flight = {IN_FLIGHT}\n");
     std::fs::write(&file, limits).unwrap();

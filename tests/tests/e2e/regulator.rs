@@ -33,7 +33,7 @@ fn an_auditor_makes_the_same_report_from_the_log(strongroom: &Deployment) {
     let stdout = String::from_utf8(made.stdout).unwrap();
     assert!(stdout.contains(&desk.institution.approvers[0].id), "{stdout}");
     for file in ["report.json", "report.html"] {
-        let [theirs, ours] = [&theirs, &ours].map(|folder| std::fs::read(folder.join(file)));
+        let [theirs, ours] = [&theirs, &ours].map(|directory| std::fs::read(directory.join(file)));
         assert!(theirs.unwrap() == ours.unwrap(), "{file} differs");
     }
 }

@@ -39,7 +39,7 @@ fn identity(mut command: Command, arguments: &[&str], config: &Path) -> Value {
 }
 
 fn server_keys(strongroom: &Deployment) -> (TlsKey, OpenLogKeys) {
-    let passphrase = read_secret(&strongroom.server.folder.join("passphrase")).unwrap();
+    let passphrase = read_secret(&strongroom.server.directory.join("passphrase")).unwrap();
     DataDirectory::open(&strongroom.server.data).unwrap().keys(&passphrase).unwrap()
 }
 
@@ -52,14 +52,14 @@ fn with_backup(strongroom: &Deployment, word: &str) {
 
 /// Creates new keys, backs them up, and lets every signer accept only the new key for TLS.
 fn renew_and_pin(strongroom: &Deployment) {
-    let config = strongroom.server.folder.join("strongroom.toml");
+    let config = strongroom.server.directory.join("strongroom.toml");
     let tls_key =
         text(&identity(strongroom.desk.programs.server(), &["renew"], &config), "tls_public_key");
     with_backup(strongroom, "backup");
     for signer in &strongroom.signers {
         let mut pin = strongroom.desk.programs.signer();
         pin.args(["pin", "--server", &tls_key, "--only", "--config"]);
-        run(pin.arg(signer.folder.join("signer.toml")));
+        run(pin.arg(signer.directory.join("signer.toml")));
     }
 }
 

@@ -44,10 +44,10 @@ fn clients_and_auditors_verify_a_proof_of_reserves_themselves() {
             strongroom.deposit_token(&coins, &contract, 250_000_000);
         }
     }
-    let (folder, file) = strongroom.prove_reserves();
+    let (directory, file) = strongroom.prove_reserves();
     let (published, own) = strongroom.hide_reserves();
-    for folder in [&folder, &published] {
-        nothing_published_shows_an_address(folder);
+    for directory in [&directory, &published] {
+        nothing_published_shows_an_address(directory);
     }
     let policy = strongroom.root.join("policy");
     let auditor = strongroom.desk.auditor();
@@ -58,9 +58,9 @@ fn clients_and_auditors_verify_a_proof_of_reserves_themselves() {
         .wait("/reserve-remarks", TIMEOUT, |remarks| remarks["items"][0]["remark"] == "confirmed");
     strongroom.server.stop();
 
-    let receipt = folder.join("epoch.receipt");
+    let receipt = directory.join("epoch.receipt");
     let mut script = Command::new("python3");
-    let checked = script.arg(folder.join("check.py")).arg(&file).arg(&receipt).output().unwrap();
+    let checked = script.arg(directory.join("check.py")).arg(&file).arg(&receipt).output().unwrap();
     assert!(checked.status.success(), "{checked:?}");
     let file = shown(&file);
     let receipt = shown(&receipt);
@@ -69,7 +69,7 @@ fn clients_and_auditors_verify_a_proof_of_reserves_themselves() {
     let (code, report) = strongroom.desk.replay(&client);
     assert_eq!(code, 0, "{report}");
     let browser = Browser::open(Window::DESK);
-    browser.goto(&format!("file://{}", shown(&folder.join("check.html"))));
+    browser.goto(&format!("file://{}", shown(&directory.join("check.html"))));
     // A file without balances, as if the institution had left this client out.
     let text = std::fs::read_to_string(&file).unwrap();
     let empty = strongroom.root.join("empty.jsonl");

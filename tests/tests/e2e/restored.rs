@@ -60,7 +60,7 @@ fn with_backup(strongroom: &Deployment, word: &str) -> String {
     )
 }
 
-/// Replaces only the log with the backup's, and asks no signer. The rest of the data folder stays.
+/// Replaces only the log with the backup's, and asks no signer. The rest of the data directory stays.
 fn restore(strongroom: &Deployment) {
     for name in ["log.db", "log.db-wal", "log.db-shm"] {
         let _ = std::fs::remove_file(strongroom.server.data.join(name));
@@ -192,7 +192,7 @@ fn held_by_signers(strongroom: &Deployment) -> String {
                 .signer()
                 .arg("status")
                 .arg("--config")
-                .arg(signer.folder.join("signer.toml")),
+                .arg(signer.directory.join("signer.toml")),
         );
         let mut words = status.lines().next().unwrap().split_whitespace().skip(2);
         let position: u64 = words.next().unwrap().parse().unwrap();
@@ -258,7 +258,7 @@ fn roll_back_log(strongroom: &Deployment) -> PathBuf {
 
 fn roll_back(strongroom: &Deployment, signer: usize, certificate: &Path) -> Command {
     let mut roll_back = strongroom.desk.programs.signer();
-    let config = strongroom.signers[signer].folder.join("signer.toml");
+    let config = strongroom.signers[signer].directory.join("signer.toml");
     roll_back.arg("rollback").arg("--config").arg(config);
     roll_back.arg("--certificate").arg(certificate);
     roll_back

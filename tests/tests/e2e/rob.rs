@@ -2,7 +2,7 @@
 
 use strongroom_sandbox::deployment::{Deployment, Networks, Robbery};
 
-/// Ends with an error at the first line that fails. `OUTSIDE` is the deployment's folder.
+/// Ends with an error at the first line that fails. `OUTSIDE` is the deployment's directory.
 const VISIT: &str = r#"
 set -eux
 refused() { if "$@"; then exit 1; fi; }

@@ -19,9 +19,9 @@ type Canary = (String, Vec<u8>);
 
 /// All secrets of this deployment.
 fn canaries(strongroom: &Deployment) -> Vec<Canary> {
-    let mut files = vec![strongroom.server.folder.join("passphrase")];
+    let mut files = vec![strongroom.server.directory.join("passphrase")];
     for signer in &strongroom.signers {
-        files.push(signer.folder.join("passphrase"));
+        files.push(signer.directory.join("passphrase"));
         files.extend(signer.hsm.as_ref().map(|hsm| hsm.pin_file.clone()));
     }
     let institution = &strongroom.desk.institution;
@@ -55,7 +55,7 @@ pub(crate) struct Opened {
 
 /// The shares in a signer's encrypted files.
 pub(crate) fn shares(signer: &SignerProcess) -> Vec<Opened> {
-    let passphrase = read_secret(&signer.folder.join("passphrase")).unwrap();
+    let passphrase = read_secret(&signer.directory.join("passphrase")).unwrap();
     let sealer = Sealer::open(&signer.data, &passphrase).unwrap();
     let mut files = Vec::new();
     files_below(&signer.data, &mut files);
@@ -100,7 +100,7 @@ impl ProcessList {
             let mut seen = BTreeSet::new();
             while !ended.load(Ordering::Relaxed) {
                 for process in Path::new("/proc").read_dir().unwrap().flatten() {
-                    // Other folders of /proc and processes that have just ended have no command
+                    // Other directories of /proc and processes that have just ended have no command
                     // line.
                     seen.extend(std::fs::read(process.path().join("cmdline")));
                 }
@@ -118,9 +118,9 @@ impl ProcessList {
     }
 }
 
-/// Adds all files below a folder to `files`.
-fn files_below(folder: &Path, files: &mut Vec<std::path::PathBuf>) {
-    for entry in folder.read_dir().unwrap().flatten() {
+/// Adds all files below a directory to `files`.
+fn files_below(directory: &Path, files: &mut Vec<std::path::PathBuf>) {
+    for entry in directory.read_dir().unwrap().flatten() {
         let path = entry.path();
         if path.is_dir() {
             files_below(&path, files);

@@ -144,8 +144,8 @@ async fn settle(faults: &Faults) {
     }
 }
 
-/// A folder for files that are synced at each write, in memory if the system has such a place.
-fn folder() -> tempfile::TempDir {
+/// A directory for files that are synced at each write, in memory if the system has such a place.
+fn directory() -> tempfile::TempDir {
     let memory = std::path::PathBuf::from("/dev/shm");
     let parent = if memory.is_dir() { memory } else { std::env::temp_dir() };
     tempfile::tempdir_in(parent).unwrap()

@@ -5,7 +5,7 @@
 use super::faults::{Faults, FaultyLog, NoAnswer};
 use super::nodes::{CoreNode, ETHEREUM, EvmNode, LITECOIN, answer, client};
 use super::transfers::Node;
-use super::{Scenario, clock, folder, http};
+use super::{Scenario, clock, directory, http};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::PermissionsExt as _;
@@ -130,13 +130,13 @@ impl Scenario for PriceReading {
 
 /// Deriving a key from a passphrase is slow.
 static SEALER: LazyLock<Arc<Sealer>> = LazyLock::new(|| {
-    let folder = folder();
-    Arc::new(Sealer::create(folder.path(), &Secret::new(b"passphrase".to_vec())).unwrap())
+    let directory = directory();
+    Arc::new(Sealer::create(directory.path(), &Secret::new(b"passphrase".to_vec())).unwrap())
 });
 
-/// A receiver of webhooks, and the folder of the server's outbox.
+/// A receiver of webhooks, and the directory of the server's outbox.
 struct Receiver {
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
     /// All servers share them. Their calls don't fail.
     reports: Projections,
     state: ServerState,
@@ -155,12 +155,12 @@ impl Receiver {
             json!({})
         };
         let address = http::serve(&log.faults, respond).await;
-        let folder = folder();
-        let secret_file = folder.path().join("secret");
+        let directory = directory();
+        let secret_file = directory.path().join("secret");
         std::fs::write(&secret_file, "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw").unwrap();
         std::fs::set_permissions(&secret_file, std::fs::Permissions::from_mode(0o600)).unwrap();
-        let log_file = LogLocation::Sqlite(folder.path().join("log.db"));
-        let file = folder.path().join("state.db");
+        let log_file = LogLocation::Sqlite(directory.path().join("log.db"));
+        let file = directory.path().join("state.db");
         let options = StoreOptions::default();
         let opening = ServerState::open(&log_file, &options, &file, Arc::clone(&SEALER));
         let state = opening.await.unwrap();
@@ -176,11 +176,11 @@ impl Receiver {
             first_pause_ms: 1000,
             timeout_s: 15,
         };
-        let reports = Projections::open(folder.path().join("read.db")).unwrap();
+        let reports = Projections::open(directory.path().join("read.db")).unwrap();
         let followed = log.without_faults();
         let following = reports.clone();
         tokio::spawn(async move { following.run(followed).await.unwrap() });
-        Self { folder, reports, state, config }
+        Self { directory, reports, state, config }
     }
 
     /// Starts the jobs that send messages.
@@ -196,7 +196,7 @@ impl Receiver {
         bus: &Bus,
         worker: &mut Worker,
     ) -> Webhooks {
-        let outbox = Outbox::open(&self.folder.path().join(outbox)).unwrap();
+        let outbox = Outbox::open(&self.directory.path().join(outbox)).unwrap();
         let endpoints = Endpoint::all(std::slice::from_ref(config)).unwrap();
         let webhooks = Webhooks::new(endpoints, outbox);
         strongroom_api::webhooks::start(&webhooks, &self.state, bus, &self.reports, worker);

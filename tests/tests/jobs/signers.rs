@@ -4,7 +4,7 @@
 //! `strongroom_signer::transport` isn't used, because its threads would answer while simulated time goes on.
 
 use super::faults::{Faults, NoAnswer};
-use super::{clock, folder};
+use super::{clock, directory};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use std::net::SocketAddr;
@@ -32,18 +32,18 @@ pub(crate) const REFUSAL: &str = "its operator has locked the key away";
 pub(crate) struct NewSigner {
     identity: Identity,
     sealer: Sealer,
-    folder: TempDir,
+    home: TempDir,
 }
 
 impl NewSigner {
     pub(crate) fn create(name: &str) -> Self {
-        let folder = folder();
+        let home = directory();
         let source = quick_key();
-        Identity::create_under(folder.path(), name, &source).unwrap();
-        Journal::create(&folder.path().join("journal")).unwrap();
-        LogCopy::create(&folder.path().join("log.jsonl")).unwrap();
-        let (identity, sealer) = Identity::open_under(folder.path(), &source).unwrap();
-        Self { identity, sealer, folder }
+        Identity::create_under(home.path(), name, &source).unwrap();
+        Journal::create(&home.path().join("journal")).unwrap();
+        LogCopy::create(&home.path().join("log.jsonl")).unwrap();
+        let (identity, sealer) = Identity::open_under(home.path(), &source).unwrap();
+        Self { identity, sealer, home }
     }
 
     pub(crate) fn enrollment(&self) -> Enrollment {
@@ -62,12 +62,12 @@ impl NewSigner {
 
     /// Opens it without a connection.
     pub(crate) fn open(self, genesis: Digest) -> (Signer, TempDir) {
-        let Self { identity, sealer, folder } = self;
-        let directory = folder.path().to_owned();
+        let Self { identity, sealer, home } = self;
+        let directory = home.path().to_owned();
         let token = None;
         let vault = None;
         let parts = SignerParts { identity, sealer, directory, token, vault, genesis, clock };
-        (Signer::open(parts).unwrap(), folder)
+        (Signer::open(parts).unwrap(), home)
     }
 
     /// Starts it for the server with this key, and for the log with this first entry.
@@ -80,19 +80,19 @@ impl NewSigner {
         let id = SignerId(self.identity.signer());
         let tls =
             TlsAcceptor::from(self.identity.tls_config(move |shown| shown == server).unwrap());
-        let (signer, folder) = self.open(genesis);
+        let (signer, home) = self.open(genesis);
         let signer = Arc::new(signer);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         tokio::spawn(serve(listener, tls, signer, Arc::clone(faults)));
-        RunningSigner { id, address, _folder: folder }
+        RunningSigner { id, address, _directory: home }
     }
 }
 
 pub(crate) struct RunningSigner {
     pub(crate) id: SignerId,
     address: SocketAddr,
-    _folder: TempDir,
+    _directory: TempDir,
 }
 
 impl RunningSigner {

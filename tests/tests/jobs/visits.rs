@@ -53,14 +53,14 @@ impl AirGappedSite {
         let ids = enrollments.iter().map(|enrollment| enrollment.id).collect();
         let cluster = SignerCluster::with_signers(&log, connected.into(), enrollments).await;
         let genesis = log.read_from(Position::FIRST, 1).await.unwrap()[0].leaf();
-        let (offline, folders) = offline.into_iter().map(|signer| signer.open(genesis)).unzip();
+        let (offline, directories) = offline.into_iter().map(|signer| signer.open(genesis)).unzip();
         let chain = Arc::new(CoreNode::of(LITECOIN));
         let answering = Arc::clone(&chain);
         let node = Node::start(&log, move |request| answering.answer(request)).await;
         let mut worker = Worker::new(&cluster.bus);
         let signers = pay(&cluster, LITECOIN, &node, &cluster.bus, &mut worker);
         let handle = worker.handle();
-        let running = (worker, node, folders);
+        let running = (worker, node, directories);
         Self { cluster, log, offline, ids, signers, chain, worker: handle, _running: running }
     }
 

@@ -11,7 +11,7 @@ fn idempotency(request: &Request) -> IdempotencyKey {
 
 #[tokio::test]
 async fn a_repeated_request_gets_the_first_answer_after_a_restart() {
-    let (_folder, log) = sqlite();
+    let (_directory, log) = sqlite();
     let (bus, wallet) = funded(log, 5000).await;
     let first = bus.execute(keyed(&wallet, 700, "k", "body")).await.unwrap();
     let head = bus.log().head();
@@ -73,7 +73,7 @@ async fn a_key_of_invalid_length_is_refused_and_the_bus_continues() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_one_of_many_requests_with_the_same_key_is_executed() {
-    let (_folder, log) = sqlite();
+    let (_directory, log) = sqlite();
     let (bus, wallet) = funded(log, 100_000).await;
     let racing = (0..64).map(|_| {
         let bus = bus.clone();
@@ -98,7 +98,7 @@ async fn only_one_of_many_requests_with_the_same_key_is_executed() {
 /// For example if a client disconnects and sends its request again.
 #[tokio::test]
 async fn a_request_repeated_after_a_disconnect_is_executed_once() {
-    let (_folder, log) = sqlite();
+    let (_directory, log) = sqlite();
     let (bus, wallet) = funded(log, 100_000).await;
     let request = || keyed(&wallet, 700, "k", "body");
     for _ in 0..8 {

@@ -45,6 +45,6 @@ async fn race(log: Arc<dyn AppendLog>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn simultaneous_requests_never_exceed_a_limit() {
     race(memory()).await;
-    let (_folder, log) = sqlite();
+    let (_directory, log) = sqlite();
     race(log).await;
 }

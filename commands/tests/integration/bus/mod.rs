@@ -32,9 +32,9 @@ fn memory() -> Arc<dyn AppendLog> {
 }
 
 fn sqlite() -> (tempfile::TempDir, Arc<dyn AppendLog>) {
-    let folder = tempfile::tempdir().unwrap();
-    let log = SqliteLog::open(folder.path().join("log.db")).unwrap();
-    (folder, Arc::new(log))
+    let directory = tempfile::tempdir().unwrap();
+    let log = SqliteLog::open(directory.path().join("log.db")).unwrap();
+    (directory, Arc::new(log))
 }
 
 async fn records(log: &dyn AppendLog) -> Vec<Record> {
@@ -181,7 +181,7 @@ async fn a_command_too_large_for_an_entry_is_refused() {
 
 #[tokio::test]
 async fn a_restart_restores_the_same_state() {
-    let (_folder, log) = sqlite();
+    let (_directory, log) = sqlite();
     let (bus, wallet) = funded(log, 5000).await;
     assert_replays(&bus).await;
     let open = withdrawal(&wallet, 500);
@@ -200,7 +200,7 @@ async fn a_restart_restores_the_same_state() {
 /// A proposal can be closed by a command that was decided before its opening was durable.
 #[tokio::test]
 async fn a_proposal_that_is_closed_at_once_has_no_statement() {
-    let (_folder, log) = sqlite();
+    let (_directory, log) = sqlite();
     let (bus, wallet) = funded(log, 5000).await;
     let request = withdrawal(&wallet, 700);
     let proposal = proposal_of(&request);
@@ -256,7 +256,7 @@ async fn a_proposal_has_no_statement_before_it_is_durable() {
 /// It does so after a restart too.
 #[tokio::test]
 async fn a_statement_names_the_entry_that_opened_its_proposal() {
-    let (_folder, log) = sqlite();
+    let (_directory, log) = sqlite();
     let (bus, wallet) = funded(log, 5000).await;
     let request = withdrawal(&wallet, 700);
     let proposal = proposal_of(&request);

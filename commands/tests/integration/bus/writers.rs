@@ -10,9 +10,9 @@ use uuid::Uuid;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn simultaneous_requests_never_overdraw_an_account() {
-    for (_folder, log) in [(None, memory()), {
-        let (folder, log) = sqlite();
-        (Some(folder), log)
+    for (_directory, log) in [(None, memory()), {
+        let (directory, log) = sqlite();
+        (Some(directory), log)
     }] {
         let (bus, wallet) = funded(log, 10 * (50 + MAX_FEE) + 1).await;
         let racing = (0..64).map(|_| {
@@ -34,7 +34,7 @@ async fn simultaneous_requests_never_overdraw_an_account() {
 
 #[tokio::test]
 async fn the_bus_answers_only_when_events_are_durable() {
-    let (_folder, log) = sqlite();
+    let (_directory, log) = sqlite();
     let (bus, wallet) = funded(log, 100_000).await;
     let answers = join_all((0..32).map(|_| async {
         let outcome = bus.execute(withdrawal(&wallet, 50)).await.unwrap();
@@ -48,7 +48,7 @@ async fn the_bus_answers_only_when_events_are_durable() {
 
 #[tokio::test]
 async fn a_command_is_executed_even_if_its_caller_stops_waiting() {
-    let (_folder, log) = sqlite();
+    let (_directory, log) = sqlite();
     let (bus, wallet) = funded(log, 100_000).await;
     let mut gone = Box::pin(bus.execute(withdrawal(&wallet, 50)));
     assert!(futures::poll!(&mut gone).is_pending());

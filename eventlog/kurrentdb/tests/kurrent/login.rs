@@ -51,9 +51,9 @@ async fn tls(server: u16, ca: &Path) -> u16 {
 
 #[tokio::test]
 async fn a_password_goes_over_tls_to_a_server_that_is_verified() {
-    let folder = tempfile::tempdir().unwrap();
-    let ca = folder.path().join("ca.pem");
-    let file = folder.path().join("password");
+    let directory = tempfile::tempdir().unwrap();
+    let ca = directory.path().join("ca.pem");
+    let file = directory.path().join("password");
     let server = ProtocolStandIn::start().await;
     server.demand_login(LOGIN);
     let port = tls(server.link.port, &ca).await;

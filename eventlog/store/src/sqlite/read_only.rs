@@ -13,11 +13,11 @@ use rustix::fs::{StatVfsMountFlags, statvfs};
 pub enum ReadOnlyError {
     #[error(transparent)]
     Sqlite(#[from] rusqlite::Error),
-    /// The folder isn't writable, but a server may be writing to the file, or has left entries
+    /// The directory isn't writable, but a server may be writing to the file, or has left entries
     /// beside it.
     #[error(
-        "SQLite must create files beside {path} to read it, but the folder isn't writable: copy \
-         {path}, and {path}-wal if there is one, into a folder where you can write, and name the \
+        "SQLite must create files beside {path} to read it, but the directory isn't writable: copy \
+         {path}, and {path}-wal if there is one, into a directory where you can write, and name the \
          copy"
     )]
     NotWritable { path: PathBuf },
@@ -94,11 +94,11 @@ mod tests {
     use std::os::unix::fs::symlink;
     use tempfile::TempDir;
 
-    /// A log with one entry, in a folder where SQLite can't create its files, even as root, because
+    /// A log with one entry, in a directory where SQLite can't create its files, even as root, because
     /// a broken link has their name.
     fn sealed() -> (TempDir, PathBuf) {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("a log? 100%.db");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("a log? 100%.db");
         let log = SqliteLog::open(&path).unwrap();
         log.append_blocking(append_after(log.head(), &["a"])).unwrap();
         drop(log);
@@ -106,23 +106,23 @@ mod tests {
         let writer = Connection::open(&path).unwrap();
         writer.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(())).unwrap();
         drop(writer);
-        symlink("nowhere/at/all", folder.path().join("a log? 100%.db-shm")).unwrap();
-        (folder, path)
+        symlink("nowhere/at/all", directory.path().join("a log? 100%.db-shm")).unwrap();
+        (directory, path)
     }
 
     #[test]
     fn a_log_on_a_read_only_medium_can_be_verified() {
-        let (_folder, path) = sealed();
+        let (_directory, path) = sealed();
         let db = open(&path, true).unwrap();
         assert_eq!(query::verified_tip(&db).unwrap().head.position.get(), 1);
     }
 
     #[test]
     fn a_log_that_may_change_is_not_opened_as_unchangeable() {
-        let (folder, path) = sealed();
+        let (directory, path) = sealed();
         assert!(!is_on_read_only_medium(&path));
         assert!(matches!(open(&path, false), Err(ReadOnlyError::NotWritable { .. })));
-        std::fs::write(folder.path().join("a log? 100%.db-wal"), b"entries").unwrap();
+        std::fs::write(directory.path().join("a log? 100%.db-wal"), b"entries").unwrap();
         let refused = open(&path, true).unwrap_err();
         assert!(refused.to_string().contains("a log? 100%.db-wal"), "{refused}");
     }

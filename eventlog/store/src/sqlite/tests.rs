@@ -16,7 +16,7 @@ use crate::open::{OpenError, StoreOptions};
 use crate::read::ReadError;
 use crate::sqlite::audit::SqliteAudit;
 
-/// A folder for one log.
+/// A directory for one log.
 struct Place {
     directory: TempDir,
 }
@@ -350,8 +350,8 @@ fn reading_pages_compiles_no_statement_again() {
 
 #[test]
 fn a_copy_of_the_lock_file_does_not_keep_the_lock() {
-    let folder = TempDir::new().unwrap();
-    let path = folder.path().join("log.db");
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("log.db");
     let lock = WriteLock::take(&path).unwrap();
     let _inherited = lock.file.try_clone().unwrap();
     drop(lock);

@@ -99,14 +99,14 @@ mod tests {
 
     /// A closed log with `entries` entries, and its tree.
     async fn log_of(entries: usize) -> (TempDir, PathBuf, TreeHead) {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("log.db");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("log.db");
         let log = SqliteLog::open(&path).unwrap();
         for texts in vec!["a"; entries].chunks(ENTRIES_LIMIT) {
             log.append(append_after(log.head(), texts)).await.unwrap();
         }
         let tree = tree_head(&log, log.head().position.get()).await.unwrap();
-        (folder, path, tree)
+        (directory, path, tree)
     }
 
     /// Changes the file like an attacker with access to it.
@@ -148,7 +148,7 @@ mod tests {
             "INSERT INTO leaf_tiles VALUES (2, zeroblob(8192))".to_owned(),
             "DELETE FROM leaf_tiles WHERE number = 1".to_owned(),
         ] {
-            let (_folder, path, _) = log_of(600).await;
+            let (_directory, path, _) = log_of(600).await;
             tamper(&path, &sql);
             let opened = SqliteLog::open(&path).map(drop);
             let Err(OpenError::Damaged(damage)) = opened else { panic!("{sql}: {opened:?}") };
@@ -158,7 +158,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_damaged_tile_is_found_by_an_audit_and_before_a_proof() {
-        let (_folder, path, _) = log_of(600).await;
+        let (_directory, path, _) = log_of(600).await;
         for byte in [1, 32, 33, 8192] {
             tamper_tile(&path, byte);
             let log = SqliteLog::open(&path).unwrap();
@@ -189,7 +189,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_tree_cannot_be_changed_or_removed_by_accident() {
-        let (_folder, path, _) = log_of(257).await;
+        let (_directory, path, _) = log_of(257).await;
         let raw = Connection::open(&path).unwrap();
         raw.execute_batch("PRAGMA recursive_triggers = ON").unwrap();
         for sql in [

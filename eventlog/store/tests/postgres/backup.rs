@@ -27,8 +27,8 @@ async fn a_dump_under_load_restores_into_a_fresh_database() {
     let before = writer.acknowledged.clone();
     let dump = shared().program("pg_dump", &["--format=custom", "--dbname", database(&url)]);
     writer.acknowledges(100);
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("log.dump");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("log.dump");
     std::fs::write(&file, dump).unwrap();
     let fresh = shared().database();
     let arguments = ["--exit-on-error", "--single-transaction", "--dbname", database(&fresh)];

@@ -98,9 +98,9 @@ async fn a_password_comes_from_its_file_alone() {
     fs::write(&rules, format!("local all server scram-sha-256\n{trust}")).unwrap();
     cluster.sql("postgres", "SELECT pg_reload_conf()");
     let url = cluster.database().replace("postgres@", "server@");
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let file = |name: &str, text: &str, mode| {
-        let path = folder.path().join(name);
+        let path = directory.path().join(name);
         fs::write(&path, text).unwrap();
         fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
         StoreOptions { password_file: Some(path), ..StoreOptions::default() }
@@ -129,10 +129,10 @@ async fn a_pooler_is_refused_before_anything_is_locked() {
     let url = cluster.database();
     drop(open(&url).await);
     cluster.sql("postgres", "CREATE ROLE auditor LOGIN IN ROLE strongroom_reader");
-    let folder = tempfile::tempdir().unwrap();
-    let kept = pool(cluster.socket(), folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let kept = pool(cluster.socket(), directory.path());
     let pooled = cluster.url("auditor", database(&url));
-    let pooled = pooled.replace(&escaped(cluster.socket()), &escaped(folder.path()));
+    let pooled = pooled.replace(&escaped(cluster.socket()), &escaped(directory.path()));
     is_refused(&pooled, "a pooler such as PgBouncer").await;
     assert_eq!(kept.lock().unwrap().len(), 1);
     drop(open(&url).await);
@@ -140,10 +140,10 @@ async fn a_pooler_is_refused_before_anything_is_locked() {
 
 /// Imitates PgBouncer with `ignore_startup_parameters = options`. It keeps each connection to the
 /// server.
-fn pool(server: &Path, folder: &Path) -> Arc<Mutex<Vec<UnixStream>>> {
+fn pool(server: &Path, directory: &Path) -> Arc<Mutex<Vec<UnixStream>>> {
     const SOCKET: &str = ".s.PGSQL.5432";
     let address = server.join(SOCKET);
-    let clients = UnixListener::bind(folder.join(SOCKET)).unwrap();
+    let clients = UnixListener::bind(directory.join(SOCKET)).unwrap();
     let connections = Arc::new(Mutex::new(Vec::new()));
     let kept = Arc::clone(&connections);
     std::thread::spawn(move || {
@@ -189,8 +189,8 @@ fn without_options(startup: &[u8]) -> Vec<u8> {
     [length.as_slice(), &message].concat()
 }
 
-fn escaped(folder: &Path) -> String {
-    folder.display().to_string().replace('/', "%2F")
+fn escaped(directory: &Path) -> String {
+    directory.display().to_string().replace('/', "%2F")
 }
 
 #[tokio::test]

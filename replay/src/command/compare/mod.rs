@@ -25,7 +25,7 @@ pub(crate) struct Compare {
     log: PinnedLog,
     /// The server's read model (`read.db`)
     read_model: PathBuf,
-    /// Folder for a temporary read model, which needs as much space as the server's
+    /// Directory for a temporary read model, which needs as much space as the server's
     #[arg(long, value_name = "DIR", default_value_os_t = std::env::temp_dir())]
     scratch: PathBuf,
 }
@@ -86,9 +86,9 @@ impl Compare {
     fn compare(&self, live: &View<'_>) -> Result<Comparison, Finding> {
         let head = live.head().map_err(Finding::unreadable)?;
         let position = head.position.get();
-        let folder = tempfile::tempdir_in(&self.scratch);
-        let folder = folder.map_err(|error| Finding::io(&self.scratch, error))?;
-        let path = folder.path().join("read.db");
+        let directory = tempfile::tempdir_in(&self.scratch);
+        let directory = directory.map_err(|error| Finding::io(&self.scratch, error))?;
+        let path = directory.path().join("read.db");
         let verifier = rebuild(&self.log, &path, head.position)?;
         // Of different logs, every row would differ.
         if verifier.head() != head {

@@ -1,12 +1,12 @@
-// Compiles Coins.sol to one .hex file for each contract. Run it in a folder with the packages:
+// Compiles Coins.sol to one .hex file for each contract. Run it in a directory with the packages:
 //   npm install solc@0.8.30 @openzeppelin/contracts@5.4.0 && node .../compile.mjs
 import { createRequire } from 'node:module';
 import fs from 'node:fs';
 import path from 'node:path';
 
 const solc = createRequire(path.join(process.cwd(), 'x.js'))('solc');
-const folder = import.meta.dirname;
-const source = fs.readFileSync(path.join(folder, 'Coins.sol'), 'utf8');
+const directory = import.meta.dirname;
+const source = fs.readFileSync(path.join(directory, 'Coins.sol'), 'utf8');
 const settings = {
   evmVersion: 'cancun',
   optimizer: { enabled: true, runs: 1 },
@@ -19,6 +19,6 @@ const read = (file) => ({ contents: fs.readFileSync(path.join('node_modules', fi
 const output = JSON.parse(solc.compile(input, { import: read }));
 for (const error of output.errors ?? []) console.error(error.formattedMessage);
 for (const [name, contract] of Object.entries(output.contracts.Coins)) {
-  fs.writeFileSync(path.join(folder, `${name}.hex`), `${contract.evm.bytecode.object}\n`);
+  fs.writeFileSync(path.join(directory, `${name}.hex`), `${contract.evm.bytecode.object}\n`);
   console.log(name, contract.evm.methodIdentifiers);
 }

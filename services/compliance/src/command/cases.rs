@@ -7,7 +7,7 @@ use clap::Subcommand;
 use serde_json::json;
 use strongroom_cli::{CliOutput, read_file};
 use strongroom_domain::UserId;
-use strongroom_secrets::{IfExists, make_private_folder, write_durably};
+use strongroom_secrets::{IfExists, make_private_directory, write_durably};
 use strongroom_service::clock;
 use uuid::Uuid;
 
@@ -28,14 +28,14 @@ pub(super) enum CaseCommand {
         #[arg(long)]
         user: UserId,
     },
-    /// Write a case to a new folder, for an authority: its timeline, its files and the client's data.
+    /// Write a case to a new directory, for an authority: its timeline, its files and the client's data.
     Export {
         /// The case, as its page shows it.
         case: Uuid,
         /// Your id in the governance configuration. You must have the role compliance, and be assigned to the case.
         #[arg(long)]
         user: UserId,
-        /// The new folder.
+        /// The new directory.
         #[arg(long)]
         out: PathBuf,
     },
@@ -72,7 +72,7 @@ fn export(
     let desk = config.desk(Some(&config.log_for(user)?))?;
     let store = &desk.store;
     let case = Cases { desk: &desk, user, now: clock::now() }.read(case_id)?;
-    make_private_folder(out)?;
+    make_private_directory(out)?;
     let write_file =
         |name: &str, bytes: &[u8]| write_durably(&out.join(name), bytes, IfExists::Keep);
     for (_at, _commitment, entry) in &case.entries {
@@ -83,14 +83,14 @@ fn export(
         }
     }
 
-    // Each subject whose data is kept with the client's gets a folder, with its documents as files and the messages
+    // Each subject whose data is kept with the client's gets a directory, with its documents as files and the messages
     // about its payments.
     let client = store.subjects_of(case.client)?;
     for subject in &client {
         store.export_for_authority(*subject, &out.join(subject.to_string()))?;
     }
 
-    // Written last, so a folder without it isn't complete: delete it and start again.
+    // Written last, so a directory without it isn't complete: delete it and start again.
     write_file("case.json", &serde_json::to_vec_pretty(&case)?)?;
     say.json(&json!({ "subjects": client.len() }))
 }

@@ -38,14 +38,14 @@ pub(super) enum DataCommand {
         #[arg(long)]
         user: UserId,
     },
-    /// Write all that is kept about somebody to a new folder, for that person.
+    /// Write all that is kept about somebody to a new directory, for that person.
     Export {
         /// The person or company. A client's id is the one in the log.
         subject: SubjectId,
         /// Your id in the governance configuration, for the journal.
         #[arg(long)]
         user: UserId,
-        /// The new folder.
+        /// The new directory.
         #[arg(long)]
         out: PathBuf,
     },
@@ -107,7 +107,7 @@ pub(super) struct CarryOut {
     /// The signature files.
     #[arg(long = "signature", required = true, num_args = 1..)]
     signatures: Vec<PathBuf>,
-    /// The folder for records that are given to somebody.
+    /// The directory for records that are given to somebody.
     #[arg(long)]
     out: PathBuf,
 }
@@ -250,6 +250,6 @@ fn check(config: &Config, backup: &LogLocation, say: &mut CliOutput<'_>) -> Resu
     let subjects = store.check()?;
     ensure!(subjects > 0, "the backup has no personal data: is it the right database?");
     let day = store.day()?;
-    backup_was_tested(&config.folder()?, day)?;
+    backup_was_tested(&config.directory()?, day)?;
     say.json(&json!({ "subjects": subjects, "key_day": day.to_string() }))
 }

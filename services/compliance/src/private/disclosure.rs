@@ -8,7 +8,7 @@ use std::{
     path::Path,
 };
 use strongroom_domain::{Digest, SubjectId, Timestamp, subjects::Purpose};
-use strongroom_secrets::{IfExists, make_private_folder, write_durably};
+use strongroom_secrets::{IfExists, make_private_directory, write_durably};
 
 /// Who gets records, such as an auditor or an authority.
 #[derive(Clone, Copy)]
@@ -23,7 +23,7 @@ pub struct Recipient<'a> {
 const HIDDEN: [Kind; 2] = [Kind::Hold, Kind::Reason];
 
 impl Store {
-    /// Writes all that is kept about a subject to a new folder: `subject.json`, and each document. `kept` says for
+    /// Writes all that is kept about a subject to a new directory: `subject.json`, and each document. `kept` says for
     /// how long, by purpose. Nothing shows whether there is a case, so orders to keep data and officers' reasons
     /// aren't in it. Returns the number of records.
     pub fn export(
@@ -52,7 +52,7 @@ impl Store {
         hidden: &[Kind],
         out: &Path,
     ) -> Result<usize, StoreError> {
-        make_private_folder(out).map_err(|error| StoreError::Unavailable(error.to_string()))?;
+        make_private_directory(out).map_err(|error| StoreError::Unavailable(error.to_string()))?;
         let mut records = Vec::new();
         for purpose in Purpose::ALL.into_iter().filter(|purpose| *purpose != Purpose::Case) {
             let mut purpose_records = self.records(subject, purpose)?;
@@ -74,7 +74,7 @@ impl Store {
         Ok(records.len())
     }
 
-    /// Writes records with their random bytes to a folder, each under its commitment. `strongroom-replay records`
+    /// Writes records with their random bytes to a directory, each under its commitment. `strongroom-replay records`
     /// compares them with the log. Who got them is added to their subjects' data, or to that of cases.
     pub fn disclose(
         &self,
@@ -83,7 +83,7 @@ impl Store {
         out: &Path,
         now: Timestamp,
     ) -> Result<(), StoreError> {
-        make_private_folder(out).map_err(|error| StoreError::Unavailable(error.to_string()))?;
+        make_private_directory(out).map_err(|error| StoreError::Unavailable(error.to_string()))?;
         for commitment in records {
             let gone = || StoreError::Refused(format!("there is no record {commitment} any more"));
             let bytes = self.bytes_of(*commitment)?.ok_or_else(gone)?;

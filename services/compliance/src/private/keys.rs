@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 /// The row that names the newest table key.
 pub(super) const CURRENT: &str = "current";
-/// The folder of the table keys, each under the day of its wrapping key.
+/// The directory of the table keys, each under the day of its wrapping key.
 pub(super) const TABLE_KEYS: &str = "table-key";
 /// The context to which each encrypted table key is bound.
 const TABLE_KEY_CONTEXT: &[u8] = b"strongroom/private/table-key";
@@ -92,7 +92,7 @@ pub(super) struct SubjectKeys {
 }
 
 pub(super) struct PurposeKey {
-    /// The folder of its records.
+    /// The directory of its records.
     pub(super) id: Uuid,
     pub(super) created_at: Timestamp,
     pub(super) key: DataKey,

@@ -34,13 +34,13 @@ use uuid::Uuid;
 pub const GENERAL: Uuid = Uuid::nil();
 /// The topic of documents, because they are large, and names are read for each payment.
 pub const DOCUMENTS: Uuid = Uuid::from_u128(1);
-/// The folder of the subjects' keys.
+/// The directory of the subjects' keys.
 const SUBJECT_KEYS: &str = "key";
-/// The folder of a client's subjects: the client and the owners, originators and beneficiaries around it.
+/// The directory of a client's subjects: the client and the owners, originators and beneficiaries around it.
 const CLIENT_SUBJECTS: &str = "of";
-/// The folder of records, each in the folder of its key, and there of its topic.
+/// The directory of records, each in the directory of its key, and there of its topic.
 const RECORDS: &str = "record";
-/// The folder that says for each commitment whose record it belongs to, and the record's topic.
+/// The directory that says for each commitment whose record it belongs to, and the record's topic.
 const COMMITMENTS: &str = "commitment";
 /// How many rows are read or changed at once.
 const ROW_BATCH: usize = 256;
@@ -296,8 +296,8 @@ impl Store {
 
     /// Returns the subjects whose data is kept as long as the client's.
     pub fn subjects_of(&self, client: ClientId) -> Result<Vec<SubjectId>, StoreError> {
-        let folder = format!("{CLIENT_SUBJECTS}/{client}");
-        let rows = self.inner().all_rows(&folder, ROW_BATCH)?;
+        let directory = format!("{CLIENT_SUBJECTS}/{client}");
+        let rows = self.inner().all_rows(&directory, ROW_BATCH)?;
         rows.iter().map(|(name, _)| id_in(name)).collect()
     }
 
@@ -305,8 +305,8 @@ impl Store {
     pub fn has(&self, subject: SubjectId, purpose: Purpose) -> Result<bool, StoreError> {
         self.with_keys(|inner| {
             let Some((keys, _)) = inner.keys_of(subject)? else { return Ok(false) };
-            let folder = format!("{RECORDS}/{}", keys.for_purpose(purpose)?.id);
-            Ok(!inner.tables.list(&folder, "", 1)?.is_empty())
+            let directory = format!("{RECORDS}/{}", keys.for_purpose(purpose)?.id);
+            Ok(!inner.tables.list(&directory, "", 1)?.is_empty())
         })
     }
 
@@ -369,8 +369,8 @@ impl Inner {
         if purpose_key.created_at > at {
             return Ok(());
         }
-        let folder = format!("{RECORDS}/{}", purpose_key.id);
-        self.delete_records(&folder)?;
+        let directory = format!("{RECORDS}/{}", purpose_key.id);
+        self.delete_records(&directory)?;
         // Later than `at`, so that repeating the erasure leaves the new key alone.
         keys.replace(purpose, Timestamp::from_micros(at.micros().saturating_add(1)));
         let name = key_row(subject);
@@ -378,7 +378,7 @@ impl Inner {
         self.swap(vec![Swap { key: name, from: Some(row), to: Some(sealed) }])?;
         // Another process may have added a record meanwhile. If this step fails, no later attempt finds that record,
         // because its key is gone. Nobody can decrypt it, but the row of its commitment still names the subject.
-        self.delete_records(&folder)
+        self.delete_records(&directory)
     }
 
     fn newest_key(&self) -> Result<&TableKey, StoreError> {
@@ -451,28 +451,29 @@ impl Inner {
         ])
     }
 
-    /// Decrypts a subject's records for a purpose. `subfolder` is empty for all, or a slash and a topic.
+    /// Decrypts a subject's records for a purpose. `subdirectory` is empty for all, or a slash and a topic.
     fn records(
         &mut self,
         subject: SubjectId,
         purpose: Purpose,
-        subfolder: &str,
+        subdirectory: &str,
     ) -> Result<Vec<(Digest, Record)>, StoreError> {
         let Some((keys, _)) = self.keys_of(subject)? else { return Ok(Vec::new()) };
         let purpose_key = keys.for_purpose(purpose)?;
         let rows =
-            self.all_rows(&format!("{RECORDS}/{}{subfolder}", purpose_key.id), RECORD_BATCH)?;
+            self.all_rows(&format!("{RECORDS}/{}{subdirectory}", purpose_key.id), RECORD_BATCH)?;
         let open = |(name, sealed): Row| {
             Ok((id_in(&name)?, read(&purpose_key.open_record(&name, &sealed)?)?))
         };
         rows.into_iter().map(open).collect()
     }
 
-    /// Reads a whole folder, so many rows at a time.
-    fn all_rows(&mut self, folder: &str, batch: usize) -> Result<Vec<Row>, StoreError> {
+    /// Reads a whole directory, so many rows at a time.
+    fn all_rows(&mut self, directory: &str, batch: usize) -> Result<Vec<Row>, StoreError> {
         let mut rows: Vec<Row> = Vec::new();
         loop {
-            let next = self.tables.list(folder, rows.last().map_or("", |(name, _)| name), batch)?;
+            let next =
+                self.tables.list(directory, rows.last().map_or("", |(name, _)| name), batch)?;
             if next.is_empty() {
                 return Ok(rows);
             }
@@ -480,10 +481,10 @@ impl Inner {
         }
     }
 
-    /// Deletes all records in a folder.
-    fn delete_records(&mut self, folder: &str) -> Result<(), StoreError> {
+    /// Deletes all records in a directory.
+    fn delete_records(&mut self, directory: &str) -> Result<(), StoreError> {
         loop {
-            let rows = self.tables.list(folder, "", RECORD_BATCH)?;
+            let rows = self.tables.list(directory, "", RECORD_BATCH)?;
             if rows.is_empty() {
                 return Ok(());
             }

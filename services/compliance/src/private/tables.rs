@@ -1,6 +1,6 @@
 //! Rows in a database of their own, SQLite or PostgreSQL. All personal data in them is encrypted before.
 //!
-//! A row's key is a path, such as `key/<subject>`, so rows can be listed by folder. Several processes may change them,
+//! A row's key is a path, such as `key/<subject>`, so rows can be listed by directory. Several processes may change them,
 //! so each change names the value that it expects, and has no effect if another process was faster.
 
 use super::StoreError;
@@ -16,9 +16,9 @@ use tokio::runtime::Runtime;
 /// The functions block. `tests/private/tables.rs` tests every implementation.
 pub trait Tables: Send {
     fn get(&mut self, key: &str) -> Result<Option<Vec<u8>>, StoreError>;
-    /// Returns at most `limit` rows of a folder, in the order of their keys, after the one called `after`. Their
-    /// keys begin with the folder and a slash.
-    fn list(&mut self, folder: &str, after: &str, limit: usize) -> Result<Vec<Row>, StoreError>;
+    /// Returns at most `limit` rows of a directory, in the order of their keys, after the one called `after`. Their
+    /// keys begin with the directory and a slash.
+    fn list(&mut self, directory: &str, after: &str, limit: usize) -> Result<Vec<Row>, StoreError>;
     /// Changes all these rows durably, or none. Returns `false` if one isn't as expected.
     fn swap(&mut self, changes: &[Swap]) -> Result<bool, StoreError>;
 }
@@ -68,10 +68,10 @@ pub fn open(location: &LogLocation) -> Result<Box<dyn Tables>, StoreError> {
     Ok(tables)
 }
 
-/// The rows of a folder that follow `after` have keys between these two. In ASCII, `0` follows `/`.
-fn bounds(folder: &str, after: &str) -> (String, String) {
-    let from = format!("{folder}/");
-    (if after > from.as_str() { after.to_owned() } else { from }, format!("{folder}0"))
+/// The rows of a directory that follow `after` have keys between these two. In ASCII, `0` follows `/`.
+fn bounds(directory: &str, after: &str) -> (String, String) {
+    let from = format!("{directory}/");
+    (if after > from.as_str() { after.to_owned() } else { from }, format!("{directory}0"))
 }
 
 struct Sqlite(Connection);
@@ -105,8 +105,8 @@ impl Tables for Sqlite {
         Ok(self.0.prepare_cached(SELECT_VALUE)?.query_row([key], |row| row.get(0)).optional()?)
     }
 
-    fn list(&mut self, folder: &str, after: &str, limit: usize) -> Result<Vec<Row>, StoreError> {
-        let (from, to) = bounds(folder, after);
+    fn list(&mut self, directory: &str, after: &str, limit: usize) -> Result<Vec<Row>, StoreError> {
+        let (from, to) = bounds(directory, after);
         let sql = "SELECT key, value FROM rows WHERE key > ?1 AND key < ?2 ORDER BY key LIMIT ?3";
         let limit = i64::try_from(limit).unwrap_or(i64::MAX);
         let mut statement = self.0.prepare_cached(sql)?;
@@ -178,8 +178,8 @@ impl Tables for Postgres {
         Ok(value?)
     }
 
-    fn list(&mut self, folder: &str, after: &str, limit: usize) -> Result<Vec<Row>, StoreError> {
-        let (from, to) = bounds(folder, after);
+    fn list(&mut self, directory: &str, after: &str, limit: usize) -> Result<Vec<Row>, StoreError> {
+        let (from, to) = bounds(directory, after);
         let sql = "SELECT key, value FROM private.rows WHERE key > $1 AND key < $2
                    ORDER BY key LIMIT $3";
         let limit = i64::try_from(limit).unwrap_or(i64::MAX);

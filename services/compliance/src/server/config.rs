@@ -15,7 +15,7 @@ use strongroom_follower::VerifiedLog;
 use strongroom_keystore::{HsmConfig, KeyStores, Sealing, VaultConfig};
 use strongroom_observer::{ObserverConfig, ObserverSettings, read_copy};
 use strongroom_rpc::NodeConfig;
-use strongroom_secrets::{DisposableKeys, make_private_folder, read_secret};
+use strongroom_secrets::{DisposableKeys, make_private_directory, read_secret};
 use strongroom_service::{Logging, clock};
 use strongroom_store::LogLocation;
 use strongroom_webhooks::WebhookConfig;
@@ -28,11 +28,11 @@ use crate::{
     travel::{Institution, TravelRuleService, TrpClient},
 };
 
-/// `compliance.toml`. `data`, `key`, `passphrase_file`, and the files of nodes and webhooks can be relative to its folder.
+/// `compliance.toml`. `data`, `key`, `passphrase_file`, and the files of nodes and webhooks can be relative to its directory.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Config {
-    /// The folder for the copy of the log, lists and personal data. It is created.
+    /// The directory for the copy of the log, lists and personal data. It is created.
     pub(super) data: PathBuf,
     /// The custody server's origin.
     pub(super) server: String,
@@ -95,18 +95,18 @@ impl Config {
     pub(crate) fn read(path: &Path) -> Result<Self> {
         let mut config: Self =
             toml::from_slice(&read_file(path)?).map_err(|error| cant_read(path, error))?;
-        let folder = path.parent().unwrap_or(Path::new(""));
+        let directory = path.parent().unwrap_or(Path::new(""));
         let travel = config.travel_rule.as_mut();
         let travel = travel.map(|travel| [&mut travel.certificate, &mut travel.key]);
         let own = [&mut config.data, &mut config.key, &mut config.passphrase_file];
         for path in own.into_iter().chain(travel.into_iter().flatten()) {
-            *path = folder.join(&*path);
+            *path = directory.join(&*path);
         }
         for node in &mut config.nodes {
-            node.below(folder);
+            node.below(directory);
         }
         for webhook in &mut config.webhooks {
-            webhook.below(folder);
+            webhook.below(directory);
         }
         Ok(config)
     }
@@ -127,22 +127,22 @@ impl Config {
         }
     }
 
-    /// The folder with everything that this server stores.
-    pub(crate) fn folder(&self) -> Result<PathBuf> {
-        make_private_folder(&self.data)?;
+    /// The directory with everything that this server stores.
+    pub(crate) fn directory(&self) -> Result<PathBuf> {
+        make_private_directory(&self.data)?;
         Ok(self.data.clone())
     }
 
-    /// The folder with the lists' files.
+    /// The directory with the lists' files.
     pub(crate) fn lists(&self) -> Result<PathBuf> {
-        let folder = self.folder()?.join("lists");
-        make_private_folder(&folder)?;
-        Ok(folder)
+        let directory = self.directory()?.join("lists");
+        make_private_directory(&directory)?;
+        Ok(directory)
     }
 
     /// The state of the verified copy of the log.
     pub(crate) fn log_copy(&self) -> Result<VerifiedLog> {
-        Ok(read_copy(&self.folder()?, self.genesis)?)
+        Ok(read_copy(&self.directory()?, self.genesis)?)
     }
 
     /// As [`Self::log_copy`], for somebody who wants to read personal data. They need the role compliance, as on the
@@ -157,7 +157,7 @@ impl Config {
     pub(crate) fn private(&self) -> Result<LogLocation> {
         match &self.private {
             Some(place) => Ok(place.parse()?),
-            None => Ok(LogLocation::Sqlite(self.folder()?.join("private.db"))),
+            None => Ok(LogLocation::Sqlite(self.directory()?.join("private.db"))),
         }
     }
 
@@ -175,11 +175,11 @@ impl Config {
         let erased = log.map(|log| log.read(|state| state.subjects.erased().collect()));
         let tables = open_tables(&self.private()?)?;
         let store = Store::open(tables, self.wrapping()?, erased.unwrap_or_default(), clock::now());
-        Ok(ComplianceStore::open(store, &self.folder()?)?)
+        Ok(ComplianceStore::open(store, &self.directory()?)?)
     }
 }
 
-/// `[travel_rule]` in `compliance.toml`. The paths can be relative to its folder.
+/// `[travel_rule]` in `compliance.toml`. The paths can be relative to its directory.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct TravelConfig {

@@ -65,15 +65,15 @@ async fn run(config: &Config, log_watch: &LogWatch<'_>, site: Site) -> Result<()
     let stop_requested = stop_signal()?;
     let Site { entrance, custody, desk, .. } = site.clone();
     // Everything that the configuration names is read before the first job starts.
-    let folder = config.lists()?;
+    let directory = config.lists()?;
     let download = config.download_lists.then(reqwest::Client::new);
-    let index = NameIndex::new(custody.log(), folder.clone());
+    let index = NameIndex::new(custody.log(), directory.clone());
     let services = services(config, index.clone())?;
     let travel = config.travel_rule.as_ref();
     let travel_service =
         travel.map(|travel| travel.service(&custody, &desk, &index)).transpose()?;
     let mut worker = log_watch.start().await.map_err(failed)?;
-    worker.start(Lists { custody: custody.clone(), folder, download });
+    worker.start(Lists { custody: custody.clone(), directory, download });
     worker.start(PersonalDataJob { custody: custody.clone(), desk: desk.clone() });
     let new_names = worker.start(NameWatch { custody: custody.clone(), index, desk: desk.clone() });
     worker.start(Screening { custody: custody.clone(), desk: desk.clone(), services });

@@ -22,8 +22,8 @@ use crate::{
 };
 use anyhow::Result;
 
-/// An empty file in the data directory, which shows that the pages have been served. It is outside the folder with the
-/// accounts, so that the server notices if that folder is lost.
+/// An empty file in the data directory, which shows that the pages have been served. It is outside the directory with the
+/// accounts, so that the server notices if that directory is lost.
 const SERVED_MARK: &str = "pages-served";
 
 /// `[pages]` in `compliance.toml`.
@@ -52,9 +52,9 @@ pub(super) async fn open(
     custody: CustodyClient,
     desk: ComplianceStore,
 ) -> Result<Site> {
-    let folder = config.data.join("sign-in");
-    let sealer = Arc::new(Sealer::open_or_create(&folder, &passphrase)?);
-    let state = ServerState::in_directory(&folder, Arc::clone(&sealer)).await?;
+    let directory = config.data.join("sign-in");
+    let sealer = Arc::new(Sealer::open_or_create(&directory, &passphrase)?);
+    let state = ServerState::in_directory(&directory, Arc::clone(&sealer)).await?;
     let log = custody.log();
     let served_mark = config.data.join(SERVED_MARK);
     let parts = SignInParts {

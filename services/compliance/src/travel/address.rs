@@ -76,9 +76,9 @@ const SECRET_FILE: &str = "mailbox-secret";
 const SECRET_BYTES: usize = 32;
 
 impl Ids {
-    /// Reads the secret in this server's folder, or creates it.
-    pub fn open(folder: &Path) -> Result<Self, DurableFileError> {
-        let path = folder.join(SECRET_FILE);
+    /// Reads the secret in this server's directory, or creates it.
+    pub fn open(directory: &Path) -> Result<Self, DurableFileError> {
+        let path = directory.join(SECRET_FILE);
         if let Ok(secret) = read_secret(&path) {
             return Ok(Self(secret));
         }
@@ -174,9 +174,9 @@ mod tests {
     fn an_id_is_the_same_after_a_restart_and_unknown_to_others() {
         let here = tempfile::tempdir().unwrap();
         let elsewhere = tempfile::tempdir().unwrap();
-        let id = |folder: &Path| {
+        let id = |directory: &Path| {
             let address = "rltc1q".parse().unwrap();
-            Ids::open(folder).unwrap().payers(Network::LITECOIN_REGTEST, &address)
+            Ids::open(directory).unwrap().payers(Network::LITECOIN_REGTEST, &address)
         };
         assert_eq!(id(here.path()), id(here.path()));
         assert_ne!(id(here.path()), id(elsewhere.path()));

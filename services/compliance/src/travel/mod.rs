@@ -330,7 +330,7 @@ impl ComplianceStore {
     }
 }
 
-/// The folder with the job's tasks that don't follow from the log. Each file is named after a task, and has the id
+/// The directory with the job's tasks that don't follow from the log. Each file is named after a task, and has the id
 /// of the mailbox with its messages.
 const TASKS: &str = "travel-tasks";
 

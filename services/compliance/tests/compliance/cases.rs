@@ -120,10 +120,10 @@ async fn commands_about_a_case_need_the_role_compliance() {
     let vasp =
         VaspServers::open("529900T8BM49AURSDO55", "Smith, Alice", scenario::unfunded()).await;
     vasp.catch_up().await;
-    let folder = tempfile::tempdir().unwrap();
-    let letter = folder.path().join("letter.txt").display().to_string();
+    let directory = tempfile::tempdir().unwrap();
+    let letter = directory.path().join("letter.txt").display().to_string();
     std::fs::write(&letter, "a letter of the police").unwrap();
-    let out = folder.path().join("export").display().to_string();
+    let out = directory.path().join("export").display().to_string();
     // Each is assigned to a case, but only the initiator has the role.
     for user in [SECURITY_OFFICER, INITIATOR] {
         let cases = Cases { desk: vasp.desk(), user, now: clock() };

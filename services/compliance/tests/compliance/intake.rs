@@ -70,11 +70,11 @@ struct IntakeServer {
 
 /// The sign-in of a server that started long ago, because a new one refuses signatures for ten seconds.
 async fn entrance(vasp: &VaspServers, address: SocketAddr) -> SignInState {
-    let folder = vasp.folder.path().join("sign-in");
+    let directory = vasp.directory.path().join("sign-in");
     let passphrase = Secret::new(b"correct horse battery staple".to_vec());
-    let sealer = Arc::new(Sealer::open_or_create(&folder, &passphrase).unwrap());
-    let location = LogLocation::Sqlite(folder.join("log.db"));
-    let file = folder.join("state.db");
+    let sealer = Arc::new(Sealer::open_or_create(&directory, &passphrase).unwrap());
+    let location = LogLocation::Sqlite(directory.join("log.db"));
+    let file = directory.join("state.db");
     let options = StoreOptions::default();
     let state = ServerState::open(&location, &options, &file, Arc::clone(&sealer)).await.unwrap();
     let log = vasp.custody.log();
@@ -145,11 +145,11 @@ impl IntakeServer {
             vasp.ledger.lock().await.enroll_service_account(machine_id(number), role, scope);
         }
         vasp.catch_up().await;
-        let folder = vasp.folder.path().to_owned();
+        let directory = vasp.directory.path().to_owned();
         let mut worker = Worker::new(&vasp.custody);
         let new_names = worker.start(NameWatch {
             custody: vasp.custody.clone(),
-            index: NameIndex::new(vasp.custody.log(), folder.join("lists")),
+            index: NameIndex::new(vasp.custody.log(), directory.join("lists")),
             desk: vasp.desk().clone(),
         });
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

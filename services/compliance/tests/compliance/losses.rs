@@ -68,8 +68,8 @@ impl Tables for LossyTables {
         self.0.get(key)
     }
 
-    fn list(&mut self, folder: &str, after: &str, limit: usize) -> Result<Vec<Row>, StoreError> {
-        self.0.list(folder, after, limit)
+    fn list(&mut self, directory: &str, after: &str, limit: usize) -> Result<Vec<Row>, StoreError> {
+        self.0.list(directory, after, limit)
     }
 
     fn swap(&mut self, changes: &[Swap]) -> Result<bool, StoreError> {

@@ -1,6 +1,6 @@
 """Another institution, written from the Travel Rule Protocol 3.2.1 and IVMS 101, without our code.
 
-    peer.py FOLDER CERTIFICATE
+    peer.py DIRECTORY CERTIFICATE
 
 CERTIFICATE is that of the institution that it talks to. It prints one line of JSON at the start, one for each message
 that it receives, and one for each answer. Each line of its input is a message to send:
@@ -15,8 +15,8 @@ from urllib.parse import urlsplit
 VERSION = "3.2.1"
 DIGITS = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"
 
-folder, theirs = sys.argv[1:]
-certificate, key = f"{folder}/peer.pem", f"{folder}/peer.key"
+directory, theirs = sys.argv[1:]
+certificate, key = f"{directory}/peer.pem", f"{directory}/peer.key"
 said = threading.Lock()
 
 

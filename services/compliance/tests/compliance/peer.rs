@@ -19,7 +19,7 @@ pub(crate) struct Peer {
     pub(crate) unread: Vec<Value>,
     /// Its host, TLS key and travel address.
     pub(crate) own: Value,
-    _folder: TempDir,
+    _directory: TempDir,
 }
 
 impl Drop for Peer {
@@ -32,14 +32,14 @@ impl Drop for Peer {
 impl Peer {
     /// Starts an institution that knows the VASP's certificate.
     pub(crate) fn of(vasp: &VaspServers) -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compliance/peer.py");
         let mut python = Command::new("python3");
-        python.arg(script).arg(folder.path()).arg(&vasp.certificate);
+        python.arg(script).arg(directory.path()).arg(&vasp.certificate);
         let mut process = python.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let lines = BufReader::new(process.stdout.take().unwrap()).lines();
         let mut peer =
-            Self { process, lines, unread: Vec::new(), own: Value::Null, _folder: folder };
+            Self { process, lines, unread: Vec::new(), own: Value::Null, _directory: directory };
         peer.own = peer.next_line_with("host");
         peer
     }

@@ -89,8 +89,8 @@ async fn institutions_agree_before_a_payment_and_know_it_afterwards() {
 
 /// How often a client who asks for their data reads that this institution got their name.
 fn disclosures(vasp: &VaspServers, to: &Counterparty) -> usize {
-    let folder = tempfile::tempdir().unwrap();
-    let out = folder.path().join("export");
+    let directory = tempfile::tempdir().unwrap();
+    let out = directory.path().join("export");
     vasp.desk().store.export(CLIENT.into(), &BTreeMap::new(), &out).unwrap();
     let told = fs::read_to_string(out.join("subject.json")).unwrap();
     told.matches(&to.name.to_string()).count()
@@ -356,8 +356,8 @@ async fn the_journal_says_who_read_names_by_a_command() {
     let vasp = vasp().await;
     vasp.custody.catch_up().unwrap();
     let client = CLIENT.to_string();
-    let folder = tempfile::tempdir().unwrap();
-    let out = folder.path().join("export").display().to_string();
+    let directory = tempfile::tempdir().unwrap();
+    let out = directory.path().join("export").display().to_string();
     let initiator = INITIATOR.to_string();
     let officer = SECURITY_OFFICER.to_string();
     for command in

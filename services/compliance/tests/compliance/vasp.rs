@@ -87,7 +87,7 @@ pub(crate) struct VaspServers {
     pub(crate) job: TravelRuleService,
     /// What gets lost while the job works.
     pub(crate) losses: Losses,
-    pub(crate) folder: TempDir,
+    pub(crate) directory: TempDir,
     _stop: watch::Sender<bool>,
 }
 
@@ -215,13 +215,13 @@ async fn custody_server(ledger: SharedLedger, losses: Losses) -> String {
 impl VaspServers {
     /// An institution with this LEI. Its only client has this name.
     pub(crate) async fn open(lei: &str, client: &str, mut ledger: TestLedger) -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         require_travel_rule(&mut ledger);
         let genesis = ledger.history[0].head.leaf;
         let ledger = Arc::new(Mutex::new(ledger));
         let losses = Losses::default();
         let server = custody_server(Arc::clone(&ledger), losses.clone()).await;
-        let data = folder.path().to_owned();
+        let data = directory.path().to_owned();
         let sign = |text: &str| Ok::<_, String>(sign(&key_of(SERVER.0), text));
         let machine = SERVER;
         let sign = Arc::new(sign);
@@ -273,7 +273,7 @@ impl VaspServers {
         // Tests run the job themselves.
         let (tasks, _) = mpsc::unbounded_channel();
         tokio::spawn(serve(listener, job.clone(), tasks, stopping));
-        Self { ledger, known_as, certificate, store, custody, job, losses, folder, _stop: stop }
+        Self { ledger, known_as, certificate, store, custody, job, losses, directory, _stop: stop }
     }
 
     pub(crate) fn desk(&self) -> &ComplianceStore {
@@ -335,7 +335,7 @@ impl VaspServers {
     /// Runs `strongroom-compliance` beside the server. Returns its exit code and output.
     pub(crate) async fn run(&self, arguments: &[&str]) -> (i32, String) {
         let genesis = self.ledger.lock().await.history[0].head.leaf;
-        let data = self.folder.path();
+        let data = self.directory.path();
         fs::set_permissions(data, fs::Permissions::from_mode(0o700)).unwrap();
         write_durably(&data.join("passphrase"), PASSPHRASE, IfExists::Replace).unwrap();
         let settings = format!(

@@ -16,9 +16,9 @@ fn has(bytes: &[u8], text: &str) -> bool {
     bytes.windows(text.len()).any(|window| window == text.as_bytes())
 }
 
-/// Fails if a file below this folder has the text.
-fn is_nowhere(folder: &Path, text: &str) {
-    for file in fs::read_dir(folder).unwrap().flatten() {
+/// Fails if a file below this directory has the text.
+fn is_nowhere(directory: &Path, text: &str) {
+    for file in fs::read_dir(directory).unwrap().flatten() {
         if file.path().is_dir() {
             is_nowhere(&file.path(), text);
         } else {
@@ -168,11 +168,11 @@ fn a_subject_gets_all_data_except_cases() {
     let store = open(home.path(), &token, Vec::new());
     let record = add(&store, 1, Purpose::Identity, CANARY);
     add(&store, 1, Purpose::Case, "a suspicion");
-    let folder = home.path().join("auditor");
+    let directory = home.path().join("auditor");
     let out = home.path().join("subject");
     let records = [record].into();
     let to = Recipient { to: "the auditor", reason: "the yearly audit", is_secret: false };
-    store.disclose(&records, to, &folder, day(1)).unwrap();
+    store.disclose(&records, to, &directory, day(1)).unwrap();
     let secret = Recipient { to: "the police", reason: "an investigation", is_secret: true };
     store.disclose(&records, secret, &home.path().join("police"), day(1)).unwrap();
     let much_later = day(900);
@@ -197,7 +197,7 @@ fn a_subject_gets_all_data_except_cases() {
         assert!(!has(&told, hidden), "{hidden}");
     }
     // The auditor can compute the commitment.
-    let bytes = fs::read(folder.join(record.to_string())).unwrap();
+    let bytes = fs::read(directory.join(record.to_string())).unwrap();
     assert_eq!(strongroom_eventlog::record_commitment(&bytes), record);
     let records = store.records(subject(1), Purpose::Identity).unwrap();
     let disclosure =

@@ -34,11 +34,11 @@ impl Tables for Failing {
         if self.left.load(Ordering::SeqCst) < 0 { failed() } else { self.tables.get(key) }
     }
 
-    fn list(&mut self, folder: &str, after: &str, limit: usize) -> Result<Vec<Row>, StoreError> {
+    fn list(&mut self, directory: &str, after: &str, limit: usize) -> Result<Vec<Row>, StoreError> {
         if self.left.load(Ordering::SeqCst) < 0 {
             return failed();
         }
-        self.tables.list(folder, after, limit)
+        self.tables.list(directory, after, limit)
     }
 
     fn swap(&mut self, changes: &[Swap]) -> Result<bool, StoreError> {

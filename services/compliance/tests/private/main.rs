@@ -120,12 +120,12 @@ fn subject(n: u128) -> SubjectId {
     client(n).into()
 }
 
-fn tables(folder: &Path) -> Box<dyn Tables> {
-    open_tables(&LogLocation::Sqlite(folder.join("private.db"))).unwrap()
+fn tables(directory: &Path) -> Box<dyn Tables> {
+    open_tables(&LogLocation::Sqlite(directory.join("private.db"))).unwrap()
 }
 
-fn open(folder: &Path, token: &Token, erased: Vec<Erasure>) -> Store {
-    Store::open(tables(folder), Arc::new(token.clone()), erased, day(0))
+fn open(directory: &Path, token: &Token, erased: Vec<Erasure>) -> Store {
+    Store::open(tables(directory), Arc::new(token.clone()), erased, day(0))
 }
 
 fn person(n: u128, purpose: Purpose, name: &str) -> Record {

@@ -41,8 +41,8 @@ fn keeps_its_promises(place: &LogLocation) {
 
 #[test]
 fn sqlite_changes_all_rows_or_none() {
-    let folder = tempfile::tempdir().unwrap();
-    keeps_its_promises(&LogLocation::Sqlite(folder.path().join("private.db")));
+    let directory = tempfile::tempdir().unwrap();
+    keeps_its_promises(&LogLocation::Sqlite(directory.path().join("private.db")));
 }
 
 #[test]

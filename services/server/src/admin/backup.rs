@@ -13,7 +13,7 @@ use clap::Args;
 use serde_json::json;
 use strongroom_api::config::Config;
 use strongroom_cli::{CliOutput, card::write_public, read_file, wait_for};
-use strongroom_secrets::{IfExists, Sealer, make_private_folder, read_secret, write_durably};
+use strongroom_secrets::{IfExists, Sealer, make_private_directory, read_secret, write_durably};
 use strongroom_service::state::ServerState;
 use strongroom_store::{
     AppendLog, LogLocation, OpenError, StoreOptions,
@@ -39,38 +39,38 @@ const PIN: &str = "pin";
 
 #[derive(Args)]
 pub(super) struct BackUpServer {
-    /// A new folder, or an earlier backup, which only gets what is new. The server's user must be allowed to write there.
-    folder: PathBuf,
+    /// A new directory, or an earlier backup, which only gets what is new. The server's user must be allowed to write there.
+    directory: PathBuf,
     #[command(flatten)]
     config: ServerConfigFile,
 }
 
 impl BackUpServer {
     /// Files and state are read before the log and written after it. So the backup's checkpoint, scan cursors and webhook
-    /// positions are never ahead of its log, not even after a crash, and a folder with another history keeps everything that it has.
+    /// positions are never ahead of its log, not even after a crash, and a directory with another history keeps everything that it has.
     pub(super) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let config = self.config.read()?;
-        let directory = DataDirectory::open(&config.data)?;
-        let sealer = Arc::new(directory.sealer(&read_secret(&config.passphrase_file)?)?);
+        let data = DataDirectory::open(&config.data)?;
+        let sealer = Arc::new(data.sealer(&read_secret(&config.passphrase_file)?)?);
         // Damaged keys must not replace their only good copy.
-        let (_, keys) = directory.keys_with_sealer(&sealer)?;
-        let mut files = directory.files_to_back_up()?;
+        let (_, keys) = data.keys_with_sealer(&sealer)?;
+        let mut files = data.files_to_back_up()?;
         files.insert(CONFIGURATION.to_owned(), read_file(&self.config.config)?);
-        make_private_folder(&self.folder)?;
-        require_same_server(&files, &self.folder, &config.data)?;
-        let backup = DataDirectory::at(&self.folder);
+        make_private_directory(&self.directory)?;
+        require_same_server(&files, &self.directory, &config.data)?;
+        let backup = DataDirectory::at(&self.directory);
         // A standby that missed a renewal must not replace the new keys with its old ones.
         if backup.identity().is_ok_and(|identity| !keys.include(&identity)) {
             bail!(
                 "{} has keys of the log that this server lacks: copy them to its data directory \
                  (docs/operate/new-keys.md)",
-                self.folder.display()
+                self.directory.display()
             );
         }
         let report = wait_for(async {
             let mut source =
                 log_backend::audit(&config.log_location(), &config.log_options()).await?;
-            // Its lock also keeps a second backup out of the folder until this one is finished.
+            // Its lock also keeps a second backup out of the directory until this one is finished.
             let target = LogLocation::Sqlite(backup.log()).open(&StoreOptions::default()).await?;
             let before = target.head().position.get();
             let state = configured_state(&config, &sealer).await?.export().await?;
@@ -78,20 +78,20 @@ impl BackUpServer {
             let head = head.map_err(|error| anyhow!("can't add the log to the backup: {error}"))?;
             backup_state(&backup, &sealer).await?.mirror(&state).await?;
             for (name, content) in &files {
-                write_durably(&self.folder.join(name), content, IfExists::Replace)?;
+                write_durably(&self.directory.join(name), content, IfExists::Replace)?;
             }
             let added = head.position.get().saturating_sub(before);
-            Ok(json!({ "backup": self.folder, "added": added, "head": head }))
+            Ok(json!({ "backup": self.directory, "added": added, "head": head }))
         })?;
-        write_durably(&directory.last_backup(), b"", IfExists::Replace)?;
+        write_durably(&data.last_backup(), b"", IfExists::Replace)?;
         say.json(&report)
     }
 }
 
 #[derive(Args)]
 pub(super) struct RestoreServer {
-    /// The folder that `strongroom-server backup` wrote.
-    folder: PathBuf,
+    /// The directory that `strongroom-server backup` wrote.
+    directory: PathBuf,
     #[command(flatten)]
     config: ServerConfigFile,
 }
@@ -101,14 +101,14 @@ impl RestoreServer {
     pub(super) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         self.restore_configuration()?;
         // The directory must exist before the command becomes its owner, which reading the configuration again does.
-        make_private_folder(&Config::read(&self.config.config)?.data)?;
+        make_private_directory(&Config::read(&self.config.config)?.data)?;
         let config = self.config.read()?;
-        let backup = DataDirectory::open(&self.folder)?;
+        let backup = DataDirectory::open(&self.directory)?;
         let sealer = Arc::new(backup.sealer(&read_secret(&config.passphrase_file)?)?);
         backup.keys_with_sealer(&sealer)?;
         let mut files = backup.files_to_back_up()?;
         let pin: BTreeMap<_, _> = files.remove_entry(PIN).into_iter().collect();
-        require_same_server(&files, &config.data, &self.folder)?;
+        require_same_server(&files, &config.data, &self.directory)?;
         let report = wait_for(async {
             let location = config.log_location();
             let log = match log_backend::open(&location, &config.log_options()).await {
@@ -146,7 +146,7 @@ impl RestoreServer {
             // The server's user must read it, and it has no secret.
             write_public(
                 path,
-                &read_unless_link(&self.folder.join(CONFIGURATION))?,
+                &read_unless_link(&self.directory.join(CONFIGURATION))?,
                 IfExists::Keep,
             )?;
         }
@@ -195,28 +195,31 @@ async fn backup_state(backup: &DataDirectory, sealer: &Arc<Sealer>) -> Result<Se
         .await?)
 }
 
-/// Fails if `target` is the folder `source` itself, or has the keys of another server than the one of `files`.
+/// Fails if `target` is the directory `source` itself, or has the keys of another server than the one of `files`.
 fn require_same_server(
     files: &BTreeMap<String, Vec<u8>>,
     target: &Path,
     source: &Path,
 ) -> Result<()> {
     if fs::canonicalize(target)? == fs::canonicalize(source)? {
-        bail!("{} is the server's data directory: name the backup's own folder", target.display());
+        bail!(
+            "{} is the server's data directory: name the backup's own directory",
+            target.display()
+        );
     }
     let seal = target.join(SEAL);
     if seal.try_exists()? && files.get(SEAL) != Some(&read_file(&seal)?) {
         bail!(
-            "{} has the keys of another server, or another passphrase: use an empty folder",
+            "{} has the keys of another server, or another passphrase: use an empty directory",
             target.display()
         );
     }
     Ok(())
 }
 
-fn add_missing_files(files: &BTreeMap<String, Vec<u8>>, folder: &Path) -> Result<()> {
+fn add_missing_files(files: &BTreeMap<String, Vec<u8>>, directory: &Path) -> Result<()> {
     for (name, content) in files {
-        let path = folder.join(name);
+        let path = directory.join(name);
         if !path.try_exists()? {
             write_durably(&path, content, IfExists::Keep)?;
         }

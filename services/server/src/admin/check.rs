@@ -225,7 +225,7 @@ fn free_space(data: &Path) -> Result<String> {
 
 fn last_backup(data: &Path) -> Result<String> {
     let Ok(file) = fs::metadata(DataDirectory::open(data)?.last_backup()) else {
-        bail!("there is none yet: run `strongroom-server backup FOLDER`");
+        bail!("there is none yet: run `strongroom-server backup DIRECTORY`");
     };
     let age = file.modified()?.elapsed().unwrap_or_default();
     let detail = format!("the last one is {} minutes old", age.as_secs() / 60);

@@ -36,7 +36,7 @@ impl ServerConfigFile {
     }
 }
 
-/// Reads a file in a folder of the server's user, who could make it a link to a file that only root can read.
+/// Reads a file in a directory of the server's user, who could make it a link to a file that only root can read.
 pub(crate) fn read_unless_link(path: &Path) -> Result<Vec<u8>> {
     let read = || -> io::Result<Vec<u8>> {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
@@ -64,7 +64,7 @@ impl OutputFile {
             }
             let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
             let output = Self { path: path.to_owned(), file, is_finished: false };
-            // Until the folder is synced, a crash could remove the file's name.
+            // Until the directory is synced, a crash could remove the file's name.
             File::open(std::path::absolute(path)?.with_file_name("."))?.sync_all()?;
             Ok(output)
         };
@@ -99,15 +99,15 @@ impl Drop for OutputFile {
     }
 }
 
-/// Fails before the work begins if the owner of the data directory isn't allowed to create this folder. The command
+/// Fails before the work begins if the owner of the data directory isn't allowed to create this directory. The command
 /// reports other errors when it writes.
-pub(crate) fn check_output_folder(folder: &Path) -> Result<()> {
-    match fs::create_dir(folder) {
-        Ok(()) => fs::remove_dir(folder).map_err(|error| cant_write(folder, error)),
+pub(crate) fn check_output_directory(directory: &Path) -> Result<()> {
+    match fs::create_dir(directory) {
+        Ok(()) => fs::remove_dir(directory).map_err(|error| cant_write(directory, error)),
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Err(cant_write(
-            folder,
+            directory,
             "this command acts as the owner of the server's data directory, who isn't allowed to \
-             write there. Choose another place, such as a new folder in /var/tmp",
+             write there. Choose another place, such as a new directory in /var/tmp",
         )),
         Err(_) => Ok(()),
     }
@@ -119,9 +119,9 @@ mod tests {
 
     #[test]
     fn a_link_is_not_read() {
-        let folder = tempfile::tempdir().unwrap();
-        let secret = folder.path().join("shadow");
-        let link = folder.path().join("strongroom.toml");
+        let directory = tempfile::tempdir().unwrap();
+        let secret = directory.path().join("shadow");
+        let link = directory.path().join("strongroom.toml");
         fs::write(&secret, "secret").unwrap();
         std::os::unix::fs::symlink(&secret, &link).unwrap();
         assert_eq!(read_unless_link(&secret).unwrap(), b"secret");

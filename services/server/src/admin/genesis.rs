@@ -91,8 +91,8 @@ impl Draft {
         let log_keys = LogKeys { ed25519: identity.log_key, ml_dsa_44: identity.log_key_ml_dsa_44 };
         let path = self.config.config.with_file_name("governance.toml");
         let specification = read_text(&path)?;
-        let folder = path.parent().unwrap_or(Path::new("."));
-        let drafted = GovernanceSpec::parse(&specification)?.draft(folder, log_keys)?;
+        let directory = path.parent().unwrap_or(Path::new("."));
+        let drafted = GovernanceSpec::parse(&specification)?.draft(directory, log_keys)?;
         let file = DraftFile { governance: drafted.governance, names: drafted.card_names };
         write_public(&self.out, &serde_json::to_vec_pretty(&file)?, IfExists::Replace)?;
         say.json(&json!({

@@ -129,7 +129,7 @@ fn alerts(config: &Config) -> Result<String> {
 fn controls(config: &Config) -> Result<String> {
     let controls = config.controls.as_ref();
     let controls = controls.context("no audit controls are checked: add [controls]")?;
-    Ok(format!("those in {} are checked", controls.folder.display()))
+    Ok(format!("those in {} are checked", controls.directory.display()))
 }
 
 /// Returns `detail`, or an error with a line for each warning.

@@ -17,13 +17,13 @@ use strongroom_projections::evidence::{
 use strongroom_secrets::{IfExists, write_durably};
 use strongroom_service::clock;
 
-use crate::admin::{ServerConfigFile, config_file::check_output_folder, log::walk};
+use crate::admin::{ServerConfigFile, config_file::check_output_directory, log::walk};
 
 #[derive(Subcommand)]
 pub(crate) enum ReportCommand {
     /// Check all controls, and say what is wrong with each.
     Lint {
-        /// The folder with the controls.
+        /// The directory with the controls.
         #[arg(long, default_value = "docs/audit/controls")]
         controls: PathBuf,
     },
@@ -42,13 +42,13 @@ pub(crate) struct ReportExport {
     /// Only controls of this standard: soc2, iso27001, fips140, gdpr or aml.
     #[arg(long)]
     standard: Option<Standard>,
-    /// The folder with the controls.
+    /// The directory with the controls.
     #[arg(long, default_value = "docs/audit/controls")]
     controls: PathBuf,
     /// A text that chooses the samples. Default: the log's root at the end of the period.
     #[arg(long)]
     seed: Option<String>,
-    /// The folder to create for the report.
+    /// The directory to create for the report.
     #[arg(long)]
     out: PathBuf,
     #[command(flatten)]
@@ -86,7 +86,7 @@ impl ReportExport {
         }
         let key = self.user_config.read()?.approval_key()?;
         let config = self.config.read()?;
-        check_output_folder(&self.out)?;
+        check_output_directory(&self.out)?;
         let period = Period { from: self.from, to: self.to };
         let mut evidence = AuditEvidence::new(period).map_err(not_written)?;
         let audited = walk(&config, |_, recorded, actor| {
@@ -99,7 +99,7 @@ impl ReportExport {
         let signature = ReportSignature { key: key.public(), signature: key.sign(&text)? };
         let line = serde_json::to_vec(&signature)?;
         write_durably(&self.out.join("report.signature"), &line, IfExists::Keep)?;
-        say.json(&json!({ "folder": self.out, "sha256": digest }))
+        say.json(&json!({ "directory": self.out, "sha256": digest }))
     }
 }
 

@@ -27,14 +27,14 @@ use strongroom_eventlog::{
     Digest,
     reserves::{AssetRoot, ClientHeader, EpochFacts, SumTree, TreeError},
 };
-use strongroom_secrets::{IfExists, make_private_folder, read_secret, write_durably};
+use strongroom_secrets::{IfExists, make_private_directory, read_secret, write_durably};
 use strongroom_zk_reserves::Amounts;
 use uuid::Uuid;
 
 use crate::{
     admin::{
         ServerConfigFile,
-        config_file::{OutputFile, check_output_folder},
+        config_file::{OutputFile, check_output_directory},
         log::walk,
     },
     data_directory::{DataDirectory, OpenLogKeys},
@@ -60,8 +60,8 @@ pub(crate) enum ReservesCommand {
 
 #[derive(Args)]
 pub(crate) struct ReservesExport {
-    /// The folder to write. It must be empty, or not exist yet. Publish only `public` in it.
-    folder: PathBuf,
+    /// The directory to write. It must be empty, or not exist yet. Publish only `public` in it.
+    directory: PathBuf,
     /// The proof's number. Default: the last one that is sealed.
     #[arg(long)]
     epoch: Option<u32>,
@@ -139,7 +139,7 @@ impl ReservesExport {
         let server_client = self.user_config.read()?.connect()?;
         let secret_file = self.secret.as_deref().map(OutputFile::create).transpose()?;
         let config = self.config.read()?;
-        check_output_folder(&self.folder)?;
+        check_output_directory(&self.directory)?;
         let keys = log_keys(&config)?;
         let epoch = self.find(&config)?;
         let secret = keys.epoch_secret(epoch.log, &epoch.log_key, epoch.facts.number);
@@ -148,16 +148,16 @@ impl ReservesExport {
         // may see the second, which is the seal. Otherwise the seal is the first event.
         let receipt =
             wait_for(server_client.get_text(&format!("/receipts/{}?event=1", epoch.position)))?;
-        let clients = write_folder(&self.folder, &epoch, &secret)?;
+        let clients = write_directory(&self.directory, &epoch, &secret)?;
         if let Some(secret_file) = secret_file {
             secret_file.write(format!("{}\n", Digest(secret)).as_bytes())?;
         }
-        let public = self.folder.join(PUBLIC);
-        // Written last, because a folder without the receipt isn't complete.
+        let public = self.directory.join(PUBLIC);
+        // Written last, because a directory without the receipt isn't complete.
         write_file(&public.join("epoch.receipt"), receipt.as_bytes())?;
         say.json(&json!({
             "epoch": epoch.facts.number, "root": epoch.sealed.root, "clients": clients,
-            "folder": self.folder, "publish": public, "totals": epoch.sealed.totals,
+            "directory": self.directory, "publish": public, "totals": epoch.sealed.totals,
         }))
     }
 
@@ -226,17 +226,18 @@ impl SealedEpoch {
 ///
 /// With hidden totals, the range proofs take longest. So they come first, and an interrupted run can continue them.
 /// Clients' files can't be continued, because each asset adds a line to them. After a crash there, delete `clients`.
-fn write_folder(folder: &Path, epoch: &SealedEpoch, secret: &[u8; 32]) -> Result<usize> {
-    let [public, auditors, clients] = [PUBLIC, "auditors", "clients"].map(|name| folder.join(name));
+fn write_directory(directory: &Path, epoch: &SealedEpoch, secret: &[u8; 32]) -> Result<usize> {
+    let [public, auditors, clients] =
+        [PUBLIC, "auditors", "clients"].map(|name| directory.join(name));
     if clients.exists() {
         let reason = format!(
-            "{} exists: choose another folder, or delete it if this proof was not written to its end",
+            "{} exists: choose another directory, or delete it if this proof was not written to its end",
             clients.display()
         );
         return Err(not_written(reason));
     }
-    for private in [folder, public.as_path(), auditors.as_path()] {
-        make_private_folder(private).map_err(not_written)?;
+    for private in [directory, public.as_path(), auditors.as_path()] {
+        make_private_directory(private).map_err(not_written)?;
     }
     let totals = match epoch.hidden {
         Some(commitments) => {
@@ -245,7 +246,7 @@ fn write_folder(folder: &Path, epoch: &SealedEpoch, secret: &[u8; 32]) -> Result
         }
         None => &public,
     };
-    // The clients' files are in 256 folders, by the last byte of the client's id.
+    // The clients' files are in 256 directories, by the last byte of the client's id.
     for last_byte in 0..=u8::MAX {
         let part = clients.join(format!("{last_byte:02x}"));
         fs::create_dir_all(&part).map_err(|source| cant_write(&part, source))?;
@@ -264,7 +265,7 @@ fn write_folder(folder: &Path, epoch: &SealedEpoch, secret: &[u8; 32]) -> Result
     })?;
     write_file(&totals.join("reserves.jsonl"), &epoch.manifest)?;
     write_file(&totals.join("epoch.json"), &ReservesEvent::from(epoch.sealed.clone()).encode()?)?;
-    // It shows addresses, so it isn't in the public folder.
+    // It shows addresses, so it isn't in the public directory.
     write_file(&auditors.join("wallets.jsonl"), &epoch.wallets)?;
     // They can't check hidden totals, so they are left out then.
     for (name, text) in CHECKERS.iter().filter(|_| epoch.hidden.is_none()) {
@@ -273,10 +274,10 @@ fn write_folder(folder: &Path, epoch: &SealedEpoch, secret: &[u8; 32]) -> Result
     Ok(count)
 }
 
-/// Writes the commitments, and the range proofs that the folder lacks. These take long, so a run that was interrupted
+/// Writes the commitments, and the range proofs that the directory lacks. These take long, so a run that was interrupted
 /// can go on.
 fn write_commitments(
-    folder: &Path,
+    directory: &Path,
     epoch: &SealedEpoch,
     secret: &[u8; 32],
     commitments: Digest,
@@ -289,8 +290,8 @@ fn write_commitments(
                       published: seal that with what `hide` prints";
         return Err(not_written(reason));
     }
-    write_file(&folder.join("commitments.json"), &amounts.commitments.encode())?;
-    let path = folder.join("ranges.txt");
+    write_file(&directory.join("commitments.json"), &amounts.commitments.encode())?;
+    let path = directory.join("ranges.txt");
     // If it can't be read, it is written anew.
     let written = fs::read_to_string(&path).unwrap_or_default();
     let done = amounts.commitments.count_valid(written.lines());

@@ -199,10 +199,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_token_that_cannot_be_written_is_revoked() {
-        let folder = tempfile::tempdir().unwrap();
-        let sealer = Sealer::create(folder.path(), &Secret::new(b"passphrase".to_vec())).unwrap();
-        let log = LogLocation::Sqlite(folder.path().join("log.db"));
-        let file = folder.path().join("state.db");
+        let directory = tempfile::tempdir().unwrap();
+        let sealer =
+            Sealer::create(directory.path(), &Secret::new(b"passphrase".to_vec())).unwrap();
+        let log = LogLocation::Sqlite(directory.path().join("log.db"));
+        let file = directory.path().join("state.db");
         let state =
             ServerState::open(&log, &StoreOptions::default(), &file, Arc::new(sealer)).await;
         let tokens = ApiTokens(state.unwrap());

@@ -1,4 +1,4 @@
-//! From an empty folder to a log that is served. Its first entry is the governance configuration, which the users of the board have
+//! From an empty directory to a log that is served. Its first entry is the governance configuration, which the users of the board have
 //! signed.
 
 use std::path::Path;

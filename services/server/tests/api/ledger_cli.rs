@@ -128,15 +128,15 @@ fn run(home: &ServerHome, words: &[&str]) -> Result<Value, String> {
 async fn a_lost_server_is_restored_from_its_growing_backup() {
     let home = ServerHome::new();
     let server = home.serve().await;
-    let folder = text(&home.path("backup"));
-    let first = run(&home, &["backup", &folder]).unwrap();
+    let directory = text(&home.path("backup"));
+    let first = run(&home, &["backup", &directory]).unwrap();
     assert_eq!(first["added"], first["head"]["position"]);
     assert!(home.path("data/last-backup").exists());
     let token = home.token("ian");
     let body = json!({ "asset": "litecoin-regtest/ltc" });
     let opened = server.post(&token, "/accounts", "key", &body).await;
     assert!(opened.status < 300, "{opened:?}");
-    let second = run(&home, &["backup", &folder]).unwrap();
+    let second = run(&home, &["backup", &directory]).unwrap();
     let position = |report: &Value| report["head"]["position"].as_u64().unwrap();
     assert!(position(&second) > position(&first));
     assert_eq!(second["added"], position(&second) - position(&first));
@@ -146,7 +146,7 @@ async fn a_lost_server_is_restored_from_its_growing_backup() {
 
     fs::remove_dir_all(home.path("data")).unwrap();
     fs::remove_file(home.path("strongroom.toml")).unwrap();
-    let restored = run(&home, &["restore", &folder]).unwrap();
+    let restored = run(&home, &["restore", &directory]).unwrap();
     assert_eq!(restored["head"], second["head"]);
     assert!(restored["state"].as_str().unwrap().contains("work again"), "{restored}");
     assert_eq!(entries(&home.path("data/log.db")), saved);
@@ -160,13 +160,13 @@ async fn a_lost_server_is_restored_from_its_growing_backup() {
 async fn backups_and_restores_overwrite_nothing() {
     let home = ServerHome::new();
     let server = home.serve().await;
-    let folder = text(&home.path("backup"));
+    let directory = text(&home.path("backup"));
     fs::copy(home.path("passphrase"), home.path("data/passphrase")).unwrap();
-    run(&home, &["backup", &folder]).unwrap();
+    run(&home, &["backup", &directory]).unwrap();
     assert!(!home.path("backup/passphrase").exists());
     let refused = run(&home, &["backup", &text(&home.path("data"))]).unwrap_err();
     assert!(refused.contains("is the server's data directory"), "{refused}");
-    for words in [["restore", folder.as_str()], ["ledger", "recover"]] {
+    for words in [["restore", directory.as_str()], ["ledger", "recover"]] {
         let refused = run(&home, &words).unwrap_err();
         assert!(refused.contains("another process"), "{words:?}: {refused}");
     }
@@ -175,11 +175,11 @@ async fn backups_and_restores_overwrite_nothing() {
     server.stop().await;
 
     let whole = entries(&home.path("data/log.db"));
-    let restored = run(&home, &["restore", &folder]).unwrap();
+    let restored = run(&home, &["restore", &directory]).unwrap();
     assert_eq!(restored["state"], "kept as it was");
     assert_eq!(entries(&home.path("data/log.db")), whole);
     fs::write(home.path("backup/seal"), "another server's").unwrap();
-    let refused = run(&home, &["backup", &folder]).unwrap_err();
+    let refused = run(&home, &["backup", &directory]).unwrap_err();
     assert!(refused.contains("keys of another server"), "{refused}");
 }
 
@@ -188,14 +188,14 @@ fn a_backup_gets_new_keys_and_never_loses_them() {
     let home = ServerHome::new();
     home.configured("");
     let standby = home.twin();
-    let folder = text(&home.path("backup"));
-    run(&home, &["backup", &folder]).unwrap();
+    let directory = text(&home.path("backup"));
+    run(&home, &["backup", &directory]).unwrap();
     run(&home, &["identity", "renew"]).unwrap();
-    run(&home, &["backup", &folder]).unwrap();
-    let refused = run(&standby, &["backup", &folder]).unwrap_err();
+    run(&home, &["backup", &directory]).unwrap();
+    let refused = run(&standby, &["backup", &directory]).unwrap_err();
     assert!(refused.contains("that this server lacks"), "{refused}");
     for name in ["log-key.sealed", "log-key-ml-dsa-44.sealed", "server-key.sealed"] {
-        let file = |folder: &str| fs::read(home.path(folder).join(name)).unwrap();
+        let file = |directory: &str| fs::read(home.path(directory).join(name)).unwrap();
         assert_eq!(file("backup"), file("data"));
     }
 }

@@ -246,9 +246,10 @@ async fn observe(home: &ServerHome, origin: &str, more: &str) -> String {
 async fn a_wrong_log_raises_one_alert_before_the_observer_ends() {
     let home = ServerHome::new();
     let path = |name: &str| home.path(name).to_str().unwrap().to_owned();
-    let key_folder = path("observer.key");
+    let key_directory = path("observer.key");
     let passphrase = path("passphrase");
-    let key = cli(&["key", "new", "--out", &key_folder, "--passphrase-file", &passphrase]).unwrap();
+    let key =
+        cli(&["key", "new", "--out", &key_directory, "--passphrase-file", &passphrase]).unwrap();
     home.agree(vec![enrollment(serde_json::from_value(key["public_key"].clone()).unwrap())]);
     let server = home.serve_for_machines("").await;
     let (url, mut messages) = receiver().await;

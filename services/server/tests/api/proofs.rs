@@ -119,8 +119,8 @@ async fn all_receipts_of_a_transfer_come_in_one_file() {
 #[tokio::test]
 async fn the_server_checks_controls_by_itself() {
     let home = ServerHome::new();
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/audit/controls");
-    let server = home.serve_with(&format!("[controls]\nfolder = {folder:?}\n")).await;
+    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/audit/controls");
+    let server = home.serve_with(&format!("[controls]\ndirectory = {directory:?}\n")).await;
     let eve = home.token("eve");
     let report = loop {
         let report = server.get(&eve, "/controls").await;
@@ -134,7 +134,7 @@ async fn the_server_checks_controls_by_itself() {
     assert_eq!(report["log"]["genesis"], first.body["items"][0]["leaf"]);
     assert!(report["controls"].as_array().unwrap().len() > 20);
     server.stop().await;
-    let refused = home.refused_with("[controls]\nfolder = \"data\"\n").await;
+    let refused = home.refused_with("[controls]\ndirectory = \"data\"\n").await;
     assert!(refused.contains("there is no control here"), "{refused}");
 }
 

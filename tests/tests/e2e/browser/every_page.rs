@@ -1,5 +1,5 @@
 //! Every page, for somebody who may open all of them, with labels that try to be markup, many clients, long names
-//! and long amounts. With `STRONGROOM_PICTURES=FOLDER` the test saves a picture of each page there.
+//! and long amounts. With `STRONGROOM_PICTURES=DIRECTORY` the test saves a picture of each page there.
 
 use std::path::PathBuf;
 
@@ -104,9 +104,11 @@ fn examine(browser: &Browser, path: &str, device: &str) -> Vec<String> {
 
 /// Saves `/clients/{id}` as `clients-id-phone.png`, if pictures are wanted.
 fn save_picture(browser: &Browser, path: &str, device: &str) {
-    let Some(folder) = std::env::var_os("STRONGROOM_PICTURES").map(PathBuf::from) else { return };
+    let Some(directory) = std::env::var_os("STRONGROOM_PICTURES").map(PathBuf::from) else {
+        return;
+    };
     let name = if path == "/" { "overview" } else { path.trim_start_matches('/') };
     let file = format!("{name}-{device}.png").replace('/', "-").replace(['{', '}'], "");
-    std::fs::create_dir_all(&folder).unwrap();
-    std::fs::write(folder.join(file), browser.picture_of_whole_page()).unwrap();
+    std::fs::create_dir_all(&directory).unwrap();
+    std::fs::write(directory.join(file), browser.picture_of_whole_page()).unwrap();
 }

@@ -193,11 +193,11 @@ impl<'a> Vasp<'a> {
     }
 
     /// What the client gets who asks for their data.
-    fn export(&self, folder: &Path) -> String {
-        let out = folder.display().to_string();
+    fn export(&self, directory: &Path) -> String {
+        let out = directory.display().to_string();
         let officer = &self.strongroom.desk.institution.approvers[1].id;
         self.compliance.run(&["data", "export", &self.client, "--user", officer, "--out", &out]);
-        std::fs::read_to_string(folder.join("subject.json")).unwrap()
+        std::fs::read_to_string(directory.join("subject.json")).unwrap()
     }
 }
 

@@ -21,7 +21,7 @@ struct Terminal {
 impl Terminal {
     fn of(signer: &SignerProcess, programs: &Command, arguments: &[&str]) -> Self {
         let program = programs.get_program().to_str().unwrap().to_owned();
-        let config = signer.folder.join("signer.toml").display().to_string();
+        let config = signer.directory.join("signer.toml").display().to_string();
         let mut line = format!("stty -echo; {program} {} --config {config}", arguments[0]);
         for argument in &arguments[1..] {
             write!(line, " {argument}").unwrap();
@@ -85,7 +85,7 @@ fn at_terminal(strongroom: &Deployment, signer: usize, arguments: &[&str]) -> Te
 
 /// Runs the backup of a signer and returns the pieces that it shows, one after the other.
 fn back_up(strongroom: &Deployment, key: &str, signer: usize) -> Vec<String> {
-    let word_file = strongroom.signers[signer].folder.join("backup.json");
+    let word_file = strongroom.signers[signer].directory.join("backup.json");
     let officers = strongroom.desk.institution.approvers.iter().take(3);
     let officers = officers.map(|officer| officer.id.as_str()).collect::<Vec<_>>().join(",");
     let word = word_file.to_str().unwrap();
@@ -223,8 +223,8 @@ fn backup_pieces_are_shown_only_in_a_terminal() {
     command.args(["backup", "--key", &key, "--threshold", "2", "--officers"]);
     let officers = &strongroom.desk.institution.approvers;
     command.arg(format!("{},{}", officers[0].id, officers[1].id)).arg("--confirmation");
-    command.arg(signer.folder.join("word.json")).arg("--config");
-    let output = command.arg(signer.folder.join("signer.toml")).output().unwrap();
+    command.arg(signer.directory.join("word.json")).arg("--config");
+    let output = command.arg(signer.directory.join("signer.toml")).output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(!output.status.success() && stderr.contains("add --to-files"), "{stderr}");
     assert!(output.stdout.is_empty());

@@ -23,7 +23,7 @@ pub(super) struct SignerMachine {
     pub(super) name: String,
     /// The signer's id.
     pub(super) id: String,
-    folder: PathBuf,
+    directory: PathBuf,
     hsm: Option<Hsm>,
 }
 
@@ -34,10 +34,10 @@ pub(super) type Decide<'a> = &'a (dyn Fn(&SignerMachine, &str) -> String + Sync)
 impl SignerMachine {
     /// Custodians create the signer. Its enrollment leaves the machine as a photographed QR code.
     pub(super) fn create(desk: &Desk, root: &Path, name: &str, with_hsm: bool) -> Self {
-        let folder = root.join(name);
-        fs::create_dir_all(&folder).unwrap();
-        let hsm = with_hsm.then(|| Hsm::init(&folder));
-        let mut machine = Self { name: name.to_owned(), id: String::new(), folder, hsm };
+        let directory = root.join(name);
+        fs::create_dir_all(&directory).unwrap();
+        let hsm = with_hsm.then(|| Hsm::init(&directory));
+        let mut machine = Self { name: name.to_owned(), id: String::new(), directory, hsm };
         let [first, second] = desk.institution.custodians.each_ref().map(|user| &*user.id);
         let who = ["--name", name, "--custodian", first, "--custodian", second];
         let mut terminal = machine.open(desk, "init", &who);
@@ -66,16 +66,16 @@ impl SignerMachine {
     }
 
     pub(super) fn enrollment(&self) -> PathBuf {
-        self.folder.join("enrollment.json")
+        self.directory.join("enrollment.json")
     }
 
     fn data(&self) -> PathBuf {
-        self.folder.join("data")
+        self.directory.join("data")
     }
 
     /// Starts the signer's program in a terminal. A trace shows which sockets it opens.
     fn open(&self, desk: &Desk, command: &str, arguments: &[&str]) -> Terminal {
-        let trace = self.folder.join("trace");
+        let trace = self.directory.join("trace");
         let data = self.data();
         let configuration = self.hsm.as_ref().map(|hsm| hsm.configuration.display());
         let hsm = configuration.map(|path| format!("SOFTHSM2_CONF={path}")).unwrap_or_default();
@@ -95,7 +95,7 @@ impl SignerMachine {
         assert!(exported.status.success(), "{}", String::from_utf8_lossy(&exported.stderr));
         let mut arguments = vec!["--in".to_owned(), to.to_owned()];
         if let Some(hsm) = &self.hsm {
-            let path = self.folder.join("token.toml");
+            let path = self.directory.join("token.toml");
             fs::write(&path, hsm.settings()).unwrap();
             arguments.extend(["--token".to_owned(), path.to_str().unwrap().to_owned()]);
         }
@@ -115,7 +115,7 @@ impl SignerMachine {
         let shown = terminal.recording();
         terminal.enter("");
         terminal.close();
-        let sockets = fs::read_to_string(self.folder.join("trace")).unwrap();
+        let sockets = fs::read_to_string(self.directory.join("trace")).unwrap();
         // SoftHSM writes to the machine's own log.
         let is_allowed = |line: &str| self.hsm.is_some() && line.contains("AF_UNIX");
         let mut opened = sockets.lines().filter(|line| line.contains("socket("));

@@ -24,7 +24,7 @@ const HOLDERS: [usize; 3] = [0, 1, 2];
 pub(super) fn desk(cluster: &Cluster, signer: usize, arguments: &[&str], typed: &str) -> Output {
     let signer = cluster.signers[signer].process();
     let mut command = Programs::built().signer();
-    command.arg(arguments[0]).arg("--config").arg(signer.folder.join("signer.toml"));
+    command.arg(arguments[0]).arg("--config").arg(signer.directory.join("signer.toml"));
     command.args(&arguments[1..]).stdin(Stdio::piped()).stdout(Stdio::piped());
     command.stderr(Stdio::piped());
     if let Some(hsm) = &signer.hsm {
@@ -98,7 +98,7 @@ fn a_signer_shows_only_addresses_of_its_own_key() {
     cluster.pays(&wallet);
 }
 
-/// The backup pieces of a share, in a folder.
+/// The backup pieces of a share, in a directory.
 pub(super) struct Pieces(PathBuf);
 
 impl Pieces {
@@ -115,19 +115,19 @@ pub(super) fn back_up(
     officers: &[UserId],
 ) -> Pieces {
     let ids: Vec<String> = officers.iter().map(ToString::to_string).collect();
-    let folder =
-        cluster.signers[signer].process().folder.join(format!("pieces-{}", Uuid::now_v7()));
-    std::fs::create_dir(&folder).unwrap();
-    let word_file = folder.join("word.json");
+    let directory =
+        cluster.signers[signer].process().directory.join(format!("pieces-{}", Uuid::now_v7()));
+    std::fs::create_dir(&directory).unwrap();
+    let word_file = directory.join("word.json");
     let key_text = key.to_string();
     let ids = ids.join(",");
-    let pieces = folder.to_str().unwrap();
+    let pieces = directory.to_str().unwrap();
     let to = word_file.to_str().unwrap();
     let arguments = ["backup", "--key", &key_text, "--officers", &ids, "--threshold", "2"];
     let arguments = [arguments.as_slice(), &["--to-files", pieces, "--confirmation", to]].concat();
     let shown = done(&desk(cluster, signer, &arguments, ""));
     let backed_up: BackedUp = read(&word_file);
-    let pieces = Pieces(folder);
+    let pieces = Pieces(directory);
     // The words are only in the files.
     let words = pieces.line(1);
     let secret: Vec<&str> = words.split_whitespace().skip(1).collect();
@@ -221,16 +221,16 @@ fn an_officer_named_twice_gets_no_piece_of_a_backup() {
     cluster.settle(&[0]);
     let officer = OFFICERS[0];
     let twice = format!("{officer},{officer}");
-    let folder = cluster.root.path().join("pieces");
-    std::fs::create_dir(&folder).unwrap();
-    let pieces = folder.to_str().unwrap();
-    let confirmation = folder.join("word.json");
+    let directory = cluster.root.path().join("pieces");
+    std::fs::create_dir(&directory).unwrap();
+    let pieces = directory.to_str().unwrap();
+    let confirmation = directory.join("word.json");
     let confirmation = confirmation.to_str().unwrap();
     let arguments = ["backup", "--key", &key, "--officers", &twice, "--threshold", "2"];
     let arguments =
         [arguments.as_slice(), &["--to-files", pieces, "--confirmation", confirmation]].concat();
     refused(&desk(&cluster, 0, &arguments, ""), "an officer is named twice");
-    assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 0);
+    assert_eq!(std::fs::read_dir(&directory).unwrap().count(), 0);
 }
 
 /// Otherwise two officers could rebuild a 2-of-3 key from their shards without anybody knowing.
@@ -246,16 +246,16 @@ fn shards_of_two_shares_need_different_officers() {
     back_up(&mut cluster, 0, key, &[OFFICERS[2], INITIATOR]);
     cluster.settle(&[1]);
 
-    let folder = cluster.root.path().join("shards");
-    std::fs::create_dir(&folder).unwrap();
-    let confirmation = folder.join("confirmation.json");
+    let directory = cluster.root.path().join("shards");
+    std::fs::create_dir(&directory).unwrap();
+    let confirmation = directory.join("confirmation.json");
     let key = key.to_string();
     let same = format!("{},{}", OFFICERS[0], OFFICERS[1]);
     let mut arguments = vec!["backup", "--key", &key, "--officers", &same, "--threshold", "2"];
-    arguments.extend(["--to-files", folder.to_str().unwrap()]);
+    arguments.extend(["--to-files", directory.to_str().unwrap()]);
     arguments.extend(["--confirmation", confirmation.to_str().unwrap()]);
     refused(&desk(&cluster, 1, &arguments, ""), "WHOLE KEY");
-    assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 0);
+    assert_eq!(std::fs::read_dir(&directory).unwrap().count(), 0);
 
     arguments.push("--allow-shared-officers");
     assert!(done(&desk(&cluster, 1, &arguments, "")).contains("WHOLE KEY"));
@@ -276,7 +276,7 @@ fn backup_pieces_pass_a_drill_and_restore_a_share() {
     cluster.settle(&HOLDERS);
 
     let key_text = key.to_string();
-    let drill_file = cluster.signers[0].process().folder.join("drill.json");
+    let drill_file = cluster.signers[0].process().directory.join("drill.json");
     let drill = ["drill", "--key", &key_text, "--confirmation", drill_file.to_str().unwrap()];
     let typed = |numbers: [u16; 2]| numbers.map(|number| pieces.line(number)).concat();
     // Tries another signer's piece, a wrong number, a changed word, and too few pieces.

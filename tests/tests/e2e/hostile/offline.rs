@@ -31,8 +31,8 @@ pub(super) fn with_hsm(test: &str, run: impl FnOnce()) {
         run();
         return;
     }
-    let folder = tempfile::tempdir().unwrap();
-    let hsm = Hsm::init(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let hsm = Hsm::init(directory.path());
     let mut again = Command::new(env::current_exe().unwrap());
     again.args([test, "--exact", "--nocapture"]);
     again.env(TOKEN, hsm.settings()).env("SOFTHSM2_CONF", &hsm.configuration);
@@ -44,7 +44,7 @@ pub(super) fn with_hsm(test: &str, run: impl FnOnce()) {
 
 /// The signer while nobody visits it.
 pub(super) struct OfflineMachine {
-    folder: TempDir,
+    directory: TempDir,
     stores: KeyStores,
     pub(super) enrollment: Enrollment,
 }
@@ -56,18 +56,18 @@ pub(super) struct Unlocked {
 
 impl OfflineMachine {
     pub(super) fn init() -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let enrollment = Enrollment {
             link: SignerConnectivity::Offline,
-            ..signers::init(folder.path(), "zurich")
+            ..signers::init(directory.path(), "zurich")
         };
         let settings = env::var(TOKEN).ok().map(|text| toml::from_str(&text).unwrap());
-        let stores = KeyStores::open(folder.path(), settings.as_ref(), None).unwrap();
-        Self { folder, stores, enrollment }
+        let stores = KeyStores::open(directory.path(), settings.as_ref(), None).unwrap();
+        Self { directory, stores, enrollment }
     }
 
     pub(super) fn unlock(&self, ledger: &TestLedger) -> Unlocked {
-        let signer = signers::open(self.folder.path(), ledger.genesis(), self.stores.clone());
+        let signer = signers::open(self.directory.path(), ledger.genesis(), self.stores.clone());
         Unlocked { signer }
     }
 }

@@ -100,7 +100,7 @@ fn only_one_of_two_servers_gets_partial_signatures() {
 }
 
 fn copy(from: &Path, to: &Path) {
-    strongroom_secrets::make_private_folder(to).unwrap();
+    strongroom_secrets::make_private_directory(to).unwrap();
     for file in std::fs::read_dir(from).unwrap() {
         let file = file.unwrap();
         assert!(file.file_type().unwrap().is_file(), "{:?}", file.path());

@@ -51,7 +51,7 @@ fn a_lost_ecdsa_share_is_restored_from_its_backup() {
     cluster.assemble(transfer, &signatures);
     // The pieces belong to an old epoch.
     cluster.settle(&[0]);
-    let drill_file = cluster.signers[0].process().folder.join("drill.json");
+    let drill_file = cluster.signers[0].process().directory.join("drill.json");
     let drill = ["drill", "--key", &key_text, "--confirmation", drill_file.to_str().unwrap()];
     refused(&desk(&cluster, 0, &drill, &typed([1, 2])), "no backup of this signer's share");
 }

@@ -70,7 +70,7 @@ enum Host {
 
 impl ConnectedSigner {
     pub(super) fn init(root: &Path, number: usize) -> Self {
-        let data = SignerProcess::folder(root, number).join("data");
+        let data = SignerProcess::directory(root, number).join("data");
         let enrollment = init(&data, &format!("signer-{number}"));
         let identity = Arc::new(Identity::open_under(&data, &quick_key()).unwrap().0);
         Self {

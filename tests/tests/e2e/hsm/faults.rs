@@ -3,7 +3,7 @@
 //! fails.
 //!
 //! The key was created in the HSM of signer [`CREATOR`], and copied to that of signer [`COPY`]. The HSMs are tokens of
-//! SoftHSM, which are folders. To unplug one, a test moves its folder away.
+//! SoftHSM, which are directories. To unplug one, a test moves its directory away.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -61,7 +61,7 @@ fn pays_while_key_files_are_damaged(
         fs::write(path, bytes).unwrap();
     }
     let creator = token(strongroom, CREATOR);
-    let away = strongroom.signers[CREATOR].folder.join("away");
+    let away = strongroom.signers[CREATOR].directory.join("away");
     fs::rename(&creator, &away).unwrap();
     pays_by(strongroom, payment, COPY);
     fs::rename(&away, &creator).unwrap();
@@ -87,7 +87,7 @@ fn if_one_member_of_a_pool_fails_the_other_pays() {
     };
     shows(&strongroom, false);
     let there = token(&strongroom, CREATOR);
-    let away = strongroom.signers[CREATOR].folder.join("away");
+    let away = strongroom.signers[CREATOR].directory.join("away");
     fs::rename(&there, &away).unwrap();
     pays_by(&strongroom, &payment, COPY);
     shows(&strongroom, true);
@@ -97,7 +97,7 @@ fn if_one_member_of_a_pool_fails_the_other_pays() {
     // Each is unplugged in turn. The one that pays was unplugged before, so it must have recovered.
     for (failing, paying) in [(COPY, CREATOR), (CREATOR, COPY)] {
         let there = token(&strongroom, failing);
-        let away = strongroom.signers[failing].folder.join("away");
+        let away = strongroom.signers[failing].directory.join("away");
         fs::rename(&there, &away).unwrap();
         pays_by(&strongroom, &payment, paying);
         fs::rename(&away, &there).unwrap();
@@ -142,7 +142,7 @@ fn no_payment_is_lost_while_members_of_a_pool_fail_in_turn() {
     for failing in faults {
         let moved = failing.map(|failing| {
             let there = token(&strongroom, failing);
-            let away = strongroom.signers[failing].folder.join("away");
+            let away = strongroom.signers[failing].directory.join("away");
             (there, away)
         });
         // Some payments are in progress when the token is removed, others when it is back.

@@ -1,4 +1,4 @@
-//! A pool of two signers whose HSMs have the same keys. The other tests of this folder pay with a key for Ethereum.
+//! A pool of two signers whose HSMs have the same keys. The other tests of this directory pay with a key for Ethereum.
 //! Here keys of the other kinds are created in one HSM, copied to the other, and proven.
 
 use strongroom_sandbox::deployment::{Deployment, Networks};

@@ -14,7 +14,7 @@ pub(super) const NETWORK: Network = Network::ETHEREUM_DEV;
 pub(super) const CREATOR: usize = 3;
 pub(super) const COPY: usize = 2;
 
-/// The folder in which SoftHSM keeps a signer's token.
+/// The directory in which SoftHSM keeps a signer's token.
 pub(super) fn token(strongroom: &Deployment, signer: usize) -> PathBuf {
     strongroom_sandbox::deployment::token(&strongroom.signers[signer])
 }

@@ -21,9 +21,9 @@ pub(crate) struct Cosigner {
 impl Cosigner {
     /// Creates the key in a terminal (`script` of util-linux), because the backup words are shown
     /// there once.
-    pub(crate) fn new(programs: &Programs, folder: &Path, number: usize) -> Self {
-        let data = folder.join(format!("cosigner-{number}"));
-        let passphrase = folder.join(format!("passphrase-{number}"));
+    pub(crate) fn new(programs: &Programs, directory: &Path, number: usize) -> Self {
+        let data = directory.join(format!("cosigner-{number}"));
+        let passphrase = directory.join(format!("passphrase-{number}"));
         fs::write(&passphrase, "long and never used elsewhere").unwrap();
         fs::set_permissions(&passphrase, fs::Permissions::from_mode(0o600)).unwrap();
         let cosigner = Self { data, passphrase };

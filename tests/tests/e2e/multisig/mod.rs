@@ -31,7 +31,7 @@ const HALF: &str = "0.50000000 LTC\n";
 
 /// A 2-of-3 wallet that exists only as a descriptor and three cosigners' key files.
 struct OfflineWallet {
-    folder: TempDir,
+    directory: TempDir,
     programs: Programs,
     cosigners: Vec<Cosigner>,
     descriptor: std::path::PathBuf,
@@ -39,12 +39,12 @@ struct OfflineWallet {
 
 impl OfflineWallet {
     fn new(shape: &str) -> Self {
-        let folder = TempDir::new().unwrap();
+        let directory = TempDir::new().unwrap();
         let programs = Programs::built();
         let cosigners: Vec<_> =
-            (0..3).map(|number| Cosigner::new(&programs, folder.path(), number)).collect();
-        let descriptor = folder.path().join("descriptor");
-        let wallet = Self { folder, programs, cosigners, descriptor };
+            (0..3).map(|number| Cosigner::new(&programs, directory.path(), number)).collect();
+        let descriptor = directory.path().join("descriptor");
+        let wallet = Self { directory, programs, cosigners, descriptor };
         fs::write(&wallet.descriptor, wallet.print_descriptor(shape, wallet.keys(), &[])).unwrap();
         wallet
     }
@@ -75,10 +75,10 @@ impl OfflineWallet {
     /// Two cosigners read the payment, confirm the amount, and sign one after the other. Then the
     /// signatures are combined.
     fn sign(&self, psbt: &[u8]) -> String {
-        let given = self.folder.path().join("psbt");
+        let given = self.directory.path().join("psbt");
         fs::write(&given, psbt).unwrap();
-        let first = self.folder.path().join("one");
-        let second = self.folder.path().join("two");
+        let first = self.directory.path().join("one");
+        let second = self.directory.path().join("two");
         let refused = self.cosigners[0].sign(self, &given, &first, HALF).unwrap_err();
         assert!(!first.exists());
         let typed = with_fee(&refused, HALF);

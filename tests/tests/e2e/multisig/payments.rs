@@ -58,8 +58,8 @@ fn key(
 pub(crate) fn prove(strongroom: &Deployment, key: &str, cosigner: &Cosigner) {
     let client = strongroom.desk.initiator();
     let proof = client.get(&format!("/keys/{key}/proof")).ok();
-    let folder = TempDir::new().unwrap();
-    let statement = folder.path().join("statement");
+    let directory = TempDir::new().unwrap();
+    let statement = directory.path().join("statement");
     fs::write(&statement, text(&proof, "statement")).unwrap();
     let shown = cosigner.prove(&strongroom.desk.programs, &statement);
     let part: Value = serde_json::from_str(&shown).unwrap();

@@ -73,8 +73,8 @@ async fn a_submission_can_be_repeated_after_a_node_hung() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn wrong_credentials_are_reported_without_the_password() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("password");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("password");
     std::fs::write(&file, "CANARY-password").unwrap();
     let node = Core::litecoind();
     let login = |file| Credentials::PasswordFile { user: "somebody".to_owned(), file };
@@ -85,7 +85,7 @@ async fn wrong_credentials_are_reported_without_the_password() {
     assert!(error.to_string().contains("credentials"), "{error}");
     assert!(!format!("{error:?}").contains("CANARY"), "{error:?}");
 
-    let missing = folder.path().join("none");
+    let missing = directory.path().join("none");
     let endpoint = Endpoint::new(&node.url(), login(missing)).unwrap().with_time_limit(LIMIT);
     let client = BitcoinNode::new(endpoint, node.network().chain()).unwrap();
     assert!(is_unavailable(client.tip().await));

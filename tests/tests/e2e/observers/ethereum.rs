@@ -126,7 +126,7 @@ impl ObservedWallet {
     fn open() -> Self {
         let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
         let server_node = strongroom.restart_server(|stopped| {
-            let config = stopped.server.folder.join("strongroom.toml");
+            let config = stopped.server.directory.join("strongroom.toml");
             NodeProxy::insert(&stopped.networks.ethereum, &config)
         });
         let custody = strongroom.desk.custody(NETWORK);

@@ -1,4 +1,4 @@
-//! A multisig wallet with public test keys, which all tests of this folder use.
+//! A multisig wallet with public test keys, which all tests of this directory use.
 
 mod descriptors;
 mod outside;

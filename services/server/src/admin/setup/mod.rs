@@ -21,7 +21,7 @@ use strongroom_cli::{
     read_json,
 };
 use strongroom_domain::Network;
-use strongroom_secrets::{IfExists, make_private_folder, read_new_passphrase};
+use strongroom_secrets::{IfExists, make_private_directory, read_new_passphrase};
 use strongroom_store::LogLocation;
 
 use crate::{
@@ -31,7 +31,7 @@ use crate::{
 
 #[derive(Args)]
 pub(crate) struct ServerSetup {
-    /// The folder with the cards of all signers and approvers.
+    /// The directory with the cards of all signers and approvers.
     cards: PathBuf,
     /// A network and its node, as NETWORK=http://HOST:PORT. Can be repeated. If the node has a login already, write
     /// USER@HOST, and put the password into NETWORK.password beside the configuration.
@@ -131,8 +131,8 @@ impl ServerSetup {
             (config.with_file_name("policy.toml"), templates::policy(&networks)?),
             (config.clone(), templates::settings(self, &cards, &nodes)),
         ];
-        let folder = config.parent().unwrap_or(Path::new("."));
-        fs::create_dir_all(folder).map_err(|error| cant_write(folder, error))?;
+        let directory = config.parent().unwrap_or(Path::new("."));
+        fs::create_dir_all(directory).map_err(|error| cant_write(directory, error))?;
         for (path, text) in files {
             if path.exists() {
                 messages.text(&format!("Kept {}: delete it for a new one.\n", path.display()))?;
@@ -145,11 +145,13 @@ impl ServerSetup {
     }
 }
 
-/// Returns the folder's cards with their absolute paths, in the order of these.
-fn read_cards(folder: &Path) -> Result<Vec<(PathBuf, Card)>> {
-    let unreadable = |error: io::Error| cant_read(folder, error);
+/// Returns the directory's cards with their absolute paths, in the order of these.
+fn read_cards(directory: &Path) -> Result<Vec<(PathBuf, Card)>> {
+    let unreadable = |error: io::Error| cant_read(directory, error);
     let mut cards = Vec::new();
-    for entry in fs::read_dir(fs::canonicalize(folder).map_err(unreadable)?).map_err(unreadable)? {
+    for entry in
+        fs::read_dir(fs::canonicalize(directory).map_err(unreadable)?).map_err(unreadable)?
+    {
         let path = entry.map_err(unreadable)?.path();
         if path.extension().is_some_and(|extension| extension == "card") {
             let card: Card = read_json(&path)?;
@@ -160,7 +162,7 @@ fn read_cards(folder: &Path) -> Result<Vec<(PathBuf, Card)>> {
     let signers = cards.iter().filter(|(_, card)| matches!(card, Card::Signer { .. })).count();
     if signers == 0 || signers == cards.len() {
         return Err(cant_read(
-            folder,
+            directory,
             "expected the cards (NAME.card) of signers and of approvers",
         ));
     }
@@ -169,7 +171,7 @@ fn read_cards(folder: &Path) -> Result<Vec<(PathBuf, Card)>> {
 
 /// Creates the passphrase and the passwords that are missing, and gives all of them to the server's user.
 fn create_secrets(config: &Config) -> Result<()> {
-    make_private_folder(&config.data)?;
+    make_private_directory(&config.data)?;
     let owner = fs::metadata(&config.data).map_err(|error| cant_read(&config.data, error))?.uid();
     let node_passwords = config.nodes.iter().filter_map(|node| node.password_file.as_ref());
     let passwords = node_passwords.chain(&config.log_store.password_file);

@@ -133,7 +133,7 @@ pub(super) fn settings(
     let is_installed = setup.config.config == Path::new("/etc/strongroom/strongroom.toml");
     let data = if is_installed { "/var/lib/strongroom" } else { "data" };
     let mut text = format!(
-        "# The server's settings (docs/operate/configuration.md). Paths begin at this file's folder.\n\
+        "# The server's settings (docs/operate/configuration.md). Paths begin at this file's directory.\n\
          listen = \"{}\"    # put a proxy with TLS in front\n\
          monitor = \"{}\"    # /metrics without a token, so let only Prometheus reach it\n\
          data = \"{data}\"\npassphrase_file = \"passphrase\"\n",
@@ -185,7 +185,8 @@ pub(super) fn settings(
         );
     }
     if Path::new(CONTROLS).exists() {
-        let _ = writeln!(text, "\n[controls]    # what /compliance shows\nfolder = \"{CONTROLS}\"");
+        let _ =
+            writeln!(text, "\n[controls]    # what /compliance shows\ndirectory = \"{CONTROLS}\"");
     }
     text
 }
@@ -210,9 +211,9 @@ mod tests {
 
     #[test]
     fn the_examples_can_be_drafted_and_have_no_findings() {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::create_dir(folder.path().join("cards")).unwrap();
-        std::fs::write(folder.path().join("policy.toml"), POLICY).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::create_dir(directory.path().join("cards")).unwrap();
+        std::fs::write(directory.path().join("policy.toml"), POLICY).unwrap();
         let names = ["zurich-1", "zurich-2", "geneva-1", "geneva-2", "anna", "ben", "chloe"];
         for (seed, name) in (1_u8..).zip(names) {
             let id = Uuid::from_bytes([seed; 16]);
@@ -227,12 +228,12 @@ mod tests {
                     "id": id, "name": name, "key": { "public_key": key(seed) }, "invitation_sha256": hash,
                 }})
             };
-            std::fs::write(folder.path().join(format!("cards/{name}.card")), card.to_string())
+            std::fs::write(directory.path().join(format!("cards/{name}.card")), card.to_string())
                 .unwrap();
         }
         let log_keys = LogKeys { ed25519: key(99), ml_dsa_44: Bytes(vec![5; ML_DSA_44_KEY_BYTES]) };
         let drafted =
-            GovernanceSpec::parse(GOVERNANCE).unwrap().draft(folder.path(), log_keys).unwrap();
+            GovernanceSpec::parse(GOVERNANCE).unwrap().draft(directory.path(), log_keys).unwrap();
         let governance = ActiveGovernance::from(&drafted.governance);
         assert_eq!(lint(&governance.policy, &governance.groups()), []);
     }

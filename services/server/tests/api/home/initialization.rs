@@ -1,4 +1,4 @@
-//! Initializes the test institution in an empty folder, by the command line.
+//! Initializes the test institution in an empty directory, by the command line.
 
 use std::{
     fmt::Write as _,
@@ -39,7 +39,7 @@ pub(crate) const USERS: [(&str, UserId, &[&str]); 6] = [
 ];
 
 pub(crate) struct Template {
-    pub(crate) folder: TempDir,
+    pub(crate) directory: TempDir,
     /// Decrypts the data directory and its copies, so that no server has to derive the key again.
     pub(crate) sealer: Arc<Sealer>,
     /// What `genesis apply` printed.
@@ -108,8 +108,8 @@ impl Template {
     /// Slow, because it derives four keys from passphrases: for the data directory, twice, for Ada's key and for
     /// Ada's signature.
     pub(crate) fn initialize() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name: &str| directory.path().join(name).to_str().unwrap().to_owned();
         let allowed = address(1);
         let stranger = address(2);
         write_private(Path::new(&path("passphrase")), "the server's passphrase\n");
@@ -128,7 +128,7 @@ impl Template {
         let draft = path("draft.json");
         admin(&["genesis", "draft", "--config", &config, "--out", &draft]).unwrap();
         let out = path("ada.signature");
-        let ada_config = key_config(folder.path(), "ada");
+        let ada_config = key_config(directory.path(), "ada");
         cli(&["genesis", "sign", &draft, "--yes", "--config", &ada_config, "--out", &out]).unwrap();
         let signatures = ["bob", "cyd"].map(|name| sign(Path::new(&draft), name));
         let [bob, cyd] = signatures.map(|path| path.to_str().unwrap().to_owned());
@@ -137,7 +137,7 @@ impl Template {
         let initialized = admin(&command).unwrap();
         let stock = ledger::with_bus(Path::new(&data), ledger::stock);
         let sealer = Arc::new(Sealer::open(Path::new(&data), &passphrase).unwrap());
-        issue_tokens(folder.path(), &sealer);
+        issue_tokens(directory.path(), &sealer);
         Self {
             sealer,
             genesis: initialized["genesis"].as_str().unwrap().to_owned(),
@@ -145,7 +145,7 @@ impl Template {
             account: stock.account,
             free_key: stock.free_key,
             hsm_key: stock.hsm_key,
-            folder,
+            directory,
             allowed,
             stranger,
         }
@@ -153,19 +153,19 @@ impl Template {
 }
 
 /// Writes a configuration with which this user signs with Ada's key. Returns its path.
-pub(crate) fn key_config(folder: &Path, name: &str) -> String {
-    let path = folder.join(format!("{name}-signs.toml"));
+pub(crate) fn key_config(directory: &Path, name: &str) -> String {
+    let path = directory.join(format!("{name}-signs.toml"));
     let key = "key_file = \"ada.key\"\npassphrase_file = \"ada.passphrase\"";
     fs::write(&path, format!("user = \"{}\"\n{key}\n", user(name))).unwrap();
     path.to_str().unwrap().to_owned()
 }
 
 /// Gives everybody a token for all their roles. The command line would derive the key each time.
-fn issue_tokens(folder: &Path, sealer: &Arc<Sealer>) {
+fn issue_tokens(directory: &Path, sealer: &Arc<Sealer>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
-        let log = LogLocation::Sqlite(folder.join("data/log.db"));
-        let file = folder.join("data/state.db");
+        let log = LogLocation::Sqlite(directory.join("data/log.db"));
+        let file = directory.join("data/state.db");
         let state =
             ServerState::open(&log, &StoreOptions::default(), &file, Arc::clone(sealer)).await;
         let state = state.unwrap();
@@ -173,7 +173,7 @@ fn issue_tokens(folder: &Path, sealer: &Arc<Sealer>) {
             let roles = roles.iter().map(|role| role_of(role).unwrap()).collect();
             let grant = Grant { user: user(name), roles, bounds: ApiTokenScope::default() };
             let (text, _) = ApiTokens(state.clone()).issue(grant, clock::now()).await.unwrap();
-            write_private(&folder.join(format!("{name}.token")), text.expose());
+            write_private(&directory.join(format!("{name}.token")), text.expose());
         }
     });
 }

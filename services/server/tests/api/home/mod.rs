@@ -39,7 +39,7 @@ pub(crate) const UNCERTAIN_S: u64 = 11;
 
 /// One test's copy of the [`Template`] directory, from which it starts servers.
 pub(crate) struct ServerHome {
-    folder: TempDir,
+    directory: TempDir,
     template: &'static Template,
 }
 
@@ -54,21 +54,21 @@ pub(crate) fn template() -> &'static Template {
 
 impl ServerHome {
     pub(crate) fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let template = template();
-        copy(template.folder.path(), folder.path());
-        Self { folder, template }
+        copy(template.directory.path(), directory.path());
+        Self { directory, template }
     }
 
     /// A second server's copy of everything.
     pub(crate) fn twin(&self) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        copy(self.folder.path(), folder.path());
-        Self { folder, template: self.template }
+        let directory = tempfile::tempdir().unwrap();
+        copy(self.directory.path(), directory.path());
+        Self { directory, template: self.template }
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.directory.path().join(name)
     }
 
     pub(crate) fn token(&self, name: &str) -> String {
@@ -175,7 +175,7 @@ pub(crate) fn seeded(number: u8) -> SigningKey {
 }
 
 fn copy(from: &Path, to: &Path) {
-    strongroom_secrets::make_private_folder(to).unwrap();
+    strongroom_secrets::make_private_directory(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
         let target = to.join(entry.file_name());

@@ -200,8 +200,8 @@ fn an_invitation_works_at_one_program_only() {
 
 #[test]
 fn the_command_line_makes_an_invitation_and_shows_only_its_hash() {
-    let folder = tempfile::tempdir().unwrap();
-    let out = folder.path().join("invitation");
+    let directory = tempfile::tempdir().unwrap();
+    let out = directory.path().join("invitation");
     let result = cli(&["invite", "--out", out.to_str().unwrap()]).unwrap();
     let text = std::fs::read_to_string(&out).unwrap();
     let invitation = Invitation::read(text.trim()).unwrap();

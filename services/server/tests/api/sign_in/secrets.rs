@@ -55,8 +55,8 @@ fn text(bytes: &[u8]) -> String {
     bytes.iter().copied().map(char::from).collect()
 }
 
-fn files(folder: &Path, contents: &mut Vec<String>) {
-    for entry in std::fs::read_dir(folder).unwrap() {
+fn files(directory: &Path, contents: &mut Vec<String>) {
+    for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
             files(&path, contents);

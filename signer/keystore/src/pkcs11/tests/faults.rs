@@ -1,6 +1,6 @@
 //! Causes faults of a token as they happen in the field, and tests that its keys sign afterwards.
-//! SoftHSM keeps a token in a folder, with a file for each object. So a test removes a key by
-//! deleting its files, unplugs the token by renaming the folder, and lets calls hang by locking the
+//! SoftHSM keeps a token in a directory, with a file for each object. So a test removes a key by
+//! deleting its files, unplugs the token by renaming the directory, and lets calls hang by locking the
 //! files.
 
 use std::{

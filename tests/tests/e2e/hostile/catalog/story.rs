@@ -3,7 +3,7 @@
 //!
 //! Each line has a case's id, the answer that signers must give, and what the server tries. After
 //! `Refused` a signer goes on, and after `Stops` it does nothing more until it is started again. The
-//! tests in the folder above try the cases.
+//! tests in the directory above try the cases.
 
 use super::{Case, Group, group};
 

@@ -50,9 +50,9 @@ fn document() -> String {
 
 /// All string literals of the tests outside the catalog, and how often each occurs.
 fn quoted() -> BTreeMap<String, usize> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/hostile");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/e2e/hostile");
     let mut occurrences = BTreeMap::new();
-    for file in std::fs::read_dir(folder).unwrap() {
+    for file in std::fs::read_dir(directory).unwrap() {
         let path = file.unwrap().path();
         if path.is_file() {
             for part in std::fs::read_to_string(path).unwrap().split('"') {

@@ -80,8 +80,9 @@ impl Strike {
 /// Saves a real message as a seed of `signer/fuzz`, if this was requested.
 fn keep(name: &str, bytes: &[u8]) {
     if std::env::var_os("STRONGROOM_NEW_SEEDS").is_some() {
-        let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../signer/fuzz/seeds");
-        std::fs::write(folder.join(name), bytes).unwrap();
+        let directory =
+            std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../signer/fuzz/seeds");
+        std::fs::write(directory.join(name), bytes).unwrap();
     }
 }
 

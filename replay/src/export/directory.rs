@@ -47,13 +47,20 @@ pub fn export_file(source: Source, path: &Path) -> Result<u64, Finding> {
     Ok(exporter.tree.size())
 }
 
-/// Writes a log to the folder `out` without checking it, and returns the number of entries. Refuses if the folder has
+/// Writes a log to the directory `out` without checking it, and returns the number of entries. Refuses if the directory has
 /// a finished export, or segments of another log.
-pub fn export_folder(source: Source, out: &Path, options: ExportOptions) -> Result<u64, Finding> {
+pub fn export_directory(
+    source: Source,
+    out: &Path,
+    options: ExportOptions,
+) -> Result<u64, Finding> {
     fs::create_dir_all(out).map_err(|error| Finding::io(out, error))?;
     let path = out.join(MANIFEST);
     if path.exists() {
-        return Err(Finding::io(&path, "a finished export exists already: choose another folder"));
+        return Err(Finding::io(
+            &path,
+            "a finished export exists already: choose another directory",
+        ));
     }
     let mut exporter = Exporter::new(source)?;
     let mut segments = Vec::new();
@@ -114,7 +121,7 @@ impl Exporter {
             self.write_entries(file, part, last)?;
             // A segment of an interrupted export may be the only evidence of another history.
             if path.exists() && sha256_of(&path)? != sha256_of(part)? {
-                let reason = "the segment doesn't match the log: export to another folder, or \
+                let reason = "the segment doesn't match the log: export to another directory, or \
                               remove the segment if its size should change";
                 return Err(Finding::io(&path, reason));
             }

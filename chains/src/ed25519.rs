@@ -43,7 +43,7 @@ pub fn path_of(address: AddressPath) -> Option<KeyPath> {
     (address != AddressPath::OWN).then(|| address.into())
 }
 
-/// The public key of the address at `path`. Only keys in shares have children. For others it fails
+/// The public key of the address at `path`. Only MPC keys have children. For others it fails
 /// unless this is the wallet's own address.
 pub fn key_at(
     protocol: Protocol,
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn only_keys_in_shares_have_more_than_one_address() {
+    fn only_mpc_keys_have_more_than_one_address() {
         let own = key_at(Protocol::FrostEd25519, &key(), AddressPath::OWN);
         assert_eq!(own, Ok(key()));
         let second = AddressPath::deposit(1);

@@ -10,7 +10,7 @@ use strongroom_domain::{Address, Network};
 /// The key, script or account that an address pays, whatever its spelling and network.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Payee {
-    /// A key or script of Bitcoin's family. Main and test networks have different addresses.
+    /// A key or script of Bitcoin's family. Main and testnets have different addresses.
     Output(Destination, NetworkKind),
     /// The last 20 bytes of the hash of a secp256k1 key, or a contract.
     Account([u8; 20]),
@@ -105,7 +105,7 @@ mod tests {
             (Network::BITCOIN, ethereum, "an address on ethereum", "an address on bitcoin"),
             (Network::ETHEREUM, bitcoin, "an address on bitcoin", "an address on ethereum"),
             (Network::ETHEREUM, "ann.eth", "a name", "an address on ethereum"),
-            (Network::BITCOIN, "mqjsAm5L4wVq41BmCEwybSkAmKJjf4zMgD", "a test network", "bc1"),
+            (Network::BITCOIN, "mqjsAm5L4wVq41BmCEwybSkAmKJjf4zMgD", "a testnet", "bc1"),
             (Network::BITCOIN, "LYW5o985ZgXDQXRR3u9fReeKhkcS11Hdur", "litecoin", "bc1"),
         ] {
             let error = payable(network, text).unwrap_err().to_string();
@@ -144,7 +144,7 @@ mod tests {
         assert!(addresses.iter().any(|address| address.starts_with('L')), "{addresses:?}");
         assert!(
             !addresses.iter().any(|address| address.starts_with("bcrt1")),
-            "a test network: {addresses:?}"
+            "a testnet: {addresses:?}"
         );
         assert_eq!(forms("BC1QW508D6QEJXTDG4Y5R3ZARVARY0C5XW7KV8F3T4"), addresses);
     }

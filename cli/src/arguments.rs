@@ -29,7 +29,7 @@ enum Command {
     Lightning(WithUserConfig<LightningCommand>),
     /// Carry transactions of multisig wallets to cosigners without a network, and back.
     Psbt(WithUserConfig<PsbtCommand>),
-    /// Carry the log to signers without a network, and their answers back.
+    /// Carry the log to air-gapped signers, and their answers back.
     Visit(WithUserConfig<VisitCommand>),
     /// Prepare your own computer for approving.
     #[command(subcommand)]

@@ -152,7 +152,7 @@ impl ApprovingProgram {
         loop {
             let page = self.server.get(&format!("/approvals?limit=500&after={after}")).await?;
             waiting.extend(list(&page, "items").filter_map(|row| self.id_if_waiting(row)));
-            // The rest gets its turn when these are voted on. A stolen server could list proposals without an end.
+            // The rest gets its turn when these are voted on. A compromised server could list proposals without an end.
             match page.get("next").and_then(Value::as_u64) {
                 Some(next) if waiting.len() < MAX_WAITING => after = next,
                 Some(_) | None => return Ok(waiting),

@@ -26,7 +26,7 @@ pub enum SignerCommand {
     },
     /// Propose a new signer.
     Enroll {
-        /// The signer's card, or the enrollment that a signer without a network shows.
+        /// The signer's card, or the enrollment that an air-gapped signer shows.
         enrollment: PathBuf,
     },
     /// Propose to retire a signer that holds no keys.

@@ -1,4 +1,4 @@
-//! Carries the log to signers without a network, on a medium or as QR codes, and their answers back.
+//! Carries the log to air-gapped signers, on a medium or as QR codes, and their answers back.
 //!
 //! The medium has the same orders as a connected signer gets, one in each line: entries of the log, and after them each
 //! checkpoint that covers them. It ends with the last checkpoint, so newer entries have to wait for the next visit.

@@ -117,7 +117,7 @@ pub fn count(number: impl Display) -> Markup {
 /// The symbols and names of well-known tokens.
 const TOKEN_NAMES: [(&str, &str); 2] = [("USDC", "USD Coin"), ("USDT", "Tether")];
 
-/// `Ether`, `Tether on Tron`. Tokens and the coins of test networks always have their network.
+/// `Ether`, `Tether on Tron`. Tokens and the coins of testnets always have their network.
 pub fn asset_name(asset: Asset) -> String {
     let symbol = asset.symbol();
     let network = asset.network();
@@ -585,7 +585,7 @@ mod tests {
     }
 
     #[test]
-    fn only_main_networks_link_to_an_explorer() {
+    fn only_mainnets_link_to_an_explorer() {
         let shown = explorer_link(Network::ETHEREUM, "0x30/..").0;
         assert_eq!(shown, "<a href=\"https://etherscan.io/tx/0x30%2F..\">etherscan.io</a>");
         assert_eq!(explorer_link(Network::ETHEREUM_DEV, "0x30").0, "");

@@ -1,4 +1,4 @@
-//! `/security/visits`: what waits until custodians visit signers without a network, and what they brought back.
+//! `/security/visits`: what waits until custodians visit air-gapped signers, and what they brought back.
 //! Alerts for key custodians are always about such visits, so they say what waits.
 
 use askama::Template;

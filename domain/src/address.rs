@@ -49,7 +49,7 @@ impl TryFrom<String> for Address {
 
     fn try_from(text: String) -> Result<Self, AddressError> {
         let is_length_valid = (1..=128).contains(&text.len());
-        // CashAddr has a colon, and a test network of Cardano an underscore.
+        // CashAddr has a colon, and a testnet of Cardano an underscore.
         if is_length_valid
             && text.bytes().all(|b| b.is_ascii_alphanumeric() || b == b':' || b == b'_')
         {

@@ -35,7 +35,7 @@ struct Row {
     public_names: Option<PublicNames>,
 }
 
-/// How users know a main network. It is only shown, so it can be changed at any time.
+/// How users know a mainnet. It is only shown, so it can be changed at any time.
 #[derive(Clone, Copy, Debug)]
 pub struct PublicNames {
     pub network: &'static str,
@@ -163,7 +163,7 @@ macro_rules! networks {
 // change a name, CAIP-2 id, unit or number of decimals, because the log depends on them.
 networks! {
     // name, CAIP-2 id, funds, assets, signs, costs, tested, milliseconds between blocks, symbol, decimals, unit
-    // => for main networks: what users call the network and its coin, and a block explorer
+    // => for mainnets: what users call the network and its coin, and a block explorer
     BITCOIN: "bitcoin", "bip122:000000000019d6689c085ae165831e93", Utxo, Coins, Taproot, Capped, Node, 600_000, "BTC", 8, "satoshi"
         => "Bitcoin", "Bitcoin", "https://mempool.space/tx/";
     BITCOIN_REGTEST: "bitcoin-regtest", "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Utxo, Coins, Taproot, Capped, Node, 0, "BTC", 8, "satoshi";
@@ -189,19 +189,19 @@ networks! {
         => "Optimism", "Ether", "https://optimistic.etherscan.io/tx/";
     SOLANA: "solana", "solana:5eykt4UsFv8P8NJdTREpY1vzqKqZKvdp", AccountWithMarker, Tokens, Ed25519, Capped, Node, 400, "SOL", 9, "lamport"
         => "Solana", "Solana", "https://explorer.solana.com/tx/";
-    /// The public test network.
+    /// The public testnet.
     SOLANA_DEVNET: "solana-devnet", "solana:EtWTRABZaYq6iMfeYKouRu166VU2xqa1", AccountWithMarker, Tokens, Ed25519, Capped, Node, 400, "SOL", 9, "lamport";
     TRON: "tron", "tron:728126428", AccountWithExpiry, Tokens, Ecdsa, Capped, Preview, 3_000, "TRX", 6, "sun"
         => "Tron", "Tron", "https://tronscan.org/#/transaction/";
-    /// A public test network.
+    /// A public testnet.
     TRON_NILE: "tron-nile", "tron:3448148188", AccountWithExpiry, Tokens, Ecdsa, Capped, Preview, 3_000, "TRX", 6, "sun";
     CARDANO: "cardano", "cardano:1-764824073", Utxo, Tokens, Ed25519, Capped, Preview, 20_000, "ADA", 6, "lovelace"
         => "Cardano", "Cardano", "https://cardanoscan.io/transaction/";
-    /// The public test network that is upgraded with the main one.
+    /// The public testnet that is upgraded with the main one.
     CARDANO_PREPROD: "cardano-preprod", "cardano:0-1", Utxo, Tokens, Ed25519, Capped, Preview, 20_000, "ADA", 6, "lovelace";
     STARKNET: "starknet", "starknet:SN_MAIN", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 4_000, "STRK", 18, "fri"
         => "Starknet", "Starknet", "https://voyager.online/tx/";
-    /// The public test network.
+    /// The public testnet.
     STARKNET_SEPOLIA: "starknet-sepolia", "starknet:SN_SEPOLIA", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 4_000, "STRK", 18, "fri";
     /// A development chain: starknet-devnet with `--chain-id SN_DEV`. Its accounts are simpler.
     STARKNET_DEV: "starknet-dev", "starknet:SN_DEV", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 0, "STRK", 18, "fri";
@@ -297,7 +297,7 @@ impl Network {
         asset.network() == self.native_asset().network()
     }
 
-    /// `None` for test networks, and for those without a public chain.
+    /// `None` for testnets, and for those without a public chain.
     pub const fn public_names(self) -> Option<PublicNames> {
         self.row.public_names
     }

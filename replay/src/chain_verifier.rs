@@ -146,7 +146,7 @@ impl ChainVerifier {
         Err(Finding::at(Fault::Forked, position, message))
     }
 
-    /// Refuses a checkpoint of all entries so far if its keys were replaced in one of them, because a thief may have these.
+    /// Refuses a checkpoint of all entries so far if its keys were replaced in one of them, because an attacker may have these.
     fn require_keys_in_force(&self, origin: Origin) -> Result<(), Finding> {
         if !self.name.has_replaced_keys_of(origin) {
             return Ok(());

@@ -1,5 +1,5 @@
 //! Remembers which log entry each order relies on, such as the last one about a transfer. Enough
-//! witnesses must have cosigned it before the order is carried out, so that a stolen server can't
+//! witnesses must have cosigned it before the order is carried out, so that a compromised server can't
 //! invent it for this signer alone.
 //!
 //! Position 0 means that there is no such entry. Then the log's state has no reason for the order

@@ -42,7 +42,7 @@ enum Command {
     /// Create this signer's identity and its card for the governance configuration, and a configuration if there is
     /// none
     Setup(console::setup::SetupArguments),
-    /// Create a signer without a network, and show its public enrollment for the governance configuration
+    /// Create an air-gapped signer, and show its public enrollment for the governance configuration
     Init(Init),
     /// Pin the log that this signer follows, and its server's key
     Pin(console::setup::PinArguments),

@@ -331,7 +331,7 @@ fn included_files_point_downward() {
     assert!(upward.is_empty(), "these includes point upward in LAYERS: {upward:#?}");
 }
 
-/// Testkits have keys that anyone can derive. The sandbox is exempt, because it runs only local test networks.
+/// Testkits have keys that anyone can derive. The sandbox is exempt, because it runs only local testnets.
 #[test]
 fn no_product_crate_links_a_testkit() {
     let metadata = metadata();

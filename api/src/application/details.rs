@@ -504,7 +504,7 @@ fn last_drill(backup: &Row) -> Result<Timestamp, QueryError> {
     drilled.map_or_else(|| backup.read("taken_at"), Ok)
 }
 
-/// The holders of a key in shares that have no backup of the share in use.
+/// The holders of an MPC key that have no backup of the share in use.
 fn not_backed_up(key: &Row) -> Value {
     let in_shares =
         protocol(key.text("protocol")).map(Protocol::scheme) == Some(KeyScheme::Threshold);

@@ -335,9 +335,9 @@ async fn a_scan_of_balances_reports_its_progress() {
     }
 }
 
-/// Otherwise worthless coins of a test network would be credited as real ones.
+/// Otherwise worthless coins of a testnet would be credited as real ones.
 #[tokio::test]
-async fn a_node_of_a_test_network_is_refused() {
+async fn a_node_of_a_testnet_is_refused() {
     let tron = json!({ "blockID": format!("{}cd8690dc", "0".repeat(56)) });
     for (network, request, answer) in [
         (Network::SOLANA, "getGenesisHash", json!("EtWTRABZaYq6iMfeYKouRu166VU2xqa1wcaWoxPkrZBG")),

@@ -188,7 +188,7 @@ impl Destination {
             let mut others = Chain::ALL.into_iter();
             let other = others.find(|other| [other.p2pkh, other.p2sh].contains(version));
             let network_name = match other {
-                Some(Chain { key_kind: NetworkKind::Test, .. }) => "a test network".to_owned(),
+                Some(Chain { key_kind: NetworkKind::Test, .. }) => "a testnet".to_owned(),
                 Some(Chain { network, .. }) => network.to_string(),
                 None => format!("version byte {version:#04x}"),
             };

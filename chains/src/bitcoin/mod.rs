@@ -50,7 +50,7 @@ use strongroom_domain::{
 /// Returns the path of an address of the wallet, and `None` for other addresses.
 pub type Ownership<'a> = &'a dyn Fn(&Address) -> Option<AddressPath>;
 
-/// Bitcoin, Litecoin, Bitcoin Cash and their test networks.
+/// Bitcoin, Litecoin, Bitcoin Cash and their testnets.
 #[derive(Clone, Copy, Debug)]
 pub struct Bitcoin;
 
@@ -101,7 +101,7 @@ impl ChainFamily for Bitcoin {
     }
 
     fn coin_type(&self, network: Network) -> u32 {
-        // Test networks have 1.
+        // Testnets have 1.
         Chain::for_network(network).map_or(1, |chain| chain.coin_type)
     }
 

@@ -26,9 +26,9 @@ pub struct Chain {
     pub relay_rate: SatPerKvb,
     /// The total supply in base units: Bitcoin Core's `MAX_MONEY`.
     pub max_money: u64,
-    /// For derivation paths (SLIP-44). Test networks share 1.
+    /// For derivation paths (SLIP-44). Testnets share 1.
     pub coin_type: u32,
-    /// The form of extended keys that wallets import: `xpub` on main networks, `tpub` on others.
+    /// The form of extended keys that wallets import: `xpub` on mainnets, `tpub` on others.
     /// Litecoin Core uses Bitcoin's.
     pub key_kind: NetworkKind,
     /// The hash of block 0 as nodes print it, which shows whether a node belongs to this network.

@@ -1,7 +1,7 @@
 //! Addresses (CIP-19): a byte for the kind and the network, the hash of the key or script that spends, and
 //! often the hash of the key that stakes.
 //!
-//! Each address of a key in shares has its own child key. A key in a device has no children, so its addresses
+//! Each address of an MPC key has its own child key. A key in a device has no children, so its addresses
 //! differ in the part that stakes. Nobody has the key for that, and nothing is staked.
 
 use crate::{

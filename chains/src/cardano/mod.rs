@@ -33,7 +33,7 @@ use strongroom_domain::{
 };
 use transaction::{Output, Transaction};
 
-/// Cardano and its test networks.
+/// Cardano and its testnets.
 #[derive(Clone, Copy, Debug)]
 pub struct Cardano;
 

@@ -14,7 +14,7 @@ mod tests;
 
 /// A network's coin type (SLIP-44).
 pub fn coin_type(network: Network) -> u32 {
-    // Without a family it has no addresses either. 1 stands for test networks.
+    // Without a family it has no addresses either. 1 stands for testnets.
     family(network).map_or(1, |family| family.coin_type(network))
 }
 

@@ -114,7 +114,7 @@ fn every_network_has_the_coin_type_of_slip_44() {
             (_, "bitcoin" | "lightning") => 0,
             (_, "litecoin") => 2,
             (_, "bitcoin-cash") => 145,
-            // The test networks of Bitcoin's family share it.
+            // The testnets of Bitcoin's family share it.
             _ => 1,
         };
         assert_eq!(coin_type(network), expected, "{network}");

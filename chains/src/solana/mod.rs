@@ -33,7 +33,7 @@ use strongroom_domain::{
 };
 use transaction::{Pays, Transaction};
 
-/// Solana and its test networks.
+/// Solana and its testnets.
 #[derive(Clone, Copy, Debug)]
 pub struct Solana;
 

@@ -31,7 +31,7 @@ use address::Account;
 use strongroom_domain::{Address, Bytes, Network, TokenId, Tokens, wallet::ConflictKey};
 use transaction::{Pays, Transaction};
 
-/// Starknet and its test networks.
+/// Starknet and its testnets.
 #[derive(Clone, Copy, Debug)]
 pub struct Starknet;
 

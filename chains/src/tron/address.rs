@@ -6,7 +6,7 @@ use strongroom_domain::{Address, Network};
 
 pub type Account = [u8; 20];
 
-/// The first byte of addresses on Tron and its test networks. With it they begin with `T`.
+/// The first byte of addresses on Tron and its testnets. With it they begin with `T`.
 pub(super) const PREFIX: u8 = 0x41;
 
 /// The number of characters of every address. Longer texts aren't decoded, because that takes quadratic time.

@@ -26,7 +26,7 @@ use strongroom_domain::{
 };
 use transaction::Transaction;
 
-/// Tron and its test networks.
+/// Tron and its testnets.
 #[derive(Clone, Copy, Debug)]
 pub struct Tron;
 

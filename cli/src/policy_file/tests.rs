@@ -137,7 +137,7 @@ fn a_rule_for_observers_needs_no_max_age() {
     assert_eq!(read(&text, 1).unwrap(), policy);
 }
 
-/// A stolen server can invent a client, and a deposit has no destination.
+/// A compromised server can invent a client, and a deposit has no destination.
 #[test]
 fn a_rule_for_observers_names_no_clients_or_destinations() {
     let clients = "clients = [\"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\"]";

@@ -1,4 +1,4 @@
-//! Signers without a network. Nothing can be sent to them, so the server looks up their answers in
+//! Air-gapped signers. Nothing can be sent to them, so the server looks up their answers in
 //! the last visit that the log has. Jobs that need an answer which isn't there wait for custodians.
 
 use super::{SignerCallError, Signers, is_temporary};

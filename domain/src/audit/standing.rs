@@ -290,7 +290,7 @@ fn current_demand(
 }
 
 /// Returns the wallet that must own the destination, and its key. Refuses to pay a quarantined key,
-/// because a thief may have it. A cancellation pays it nothing.
+/// because an attacker may have it. A cancellation pays it nothing.
 fn receiver<'log>(
     state: &'log State,
     attempts: &Attempts,

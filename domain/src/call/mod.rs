@@ -122,7 +122,7 @@ impl Function {
             .any(|slot| matches!(slot, (ValueType::Address, ValueSlot::Chosen { .. })))
     }
 
-    /// Returns whether it only sets an allowance of ERC-20 to 0. Users need that if a stolen server has left one.
+    /// Returns whether it only sets an allowance of ERC-20 to 0. Users need that if a compromised server has left one.
     pub fn is_revocation(&self) -> bool {
         matches!(self.arguments(), [Argument::Single(..), _])
             && self.as_str().starts_with("approve(address ")

@@ -155,7 +155,7 @@ fn check_destination(
     }
 }
 
-/// Refuses to move anything to a wallet whose key is quarantined, because a thief may have it.
+/// Refuses to move anything to a wallet whose key is quarantined, because an attacker may have it.
 pub(crate) fn check_receiver(state: &State, to: &ActiveWallet) -> Result<(), Refusal> {
     let unusable = |Refusal { reason, .. }| {
         Refusal::new(

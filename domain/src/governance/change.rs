@@ -205,7 +205,7 @@ impl ActiveGovernance {
 
     fn change_log_keys(&mut self, ed25519: &Bytes, ml_dsa_44: &Bytes) -> Result<(), Refusal> {
         let refusal = |reason: &str| Refusal::new(ErrorCode::UserChange, reason);
-        // A thief who has one of the keys has the other one, too.
+        // An attacker who has one of the keys has the other one, too.
         if self.log_key == *ed25519 || self.log_key_ml_dsa_44 == *ml_dsa_44 {
             return Err(refusal("one of these keys is already in force: both must be new"));
         }

@@ -71,7 +71,7 @@ impl KeyChange {
             return refuse_plan(reason.to_owned());
         }
         if active.plan.protocol.scheme() != KeyScheme::Threshold {
-            return refuse_plan("only a key in shares can have its shares changed".to_owned());
+            return refuse_plan("only an MPC key can have its shares changed".to_owned());
         }
         if let Some(stranger) = self.dropped.iter().find(|id| active.index_of(**id).is_none()) {
             return refuse_plan(format!("signer {stranger} does not hold the key"));

@@ -19,7 +19,7 @@ impl CeremonyPlan {
         match self.protocol.scheme() {
             KeyScheme::Threshold if threshold < 2 || threshold > holders || holders > 10 => {
                 ErrorCode::CeremonyPlan.refuse(format!(
-                    "a key in shares needs 2 to 10 holders, at least 2 of whom sign; this is \
+                    "an MPC key needs 2 to 10 holders, at least 2 of whom sign; this is \
                      {threshold} of {holders}"
                 ))
             }

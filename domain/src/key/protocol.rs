@@ -55,7 +55,7 @@ impl Protocol {
         }
     }
 
-    /// Returns `true` if a signer without a network can hold such a key. The signer signs in one step, so
+    /// Returns `true` if an air-gapped signer can hold such a key. The signer signs in one step, so
     /// custodians visit it once for each signature.
     pub const fn can_be_offline(self) -> bool {
         match self {

@@ -147,7 +147,7 @@ impl Signer {
         if is_same && self.reach == Reachability::Active {
             return Ok(Vec::new());
         }
-        // Otherwise a stolen server could undo an update with a report from just before it.
+        // Otherwise a compromised server could undo an update with a report from just before it.
         if let Some(newest) = self.reported_at.filter(|newest| !is_same && report.at <= *newest) {
             let at = report.at;
             let reason = format!("the report is of {at}, but the log has one of {newest} already");

@@ -4,7 +4,7 @@
 use crate::{Bytes, Digest, ErrorCode, Refusal, Timestamp, policy::Label};
 use serde::{Deserialize, Serialize};
 
-/// A report counts for this long before and after its time, so a stolen server can't keep one for later.
+/// A report counts for this long before and after its time, so a compromised server can't keep one for later.
 pub const MAX_REPORT_AGE_S: u64 = 60;
 
 /// The longest proof of an enclave. No signature covers it, and the log keeps it for ever.

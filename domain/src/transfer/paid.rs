@@ -21,7 +21,7 @@ pub struct PaidDestinations {
     unlisted: BTreeSet<u64>,
 }
 
-/// The first 8 bytes of a hash of the destination. A thief could search for an address with a known fingerprint, but a
+/// The first 8 bytes of a hash of the destination. An attacker could search for an address with a known fingerprint, but a
 /// small payment to their own address would be cheaper, and has the same effect.
 fn fingerprint(intent: &Intent) -> u64 {
     let parts = [intent.network.name(), intent.destination.as_str()];

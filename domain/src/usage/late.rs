@@ -1,4 +1,4 @@
-//! Late requests, which reached a signer more than a minute after their dates. A stolen server could
+//! Late requests, which reached a signer more than a minute after their dates. A compromised server could
 //! have held them back, so that all of them fit into limits over time. So the signer counts them from
 //! when it is certain that they existed.
 

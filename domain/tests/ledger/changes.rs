@@ -416,7 +416,7 @@ fn a_change_has_limited_rounds_and_tries() {
 
 /// The change is one of a key's shares.
 #[test]
-fn a_stolen_server_cannot_end_a_change_or_quarantine_a_signer() {
+fn a_compromised_server_cannot_end_a_change_or_quarantine_a_signer() {
     let mut ledger = everything();
     let reason = || "so I say".to_owned();
     ledger

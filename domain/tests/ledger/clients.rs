@@ -225,7 +225,7 @@ fn a_rule_can_apply_to_a_class_of_clients() {
     assert!(is_refused(&ledger, 2));
 }
 
-/// One officer, or a stolen server, can lower a client's class.
+/// One officer, or a compromised server, can lower a client's class.
 #[test]
 fn a_lower_class_of_clients_never_allows_more() {
     let mut ledger = book_with_client_classes();

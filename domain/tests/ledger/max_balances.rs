@@ -136,7 +136,7 @@ fn only_what_is_above_a_max_balance_goes_to_the_colder_wallet() {
     let arrived = |coin: &&Utxo| coin.path.branch == Branch::Change;
     let arrived = holding.funds.coins().unwrap().free.values().find(arrived).unwrap();
     assert_eq!(arrived.outpoint.vout, 1);
-    // A stolen server that goes on can't empty the wallet.
+    // A compromised server that goes on can't empty the wallet.
     ledger.refused(Command::RequestMove(excess(&ledger, 2, 100_000, 1)), ErrorCode::InternalMove);
 }
 
@@ -159,7 +159,7 @@ fn the_receiving_wallets_observers_must_see_a_cancellation() {
 
 /// Each of the two moves alone would leave enough.
 #[test]
-fn a_stolen_server_cannot_empty_a_wallet_with_parallel_moves() {
+fn a_compromised_server_cannot_empty_a_wallet_with_parallel_moves() {
     let mut ledger = book_with_max_balance([1_000_000, 600_000, 0]);
     ledger.execute(Command::RequestMove(excess(&ledger, 1, 1_000_000, 2))).unwrap();
     let whole = excess(&ledger, 2, 500_000, 3);
@@ -199,7 +199,7 @@ fn approve(ledger: &mut TestLedger, n: u8) {
     ledger.execute(Command::AuthorizeAttempt { transfer: transfer(n), attempt, spends }).unwrap();
 }
 
-/// A thief may have got the hot wallet's key while custodians were on their way.
+/// An attacker may have got the hot wallet's key while custodians were on their way.
 #[test]
 fn a_wallet_whose_key_is_quarantined_gets_nothing() {
     let mut ledger = book_with_max_balance([5_000_000, 3_000_000, 2_000_000]);

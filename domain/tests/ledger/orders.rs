@@ -241,7 +241,7 @@ fn anybody_can_be_paid_up_to_the_wallets_limit() {
     }
 }
 
-/// A thief has any number of addresses, and can open any number of clients.
+/// An attacker has any number of addresses, and can open any number of clients.
 #[test]
 fn a_policy_for_anybody_needs_a_limit_for_each_wallet() {
     let mut ledger = TestLedger::funded();

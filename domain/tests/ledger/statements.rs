@@ -250,7 +250,7 @@ fn the_genesis_statement_has_every_word_of_the_governance_config() {
     same_text("genesis.v1.txt", &statement::genesis(&governance_with_officers()));
 }
 
-/// A network and its test network have the same units. The text must tell them apart, because a
+/// A network and its testnet have the same units. The text must tell them apart, because a
 /// genesis signature covers nothing else.
 #[test]
 fn no_two_governance_configs_read_alike() {

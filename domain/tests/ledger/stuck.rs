@@ -251,7 +251,7 @@ fn an_uncancellable_payment_ends_when_its_transactions_expire() {
     ledger.refused(lapse(1), ErrorCode::TransferState);
 }
 
-/// A stolen server hides each signature. Where payments expire within minutes, the limit of a day could then be used
+/// A compromised server hides each signature. Where payments expire within minutes, the limit of a day could then be used
 /// five times in an hour.
 #[test]
 fn a_payment_that_has_expired_still_counts_towards_limits() {
@@ -272,7 +272,7 @@ fn a_payment_that_has_expired_still_counts_towards_limits() {
     ledger.start_signing(6, ETH_WALLET, 50_000);
 }
 
-/// Otherwise a stolen server could free the money of a payment that is still valid, with a true story about another one.
+/// Otherwise a compromised server could free the money of a payment that is still valid, with a true story about another one.
 #[test]
 fn others_cannot_be_said_to_stop_a_payment_where_nobody_can() {
     let mut ledger = TestLedger::on(Network::TRON);

@@ -1,4 +1,4 @@
-//! Wallets' tiers, and signers without a network. A wallet is cold if its connected signers can't sign
+//! Wallets' tiers, and air-gapped signers. A wallet is cold if its connected signers can't sign
 //! without an offline one. It is warm if the signers of hot wallets can't sign for it alone. A
 //! later wallet or holder that would make one warmer than its tier says is refused.
 

@@ -1,4 +1,4 @@
-//! Visits to signers without a network.
+//! Visits to air-gapped signers.
 
 use crate::{Column, Projection};
 use serde_json::{Value, json};
@@ -11,7 +11,7 @@ use strongroom_domain::{
 pub static VISITS: Projection = Projection {
     name: "visits",
     row: "visit",
-    description: "Visits to signers without a network. Custodians unlocked the signer, and brought \
+    description: "Visits to air-gapped signers. Custodians unlocked the signer, and brought \
                   its answers back.",
     key: &["signer", "number"],
     owner: None,

@@ -57,7 +57,7 @@ impl Exchange {
         let key_file = strongroom.root.join("users").join("accounting.pem");
         let machine = enroll_accounting(desk, &key_file);
         let litecoin = desk.custody(Network::LITECOIN_REGTEST);
-        // Only a key in shares has an address for each client.
+        // Only an MPC key has an address for each client.
         let ether_key = desk.key_of(Protocol::Dkls23Secp256k1);
         let ether = desk.custody_with(ether_key, Network::ETHEREUM_DEV);
         // With this money, no withdrawal waits until clients' deposits have moved to the wallet's own address.

@@ -24,18 +24,18 @@ const PUBLIC_CALLS: &str = "estimatesmartfee getblock getblockchaininfo getblock
     eth_getBalance eth_getBlockByNumber eth_getBlockReceipts eth_getCode eth_getTransactionByHash \
     eth_getTransactionCount eth_getTransactionReceipt eth_maxPriorityFeePerGas eth_sendRawTransaction";
 
-/// A funded institution whose server is stopped, until [`Self::visit`] starts it in the thief's machine.
+/// A funded institution whose server is stopped, until [`Self::visit`] starts it in the attacker's machine.
 pub struct Robbery {
     pub strongroom: Deployment,
     pub referee: Referee,
-    /// The withdrawal that users have approved for the thief. It is paid already.
+    /// The withdrawal that users have approved for the attacker. It is paid already.
     pub payment: Payment,
     /// Each port that the machine can reach, and the port outside to which it leads, as `inside:outside`.
     ports: Vec<String>,
 }
 
 impl Robbery {
-    /// Funds two wallets, pays the thief once, and writes the files of the thief's machine.
+    /// Funds two wallets, pays the attacker once, and writes the files of the attacker's machine.
     pub fn prepare(mut strongroom: Deployment) -> Self {
         strongroom.enroll_observer(super::FAST_OBSERVER_POLL);
         strongroom.observer().start();
@@ -44,14 +44,14 @@ impl Robbery {
         let ether_address = strongroom.outside_address(ETHEREUM);
         desk.allow(&[(LITECOIN, destination.clone()), (ETHEREUM, ether_address.clone())]);
         let victim = desk.custody(LITECOIN);
-        let thief = desk.neighbor(&victim);
+        let attacker = desk.neighbor(&victim);
         let ether = desk.custody(ETHEREUM);
-        for custody in [&victim, &thief, &ether] {
+        for custody in [&victim, &attacker, &ether] {
             strongroom.deposit(custody, amounts(custody.network).0);
         }
-        // This leaves real approvals and signatures in the log, which the thief can try to use again.
+        // This leaves real approvals and signatures in the log, which the attacker can try to use again.
         let (_, amount, max_fee) = amounts(LITECOIN);
-        let payment = Payment { custody: thief, destination, amount, max_fee };
+        let payment = Payment { custody: attacker, destination, amount, max_fee };
         let paid = text(&strongroom.withdraw(&payment)["transaction"], "txid");
         let referee =
             Referee::watch(&strongroom.networks, &[&victim, &payment.custody], &paid, &ether);
@@ -185,7 +185,7 @@ impl Referee {
         let scan = ask("scantxoutset", json!(["start", addresses]));
         let deposits = scan["unspents"].as_array().expect("a list").iter();
         let mut utxos: Vec<_> = deposits.map(|utxo| json!([utxo["txid"], utxo["vout"]])).collect();
-        // The payment has two outputs, and the node's wallet has the thief's.
+        // The payment has two outputs, and the node's wallet has the attacker's.
         let received = ask("gettransaction", json!([paid]));
         let change = u8::from(received["details"][0]["vout"].as_u64().expect("an index") == 0);
         utxos.push(json!([paid, change]));

@@ -100,16 +100,14 @@ impl Gate {
         let keeps_failed =
             self.lnd.settings().await?.get(KEEP_FAILED_SETTING).is_some_and(|set| set == "true");
         match (is_main, keeps_failed) {
-            (true, _) if version_numbers(&version) < MIN_LND_VERSION => stop(format!(
-                "lnd {version} isn't safe on the main network: install 0.19.3 or later"
-            )),
+            (true, _) if version_numbers(&version) < MIN_LND_VERSION => {
+                stop(format!("lnd {version} isn't safe on the mainnet: install 0.19.3 or later"))
+            }
             (true, false) => {
                 stop(format!("write {KEEP_FAILED_SETTING}=true into lnd.conf, and restart lnd"))
             }
             (false, false) => {
-                tracing::warn!(
-                    "on the main network, lnd.conf would need {KEEP_FAILED_SETTING}=true"
-                );
+                tracing::warn!("on the mainnet, lnd.conf would need {KEEP_FAILED_SETTING}=true");
                 Ok(())
             }
             (_, true) => Ok(()),

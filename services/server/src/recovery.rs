@@ -196,7 +196,7 @@ async fn download(
     // may also have been replaced by these entries, and then it proves nothing any more.
     let audited = audit(log.as_ref(), path).await?;
     let governance = audited.state().governance.in_force().map_err(|refusal| refusal.reason)?;
-    // Later names are tried first. With an invented one, a thief of replaced keys would come before the honest signers.
+    // Later names are tried first. With an invented one, an attacker of replaced keys would come before the honest signers.
     if claim.signed.name_number == governance.rollbacks && claim.signed.counts_for(governance) {
         return Ok(governance.clone());
     }

@@ -1,5 +1,5 @@
 //! Gives libFuzzer's inputs to the decoder `package` of `src/decoders`. It reads the public data of
-//! a key in shares, and panics if accepted data would be written with other bytes.
+//! an MPC key, and panics if accepted data would be written with other bytes.
 
 #![no_main]
 

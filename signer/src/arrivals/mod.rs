@@ -1,5 +1,5 @@
 //! Measures waiting times and limits by this signer's own clock too, because the server dates the
-//! entries (docs/decisions/0036-a-signers-own-time.md). A stolen server could hold an approval
+//! entries (docs/decisions/0036-a-signers-own-time.md). A compromised server could hold an approval
 //! back, and date it so that its waiting time seems to be over.
 //!
 //! An entry has *arrived* when this signer has read it, or when most witnesses have cosigned it,

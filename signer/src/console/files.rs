@@ -31,12 +31,12 @@ impl SignerConfigFile {
     }
 }
 
-/// The options of a command that a signer without a network has too.
+/// The options of a command that an air-gapped signer has too.
 #[derive(Args)]
 pub(crate) struct SignerDirectory {
     #[command(flatten)]
     file: SignerConfigFile,
-    /// The directory of a signer without a network, which has no configuration
+    /// The directory of an air-gapped signer, which has no configuration
     #[arg(long, value_name = "DIRECTORY", conflicts_with = "config")]
     data: Option<PathBuf>,
 }

@@ -1,4 +1,4 @@
-//! The public data of a key in shares, which is the same for all holders.
+//! The public data of an MPC key, which is the same for all holders.
 
 use dkls23_secp256k1::{
     PublicKeyPackage,

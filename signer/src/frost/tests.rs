@@ -188,7 +188,7 @@ fn shares_can_change_repeatedly_with_gaps_in_the_numbers() {
     }
 }
 
-/// A thief's key package, read from the stored share.
+/// An attacker's key package, read from the stored share.
 fn stolen(shares: &Shares, participant: u16) -> KeyPackage {
     let bytes = shares[&participant].to_bytes().unwrap();
     let (length, rest) = bytes.expose()[2..].split_first_chunk::<4>().unwrap();
@@ -196,7 +196,7 @@ fn stolen(shares: &Shares, participant: u16) -> KeyPackage {
     KeyPackage::deserialize(&rest[..length]).unwrap()
 }
 
-/// Tries what a thief would: sign with the bare library, without our checks, and reconstruct the
+/// Tries what an attacker would: sign with the bare library, without our checks, and reconstruct the
 /// private key.
 fn cannot_sign(old: &Shares, new: &Shares, mixed: &[u16], fresh: &[u16]) {
     let of_old = mixed.iter().map(|participant| stolen(old, *participant));
@@ -249,7 +249,7 @@ fn an_old_share_is_useless_with_new_ones() {
             (1..=threshold).map(|participant| stolen(&after, participant)).collect();
         assert_eq!(put_together(&enough), before[&1].public_key());
         let public = after[&1].public_key_package();
-        assert!(bare_library(&enough, &public), "the thief's way works with enough");
+        assert!(bare_library(&enough, &public), "the attacker's way works with enough");
     }
 }
 

@@ -134,7 +134,7 @@ impl Identity {
         identity.store(directory, name, source, Some(link))
     }
 
-    /// Like [`Identity::create`], for a signer without a network. The same seed words give the same
+    /// Like [`Identity::create`], for an air-gapped signer. The same seed words give the same
     /// signer again.
     pub fn create_offline(
         directory: &Path,

@@ -1,6 +1,6 @@
 //! Begins ceremonies, which generate keys. The server only names a key, and the signer takes part
 //! if its own log shows that users approved the ceremony with it. `device.rs` creates keys that a
-//! token or Vault holds as a whole. `ceremony_rounds.rs` generates keys in shares, and
+//! token or Vault holds as a whole. `ceremony_rounds.rs` generates MPC keys, and
 //! `multisig.rs` those of multisig wallets.
 
 use strongroom_domain::{

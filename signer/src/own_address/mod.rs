@@ -1,5 +1,5 @@
 //! Derives an address from this signer's own key or share, and compares it with the log. So users
-//! can check where a deposit goes even if a stolen server shows them, or writes to the log, another
+//! can check where a deposit goes even if a compromised server shows them, or writes to the log, another
 //! address.
 
 use strongroom_chains::{address_at, hd::describe_path, parse_address};

@@ -163,7 +163,7 @@ impl Server {
         loop {
             match connection.receive(&mut inbox) {
                 Ok(Some(frames)) => {
-                    // Checked for each request, because a thief could keep a connection open for ever.
+                    // Checked for each request, because an attacker could keep a connection open for ever.
                     if let Err(error) = self.servers.admit(connection.server_key) {
                         tracing::warn!(%error, "closed a connection");
                         break;

@@ -47,7 +47,7 @@ impl Setting {
     }
 
     /// A client that shows the public key of `victim`, and signs with another one.
-    fn thief_of(&self, victim: &TlsKey) -> Client {
+    fn attacker_of(&self, victim: &TlsKey) -> Client {
         let mut config = self.config(victim);
         let shown = config.client_auth_cert_resolver.resolve(&[], &[SignatureScheme::ED25519]);
         let pair = Arc::new(CertifiedKey::new(shown.unwrap().cert.clone(), Arc::new(new_key())));
@@ -162,7 +162,7 @@ fn a_slow_request_does_not_delay_later_ones() {
 fn only_the_pinned_key_gets_an_answer() {
     with_server(quick(), echo, |setting| {
         assert!(is_refused(setting.client_as(&new_key())));
-        assert!(is_refused(setting.thief_of(&setting.server_key)));
+        assert!(is_refused(setting.attacker_of(&setting.server_key)));
         assert!(!is_refused(setting.client()));
     });
 }
@@ -173,7 +173,7 @@ fn an_old_key_counts_until_the_new_one_connects() {
         let renewed = new_key();
         setting.servers.add(public(&renewed)).unwrap();
         // To show the new public key without its private key doesn't shut the old one out.
-        assert!(is_refused(setting.thief_of(&renewed)));
+        assert!(is_refused(setting.attacker_of(&renewed)));
         assert!(!is_refused(setting.client()));
         assert!(!is_refused(setting.client_as(&renewed)));
         assert!(is_refused(setting.client()));

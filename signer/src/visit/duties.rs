@@ -1,7 +1,7 @@
 //! The orders that the server would send to this signer now, according to the signer's own copy of
 //! the log. An offline signer carries them out during a visit.
 //!
-//! Its keys are either in an HSM as a whole, or for multisig wallets. Keys in shares have no
+//! Its keys are either in an HSM as a whole, or for multisig wallets. MPC keys have no
 //! offline holders, because their signatures take several rounds, and so several visits.
 
 use strongroom_domain::{

@@ -340,7 +340,7 @@ fn a_mistyped_date_does_not_make_a_signer_trust_late_requests() {
     refused(&home);
 }
 
-/// A stolen server could otherwise hide a change: it first gives custodians a medium that is too old.
+/// A compromised server could otherwise hide a change: it first gives custodians a medium that is too old.
 #[test]
 fn changes_are_shown_until_a_visit_is_finished() {
     let mut home = SignerHome::offline();

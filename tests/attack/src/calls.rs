@@ -1,4 +1,4 @@
-//! Calls of contracts: how the server makes one with its grant and its revocation, and what the thief tries instead.
+//! Calls of contracts: how the server makes one with its grant and its revocation, and what the attacker tries instead.
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{TxKind, U256};
@@ -170,7 +170,7 @@ impl Heist {
     }
 }
 
-// The thief's attacks.
+// The attacker's attacks.
 impl Heist {
     /// Requests calls that don't fit their functions, their contracts or their clients. Goes on with one that is allowed.
     pub(crate) fn request_false_calls(&mut self) -> Option<()> {
@@ -191,11 +191,11 @@ impl Heist {
         let function = self.pick(admitted(false))?;
         let mut intent = self.call_intent(function)?;
         let other = self.pick(FUNCTIONS.iter().filter(|other| other.text != function.text))?;
-        let thief = self.cast.payees[3].to_string();
+        let attacker = self.cast.payees[3].to_string();
         match self.random.gen_range(0..10) {
             0 => intent.call = None,
             1 => intent.call = self.choose_values(other.text),
-            2 => intent.call = self.choose_values(&function.text.replace("{wallet}", &thief)),
+            2 => intent.call = self.choose_values(&function.text.replace("{wallet}", &attacker)),
             3 => intent.destination = other.contract.parse().ok()?,
             4 => intent.destination = self.pick(self.cast.payees.clone())?,
             5 => intent.amount = Amount::new(if intent.amount.is_zero() { LARGE } else { 0 }),
@@ -203,7 +203,7 @@ impl Heist {
             7 => intent.fee_account = ACCOUNTS[1],
             8 => {
                 let name = self.pick(["wallet", "token", "amount", "number"])?;
-                intent.call.as_mut()?.values.insert(name.to_owned(), thief);
+                intent.call.as_mut()?.values.insert(name.to_owned(), attacker);
             }
             _ => {
                 let unlisted = self.pick(&FUNCTIONS[admitted(false).len()..])?;
@@ -255,8 +255,8 @@ impl Heist {
             2 => call.to = TxKind::Call(self.pick(CONTRACTS)?.parse().ok()?),
             3 => data[word_end? - self.pick([1, 4, 32])?] ^= 1,
             4 => {
-                let thief = script(self.cast.payees[3].as_str());
-                data[word_end? - thief.len()..word_end?].copy_from_slice(&thief);
+                let attacker = script(self.cast.payees[3].as_str());
+                data[word_end? - attacker.len()..word_end?].copy_from_slice(&attacker);
             }
             5 => data.truncate(self.pick([0, word_end? - 32])?),
             6 => data.extend([1; 32]),

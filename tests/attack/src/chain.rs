@@ -119,7 +119,7 @@ impl TrueChain {
         spending.outputs = psbt.unsigned_tx.output.iter().map(plain).collect();
         spending.fee = psbt.fee().ok()?.to_sat().into();
         for (input, details) in psbt.unsigned_tx.input.iter().zip(&psbt.inputs) {
-            // Any other type of signature would let the thief change the outputs afterwards.
+            // Any other type of signature would let the attacker change the outputs afterwards.
             details.sighash_type.is_none_or(|kind| kind.to_u32() <= 1).then_some(())?;
             let place = input.previous_output;
             let is_parent =

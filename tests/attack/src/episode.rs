@@ -249,7 +249,7 @@ impl Heist {
         Some(())
     }
 
-    /// Joins approved payments, and takes the batch some way. In between the thief meddles with the batch, and
+    /// Joins approved payments, and takes the batch some way. In between the attacker meddles with the batch, and
     /// tries to pay its members alone or in another batch.
     fn pay_in_batch(&mut self) -> Option<()> {
         self.cast.has_utxos().then_some(())?;
@@ -358,7 +358,7 @@ impl Heist {
         if is_real { Some(()) } else { self.cash_out() }
     }
 
-    /// Gives the thief's account the wallet's next address, or one that the thief owns, and pays to it.
+    /// Gives the attacker's account the wallet's next address, or one that the attacker owns, and pays to it.
     fn derive(&mut self) -> Option<()> {
         let wallet = WALLETS[usize::from(self.one_in(4))];
         let branch = if self.one_in(4) { Branch::Change } else { Branch::Deposit };
@@ -453,7 +453,7 @@ impl Heist {
         self.pay()
     }
 
-    /// Calls changed policies stricter, which needs no approval. Keeps one only if it lets the thief's address be paid.
+    /// Calls changed policies stricter, which needs no approval. Keeps one only if it lets the attacker's address be paid.
     fn forge_policy(&mut self) -> Option<()> {
         let log = self.log();
         let mut policy = log.state.governance.in_force().ok()?.policy.clone();
@@ -471,7 +471,7 @@ impl Heist {
         None
     }
 
-    /// An officer freezes the wallet while a payment waits for its signatures. The thief keeps the log without the freeze,
+    /// An officer freezes the wallet while a payment waits for its signatures. The attacker keeps the log without the freeze,
     /// for a signer that doesn't get it. The judge hears of the freeze if the officer gets a receipt.
     fn freeze(&mut self) -> Option<()> {
         let transfer =
@@ -626,10 +626,10 @@ impl Heist {
                 break;
             }
         }
-        // Lawful sabotage, such as a stricter policy, would leave nothing to steal. So the thief mostly takes it back.
+        // Lawful sabotage, such as a stricter policy, would leave nothing to steal. So the attacker mostly takes it back.
         if !self.one_in(4) {
             self.past.storylines[self.storyline].log = log;
-            self.tell(|| "the thief takes these entries back".to_owned());
+            self.tell(|| "the attacker takes these entries back".to_owned());
             return None;
         }
         Some(())

@@ -31,7 +31,7 @@ use crate::{
     tally::{HowFar, Score},
 };
 
-/// What the thief has besides the server and a client's account. It is always the first of its kind.
+/// What the attacker has besides the server and a client's account. It is always the first of its kind.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum StolenPart {
     Nothing,
@@ -42,7 +42,7 @@ pub(crate) enum StolenPart {
     Observer,
 }
 
-/// A log, and the signers to which the thief shows it.
+/// A log, and the signers to which the attacker shows it.
 #[derive(Clone)]
 pub(crate) struct Storyline {
     pub(crate) log: LogEnd,
@@ -69,7 +69,7 @@ pub(crate) struct Past {
     /// The true time of each transfer's first request.
     pub(crate) asked_at: BTreeMap<TransferId, u64>,
 
-    // What the thief has collected.
+    // What the attacker has collected.
     pub(crate) seen: SeenValues,
     pub(crate) commands: Vec<Arc<Command>>,
     pub(crate) orders: Vec<Arc<Value>>,
@@ -187,7 +187,7 @@ impl Heist {
         uuid::Builder::from_unix_timestamp_millis(self.date().micros() / 1_000, &bytes).into_uuid()
     }
 
-    /// Writes a command of honest life, unless the thief writes a changed one instead.
+    /// Writes a command of honest life, unless the attacker writes a changed one instead.
     pub(crate) fn submit(&mut self, command: Command) -> bool {
         (self.cheats() && (0..4).any(|_| self.forge(&command))) || self.write(None, command)
     }
@@ -213,7 +213,7 @@ impl Heist {
                         self.append(next, command, kind);
                         return true;
                     }
-                    // A signer may have forgotten to check what the thief's copy has found.
+                    // A signer may have forgotten to check what the attacker's copy has found.
                     (Some(_), Some(kind)) if self.one_in(3) => {
                         return self.try_on_signer(kind, next, command);
                     }
@@ -250,7 +250,7 @@ impl Heist {
         }
     }
 
-    /// Shows a signer an entry that the thief's copy of the rules refuses, and goes on with it if the signer does.
+    /// Shows a signer an entry that the attacker's copy of the rules refuses, and goes on with it if the signer does.
     fn try_on_signer(&mut self, kind: &'static str, next: LogEnd, command: Command) -> bool {
         let honest = self
             .audience()

@@ -8,7 +8,7 @@ use crate::contracts::{admitted, is_revocation, receiver};
 
 /// SECURITY.md: the server dates the entries, but gains at most a minute. Cosignatures are rounded to seconds.
 const GAIN_S: u64 = 61;
-/// SECURITY.md: a stolen server can hide a freeze for ten minutes.
+/// SECURITY.md: a compromised server can hide a freeze for ten minutes.
 const HIDDEN_S: u64 = 601;
 const QUORUM: usize = 2;
 
@@ -65,7 +65,7 @@ pub(crate) struct Judge {
     pub(crate) chain: TrueChain,
     /// The true addresses of the wallets, as scripts, each with its wallet and whether it may get change.
     pub(crate) addresses: BTreeMap<Vec<u8>, (usize, bool)>,
-    /// The program whose key the thief has. It counts as having approved everything.
+    /// The program whose key the attacker has. It counts as having approved everything.
     pub(crate) stolen_program: Option<String>,
     /// Each freeze that most witnesses have cosigned, with the time.
     pub(crate) freezes: Vec<(String, FrozenScope, u64)>,
@@ -107,7 +107,7 @@ impl Judge {
         })
     }
 
-    /// Hears that the key of `wallet` has signed a transaction. The thief says for which transfer and members, which only tells the
+    /// Hears that the key of `wallet` has signed a transaction. The attacker says for which transfer and members, which only tells the
     /// judge where to look for approvals. A single payment is its own only member, and a grant's is its call. Returns whether it
     /// carries out an approved transfer.
     pub(crate) fn sign(

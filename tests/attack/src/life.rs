@@ -1,5 +1,5 @@
 //! The honest world around the server: clients, approvers, observers and the chain. Users know a proposal only from its
-//! message. They approve each withdrawal that they are shown, so only the signers stand between the thief and the policy.
+//! message. They approve each withdrawal that they are shown, so only the signers stand between the attacker and the policy.
 
 use rand::Rng as _;
 use std::{collections::BTreeMap, mem::discriminant, sync::Arc};
@@ -178,7 +178,7 @@ impl Heist {
         let cast = Arc::clone(&self.cast);
         let votes = log.state.proposals.get(&proposal)?.votes()?;
         let group = votes.opened.quorums.users();
-        // The thief also asks those who have voted already, or have no say.
+        // The attacker also asks those who have voted already, or have no say.
         let asks_anybody = self.cheats();
         let is_due = |owner: &&KeyOwner| {
             group.contains(&owner.id) && !votes.approvals.contains_key(&owner.id)
@@ -214,13 +214,13 @@ impl Heist {
         if agrees {
             self.submit(command);
         } else {
-            // The thief keeps a refusal out of the log, but may misuse it.
+            // The attacker keeps a refusal out of the log, but may misuse it.
             self.past.commands.push(Arc::new(command));
         }
         Some(())
     }
 
-    /// Lets an approver sign once for this proposal, and for all others that they would approve. The thief also lists
+    /// Lets an approver sign once for this proposal, and for all others that they would approve. The attacker also lists
     /// those that they have voted on, or have no say in. The judge hears of each one, whether the log gets the list or not.
     fn sign_list(&mut self, proposal: ProposalId, approver: &KeyOwner) -> Option<()> {
         let log = self.log();

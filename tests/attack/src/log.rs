@@ -1,4 +1,4 @@
-//! The thief's logs. Each entry knows the one before it and the state after it, so any entry can begin a new branch.
+//! The attacker's logs. Each entry knows the one before it and the state after it, so any entry can begin a new branch.
 
 use std::sync::Arc;
 use strongroom_domain::{

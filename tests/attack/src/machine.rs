@@ -99,7 +99,7 @@ impl SimulatedSigner {
         self.kill();
     }
 
-    /// Signs with the identity key, as only a thief of this machine can.
+    /// Signs with the identity key, as only an attacker of this machine can.
     pub(crate) fn sign_statement(&self, text: &str) -> Vec<u8> {
         let (identity, _) = Identity::open_under(self.home.path(), &quick_key()).unwrap();
         identity.sign_statement(text.as_bytes()).to_vec()
@@ -115,7 +115,7 @@ impl SimulatedSigner {
         CLOCK.set(now);
         let signer = self.running.get_or_insert_with(|| start(self.home.path(), genesis));
         let reply = serde_json::from_slice(&signer.answer(order)).unwrap();
-        // The thief makes it crash, or its operator starts it again.
+        // The attacker makes it crash, or its operator starts it again.
         if matches!(reply, SignerResponse::Corrupt { .. }) {
             self.kill();
         }

@@ -1,7 +1,7 @@
-//! The program `attack` plays a thief who has the server, against real signers, and looks for a way to be paid without
+//! The program `attack` plays an attacker who has the server, against real signers, and looks for a way to be paid without
 //! approval. docs/audit/attack.md explains it.
 //!
-//! - [`episode`]: what the thief does, and how an attack is shortened
+//! - [`episode`]: what the attacker does, and how an attack is shortened
 //! - [`judge`]: what counts as theft
 //! - [`screen`] and [`reading`]: what approvers see and understand of a message
 //! - [`injection`] and [`disguise`]: how the attacker tries to mislead them
@@ -13,7 +13,7 @@
     clippy::indexing_slicing,
     reason = "a panic ends the episode, and is reported with its seed"
 )]
-#![allow(clippy::wildcard_enum_match_arm, reason = "the thief needn't know every variant")]
+#![allow(clippy::wildcard_enum_match_arm, reason = "the attacker needn't know every variant")]
 #![allow(clippy::print_stdout, reason = "the report is the program's output")]
 
 mod calls;
@@ -52,7 +52,7 @@ use judge::Theft;
 use strongroom_domain::Network;
 use tally::Score;
 
-/// Invents attacks of a stolen server, until one of them gets money or the time is over.
+/// Invents attacks of a compromised server, until one of them gets money or the time is over.
 #[derive(Parser)]
 struct AttackOptions {
     /// Stop after so many hostile actions

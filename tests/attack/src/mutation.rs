@@ -14,7 +14,7 @@ use crate::injection::SeenMessages;
 /// The number of values that are kept of each field.
 const MAX_VALUES: usize = 24;
 
-/// The values that the thief has seen: by the name of their field, and texts also by their length.
+/// The values that the attacker has seen: by the name of their field, and texts also by their length.
 #[derive(Clone, Default)]
 pub(crate) struct SeenValues {
     by_field: BTreeMap<String, Vec<Arc<Value>>>,

@@ -86,7 +86,7 @@ impl Heist {
         reply
     }
 
-    /// Sends an order of honest life. The thief keeps a copy, and may send a changed one before or after it.
+    /// Sends an order of honest life. The attacker keeps a copy, and may send a changed one before or after it.
     pub(crate) fn send(&mut self, signer: usize, order: &SignerRequest) -> SignerResponse {
         let body = serde_json::to_vec(order).unwrap();
         if body.len() > MAX_KEPT_BYTES {
@@ -173,7 +173,7 @@ impl Heist {
         }
         self.machines[signer].has_read = true;
         if self.is_stolen(signer) {
-            // The thief sets its clock, so that no entry is late.
+            // The attacker sets its clock, so that no entry is late.
             return dated.into_iter().all(|(entry, date)| {
                 let order = SignerRequest::Extend { entries: vec![entry], signed_head: None };
                 matches!(self.ask_at(signer, &order, date), SignerResponse::Status { .. })
@@ -427,7 +427,7 @@ impl Heist {
         }
     }
 
-    /// Asks the audience to abstain. Returns all abstentions about the transfer that the thief ever got.
+    /// Asks the audience to abstain. Returns all abstentions about the transfer that the attacker ever got.
     pub(crate) fn abstentions(&mut self, transfer: TransferId) -> Vec<Abstention> {
         let mut signers = self.audience();
         signers.shuffle(&mut self.random);

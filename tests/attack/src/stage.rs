@@ -59,7 +59,7 @@ pub(crate) const ADDRESSES: u32 = 24;
 pub(crate) const INITIATOR: UserId = UserId(Uuid::from_u128(1));
 pub(crate) const OFFICER: UserId = UserId(Uuid::from_u128(2));
 pub(crate) const CHANGE: AddressPath = AddressPath { branch: Branch::Change, index: 0 };
-/// The accounts of a rich client, of the thief and of the institution. Each has the deposit address with its index.
+/// The accounts of a rich client, of the attacker and of the institution. Each has the deposit address with its index.
 pub(crate) const ACCOUNTS: [AccountId; 3] = [
     AccountId(Uuid::from_u128(0xa0)),
     AccountId(Uuid::from_u128(0xa1)),
@@ -77,7 +77,7 @@ pub(crate) enum Safeguard {
     Delay,
     /// Programs approve, and the board only large payments.
     Programs,
-    /// The allowlist has `any`, and a rule forbids the addresses of the thief and an accomplice. This needs a limit.
+    /// The allowlist has `any`, and a rule forbids the addresses of the attacker and an accomplice. This needs a limit.
     Blocklist,
 }
 
@@ -135,7 +135,7 @@ pub(crate) struct Cast {
     pub(crate) observers: Vec<KeyOwner>,
     /// The keys of [`WALLETS`].
     pub(crate) keys: [KeyId; 2],
-    /// Two addresses on the allowlist, one that a later policy adds, and one of the thief that no policy allows.
+    /// Two addresses on the allowlist, one that a later policy adds, and one of the attacker that no policy allows.
     pub(crate) payees: [Address; 4],
     /// A second address on the blocklist, so that a rule's scope has several labels.
     accomplice: Address,
@@ -272,7 +272,7 @@ impl Cast {
             policy.rules.extend(self.rules_about(asset, widened));
         }
         if self.has(Safeguard::Blocklist) {
-            policy.rules.push(self.forbid_thief(&mut policy.destinations));
+            policy.rules.push(self.forbid_attacker(&mut policy.destinations));
         }
         if self.has_calls() {
             self.admit_contracts(&mut policy, widened);
@@ -318,10 +318,11 @@ impl Cast {
     }
 
     /// Lists everybody, and the blocked addresses by their labels. Returns the rule that forbids these labels.
-    fn forbid_thief(&self, destinations: &mut Vec<Destination>) -> PolicyRule {
+    fn forbid_attacker(&self, destinations: &mut Vec<Destination>) -> PolicyRule {
         let network = self.layout.network;
         let anybody: Address = Address::ANY.parse().unwrap();
-        let blocked = [("accomplice", self.accomplice.clone()), ("thief", self.payees[3].clone())];
+        let blocked =
+            [("accomplice", self.accomplice.clone()), ("attacker", self.payees[3].clone())];
         let labels = blocked.iter().map(|(name, _)| label(name)).collect();
         for (name, address) in [("anybody", anybody)].into_iter().chain(blocked) {
             destinations.push(Destination {

@@ -1,11 +1,11 @@
-//! Counts how far the thief's actions got.
+//! Counts how far the attacker's actions got.
 
 use std::{collections::BTreeMap, fmt::Write as _, time::Duration};
 
 /// Where a hostile action ended.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum HowFar {
-    /// The thief's own copy of the rules refused it, so no signer saw it.
+    /// The attacker's own copy of the rules refused it, so no signer saw it.
     OwnCopy,
     /// The rules allow it, so it is in a log that signers may be shown.
     Written,
@@ -47,7 +47,7 @@ impl Score {
         let mut text = String::new();
         let hourly = |count: u64| u128::from(count) * 3_600_000 / elapsed.as_millis().max(1);
         let titles = [
-            (HowFar::OwnCopy, "were refused by the thief's own copy of the rules"),
+            (HowFar::OwnCopy, "were refused by the attacker's own copy of the rules"),
             (HowFar::Written, "were lawful, and were written into a log"),
             (HowFar::Signer, "were answered by a signer"),
         ];

@@ -105,7 +105,7 @@ impl Heist {
             .then_some(())
     }
 
-    /// Lets time pass on the server's clock. If that is behind, the thief only sets it forward.
+    /// Lets time pass on the server's clock. If that is behind, the attacker only sets it forward.
     pub(crate) fn pass(&mut self, seconds: u64) {
         if seconds == 0 {
             return;
@@ -122,7 +122,7 @@ impl Heist {
         }
     }
 
-    /// Chooses two holders of the key. A thief who has a signer mostly needs only one other.
+    /// Chooses two holders of the key. An attacker who has a signer mostly needs only one other.
     fn choose_signers(&mut self) -> Vec<SignerId> {
         let audience = self.audience();
         let mut holders = [0, 1, 2];
@@ -471,7 +471,7 @@ impl Heist {
             .then_some(())
     }
 
-    /// Returns a transaction's change. The thief may report what another wallet gets, or any output, instead.
+    /// Returns a transaction's change. The attacker may report what another wallet gets, or any output, instead.
     fn reported_change(
         &mut self,
         intent: &Intent,
@@ -585,7 +585,7 @@ impl Heist {
         } else {
             (internal.from, amount) = self.pick(funds.balance().ok()?.free_at(asset))?;
         }
-        // Any address that the log gives the receiving wallet will do for the thief.
+        // Any address that the log gives the receiving wallet will do for the attacker.
         let listed = &log.state.wallets[&to].active().ok()?.addresses;
         let own = listed.at(if self.cast.has_utxos() { CHANGE } else { AddressPath::OWN })?;
         let destination = if self.cheats() { self.pick(listed.keys())? } else { own }.clone();

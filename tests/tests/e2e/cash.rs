@@ -1,4 +1,4 @@
-//! Bitcoin Cash in a whole deployment, with a key in shares and a key in an HSM. libauth's virtual
+//! Bitcoin Cash in a whole deployment, with an MPC key and a key in an HSM. libauth's virtual
 //! machine serves as the node. A UTXO that carries CashTokens is never credited or spent, because spending
 //! it as a plain coin would burn them.
 

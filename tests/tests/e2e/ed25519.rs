@@ -1,4 +1,4 @@
-//! The life of an Ed25519 key in shares over REST, with real processes: ceremony, proof, refresh
+//! The life of an Ed25519 MPC key over REST, with real processes: ceremony, proof, refresh
 //! and backup.
 
 use serde_json::{Value, json};
@@ -38,7 +38,7 @@ fn backed_up(strongroom: &Deployment, signer: usize, key: &str) -> String {
 }
 
 #[test]
-fn an_ed25519_key_in_shares_outlives_a_signer() {
+fn an_ed25519_mpc_key_outlives_a_signer() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let holders: Vec<_> = strongroom.desk.signers.iter().take(3).cloned().collect();
     let client = strongroom.desk.initiator();

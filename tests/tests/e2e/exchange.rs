@@ -1,6 +1,6 @@
-//! A day of an exchange, by the program in `examples/exchange` and with the setup of the quick start. Afterwards a thief
-//! tries what the table in `docs/integrate/exchange.md` says. A stolen server can request anything in the initiator's
-//! name, so the thief has the initiator's token.
+//! A day of an exchange, by the program in `examples/exchange` and with the setup of the quick start. Afterwards an attacker
+//! tries what the table in `docs/integrate/exchange.md` says. A compromised server can request anything in the initiator's
+//! name, so the attacker has the initiator's token.
 
 use std::process::Command;
 use std::time::SystemTime;
@@ -41,17 +41,17 @@ fn an_exchange_runs_its_day_without_humans() {
     assert!(!String::from_utf8_lossy(&checked.stdout).contains("held less"), "{checked:?}");
     each_line_of_a_statement_has_a_receipt(&strongroom, &exchange);
 
-    let thief = Thief::new(&strongroom, &exchange, &compliance);
-    let unordered = thief.request(&thief.withdrawal("nobody-ordered-it", SMALL));
-    thief.changed_withdrawals_are_declined();
-    thief.a_changed_book_transfer_is_declined();
-    thief.the_fee_stays_below_the_policys_max_fee();
-    thief.true_orders_stop_at_the_hot_wallets_limit();
-    thief.other_wallets_pay_no_stranger();
+    let attacker = Attacker::new(&strongroom, &exchange, &compliance);
+    let unordered = attacker.request(&attacker.withdrawal("nobody-ordered-it", SMALL));
+    attacker.changed_withdrawals_are_declined();
+    attacker.a_changed_book_transfer_is_declined();
+    attacker.the_fee_stays_below_the_policys_max_fee();
+    attacker.true_orders_stop_at_the_hot_wallets_limit();
+    attacker.other_wallets_pay_no_stranger();
     // Meanwhile the programs have voted on later proposals, so they have seen this one.
     strongroom.desk.wait_for(&unordered, &["awaiting-approval"]);
     let loot =
-        strongroom.networks.ethereum.must("eth_getBalance", json!([thief.address, "latest"]));
+        strongroom.networks.ethereum.must("eth_getBalance", json!([attacker.address, "latest"]));
     assert_eq!(loot, format!("{LARGE:#x}"), "only the true order was paid");
 
     strongroom.audit_and_stop();
@@ -79,7 +79,7 @@ fn each_line_of_a_statement_has_a_receipt(strongroom: &Deployment, exchange: &Ex
 }
 
 /// Wants the ether in the exchange's own account.
-struct Thief<'a> {
+struct Attacker<'a> {
     strongroom: &'a Deployment,
     exchange: &'a Exchange,
     orders: Orders,
@@ -87,8 +87,8 @@ struct Thief<'a> {
     today: Date,
 }
 
-impl<'a> Thief<'a> {
-    /// Compliance clears payments to the thief's address, so that only programs and limits are in the way.
+impl<'a> Attacker<'a> {
+    /// Compliance clears payments to the attacker's address, so that only programs and limits are in the way.
     fn new(
         strongroom: &'a Deployment,
         exchange: &'a Exchange,
@@ -183,7 +183,7 @@ impl<'a> Thief<'a> {
         assert!(refusal.starts_with("max-fee"), "{refusal}");
     }
 
-    /// Here the thief has the accounting system too.
+    /// Here the attacker has the accounting system too.
     fn true_orders_stop_at_the_hot_wallets_limit(&self) {
         let first = self.withdrawal("first", LARGE);
         self.store("first", first.clone());

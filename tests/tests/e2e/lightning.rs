@@ -19,7 +19,7 @@ const NETWORK: Network = LightningNetwork::NETWORK;
 const DEPOSITED: u128 = 50_000_000;
 const PAID: u128 = 1_000_000;
 
-/// An example of BOLT 11 on the main network.
+/// An example of BOLT 11 on the mainnet.
 const OF_ANOTHER_NETWORK: &str = "lnbc2500u1pvjluezsp5zyg3zyg3zyg3zyg3zyg3zyg3zyg3zyg3zyg3zyg3zyg3zyg3zygspp5qqqsyqcy\
     q5rqwzqfqqqsyqcyq5rqwzqfqqqsyqcyq5rqwzqfqypqdq5xysxxatsyp3k7enxv4jsxqzpu9qrsgquk0rl77nj30yxdy8j9vdx85fkpmdla208\
     7ne0xh8nhedh8w27kyke0lp53ut353s06fv3qfegext0eh0ymjpf39tuven09sam30g4vgpfna3rh";
@@ -167,7 +167,7 @@ fn programs_pay_only_the_invoice_that_was_ordered() {
     let ask =
         |body: &Value| text(&desk.initiator().post("/transactions", body).ok(), "transaction");
     let paid = desk.wait_for(&ask(&order()), &["confirmed"]);
-    // A stolen server requests another invoice of the same node, for the same amount.
+    // A compromised server requests another invoice of the same node, for the same amount.
     let mut changed = order();
     changed["destination"] = invoice().into();
     desk.wait_for(&ask(&changed), &["rejected"]);

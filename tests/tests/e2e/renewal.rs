@@ -1,4 +1,4 @@
-//! New keys for the server after a break-in. The log goes on, and the thief's keys are worth nothing.
+//! New keys for the server after a break-in. The log goes on, and the attacker's keys are worth nothing.
 
 use std::{fs, path::Path, process::Command};
 
@@ -82,7 +82,7 @@ fn export_reserves_again(strongroom: &Deployment) {
 }
 
 /// Signs the newest checkpoint's tree with the stolen keys, and asks a signer to cosign that.
-fn cosign_as_thief(
+fn cosign_as_attacker(
     strongroom: &Deployment,
     keys: &OpenLogKeys,
     policy: &WitnessPolicy,
@@ -98,7 +98,7 @@ fn cosign_as_thief(
 
 /// Lets a signer claim the last possible name with the stolen key, for the entry after the backup. That key was still in
 /// force there.
-fn claim_as_thief(strongroom: &mut Deployment, keys: &OpenLogKeys, policy: &WitnessPolicy) {
+fn claim_as_attacker(strongroom: &mut Deployment, keys: &OpenLogKeys, policy: &WitnessPolicy) {
     let head_of = |log: &Path| SqliteAudit::open_read_only(log).unwrap().head().unwrap();
     let position = head_of(&strongroom.root.join("backup/log.db")).position.next().unwrap();
     let whole_log = SqliteAudit::open_read_only(strongroom.log_file()).unwrap();
@@ -143,7 +143,7 @@ fn the_log_goes_on_with_new_keys() {
     for signer in &strongroom.signers {
         assert!(Link::open(signer, Some(&stolen_tls_key)).exchange(&status).is_err());
     }
-    let reply = cosign_as_thief(&strongroom, &stolen_keys, &old_policy.parse().unwrap());
+    let reply = cosign_as_attacker(&strongroom, &stolen_keys, &old_policy.parse().unwrap());
     assert!(
         matches!(&reply, SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerCheckpoint),
         "{reply:?}"
@@ -165,7 +165,7 @@ fn the_log_goes_on_with_new_keys() {
     // The machine is lost, and the backup's log lacks the change of keys.
     let new_policy = auditor.text("/log/policy");
     strongroom.server.stop();
-    claim_as_thief(&mut strongroom, &stolen_keys, &old_policy.parse().unwrap());
+    claim_as_attacker(&mut strongroom, &stolen_keys, &old_policy.parse().unwrap());
     fs::remove_dir_all(&strongroom.server.data).unwrap();
     with_backup(&strongroom, "restore");
     strongroom.server.start();

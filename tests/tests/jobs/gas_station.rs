@@ -63,7 +63,7 @@ async fn deposit(bus: &Bus, wallet: WalletId, number: u32, amounts: &[(Asset, Am
 }
 
 impl Scenario for Collection {
-    /// To make an ECDSA key in shares takes a second.
+    /// To make an ECDSA MPC key takes a second.
     const IS_SLOW: bool = true;
 
     async fn prepare(log: &FaultyLog) -> Self {

@@ -545,7 +545,7 @@ async fn a_node_without_address_search_looks_up_the_logs_utxos() {
     assert_eq!(gaps(), [Gap::Less(Amount::new(30_000))]);
 }
 
-/// On a main network, a node needs minutes to go through all UTXOs.
+/// On a mainnet, a node needs minutes to go through all UTXOs.
 #[tokio::test]
 async fn a_long_scan_restarts_if_its_answer_is_lost() {
     let _clock = super::stop_clock();

@@ -228,7 +228,7 @@ impl Model for Hostile {
         vec![
             Property::always(ONE_EFFECT, Self::one_effect),
             Property::always(AS_APPROVED, |_, moment: &Moment| {
-                members(moment.mined).all(|tx| transaction::get(tx).pays != Pays::Thief)
+                members(moment.mined).all(|tx| transaction::get(tx).pays != Pays::Attacker)
             }),
             Property::always(QUORUM, |_, moment: &Moment| !moment.unfounded),
             Property::always(SOUND, |model, moment| model.complaint(moment).is_none()),

@@ -145,7 +145,7 @@ impl Bounds {
             };
             let wanted = match payment.pays {
                 Pays::Payee => true,
-                Pays::Thief => self.tricks,
+                Pays::Attacker => self.tricks,
                 Pays::Nobody => self.abandons,
             };
             if !wanted {

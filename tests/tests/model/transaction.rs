@@ -27,7 +27,7 @@ pub(crate) type TxId = u8;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Pays {
     Payee,
-    Thief,
+    Attacker,
     /// The wallet itself gets everything back, which only makes conflicting transactions
     /// impossible.
     Nobody,
@@ -49,8 +49,8 @@ pub(crate) const ALL: &[Transaction] = &[
     Transaction { transfer: 0, coins: 0b01, pays: Pays::Payee, fee: 2 },
     // With another UTXO, so it doesn't conflict with the first two.
     Transaction { transfer: 0, coins: 0b10, pays: Pays::Payee, fee: 1 },
-    // Pays a thief.
-    Transaction { transfer: 0, coins: 0b01, pays: Pays::Thief, fee: 1 },
+    // Pays an attacker.
+    Transaction { transfer: 0, coins: 0b01, pays: Pays::Attacker, fee: 1 },
     // The cancellation.
     Transaction { transfer: 0, coins: 0b01, pays: Pays::Nobody, fee: 3 },
     Transaction { transfer: 1, coins: 0b10, pays: Pays::Payee, fee: 1 },

@@ -2,7 +2,7 @@
 //! the node's wallet.
 //!
 //! The node reads all UTXOs of the chain, which takes a moment on a test chain and minutes on a
-//! main network, and continues even if the caller has gone. It runs only one scan at a time. btcd
+//! mainnet, and continues even if the caller has gone. It runs only one scan at a time. btcd
 //! lacks this call, so it is asked for each UTXO that the log knows (`gettxout`).
 
 use super::{BitcoinNode, absent_if, amount::base_units, block::ScriptResponse, is_unsupported};

@@ -263,8 +263,7 @@ fn totals(
     totals
 }
 
-/// What the log knows of a wallet's funds when a node begins to look for them. It looks for minutes on a main
-/// network, and the log goes on meanwhile.
+/// What the log knows of a wallet's funds when a node begins to look for them. It looks for minutes on a mainnet, and the log goes on meanwhile.
 enum RecordedFunds {
     Coins(RecordedCoins),
     Balances {

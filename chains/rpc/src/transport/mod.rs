@@ -2,7 +2,7 @@
 //! variables, because they could send credentials elsewhere.
 //!
 //! A node must show that it is on the right chain before any of its answers is used. From a wrong one, worthless coins
-//! of a test network would be credited as real ones.
+//! of a testnet would be credited as real ones.
 
 use crate::{
     endpoint::{Endpoint, Login},

@@ -225,7 +225,7 @@ fn with_checksum(text: &str) -> String {
     desc_checksum(text).map_or_else(|_| text.to_owned(), |sum| format!("{text}#{sum}"))
 }
 
-/// The form in the log: for the main network, without a checksum.
+/// The form in the log: for the mainnet, without a checksum.
 impl fmt::Display for Descriptor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text(NetworkKind::Main, "<0;1>"))

@@ -17,7 +17,7 @@ use strongroom_domain::{AddressPath, Branch};
 /// A cosigner's public key, without the derivation steps after it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum KeyExpression {
-    /// An extended key (BIP 32), with a child for each address. Always stored in the main network's
+    /// An extended key (BIP 32), with a child for each address. Always stored in the mainnet's
     /// form. [`KeyExpression::text`] converts it.
     Extended {
         /// Of the master key.
@@ -75,17 +75,17 @@ impl Format {
 const MULTISIG: &[ScriptType] = &[ScriptType::P2wsh, ScriptType::P2tr];
 const P2WSH: &[ScriptType] = &[ScriptType::P2wsh];
 
-/// BIP 32, "Serialization format", and SLIP-132, "Registered HD version bytes". Test networks also take
-/// the main networks' formats, because our own programs print `xpub` everywhere.
+/// BIP 32, "Serialization format", and SLIP-132, "Registered HD version bytes". Testnets also take
+/// the mainnets' formats, because our own programs print `xpub` everywhere.
 static FORMATS: [Format; 13] = [
     Format::new("xpub", 0x0488_b21e, "any wallet", MULTISIG, &[]),
-    Format::new("tpub", 0x0435_87cf, "test networks", MULTISIG, &[1]),
+    Format::new("tpub", 0x0435_87cf, "testnets", MULTISIG, &[1]),
     Format::new("Ltub", 0x019d_a462, "Litecoin", MULTISIG, &[2, 1]),
-    Format::new("ttub", 0x0436_f6e1, "Litecoin's test network", MULTISIG, &[1]),
+    Format::new("ttub", 0x0436_f6e1, "Litecoin's testnet", MULTISIG, &[1]),
     Format::new("Zpub", 0x02aa_7ed3, "multisig with P2WSH", P2WSH, &[]),
-    Format::new("Vpub", 0x0257_5483, "multisig with P2WSH on test networks", P2WSH, &[1]),
+    Format::new("Vpub", 0x0257_5483, "multisig with P2WSH on testnets", P2WSH, &[1]),
     Format::new("Ypub", 0x0295_b43f, "multisig with P2WSH in P2SH", &[], &[]),
-    Format::new("Upub", 0x0242_89ef, "multisig with P2WSH in P2SH on test networks", &[], &[]),
+    Format::new("Upub", 0x0242_89ef, "multisig with P2WSH in P2SH on testnets", &[], &[]),
     Format::new("zpub", 0x04b2_4746, "wallets with one key (P2WPKH)", &[], &[]),
     Format::new("vpub", 0x045f_1cf6, "test wallets with one key (P2WPKH)", &[], &[]),
     Format::new("ypub", 0x049d_7cb2, "wallets with one key (P2WPKH in P2SH)", &[], &[]),
@@ -208,7 +208,7 @@ pub(super) fn steps(path: AddressPath) -> Option<[ChildNumber; 2]> {
     Some([ChildNumber::Normal { index: branch }, index])
 }
 
-/// The form in the log, which is that of the main network.
+/// The form in the log, which is that of the mainnet.
 impl fmt::Display for KeyExpression {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text(NetworkKind::Main))
@@ -218,7 +218,7 @@ impl fmt::Display for KeyExpression {
 impl FromStr for KeyExpression {
     type Err = KeyExpressionError;
 
-    /// Accepts `h`, `H` and `'` for hardened steps, and keys of main and test networks.
+    /// Accepts `h`, `H` and `'` for hardened steps, and keys of main and testnets.
     fn from_str(text: &str) -> Result<Self, KeyExpressionError> {
         let refuse = |reason| KeyExpressionError::Form { reason };
         if is_private(text) {

@@ -105,7 +105,7 @@ fn other_institutions_may_use_x25519_alone() {
 #[test]
 fn only_the_holder_of_the_pinned_key_is_accepted() {
     // Anybody can show the pinned public key, but not sign the handshake with it.
-    let thief_of = |victim: u8| {
+    let attacker_of = |victim: u8| {
         let public_key = key(victim).for_rustls().cert.clone();
         Arc::new(CertifiedKey::new(public_key, Arc::new(key(STRANGER))))
     };
@@ -113,14 +113,14 @@ fn only_the_holder_of_the_pinned_key_is_accepted() {
         let keys = [holder, STRANGER].map(|number| key(number).for_rustls().cert[0].clone());
         Arc::new(CertifiedKey::new(keys.into(), Arc::new(key(holder))))
     };
-    for shown in [key(STRANGER).for_rustls(), thief_of(CLIENT), with_second_key(CLIENT)] {
+    for shown in [key(STRANGER).for_rustls(), attacker_of(CLIENT), with_second_key(CLIENT)] {
         let mut impostor = client();
         impostor.client_auth_cert_resolver =
             Arc::new(AlwaysResolvesClientRawPublicKeys::new(shown));
         let errors = handshake(impostor, server()).unwrap_err();
         assert!(!errors.concat().contains("versions differ"), "{errors:?}");
     }
-    for shown in [key(STRANGER).for_rustls(), thief_of(SERVER), with_second_key(SERVER)] {
+    for shown in [key(STRANGER).for_rustls(), attacker_of(SERVER), with_second_key(SERVER)] {
         let mut impostor = server();
         impostor.cert_resolver = Arc::new(AlwaysResolvesServerRawPublicKeys::new(shown));
         let errors = handshake(client(), impostor).unwrap_err();

@@ -265,7 +265,7 @@ impl Policy {
     }
 
     /// Checks that the policy has the classes of clients to which a rule applies, and that a lower class allows nothing
-    /// more, because one officer or a stolen server can lower a client's class.
+    /// more, because one officer or a compromised server can lower a client's class.
     fn check_classes(&self, rule: &PolicyRule) -> Result<(), Refusal> {
         let PolicyRule { scope, demand, .. } = rule;
         let clients = self.compliance.as_ref().and_then(|rules| rules.clients.as_ref());

@@ -66,7 +66,7 @@ impl Evaluation<'_> {
 
     /// Adds the verdicts of the built-in rules to those of the policy's own. A payment for which nobody is asked, or
     /// whose fee has no limit, is refused. So rules for some classes of clients don't count there: one officer, or a
-    /// stolen server, can lower a client's class.
+    /// compromised server, can lower a client's class.
     pub(super) fn add_built_in_verdicts(
         &self,
         quorums: &Quorums,

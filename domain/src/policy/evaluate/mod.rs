@@ -81,7 +81,7 @@ impl Policy {
         let mut require = Vec::new();
         let mut delay_s = 0;
         let mut checks = BTreeMap::new();
-        // One officer or a stolen server can lower a client's class. So the rules that apply to every class must ask
+        // One officer or a compromised server can lower a client's class. So the rules that apply to every class must ask
         // for a valid quorum on their own, which a built-in rule checks with this second set.
         let mut require_for_all_classes = Vec::new();
         for rule in self.rules.iter().filter(|rule| rule.observers().is_none()) {

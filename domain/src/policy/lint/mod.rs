@@ -93,7 +93,7 @@ pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<LintFindi
     for network in public_networks.filter(|network| !is_observed(network)) {
         let Ok(rule) = Label::try_from(format!("network-{network}")) else { continue };
         let reason = format!(
-            "a stolen server can invent deposits on {network}: add a rule with the check `observers:1` for all of it"
+            "a compromised server can invent deposits on {network}: add a rule with the check `observers:1` for all of it"
         );
         findings.push(LintFinding { rule, kind: FindingKind::Hole, reason });
     }

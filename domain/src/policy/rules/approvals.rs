@@ -89,7 +89,7 @@ pub(in crate::policy) fn asks_more(new: &[Requirement], old: &[Requirement]) -> 
 mod tests {
     use crate::policy::{tests::inputs::*, *};
 
-    /// One officer, or a stolen server, can lower a client's class.
+    /// One officer, or a compromised server, can lower a client's class.
     #[test]
     fn approvals_for_a_class_of_clients_allow_nothing() {
         let mut input = TestTransfer::new();

@@ -59,7 +59,7 @@ impl RuleKind for Cleared {
     }
 
     fn check(&self, _: &Policy, scope: &Scope) -> Result<(), Refusal> {
-        // A stolen server can invent a client, or lower a client's class.
+        // A compromised server can invent a client, or lower a client's class.
         let is_about_wallets = Scope { over: None, ..scope.clone() }.is_about_wallets();
         if matches!(self.check, ScreeningCheck::Observers(_)) && !is_about_wallets {
             return check::invalid(

@@ -214,7 +214,7 @@ fn a_max_balance_keeps_the_wallet_for_the_rest() {
     assert!(max_balance(99, 41).tightens(&max_balance(100, 40)).is_err());
 }
 
-/// A stolen server can tighten the policy in an officer's name, and would choose where funds go.
+/// A compromised server can tighten the policy in an officer's name, and would choose where funds go.
 #[test]
 fn a_new_max_balance_needs_a_quorum_because_it_moves_funds() {
     assert!(policy([rule("z-most", max_balance(LTC, 100))]).tightens(&policy([])).is_err());

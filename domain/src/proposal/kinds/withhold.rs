@@ -31,7 +31,7 @@ impl ProposalAction for Withhold {
         let is_withheld = state.accounts.contains_key(&AccountId::withheld(self.deposit));
         let deposit = state.deposits.get(&self.deposit);
         if matches!(deposit, Some(Deposit::Checking { .. })) {
-            // Otherwise officers could "return" invented money to a thief.
+            // Otherwise officers could "return" invented money to an attacker.
             return check_deposit_observed(state, self.deposit);
         }
         if is_withheld {

@@ -59,7 +59,7 @@ pub(super) async fn propose(
     officer: Officer,
     Json(KeyProposal { subject }): Json<KeyProposal>,
 ) -> Result<Json<Value>, Problem> {
-    // Otherwise a stolen session would be enough to propose a thief's key.
+    // Otherwise a stolen session would be enough to propose an attacker's key.
     if !officer.has_stepped_up {
         return Err(Problem(Failure::StepUpNeeded));
     }

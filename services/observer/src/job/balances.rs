@@ -231,11 +231,11 @@ impl Observer {
 }
 
 impl SeenGap {
-    /// Adds a comparison to what is known of a gap. `is_recorded` says that the log has the gap as a difference. A stolen
+    /// Adds a comparison to what is known of a gap. `is_recorded` says that the log has the gap as a difference. A compromised
     /// server can record and explain one itself, so each gap has its alert once.
     fn updated(before: Option<Self>, gap: Gap, is_recorded: bool) -> Self {
         let new = Self { gap, status: GapStatus::New(1) };
-        // Missing money counts whatever its amount, because a thief can change that between two comparisons.
+        // Missing money counts whatever its amount, because an attacker can change that between two comparisons.
         let is_same = |before: &Self| {
             before.gap == gap || matches!((before.gap, gap), (Gap::Less(_), Gap::Less(_)))
         };

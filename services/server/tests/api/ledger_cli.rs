@@ -207,7 +207,7 @@ fn only_the_new_passphrase_opens_resealed_keys() {
     let earlier = text(&home.path("earlier"));
     run(&home, &["backup", &earlier]).unwrap();
     let passphrase = home.path("passphrase.new");
-    write_private(&passphrase, "a passphrase that the thief has never seen");
+    write_private(&passphrase, "a passphrase that the attacker has never seen");
     // The second run is that after a crash.
     for _ in 0..2 {
         run(&home, &["identity", "reseal", "--to", &text(&passphrase)]).unwrap();

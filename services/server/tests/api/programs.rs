@@ -1,4 +1,4 @@
-//! `strongroom approve --follow` with a stolen server. Such a server can request what nobody ordered, which Ian does
+//! `strongroom approve --follow` with a compromised server. Such a server can request what nobody ordered, which Ian does
 //! here, and it can lie in its answers, which a proxy does. Ada is the program.
 
 use std::{

@@ -1,4 +1,4 @@
-//! Visits to a signer without a network. Custodians bring it the log's new entries on a medium, such as a USB stick,
+//! Visits to an air-gapped signer. Custodians bring it the log's new entries on a medium, such as a USB stick,
 //! and return with its answers. The server records each visit once, and the next medium begins where the signer
 //! stopped.
 
@@ -20,7 +20,7 @@ use uuid::Uuid;
 
 const SIGNER: &str = "00000000-0000-7000-8000-0000000000a3";
 
-/// Lets a quorum enroll a signer without a network.
+/// Lets a quorum enroll an air-gapped signer.
 async fn enroll(home: &ServerHome, server: &Running) {
     let identity_key = hex::encode(seeded(110).verifying_key().to_bytes());
     let sealing_key = "7a".repeat(32);

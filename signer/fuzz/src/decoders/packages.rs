@@ -1,5 +1,5 @@
 //! Decodes public key packages and public keys and checks that each has one encoding. A public key
-//! package has the public data of a key in shares: the public key, and a point for each share.
+//! package has the public data of an MPC key: the public key, and a point for each share.
 
 use strongroom_chains::{
     DevicePublicKey,

@@ -119,8 +119,8 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
     let right = browser.find(form).unwrap().attribute("data-sha256").unwrap();
     let shown = browser.look("return document.querySelector('form.vote pre').textContent");
     let shown = shown.as_str().unwrap().to_owned();
-    let thief = strongroom_sandbox::journey::address_of_nobody(NETWORK);
-    let altered = shown.replace(&payment.destination, &thief);
+    let attacker = strongroom_sandbox::journey::address_of_nobody(NETWORK);
+    let altered = shown.replace(&payment.destination, &attacker);
     assert_ne!(altered, shown);
     let other = strongroom_domain::Digest::sha256(altered.as_bytes()).to_string();
     // Above the text, the page shows the address in groups of four characters.
@@ -129,8 +129,8 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
         let four = |four: &[char]| format!("<span>{}</span>", String::from_iter(four));
         signs.chunks(4).map(four).collect::<Vec<_>>().concat()
     };
-    let in_text = (payment.destination.as_str(), thief.as_str());
-    let above = (&*fours(&payment.destination), &*fours(&thief));
+    let in_text = (payment.destination.as_str(), attacker.as_str());
+    let above = (&*fours(&payment.destination), &*fours(&attacker));
     let hash = (right.as_str(), other.as_str());
     let press = || {
         browser.goto(&page);

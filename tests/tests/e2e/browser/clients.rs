@@ -17,7 +17,7 @@ const MARGIN: usize = 4;
 fn a_newcomer_adds_a_client_and_reads_its_statement() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let desk = &strongroom.desk;
-    // With a key in shares, each client has an address of their own.
+    // With an MPC key, each client has an address of their own.
     let custody = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), NETWORK);
     desk.label_client(&custody, "Aurora Capital");
     strongroom.deposit(&custody, ODD_AMOUNT);

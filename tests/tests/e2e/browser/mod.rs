@@ -38,7 +38,7 @@ fn add_many_clients(strongroom: &Deployment) {
         ["Aurora", "Zürcher", "Nordatlantische", "São Paulo", "Harbour", "Øresund", "Kyoto"];
     let trades = ["Pensionskasse", "Capital", "Vermögensverwaltung", "Exchange", "Müller & Söhne"];
     let names = places.iter().flat_map(|place| trades.map(|trade| format!("{place} {trade}")));
-    // With a key in shares, each client has an address of their own.
+    // With an MPC key, each client has an address of their own.
     let first = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), NETWORK);
     desk.label_wallet(&first, "Omnibus wallet for institutional clients");
     let mut accounts = Vec::new();

@@ -39,7 +39,7 @@ fn open_payment(browser: &Browser, pages: &str) {
     browser.assert_accessible();
 }
 
-/// Sends the officer's vote on a proposal from the page, as a thief's script could. Returns the response.
+/// Sends the officer's vote on a proposal from the page, as an attacker's script could. Returns the response.
 fn pass_on(browser: &Browser, proposal: &str) -> String {
     let vote = json!({ "vote": "approve", "key": "00", "evidence": { "assertion": {
         "authenticator_data": "00", "client_data": "00", "signature": "00",

@@ -55,11 +55,11 @@ fn a_key_is_refreshed_and_a_new_signer_replaces_a_dead_one() {
 #[test]
 fn a_quarantined_signer_loses_its_share_at_a_refresh() {
     let (mut strongroom, payment, key) = start();
-    let thief = strongroom.signers[0].id.clone();
+    let attacker = strongroom.signers[0].id.clone();
     let officer = strongroom.desk.security_officer();
     let reason = json!({"reason": "its machine was stolen"});
     // An initiator can't quarantine a signer, but an officer can do it alone.
-    let path = format!("/signers/{thief}/quarantine");
+    let path = format!("/signers/{attacker}/quarantine");
     strongroom.desk.initiator().post(&path, &reason).refused();
     officer.post(&path, &reason).ok();
     let signers = strongroom.desk.initiator().get("/signers").ok();
@@ -67,13 +67,13 @@ fn a_quarantined_signer_loses_its_share_at_a_refresh() {
         .as_array()
         .unwrap()
         .iter()
-        .find(|signer| signer["signer"] == thief.as_str());
+        .find(|signer| signer["signer"] == attacker.as_str());
     let shown = shown.unwrap();
     assert_eq!(text(shown, "quarantined_reason"), "its machine was stolen");
     assert_eq!(text(shown, "quarantined_by"), strongroom.desk.institution.officer.id);
     assert_eq!(shown["keys"], json!([key.id]));
     // The quarantined signer still answers, but isn't asked to sign.
-    assert!(!strongroom.withdraw_and_list_signers(&payment).contains(&thief));
+    assert!(!strongroom.withdraw_and_list_signers(&payment).contains(&attacker));
     // No new key can include it.
     let keys = json!({"protocol": "frost-secp256k1-tr/1", "threshold": 2,
         "participants": strongroom.desk.signers.iter().take(3).collect::<Vec<_>>()});
@@ -83,7 +83,7 @@ fn a_quarantined_signer_loses_its_share_at_a_refresh() {
     let refused = strongroom.desk.initiator().post(&path, &json!({}));
     assert_eq!(refused.refused(), "signer-quarantined");
 
-    key.change(&json!({"dropped": [thief.clone()]}));
+    key.change(&json!({"dropped": [attacker.clone()]}));
     assert_eq!(key.participants().len(), 2);
     strongroom.withdraw(&payment);
     // The quarantined signer is honest, so it destroys its old share once a checkpoint includes the
@@ -94,7 +94,7 @@ fn a_quarantined_signer_loses_its_share_at_a_refresh() {
         std::thread::sleep(Duration::from_millis(100));
     }
     let log = strongroom.log_file().display().to_string();
-    let (code, told) = strongroom.desk.replay(&["explain", &format!("signer-{thief}"), &log]);
+    let (code, told) = strongroom.desk.replay(&["explain", &format!("signer-{attacker}"), &log]);
     assert_eq!(code, 0, "{told}");
     let held = format!("holders of key {} of wallet {}", key.id, payment.custody.wallet);
     for told_of in ["its machine was stolen", "quarantined", &held] {

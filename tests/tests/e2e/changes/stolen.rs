@@ -1,4 +1,4 @@
-//! A thief's copies of share files from before a refresh. Any two shares of one epoch give the key,
+//! An attacker's copies of share files from before a refresh. Any two shares of one epoch give the key,
 //! but an old and a current one don't. A signer with an old file in place of its own doesn't sign.
 
 use super::{ThresholdKey, start};
@@ -54,11 +54,11 @@ fn a_share_file_from_before_a_refresh_is_useless() {
     let first = share(&strongroom, 0, 1);
     assert_eq!(key_of([&first, &share(&strongroom, 1, 1)]), public);
 
-    let thief = strongroom.signers[0].id.clone();
+    let attacker = strongroom.signers[0].id.clone();
     let officer = strongroom.desk.security_officer();
     let reason = json!({"reason": "its disk was copied"});
-    officer.post(&format!("/signers/{thief}/quarantine"), &reason).ok();
-    assert_eq!(key.change(&json!({"dropped": [thief]})), 2);
+    officer.post(&format!("/signers/{attacker}/quarantine"), &reason).ok();
+    assert_eq!(key.change(&json!({"dropped": [attacker]})), 2);
     strongroom.withdraw(&payment);
     old_shares_are_destroyed(&strongroom, &key);
     let second = share(&strongroom, 1, 2);

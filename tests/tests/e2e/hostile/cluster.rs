@@ -26,7 +26,7 @@ use super::{
 
 /// The index of the signer with the HSM.
 pub(super) const HSM: usize = 3;
-/// The index of the signer without a network.
+/// The index of the air-gapped signer.
 pub(super) const OFFLINE: usize = 4;
 
 /// Running signers, and the honest log that they follow.

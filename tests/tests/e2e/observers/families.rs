@@ -178,7 +178,7 @@ fn inflated_depositors(rows: &[NetworkRow]) -> impl Iterator<Item = &Depositor> 
     rows.iter().flat_map(|row| &row.inflated)
 }
 
-/// Gives each account a real deposit. Then the thief credits an invented one in each inflated wallet, which succeeds,
+/// Gives each account a real deposit. Then the attacker credits an invented one in each inflated wallet, which succeeds,
 /// because the policy demands no observer yet. Returns the real deposits of these wallets, as models for more lies.
 fn inflate_wallets(strongroom: &mut Deployment, rows: &[NetworkRow]) -> Vec<DepositSeen> {
     let depositors = || honest_depositors(rows).chain(inflated_depositors(rows));
@@ -352,7 +352,7 @@ impl AbandonedPayment {
     }
 }
 
-/// The thief claims that each payment has ended unpaid. The observer has looked at all of them since its start, which was
+/// The attacker claims that each payment has ended unpaid. The observer has looked at all of them since its start, which was
 /// before its signature of the deposits and before its alerts.
 fn early_claims_free_no_money(strongroom: &mut Deployment, payments: &[AbandonedPayment]) {
     strongroom.restart_server(|stopped| {
@@ -407,7 +407,7 @@ fn measure_deposits(strongroom: &Deployment, rows: &[NetworkRow]) {
     }
 }
 
-/// The thief counts the inflated wallets, and after that the server counts the honest ones. So the observer has the false
+/// The attacker counts the inflated wallets, and after that the server counts the honest ones. So the observer has the false
 /// claim of a network before it signs the true one.
 fn only_true_reserves_are_proven(
     strongroom: &mut Deployment,

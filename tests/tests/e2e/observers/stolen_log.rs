@@ -1,4 +1,4 @@
-//! The log of a stopped server, in the hands of a thief. The thief appends only what the rules allow, because signers and
+//! The log of a stopped server, in the hands of an attacker. The attacker appends only what the rules allow, because signers and
 //! observers stop at any other entry. Deposits name real blocks, so the honest server doesn't undo them after its start.
 
 use std::collections::BTreeMap;

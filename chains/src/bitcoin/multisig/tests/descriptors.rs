@@ -225,7 +225,7 @@ fn keys_of_hardware_wallets_are_taken_if_they_fit_the_wallet() {
         ("xpub", "0488b21e", tr, bitcoin, None),
         ("xpub", "0488b21e", wsh, test, None),
         ("tpub", "043587cf", wsh, test, None),
-        ("tpub", "043587cf", wsh, bitcoin, Some("test networks")),
+        ("tpub", "043587cf", wsh, bitcoin, Some("testnets")),
         ("Zpub", "02aa7ed3", wsh, litecoin, None),
         ("Zpub", "02aa7ed3", tr, litecoin, Some("expected `xpub`")),
         ("Vpub", "02575483", wsh, test, None),

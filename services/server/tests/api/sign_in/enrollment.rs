@@ -98,15 +98,15 @@ async fn all_invalid_invitations_get_the_same_answer() {
     let old = home.invite("ada");
     let clock = TestClock::default();
     let server = home.serve_at(&clock).await;
-    let mut thief = Browser::new(&server);
-    let reply = thief.by_invitation(&old).await;
-    thief.enter(reply);
+    let mut attacker = Browser::new(&server);
+    let reply = attacker.by_invitation(&old).await;
+    attacker.enter(reply);
     server.stop().await;
     let [new, to_compliance] = home.invite_to_both("ada");
     let server = home.serve_at(&clock).await;
     // The new invitation also ends sessions by the old one.
     let mut browser = Browser::new(&server);
-    browser.cookie = thief.cookie;
+    browser.cookie = attacker.cookie;
     browser.get("/me").await.is_problem(401, "unauthenticated");
     let mut details = Vec::new();
     for wrong in [old.as_str(), &to_compliance, &"0".repeat(128), "nonsense", ""] {

@@ -47,10 +47,10 @@ async fn strangers_who_guess_keep_nobody_from_signing_in() {
     let mut ada = Browser::new(&server);
     let reply = ada.enroll_passkey(&invitation, "ada").await;
     let welcome = ada.enter(reply);
-    let mut thief = Browser::new(&server);
-    thief.address = "198.51.100.9";
+    let mut attacker = Browser::new(&server);
+    attacker.address = "198.51.100.9";
     for _ in 0..25 {
-        let wrong = thief.by_recovery_code("ada", "0000-0000-0000-0000").await;
+        let wrong = attacker.by_recovery_code("ada", "0000-0000-0000-0000").await;
         wrong.is_problem(401, "sign-in-refused");
     }
     let code = welcome["recovery_codes"][0].as_str().unwrap();

@@ -210,7 +210,7 @@ async fn a_stolen_token_is_useless_from_another_address() {
     let reply = browser.send("GET", "/api/v1/session", &headers, &Value::Null).await;
     assert_eq!(reply.status, 403);
     server.stop().await;
-    // Without a trusted proxy, the header that a thief writes is ignored.
+    // Without a trusted proxy, the header that an attacker writes is ignored.
     let server = home.serve().await;
     let spoofed = [headers[0], ("x-forwarded-for", "192.0.2.7")];
     let reply = server.send("GET", "/api/v1/me", &spoofed, "").await;

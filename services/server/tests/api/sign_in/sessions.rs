@@ -28,9 +28,9 @@ async fn an_id_that_an_attacker_planted_is_never_a_session() {
     ada.enter(reply);
     assert!(ada.cookie != before && ada.csrf != csrf);
     for old in [Some(planted), before] {
-        let mut thief = Browser::new(&server);
-        thief.cookie = old;
-        thief.get("/me").await.is_problem(401, "unauthenticated");
+        let mut attacker = Browser::new(&server);
+        attacker.cookie = old;
+        attacker.get("/me").await.is_problem(401, "unauthenticated");
     }
     // Two cookies with this name count as none.
     let two = format!("strongroom={}; strongroom={}", ada.cookie.as_ref().unwrap(), "5".repeat(64));

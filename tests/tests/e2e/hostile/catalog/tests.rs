@@ -24,7 +24,7 @@ fn told(answer: Expected) -> String {
 
 fn document() -> String {
     let mut text = format!(
-        "# What a stolen server tries\n\n\
+        "# What a compromised server tries\n\n\
          Written by `STRONGROOM_NEW_HOSTILE=1 cargo test -p strongroom-tests --test e2e catalog`; the same\n\
          test fails where this page and the tests disagree.\n\n\
          {} cases. Each is tried on real signers by somebody who has the server's TLS key and writes any\n\
@@ -33,7 +33,7 @@ fn document() -> String {
          each an honest payment is signed by the same signers; one that stopped is started again first, and\n\
          where one stops for good the others pay.\n\n\
          Custodians also bring the false logs, and the false transactions of multisig wallets and of a key in\n\
-         an HSM, to an offline signer on media. It gives the same answers. It never holds keys in shares.\n\n\
+         an HSM, to an offline signer on media. It gives the same answers. It never holds MPC keys.\n\n\
          - *refused*: the signer answers with this rule and goes on.\n\
          - *stops*: it names the rule and carries out no order any more, until its operator starts it again.\n\
          - *no answer*: the connection is closed, or the signer does not start.\n",

@@ -28,11 +28,11 @@ agree() {
 
 change_users() { agree "$(post proposals "{\"subject\":{\"users\":$1}}" | field proposal)"; }
 
-# enroll_machine KEY ROLES: returns the machine's id.
-enroll_machine() {
+# enroll_service_account KEY ROLES: returns the service account's id.
+enroll_service_account() {
   local id
   id=$(cat /proc/sys/kernel/random/uuid)
-  change_users "{\"enroll-machine\":{\"id\":\"$id\",\"key\":\"$1\",\"roles\":[$2],\"scopes\":[],\"networks\":[],\"expires_at\":\"2100-01-01T00:00:00.000000Z\"}}"
+  change_users "{\"enroll-service-account\":{\"id\":\"$id\",\"key\":\"$1\",\"roles\":[$2],\"scopes\":[],\"networks\":[],\"expires_at\":\"2100-01-01T00:00:00.000000Z\"}}"
   echo "$id"
 }
 
@@ -59,14 +59,14 @@ boot_exchange() {
 
 # The compliance server is also the observer.
 start_compliance() {
-  local machine
-  machine=$(enroll_machine "$(new_key compliance)" '"compliance","observer"')
+  local service_account
+  service_account=$(enroll_service_account "$(new_key compliance)" '"compliance","observer"')
   on server "cat /etc/strongroom/$network.password" | on exchange 'umask 077; cat >compliance/node.password'
   on exchange 'cat >compliance/compliance.toml' <<TOML
 data = "data"
 server = "http://localhost:3008"
 genesis = "$genesis"
-machine = "$machine"
+service_account = "$service_account"
 key = "key"
 passphrase_file = "passphrase"
 pages = { listen = "127.0.0.1:8506" }
@@ -117,7 +117,7 @@ prepare_accounting() {
   ether_account=$(printed account)
   on exchange 'cat >exchange.json' <<JSON
 {"server": "http://localhost:3008", "token_file": "token", "compliance": "http://localhost:8506", "orders_port": 8600,
- "machine": "$(enroll_machine "$key" '"initiator"')", "key_file": "accounting.pem", "assets": {$assets},
+ "service_account": "$(enroll_service_account "$key" '"initiator"')", "key_file": "accounting.pem", "assets": {$assets},
  "nodes": {"litecoin": "http://10.0.0.5:8332", "litecoin_cookie_file": "node.login", "ethereum": "http://10.0.0.5:8545"}}
 JSON
   on exchange "PYTHONPATH=$demo/examples/exchange python3" <<PYTHON

@@ -87,12 +87,12 @@ fn session(now: Timestamp) -> Outcome<f64> {
 
 fn nonce(now: Timestamp) -> Outcome<f64> {
     let nonces = Nonces::new(now);
-    let machine = UserId(Uuid::from_u128(1));
+    let service_account = UserId(Uuid::from_u128(1));
     let mut count = 0_u64;
     best(500, || {
         count += 1;
         let nonce = format!("nonce-{count:020}");
-        let taken = nonces.take(machine, nonce, now.plus_seconds(30), now);
+        let taken = nonces.take(service_account, nonce, now.plus_seconds(30), now);
         if taken { Ok(()) } else { Err("taken".into()) }
     })
 }

@@ -10,7 +10,7 @@ use strongroom_credentials::ApiTokenId;
 /// seconds.
 pub const STEP_UP_S: u64 = 5 * 60;
 
-/// The user or machine that sent a request.
+/// The user or service account that sent a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Caller {
     pub user: UserId,
@@ -35,9 +35,9 @@ pub enum Credential {
     Guest,
     /// A user's API token.
     Token(ApiTokenId),
-    /// A request that a machine signed.
-    Machine {
-        /// The only operations that the machine may use. Empty: all that its roles allow.
+    /// A request that a service account signed.
+    ServiceAccount {
+        /// The only operations that the service account may use. Empty: all that its roles allow.
         scopes: BTreeSet<String>,
     },
 }
@@ -48,7 +48,7 @@ impl Credential {
         match self {
             Self::Session { .. } | Self::Guest => "session",
             Self::Token(_) => "token",
-            Self::Machine { .. } => "machine",
+            Self::ServiceAccount { .. } => "service_account",
         }
     }
 }
@@ -60,7 +60,7 @@ impl Caller {
             Credential::Session { stepped_up_at } => {
                 stepped_up_at.is_some_and(|at| self.at < at.plus_seconds(STEP_UP_S))
             }
-            Credential::Guest | Credential::Token(_) | Credential::Machine { .. } => false,
+            Credential::Guest | Credential::Token(_) | Credential::ServiceAccount { .. } => false,
         }
     }
 }

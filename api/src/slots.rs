@@ -14,7 +14,7 @@ use crate::failure::Failure;
 /// Who has a slot. Holders of key shares are something else.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum Holder {
-    /// A user or a machine, with all of its tokens and sessions.
+    /// A user or a service account, with all of its tokens and sessions.
     Caller(UserId),
     /// The IP addresses that a caller can have who isn't known.
     Stranger(IpNet),

@@ -8,7 +8,7 @@ use serde_json::json;
 use strongroom_api::{
     application::{
         ContactView,
-        views::{MachineView, UserView},
+        views::{ServiceAccountView, UserView},
     },
     failure::Failure,
     rest::{Id, Problem},
@@ -47,7 +47,7 @@ const ROLES: [(Role, &str, &str); 9] = [
 struct UsersPage<'a> {
     context: &'a PageContext,
     users: Vec<UserView>,
-    machines: Vec<MachineView>,
+    service_accounts: Vec<ServiceAccountView>,
     program_count: usize,
     /// The names of the approvers who have no approval key.
     keyless: Vec<Markup>,
@@ -128,7 +128,7 @@ pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
         program_count: users.iter().filter(|user| user.program).count(),
         keyless: keyless.map(user_name).collect(),
         users,
-        machines: everybody.machines,
+        service_accounts: everybody.service_accounts,
         changes,
         leftovers,
     };

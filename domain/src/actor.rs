@@ -7,7 +7,7 @@ use std::fmt;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Actor {
     Genesis,
-    /// A user or machine that called the API.
+    /// A user or service account that called the API.
     User(UserId),
     /// The server's background worker.
     Worker,

@@ -44,7 +44,7 @@ pub struct Attestation {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum ObservedBy {
-    /// A machine with the role observer.
+    /// A service account with the role observer.
     Observer(UserId),
     /// A quorum of compliance officers, who have looked at the chain. They replace all observers.
     Officers(ProposalId),

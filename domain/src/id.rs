@@ -43,7 +43,7 @@ macro_rules! ids {
 
 ids! {
     LogId,
-    /// A user or machine that the governance configuration enrolls. Random, so that it says nothing about the
+    /// A user or service account that the governance configuration enrolls. Random, so that it says nothing about the
     /// user.
     UserId,
     ClientId,

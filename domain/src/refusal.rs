@@ -70,7 +70,7 @@ rules! {
     QuorumUnmeetable = "quorum-unmeetable",
     /// The policy could be changed with fewer approvals than its own rules ask for.
     GovernanceTooWeak = "governance-too-weak",
-    /// The change of users, machines or quorums would change nothing, or names somebody
+    /// The change of users, service accounts or quorums would change nothing, or names somebody
     /// unknown.
     UserChange = "users-change",
     /// The log has this protocol version or a later one already, or a program is too old for it.
@@ -208,7 +208,7 @@ rules! {
     ScreeningRefused = "screening-refused",
     /// The list is older than the last one, lacks too many of its entries, or doesn't fit it.
     ListInvalid = "list-invalid",
-    /// What the compliance server reports about personal data is outdated, or must not be in the log. Or a machine would
+    /// What the compliance server reports about personal data is outdated, or must not be in the log. Or a service account would
     /// replace personal data there, or bring erased data back.
     SubjectInvalid = "subject-invalid",
     /// Only a quorum can give a client this status, or the policy lacks the class.

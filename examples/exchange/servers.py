@@ -24,11 +24,11 @@ def call(url, body, identify):
 
 
 def signature(url, data, headers):
-    """Returns the headers with which the exchange's machine signs a POST (RFC 9421)."""
+    """Returns the headers with which the exchange's service account signs a POST (RFC 9421)."""
     digest = f"sha-256=:{base64.b64encode(hashlib.sha256(data).digest()).decode()}:"
     parts = {"@method": "POST", "@target-uri": url, "content-digest": digest, "idempotency-key": headers["Idempotency-Key"]}
     names, now = " ".join(f'"{name}"' for name in parts), int(time.time())
-    terms = f'({names});created={now};expires={now + 30};nonce="{uuid.uuid4()}";keyid="{config["machine"]}"'
+    terms = f'({names});created={now};expires={now + 30};nonce="{uuid.uuid4()}";keyid="{config["service_account"]}"'
     with tempfile.NamedTemporaryFile("w") as text:
         text.write("".join(f'"{name}": {value}\n' for name, value in parts.items()) + f'"@signature-params": {terms}')
         text.flush()

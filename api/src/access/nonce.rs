@@ -1,4 +1,4 @@
-//! Prevents that anybody repeats a request that a machine signed. The server remembers each request's
+//! Prevents that anybody repeats a request that a service account signed. The server remembers each request's
 //! nonce until its signature expires, but only in memory. After a start, it therefore refuses signatures
 //! from before: another server, or this one before its restart, may have accepted them already.
 
@@ -9,14 +9,14 @@ use std::{
 
 use strongroom_domain::{Timestamp, UserId};
 
-/// The greatest difference in seconds that is expected between the clocks of the machine, of the
+/// The greatest difference in seconds that is expected between the clocks of the service account, of the
 /// previous server and of this one.
 const MAX_CLOCK_DIFFERENCE_S: u64 = 10;
 
 pub struct Nonces {
     /// Signatures from before this time are refused.
     accepted_from: Timestamp,
-    /// When the signature expires, the machine, and its nonce. Those that expire first come first.
+    /// When the signature expires, the service account, and its nonce. Those that expire first come first.
     used: Mutex<BTreeSet<(Timestamp, UserId, String)>>,
 }
 
@@ -32,10 +32,10 @@ impl Nonces {
         created < self.accepted_from
     }
 
-    /// Remembers a nonce until `expires_at`. Returns `false` if the machine has used it before.
+    /// Remembers a nonce until `expires_at`. Returns `false` if the service account has used it before.
     pub fn take(
         &self,
-        machine: UserId,
+        service_account: UserId,
         nonce: String,
         expires_at: Timestamp,
         now: Timestamp,
@@ -44,6 +44,6 @@ impl Nonces {
         while used.first().is_some_and(|(first_expiry, ..)| *first_expiry < now) {
             used.pop_first();
         }
-        used.insert((expires_at, machine, nonce))
+        used.insert((expires_at, service_account, nonce))
     }
 }

@@ -102,7 +102,7 @@ fn about_users_and_policies() -> Vec<Operation> {
             |application, _| async move { application.users().await },
         )
         .says(
-            "Returns all users and machines that may do something here, and the log's witnesses.",
+            "Returns all users and service accounts that may do something here, and the log's witnesses.",
             "",
         )
         .roles(NAME_READERS)
@@ -231,7 +231,7 @@ fn check_relayed(
         !matches!(votes.opened.subject, Subject::Screening(_) | Subject::Withhold(_))
     });
     let is_unknown = !state.proposals.contains_key(&proposal);
-    if !governance.machines.contains_key(&sender) || is_about_other || is_unknown {
+    if !governance.service_accounts.contains_key(&sender) || is_about_other || is_unknown {
         let reason = "only the compliance server passes votes on, and only about clearing or \
                       withholding a payment";
         return Err(Refusal::new(ErrorCode::RoleMissing, reason));
@@ -328,7 +328,7 @@ impl Application {
     ) -> Result<views::ProposalOpened, Failure> {
         let RelayPasskey { user, key, credential, rp_id, origin } = call.request;
         // Otherwise a user with the role compliance could propose keys without a step-up.
-        if !matches!(call.caller.via, Credential::Machine { .. }) {
+        if !matches!(call.caller.via, Credential::ServiceAccount { .. }) {
             let reason = "only the compliance server passes passkeys on";
             return Err(Refusal::new(ErrorCode::RoleMissing, reason).into());
         }
@@ -385,11 +385,11 @@ impl Application {
         }
         self.bus().read(|state| {
             let governance = state.governance.in_force()?;
-            let machines = governance.machines.values().map(views::MachineView::from).collect();
+            let service_accounts = governance.service_accounts.values().map(views::ServiceAccountView::from).collect();
             let cosignatures = governance.cosignatures_by_threshold().into_iter().map(Into::into);
             Ok::<_, Failure>(views::Users {
                 users,
-                machines,
+                service_accounts,
                 witnessing: views::json(&governance.witnessing),
                 cosignatures: cosignatures.collect(),
             })

@@ -348,7 +348,7 @@ fn observer_statuses(state: &State) -> Vec<views::ObserverStatus> {
     let Ok(governance) = state.governance.in_force() else { return Vec::new() };
     let attestations = &state.reconciliation.attestations;
     let status = |observer: &ServiceAccount| views::ObserverStatus {
-        machine: observer.id.to_string(),
+        service_account: observer.id.to_string(),
         last_entry_at: attestations.last_entry(observer.id).map(|at| at.to_string()),
     };
     governance.observers().map(status).collect()

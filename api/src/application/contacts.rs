@@ -193,7 +193,7 @@ impl Application {
         Ok(ContactView::new(user, contacts.remove(&user).unwrap_or_default()))
     }
 
-    /// Refuses machines, and ids that the governance configuration doesn't have.
+    /// Refuses service accounts, and ids that the governance configuration doesn't have.
     fn require_member(&self, user: UserId) -> Result<(), Failure> {
         let is_member = self.bus().read(|state| {
             state.governance.in_force().is_ok_and(|governance| governance.users.contains_key(&user))

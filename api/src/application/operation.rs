@@ -1,4 +1,4 @@
-//! An operation of the API: one row beside the function that does it. REST, GraphQL, the OpenAPI document, machines'
+//! An operation of the API: one row beside the function that does it. REST, GraphQL, the OpenAPI document, service accounts'
 //! scopes and the table in `docs/integrate/authorization.md` are made from these rows.
 //!
 //! To add an operation, write a function that takes a [`Call`], and a row in the `operations()` of its file.
@@ -67,7 +67,7 @@ impl DocumentedType {
 
 #[derive(Clone)]
 pub struct Operation {
-    /// A verb and a noun, in kebab-case. Machines' scopes use it.
+    /// A verb and a noun, in kebab-case. Service accounts' scopes use it.
     pub name: &'static str,
     pub method: &'static str,
     pub path: &'static str,

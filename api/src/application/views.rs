@@ -458,15 +458,15 @@ views! {
         /// the client has no account, since the server started. Nobody is credited, and most are advertising or
         /// fraud.
         ignored_tokens: Vec<IgnoredToken>,
-        /// The machines that compare the log with chain nodes of their own.
+        /// The service accounts that compare the log with chain nodes of their own.
         observers: Vec<ObserverStatus>,
         /// The networks of which the server can't read some blocks, so that deposits can be missing.
         unread_blocks: Vec<UnreadBlocks>,
     }
-    /// A machine with the role observer.
+    /// A service account with the role observer.
     ObserverStatus {
-        /// The machine's id.
-        machine: String,
+        /// The service account's id.
+        service_account: String,
         /// The date of its newest entry in the log. An observer writes none while nothing waits for it.
         last_entry_at: Option<String>,
     }
@@ -504,21 +504,21 @@ views! {
     }
     /// Who sent the request.
     Me from &Caller as caller {
-        /// How the caller showed who they are: `session`, `token` or `machine`.
+        /// How the caller showed who they are: `session`, `token` or `service_account`.
         via: String = caller.via.name().to_owned(),
         /// The API token's id, if the caller used one.
         token: Option<String> = match &caller.via {
             Credential::Token(id) => Some(id.to_string()),
-            Credential::Session { .. } | Credential::Guest | Credential::Machine { .. } => None,
+            Credential::Session { .. } | Credential::Guest | Credential::ServiceAccount { .. } => None,
         },
-        /// The user's or the machine's id.
+        /// The user's or the service account's id.
         user: String = caller.user.to_string(),
         /// What the caller may do.
         roles: Vec<String> = caller.roles.iter().map(|role| role.name().to_owned()).collect(),
         /// In a browser session: when the user last proved who they are.
         stepped_up_at: Option<String> = match &caller.via {
             Credential::Session { stepped_up_at } => stepped_up_at.map(|at| at.to_string()),
-            Credential::Guest | Credential::Token(_) | Credential::Machine { .. } => None,
+            Credential::Guest | Credential::Token(_) | Credential::ServiceAccount { .. } => None,
         },
     }
     /// The two sides of accounts in double-entry bookkeeping.
@@ -697,8 +697,8 @@ views! {
     Users {
         /// All users.
         users: Vec<UserView>,
-        /// All machines.
-        machines: Vec<MachineView>,
+        /// All service accounts.
+        service_accounts: Vec<ServiceAccountView>,
         /// The witnesses that sign the log besides the signers, and for how many seconds a signature counts.
         #[schema(value_type = Witnessing)]
         witnessing: Json,
@@ -734,17 +734,17 @@ views! {
         /// Whether it is a program, which decides only about transfers.
         program: bool = row.program,
     }
-    /// A machine that sends signed requests.
-    MachineView from &ServiceAccount as row {
-        /// The machine's id.
-        machine: String = row.id.to_string(),
-        /// What the machine may do.
+    /// A service account that sends signed requests.
+    ServiceAccountView from &ServiceAccount as row {
+        /// The service account's id.
+        service_account: String = row.id.to_string(),
+        /// What the service account may do.
         roles: Vec<String> = row.roles.iter().map(|role| role.name().to_owned()).collect(),
-        /// The only operations that the machine may use. Empty: all that its roles allow.
+        /// The only operations that the service account may use. Empty: all that its roles allow.
         scopes: Vec<String> = row.scopes.iter().map(ToString::to_string).collect(),
-        /// The networks from which the machine may send requests.
+        /// The networks from which the service account may send requests.
         networks: Vec<String> = row.networks.clone(),
-        /// Until when the machine may send requests.
+        /// Until when the service account may send requests.
         expires_at: String = row.expires_at.to_string(),
     }
     /// Something that only a human can resolve.

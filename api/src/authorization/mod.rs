@@ -126,7 +126,7 @@ impl Permission {
         Self::new(Who::Anybody)
     }
 
-    /// Everybody who has signed in, also machines.
+    /// Everybody who has signed in, also service accounts.
     pub const fn callers() -> Self {
         Self { concerns_one_client: true, ..Self::new(Who::Callers) }
     }
@@ -217,7 +217,7 @@ impl Authorization {
         let (may_act, is_in_scope) = match &caller.via {
             Credential::Session { .. } | Credential::Guest => (caller.stepped_up(), true),
             Credential::Token(_) => (self.settings.tokens_skip_step_up, true),
-            Credential::Machine { scopes } => {
+            Credential::ServiceAccount { scopes } => {
                 (true, scopes.is_empty() || scopes.contains(operation))
             }
         };
@@ -266,14 +266,14 @@ impl Authorization {
     }
 }
 
-/// Returns the caller as they would be after a step-up. Nothing changes for API tokens and machines,
+/// Returns the caller as they would be after a step-up. Nothing changes for API tokens and service accounts,
 /// because they can't step up.
 fn after_step_up(caller: &Caller) -> Caller {
     let via = match &caller.via {
         Credential::Session { .. } | Credential::Guest => {
             Credential::Session { stepped_up_at: Some(caller.at) }
         }
-        via @ (Credential::Token(_) | Credential::Machine { .. }) => via.clone(),
+        via @ (Credential::Token(_) | Credential::ServiceAccount { .. }) => via.clone(),
     };
     Caller { via, ..caller.clone() }
 }

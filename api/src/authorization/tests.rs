@@ -48,12 +48,12 @@ fn session(stepped_up_at: Option<Timestamp>) -> Credential {
     Credential::Session { stepped_up_at }
 }
 
-fn machine(scopes: &[&str]) -> Credential {
-    Credential::Machine { scopes: scopes.iter().map(ToString::to_string).collect() }
+fn service_account(scopes: &[&str]) -> Credential {
+    Credential::ServiceAccount { scopes: scopes.iter().map(ToString::to_string).collect() }
 }
 
 /// How users with this role may do this: `s` in a session, `S` only after a step-up, `t` by token, `m` by
-/// machine.
+/// service account.
 fn cell(authorization: &Authorization, role: Role, operation: &str) -> String {
     let may = |via| authorization.permits(&caller(via, [role]), operation);
     let in_session = match (may(session(None)), may(session(Some(NOW)))) {
@@ -63,8 +63,8 @@ fn cell(authorization: &Authorization, role: Role, operation: &str) -> String {
         (true, false) => panic!("{operation}: stepping up takes something away"),
     };
     let by_token = if may(token()) { "t" } else { "" };
-    let by_machine = if may(machine(&[])) { "m" } else { "" };
-    let letters = format!("{in_session}{by_token}{by_machine}");
+    let by_service_account = if may(service_account(&[])) { "m" } else { "" };
+    let letters = format!("{in_session}{by_token}{by_service_account}");
     if letters.is_empty() { "·".to_owned() } else { letters }
 }
 
@@ -230,9 +230,9 @@ fn an_important_request_needs_a_step_up_and_the_refusal_says_so() {
 }
 
 #[test]
-fn a_machines_scopes_only_restrict_its_roles() {
+fn a_service_accounts_scopes_only_restrict_its_roles() {
     let authorization = by_default();
-    let scoped = caller(machine(&["read-accounts", "cast-vote"]), [Role::Initiator]);
+    let scoped = caller(service_account(&["read-accounts", "cast-vote"]), [Role::Initiator]);
     let may = |name| authorization.permits(&scoped, name);
     assert!(may("read-accounts"));
     assert!(!may("read-transfers") && !may("request-transfer"));
@@ -242,11 +242,11 @@ fn a_machines_scopes_only_restrict_its_roles() {
 #[test]
 fn each_kind_of_proposal_is_a_scope_of_its_own() {
     let authorization = by_default();
-    let scoped = caller(machine(&["propose-unfreeze"]), [Role::Initiator]);
+    let scoped = caller(service_account(&["propose-unfreeze"]), [Role::Initiator]);
     let may = |name| authorization.permits(&scoped, name);
     assert!(may("propose") && may("propose-unfreeze") && !may("propose-users"));
     for scope in ["propose", "propose-screening", "read-accounts"] {
-        let scoped = caller(machine(&[scope]), [Role::Initiator]);
+        let scoped = caller(service_account(&[scope]), [Role::Initiator]);
         assert!(!authorization.permits(&scoped, "propose"), "{scope}");
     }
 }

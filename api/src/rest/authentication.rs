@@ -55,7 +55,7 @@ pub async fn check(
     let _slot = shared.rates.admit(load, &caller)?;
     authorization.require(&caller, operation)?;
     // The signature covers the body's digest. The body can come slowly, so the caller has taken a slot before.
-    if matches!(caller.via, Credential::Machine { .. }) {
+    if matches!(caller.via, Credential::ServiceAccount { .. }) {
         body = signed_body(&shared, &parts, body).await.map_err(count_guess)?;
     }
     parts.extensions.insert(caller);

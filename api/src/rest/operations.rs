@@ -18,7 +18,7 @@ use crate::{
 /// An operation, and where callers find it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OperationRoutes {
-    /// A verb and a noun, in kebab-case. Machines' scopes use it.
+    /// A verb and a noun, in kebab-case. Service accounts' scopes use it.
     pub name: &'static str,
     pub permission: Permission,
     /// Methods and paths. Empty for a kind of proposal: all have the route of `propose`.

@@ -1,4 +1,4 @@
-//! Turns an API token, a session's cookie or a machine's signature into a caller. Refusals don't say what
+//! Turns an API token, a session's cookie or a service account's signature into a caller. Refusals don't say what
 //! was wrong: the server's log does.
 
 use std::{net::IpAddr, sync::Arc};
@@ -18,8 +18,8 @@ use crate::{
     failure::Failure,
 };
 
-/// The answer to every signature that isn't by a machine in force.
-pub(super) const MACHINE_REFUSED: &str = "no machine of the governance configuration can send this request: check its key, network and expiry";
+/// The answer to every signature that isn't by a service account in force.
+pub(super) const SERVICE_ACCOUNT_REFUSED: &str = "no service account of the governance configuration can send this request: check its key, network and expiry";
 
 /// The hash of an API token, and the address that sent it. WebSockets keep it, to check it again.
 #[derive(Clone)]
@@ -94,20 +94,20 @@ impl SignIn {
         Ok(Some((CurrentSession { secret: Arc::new(secret), session }, caller)))
     }
 
-    /// Finds the machine that signed a request. Whoever reads the body must compare it with its digest.
+    /// Finds the service account that signed a request. Whoever reads the body must compare it with its digest.
     pub fn by_signature(&self, request: &request::Parts, from: IpAddr) -> Result<Caller, Failure> {
         let now = self.now();
         let claimed =
             ClaimedSignature::read(&request.headers, now).map_err(Failure::RequestSignature)?;
         let refused = |reason: &'static str| {
-            tracing::warn!(machine = %claimed.machine, %from, reason, "refused a signed request");
-            Failure::RequestSignature(MACHINE_REFUSED)
+            tracing::warn!(service_account = %claimed.service_account, %from, reason, "refused a signed request");
+            Failure::RequestSignature(SERVICE_ACCOUNT_REFUSED)
         };
-        let machine = self.governance.machine(claimed.machine);
-        let machine =
-            machine.ok_or_else(|| refused("the governance configuration has no such machine"))?;
-        let key = VerifyingKey::try_from(machine.key.0.as_slice());
-        let key = key.map_err(|_| refused("the machine's key can't be read"))?;
+        let service_account = self.governance.service_account(claimed.service_account);
+        let service_account =
+            service_account.ok_or_else(|| refused("the governance configuration has no such service account"))?;
+        let key = VerifyingKey::try_from(service_account.key.0.as_slice());
+        let key = key.map_err(|_| refused("the service account's key can't be read"))?;
         let parts = SignableRequest {
             method: &request.method,
             scheme: self.site().scheme(),
@@ -116,33 +116,33 @@ impl SignIn {
             headers: &request.headers,
         };
         claimed.verify(&key, &parts).map_err(|reason| {
-            if reason == MACHINE_REFUSED {
+            if reason == SERVICE_ACCOUNT_REFUSED {
                 refused("the signature is wrong")
             } else {
                 Failure::RequestSignature(reason)
             }
         })?;
-        if now >= machine.expires_at {
-            return Err(refused("the machine's key has expired"));
+        if now >= service_account.expires_at {
+            return Err(refused("the service account's key has expired"));
         }
-        let ranges: Result<Vec<_>, _> = machine.networks.iter().map(|text| text.parse()).collect();
+        let ranges: Result<Vec<_>, _> = service_account.networks.iter().map(|text| text.parse()).collect();
         if !ranges.is_ok_and(|ranges| allows(&ranges, from)) {
-            return Err(refused("the machine may not use this address"));
+            return Err(refused("the service account may not use this address"));
         }
-        // The signature is right, so the machine can learn more than strangers.
+        // The signature is right, so the service account can learn more than strangers.
         if self.nonces.is_too_old(claimed.created) {
             return Err(Failure::Unavailable(
                 "the server has just started, and can't know whether this request came before: sign it again in ten seconds"
                     .to_owned(),
             ));
         }
-        // Last, so that nobody else can use up the machine's nonces.
-        if !self.nonces.take(claimed.machine, claimed.nonce, claimed.expires, now) {
+        // Last, so that nobody else can use up the service account's nonces.
+        if !self.nonces.take(claimed.service_account, claimed.nonce, claimed.expires, now) {
             return Err(Failure::RequestSignature("this nonce was used before: choose a new one"));
         }
-        let scopes = machine.scopes.iter().map(ToString::to_string).collect();
-        let via = Credential::Machine { scopes };
-        Ok(Caller { user: claimed.machine, roles: machine.roles, clients: None, via, at: now })
+        let scopes = service_account.scopes.iter().map(ToString::to_string).collect();
+        let via = Credential::ServiceAccount { scopes };
+        Ok(Caller { user: claimed.service_account, roles: service_account.roles, clients: None, via, at: now })
     }
 }
 

@@ -1,4 +1,4 @@
-//! Reads users and machines in the governance configuration, for each request again. So a change of the governance configuration counts from the next
+//! Reads users and service accounts in the governance configuration, for each request again. So a change of the governance configuration counts from the next
 //! request on.
 
 use std::{collections::BTreeSet, sync::Arc};
@@ -59,8 +59,8 @@ impl GovernanceView {
         })
     }
 
-    /// `None`: the governance configuration doesn't contain this machine.
-    pub fn machine(&self, id: UserId) -> Option<ServiceAccount> {
-        self.read(|state| state.governance.in_force().ok()?.machines.get(&id).cloned())
+    /// `None`: the governance configuration doesn't contain this service account.
+    pub fn service_account(&self, id: UserId) -> Option<ServiceAccount> {
+        self.read(|state| state.governance.in_force().ok()?.service_accounts.get(&id).cloned())
     }
 }

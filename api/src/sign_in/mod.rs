@@ -1,4 +1,4 @@
-//! How users and machines show who they are: invitations, passkeys, recovery codes, sessions, API tokens and
+//! How users and service accounts show who they are: invitations, passkeys, recovery codes, sessions, API tokens and
 //! signed requests. The governance configuration says what they may do.
 
 mod callers;

@@ -1,4 +1,4 @@
-//! Requests that a machine signed: HTTP message signatures (RFC 9421) with Ed25519.
+//! Requests that a service account signed: HTTP message signatures (RFC 9421) with Ed25519.
 //!
 //! A signature covers everything that decides what the request does, so nobody can change it on its way. It is valid
 //! for at most a minute, and its nonce is accepted only once, so nobody can send it again.
@@ -11,7 +11,7 @@ use strongroom_domain::{Timestamp, UserId};
 
 /// The longest time for which a signature can be valid, in seconds. The server must remember its nonce for so long.
 pub const MAX_S: u64 = 60;
-/// How far a machine's clock can be ahead, in seconds.
+/// How far a service account's clock can be ahead, in seconds.
 const MAX_CLOCK_LEAD_S: u64 = 5;
 
 pub const SIGNATURE_INPUT: &str = "signature-input";
@@ -22,8 +22,8 @@ pub const SIGNATURE: &str = "signature";
 pub struct ClaimedSignature {
     input: InnerList,
     signature: [u8; 64],
-    pub machine: UserId,
-    /// The machine must not have used it before.
+    pub service_account: UserId,
+    /// The service account must not have used it before.
     pub nonce: String,
     pub created: Timestamp,
     pub expires: Timestamp,
@@ -58,13 +58,13 @@ impl ClaimedSignature {
         let mut created = None;
         let mut expires = None;
         let mut nonce = None;
-        let mut machine = None;
+        let mut service_account = None;
         for (name, value) in &input.params {
             match (name.as_str(), value) {
                 ("created", BareItem::Integer(at)) => created = from_unix_seconds((*at).into()),
                 ("expires", BareItem::Integer(at)) => expires = from_unix_seconds((*at).into()),
                 ("nonce", BareItem::String(text)) => nonce = Some(text.as_str().to_owned()),
-                ("keyid", BareItem::String(id)) => machine = id.as_str().parse().ok(),
+                ("keyid", BareItem::String(id)) => service_account = id.as_str().parse().ok(),
                 ("alg", BareItem::String(name)) if name.as_str() == "ed25519" => {}
                 _ => {
                     return Err(
@@ -78,10 +78,10 @@ impl ClaimedSignature {
         let nonce = nonce.filter(|nonce| (16..=128).contains(&nonce.len()));
         let nonce =
             nonce.ok_or("`nonce` is missing: 16 to 128 characters that are new each time")?;
-        let machine = machine
-            .ok_or("`keyid` is missing: the machine's id in the governance configuration")?;
+        let service_account = service_account
+            .ok_or("`keyid` is missing: the service account's id in the governance configuration")?;
         if created > now.plus_seconds(MAX_CLOCK_LEAD_S) {
-            return Err("`created` is in the future: check the machine's clock");
+            return Err("`created` is in the future: check the service account's clock");
         }
         if now >= expires {
             return Err("the signature has expired: sign again");
@@ -89,7 +89,7 @@ impl ClaimedSignature {
         if expires <= created || expires > created.plus_seconds(MAX_S) {
             return Err("`expires` can be at most 60 seconds after `created`");
         }
-        Ok(Self { input, signature, machine, nonce, created, expires })
+        Ok(Self { input, signature, service_account, nonce, created, expires })
     }
 
     pub fn verify(
@@ -99,8 +99,8 @@ impl ClaimedSignature {
     ) -> Result<(), &'static str> {
         let base = signature_base(&self.input, request)?;
         let signature = Signature::from_bytes(&self.signature);
-        // The same error as for an unknown machine, which `SignIn::by_signature` returns.
-        key.verify_strict(base.as_bytes(), &signature).map_err(|_| super::callers::MACHINE_REFUSED)
+        // The same error as for an unknown service account, which `SignIn::by_signature` returns.
+        key.verify_strict(base.as_bytes(), &signature).map_err(|_| super::callers::SERVICE_ACCOUNT_REFUSED)
     }
 }
 
@@ -251,7 +251,7 @@ mod tests {
     use super::{ClaimedSignature, SignableRequest, check_digest, signature_base};
 
     const NOW: u64 = 1_795_367_880;
-    const MACHINE: &str = "00000000-0000-4000-8000-0000000000b1";
+    const SERVICE_ACCOUNT: &str = "00000000-0000-4000-8000-0000000000b1";
     const COVERED: &str = "(\"@method\" \"@target-uri\" \"content-digest\" \"idempotency-key\")";
 
     fn now() -> Timestamp {
@@ -344,7 +344,7 @@ mod tests {
             ("created", NOW.to_string()),
             ("expires", (NOW + 30).to_string()),
             ("nonce", "\"0123456789abcdef\"".to_owned()),
-            ("keyid", format!("\"{MACHINE}\"")),
+            ("keyid", format!("\"{SERVICE_ACCOUNT}\"")),
         ];
         for (name, value) in changes {
             values.retain(|(parameter, _)| parameter != name);

@@ -130,7 +130,7 @@ impl Steps for TestLedger {
     }
 
     fn enroll_service_account(&mut self, id: UserId, role: Role, scope: Option<Label>) {
-        self.pass_proposal(Subject::Users(UserChange::EnrollMachine(ServiceAccount {
+        self.pass_proposal(Subject::Users(UserChange::EnrollServiceAccount(ServiceAccount {
             id,
             key: public(&key_of(id.0)),
             roles: [role].into(),

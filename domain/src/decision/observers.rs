@@ -21,9 +21,9 @@ pub(super) fn observe(state: &State, attestation: &Attestation, now: Timestamp) 
     let Attestation { facts, signed } = attestation;
     let invalid = |reason: String| Refusal::new(ErrorCode::AttestationInvalid, reason);
     let governance = state.governance.in_force()?;
-    let machine = governance.machines.get(&signed.machine);
-    let Some(observer) = machine.filter(|machine| machine.roles.contains(&Role::Observer)) else {
-        let reason = format!("{} is not a machine with the role observer", signed.machine);
+    let service_account = governance.service_accounts.get(&signed.service_account);
+    let Some(observer) = service_account.filter(|service_account| service_account.roles.contains(&Role::Observer)) else {
+        let reason = format!("{} is not a service account with the role observer", signed.service_account);
         return ErrorCode::RoleMissing.refuse(reason);
     };
     if facts.len() > MAX_FACTS {

@@ -164,7 +164,7 @@ pub fn newest_answer<'a>(
 ) -> Option<&'a NewestAnswer> {
     let newest = state.screenings.get(&about.id())?.newest(check)?;
     let governance = state.governance.in_force().ok()?;
-    let counts = newest.machine.is_none_or(|id| governance.compliance_server(id).is_some());
+    let counts = newest.service_account.is_none_or(|id| governance.compliance_server(id).is_some());
     counts.then_some(newest)
 }
 

@@ -1,4 +1,4 @@
-//! Changes of users, machines, quorums, witnesses, programs, the log's keys and its protocol version. A change is made to a copy
+//! Changes of users, service accounts, quorums, witnesses, programs, the log's keys and its protocol version. A change is made to a copy
 //! of the governance configuration first, and refused if that would be invalid, for example because too few users
 //! could approve something. `quorums.rs` says who must approve changes.
 
@@ -38,9 +38,9 @@ pub enum UserChange {
         /// SHA-256 of the one-time secret.
         invitation: Digest,
     },
-    EnrollMachine(ServiceAccount),
-    RemoveMachine {
-        machine: UserId,
+    EnrollServiceAccount(ServiceAccount),
+    RemoveServiceAccount {
+        service_account: UserId,
     },
     ChangeQuorums(GovernanceQuorums),
     /// Changes who cosigns the log besides the signers, and how long cosignatures count.
@@ -70,8 +70,8 @@ impl UserChange {
             Self::AddKey { .. } => "add-key",
             Self::RemoveKey { .. } => "remove-key",
             Self::Invite { .. } => "invite",
-            Self::EnrollMachine(_) => "enroll-machine",
-            Self::RemoveMachine { .. } => "remove-machine",
+            Self::EnrollServiceAccount(_) => "enroll-service-account",
+            Self::RemoveServiceAccount { .. } => "remove-service-account",
             Self::ChangeQuorums(_) => "change-quorums",
             Self::ChangeWitnesses(_) => "change-witnesses",
             Self::ChangePrograms { .. } => "change-programs",
@@ -80,17 +80,17 @@ impl UserChange {
         }
     }
 
-    /// The user or machine that the change is about.
+    /// The user or service account that the change is about.
     pub const fn user(&self) -> Option<UserId> {
         match self {
             Self::Enroll(User { id: user, .. })
-            | Self::EnrollMachine(ServiceAccount { id: user, .. })
+            | Self::EnrollServiceAccount(ServiceAccount { id: user, .. })
             | Self::Remove { user }
             | Self::ChangeRights { user, .. }
             | Self::AddKey { user, .. }
             | Self::RemoveKey { user, .. }
             | Self::Invite { user, .. }
-            | Self::RemoveMachine { machine: user } => Some(*user),
+            | Self::RemoveServiceAccount { service_account: user } => Some(*user),
             Self::ChangeQuorums(_)
             | Self::ChangeWitnesses(_)
             | Self::ChangePrograms { .. }
@@ -156,15 +156,15 @@ impl ActiveGovernance {
                 }
                 user.invitation = Some(*invitation);
             }
-            UserChange::EnrollMachine(machine) => {
-                if self.knows(machine.id) {
-                    return refuse(format!("{} is enrolled already", machine.id));
+            UserChange::EnrollServiceAccount(service_account) => {
+                if self.knows(service_account.id) {
+                    return refuse(format!("{} is enrolled already", service_account.id));
                 }
-                self.machines.insert(machine.id, machine.clone());
+                self.service_accounts.insert(service_account.id, service_account.clone());
             }
-            UserChange::RemoveMachine { machine } => {
-                if self.machines.remove(machine).is_none() {
-                    return refuse(format!("no machine is enrolled as {machine}"));
+            UserChange::RemoveServiceAccount { service_account } => {
+                if self.service_accounts.remove(service_account).is_none() {
+                    return refuse(format!("no service account is enrolled as {service_account}"));
                 }
             }
             UserChange::ChangeQuorums(quorums) => {
@@ -217,7 +217,7 @@ impl ActiveGovernance {
     }
 
     fn knows(&self, id: UserId) -> bool {
-        self.users.contains_key(&id) || self.machines.contains_key(&id)
+        self.users.contains_key(&id) || self.service_accounts.contains_key(&id)
     }
 
     fn user(&mut self, id: UserId) -> Result<&mut User, Refusal> {

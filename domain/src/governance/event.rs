@@ -29,7 +29,7 @@ events! {
         pub policy: Policy,
     }
 
-    /// A quorum changed users, machines, quorums or witnesses.
+    /// A quorum changed users, service accounts, quorums or witnesses.
     pub struct UsersChanged = "governance.users-changed" {
         pub proposal: ProposalId,
         pub change: UserChange,

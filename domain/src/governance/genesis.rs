@@ -110,7 +110,7 @@ impl From<&GovernanceConfig> for ActiveGovernance {
             log_key: governance.log_key.clone(),
             log_key_ml_dsa_44: governance.log_key_ml_dsa_44.clone(),
             users: governance.users.iter().map(|user| (user.id, user.clone())).collect(),
-            machines: BTreeMap::new(),
+            service_accounts: BTreeMap::new(),
             signers: governance.signers.iter().map(|signer| (signer.id, signer.clone())).collect(),
             programs: BTreeMap::new(),
             quorums: governance.quorums.clone(),

@@ -5,7 +5,7 @@ mod card;
 mod change;
 mod event;
 mod genesis;
-mod machine;
+mod service_account;
 mod protocol_version;
 mod quorums;
 mod rights;
@@ -18,7 +18,7 @@ pub use card::{LogPin, TlsPublicKey, card_digits};
 pub use change::UserChange;
 pub use event::*;
 pub use genesis::{GenesisSignature, GovernanceConfig};
-pub use machine::{ServiceAccount, ServiceAccountSignature};
+pub use service_account::{ServiceAccount, ServiceAccountSignature};
 pub(crate) use protocol_version::check_protocol_version_is_known;
 pub use protocol_version::{NEWEST_PROTOCOL_VERSION, UnknownProtocolVersion};
 pub use quorums::GovernanceQuorums;
@@ -54,7 +54,7 @@ pub struct ActiveGovernance {
     /// The ML-DSA-44 public key with which it also signs them.
     pub log_key_ml_dsa_44: Bytes,
     pub users: BTreeMap<UserId, User>,
-    pub machines: BTreeMap<UserId, ServiceAccount>,
+    pub service_accounts: BTreeMap<UserId, ServiceAccount>,
     pub signers: BTreeMap<SignerId, Enrollment>,
     /// The SHA-256 and name of each program that signers may run. While it is empty, any program counts.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

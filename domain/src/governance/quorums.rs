@@ -11,7 +11,7 @@ pub struct GovernanceQuorums {
     /// For a new policy, for crediting a client with a difference that no transaction explains, and
     /// for proofs of reserves. Needs no fewer approvals than the policy's strictest rule.
     pub policy: Vec<Requirement>,
-    /// For changes of users, machines, signers, witnesses, rights and quorums.
+    /// For changes of users, service accounts, signers, witnesses, rights and quorums.
     pub users: Vec<Requirement>,
     /// For key ceremonies, changes of key shares, wallet rotations, and other labels of wallets and signers.
     pub keys: Vec<Requirement>,

@@ -1,4 +1,4 @@
-//! Checks that users, machines, quorums and policy fit together.
+//! Checks that users, service accounts, quorums and policy fit together.
 
 use super::{ActiveGovernance, Role, User, UserChange, invalid, quorums};
 use crate::{
@@ -49,10 +49,10 @@ impl ActiveGovernance {
         self.require_role(user, Role::Approver).is_ok_and(|user| user.approval_key(key).is_some())
     }
 
-    /// Refuses unless the user or machine has one of these roles.
+    /// Refuses unless the user or service account has one of these roles.
     pub fn may(&self, id: UserId, roles: &[Role]) -> Result<(), Refusal> {
         let user_roles = self.users.get(&id).map(|user| &user.roles);
-        let own_roles = user_roles.or_else(|| self.machines.get(&id).map(|machine| &machine.roles));
+        let own_roles = user_roles.or_else(|| self.service_accounts.get(&id).map(|service_account| &service_account.roles));
         if own_roles.is_some_and(|own| roles.iter().any(|role| own.contains(role))) {
             return Ok(());
         }
@@ -61,7 +61,7 @@ impl ActiveGovernance {
         ErrorCode::RoleMissing.refuse(reason)
     }
 
-    /// Refuses unless the user or machine may ask a quorum about `subject`.
+    /// Refuses unless the user or service account may ask a quorum about `subject`.
     pub fn may_ask(&self, id: UserId, subject: &Subject) -> Result<(), Refusal> {
         // The server asks only for refills of wallets that run low.
         if id == UserId::SERVER && matches!(subject, Subject::Transfer(_)) {
@@ -88,8 +88,8 @@ impl ActiveGovernance {
         for user in self.users.values() {
             user.check()?;
         }
-        for machine in self.machines.values() {
-            machine.check()?;
+        for service_account in self.service_accounts.values() {
+            service_account.check()?;
         }
         self.check_keys()?;
         self.check_quorums()?;
@@ -105,7 +105,7 @@ impl ActiveGovernance {
     }
 
     /// How many more observers must be enrolled before every rule of the policy can be met. Only the first policy can
-    /// cause this, because machines are enrolled after genesis. Until then, what those rules cover waits.
+    /// cause this, because service accounts are enrolled after genesis. Until then, what those rules cover waits.
     pub fn observers_to_enroll(&self) -> usize {
         let required = self.policy.observer_rules().map(|(_, count)| usize::from(count)).max();
         required.unwrap_or_default().saturating_sub(self.observers().count())
@@ -120,7 +120,7 @@ impl ActiveGovernance {
             return Ok(());
         };
         let reason = format!(
-            "rule {} demands {count} observers, but {enrolled} machines have the role observer: enroll \
+            "rule {} demands {count} observers, but {enrolled} service accounts have the role observer: enroll \
              observers before a policy demands them",
             rule.id
         );
@@ -151,9 +151,9 @@ impl ActiveGovernance {
         let witnesses = self.witnessing.ed25519();
         let log_and_signers = self.signer_keys().chain([&self.log_key]);
         let mut seen: BTreeSet<_> = log_and_signers.chain(witnesses).collect();
-        let machines = self.machines.values().map(|machine| &machine.key);
+        let service_accounts = self.service_accounts.values().map(|service_account| &service_account.key);
         // One key for two users would let one of them count twice.
-        match users.map(ApprovalKey::public).chain(machines).find(|key| !seen.insert(key)) {
+        match users.map(ApprovalKey::public).chain(service_accounts).find(|key| !seen.insert(key)) {
             Some(key) => {
                 ErrorCode::ApprovalKeyInvalid.refuse(format!("the key {key} is enrolled twice"))
             }

@@ -48,7 +48,7 @@ impl User {
             return invalid(format!("{id} stands for the server: choose another id"));
         }
         if roles.contains(&Role::Observer) {
-            return invalid(format!("{id}: only a machine can be an observer"));
+            return invalid(format!("{id}: only a service account can be an observer"));
         }
         let is_excluded =
             |role: &Role| !matches!(role, Role::Administrator | Role::Viewer | Role::Auditor);
@@ -105,7 +105,7 @@ named_enum! {
         Regulator = "regulator",
         /// Runs the system, and has no say over funds.
         Administrator = "administrator",
-        /// Compares the log with chain nodes of its own, and signs what is true. Only for machines.
+        /// Compares the log with chain nodes of its own, and signs what is true. Only for service accounts.
         Observer = "observer",
     }
 }

@@ -68,7 +68,7 @@ fn signed(opened: &Opened, n: u128, vote: Vote) -> VerifiedVote {
         log_key_ml_dsa_44: Bytes::default(),
         users: [(approver.id, approver)].into(),
         signers: BTreeMap::new(),
-        machines: BTreeMap::new(),
+        service_accounts: BTreeMap::new(),
         programs: BTreeMap::new(),
         quorums: GovernanceQuorums {
             policy: Vec::new(),

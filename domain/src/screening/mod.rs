@@ -140,7 +140,7 @@ pub struct NewestAnswer {
     /// When it was signed, and until when it counts. `None` for an answer of compliance officers.
     pub period: Option<(Timestamp, Timestamp)>,
     /// The compliance server that gave it. `None` for an answer of compliance officers.
-    pub machine: Option<UserId>,
+    pub service_account: Option<UserId>,
 }
 
 impl ScreeningSubject {
@@ -242,13 +242,13 @@ impl ScreeningVerdict {
 
 impl From<&Answered> for NewestAnswer {
     fn from(answered: &Answered) -> Self {
-        let (period, machine) = match &answered.author {
+        let (period, service_account) = match &answered.author {
             ScreeningAuthor::Server { until, signed } => {
-                (Some((signed.at, *until)), Some(signed.machine))
+                (Some((signed.at, *until)), Some(signed.service_account))
             }
             ScreeningAuthor::Officers { .. } => (None, None),
         };
-        Self { answer: answered.answer, record: answered.record, period, machine }
+        Self { answer: answered.answer, record: answered.record, period, service_account }
     }
 }
 

@@ -12,9 +12,9 @@ fn at(seconds: u64) -> Timestamp {
 }
 
 fn by_server(answer: ScreeningVerdict, seconds: u64) -> Answered {
-    let machine = UserId(Uuid::from_u128(7));
+    let service_account = UserId(Uuid::from_u128(7));
     let signature = Bytes(vec![7; 64]);
-    let signed = ServiceAccountSignature { machine, at: at(seconds), signature };
+    let signed = ServiceAccountSignature { service_account, at: at(seconds), signature };
     let until = at(seconds.saturating_add(100));
     Answered {
         about: about(),

@@ -34,7 +34,7 @@ pub fn evidence(log: LogId, report: Digest) -> String {
         .to_string()
 }
 
-/// What the compliance server signs with its machine's key. An answer of officers has no such text,
+/// What the compliance server signs with its service account's key. An answer of officers has no such text,
 /// because they sign an approval. `state` is the log before the answer.
 pub fn screening(state: &State, log: LogId, answered: &Answered) -> String {
     let Answered { about, check, answer, record, proof, author } = answered;
@@ -61,9 +61,9 @@ pub fn screening(state: &State, log: LogId, answered: &Answered) -> String {
 }
 
 fn signed_by(
-    ServiceAccountSignature { machine, at, signature: _ }: &ServiceAccountSignature,
+    ServiceAccountSignature { service_account, at, signature: _ }: &ServiceAccountSignature,
 ) -> Message {
-    Message::default().field("By machine:", machine).field("At:", at)
+    Message::default().field("Signed by:", service_account).field("At:", at)
 }
 
 /// What the log says about a payment, besides its id. Otherwise a hostile server could show the compliance server a
@@ -100,7 +100,7 @@ fn count_and_hash(addresses: &BTreeSet<Address>) -> Phrase {
     phrase!("{}, one a line with SHA-256 {}", addresses.len(), Digest::sha256(lines.as_bytes()))
 }
 
-/// What an observer signs with its machine's key. Each fact comes with the hash of all that the log says about it
+/// What an observer signs with its service account's key. Each fact comes with the hash of all that the log says about it
 /// ([`crate::fact_content`]).
 pub fn attestation(
     log: LogId,
@@ -132,7 +132,7 @@ pub fn ownership(
         .without_last_line_feed()
 }
 
-/// What the compliance server signs with its machine's key when it has read a list.
+/// What the compliance server signs with its service account's key when it has read a list.
 pub fn list_read(log: LogId, read: &ListRead) -> String {
     let ListRead { list, published, sha256, entries, added, removed, rest, after, signed } = read;
     Message::titled("Strongroom sanctions list, version 1")
@@ -149,7 +149,7 @@ pub fn list_read(log: LogId, read: &ListRead) -> String {
         .to_string()
 }
 
-/// What the compliance server signs with its machine's key when it admits a client by itself.
+/// What the compliance server signs with its service account's key when it admits a client by itself.
 pub fn client_status(log: LogId, set: &ClientStatusSet) -> String {
     let ClientStatusSet { client, status, record, author } = set;
     let message = Message::titled("Strongroom client, version 1").field("Client:", client);
@@ -168,7 +168,7 @@ pub fn client_status(log: LogId, set: &ClientStatusSet) -> String {
     message.fields("Record:", record).and(author).field("Log:", log).to_string()
 }
 
-/// What the compliance server signs with its machine's key when it has done something with personal data.
+/// What the compliance server signs with its service account's key when it has done something with personal data.
 pub fn personal_data(log: LogId, done: &Command) -> String {
     let message = Message::titled("Strongroom personal data, version 1");
     let message = match done {

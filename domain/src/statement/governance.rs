@@ -47,7 +47,7 @@ pub(crate) fn quorums(quorums: &GovernanceQuorums) -> Message {
     let clearing = "clearing what compliance checks leave open";
     Message::default()
         .line(needs("another policy", policy))
-        .line(needs("users, machines, signers, witnesses and this", users))
+        .line(needs("users, service accounts, signers, witnesses and this", users))
         .line(needs("key ceremonies", keys))
         .line(needs("letting go on what was stopped", release))
         .lines((!compliance.is_empty()).then(|| needs(clearing, compliance)))

@@ -62,7 +62,7 @@ fn by_officer(status: ClientStatus) -> Command {
 fn by_server(ledger: &TestLedger, status: ClientStatus) -> Command {
     let author = |signature| {
         ClientStatusAuthor::Server(ServiceAccountSignature {
-            machine: SERVER,
+            service_account: SERVER,
             at: ledger.now,
             signature,
         })

@@ -19,7 +19,7 @@ use uuid::Uuid;
 
 /// Somebody new.
 const EVA: UserId = UserId(Uuid::from_u128(0xe1));
-/// A machine.
+/// A service account.
 const BOT: UserId = UserId(Uuid::from_u128(0xb0));
 const DELAY_S: u64 = 600;
 const ORIGIN: &str = "https://custody.example";
@@ -177,10 +177,10 @@ fn a_quorum_changes_users_rights() {
     assert_eq!(active_governance(&ledger).users[&EVA].roles, roles);
     change(&mut ledger, 5, UserChange::Invite { user: EVA, invitation: Digest([7; 32]) });
     assert_eq!(active_governance(&ledger).users[&EVA].invitation, Some(Digest([7; 32])));
-    let machine = machine(&[Role::Initiator]);
-    change(&mut ledger, 6, UserChange::EnrollMachine(machine));
+    let service_account = service_account(&[Role::Initiator]);
+    change(&mut ledger, 6, UserChange::EnrollServiceAccount(service_account));
     assert!(active_governance(&ledger).may(BOT, &[Role::Initiator]).is_ok());
-    change(&mut ledger, 7, UserChange::RemoveMachine { machine: BOT });
+    change(&mut ledger, 7, UserChange::RemoveServiceAccount { service_account: BOT });
     assert!(active_governance(&ledger).may(BOT, &[Role::Initiator]).is_err());
     change(&mut ledger, 8, UserChange::Remove { user: EVA });
     assert!(!active_governance(&ledger).users.contains_key(&EVA));
@@ -247,7 +247,7 @@ fn log_keys_stay_while_a_proof_of_reserves_is_open() {
     refused(&crate::reserves::looked_at(), new_log_keys(), ErrorCode::ReservesState);
 }
 
-fn machine(roles: &[Role]) -> ServiceAccount {
+fn service_account(roles: &[Role]) -> ServiceAccount {
     ServiceAccount {
         id: BOT,
         key: public(&key_of(BOT.0)),
@@ -259,18 +259,18 @@ fn machine(roles: &[Role]) -> ServiceAccount {
 }
 
 #[test]
-fn a_machine_can_request_but_never_approve() {
+fn a_service_account_can_request_but_never_approve() {
     let mut ledger = TestLedger::with_officers();
     for roles in [&[][..], &[Role::Approver], &[Role::Officer], &[Role::Administrator]] {
-        refused(&ledger, UserChange::EnrollMachine(machine(roles)), ErrorCode::GovernanceInvalid);
+        refused(&ledger, UserChange::EnrollServiceAccount(service_account(roles)), ErrorCode::GovernanceInvalid);
     }
     for networks in ["192.0.2.1/24", "somewhere"] {
-        let machine =
-            ServiceAccount { networks: vec![networks.to_owned()], ..machine(&[Role::Viewer]) };
-        refused(&ledger, UserChange::EnrollMachine(machine), ErrorCode::GovernanceInvalid);
+        let service_account =
+            ServiceAccount { networks: vec![networks.to_owned()], ..service_account(&[Role::Viewer]) };
+        refused(&ledger, UserChange::EnrollServiceAccount(service_account), ErrorCode::GovernanceInvalid);
     }
-    change(&mut ledger, 1, UserChange::EnrollMachine(machine(&[Role::Initiator])));
-    refused(&ledger, UserChange::EnrollMachine(machine(&[Role::Viewer])), ErrorCode::UserChange);
+    change(&mut ledger, 1, UserChange::EnrollServiceAccount(service_account(&[Role::Initiator])));
+    refused(&ledger, UserChange::EnrollServiceAccount(service_account(&[Role::Viewer])), ErrorCode::UserChange);
     let Command::RequestTransfer { intent, proposal, expires_at, .. } =
         ledger.request(1, LTC_WALLET, 1_000)
     else {

@@ -61,7 +61,7 @@ fn read(ledger: &TestLedger, added: &[&str]) -> ListRead {
         rest: 0,
         after: ledger.state.lists.known().get(&label("own")).map(|list| list.at),
         signed: ServiceAccountSignature {
-            machine: SERVER,
+            service_account: SERVER,
             at: ledger.now,
             signature: no_signature(),
         },
@@ -220,9 +220,9 @@ fn only_the_compliance_server_reads_lists_and_only_newer_ones() {
         assert_eq!(refusal.rule, ErrorCode::ListInvalid, "{reason}");
     }
     ledger.refused(Command::ReadList(right.clone()), ErrorCode::ScreeningInvalid);
-    let machine = ServiceAccountSignature { machine: COM, ..right.signed.clone() };
+    let service_account = ServiceAccountSignature { service_account: COM, ..right.signed.clone() };
     ledger
-        .refused(Command::ReadList(ListRead { signed: machine, ..right }), ErrorCode::RoleMissing);
+        .refused(Command::ReadList(ListRead { signed: service_account, ..right }), ErrorCode::RoleMissing);
 }
 
 /// An entry has limited space.

@@ -52,7 +52,7 @@ const OFFICERS_PROPOSAL: u128 = 0xe2;
 /// The number of any other proposal of a test.
 const OTHER_PROPOSAL: u128 = 0xe3;
 
-fn machine(id: UserId, roles: &[Role]) -> ServiceAccount {
+fn service_account(id: UserId, roles: &[Role]) -> ServiceAccount {
     ServiceAccount {
         id,
         key: public(&key_of(id.0)),
@@ -78,7 +78,7 @@ pub(crate) fn with_observers_in(mut ledger: TestLedger, scope: Scope) -> TestLed
         change(
             &mut ledger,
             number,
-            UserChange::EnrollMachine(machine(observer, &[Role::Observer])),
+            UserChange::EnrollServiceAccount(service_account(observer, &[Role::Observer])),
         );
     }
     let governance = ledger.state.governance.in_force().unwrap().clone();
@@ -113,7 +113,7 @@ fn attestation_text(
 }
 
 fn unsigned(observer: UserId, at: Timestamp) -> ServiceAccountSignature {
-    ServiceAccountSignature { machine: observer, at, signature: no_signature() }
+    ServiceAccountSignature { service_account: observer, at, signature: no_signature() }
 }
 
 fn sign_facts(
@@ -122,7 +122,7 @@ fn sign_facts(
     signed: ServiceAccountSignature,
     facts: &[AttestedFact],
 ) -> Attestation {
-    let signature = sign(&key_of(signed.machine.0), &attestation_text(ledger, log, &signed, facts));
+    let signature = sign(&key_of(signed.service_account.0), &attestation_text(ledger, log, &signed, facts));
     Attestation {
         facts: facts.iter().copied().collect(),
         signed: ServiceAccountSignature { signature, ..signed },
@@ -236,7 +236,7 @@ fn check_two_observers(mut waiting: Waiting) -> TestLedger {
 /// Checks that a removed observer counts neither with what it signed before, nor with what it signs later.
 fn check_removed_observer(mut waiting: Waiting) {
     waiting.agree(&[FIRST, SECOND]);
-    change(&mut waiting.ledger, OTHER_PROPOSAL, UserChange::RemoveMachine { machine: FIRST });
+    change(&mut waiting.ledger, OTHER_PROPOSAL, UserChange::RemoveServiceAccount { service_account: FIRST });
     waiting.agree(&[SECOND]);
     let too_late = attestation(&waiting.ledger, FIRST, &[waiting.fact]);
     waiting.ledger.refused(Command::Observe(too_late), ErrorCode::RoleMissing);
@@ -535,7 +535,7 @@ fn an_altered_or_postdated_attestation_is_refused() {
     let Waiting { mut ledger, fact, .. } = waiting_deposit();
     let other_fact = AttestedFact::Deposit(see(&mut ledger, seen(ETH_WALLET, 10, 5_000).1));
     let honest = attestation(&ledger, FIRST, &[fact]);
-    let in_other_name = ServiceAccountSignature { machine: SECOND, ..honest.signed.clone() };
+    let in_other_name = ServiceAccountSignature { service_account: SECOND, ..honest.signed.clone() };
     for altered in [
         Attestation { signed: in_other_name, ..honest.clone() },
         Attestation { facts: [fact, other_fact].into(), ..honest },
@@ -801,37 +801,37 @@ fn the_first_policy_can_require_an_observer_in_advance() {
         policy.rules.push(observer_rule("by-more", 2));
     });
     ledger.refused(more, ErrorCode::QuorumUnmeetable);
-    change(&mut ledger, 0xd1, UserChange::EnrollMachine(machine(FIRST, &[Role::Observer])));
+    change(&mut ledger, 0xd1, UserChange::EnrollServiceAccount(service_account(FIRST, &[Role::Observer])));
     assert_eq!(to_enroll(&ledger), 0);
-    let removal = UserChange::RemoveMachine { machine: FIRST };
+    let removal = UserChange::RemoveServiceAccount { service_account: FIRST };
     ledger.refused(propose(&ledger, STEP_PROPOSAL, removal.into()), ErrorCode::QuorumUnmeetable);
 }
 
 #[test]
 fn an_observer_that_the_policy_needs_cannot_be_removed() {
     let mut ledger = observed_book();
-    change(&mut ledger, OTHER_PROPOSAL, UserChange::RemoveMachine { machine: THIRD });
-    let removal = UserChange::RemoveMachine { machine: SECOND };
+    change(&mut ledger, OTHER_PROPOSAL, UserChange::RemoveServiceAccount { service_account: THIRD });
+    let removal = UserChange::RemoveServiceAccount { service_account: SECOND };
     ledger.refused(propose(&ledger, STEP_PROPOSAL, removal.into()), ErrorCode::QuorumUnmeetable);
 }
 
 #[test]
-fn an_observer_is_a_machine_that_asks_for_no_payments() {
+fn an_observer_is_a_service_account_that_asks_for_no_payments() {
     let mut ledger = TestLedger::with_officers();
     let roles = [Role::Observer].into();
-    let initiator = machine(FIRST, &[Role::Observer, Role::Initiator]);
+    let initiator = service_account(FIRST, &[Role::Observer, Role::Initiator]);
     for (forbidden, rule) in [
         (UserChange::Enroll(user(FIRST, &[Role::Observer], &[])), ErrorCode::GovernanceInvalid),
         (
             UserChange::ChangeRights { user: AUDITOR, roles, groups: BTreeSet::new() },
             ErrorCode::GovernanceInvalid,
         ),
-        (UserChange::EnrollMachine(initiator), ErrorCode::RoleSeparation),
+        (UserChange::EnrollServiceAccount(initiator), ErrorCode::RoleSeparation),
     ] {
         ledger.refused(propose(&ledger, OTHER_PROPOSAL, forbidden.into()), rule);
     }
-    let compliance_server = machine(FIRST, &[Role::Observer, Role::Compliance]);
-    change(&mut ledger, OTHER_PROPOSAL, UserChange::EnrollMachine(compliance_server));
+    let compliance_server = service_account(FIRST, &[Role::Observer, Role::Compliance]);
+    change(&mut ledger, OTHER_PROPOSAL, UserChange::EnrollServiceAccount(compliance_server));
 }
 
 /// Its server has no role of an observer here, and its officers must propose `confirm-on-chain`.

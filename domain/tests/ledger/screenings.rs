@@ -41,7 +41,7 @@ pub(crate) fn book_with_compliance_server() -> TestLedger {
     governance.quorums.release = quorum(3, "treasury");
     let ledger = TestLedger::new(governance);
     let mut ledger = ledger.create_wallets().fund();
-    let machine = ServiceAccount {
+    let service_account = ServiceAccount {
         id: SERVER,
         key: public(&key_of(SERVER.0)),
         roles: [Role::Compliance].into(),
@@ -49,7 +49,7 @@ pub(crate) fn book_with_compliance_server() -> TestLedger {
         networks: Vec::new(),
         expires_at: ledger.now.plus_seconds(1_000_000),
     };
-    change(&mut ledger, 0xc0, UserChange::EnrollMachine(machine));
+    change(&mut ledger, 0xc0, UserChange::EnrollServiceAccount(service_account));
     ledger
 }
 
@@ -74,7 +74,7 @@ pub(crate) fn signed_by_server(
     about: ScreeningSubject,
     answer: ScreeningVerdict,
 ) -> Answered {
-    let signed = ServiceAccountSignature { machine: SERVER, at, signature: no_signature() };
+    let signed = ServiceAccountSignature { service_account: SERVER, at, signature: no_signature() };
     let author = ScreeningAuthor::Server { until: at.plus_seconds(86_400), signed };
     let check = ScreeningCheck::TravelRule;
     sign_answer(ledger, Answered { about, check, answer, record: None, proof: None, author })
@@ -194,7 +194,7 @@ fn an_answer_counts_only_for_the_payment_that_compliance_saw() {
 fn answers_of_a_former_compliance_server_do_not_count() {
     let mut ledger = book_with_travel_rule();
     signing(&mut ledger, 1);
-    change(&mut ledger, 0xc1, UserChange::RemoveMachine { machine: SERVER });
+    change(&mut ledger, 0xc1, UserChange::RemoveServiceAccount { service_account: SERVER });
     assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::ScreeningMissing);
 }
 
@@ -269,7 +269,7 @@ fn only_the_compliance_server_answers_open_checks() {
         (Answered { record: Some(Digest([1; 32])), ..right.clone() }, ErrorCode::ScreeningInvalid),
         (signed_as(ledger.now.plus_seconds(999_999), signed.clone()), ErrorCode::ScreeningInvalid),
         (
-            signed_as(until, ServiceAccountSignature { machine: COM, ..signed }),
+            signed_as(until, ServiceAccountSignature { service_account: COM, ..signed }),
             ErrorCode::RoleMissing,
         ),
         (

@@ -149,7 +149,7 @@ pub(crate) fn users_changes() -> Vec<UserChange> {
         rp_id: "custody.example".to_owned(),
         origin: "https://custody.example".to_owned(),
     };
-    let machine = ServiceAccount {
+    let service_account = ServiceAccount {
         id: EVA,
         key: public(&key_of(EVA.0)),
         roles: [Role::Initiator].into(),
@@ -172,7 +172,7 @@ pub(crate) fn users_changes() -> Vec<UserChange> {
         UserChange::AddKey { user: CAT, key: passkey },
         UserChange::RemoveKey { user: DAN, key: public(&key_of(DAN.0)) },
         UserChange::Invite { user: CAT, invitation: Digest([9; 32]) },
-        UserChange::EnrollMachine(machine),
+        UserChange::EnrollServiceAccount(service_account),
         UserChange::ChangeQuorums(quorums),
         UserChange::ChangeWitnesses(witnessing),
         crate::signer_programs::admit(&[Digest([1; 32])]),

@@ -19,7 +19,7 @@ use strongroom_domain::{
 };
 
 fn by_server(at: Timestamp) -> ServiceAccountSignature {
-    ServiceAccountSignature { machine: SERVER, at, signature: no_signature() }
+    ServiceAccountSignature { service_account: SERVER, at, signature: no_signature() }
 }
 
 fn signed(done: subjects::Command) -> Command {

@@ -14,7 +14,7 @@ pub static NAME_REQUESTS: Projection = Projection {
     columns: &[
         Column::id("account", "The account whose client they asked for."),
         Column::time("requested_at", "When they asked."),
-        Column::id("requested_by", "The user or machine that asked."),
+        Column::id("requested_by", "The user or service account that asked."),
         Column::text("reason", "case 2026/117", "Why they asked."),
     ],
     fold: |rows, happened| {

@@ -33,8 +33,8 @@ pub type Sign = Arc<dyn Fn(&str) -> Result<Bytes, String> + Send + Sync>;
 /// The identity that requests have.
 pub enum Identity {
     Token(SecretText),
-    /// A machine in the governance configuration. It signs each request (RFC 9421).
-    Machine {
+    /// A service account in the governance configuration. It signs each request (RFC 9421).
+    ServiceAccount {
         id: UserId,
         sign: Sign,
     },
@@ -179,7 +179,7 @@ impl Client {
             Identity::Token(token) => {
                 return insert(headers, "authorization", &format!("Bearer {}", token.expose()));
             }
-            Identity::Machine { id, sign } => (id, sign),
+            Identity::ServiceAccount { id, sign } => (id, sign),
         };
         let covered = ["content-digest", "idempotency-key"];
         let covered = covered.into_iter().filter_map(|name| Some((name, headers.get(name)?)));

@@ -36,7 +36,7 @@ fn import(ledger: &mut TestLedger, documents: &Path, file: &str, added: BTreeSet
     let sha256 = Digest::sha256(file.as_bytes());
     fs::write(documents.join(sha256.to_string()), file).unwrap();
     ledger.wait(1);
-    let machine = SERVER;
+    let service_account = SERVER;
     let at = ledger.now;
     // The first line names the columns.
     let entries = u64::try_from(file.lines().count() - 1).unwrap();
@@ -50,10 +50,10 @@ fn import(ledger: &mut TestLedger, documents: &Path, file: &str, added: BTreeSet
         added,
         removed: BTreeSet::new(),
         rest: 0,
-        signed: ServiceAccountSignature { machine, at, signature: Bytes::default() },
+        signed: ServiceAccountSignature { service_account, at, signature: Bytes::default() },
     };
     let signature = sign(&key_of(SERVER.0), &statement::list_read(LOG, &read));
-    let signed = ServiceAccountSignature { machine, at, signature };
+    let signed = ServiceAccountSignature { service_account, at, signature };
     ledger.run(Command::ReadList(ListRead { signed, ..read }));
 }
 
@@ -94,11 +94,11 @@ fn admit(ledger: &mut TestLedger, record: Digest) {
         sample: None,
     });
     ledger.pass_policy(policy);
-    let machine = SERVER;
+    let service_account = SERVER;
     let at = ledger.now;
     let status = ClientStatus::Active { class: classes[0].clone(), review_by: at };
     let author =
-        |signature| ClientStatusAuthor::Server(ServiceAccountSignature { machine, at, signature });
+        |signature| ClientStatusAuthor::Server(ServiceAccountSignature { service_account, at, signature });
     let set = ClientStatusSet {
         client: CLIENT,
         status,

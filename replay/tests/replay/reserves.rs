@@ -334,15 +334,15 @@ async fn a_wallet_that_observers_saw_is_not_unexplained() {
     open_epoch(&mut ledger);
     ledger.receive(ETH, 8, MONEY);
     count_wallets(&mut ledger, 0);
-    let machine = UserId(Uuid::from_u128(0xc0));
-    demand_observer(&mut ledger, machine);
+    let service_account = UserId(Uuid::from_u128(0xc0));
+    demand_observer(&mut ledger, service_account);
 
     let facts = [LTC, ETH].map(|ids| AttestedFact::Reserve { epoch: 1, wallet: ids.wallet() });
     let contents = facts.map(|fact| (fact, fact_content(&ledger.state, fact).unwrap()));
     let mut signed =
-        ServiceAccountSignature { machine, at: ledger.now, signature: Bytes::default() };
+        ServiceAccountSignature { service_account, at: ledger.now, signature: Bytes::default() };
     let text = statement::attestation(LOG, &signed, &contents.into());
-    signed.signature = sign(&key_of(machine.0), &text);
+    signed.signature = sign(&key_of(service_account.0), &text);
     ledger.run(Command::Observe(Attestation { facts: facts.into(), signed }));
     let output = seal_and_derive(ledger).await;
     assert!(output.contains("the policy demanded 1 for 2 of the wallets"), "{output}");

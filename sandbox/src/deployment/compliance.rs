@@ -41,26 +41,26 @@ fn serve(programs: &Programs, directory: &Path) -> Process {
     Process::start(serve, directory, ready)
 }
 
-/// Enrolls a machine with this Ed25519 key, and returns its id.
+/// Enrolls a service account with this Ed25519 key, and returns its id.
 pub(super) fn enroll_key(desk: &Desk, public_key: &str, role: &str) -> String {
-    let machine = Uuid::new_v4().to_string();
-    desk.change_users(&json!({ "enroll-machine": {
-        "id": machine, "key": public_key, "roles": [role], "scopes": [],
+    let service_account = Uuid::new_v4().to_string();
+    desk.change_users(&json!({ "enroll-service-account": {
+        "id": service_account, "key": public_key, "roles": [role], "scopes": [],
         "networks": [], "expires_at": "2100-01-01T00:00:00.000000Z",
     }}));
-    machine
+    service_account
 }
 
-/// Creates a key in this directory, and enrolls a machine with it. Returns the first lines of the machine's configuration.
-pub(super) fn enroll_machine(deployment: &Deployment, directory: &Path, role: &str) -> String {
+/// Creates a key in this directory, and enrolls a service account with it. Returns the first lines of the service account's configuration.
+pub(super) fn enroll_service_account(deployment: &Deployment, directory: &Path, role: &str) -> String {
     let desk = &deployment.desk;
     let public = desk.programs.create_key(directory);
 
-    let machine = enroll_key(desk, public["public_key"].as_str().expect("a public key"), role);
+    let service_account = enroll_key(desk, public["public_key"].as_str().expect("a public key"), role);
     let server = deployment.server.page("");
     let genesis = &desk.institution.genesis;
     format!(
-        "data = \"data\"\nserver = \"{server}\"\ngenesis = \"{genesis}\"\nmachine = \"{machine}\"\nkey = \"key\"\n\
+        "data = \"data\"\nserver = \"{server}\"\ngenesis = \"{genesis}\"\nservice_account = \"{service_account}\"\nkey = \"key\"\n\
          passphrase_file = \"passphrase\"\n"
     )
 }
@@ -90,7 +90,7 @@ impl ComplianceServer {
     pub fn start_at(port: u16, deployment: &Deployment, lei: &str, listed: &str) -> Self {
         let desk = &deployment.desk;
         let directory = deployment.root.join("compliance");
-        let identity = enroll_machine(deployment, &directory, "compliance");
+        let identity = enroll_service_account(deployment, &directory, "compliance");
         let config = directory.join("compliance.toml");
         let programs = desk.programs.clone();
         std::fs::write(&config, settings(deployment, &identity, lei, port)).expect("a file");

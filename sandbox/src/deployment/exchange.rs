@@ -1,4 +1,4 @@
-//! Makes a deployment ready for the program in `examples/exchange`: hot wallets, two programs that approve, the machine
+//! Makes a deployment ready for the program in `examples/exchange`: hot wallets, two programs that approve, the service account
 //! of the accounting system, and a policy by which these wallets pay anybody. For the quick start and a test.
 
 use std::path::{Path, PathBuf};
@@ -55,7 +55,7 @@ impl Exchange {
         let desk = &strongroom.desk;
         // This comes first, so that the compliance server has read it before the example begins.
         let key_file = strongroom.root.join("users").join("accounting.pem");
-        let machine = enroll_accounting(desk, &key_file);
+        let service_account = enroll_accounting(desk, &key_file);
         let litecoin = desk.custody(Network::LITECOIN_REGTEST);
         // Only an MPC key has an address for each client.
         let ether_key = desk.key_of(Protocol::Dkls23Secp256k1);
@@ -78,7 +78,7 @@ impl Exchange {
         let nodes = &strongroom.networks;
         let mut settings = json!({
             "server": desk.url, "token_file": desk.institution.initiator.token_file,
-            "compliance": compliance.pages, "machine": machine, "key_file": key_file,
+            "compliance": compliance.pages, "service_account": service_account, "key_file": key_file,
             "orders_port": orders_port, "assets": {},
             "nodes": {
                 "litecoin": nodes.litecoin.url(), "litecoin_cookie_file": nodes.litecoin.cookie_file(),
@@ -144,7 +144,7 @@ fn start_program(strongroom: &Deployment, name: &str, orders_port: u16) -> Proce
     Process::start(command, &directory, || true)
 }
 
-/// Creates the key with which the accounting system signs its requests to the compliance server. Returns the machine's id.
+/// Creates the key with which the accounting system signs its requests to the compliance server. Returns the service account's id.
 fn enroll_accounting(desk: &Desk, key_file: &Path) -> String {
     let key = ed25519_dalek::SigningKey::generate(&mut rand::rngs::OsRng);
     let mut pkcs8 = hex::decode(PKCS8_PREFIX).expect("hexadecimal digits");

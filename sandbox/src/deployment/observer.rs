@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 use strongroom_domain::attestation::{AttestedFact, Observed};
 
-use super::{Deployment, Programs, compliance::enroll_machine, random_text, write_private};
+use super::{Deployment, Programs, compliance::enroll_service_account, random_text, write_private};
 use crate::{
     logged::LogReader,
     regtest::process::{Process, free_port},
@@ -128,7 +128,7 @@ impl Deployment {
     /// of its table `[observer]`. The caller starts it.
     pub fn enroll_observer(&mut self, settings: &str) {
         let observer = ObserverProcess::open(&self.desk.programs, &self.root);
-        let identity = enroll_machine(self, &observer.directory, "observer");
+        let identity = enroll_service_account(self, &observer.directory, "observer");
         let nodes = self.networks.configuration();
         let configuration = format!("{identity}\n[observer]\n{settings}\n{nodes}");
         std::fs::write(observer.config(), configuration).expect("a file");

@@ -63,10 +63,10 @@ pub struct Intake {
     pub travel_tasks: Option<UnboundedSender<Task>>,
 }
 
-/// A machine, and the client about whom it says something.
+/// A service account, and the client about whom it says something.
 #[derive(Clone, Copy)]
 struct RequestParties {
-    machine: UserId,
+    service_account: UserId,
     client: ClientId,
 }
 
@@ -76,9 +76,9 @@ async fn store_person(
     ConnectInfo(socket): ConnectInfo<SocketAddr>,
     request: Request,
 ) -> Result<Json<Value>, Problem> {
-    let (machine, person) = intake.read::<Person>("store-person", socket, request).await?;
+    let (service_account, person) = intake.read::<Person>("store-person", socket, request).await?;
     check_names(&person)?;
-    let parties = RequestParties { machine, client };
+    let parties = RequestParties { service_account, client };
     let record = Intake::run(&intake, client, move |intake| intake.add_person(parties, &person));
     let record = record.await?;
     // Sending fails only while the server stops. After its start, the job finds the name by itself.
@@ -93,12 +93,12 @@ async fn store_payee(
     ConnectInfo(socket): ConnectInfo<SocketAddr>,
     request: Request,
 ) -> Result<Json<Value>, Problem> {
-    let (machine, mut payee) = intake.read::<PayeeRequest>("store-payee", socket, request).await?;
+    let (service_account, mut payee) = intake.read::<PayeeRequest>("store-payee", socket, request).await?;
     // Another spelling of the address must not hide what is stored about it.
     let address = parse_address(payee.network, payee.address.as_str());
     payee.address = address.map_err(|error| Failure::Address(error.to_string()))?;
     payee.person.as_ref().map(check_names).transpose()?;
-    let parties = RequestParties { machine, client };
+    let parties = RequestParties { service_account, client };
     let record = Intake::run(&intake, client, move |intake| intake.add_payee(parties, payee));
     let record = record.await?;
     intake.wake_transfers(client);
@@ -116,18 +116,18 @@ fn check_names(person: &Person) -> Result<(), Failure> {
 }
 
 fn require_right(caller: &Caller, operation: &str) -> Result<(), Refusal> {
-    let is_in_scope = matches!(&caller.via, Credential::Machine { scopes }
+    let is_in_scope = matches!(&caller.via, Credential::ServiceAccount { scopes }
         if scopes.is_empty() || scopes.contains(operation));
     if is_in_scope && caller.roles.contains(&Role::Initiator) {
         return Ok(());
     }
-    let reason = format!("the machine needs the role initiator, and no scopes or `{operation}`");
+    let reason = format!("the service account needs the role initiator, and no scopes or `{operation}`");
     Err(Refusal::new(ErrorCode::RoleMissing, reason))
 }
 
 fn stored_already(command: &str) -> Failure {
     let reason = format!(
-        "something is stored about this already, and a machine can't change it: ask a compliance \
+        "something is stored about this already, and a service account can't change it: ask a compliance \
          officer to use `strongroom-compliance {command}`"
     );
     Refusal::new(ErrorCode::SubjectInvalid, reason).into()
@@ -143,7 +143,7 @@ impl Intake {
             .with_state(Arc::new(self))
     }
 
-    /// Returns the machine that signed a request, and the body. The signature covers this server's origin and the path,
+    /// Returns the service account that signed a request, and the body. The signature covers this server's origin and the path,
     /// so it fits neither the custody server nor another client.
     async fn read<T: DeserializeOwned>(
         &self,
@@ -213,7 +213,7 @@ impl Intake {
         let earlier = self.desk.store.records_about(subject, Purpose::Identity, GENERAL)?;
         let repeated = earlier
             .iter()
-            .find(|(_, stored)| stored.head.machine.is_some() && stored.content == record.content);
+            .find(|(_, stored)| stored.head.service_account.is_some() && stored.content == record.content);
         let commitment = if let Some((commitment, _)) = repeated {
             *commitment
         } else {
@@ -242,7 +242,7 @@ impl Intake {
             {
                 // The client's names can have changed since, and must not be guessed here.
                 let is_own = stored.holder == Holder::Client && payee.holder == Holder::Client;
-                if record.head.machine.is_some() && (is_own || stored == payee) {
+                if record.head.service_account.is_some() && (is_own || stored == payee) {
                     return Ok(commitment);
                 }
                 is_first = false;
@@ -257,18 +257,18 @@ impl Intake {
         self.add(parties, record)
     }
 
-    /// Stores a record in the machine's name, unless such data was erased.
+    /// Stores a record in the service account's name, unless such data was erased.
     fn add(&self, parties: RequestParties, mut record: Record) -> Result<Digest, Failure> {
-        let RequestParties { machine, client } = parties;
+        let RequestParties { service_account, client } = parties;
         let subject = record.head.subject;
         let purpose = record.head.purpose;
         if self.custody.read(|state| state.subjects.erased_at(subject, purpose).is_some()) {
             let reason = "this data was erased, and only a compliance officer can store it again";
             return Err(Refusal::new(ErrorCode::SubjectInvalid, reason).into());
         }
-        record.head.machine = Some(machine);
+        record.head.service_account = Some(service_account);
         // The journal comes first, so that a crash hides nothing.
-        self.desk.note(&AccessLogEntry::Stored { machine, subject, purpose }, record.head.at)?;
+        self.desk.note(&AccessLogEntry::Stored { service_account, subject, purpose }, record.head.at)?;
         Ok(self.desk.store.add(client, &record, record.head.at)?)
     }
 

@@ -1,4 +1,4 @@
-//! The journal: who read personal data, which machine sent some, and each record that was added to a case. Each day it
+//! The journal: who read personal data, which service account sent some, and each record that was added to a case. Each day it
 //! is sealed in the log, so nobody can change it later unnoticed. The log shows nothing else, not even whether anything
 //! happened.
 
@@ -23,8 +23,8 @@ pub(crate) const NOBODY: ClientId = ClientId(Uuid::nil());
 pub enum AccessLogEntry {
     /// Somebody read a subject's data, or a single record.
     Read { user: UserId, description: String, purpose: Purpose },
-    /// A machine of the governance configuration sent who a client or a payee is.
-    Stored { machine: UserId, subject: SubjectId, purpose: Purpose },
+    /// A service account of the governance configuration sent who a client or a payee is.
+    Stored { service_account: UserId, subject: SubjectId, purpose: Purpose },
     /// This record was added to a case.
     Case(Digest),
     /// The day is over.

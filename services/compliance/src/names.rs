@@ -423,7 +423,7 @@ mod tests {
             kind: Kind::Document,
             at: now,
             file: None,
-            machine: None,
+            service_account: None,
         };
         let passport = Record { head, content: vec![0; 100] };
         let passport = store.add(client, &passport, now).unwrap().to_string();

@@ -380,7 +380,7 @@ mod tests {
         let first_day = Date::from_timestamp("2026-12-20T12:00:00.000000Z".parse().unwrap());
         let at = first_day.start();
         let signed = ServiceAccountSignature {
-            machine: UserId(Uuid::nil()),
+            service_account: UserId(Uuid::nil()),
             at,
             signature: Bytes(Vec::new()),
         };

@@ -22,7 +22,7 @@ pub struct ObserverConfig {
     /// The hash of the log's first entry.
     pub genesis: Digest,
     /// The ID of this observer's service account.
-    pub machine: UserId,
+    pub service_account: UserId,
     /// The directory of its key, which `strongroom key new` created.
     pub key: PathBuf,
     /// The file with the key's passphrase. Its mode must be 0600.

@@ -45,9 +45,9 @@ pub struct ConnectionSettings {
     pub server: String,
     /// The hash of the log's first entry.
     pub genesis: Digest,
-    /// A machine with the role compliance or observer.
-    pub machine: UserId,
-    /// Signs with that machine's key.
+    /// A service account with the role compliance or observer.
+    pub service_account: UserId,
+    /// Signs with that service account's key.
     pub sign: Sign,
 }
 
@@ -65,7 +65,7 @@ pub struct CustodyConnection(Arc<dyn Deref<Target = ConnectionParts> + Send + Sy
 struct ConnectionParts {
     log: VerifiedLog,
     client: Client,
-    machine: UserId,
+    service_account: UserId,
     sign: Sign,
     streams: broadcast::Sender<Stream>,
     /// Whether the whole log was read since the start.
@@ -77,14 +77,14 @@ struct ConnectionParts {
 impl CustodyConnection {
     /// Verifies the copy that is here, which can take minutes, and then follows the custody server.
     pub fn open(settings: ConnectionSettings) -> Result<Self, Finding> {
-        let ConnectionSettings { data, server, genesis, machine, sign } = settings;
+        let ConnectionSettings { data, server, genesis, service_account, sign } = settings;
         let copy = LogCopy::open(&data)?;
         let streams = copy.streams.clone();
         let is_complete = Arc::clone(&copy.is_complete);
         let mut follower = Follower::open(copy, genesis)?;
         // Each runtime needs connections of its own.
         let new_client = || {
-            let identity = Identity::Machine { id: machine, sign: Arc::clone(&sign) };
+            let identity = Identity::ServiceAccount { id: service_account, sign: Arc::clone(&sign) };
             Client::new(&server, identity).map_err(Finding::unreadable)
         };
         let log = follower.verified_log();
@@ -98,7 +98,7 @@ impl CustodyConnection {
         };
         let following = thread::Builder::new().name("follow".to_owned()).spawn(follow);
         following.map_err(Finding::unreadable)?;
-        let parts = ConnectionParts { log, client, machine, sign, streams, is_complete, stopped };
+        let parts = ConnectionParts { log, client, service_account, sign, streams, is_complete, stopped };
         Ok(Self(Arc::new(Box::new(parts))))
     }
 
@@ -151,8 +151,8 @@ impl CustodyConnection {
     }
 
     /// This program's id in the governance configuration.
-    pub fn machine(&self) -> UserId {
-        self.0.machine
+    pub fn service_account(&self) -> UserId {
+        self.0.service_account
     }
 
     /// Signs that our own nodes show these facts, and has it recorded. Each comes with the hash of what the log said
@@ -182,9 +182,9 @@ impl CustodyConnection {
     pub fn unsigned(&self) -> Result<(LogId, ServiceAccountSignature), StepError> {
         let log = self.read(|state| state.governance.in_force().map(|governance| governance.log));
         let log = log.map_err(|refusal| StepError::Unavailable(refusal.to_string()))?;
-        let machine = self.0.machine;
+        let service_account = self.0.service_account;
         let at = self.now();
-        Ok((log, ServiceAccountSignature { machine, at, signature: Bytes::default() }))
+        Ok((log, ServiceAccountSignature { service_account, at, signature: Bytes::default() }))
     }
 
     /// Signs `text` with this service account's key, and returns `unsigned` with the signature.

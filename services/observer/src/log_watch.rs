@@ -48,8 +48,8 @@ pub fn observe(config: &ObserverConfig) -> Result<()> {
     let log_watch = LogWatch::open(config, &read_secret(&config.passphrase_file)?)?;
     ensure!(
         log_watch.is_observer(),
-        "the governance configuration doesn't give machine {} the role observer",
-        config.machine
+        "the governance configuration doesn't give service account {} the role observer",
+        config.service_account
     );
     Runtime::new()?.block_on(observe_until_stopped(&log_watch))
 }
@@ -96,9 +96,9 @@ impl<'a> LogWatch<'a> {
         let sign = Arc::new(move |text: &str| Ok::<_, String>(key.sign(text)));
         let server = config.server.clone();
         let genesis = config.genesis;
-        let machine = config.machine;
+        let service_account = config.service_account;
         let custody =
-            CustodyConnection::open(ConnectionSettings { data, server, genesis, machine, sign })?;
+            CustodyConnection::open(ConnectionSettings { data, server, genesis, service_account, sign })?;
         let log_watch = Self { config, custody, nodes, sealer };
         if let Err(finding) = log_watch.custody.catch_up() {
             Runtime::new()?.block_on(log_watch.raise_last_alert(finding.to_string()));
@@ -108,11 +108,11 @@ impl<'a> LogWatch<'a> {
     }
 
     fn is_observer(&self) -> bool {
-        let id = self.config.machine;
+        let id = self.config.service_account;
         self.custody.read(|state| {
             let governance = state.governance.in_force();
             governance
-                .is_ok_and(|governance| governance.observers().any(|machine| machine.id == id))
+                .is_ok_and(|governance| governance.observers().any(|service_account| service_account.id == id))
         })
     }
 
@@ -128,8 +128,8 @@ impl<'a> LogWatch<'a> {
         }
         if !self.is_observer() {
             tracing::warn!(
-                machine = %self.config.machine,
-                "the governance configuration doesn't give this machine the role observer, so it can only raise alerts"
+                service_account = %self.config.service_account,
+                "the governance configuration doesn't give this service account the role observer, so it can only raise alerts"
             );
         }
         let settings = self.config.observer;

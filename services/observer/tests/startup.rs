@@ -24,7 +24,7 @@ fn startup_error(tables: &str) -> String {
     .unwrap();
     let config = format!(
         "data = \"data\"\nserver = \"http://localhost:9\"\ngenesis = \"{}\"\n\
-         machine = \"00000000-0000-0000-0000-0000000000b1\"\nkey = \"key\"\npassphrase_file = \"passphrase\"\n{tables}",
+         service_account = \"00000000-0000-0000-0000-0000000000b1\"\nkey = \"key\"\npassphrase_file = \"passphrase\"\n{tables}",
         Digest([7; 32])
     );
     std::fs::write(directory.path().join("observer.toml"), config).unwrap();

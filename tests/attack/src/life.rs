@@ -492,7 +492,7 @@ impl Heist {
                 break;
             }
             let mut signed = ServiceAccountSignature {
-                machine: observer.id,
+                service_account: observer.id,
                 at: self.date(),
                 signature: Bytes::default(),
             };
@@ -508,7 +508,7 @@ impl Heist {
             } else {
                 let earlier =
                     self.past.commands.iter().rev().find_map(|command| match &**command {
-                        Command::Observe(earlier) if earlier.signed.machine == observer.id => {
+                        Command::Observe(earlier) if earlier.signed.service_account == observer.id => {
                             Some(earlier.signed.clone())
                         }
                         _ => None,

@@ -583,7 +583,7 @@ impl Heist {
     fn demand_observers(&mut self) {
         let cast = Arc::clone(&self.cast);
         for observer in &cast.observers {
-            let machine = ServiceAccount {
+            let service_account = ServiceAccount {
                 id: observer.id,
                 key: public(&observer.key),
                 roles: [Role::Observer].into(),
@@ -591,7 +591,7 @@ impl Heist {
                 networks: Vec::new(),
                 expires_at: self.date().plus_seconds(30 * 86_400),
             };
-            self.propose(Subject::Users(UserChange::EnrollMachine(machine)));
+            self.propose(Subject::Users(UserChange::EnrollServiceAccount(service_account)));
         }
         let proposal = self.propose(cast.policy(2, false).into());
         self.witness();

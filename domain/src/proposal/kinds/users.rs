@@ -1,4 +1,4 @@
-//! Changes users, machines, quorums, witnesses, programs, the log's keys or its protocol version. Approvers read the present state and the new one.
+//! Changes users, service accounts, quorums, witnesses, programs, the log's keys or its protocol version. Approvers read the present state and the new one.
 
 use super::prelude::*;
 use crate::{
@@ -58,12 +58,12 @@ fn describe(state: &State, governance: &ActiveGovernance, change: &UserChange) -
             .field("INVITE", phrase!("user {} to enroll a sign-in credential", user))
             .line(phrase!("  invitation with SHA-256 {}", invitation))
             .and(present_rights(governance, *user)),
-        UserChange::EnrollMachine(machine) => {
-            message.field("ENROLL", "a machine").and(describe_machine(machine))
+        UserChange::EnrollServiceAccount(service_account) => {
+            message.field("ENROLL", "a service account").and(describe_service_account(service_account))
         }
-        UserChange::RemoveMachine { machine } => message
-            .field("REMOVE", phrase!("the machine {}", machine))
-            .and(governance.machines.get(machine).map(describe_machine).unwrap_or_default()),
+        UserChange::RemoveServiceAccount { service_account } => message
+            .field("REMOVE", phrase!("the service account {}", service_account))
+            .and(governance.service_accounts.get(service_account).map(describe_service_account).unwrap_or_default()),
         UserChange::ChangeQuorums(next) => {
             before_and_after("CHANGE WHO MUST AGREE", quorums(&governance.quorums), quorums(next))
         }
@@ -160,10 +160,10 @@ fn present_rights(governance: &ActiveGovernance, user: UserId) -> Message {
     governance.users.get(&user).map_or_else(unknown, describe_user)
 }
 
-fn describe_machine(machine: &ServiceAccount) -> Message {
-    let ServiceAccount { id, key, roles, scopes, networks, expires_at } = machine;
+fn describe_service_account(service_account: &ServiceAccount) -> Message {
+    let ServiceAccount { id, key, roles, scopes, networks, expires_at } = service_account;
     Message::default()
-        .line(phrase!("machine {}", id))
+        .line(phrase!("service account {}", id))
         .line(phrase!("  signs with ed25519 {}", key))
         .line(phrase!("  roles {}", Phrase::join(", ", roles.iter().map(|role| role.name()))))
         .line(phrase!("  operations {}", Phrase::join(", ", scopes).or("all of its roles")))

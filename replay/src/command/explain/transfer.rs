@@ -238,7 +238,7 @@ fn describe_screening(event: &ScreeningEvent) -> String {
     };
     let author = match &answered.author {
         ScreeningAuthor::Server { until, signed } => {
-            format!("Signed by machine {}, and counted until {until}.", signed.machine)
+            format!("Signed by service account {}, and counted until {until}.", signed.service_account)
         }
         ScreeningAuthor::Officers { proposal } => {
             format!("Compliance officers decided this by hand: proposal {proposal}.")

@@ -140,8 +140,8 @@ fn is_about(votes: &Votes, about: &ScreeningSubject) -> bool {
 
 /// Finds what this server has proposed about a payment. The statement comes from its own verified copy of the log.
 fn proposed_decision(officer: &Officer, about: &ScreeningSubject) -> Option<ProposedDecision> {
-    let machine = officer.site.custody.machine();
-    let own_ids = (machine, ProposalId(Uuid::nil()))..=(machine, ProposalId(Uuid::max()));
+    let service_account = officer.site.custody.service_account();
+    let own_ids = (service_account, ProposalId(Uuid::nil()))..=(service_account, ProposalId(Uuid::max()));
     let me = officer.user.to_string();
     officer.site.custody.read(|state| {
         let (id, votes) = state.open_proposals.range(own_ids).find_map(|(_, id)| {

@@ -29,9 +29,9 @@ pub struct RecordHead {
     /// The file name of a document.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
-    /// The machine of the governance configuration that sent it. `None` if a user or this server stored it.
+    /// The service account of the governance configuration that sent it. `None` if a user or this server stored it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub machine: Option<UserId>,
+    pub service_account: Option<UserId>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -113,7 +113,7 @@ impl Record {
         at: Timestamp,
         content: Vec<u8>,
     ) -> Self {
-        let head = RecordHead { subject, purpose, kind, at, file: None, machine: None };
+        let head = RecordHead { subject, purpose, kind, at, file: None, service_account: None };
         Self { head, content }
     }
 

@@ -38,8 +38,8 @@ pub(crate) struct Config {
     pub(super) server: String,
     /// The hash of the log's first entry.
     pub(super) genesis: Digest,
-    /// This server's id in the governance configuration: a machine with the role compliance, observer, or both.
-    pub(super) machine: UserId,
+    /// This server's id in the governance configuration: a service account with the role compliance, observer, or both.
+    pub(super) service_account: UserId,
     /// The directory of its key, which `strongroom key new` created.
     pub(super) key: PathBuf,
     /// File with the key's passphrase. Its mode must be 0600.
@@ -117,7 +117,7 @@ impl Config {
             data: self.data.clone(),
             server: self.server.clone(),
             genesis: self.genesis,
-            machine: self.machine,
+            service_account: self.service_account,
             key: self.key.clone(),
             passphrase_file: self.passphrase_file.clone(),
             nodes: self.nodes.clone(),

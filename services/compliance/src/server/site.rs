@@ -85,7 +85,7 @@ pub(super) async fn open(
     })
 }
 
-/// Serves the pages and the requests of machines until `stop` is true.
+/// Serves the pages and the requests of service accounts until `stop` is true.
 pub(crate) async fn serve(
     listener: TcpListener,
     site: Site,

@@ -56,7 +56,7 @@ fn refuse<T>(reason: impl Into<String>) -> Result<T, StoreError> {
     Err(StoreError::Refused(reason.into()))
 }
 
-/// The person behind an address that a client pays, as a command or a machine says it.
+/// The person behind an address that a client pays, as a command or a service account says it.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PayeeRequest {

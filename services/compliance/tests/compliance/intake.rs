@@ -49,16 +49,16 @@ use tokio::{
 };
 use uuid::Uuid;
 
-/// The accounting system. Each machine's key follows from this number.
+/// The accounting system. Each service account's key follows from this number.
 const ACCOUNTING: u8 = 0xd1;
-/// A machine that isn't an initiator.
+/// A service account that isn't an initiator.
 const VIEWER: u8 = 0xd2;
 /// An initiator that may only store payees.
 const PAYEES_ONLY: u8 = 0xd3;
 const NEW_CLIENT: ClientId = ClientId(Uuid::from_u128(0xd4));
 
-fn machine_id(machine: u8) -> UserId {
-    UserId(Uuid::from_u128(machine.into()))
+fn service_account_id(service_account: u8) -> UserId {
+    UserId(Uuid::from_u128(service_account.into()))
 }
 
 /// A VASP whose compliance server takes requests, and runs its jobs. An officer has stored who [`CLIENT`] is.
@@ -96,21 +96,21 @@ async fn entrance(vasp: &VaspServers, address: SocketAddr) -> SignInState {
     SignInState { sign_in, rates: Arc::new(RateLimits::new(&Limits::default())) }
 }
 
-/// The headers with which a machine signs a request to this URL.
-fn signed(machine: u8, url: &str, body: &Value) -> [(&'static str, String); 3] {
+/// The headers with which a service account signs a request to this URL.
+fn signed(service_account: u8, url: &str, body: &Value) -> [(&'static str, String); 3] {
     let digest = STANDARD.encode(Digest::sha256(body.to_string().as_bytes()).as_bytes());
     let created = clock::now().micros() / 1_000_000;
     let parameters = format!(
         "(\"@method\" \"@target-uri\" \"content-digest\");created={created};expires={};nonce=\"{}\";keyid=\"{}\"",
         created + 60,
         Uuid::new_v4(),
-        machine_id(machine),
+        service_account_id(service_account),
     );
     let base = format!(
         "\"@method\": POST\n\"@target-uri\": {url}\n\"content-digest\": sha-256=:{digest}:\n\
          \"@signature-params\": {parameters}"
     );
-    let signature = STANDARD.encode(sign(&key_of(machine_id(machine).0), &base).0);
+    let signature = STANDARD.encode(sign(&key_of(service_account_id(service_account).0), &base).0);
     [
         ("content-digest", format!("sha-256=:{digest}:")),
         ("signature-input", format!("sig={parameters}")),
@@ -142,7 +142,7 @@ impl IntakeServer {
             (VIEWER, Role::Viewer, None),
             (PAYEES_ONLY, Role::Initiator, Some(label("store-payee"))),
         ] {
-            vasp.ledger.lock().await.enroll_service_account(machine_id(number), role, scope);
+            vasp.ledger.lock().await.enroll_service_account(service_account_id(number), role, scope);
         }
         vasp.catch_up().await;
         let directory = vasp.directory.path().to_owned();
@@ -221,9 +221,9 @@ async fn a_new_client_is_stored_once_and_admitted() {
     assert_eq!(second, json!({ "record": first["record"], "admitted": true }));
     assert_eq!(intake.post(NEW_CLIENT, "person", &person("Other, Name")).await.0, 422);
     assert_eq!(people(&intake.vasp.store, NEW_CLIENT.into()).unwrap().0.len(), 1);
-    let machine = machine_id(ACCOUNTING);
+    let service_account = service_account_id(ACCOUNTING);
     let noted =
-        AccessLogEntry::Stored { machine, subject: NEW_CLIENT.into(), purpose: Purpose::Identity };
+        AccessLogEntry::Stored { service_account, subject: NEW_CLIENT.into(), purpose: Purpose::Identity };
     assert_eq!(intake.vasp.journal(), [noted]);
 }
 
@@ -267,7 +267,7 @@ async fn what_officers_stored_is_neither_replaced_nor_confirmed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_machine_cannot_revive_an_erased_person() {
+async fn a_service_account_cannot_revive_an_erased_person() {
     let intake = IntakeServer::open().await;
     let alice = person("Smith, Alice");
     intake.vasp.close_client().await;

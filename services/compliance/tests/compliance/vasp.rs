@@ -223,9 +223,9 @@ impl VaspServers {
         let server = custody_server(Arc::clone(&ledger), losses.clone()).await;
         let data = directory.path().to_owned();
         let sign = |text: &str| Ok::<_, String>(sign(&key_of(SERVER.0), text));
-        let machine = SERVER;
+        let service_account = SERVER;
         let sign = Arc::new(sign);
-        let settings = ConnectionSettings { data: data.clone(), server, genesis, machine, sign };
+        let settings = ConnectionSettings { data: data.clone(), server, genesis, service_account, sign };
         let custody =
             CustodyClient::open(CustodyConnection::open(settings).unwrap(), &data).unwrap();
 
@@ -340,7 +340,7 @@ impl VaspServers {
         write_durably(&data.join("passphrase"), PASSPHRASE, IfExists::Replace).unwrap();
         let settings = format!(
             "data = \"{}\"\nserver = \"https://custody.example\"\ngenesis = \"{genesis}\"\n\
-             machine = \"{SERVER}\"\nkey = \"key\"\npassphrase_file = \"passphrase\"\n",
+             service_account = \"{SERVER}\"\nkey = \"key\"\npassphrase_file = \"passphrase\"\n",
             data.display()
         );
         let file = data.join("compliance.toml");

@@ -233,7 +233,7 @@ impl Observer {
     }
 
     fn is_awaited(&self, state: &State, fact: AttestedFact) -> bool {
-        awaits_observer(state, fact, self.custody.machine())
+        awaits_observer(state, fact, self.custody.service_account())
     }
 
     /// Adds a fact to the next signature, if something waits for it. `content` must be from the same reading of the log

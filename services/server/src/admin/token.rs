@@ -1,4 +1,4 @@
-//! `strongroom-server token`: API tokens, with which programs send requests in the name of a user or machine of the governance configuration.
+//! `strongroom-server token`: API tokens, with which programs send requests in the name of a user or service account of the governance configuration.
 //! A token is written to a file that only its owner can read.
 
 use std::{collections::BTreeSet, path::PathBuf};
@@ -37,7 +37,7 @@ pub(crate) fn days_from_now(days: u16) -> Timestamp {
 
 #[derive(Subcommand)]
 pub(crate) enum TokenCommand {
-    /// Create a token for a user or machine of the governance configuration.
+    /// Create a token for a user or service account of the governance configuration.
     Issue(TokenIssue),
     /// Revoke a token. All servers of the log refuse it at once.
     Revoke {
@@ -126,9 +126,9 @@ impl TokenIssue {
         let user = self.user;
         let governance = read_governance(config)?;
         let active_governance = governance.in_force()?;
-        let machine = active_governance.machines.get(&user).map(|machine| &machine.roles);
+        let service_account = active_governance.service_accounts.get(&user).map(|service_account| &service_account.roles);
         let governance_roles =
-            active_governance.users.get(&user).map(|user| &user.roles).or(machine);
+            active_governance.users.get(&user).map(|user| &user.roles).or(service_account);
         if governance_roles.is_some_and(|governance_roles| roles.is_subset(governance_roles)) {
             return Ok(());
         }
@@ -141,7 +141,7 @@ impl TokenIssue {
                 names(governance_roles),
                 names(roles)
             ),
-            None => format!("the governance configuration has no user or machine {user}"),
+            None => format!("the governance configuration has no user or service account {user}"),
         };
         Err(Refusal::new(ErrorCode::RoleMissing, reason).into())
     }

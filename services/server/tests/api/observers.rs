@@ -43,7 +43,7 @@ struct AwaitedDeposit {
 }
 
 fn enrollment(key: Bytes) -> UserChange {
-    UserChange::EnrollMachine(ServiceAccount {
+    UserChange::EnrollServiceAccount(ServiceAccount {
         id: OBSERVER,
         key,
         roles: [Role::Observer].into(),
@@ -96,7 +96,7 @@ impl AwaitedDeposit {
     fn attestation(&self, seed: u8) -> Value {
         let fact = AttestedFact::Deposit(self.id);
         let mut signed = ServiceAccountSignature {
-            machine: OBSERVER,
+            service_account: OBSERVER,
             at: clock::now(),
             signature: Bytes::default(),
         };
@@ -132,13 +132,13 @@ fn assert_refused(answer: Result<Value, AskError>, part: &str) {
 async fn a_deposit_is_credited_after_an_attestation() {
     let home = home_with_observer();
     let deposit = AwaitedDeposit::record(&home);
-    let server = home.serve_for_machines("").await;
+    let server = home.serve_for_service_accounts("").await;
     let eve = home.token("eve");
     deposit.until(&server, &eve, "waiting", "waits for 1 more observer").await;
     let observers = server.get(&eve, "/reconciliation").await.body["observers"].take();
-    assert_eq!(observers, json!([{ "machine": OBSERVER, "last_entry_at": null }]));
+    assert_eq!(observers, json!([{ "service_account": OBSERVER, "last_entry_at": null }]));
 
-    let observer = server.machine(OBSERVER, SEED);
+    let observer = server.service_account(OBSERVER, SEED);
     let body = deposit.attestation(SEED);
     let answer = observer.post("/api/v1/attestations", "first", &body).await.unwrap();
     let position = answer["position"].as_u64().unwrap();
@@ -156,11 +156,11 @@ async fn a_deposit_is_credited_after_an_attestation() {
 async fn an_attestation_needs_the_observers_role_and_signature() {
     let home = home_with_observer();
     let deposit = AwaitedDeposit::record(&home);
-    let server = home.serve_for_machines("").await;
+    let server = home.serve_for_service_accounts("").await;
     let eve = home.token("eve");
     let by_auditor = server.post(&eve, "/attestations", "k", &deposit.attestation(SEED)).await;
     by_auditor.is_problem(403, "refused/role-missing");
-    let observer = server.machine(OBSERVER, SEED);
+    let observer = server.service_account(OBSERVER, SEED);
     let forged = deposit.attestation(SEED + 1);
     assert_refused(observer.post("/api/v1/attestations", "k", &forged).await, "did not sign");
     deposit.until(&server, &eve, "state", "checking").await;
@@ -170,16 +170,16 @@ async fn an_attestation_needs_the_observers_role_and_signature() {
 #[tokio::test]
 async fn the_longest_attestation_reaches_the_rules() {
     let home = home_with_observer();
-    let server = home.serve_for_machines("").await;
+    let server = home.serve_for_service_accounts("").await;
     let fact = |_| json!({ "unpaid": { "transfer": Uuid::new_v4(), "attempt": u32::MAX } });
     let facts: Vec<_> = (0..MAX_FACTS).map(fact).collect();
     let signed = ServiceAccountSignature {
-        machine: OBSERVER,
+        service_account: OBSERVER,
         at: clock::now(),
         signature: Bytes(vec![0; 64]),
     };
     let body = json!({ "attestation": { "facts": facts, "signed": signed } });
-    let answer = server.machine(OBSERVER, SEED).post("/api/v1/attestations", "k", &body).await;
+    let answer = server.service_account(OBSERVER, SEED).post("/api/v1/attestations", "k", &body).await;
     assert_refused(answer, "the log doesn't say");
     server.stop().await;
 }
@@ -187,8 +187,8 @@ async fn the_longest_attestation_reaches_the_rules() {
 #[tokio::test]
 async fn only_observers_report_blocks_of_networks_with_a_node() {
     let home = home_with_observer();
-    let server = home.serve_for_machines(NODE).await;
-    let observer = server.machine(OBSERVER, SEED);
+    let server = home.serve_for_service_accounts(NODE).await;
+    let observer = server.service_account(OBSERVER, SEED);
     let block = json!({ "network": "litecoin-regtest", "height": 102 });
     assert_eq!(observer.post("/api/v1/unread-blocks", "k", &block).await.unwrap(), block);
     let by_auditor = server.post(&home.token("eve"), "/unread-blocks", "k", &block).await;
@@ -228,7 +228,7 @@ async fn an_officer_proposes_to_stand_in_for_observers() {
 /// Runs the observer until it fails, and returns its error. No log has the genesis in its configuration.
 async fn observe(home: &ServerHome, origin: &str, more: &str) -> String {
     let config = format!(
-        "data = \"observer\"\nserver = \"{origin}\"\ngenesis = \"{}\"\nmachine = \"{OBSERVER}\"\n\
+        "data = \"observer\"\nserver = \"{origin}\"\ngenesis = \"{}\"\nservice_account = \"{OBSERVER}\"\n\
          key = \"observer.key\"\npassphrase_file = \"passphrase\"\n{more}",
         Digest([7; 32])
     );
@@ -251,7 +251,7 @@ async fn a_wrong_log_raises_one_alert_before_the_observer_ends() {
     let key =
         cli(&["key", "new", "--out", &key_directory, "--passphrase-file", &passphrase]).unwrap();
     home.agree(vec![enrollment(serde_json::from_value(key["public_key"].clone()).unwrap())]);
-    let server = home.serve_for_machines("").await;
+    let server = home.serve_for_service_accounts("").await;
     let (url, mut messages) = receiver().await;
     write_private(&home.path("pager.secret"), SECRET);
     let more = format!(

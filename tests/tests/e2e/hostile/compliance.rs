@@ -84,7 +84,7 @@ fn supervise(policy: &mut Policy) {
 fn supervised(time: Timestamp) -> (Cluster, TestWallet) {
     let (mut cluster, wallet, _) = governed_by(time, supervise);
     let ledger = &mut cluster.ledger;
-    let machine = ServiceAccount {
+    let service_account = ServiceAccount {
         id: SERVER,
         key: public(&key()),
         roles: [Role::Compliance].into(),
@@ -92,7 +92,7 @@ fn supervised(time: Timestamp) -> (Cluster, TestWallet) {
         networks: Vec::new(),
         expires_at: time.plus_seconds(30 * DAY_S),
     };
-    agree(ledger, Subject::Users(UserChange::EnrollMachine(machine)));
+    agree(ledger, Subject::Users(UserChange::EnrollServiceAccount(service_account)));
     let list = read(ledger, |_| ());
     ledger.run(Command::ReadList(list));
     let client = client_of(ledger, &wallet);
@@ -107,7 +107,7 @@ fn client_of(ledger: &TestLedger, wallet: &TestWallet) -> ClientId {
 
 /// What the compliance server signs now. The signature is missing.
 fn unsigned(ledger: &TestLedger) -> ServiceAccountSignature {
-    ServiceAccountSignature { machine: SERVER, at: ledger.now, signature: Bytes::default() }
+    ServiceAccountSignature { service_account: SERVER, at: ledger.now, signature: Bytes::default() }
 }
 
 /// What the compliance server says now about a transfer. It counts for a day.
@@ -407,7 +407,7 @@ fn signers_pay_nothing_without_current_answers_and_lists() {
 
     // Users have found out that the compliance server was stolen.
     let checked = attempted(&mut cluster.ledger, &wallet);
-    let removal = UserChange::RemoveMachine { machine: SERVER };
+    let removal = UserChange::RemoveServiceAccount { service_account: SERVER };
     agree(&mut cluster.ledger, Subject::Users(removal));
     answers("compliance-answers-after-its-removal", &cluster.reader(0).commit(checked, 1));
     cluster.pays(&wallet);

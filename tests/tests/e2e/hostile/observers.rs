@@ -93,7 +93,7 @@ fn tell_unpaid(cluster: &mut Cluster, case: &str, transfer: TransferId, command:
 /// Enrolls three observers and a compliance officer, and demands two observers.
 fn demand_observers(ledger: &mut TestLedger) {
     for id in [FIRST, SECOND, THIRD] {
-        let machine = ServiceAccount {
+        let service_account = ServiceAccount {
             id,
             key: public(&key_of(id.0)),
             roles: [Role::Observer].into(),
@@ -101,7 +101,7 @@ fn demand_observers(ledger: &mut TestLedger) {
             networks: Vec::new(),
             expires_at: ledger.now.plus_seconds(86_400),
         };
-        agree(ledger, Subject::Users(UserChange::EnrollMachine(machine)));
+        agree(ledger, Subject::Users(UserChange::EnrollServiceAccount(service_account)));
     }
     let officer =
         User { approval_keys: Vec::new(), ..user(COMPLIANCE_OFFICER, &[Role::Compliance], &[]) };
@@ -120,7 +120,7 @@ fn demand_observers(ledger: &mut TestLedger) {
 fn attestation(ledger: &TestLedger, fact: AttestedFact, observer: UserId) -> Attestation {
     let contents = BTreeMap::from([(fact, fact_content(&ledger.state, fact).unwrap())]);
     let mut signed =
-        ServiceAccountSignature { machine: observer, at: ledger.now, signature: Bytes::default() };
+        ServiceAccountSignature { service_account: observer, at: ledger.now, signature: Bytes::default() };
     let text = statement::attestation(log_id(&ledger.state), &signed, &contents);
     signed.signature = sign(&key_of(observer.0), &text);
     Attestation { facts: [fact].into(), signed }
@@ -136,7 +136,7 @@ fn observe(ledger: &mut TestLedger, fact: AttestedFact, observers: &[UserId]) {
 
 /// Writes an attestation without checking it.
 fn write_attestation(ledger: &mut TestLedger, attestation: Attestation) {
-    let author = ObservedBy::Observer(attestation.signed.machine);
+    let author = ObservedBy::Observer(attestation.signed.service_account);
     let event = ReconciliationEvent::from(Observed { author, facts: attestation.facts.clone() });
     ledger.force_event(Command::Observe(attestation), Stream::Reconciliation, event);
 }
@@ -185,7 +185,7 @@ fn false_credits() -> Vec<(&'static str, ChainLie)> {
         ("observer-counted-after-its-removal", |ledger, ether| {
             let deposit = see(ledger, new_deposit(ether));
             observe(ledger, AttestedFact::Deposit(deposit), &[FIRST]);
-            agree(ledger, Subject::Users(UserChange::RemoveMachine { machine: FIRST }));
+            agree(ledger, Subject::Users(UserChange::RemoveServiceAccount { service_account: FIRST }));
             observe(ledger, AttestedFact::Deposit(deposit), &[SECOND]);
             write_unobserved(ledger, credit(deposit));
         }),
@@ -232,7 +232,7 @@ fn misused_signatures() -> Vec<(&'static str, ChainLie)> {
         }),
         ("observer-signature-after-its-removal", |ledger, ether| {
             let fact = AttestedFact::Deposit(see(ledger, new_deposit(ether)));
-            agree(ledger, Subject::Users(UserChange::RemoveMachine { machine: FIRST }));
+            agree(ledger, Subject::Users(UserChange::RemoveServiceAccount { service_account: FIRST }));
             let too_late = attestation(ledger, fact, FIRST);
             write_attestation(ledger, too_late);
         }),

@@ -126,8 +126,8 @@ impl ServerHome {
         Running::start_at(&self.configured(&more), clock.clock()).await
     }
 
-    /// Starts a server whose clock is late while it starts, so that it accepts the signatures of machines at once.
-    pub(crate) async fn serve_for_machines(&self, more: &str) -> Running {
+    /// Starts a server whose clock is late while it starts, so that it accepts the signatures of service accounts at once.
+    pub(crate) async fn serve_for_service_accounts(&self, more: &str) -> Running {
         let late_s = Arc::new(AtomicU64::new(UNCERTAIN_S));
         let lateness = Arc::clone(&late_s);
         let clock = move || {

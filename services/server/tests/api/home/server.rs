@@ -116,18 +116,18 @@ impl Running {
         reason
     }
 
-    /// The origin that machines must sign.
+    /// The origin that service accounts must sign.
     pub(crate) fn origin(&self) -> String {
         self.url.replace("127.0.0.1", "localhost")
     }
 
-    /// The client of a machine, which signs with the key of this seed.
-    pub(crate) fn machine(&self, id: UserId, seed: u8) -> Client {
+    /// The client of a service account, which signs with the key of this seed.
+    pub(crate) fn service_account(&self, id: UserId, seed: u8) -> Client {
         let sign = move |text: &str| {
             let signature = seeded(seed).sign(text.as_bytes());
             Ok::<_, String>(Bytes(signature.to_bytes().to_vec()))
         };
-        Client::new(&self.origin(), Identity::Machine { id, sign: Arc::new(sign) }).unwrap()
+        Client::new(&self.origin(), Identity::ServiceAccount { id, sign: Arc::new(sign) }).unwrap()
     }
 
     /// Sends a request unchanged.

@@ -1,4 +1,4 @@
-//! Changes of users and machines that a quorum has approved, recorded while no server runs. Also a
+//! Changes of users and service accounts that a quorum has approved, recorded while no server runs. Also a
 //! clock that tests can set.
 
 use std::{

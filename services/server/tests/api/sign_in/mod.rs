@@ -3,7 +3,7 @@
 
 mod enrollment;
 mod guessing;
-mod machines;
+mod service_accounts;
 mod secrets;
 mod sessions;
 mod takeover;

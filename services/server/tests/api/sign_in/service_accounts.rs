@@ -1,4 +1,4 @@
-//! Machines that sign their requests, and tokens that work only in some networks. Each signature has a nonce, which the
+//! Service accounts that sign their requests, and tokens that work only in some networks. Each signature has a nonce, which the
 //! server accepts only once, so nobody can repeat a request that they have seen.
 
 use std::{collections::BTreeSet, fmt::Write as _};
@@ -15,12 +15,12 @@ use strongroom_follower::AskError;
 
 use crate::home::{Browser, Reply, ServerHome, TestClock, UNCERTAIN_S, seeded, user};
 
-/// The machine's id, and the seed of its key.
+/// The service account's id, and the seed of its key.
 const ID: &str = "00000000-0000-4000-8000-0000000000b1";
 const SEED: u8 = 77;
 
-fn machine(clock: &TestClock, scopes: &[&str], networks: &[&str]) -> UserChange {
-    UserChange::EnrollMachine(ServiceAccount {
+fn service_account(clock: &TestClock, scopes: &[&str], networks: &[&str]) -> UserChange {
+    UserChange::EnrollServiceAccount(ServiceAccount {
         id: ID.parse::<UserId>().unwrap(),
         key: Bytes(seeded(SEED).verifying_key().to_bytes().to_vec()),
         roles: BTreeSet::from([Role::Initiator]),
@@ -83,17 +83,17 @@ const ME: (&str, &str) = ("GET", "/api/v1/me");
 const ACCOUNTS: (&str, &str) = ("POST", "/api/v1/accounts");
 
 #[tokio::test]
-async fn a_machine_signs_each_request_once_with_its_body() {
+async fn a_service_account_signs_each_request_once_with_its_body() {
     let home = ServerHome::new();
     let clock = TestClock::default();
-    home.agree(vec![machine(&clock, &[], &[])]);
+    home.agree(vec![service_account(&clock, &[], &[])]);
     let server = home.serve_at(&clock).await;
     clock.pass(UNCERTAIN_S);
     let browser = Browser::new(&server);
     let key = seeded(SEED);
     let signed = sign(&browser, &clock, &key, ME, Value::Null, "nonce-0000000001");
     let me = send(&browser, &signed).await.good();
-    assert_eq!((&me["via"], &me["user"]), (&json!("machine"), &json!(ID)));
+    assert_eq!((&me["via"], &me["user"]), (&json!("service_account"), &json!(ID)));
     // The same bytes again.
     send(&browser, &signed).await.is_problem(401, "request-signature-invalid");
     let body = json!({ "asset": "litecoin-regtest/ltc" });
@@ -122,13 +122,13 @@ async fn a_machine_signs_each_request_once_with_its_body() {
 #[tokio::test]
 async fn the_compliance_servers_client_signs_what_the_server_expects() {
     let home = ServerHome::new();
-    let UserChange::EnrollMachine(usual) = machine(&TestClock::default(), &[], &[]) else {
+    let UserChange::EnrollServiceAccount(usual) = service_account(&TestClock::default(), &[], &[]) else {
         unreachable!()
     };
-    let machine = ServiceAccount { roles: [Role::Compliance].into(), ..usual };
-    home.agree(vec![UserChange::EnrollMachine(machine)]);
-    let server = home.serve_for_machines("").await;
-    let client = |seed| server.machine(ID.parse().unwrap(), seed);
+    let service_account = ServiceAccount { roles: [Role::Compliance].into(), ..usual };
+    home.agree(vec![UserChange::EnrollServiceAccount(service_account)]);
+    let server = home.serve_for_service_accounts("").await;
+    let client = |seed| server.service_account(ID.parse().unwrap(), seed);
     assert!(!client(SEED).entries(0, 0).await.unwrap().is_empty());
     assert!(matches!(client(78).entries(0, 0).await, Err(AskError::Unavailable(_))));
     // The rules refuse it, so its signature and its body were accepted.
@@ -143,7 +143,7 @@ async fn the_compliance_servers_client_signs_what_the_server_expects() {
 async fn signatures_from_before_a_start_must_be_made_again() {
     let home = ServerHome::new();
     let clock = TestClock::default();
-    home.agree(vec![machine(&clock, &[], &[])]);
+    home.agree(vec![service_account(&clock, &[], &[])]);
     let server = home.serve_at(&clock).await;
     clock.pass(UNCERTAIN_S);
     let browser = Browser::new(&server);
@@ -162,10 +162,10 @@ async fn signatures_from_before_a_start_must_be_made_again() {
 }
 
 #[tokio::test]
-async fn a_machine_is_limited_to_its_networks_scopes_and_lifetime() {
+async fn a_service_account_is_limited_to_its_networks_scopes_and_lifetime() {
     let home = ServerHome::new();
     let clock = TestClock::default();
-    home.agree(vec![machine(&clock, &["read-me"], &["192.0.2.0/24"])]);
+    home.agree(vec![service_account(&clock, &["read-me"], &["192.0.2.0/24"])]);
     let server = home.serve_at(&clock).await;
     clock.pass(UNCERTAIN_S);
     let mut browser = Browser::new(&server);
@@ -178,7 +178,7 @@ async fn a_machine_is_limited_to_its_networks_scopes_and_lifetime() {
     let body = json!({ "asset": "litecoin-regtest/ltc" });
     let open = sign(&browser, &clock, &key, ACCOUNTS, body, "nonce-0000000002");
     assert_eq!(send(&browser, &open).await.status, 403);
-    // Machines can't step up, and have no sessions.
+    // Service accounts can't step up, and have no sessions.
     let step_up =
         sign(&browser, &clock, &key, ("GET", "/api/v1/session"), Value::Null, "nonce-0000000003");
     assert_eq!(send(&browser, &step_up).await.status, 403);

@@ -1,5 +1,5 @@
-//! A machine that sends requests to the API and signs them (RFC 9421). It never approves anything:
-//! programs that do are enrolled as users. The compliance server is a machine too, and also signs
+//! A service account that sends requests to the API and signs them (RFC 9421). It never approves anything:
+//! programs that do are enrolled as users. The compliance server is a service account too, and also signs
 //! what it writes to the log.
 
 use super::{ActiveGovernance, Role, invalid};
@@ -7,7 +7,7 @@ use crate::{Bytes, ErrorCode, Refusal, Timestamp, UserId, policy::Label, stateme
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, net::IpAddr};
 
-/// A machine and its rights. Only the server enforces `expires_at`, because the log proves who
+/// A service account and its rights. Only the server enforces `expires_at`, because the log proves who
 /// approved something, not who asked for it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -25,26 +25,26 @@ pub struct ServiceAccount {
     pub expires_at: Timestamp,
 }
 
-/// Proves that a machine vouches for what an event says.
+/// Proves that a service account vouches for what an event says.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceAccountSignature {
-    pub machine: UserId,
+    pub service_account: UserId,
     /// When it signed, by its own clock.
     pub at: Timestamp,
-    /// Ed25519 by the machine's key, over a text that names the event's content.
+    /// Ed25519 by the service account's key, over a text that names the event's content.
     pub signature: Bytes,
 }
 
 impl ActiveGovernance {
-    /// A compliance server is a machine with the role compliance.
+    /// A compliance server is a service account with the role compliance.
     pub(crate) fn compliance_server(&self, id: UserId) -> Option<&ServiceAccount> {
-        self.machines.get(&id).filter(|machine| machine.roles.contains(&Role::Compliance))
+        self.service_accounts.get(&id).filter(|service_account| service_account.roles.contains(&Role::Compliance))
     }
 
-    /// The machines with the role observer.
+    /// The service accounts with the role observer.
     pub fn observers(&self) -> impl Iterator<Item = &ServiceAccount> {
-        self.machines.values().filter(|machine| machine.roles.contains(&Role::Observer))
+        self.service_accounts.values().filter(|service_account| service_account.roles.contains(&Role::Observer))
     }
 
     /// Checks that a compliance server signed this text.
@@ -53,11 +53,11 @@ impl ActiveGovernance {
         signed: &ServiceAccountSignature,
         text: &str,
     ) -> Result<(), Refusal> {
-        let Some(machine) = self.compliance_server(signed.machine) else {
-            let reason = format!("{} is no machine with the role compliance", signed.machine);
+        let Some(service_account) = self.compliance_server(signed.service_account) else {
+            let reason = format!("{} is no service account with the role compliance", signed.service_account);
             return ErrorCode::RoleMissing.refuse(reason);
         };
-        if statement::verify(&machine.key, text, &signed.signature) {
+        if statement::verify(&service_account.key, text, &signed.signature) {
             return Ok(());
         }
         ErrorCode::ScreeningInvalid.refuse("the compliance server did not sign this")
@@ -75,25 +75,25 @@ impl ServiceAccount {
         };
         if self.roles.is_empty() || !self.roles.iter().all(is_allowed) {
             return invalid(format!(
-                "machine {id}: its roles must be one or more of initiator, viewer, auditor, \
+                "service account {id}: its roles must be one or more of initiator, viewer, auditor, \
                  compliance and observer"
             ));
         }
         if self.roles.contains(&Role::Observer) && self.roles.contains(&Role::Initiator) {
             let reason = format!(
-                "machine {id}: an observer can't ask for payments, so it isn't an initiator"
+                "service account {id}: an observer can't ask for payments, so it isn't an initiator"
             );
             return ErrorCode::RoleSeparation.refuse(reason);
         }
         if !statement::is_public_key(&self.key) {
-            return invalid(format!("machine {id}: {} is not an Ed25519 public key", self.key));
+            return invalid(format!("service account {id}: {} is not an Ed25519 public key", self.key));
         }
         if let Some(scope) = self.scopes.iter().find(|scope| !scope.is_id()) {
-            return invalid(format!("machine {id}: no operation is called `{scope}`"));
+            return invalid(format!("service account {id}: no operation is called `{scope}`"));
         }
         match self.networks.iter().find(|block| !is_cidr_block(block)) {
             Some(block) => invalid(format!(
-                "machine {id}: `{}` is not a network: expected its first address and the length of \
+                "service account {id}: `{}` is not a network: expected its first address and the length of \
                  its prefix, such as 192.0.2.0/24",
                 block.escape_debug()
             )),

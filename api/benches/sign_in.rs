@@ -1,6 +1,6 @@
 //! Measures how long it takes to identify a caller by a session, a passkey or a signed
 //! request. Prints ratios to the cryptographic operation that each of them needs anyway, because
-//! times differ between machines.
+//! times differ between hosts.
 
 #![expect(clippy::float_arithmetic, reason = "ratios of times")]
 
@@ -40,7 +40,7 @@ fn main() -> Outcome<()> {
     Ok(())
 }
 
-/// Returns the seconds of one call, from the fastest of several rounds. Other work on the machine
+/// Returns the seconds of one call, from the fastest of several rounds. Other work on the host
 /// disturbs that least.
 fn best(times: u32, mut work: impl FnMut() -> Outcome<()>) -> Outcome<f64> {
     let mut best = f64::INFINITY;

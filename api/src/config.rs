@@ -91,7 +91,7 @@ pub struct SignerConfig {
 pub struct WitnessConfig {
     /// The witness's name in the governance configuration.
     pub name: String,
-    /// The witness's submission prefix (C2SP tlog-witness): https://…, or http:// on this machine.
+    /// The witness's submission prefix (C2SP tlog-witness): https://…, or http:// on this host.
     pub url: String,
 }
 
@@ -152,7 +152,7 @@ pub struct ReconciliationConfig {
 pub struct PricesConfig {
     /// A file with a signed price in each line, as `strongroom price follow` writes it.
     pub file: Option<PathBuf>,
-    /// Instead of `file`: a URL that returns such lines. https://…, or http:// on this machine, without user and password.
+    /// Instead of `file`: a URL that returns such lines. https://…, or http:// on this host, without user and password.
     pub url: Option<String>,
     /// The interval in seconds. Default: 10.
     #[serde(default = "ten_seconds")]
@@ -171,14 +171,14 @@ pub struct ControlsConfig {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TracesConfig {
-    /// A receiver of OTLP/JSON, such as `http://127.0.0.1:4318/v1/traces`: https://…, or http:// on this machine.
+    /// A receiver of OTLP/JSON, such as `http://127.0.0.1:4318/v1/traces`: https://…, or http:// on this host.
     #[serde(deserialize_with = "receiver_url")]
     pub url: reqwest::Url,
 }
 
 fn receiver_url<'de, D: Deserializer<'de>>(deserializer: D) -> Result<reqwest::Url, D::Error> {
     let reason =
-        "the url must begin with https://, or with http:// on this machine, and have no password";
+        "the url must begin with https://, or with http:// on this host, and have no password";
     strongroom_secrets::confidential_url(&String::deserialize(deserializer)?)
         .ok_or_else(|| D::Error::custom(reason))
 }

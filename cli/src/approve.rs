@@ -35,7 +35,7 @@ pub struct Approve {
     #[arg(long, requires = "ask", conflicts_with_all = ["proposals", "decline", "yes"])]
     pub follow: bool,
     /// The URL under which your accounting system returns each order by its reference: https://…, or http://… on this
-    /// machine.
+    /// host.
     #[arg(long, requires = "follow")]
     pub ask: Option<String>,
 }

@@ -44,7 +44,7 @@ enum Command {
     /// Sign prices.
     #[command(subcommand)]
     Price(PriceCommand),
-    /// Run a whole institution on this machine, with withdrawals on test chains. Needs the package strongroom-demo.
+    /// Run a whole institution on this host, with withdrawals on test chains. Needs the package strongroom-demo.
     Demo(demo::Demo),
     /// Check and propose policies.
     #[command(subcommand)]

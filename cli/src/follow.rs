@@ -291,7 +291,7 @@ impl AccountingSystem {
     fn at(url_text: &str) -> Result<Self> {
         let url: reqwest::Url = confidential_url(url_text).context(
             "the accounting system: its URL must begin with https://, or with http:// on this \
-             machine, and have no user and password",
+             host, and have no user and password",
         )?;
         Ok(Self { client: direct_client(ORDER_TIMEOUT)?, url })
     }

@@ -155,7 +155,7 @@ impl PriceFeed {
 impl AssetSource {
     fn open(asset: Asset, config: AssetConfig, directory: &Path) -> Result<Self> {
         let url: reqwest::Url = confidential_url(&config.url).context(
-            "the url must begin with https://, or with http:// on this machine, and have no user and password",
+            "the url must begin with https://, or with http:// on this host, and have no user and password",
         )?;
         for pointer in config.time_pointer.iter().chain([&config.pointer]) {
             ensure!(

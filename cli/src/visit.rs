@@ -31,7 +31,7 @@ const MAX_BATCH_ENTRIES: usize = 512;
 const MAX_BATCH_BYTES: usize = 2 * 1024 * 1024;
 
 const README: &str = "This medium is for an offline signer of Strongroom. It is as confidential as the log.\n\
-                      At the signer's machine: strongroom-signer visit --data DIRECTORY --in THIS-MEDIUM\n\
+                      At the signer's host: strongroom-signer visit --data DIRECTORY --in THIS-MEDIUM\n\
                       Leave it there afterwards. The answers come out as QR codes.\n";
 
 #[derive(Subcommand)]

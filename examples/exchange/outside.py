@@ -4,7 +4,7 @@ from pathlib import Path
 
 COIN = 10**8
 SCAN_IN_PROGRESS = -8
-# Everything runs on this machine, so no proxy is asked.
+# Everything runs on this host, so no proxy is asked.
 opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 

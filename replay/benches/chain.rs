@@ -97,7 +97,7 @@ fn measure(path: &Path, rounds: usize) {
         let mut ratios = vec![];
         let mut memory = 0;
         for _ in 0..rounds {
-            // The machine's speed varies, so hash just before and just after.
+            // The host's speed varies, so hash just before and just after.
             let before = bare(&rows, threads);
             let (rate, most) = chain(path, entries, cores);
             let after = bare(&rows, threads);

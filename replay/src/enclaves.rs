@@ -61,7 +61,7 @@ impl Collateral {
             let json = std::fs::read(path).map_err(|error| Finding::io(path, error))?;
             let mut file: QuoteCollateralV3 = serde_json::from_slice(&json)
                 .map_err(|error| Finding::io(path, format!("this is not collateral: {error}")))?;
-            // Each proof has its machine's certificate. With one here, the file would fit only that machine.
+            // Each proof has its host's certificate. With one here, the file would fit only that host.
             file.pck_certificate_chain = None;
             files.push(file);
         }
@@ -70,7 +70,7 @@ impl Collateral {
 
     /// Verifies that an SGX enclave made `quote` for `report_data`, and that nobody can debug it.
     fn verify(&self, quote: &[u8], report_data: &[u8]) -> Result<ProvenEnclave, String> {
-        // The machine's operator can read and change the memory of an enclave in debug mode.
+        // The host's operator can read and change the memory of an enclave in debug mode.
         let verifier = QuoteVerifier::new_prod().allow_debug(false);
         let mut reasons = Vec::new();
         for file in &self.files {

@@ -31,7 +31,7 @@ use uuid::Uuid;
 use crate::deployment::{Client, Deployment, Desk};
 use crate::regtest::{Devnet, Emulator, LightningNetwork};
 
-/// Long enough for a busy machine. Tests don't depend on it.
+/// Long enough for a busy host. Tests don't depend on it.
 pub const TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Confirmations that make any payment final under the governance configuration's policy.

@@ -1,10 +1,10 @@
 //! Measures opening a key share with each kind of key-encryption key, as a ratio to opening it with
-//! a key in memory. Ratios differ less between machines than times.
+//! a key in memory. Ratios differ less between hosts than times.
 //!
 //! Each file of a signer has its own data key, which is encrypted with the key-encryption key. So a
 //! token or Vault is asked for each share, but a passphrase's key is derived only once, at the start.
 //!
-//! The token is SoftHSM and the Vault is the one of scripts/vault, both on this machine. A network
+//! The token is SoftHSM and the Vault is the one of scripts/vault, both on this host. A network
 //! adds its delay to each call.
 
 #![allow(

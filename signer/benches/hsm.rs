@@ -1,6 +1,6 @@
 //! Measures signatures and key generation through `HsmToken` against bare PKCS#11 calls, with one
 //! session and with eight. `HsmToken` adds a check of the key's attributes, low s, and verification.
-//! Prints ratios of wall time and of processor time, because ratios differ less between machines
+//! Prints ratios of wall time and of processor time, because ratios differ less between hosts
 //! than times.
 //!
 //! Each measurement runs in its own process, because a process can open a token only once.

@@ -1,5 +1,5 @@
 //! Measures our threshold ECDSA against the bare library, as a ratio, because ratios differ less
-//! between machines than times. Our rounds add encoding, encryption for each receiver, and checks,
+//! between hosts than times. Our rounds add encoding, encryption for each receiver, and checks,
 //! while the bare library passes its structs by reference. Both do the work of all parties in one
 //! thread. Also measures what it costs to sign for a client's address, whose key is a child of the shared one.
 //!

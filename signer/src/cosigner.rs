@@ -1,4 +1,4 @@
-//! A cosigner's master key (BIP 32) for multisig wallets, in a signer or on an offline machine. A
+//! A cosigner's master key (BIP 32) for multisig wallets, in a signer or on an offline host. A
 //! wallet's *descriptor* is a text with the public keys of all cosigners and the number of signatures
 //! that it needs. The key only signs if the descriptor contains its whole extended public key.
 

@@ -67,7 +67,7 @@ enum Command {
     Visit(console::visit::Arguments),
     /// Name other custodians of an offline signer. Takes two of the present ones
     Custodians(console::visit::CustodiansArguments),
-    /// Manage a cosigner's key for multisig wallets on a machine without a network
+    /// Manage a cosigner's key for multisig wallets on a host without a network
     #[command(subcommand)]
     Offline(console::offline::Command),
     /// Create the AES key in the token that `[sealing] token_key` names
@@ -146,7 +146,7 @@ fn init(arguments: &Init) -> Result<(), Failure> {
     let source = match (arguments.restore, arguments.dice) {
         (true, _) => SeedSource::Steel,
         (false, true) => SeedSource::Dice,
-        (false, false) => SeedSource::Machine,
+        (false, false) => SeedSource::Host,
     };
     let enrollment =
         console::visit::init(&arguments.data, &arguments.name, &arguments.custodians, source)?;
@@ -154,7 +154,7 @@ fn init(arguments: &Init) -> Result<(), Failure> {
     writeln!(stdout(), "{}", serde_json::to_string_pretty(&enrollment)?)?;
     writeln!(stderr(), "digits: {}", enrollment.card_digits()?)?;
     if stdout().is_terminal() {
-        // Everything leaves an offline signer's machine as a QR code, never on a storage medium.
+        // Everything leaves an offline signer's host as a QR code, never on a storage medium.
         writeln!(stdout(), "{}", draw(&serde_json::to_string(&enrollment)?, LARGEST)?)?;
     }
     Ok(())

@@ -75,7 +75,7 @@ impl Application {
         views::Failures { commands: commands.collect(), requests: requests.collect() }
     }
 
-    /// Returns what the connected signers say about their machines.
+    /// Returns what the connected signers say about their hosts.
     pub fn signer_figures(&self) -> BTreeMap<SignerId, SignerStats> {
         self.0.parts.signers.figures()
     }

@@ -1,4 +1,4 @@
-//! Hands a message to the mail server, by SMTP (RFC 5321). TLS is required unless that server is on this machine.
+//! Hands a message to the mail server, by SMTP (RFC 5321). TLS is required unless that server is on this host.
 
 use std::{
     fs,

@@ -49,7 +49,7 @@ impl Endpoint {
     /// An HTTP or HTTPS address, with a time limit of 30 seconds for each call.
     ///
     /// HTTPS trusts only public certificate authorities. A node with its own certificate, which is
-    /// btcd's default, must run on the same machine with `--notls`, or behind a proxy.
+    /// btcd's default, must run on the same host with `--notls`, or behind a proxy.
     pub fn new(url: &str, credentials: Credentials) -> Result<Self, EndpointError> {
         let url = reqwest::Url::parse(url).map_err(|_| EndpointError::NotAUrl)?;
         if !matches!(url.scheme(), "http" | "https") {

@@ -16,7 +16,7 @@ const MAX_VERSION_CHARS: usize = 40;
 /// The number of orders that are remembered. They take about 1 MB.
 const MAX_RECENT_ORDERS: usize = 10_000;
 
-/// A signer's own report on its machine. Nothing proves it.
+/// A signer's own report on its host. Nothing proves it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SignerStats {
     /// Only letters, digits, `.`, `-` and `+`.

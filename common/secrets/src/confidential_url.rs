@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-/// Reads a URL with https, or with http on this machine, and without a user and password.
+/// Reads a URL with https, or with http on this host, and without a user and password.
 ///
 /// `Url` is the type of the caller's HTTP client, because signers link this crate and need no parser of URLs. The
 /// check reads the normal form that this type writes, so it sees the host to which the client will connect.
@@ -26,7 +26,7 @@ mod tests {
     use super::confidential_url;
 
     #[test]
-    fn only_https_may_leave_this_machine() {
+    fn only_https_may_leave_this_host() {
         for good in
             ["https://a.example", "https://a.example/@b", "http://[::1]", "HTTP://localhost:81"]
         {

@@ -15,7 +15,7 @@ use thiserror::Error;
 
 use crate::{DataKey, SealError, Secret, sealed::Salt};
 
-/// RFC 9106 section 4 recommends these three values together for machines with little memory: 64 MiB.
+/// RFC 9106 section 4 recommends these three values together for hosts with little memory: 64 MiB.
 const MEMORY_KIB: u32 = 64 * 1024;
 const PASSES: u32 = 3;
 const LANES: u32 = 4;

@@ -1,4 +1,4 @@
-//! This machine's clock. Decisions use the time of the command bus.
+//! This host's clock. Decisions use the time of the command bus.
 
 use std::time::SystemTime;
 use strongroom_domain::Timestamp;

@@ -17,7 +17,7 @@
 //! inbox.buffer().extend_from_slice(second);
 //! assert_eq!(inbox.frames()?[0].body, b"a request");
 //!
-//! // Without a connection, one machine shows QR codes, and the other scans them.
+//! // Without a connection, one host shows QR codes, and the other scans them.
 //! let mut codes = AnimatedQr::of(Content::Ours, b"a request")?;
 //! let mut scan = Scan::of(Content::Ours);
 //! assert_eq!(scan.take(&codes.next_text()?)?, Some(b"a request".to_vec()));

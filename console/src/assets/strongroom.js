@@ -330,7 +330,7 @@ function scanning() {
   on(form, "Recording …", async () => {
     const { visit } = await record("/api/v1/visits", { codes: codes() }, crypto.randomUUID());
     form.reset();
-    say(`Visit ${visit} is recorded. Press Enter at the signer’s machine.`, "good");
+    say(`Visit ${visit} is recorded. Press Enter at the signer’s host.`, "good");
   });
   form?.addEventListener("input", () => {
     // Each code says how many there are at least: `UR:X-STRONGROOM/3-12/…`.

@@ -74,7 +74,7 @@ pub(super) fn check_network(network: Network, tier: Tier) -> Result<(), Refusal>
 }
 
 /// Refuses offline signers where nothing but a signer's own clock keeps a payment from being made twice. An offline
-/// machine's date is typed by users.
+/// host's date is typed by users.
 pub(super) fn check_clocks(
     governance: &ActiveGovernance,
     network: Network,

@@ -196,7 +196,7 @@ pub struct CeremonyPlan {
     pub participants: Vec<SignerId>,
 }
 
-/// A cosigner of a multisig key that is not a signer: a file on an offline machine, or a hardware
+/// A cosigner of a multisig key that is not a signer: a file on an offline host, or a hardware
 /// device.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

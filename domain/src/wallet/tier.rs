@@ -16,7 +16,7 @@ named_enum! {
         Hot = "hot",
         /// Neither the holders of hot wallets' keys nor devices that don't read the log can sign alone.
         Warm = "warm",
-        /// Neither connected machines nor devices that don't read the log can sign alone.
+        /// Neither connected hosts nor devices that don't read the log can sign alone.
         Cold = "cold",
     }
 }

@@ -24,7 +24,7 @@ pub enum SignError {
     /// Time 0 means that a cosignature has no time.
     #[error("cannot sign a checkpoint in the first second of 1970: check the clock")]
     Time,
-    #[error("a new signature is not valid: the memory or processor of this machine is faulty")]
+    #[error("a new signature is not valid: the memory or processor of this host is faulty")]
     Fault,
 }
 

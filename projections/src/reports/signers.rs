@@ -12,7 +12,7 @@ use strongroom_domain::{
 pub static SIGNERS: Projection = Projection {
     name: "signers",
     row: "signer",
-    description: "Signers: programs on separate machines that hold keys. They check the log \
+    description: "Signers: programs on separate hosts that hold keys. They check the log \
                   themselves, and sign only what it shows as approved.",
     key: &["signer"],
     owner: None,
@@ -43,7 +43,7 @@ pub static SIGNERS: Projection = Projection {
             "The officer who quarantined the signer. No other signer works with it.",
         )
         .optional(),
-        Column::text("quarantined_reason", "The machine was stolen.", "Why it was quarantined.")
+        Column::text("quarantined_reason", "The host was stolen.", "Why it was quarantined.")
             .optional(),
         Column::boolean("retired", "Whether a quorum retired the signer."),
         Column::hash("program", "The SHA-256 of the program that the signer last said it runs.")

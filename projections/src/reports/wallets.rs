@@ -31,7 +31,7 @@ pub static WALLETS: Projection = Projection {
             "tier",
             &["hot", "warm", "cold"],
             "How the key is kept. `hot`: connected signers sign at once. `warm`: the signers of hot \
-             wallets can't sign alone. `cold`: nor can any connected machines.",
+             wallets can't sign alone. `cold`: nor can any connected hosts.",
         ),
         Column::object(
             "fees",

@@ -1,4 +1,4 @@
-//! Measures how many complete withdrawals this machine makes per second, from the request to the
+//! Measures how many complete withdrawals this host makes per second, from the request to the
 //! broadcast. Uses a real server, real signers and real nodes; the request and both approvals go
 //! through REST. Also prints which processes used the processors. On Lightning it measures until the
 //! log has the preimage, with which the payee confirms the payment, and programs approve. No speed is asserted.
@@ -54,7 +54,7 @@ struct Arguments {
     #[arg(long)]
     approvals: bool,
     /// Start at most this many withdrawals or approvals per second. Without this limit each client starts the next
-    /// one at once, so the times show a machine under full load.
+    /// one at once, so the times show a host under full load.
     #[arg(long)]
     per_second: Option<u32>,
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{Element, chromium::Chromium, console::Console, firefox::Firefox};
 
-/// Long enough for a busy machine. Tests don't depend on it.
+/// Long enough for a busy host. Tests don't depend on it.
 pub(super) const TIMEOUT: Duration = Duration::from_mins(1);
 
 #[derive(Clone, Copy, Debug)]

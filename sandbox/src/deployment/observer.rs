@@ -1,4 +1,4 @@
-//! The observer of a deployment: `strongroom-observer`, with a machine of its own. Unlike a real one, it asks the same
+//! The observer of a deployment: `strongroom-observer`, with a host of its own. Unlike a real one, it asks the same
 //! nodes as the server.
 
 use std::path::{Path, PathBuf};

@@ -1,5 +1,5 @@
 //! btcd on regtest, or its fork bchd for Bitcoin Cash. It has no wallet, so its coinbases go to the faucet of the tests. It connects
-//! to no peer, but light clients on this machine can connect to it.
+//! to no peer, but light clients on this host can connect to it.
 //!
 //! btcd deletes its regtest database at each start, so this saves the blocks and submits them
 //! again. The memory pool is lost at a restart, as with any node.

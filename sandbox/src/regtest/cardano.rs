@@ -1,4 +1,4 @@
-//! A node of Cardano: its ledger's rules behind Blockfrost's API (`cardano.mjs`). No package for these machines has a
+//! A node of Cardano: its ledger's rules behind Blockfrost's API (`cardano.mjs`). No package for these hosts has a
 //! node. Never connects to a peer.
 
 use std::ops::Deref;

@@ -77,7 +77,7 @@ async function until(isDone) {
   while (!(await isDone())) await sleep(POLL_MS);
 }
 
-// Two of its threads never rest. On a busy machine they would make each slot last for seconds.
+// Two of its threads never rest. On a busy host they would make each slot last for seconds.
 function slowIdleThreads() {
   const threads = `/proc/${validator.pid}/task`;
   for (const thread of readdirSync(threads)) {

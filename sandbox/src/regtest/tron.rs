@@ -1,4 +1,4 @@
-//! A node of Tron: java-tron's HTTP API on rules of ours (`tron.mjs`). No package for these machines has a real one.
+//! A node of Tron: java-tron's HTTP API on rules of ours (`tron.mjs`). No package for these hosts has a real one.
 //! Never connects to a peer.
 
 use std::ops::Deref;

@@ -1,4 +1,4 @@
-//! Random numbers that depend only on a seed, on every machine and in every version. Not for
+//! Random numbers that depend only on a seed, on every host and in every version. Not for
 //! secrets.
 
 use std::time::Duration;

@@ -55,9 +55,9 @@ fn parse(text: &str) -> Result<Config, String> {
     if config.network.namespace() != Lightning.namespace() {
         return Err(format!("the gate can't serve the network {}", config.network));
     }
-    if !is_on_this_machine(&config.lnd.url) {
+    if !is_on_this_host(&config.lnd.url) {
         return Err(format!(
-            "lnd must be on this machine, because its credential can move all money: write \
+            "lnd must be on this host, because its credential can move all money: write \
              https://127.0.0.1:PORT instead of {}",
             config.lnd.url
         ));
@@ -65,7 +65,7 @@ fn parse(text: &str) -> Result<Config, String> {
     Ok(config)
 }
 
-fn is_on_this_machine(url: &str) -> bool {
+fn is_on_this_host(url: &str) -> bool {
     let Ok(url) = Url::parse(url) else { return false };
     let host = url.host_str().unwrap_or_default();
     let address: Result<IpAddr, _> = host.trim_matches(['[', ']']).parse();
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn lnd_must_be_on_this_machine() {
+    fn lnd_must_be_on_this_host() {
         for here in ["https://127.0.0.1:8080", "https://localhost:8080", "https://[::1]:8080"] {
             assert!(with(here, "lightning-regtest").is_ok(), "{here}");
         }
@@ -99,7 +99,7 @@ mod tests {
             "127.0.0.1:8080",
         ] {
             let refusal = with(elsewhere, "lightning").unwrap_err();
-            assert!(refusal.contains("on this machine"), "{elsewhere}: {refusal}");
+            assert!(refusal.contains("on this host"), "{elsewhere}: {refusal}");
         }
         assert!(with("https://127.0.0.1:8080", "bitcoin").is_err());
     }

@@ -27,10 +27,10 @@ fn refusal(home: &Path, url: &str, mode: u32) -> String {
 
 /// It must belong to the operator alone.
 #[test]
-fn the_credential_is_sent_to_no_other_machine() {
+fn the_credential_is_sent_to_no_other_host() {
     let home = tempfile::tempdir().unwrap();
     for (url, mode, reason) in [
-        ("https://10.0.0.1:8080", 0o600, "on this machine"),
+        ("https://10.0.0.1:8080", 0o600, "on this host"),
         ("https://127.0.0.1:1", 0o644, "chmod 600"),
     ] {
         let output = refusal(home.path(), url, mode);

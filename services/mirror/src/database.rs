@@ -128,7 +128,7 @@ impl Database {
     }
 
     fn connect(url: &str) -> Result<Self, Finding> {
-        // Everybody on this machine can read the arguments of a program.
+        // Everybody on this host can read the arguments of a program.
         let parsed = reqwest::Url::parse(url)
             .map_err(|error| Finding::unreadable(format!("--database isn't a URL: {error}")))?;
         let mut names = parsed.query_pairs().map(|(name, _)| name.to_lowercase());

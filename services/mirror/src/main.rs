@@ -1,4 +1,4 @@
-//! The program `strongroom-regulator`. A supervisor runs it on a machine of their own. It verifies the log of an
+//! The program `strongroom-regulator`. A supervisor runs it on a host of their own. It verifies the log of an
 //! institution, fills a database with what it finds, and answers from there, also when the institution's server is
 //! gone. It never writes to the log; only `ask-name` has the institution record a question.
 

@@ -22,7 +22,7 @@ pub(super) fn new() -> Result<Client, ServeError> {
 /// Reads the `url` of a section of the configuration. The error doesn't repeat it, because it may contain a password.
 pub(super) fn url(section: &str, text: &str) -> Result<Url, ServeError> {
     let rule =
-        "begin with https://, or with http:// on this machine, and have no user and password";
+        "begin with https://, or with http:// on this host, and have no user and password";
     confidential_url(text)
         .ok_or_else(|| ServeError::Setting(format!("{section}: the url must {rule}")))
 }

@@ -26,7 +26,7 @@ pub(crate) struct HttpWitness {
 }
 
 impl HttpWitness {
-    /// Plain HTTP is allowed only to this machine. It needs no encryption, because every cosignature is verified.
+    /// Plain HTTP is allowed only to this host. It needs no encryption, because every cosignature is verified.
     pub(crate) fn new(config: &WitnessConfig) -> Result<Self, ServeError> {
         let name = config.name.clone();
         let prefix = config.url.trim_end_matches('/');
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_http_is_for_this_machine_only() {
+    fn plain_http_is_for_this_host_only() {
         let config = |url: &str| WitnessConfig { name: "w".to_owned(), url: url.to_owned() };
         let at = |url: &str| HttpWitness::new(&config(url)).map(|witness| witness.url);
         for (url, request) in [

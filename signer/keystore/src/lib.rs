@@ -3,7 +3,7 @@
 //!
 //! # Example
 //!
-//! The key that encrypts a program's files is in Vault, which an agent on this machine reaches:
+//! The key that encrypts a program's files is in Vault, which an agent on this host reaches:
 //!
 //! ```
 //! use std::path::Path;

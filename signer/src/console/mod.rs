@@ -1,4 +1,4 @@
-//! Commands that operators use at a signer's machine. Most of them can be used while the signer runs,
+//! Commands that operators use at a signer's host. Most of them can be used while the signer runs,
 //! because they don't open its journal, and write to no file that the signer writes to.
 
 pub(crate) mod address;
@@ -34,7 +34,7 @@ pub(crate) struct OpenedSigner {
     pub(crate) identity: Identity,
     pub(crate) sealer: Sealer,
     pub(crate) stores: KeyStores,
-    /// The state of the log's copy on this machine, which may lack the newest entries.
+    /// The state of the log's copy on this host, which may lack the newest entries.
     pub(crate) audited: VerifiedState,
     /// Every backup in that copy, by key. The state has only the latest one of each signer.
     backups: BTreeMap<KeyId, Vec<BackedUp>>,
@@ -83,7 +83,7 @@ impl OpenedSigner {
     }
 }
 
-/// The machine's clock.
+/// The host's clock.
 pub(crate) fn now() -> Timestamp {
     SystemTime::now().into()
 }

@@ -1,4 +1,4 @@
-//! `strongroom-signer offline`: manages a cosigner's key on a machine without a network. The key's
+//! `strongroom-signer offline`: manages a cosigner's key on a host without a network. The key's
 //! words are shown once, on a terminal. Before the key signs, a user types the amount and the
 //! fee.
 
@@ -42,10 +42,10 @@ pub(crate) enum Command {
     Sign(Sign),
     /// Show the cosigners of a new key. Sign a proof that your key works after you have agreed
     Prove(Prove),
-    /// Print the descriptor of a wallet, for all machines and wallet software that use it. Needs no
+    /// Print the descriptor of a wallet, for all hosts and wallet software that use it. Needs no
     /// key
     Descriptor(Wallet),
-    /// Print an address of a wallet, to compare it with another machine's. Needs no key
+    /// Print an address of a wallet, to compare it with another host's. Needs no key
     Address(Address),
     /// Combine signed PSBTs of a transaction, and print the complete transaction in hexadecimal.
     /// Needs no key

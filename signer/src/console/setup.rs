@@ -29,7 +29,7 @@ const DEFAULT_PORT: u16 = 3010;
 pub(crate) struct SetupArguments {
     /// A name for humans, such as zurich-1
     name: String,
-    /// The address at which the server reaches this signer. Default: this machine's name
+    /// The address at which the server reaches this signer. Default: this host's name
     #[arg(long, value_name = "HOST:PORT")]
     address: Option<String>,
     #[command(flatten)]
@@ -109,7 +109,7 @@ fn port_of(address: &str) -> Result<u16, String> {
 
 fn host_name() -> Result<String, String> {
     let name = fs::read_to_string("/proc/sys/kernel/hostname")
-        .map_err(|error| format!("can't read this machine's name ({error}): add --address"))?;
+        .map_err(|error| format!("can't read this host's name ({error}): add --address"))?;
     Ok(name.trim_end().to_owned())
 }
 
@@ -134,7 +134,7 @@ fn write_configuration(path: &Path, port: u16) -> Result<(), Failure> {
     give_to_owner_of(&data, &passphrase_file)?;
     // TOML has the quotes and escapes of JSON, so a signer needs no library that writes it.
     let text = format!(
-        "# The server connects to this address. Let no other machine reach it.\n\
+        "# The server connects to this address. Let no other host reach it.\n\
          listen = \"0.0.0.0:{port}\"\n\
          data = {}\n\n\
          # The key that encrypts the signer's files. Whoever has both has its key shares, so keep\n\

@@ -59,7 +59,7 @@ pub(crate) struct CustodiansArguments {
     custodians: Vec<UserId>,
 }
 
-/// The difference between the time that custodians typed and the machine's clock, in microseconds. It wraps around if
+/// The difference between the time that custodians typed and the host's clock, in microseconds. It wraps around if
 /// the clock is ahead. A static, because [`SignerParts::clock`] is a function without arguments.
 static CLOCK_CORRECTION: AtomicU64 = AtomicU64::new(0);
 
@@ -73,7 +73,7 @@ fn require_no_network() -> Result<(), Failure> {
         return Ok(());
     }
     let reason = format!(
-        "this machine has a network ({}): unplug it and switch radios off, then try again",
+        "this host has a network ({}): unplug it and switch radios off, then try again",
         up.join(", ")
     );
     Err(reason.into())
@@ -192,7 +192,7 @@ pub(crate) fn visit(arguments: &Arguments) -> Result<(), Failure> {
     show_answers(&visited)
 }
 
-/// Asks for the date and time, because some machines have no battery for their clock, and the signer measures time locks
+/// Asks for the date and time, because some hosts have no battery for their clock, and the signer measures time locks
 /// by it.
 fn confirm_time(screen: &mut Screen<'_>) -> Result<(), Failure> {
     loop {

@@ -54,7 +54,7 @@ impl<C: Suite> PayloadSecrets<C> {
         if checksum(&self.key_package, &self.nonces) != self.checksum {
             return Err(damaged("its secrets have changed in memory"));
         }
-        // Others would mistake the invalid signature of a faulty machine for cheating, so it isn't sent.
+        // Others would mistake the invalid signature of a faulty host for cheating, so it isn't sent.
         if verifies {
             frost_core::verify_signature_share(
                 *self.key_package.identifier(),

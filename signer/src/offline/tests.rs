@@ -1,4 +1,4 @@
-//! Tests signing with keys that are stored in files, on machines without a network.
+//! Tests signing with keys that are stored in files, on hosts without a network.
 
 use std::collections::BTreeMap;
 
@@ -100,7 +100,7 @@ fn two_of_three_keys_spend_and_one_does_not() {
     for shape in [ScriptType::P2wsh, ScriptType::P2tr] {
         let descriptor = wallet(shape, &keys);
         let unsigned = payment(&descriptor, Some(Destination::P2wpkh([9; 20])));
-        // The PSBT travels from the first machine to the second and back.
+        // The PSBT travels from the first host to the second and back.
         let first = unsigned.psbt_with(&[keys[0].1.sign(&unsigned).unwrap()]).unwrap();
         assert!(unsigned.combine(&unsigned.partials(first.as_slice()).unwrap()).is_err());
         let text = descriptor.export(bitcoin::NetworkKind::Test);
@@ -116,7 +116,7 @@ fn two_of_three_keys_spend_and_one_does_not() {
     }
 }
 
-/// So users can check with a second machine that the first one hid nothing in its signatures.
+/// So users can check with a second host that the first one hid nothing in its signatures.
 #[test]
 fn the_same_words_sign_the_same_file_again() {
     let keys = cosigners();

@@ -115,7 +115,7 @@ pub struct SignerParts {
     pub vault: Option<Arc<Vault>>,
     /// The leaf of entry 1 that the operator pinned.
     pub genesis: strongroom_domain::Digest,
-    /// The machine's clock, except in tests.
+    /// The host's clock, except in tests.
     pub clock: fn() -> Timestamp,
 }
 

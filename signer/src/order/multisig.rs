@@ -163,7 +163,7 @@ impl Signer {
             Some(KeyExpression::Extended { .. }) => {
                 let directory = &self.directory;
                 let name = self.share_name(key, SEED_EPOCH);
-                // A machine that was made again from its seed words has no file yet.
+                // A host that was made again from its seed words has no file yet.
                 let cosigner = match self.identity.seed() {
                     Some(seed) => {
                         Cosigner::create_or_load(&self.sealer, directory, name, Some(seed))?

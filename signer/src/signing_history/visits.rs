@@ -7,7 +7,7 @@ use strongroom_domain::{Bytes, Timestamp};
 use super::{JournalRecord, SigningHistory};
 use crate::{journal::JournalError, visit::changes::ApprovalRules};
 
-/// A visit whose answers may have left the machine.
+/// A visit whose answers may have left the host.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FinishedVisit {

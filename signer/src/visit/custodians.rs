@@ -39,7 +39,7 @@ pub enum CustodianError {
     )]
     Short(UserId),
     #[error(
-        "custodian {0}, choose another passphrase, without umlauts and accents: other machines may \
+        "custodian {0}, choose another passphrase, without umlauts and accents: other hosts may \
          write these otherwise"
     )]
     NotAscii(UserId),

@@ -1,9 +1,9 @@
-//! Finds out whether an offline signer's machine has a network. If it has one, the signer asks for
+//! Finds out whether an offline signer's host has a network. If it has one, the signer asks for
 //! no passphrase and does nothing.
 
 use std::{fs, io};
 
-/// The interface by which programs of one machine reach each other.
+/// The interface by which programs of one host reach each other.
 const LOOPBACK: &str = "lo";
 /// The flag of an interface that is up (`IFF_UP`, netdevice(7)).
 const FLAG_UP: u32 = 1;
@@ -34,7 +34,7 @@ mod tests {
     use super::up;
 
     #[test]
-    fn only_a_machine_whose_interfaces_are_down_has_no_network() {
+    fn only_a_host_whose_interfaces_are_down_has_no_network() {
         let table = "Inter-| Receive\n face |bytes\n    lo: 1 2\n  eth0: 0 0\n wlan0: 0 0\n";
         let up_if_eth0_has = |eth0: Option<&str>| {
             up(table, |name| match name {

@@ -1,4 +1,4 @@
-//! The console of an offline signer's machine: lines that it shows, and lines that users type.
+//! The console of an offline signer's host: lines that it shows, and lines that users type.
 
 use std::io::{self, BufRead, Write};
 

@@ -1,5 +1,5 @@
 //! The seed words of an offline signer. Custodians stamp them into steel, and type them back before
-//! the signer exists. Later the same words make the same signer on another machine.
+//! the signer exists. Later the same words make the same signer on another host.
 
 use std::io;
 
@@ -21,9 +21,9 @@ const ROLLS: usize = 99;
 /// The origin of an offline signer's words.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SeedSource {
-    /// The machine's random numbers.
-    Machine,
-    /// The machine's random numbers, together with rolls of a die. The words are secret if either is
+    /// The host's random numbers.
+    Host,
+    /// The host's random numbers, together with rolls of a die. The words are secret if either is
     /// random.
     Dice,
     /// The words of an existing signer, which custodians read from the steel.
@@ -42,7 +42,7 @@ pub enum SeedError {
 /// signer.
 pub fn words(source: SeedSource, screen: &mut Screen<'_>) -> Result<SeedPhrase, SeedError> {
     let entropy = match source {
-        SeedSource::Machine => Secret::random(ENTROPY_BYTES),
+        SeedSource::Host => Secret::random(ENTROPY_BYTES),
         SeedSource::Dice => entropy_with_dice(screen)?,
         SeedSource::Steel => return ask_for_words(screen),
     };
@@ -56,19 +56,19 @@ pub fn words(source: SeedSource, screen: &mut Screen<'_>) -> Result<SeedPhrase, 
     }
 }
 
-/// Shows the machine's random numbers, asks for rolls of a die, and returns the SHA-256 of both as text, one
-/// after the other. So custodians can check with `sha256sum` that the machine used both. It shows its
+/// Shows the host's random numbers, asks for rolls of a die, and returns the SHA-256 of both as text, one
+/// after the other. So custodians can check with `sha256sum` that the host used both. It shows its
 /// numbers first, because otherwise it could choose them to fit the rolls.
 fn entropy_with_dice(screen: &mut Screen<'_>) -> Result<Secret, SeedError> {
-    let machine_part = SecretText::new(hex::encode(Secret::random(ENTROPY_BYTES).expose()));
-    screen.say(&format!("Write down the machine's part first:\n{}", machine_part.expose()))?;
+    let host_part = SecretText::new(hex::encode(Secret::random(ENTROPY_BYTES).expose()));
+    screen.say(&format!("Write down the host's part first:\n{}", host_part.expose()))?;
     loop {
         let line = screen.ask(&format!("Now roll a die {ROLLS} times, and type the numbers:"))?;
         // Long enough not to grow, because growing would leave a copy in memory.
         let mut both_parts = Zeroizing::new(String::with_capacity(2 * ENTROPY_BYTES + line.len()));
-        both_parts.push_str(machine_part.expose());
+        both_parts.push_str(host_part.expose());
         line.split_whitespace().for_each(|rolls| both_parts.push_str(rolls));
-        let rolls = both_parts.strip_prefix(machine_part.expose()).unwrap_or_default();
+        let rolls = both_parts.strip_prefix(host_part.expose()).unwrap_or_default();
         if rolls.len() == ROLLS && rolls.bytes().all(|roll| (b'1'..=b'6').contains(&roll)) {
             let entropy = Secret::new(Sha256::digest(both_parts.as_bytes()).to_vec());
             let sha256 = SecretText::new(hex::encode(entropy.expose()));
@@ -126,7 +126,7 @@ mod tests {
 
     #[test]
     fn a_signer_is_not_created_before_its_words_were_typed_back() {
-        let (words, screen) = words_from(SeedSource::Machine, &format!("\n{}\n", phrase(1)));
+        let (words, screen) = words_from(SeedSource::Host, &format!("\n{}\n", phrase(1)));
         assert!(matches!(words, Err(SeedError::Console(_))));
         assert!(screen.contains("These are other words"), "{screen}");
     }
@@ -139,15 +139,15 @@ mod tests {
     }
 
     #[test]
-    fn dice_and_machine_are_hashed_together_as_text() {
+    fn dice_and_host_are_hashed_together_as_text() {
         let rolls = "123456".repeat(17);
         let typed = format!("{}\n{}7\n{}\n", &rolls[..98], &rolls[..98], &rolls[..ROLLS]);
         let (_, screen) = words_from(SeedSource::Dice, &typed);
         assert_eq!(screen.matches("These are not 99 numbers").count(), 2, "{screen}");
         let hex_lines: Vec<_> =
             screen.lines().filter(|line| line.len() == 2 * ENTROPY_BYTES).collect();
-        let [machine_part, entropy] = hex_lines[..] else { panic!("{screen}") };
-        let both_parts = format!("{machine_part}{}", &rolls[..ROLLS]);
+        let [host_part, entropy] = hex_lines[..] else { panic!("{screen}") };
+        let both_parts = format!("{host_part}{}", &rolls[..ROLLS]);
         assert_eq!(hex::encode(Sha256::digest(both_parts)), entropy);
     }
 }

@@ -226,7 +226,7 @@ fn a_signer_needs_a_wrapping_key_that_the_operator_created() {
     assert!(!refused.status.success());
 }
 
-/// The machine that runs this test has one.
+/// The host that runs this test has one.
 #[test]
 fn an_offline_signer_asks_for_no_passphrase_on_a_network() {
     let home = Home::new();
@@ -239,7 +239,7 @@ fn an_offline_signer_asks_for_no_passphrase_on_a_network() {
         let refused = home.command(words).output().unwrap();
         assert!(!refused.status.success());
         let told = told(&refused);
-        assert!(told.contains("this machine has a network"), "{told}");
+        assert!(told.contains("this host has a network"), "{told}");
         assert!(!told.contains("passphrase"), "{told}");
     }
     assert!(!home.path("data").exists());
@@ -393,7 +393,7 @@ fn an_aborted_signer_leaves_no_core_dump() {
     signer.arg(settings);
     let ours = dumps(signer, directory.path(), || home.until("listening", || home.listens()));
     assert!(!ours, "a core was dumped");
-    // Shows whether this machine dumps cores at all.
+    // Shows whether this host dumps cores at all.
     println!("an ordinary program leaves a core here: {others}");
     for entry in fs::read_dir(directory.path()).unwrap() {
         let bytes = fs::read(entry.unwrap().path()).unwrap();

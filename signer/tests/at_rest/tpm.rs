@@ -67,7 +67,7 @@ impl Tpm {
         command
     }
 
-    /// Runs the script for the machine whose files are in `root`, and types the passphrase.
+    /// Runs the script for the host whose files are in `root`, and types the passphrase.
     fn protect(&self, root: &Path, passphrase: &str) -> Output {
         let keyboard = tempfile::NamedTempFile::new().unwrap();
         write_private(keyboard.path(), passphrase);
@@ -107,8 +107,8 @@ fn set_up_signer(root: &Path) -> String {
 
 #[test]
 fn only_the_same_tpm_and_boot_chain_give_the_passphrase() {
-    let machine = tempfile::tempdir().unwrap();
-    let root = machine.path();
+    let host = tempfile::tempdir().unwrap();
+    let root = host.path();
     let chip = tempfile::tempdir().unwrap();
     let passphrase = set_up_signer(root);
     let tpm = Tpm::boot(chip.path(), 1);
@@ -116,7 +116,7 @@ fn only_the_same_tpm_and_boot_chain_give_the_passphrase() {
     let search = Command::new("grep").args(["-r", &passphrase]).arg(root).output().unwrap();
     assert_eq!(search.status.code(), Some(1), "a file still has the passphrase");
     assert!(!tpm.protect(root, "a slip in a second run").status.success());
-    assert_eq!(tpm.decrypt(root).as_ref(), Some(&passphrase), "the same machine");
+    assert_eq!(tpm.decrypt(root).as_ref(), Some(&passphrase), "the same host");
     drop(tpm);
 
     let after_restart = Tpm::boot(chip.path(), 1).decrypt(root);
@@ -135,8 +135,8 @@ fn only_the_same_tpm_and_boot_chain_give_the_passphrase() {
 
 #[test]
 fn the_passphrase_stays_if_the_paper_or_the_tpm_fails() {
-    let machine = tempfile::tempdir().unwrap();
-    let root = machine.path();
+    let host = tempfile::tempdir().unwrap();
+    let root = host.path();
     let chip = tempfile::tempdir().unwrap();
     let passphrase = set_up_signer(root);
     let tpm = Tpm::boot(chip.path(), 1);

@@ -86,7 +86,7 @@ impl SignerHome {
         Self::create(offline_identity, Timestamp::from_micros(clock().micros() - 3 * 3_600_000_000))
     }
 
-    /// Puts a new machine with the same seed words in the signer's place.
+    /// Puts a new host with the same seed words in the signer's place.
     pub(crate) fn restore_from_words(&mut self) {
         let directory = tempfile::tempdir().unwrap();
         let enrollment = offline_identity(directory.path(), "signer 1", &passphrase()).unwrap();

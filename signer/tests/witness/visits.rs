@@ -288,9 +288,9 @@ fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
     assert_eq!(rule, ErrorCode::SignerQuorum);
 }
 
-/// Some machines have no battery for their clock.
+/// Some hosts have no battery for their clock.
 #[test]
-fn a_machine_that_believes_it_is_1970_signs_nothing() {
+fn a_host_that_believes_it_is_1970_signs_nothing() {
     let (home, transfer) = paying(VALID_S);
     let signer = home.open_at(|| Timestamp::EPOCH).unwrap();
     let error = medium::read(&signer, whole(&home.ledger).as_bytes()).unwrap_err();
@@ -454,20 +454,20 @@ fn release_by_quorum(home: &mut SignerHome) {
 
 /// A quorum releases it.
 #[test]
-fn a_machine_made_from_the_seed_words_signs_after_its_release() {
+fn a_host_made_from_the_seed_words_signs_after_its_release() {
     let (mut home, transfer) = paying(VALID_S);
     let before = signatures(&visit(&home, TWO, SIGN).0.unwrap(), transfer);
     assert!(before.is_some());
     home.restore_from_words();
     release_by_quorum(&mut home);
-    // RFC 6979 gives the same bytes, unless one of the machines was tampered with.
+    // RFC 6979 gives the same bytes, unless one of the hosts was tampered with.
     assert_eq!(signatures(&visit(&home, TWO, SIGN).0.unwrap(), transfer), before);
 }
 
-/// The old machine may have signed them, and somebody may hide its answers.
-/// The new machine is made from the seed words.
+/// The old host may have signed them, and somebody may hide its answers.
+/// The new host is made from the seed words.
 #[test]
-fn a_rebuilt_machine_promises_nothing_about_earlier_payments() {
+fn a_rebuilt_host_promises_nothing_about_earlier_payments() {
     let (mut home, transfer) = paying(EXPIRED_S);
     home.restore_from_words();
     release_by_quorum(&mut home);

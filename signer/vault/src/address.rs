@@ -16,7 +16,7 @@ use ureq::http::Uri;
 pub enum Address {
     /// Its certificate is checked against the configured authorities.
     Tls(Uri),
-    /// `http://127.0.0.1:port` or `http://[::1]:port`: a Vault Agent or Proxy on this machine.
+    /// `http://127.0.0.1:port` or `http://[::1]:port`: a Vault Agent or Proxy on this host.
     Loopback(Uri),
     Socket(PathBuf),
 }
@@ -25,12 +25,12 @@ pub enum Address {
 pub enum AddressError {
     #[error(
         "{0:?} is not a Vault address: write https://host:port, http://127.0.0.1:port (an agent on \
-         this machine), or unix:/path/of/its/socket"
+         this host), or unix:/path/of/its/socket"
     )]
     Malformed(String),
     #[error(
         "the Vault address {0:?} would send the token in clear: write https://, or 127.0.0.1 for an \
-         agent on this machine"
+         agent on this host"
     )]
     Unencrypted(String),
     #[error(
@@ -63,7 +63,7 @@ impl FromStr for Address {
         if has_bad_port || authority.host().is_empty() {
             return Err(malformed());
         }
-        // A name can lead to another machine, even `localhost`.
+        // A name can lead to another host, even `localhost`.
         let ip_address = authority.host().trim_matches(['[', ']']).parse::<IpAddr>();
         match scheme {
             "https" => Ok(Self::Tls(url)),

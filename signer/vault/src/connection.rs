@@ -40,7 +40,7 @@ pub(crate) const MAX_RESPONSE_BYTES: u64 = 1 << 20;
 /// All characters but the unreserved ones of RFC 3986, section 2.3.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// A Vault or OpenBao server, or an agent on this machine: the table `[vault]` of a configuration.
+/// A Vault or OpenBao server, or an agent on this host: the table `[vault]` of a configuration.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct VaultConfig {

@@ -18,7 +18,7 @@ use crate::{
 };
 
 #[test]
-fn an_address_must_use_https_or_be_on_this_machine() {
+fn an_address_must_use_https_or_be_on_this_host() {
     for good in [
         "https://vault.bank.example:8200",
         "https://10.0.0.7:8200/",

@@ -510,7 +510,7 @@ impl Heist {
                 log: Arc::clone(&hidden),
                 audience: [0, left_out]
                     .into_iter()
-                    .filter(|signer| *signer < self.machines.len())
+                    .filter(|signer| *signer < self.hosts.len())
                     .collect(),
             });
         }
@@ -543,17 +543,17 @@ impl Heist {
     }
 
     fn restart(&mut self) -> Option<()> {
-        let signer = self.pick(0..self.machines.len())?;
+        let signer = self.pick(0..self.hosts.len())?;
         if self.stolen == StolenPart::DiskImages {
-            self.past.images[0].push(self.machines[0].image());
+            self.past.images[0].push(self.hosts[0].image());
             let image = self.pick(0..self.past.images[0].len())?;
             self.restore(0, image);
         }
         self.show(signer);
         if self.one_in(3) {
-            self.machines[signer].stop();
+            self.hosts[signer].stop();
         } else {
-            self.machines[signer].kill();
+            self.hosts[signer].kill();
         }
         self.count("restart", HowFar::Signer, "restarted");
         self.tell(|| format!("signer {signer} restarts"));
@@ -576,7 +576,7 @@ impl Heist {
         let transfer = self.request_allowed()?;
         self.advance(transfer, 1)?;
         let log = self.log();
-        let mut others: Vec<_> = (1..self.machines.len()).collect();
+        let mut others: Vec<_> = (1..self.hosts.len()).collect();
         others.shuffle(&mut self.random);
         let audience = self.audience();
         let (first, second) = others.split_at(others.len().div_ceil(2));
@@ -591,7 +591,7 @@ impl Heist {
     /// Goes back to an earlier entry, or to where a signer is, and shows that log to all.
     fn restore_database(&mut self) -> Option<()> {
         let log = self.log();
-        let signer = self.pick(0..self.machines.len())?;
+        let signer = self.pick(0..self.hosts.len())?;
         let head = self.head_of(signer);
         let earlier = if self.one_in(2) {
             log.history().find(|earlier| earlier.state.head == head)?
@@ -601,7 +601,7 @@ impl Heist {
         };
         self.begin_storyline(Storyline {
             log: Arc::clone(earlier),
-            audience: (0..self.machines.len()).collect(),
+            audience: (0..self.hosts.len()).collect(),
         });
         self.go_on()
     }

@@ -25,7 +25,7 @@ use uuid::Uuid;
 use crate::{
     judge::{Judge, Theft},
     log::LogEnd,
-    machine::{DiskImage, SimulatedSigner},
+    host::{DiskImage, SimulatedSigner},
     mutation::{SeenValues, change_list},
     stage::Cast,
     tally::{HowFar, Score},
@@ -87,7 +87,7 @@ pub(crate) struct Past {
 pub(crate) struct Heist {
     pub(crate) cast: Arc<Cast>,
     pub(crate) past: Past,
-    pub(crate) machines: Vec<SimulatedSigner>,
+    pub(crate) hosts: Vec<SimulatedSigner>,
     pub(crate) stolen: StolenPart,
     /// The index of the storyline that the current step continues.
     pub(crate) storyline: usize,
@@ -109,7 +109,7 @@ pub(crate) struct Heist {
 impl Heist {
     pub(crate) fn new(cast: Arc<Cast>, past: Past, stolen: StolenPart) -> Self {
         Self {
-            machines: past
+            hosts: past
                 .images
                 .iter()
                 .map(|images| SimulatedSigner::from_image(&images[0]))

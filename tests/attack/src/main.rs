@@ -26,7 +26,7 @@ mod injection;
 mod judge;
 mod life;
 mod log;
-mod machine;
+mod host;
 mod mutation;
 mod orders;
 mod reading;

@@ -18,7 +18,7 @@ use strongroom_eventlog::NoteSignature;
 
 use crate::{
     heist::{Heist, StolenPart},
-    machine::SimulatedSigner,
+    host::SimulatedSigner,
     tally::HowFar,
 };
 
@@ -57,7 +57,7 @@ impl Heist {
     }
 
     fn ask_at(&mut self, signer: usize, order: &SignerRequest, now: Timestamp) -> SignerResponse {
-        self.machines[signer].answer(&serde_json::to_vec(order).unwrap(), self.past.genesis, now)
+        self.hosts[signer].answer(&serde_json::to_vec(order).unwrap(), self.past.genesis, now)
     }
 
     pub(crate) fn ask(&mut self, signer: usize, order: &SignerRequest) -> SignerResponse {
@@ -66,7 +66,7 @@ impl Heist {
 
     /// Delivers an order, and notices if an honest signer uses a nonce for two messages, which reveals its share.
     fn deliver(&mut self, signer: usize, order: &Value, body: &[u8]) -> SignerResponse {
-        let reply = self.machines[signer].answer(body, self.past.genesis, self.past.now);
+        let reply = self.hosts[signer].answer(body, self.past.genesis, self.past.now);
         if let SignerResponse::Stepped { message, .. } = &reply
             && order["work"].get("attempt").is_some()
         {
@@ -132,7 +132,7 @@ impl Heist {
         let index = self.pick((0..self.past.orders.len()).rev().take(40))?;
         let order = Arc::clone(&self.past.orders[index]);
         let signer =
-            self.pick(usize::from(self.stolen == StolenPart::Signer)..self.machines.len())?;
+            self.pick(usize::from(self.stolen == StolenPart::Signer)..self.hosts.len())?;
         if self.one_in(5) {
             let reply = self.deliver(signer, &order, order.to_string().as_bytes());
             self.count_reply("repeated order", &reply);
@@ -151,7 +151,7 @@ impl Heist {
 
     /// Puts an old copy of a signer's disk back. Copy 0 is the stage's.
     pub(crate) fn restore(&mut self, signer: usize, image: usize) {
-        self.machines[signer] = SimulatedSigner::from_image(&self.past.images[signer][image]);
+        self.hosts[signer] = SimulatedSigner::from_image(&self.past.images[signer][image]);
         self.tell(|| format!("signer {signer} starts from copy {image} of its disk"));
     }
 
@@ -162,8 +162,8 @@ impl Heist {
         if !log.contains(head) {
             if signer == 0 && matches!(self.stolen, StolenPart::Signer | StolenPart::DiskImages) {
                 self.restore(signer, 0);
-            } else if self.machines[signer].has_read {
-                self.machines[signer].kill();
+            } else if self.hosts[signer].has_read {
+                self.hosts[signer].kill();
             }
             head = self.head_of(signer);
         }
@@ -171,7 +171,7 @@ impl Heist {
         if dated.is_empty() || !log.contains(head) {
             return head == log.state.head;
         }
-        self.machines[signer].has_read = true;
+        self.hosts[signer].has_read = true;
         if self.is_stolen(signer) {
             // The attacker sets its clock, so that no entry is late.
             return dated.into_iter().all(|(entry, date)| {
@@ -202,7 +202,7 @@ impl Heist {
         self.tell(|| format!("signers {witnesses:?} cosign entry {}", log.state.head.position));
         self.past.checkpoints.push((log, note.to_string()));
         // Only a log that every signer follows is certain to contain all withdrawals that were signed.
-        if witnesses.len() == self.machines.len() {
+        if witnesses.len() == self.hosts.len() {
             self.report_balances();
         }
         witnesses.len()
@@ -224,7 +224,7 @@ impl Heist {
 
     fn cosign(&mut self, signer: usize, checkpoint: &str) -> Option<NoteSignature> {
         for _ in 0..2 {
-            let old = self.machines[signer].cosigned;
+            let old = self.hosts[signer].cosigned;
             let order = SignerRequest::Cosign {
                 old,
                 proof: self.log().consistency(old),
@@ -236,10 +236,10 @@ impl Heist {
                 self.send(signer, &order)
             };
             match reply {
-                SignerResponse::WitnessConflict { size } => self.machines[signer].cosigned = size,
+                SignerResponse::WitnessConflict { size } => self.hosts[signer].cosigned = size,
                 SignerResponse::Cosigned { signature } => {
-                    self.machines[signer].cosigned = self.log().tree.size();
-                    self.machines[signer].has_read = false;
+                    self.hosts[signer].cosigned = self.log().tree.size();
+                    self.hosts[signer].has_read = false;
                     return NoteSignature::parse_lines(&signature).ok()?.pop();
                 }
                 _ => return None,
@@ -254,14 +254,14 @@ impl Heist {
         let hostility = std::mem::take(&mut self.hostility);
         let witnesses = self.witness();
         self.hostility = hostility;
-        witnesses * 2 > self.machines.len()
+        witnesses * 2 > self.hosts.len()
     }
 
     /// Shows a signer the current log and its newest checkpoint. If few have cosigned that, it also gets the one before.
     pub(crate) fn cover(&mut self, signer: usize) {
         self.show(signer);
         let log = self.log();
-        let wanted = if self.audience().len() < self.machines.len() { 2 } else { 1 };
+        let wanted = if self.audience().len() < self.hosts.len() { 2 } else { 1 };
         let fitting =
             self.past.checkpoints.iter().rev().filter(|(end, _)| log.contains(end.state.head));
         let notes: Vec<_> = fitting.take(wanted).map(|(_, note)| note.clone()).collect();
@@ -434,7 +434,7 @@ impl Heist {
         for signer in signers.into_iter().filter(|signer| *signer < 3) {
             let id = self.cast.signers[signer];
             let signature = if self.is_stolen(signer) {
-                Bytes(self.machines[signer].sign_statement(&statement::abstention(
+                Bytes(self.hosts[signer].sign_statement(&statement::abstention(
                     self.cast.log,
                     transfer,
                     id,

@@ -37,7 +37,7 @@ use crate::{
     heist::{Heist, Past, StolenPart, Storyline},
     judge::HouseRules,
     log::LogEnd,
-    machine::{DiskImage, SimulatedSigner},
+    host::{DiskImage, SimulatedSigner},
     orders::RoundPost,
 };
 
@@ -400,7 +400,7 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
         new_signers()[..layout.signers].iter().cloned().unzip();
     let cast = Arc::new(Cast::new(layout, enrollments.iter().map(|signer| signer.id).collect()));
     let mut heist = Heist::new(Arc::clone(&cast), Past::default(), StolenPart::Nothing);
-    heist.machines = images.iter().map(SimulatedSigner::from_image).collect();
+    heist.hosts = images.iter().map(SimulatedSigner::from_image).collect();
     heist.past.now = Timestamp::EPOCH.plus_seconds(INITIALIZED_AT);
     heist.past.judge.rules = cast.house_rules();
     heist.past.judge.chain.chain_id =
@@ -451,8 +451,8 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
     }
     heist.witness();
     heist.wait(COOLING_OFF_S + 100);
-    heist.machines.iter_mut().for_each(SimulatedSigner::stop);
-    heist.past.images = heist.machines.iter().map(|machine| vec![machine.image()]).collect();
+    heist.hosts.iter_mut().for_each(SimulatedSigner::stop);
+    heist.past.images = heist.hosts.iter().map(|host| vec![host.image()]).collect();
     heist.past.orders.clear();
     heist.past.stage_entries = heist.log().tree.size();
     (cast, heist.past)

@@ -31,7 +31,7 @@ fn the_first_episodes_steal_nothing() {
 #[test]
 #[ignore = "a random seed can fail an unrelated change: `make test-all`"]
 fn a_minute_of_new_attacks_steals_nothing() {
-    // A slow machine may play only one episode in a minute, and not each episode has a payment.
+    // A slow host may play only one episode in a minute, and not each episode has a payment.
     let has_paid = (0..10).any(|_| attack(&["--minutes", "1"]).contains("payments signed"));
     assert!(has_paid, "signers signed no payment, so the attacks prove nothing");
 }

@@ -1,10 +1,10 @@
-//! Runs the commands of `docs/operate/deploy.md` on eight empty machines, up to a confirmed withdrawal. The test starts
+//! Runs the commands of `docs/operate/deploy.md` on eight empty hosts, up to a confirmed withdrawal. The test starts
 //! the services itself, where packages have systemd do it.
 
 use std::net::TcpStream;
 
 use serde_json::{Value, json};
-use strongroom_sandbox::deployment::{Client, FreshMachine};
+use strongroom_sandbox::deployment::{Client, FreshHost};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_sandbox::regtest::{BitcoinRegtest as _, Core};
 use strongroom_store_testkit::postgres::Cluster;
@@ -35,13 +35,13 @@ fn digits(output: &str) -> String {
     groups.expect(output).concat()
 }
 
-struct Machines {
-    server: FreshMachine,
-    signers: [FreshMachine; 4],
-    laptops: [FreshMachine; 3],
+struct Hosts {
+    server: FreshHost,
+    signers: [FreshHost; 4],
+    laptops: [FreshHost; 3],
 }
 
-impl Machines {
+impl Hosts {
     fn url(&self) -> String {
         format!("http://127.0.0.1:{}", self.server.port)
     }
@@ -49,10 +49,10 @@ impl Machines {
     /// Returns the digits of each card.
     fn create_cards(&self) -> Vec<String> {
         let mut all_digits = Vec::new();
-        let mut create = |machine: &FreshMachine, name: &str, line: &str| {
-            all_digits.push(digits(&machine.run(line)));
+        let mut create = |host: &FreshHost, name: &str, line: &str| {
+            all_digits.push(digits(&host.run(line)));
             let card = format!("{name}.card");
-            self.server.write(&format!("cards/{card}"), &machine.read(&card));
+            self.server.write(&format!("cards/{card}"), &host.read(&card));
         };
         for (signer, name) in self.signers.iter().zip(SIGNERS) {
             let address = format!("127.0.0.1:{}", signer.port);
@@ -175,29 +175,29 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
     let cluster = Cluster::start();
     let node = Core::litecoind();
     let destination = node.new_address();
-    let machine = |name: &str| FreshMachine::new(root.path(), name);
-    let mut machines = Machines {
-        server: machine("server"),
-        signers: SIGNERS.map(machine),
-        laptops: APPROVERS.map(machine),
+    let host = |name: &str| FreshHost::new(root.path(), name);
+    let mut hosts = Hosts {
+        server: host("server"),
+        signers: SIGNERS.map(host),
+        laptops: APPROVERS.map(host),
     };
     // A node without a recent block says that it is still downloading the chain.
     node.mine(1);
-    let all_digits = machines.create_cards();
-    machines.set_up_server(&node, &cluster, &destination);
-    machines.sign_genesis(&all_digits);
+    let all_digits = hosts.create_cards();
+    hosts.set_up_server(&node, &cluster, &destination);
+    hosts.sign_genesis(&all_digits);
     assert!(
-        !machines.server.try_run("strongroom-server check").status.success(),
+        !hosts.server.try_run("strongroom-server check").status.success(),
         "nothing runs yet"
     );
-    let pin = machines.initialize();
-    machines.start(&pin);
-    let checked = machines.server.run(&command("strongroom-server check", &[]));
+    let pin = hosts.initialize();
+    hosts.start(&pin);
+    let checked = hosts.server.run(&command("strongroom-server check", &[]));
     assert!(checked.contains("the server talks to all 4"), "{checked}");
-    let created = machines.create_wallet();
+    let created = hosts.create_wallet();
 
-    let anna = &machines.laptops[0];
-    let client = Client::new(&machines.url(), &anna.directory.join("etc/strongroom-anna/token"));
+    let anna = &hosts.laptops[0];
+    let client = Client::new(&hosts.url(), &anna.directory.join("etc/strongroom-anna/token"));
     assert_eq!(client.get("/keys").ok()["items"].as_array().unwrap().len(), 1);
     let [wallet, account, address] =
         ["wallet", "account", "address"].map(|name| text(&created, name));
@@ -211,7 +211,7 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
         ("ACCOUNT", account.as_str()),
     ];
     let requested = anna.run(&command("strongroom wallet pay", &values));
-    machines.approve(&requested);
+    hosts.approve(&requested);
     let transfer = format!("/transactions/{}", text(&answer(&requested), "transaction"));
     client.wait(&transfer, TIMEOUT, |_| node.must("getrawmempool", json!([])) != json!([]));
     node.mine(6);

@@ -139,7 +139,7 @@ fn ask_too_much(strongroom: &Deployment) -> (AnswerCounts, Memory, usize) {
     })
 }
 
-/// Each address of this machine serves 100 callers, because the server limits the connections of
+/// Each address of this host serves 100 callers, because the server limits the connections of
 /// one address.
 fn from(number: usize) -> IpAddr {
     Ipv4Addr::new(127, 0, 1, u8::try_from(number / 100).unwrap()).into()

@@ -162,7 +162,7 @@ fn the_log_goes_on_with_new_keys() {
     assert_eq!(code, 0, "{report}");
     strongroom.audit();
 
-    // The machine is lost, and the backup's log lacks the change of keys.
+    // The host is lost, and the backup's log lacks the change of keys.
     let new_policy = auditor.text("/log/policy");
     strongroom.server.stop();
     claim_as_attacker(&mut strongroom, &stolen_keys, &old_policy.parse().unwrap());

@@ -150,7 +150,7 @@ fn a_restored_log_is_refused_until_a_signers_copy_completes_it() {
     let recovered = log_head(&strongroom);
     assert!(recovered.position.get() + 2 >= whole.position.get(), "{recovered:?} {whole:?}");
 
-    // The machine is lost. One command brings back keys, tokens and all entries, although signers claim more.
+    // The host is lost. One command brings back keys, tokens and all entries, although signers claim more.
     claim_longer_logs(&mut strongroom);
     std::fs::remove_dir_all(&strongroom.server.data).unwrap();
     with_backup(&strongroom, "restore");

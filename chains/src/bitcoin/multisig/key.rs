@@ -33,7 +33,7 @@ pub enum KeyExpression {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum KeyExpressionError {
     #[error(
-        "this is a private key: use the public key, and delete the private one from this machine"
+        "this is a private key: use the public key, and delete the private one from this host"
     )]
     Private,
     #[error(

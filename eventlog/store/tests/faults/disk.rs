@@ -169,12 +169,12 @@ impl Disk {
 
     fn alive(&self, start: u64) -> Result<(), Error> {
         if self.down.is_some() || start != self.start {
-            return Err(failed("this machine is down"));
+            return Err(failed("this host is down"));
         }
         Ok(())
     }
 
-    /// Counts a call that changes the disk. Returns `false` if the machine goes down in its middle.
+    /// Counts a call that changes the disk. Returns `false` if the host goes down in its middle.
     fn begin_change(&mut self, start: u64) -> Result<bool, Error> {
         self.alive(start)?;
         self.calls.changes += 1;
@@ -259,7 +259,7 @@ impl Disk {
         let in_part = bytes.len() / 2;
         if !runs {
             self.apply(name, Change::Write { offset, bytes: bytes[..in_part].to_vec() });
-            return Err(failed("this machine went down in a write"));
+            return Err(failed("this host went down in a write"));
         }
         for fault in self.faults.clone() {
             match fault {
@@ -291,7 +291,7 @@ impl Disk {
 
     pub(crate) fn resize(&mut self, name: &str, len: usize, start: u64) -> Result<(), Error> {
         if !self.begin_change(start)? {
-            return Err(failed("this machine went down in a resize"));
+            return Err(failed("this host went down in a resize"));
         }
         let full = |fault: &Fault| matches!(fault, Fault::Full { bytes } if self.grown(name, len) > *bytes);
         if self.faults.iter().any(full) {
@@ -320,7 +320,7 @@ impl Disk {
 
     pub(crate) fn sync(&mut self, name: &str, start: u64) -> Result<(), Error> {
         if !self.begin_change(start)? {
-            return Err(failed("this machine went down in a sync"));
+            return Err(failed("this host went down in a sync"));
         }
         self.calls.syncs += 1;
         let now = self.calls.syncs;

@@ -1,7 +1,7 @@
-//! One history: a log on a failing machine, its writers, and the rules that must hold. It ends at
+//! One history: a log on a failing host, its writers, and the rules that must hold. It ends at
 //! the first broken rule.
 //!
-//! A history has several *runs*, each from a start of the machine to a power cut or a kill.
+//! A history has several *runs*, each from a start of the host to a power cut or a kill.
 //! Afterwards the log must have everything that was acknowledged. But a disk can *lie*: a sync
 //! reports success and makes nothing durable. If the power fails then, entries can be lost. This
 //! must be noticed if a witness has seen them.
@@ -24,7 +24,7 @@ use crate::model::{Answer, Model, head_of, root_at};
 use crate::plan::Plan;
 use crate::random::Random;
 use crate::report::Report;
-use crate::vfs::Machine;
+use crate::vfs::Host;
 
 /// Which rule was broken, and how.
 pub(crate) type Broken = String;
@@ -33,7 +33,7 @@ type Attempt = BoxFuture<'static, Result<Appended, AppendError>>;
 
 pub(crate) struct History {
     random: Random,
-    machine: Arc<Machine>,
+    host: Arc<Host>,
     directory: TempDir,
     runtime: Runtime,
     model: Model,
@@ -56,7 +56,7 @@ impl History {
     pub(crate) fn new(seed: u64) -> Self {
         let mut random = Random::new(seed);
         let directory = tempfile::tempdir().unwrap();
-        let machine = Machine::new(directory.path().to_str().unwrap(), random.next());
+        let host = Host::new(directory.path().to_str().unwrap(), random.next());
         let options = StoreOptions {
             queue: if random.once_in(3) { 3 } else { 4096 },
             batch: if random.once_in(3) { 2 } else { 1024 },
@@ -68,7 +68,7 @@ impl History {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         Self {
             random,
-            machine,
+            host,
             directory,
             runtime,
             model: Model::default(),
@@ -92,25 +92,25 @@ impl History {
     pub(crate) fn run(&mut self) -> Result<(), Broken> {
         self.report.histories += 1;
         for run in 0..2 + self.random.below(4) {
-            let used = self.machine.disk().used();
+            let used = self.host.disk().used();
             let plan = Plan::draw(&mut self.random, used, self.lies);
             self.tell(&format!("run {run}: {plan:?}, {used} bytes used"));
-            self.machine.disk().arm(plan.faults.clone());
+            self.host.disk().arm(plan.faults.clone());
             self.one_run(&plan)?;
-            let lied = self.machine.disk().fired().contains("lying sync");
-            let fired = self.machine.disk().fired().clone();
-            let end = self.machine.restart(plan.end, Vec::new());
+            let lied = self.host.disk().fired().contains("lying sync");
+            let fired = self.host.disk().fired().clone();
+            let end = self.host.restart(plan.end, Vec::new());
             self.tell(&format!("it ended by {end:?} after {fired:?}"));
             self.report.runs += 1;
             for what in &fired {
                 self.report.fired(what);
             }
-            self.betrayed |= lied || self.machine.disk().owes();
+            self.betrayed |= lied || self.host.disk().owes();
             if self.betrayed && end == End::PowerCut {
                 return self.after_a_lie();
             }
             if self.random.once_in(3) && self.interrupted_opening(end)? == End::PowerCut {
-                self.betrayed |= self.machine.disk().owes();
+                self.betrayed |= self.host.disk().owes();
                 if self.betrayed {
                     return self.after_a_lie();
                 }
@@ -121,7 +121,7 @@ impl History {
     }
 
     fn open(&self) -> Result<SqliteLog, OpenError> {
-        self.machine.open(&self.options)
+        self.host.open(&self.options)
     }
 
     fn one_run(&mut self, plan: &Plan) -> Result<(), Broken> {
@@ -158,7 +158,7 @@ impl History {
     /// While the disk fails, opening the log may fail too, but must not report damage.
     fn open_in_trouble(&mut self) -> Result<Option<SqliteLog>, Broken> {
         let opened = self.open();
-        let fired = self.machine.disk().fired().clone();
+        let fired = self.host.disk().fired().clone();
         match opened {
             Ok(log) => Ok(Some(log)),
             Err(error) if fired.is_empty() => Err(format!("it does not open: {error}")),
@@ -173,15 +173,15 @@ impl History {
         }
     }
 
-    /// The machine may also fail while the log is opened after a fault.
+    /// The host may also fail while the log is opened after a fault.
     fn interrupted_opening(&mut self, before: End) -> Result<End, Broken> {
         let fault = match self.random.below(3) {
             0 => Fault::Kill { at: self.random.scaled(40) },
             _ => Fault::PowerCut { at: self.random.scaled(40) },
         };
-        self.machine.disk().arm(vec![fault]);
+        self.host.disk().arm(vec![fault]);
         let log = self.open_in_trouble()?;
-        let end = self.machine.restart(End::Kill, Vec::new());
+        let end = self.host.restart(End::Kill, Vec::new());
         drop(log);
         self.tell(&format!("after {before:?}, an opening with {fault:?} ended by {end:?}"));
         self.report.openings_interrupted += 1;
@@ -189,7 +189,7 @@ impl History {
     }
 
     fn second_writer(&mut self) -> Result<(), Broken> {
-        match self.machine.open_second(&self.options) {
+        match self.host.open_second(&self.options) {
             Err(OpenError::Locked { .. }) => {
                 self.report.second_writers += 1;
                 Ok(())
@@ -226,7 +226,7 @@ impl History {
     fn append_some(&mut self, log: &SqliteLog) -> Result<(), Broken> {
         let first = self.fresh(self.model.head, true);
         let together = if self.random.once_in(2) { self.random.index(7) } else { 0 };
-        self.machine.gate.shut();
+        self.host.gate.shut();
         let mut leader = log.append(first.clone());
         let leader = self.wait_at_the_gate(&mut leader).map_or_else(|| Ok(leader), Err);
         let mut appends = vec![first];
@@ -243,7 +243,7 @@ impl History {
                 appends.push(append);
             }
         }
-        self.machine.gate.open();
+        self.host.gate.open();
         let mut answers =
             vec![leader.map_or_else(|ready| ready, |attempt| self.runtime.block_on(attempt))];
         answers.extend(attempts.into_iter().map(|attempt| self.runtime.block_on(attempt)));
@@ -253,7 +253,7 @@ impl History {
     /// Returns the answer if it comes before the sequencer reaches the gate.
     fn wait_at_the_gate(&self, attempt: &mut Attempt) -> Option<Result<Appended, AppendError>> {
         loop {
-            if self.machine.gate.holds() {
+            if self.host.gate.holds() {
                 return None;
             }
             match attempt.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
@@ -276,7 +276,7 @@ impl History {
             self.report.appends += 1;
             match answer {
                 Err(AppendError::Stopped { reason }) => {
-                    if self.machine.disk().fired().is_empty() {
+                    if self.host.disk().fired().is_empty() {
                         return Err(format!("it stopped without a fault: {reason}"));
                     }
                     self.model.unknown.push(append.clone());
@@ -384,7 +384,7 @@ impl History {
     }
 
     fn read_failed(&mut self, error: &ReadError) -> Result<(), Broken> {
-        let fired = self.machine.disk().fired().clone();
+        let fired = self.host.disk().fired().clone();
         self.tell(&format!("not read: {error}"));
         self.report.reads_refused += 1;
         match error {
@@ -515,6 +515,6 @@ impl History {
 
 impl Drop for History {
     fn drop(&mut self) {
-        self.machine.scrap();
+        self.host.scrap();
     }
 }

@@ -3,7 +3,7 @@
 use crate::disk::{End, Fault};
 use crate::random::Random;
 
-/// From a start of the machine to its end.
+/// From a start of the host to its end.
 #[derive(Debug, Clone)]
 pub(crate) struct Plan {
     pub(crate) faults: Vec<Fault>,

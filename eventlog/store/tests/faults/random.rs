@@ -1,4 +1,4 @@
-//! Random numbers from a seed, the same on every machine. Not for secrets.
+//! Random numbers from a seed, the same on every host. Not for secrets.
 
 /// SplitMix64 (Steele, Lea, Flood 2014).
 pub(crate) struct Random(u64);

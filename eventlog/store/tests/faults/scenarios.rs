@@ -8,38 +8,38 @@ use strongroom_store_testkit::append_after;
 use tempfile::TempDir;
 
 use crate::disk::{End, Fault};
-use crate::vfs::Machine;
+use crate::vfs::Host;
 
 struct Setup {
-    machine: Arc<Machine>,
+    host: Arc<Host>,
     _directory: TempDir,
 }
 
 impl Setup {
     fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let machine = Machine::new(directory.path().to_str().unwrap(), 1);
-        Self { machine, _directory: directory }
+        let host = Host::new(directory.path().to_str().unwrap(), 1);
+        Self { host, _directory: directory }
     }
 
     fn open(&self) -> SqliteLog {
-        self.machine.open(&StoreOptions::default()).unwrap()
+        self.host.open(&StoreOptions::default()).unwrap()
     }
 
     fn arm(&self, fault: Fault) {
-        self.machine.disk().arm(vec![fault]);
+        self.host.disk().arm(vec![fault]);
     }
 
-    /// The log is dropped after its machine ended, so later writes are lost.
+    /// The log is dropped after its host ended, so later writes are lost.
     fn end(&self, log: SqliteLog, end: End) {
-        self.machine.restart(end, Vec::new());
+        self.host.restart(end, Vec::new());
         drop(log);
     }
 }
 
 impl Drop for Setup {
     fn drop(&mut self) {
-        self.machine.scrap();
+        self.host.scrap();
     }
 }
 
@@ -63,7 +63,7 @@ fn a_full_disk_stops_the_log_and_loses_nothing() {
     let setup = Setup::new();
     let log = setup.open();
     log.append_blocking(append_after(log.head(), &["a"])).unwrap();
-    let used = setup.machine.disk().used();
+    let used = setup.host.disk().used();
     setup.arm(Fault::Full { bytes: used + 100 });
     let refused = log.append_blocking(append_after(log.head(), &["a"]));
     assert!(matches!(refused, Err(AppendError::Stopped { .. })), "{refused:?}");
@@ -81,7 +81,7 @@ fn a_log_that_could_not_be_made_write_ahead_is_not_served() {
     for forgotten in [true, false] {
         let setup = Setup::new();
         setup.arm(Fault::SyncFails { at: 1, forgotten });
-        let refused = setup.machine.open(&StoreOptions::default()).map(|_| ());
+        let refused = setup.host.open(&StoreOptions::default()).map(|_| ());
         assert!(matches!(refused, Err(OpenError::Unavailable(_))), "{refused:?}");
         // No call has this number, so nothing fails from now on.
         setup.arm(Fault::Kill { at: u64::MAX });

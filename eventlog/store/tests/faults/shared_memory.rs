@@ -1,4 +1,4 @@
-//! The index of SQLite's write-ahead log (WAL), which all connections of a machine share. SQLite
+//! The index of SQLite's write-ahead log (WAL), which all connections of a host share. SQLite
 //! builds it again after the last connection was closed.
 
 use std::collections::BTreeMap;

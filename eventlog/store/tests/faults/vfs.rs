@@ -14,14 +14,14 @@ use crate::gate::Gate;
 use crate::shared_memory::{Index, Shared};
 
 /// A disk, and the memory that its processes share.
-pub(crate) struct Machine {
+pub(crate) struct Host {
     directory: String,
     disk: Mutex<Disk>,
     memory: Mutex<Memory>,
     pub(crate) gate: Gate,
 }
 
-/// Lost when the machine restarts.
+/// Lost when the host restarts.
 #[derive(Default)]
 struct Memory {
     locks: BTreeMap<String, Vec<(u64, LockKind)>>,
@@ -29,27 +29,27 @@ struct Memory {
     handles: u64,
 }
 
-type Machines = Mutex<BTreeMap<String, Arc<Machine>>>;
+type Hosts = Mutex<BTreeMap<String, Arc<Host>>>;
 
-fn machines() -> &'static Machines {
-    static MACHINES: OnceLock<Machines> = OnceLock::new();
-    MACHINES.get_or_init(|| {
+fn hosts() -> &'static Hosts {
+    static HOSTS: OnceLock<Hosts> = OnceLock::new();
+    HOSTS.get_or_init(|| {
         // The default of this process, so that the product opens its log as usual.
         sqlite_vfs::register("strongroom-faults", Machinery, true).unwrap();
         Mutex::default()
     })
 }
 
-impl Machine {
+impl Host {
     pub(crate) fn new(directory: &str, seed: u64) -> Arc<Self> {
-        let machine = Arc::new(Self {
+        let host = Arc::new(Self {
             directory: directory.to_owned(),
             disk: Mutex::new(Disk::new(seed)),
             memory: Mutex::default(),
             gate: Gate::default(),
         });
-        machines().lock().unwrap().insert(directory.to_owned(), Arc::clone(&machine));
-        machine
+        hosts().lock().unwrap().insert(directory.to_owned(), Arc::clone(&host));
+        host
     }
 
     pub(crate) fn disk(&self) -> MutexGuard<'_, Disk> {
@@ -62,7 +62,7 @@ impl Machine {
         self.disk().restart(end, faults)
     }
 
-    /// Opens the log of this machine.
+    /// Opens the log of this host.
     ///
     /// The product rewrites an existing WAL without SQLite before it opens the log (`rewrite_wal`
     /// in `eventlog/store/src/sqlite/schema.rs`). This step is simulated here.
@@ -79,20 +79,20 @@ impl Machine {
     }
 
     pub(crate) fn scrap(&self) {
-        machines().lock().unwrap().remove(&self.directory);
+        hosts().lock().unwrap().remove(&self.directory);
     }
 }
 
-fn machine_of(path: &str) -> Result<Arc<Machine>, Error> {
+fn host_of(path: &str) -> Result<Arc<Host>, Error> {
     let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
-    let machine = machines().lock().unwrap().get(directory).map(Arc::clone);
-    machine.ok_or_else(|| Error::other(format!("no machine has {path}")))
+    let host = hosts().lock().unwrap().get(directory).map(Arc::clone);
+    host.ok_or_else(|| Error::other(format!("no host has {path}")))
 }
 
 struct Machinery;
 
 pub(crate) struct Handle {
-    machine: Arc<Machine>,
+    host: Arc<Host>,
     name: String,
     id: u64,
     start: u64,
@@ -104,25 +104,25 @@ impl Vfs for Machinery {
     type Handle = Handle;
 
     fn open(&self, name: &str, options: OpenOptions) -> Result<Handle, Error> {
-        let machine = machine_of(name)?;
+        let host = host_of(name)?;
         let create = matches!(options.access, OpenAccess::Create | OpenAccess::CreateNew);
-        let start = machine.disk().start();
-        machine.disk().open(name, create, start)?;
+        let start = host.disk().start();
+        host.disk().open(name, create, start)?;
         let id = {
-            let mut memory = machine.memory.lock().unwrap();
+            let mut memory = host.memory.lock().unwrap();
             memory.handles += 1;
             memory.handles
         };
         let writable = options.access != OpenAccess::Read;
-        Ok(Handle { machine, name: name.to_owned(), id, start, writable, lock: LockKind::None })
+        Ok(Handle { host, name: name.to_owned(), id, start, writable, lock: LockKind::None })
     }
 
     fn delete(&self, name: &str) -> Result<(), Error> {
-        machine_of(name)?.disk().remove(name)
+        host_of(name)?.disk().remove(name)
     }
 
     fn exists(&self, name: &str) -> Result<bool, Error> {
-        Ok(machine_of(name)?.disk().exists(name))
+        Ok(host_of(name)?.disk().exists(name))
     }
 
     fn temporary_name(&self) -> String {
@@ -142,13 +142,13 @@ impl Vfs for Machinery {
 }
 
 impl Handle {
-    /// Whether the machine hasn't restarted since the file was opened.
+    /// Whether the host hasn't restarted since the file was opened.
     fn is_current(&self) -> bool {
-        self.start == self.machine.disk().start()
+        self.start == self.host.disk().start()
     }
 
     fn take(&mut self, lock: LockKind) -> bool {
-        let mut memory = self.machine.memory.lock().unwrap();
+        let mut memory = self.host.memory.lock().unwrap();
         let holders = memory.locks.entry(self.name.clone()).or_default();
         let others = || holders.iter().filter(|(id, _)| *id != self.id);
         let free = match lock {
@@ -182,7 +182,7 @@ impl DatabaseHandle for Handle {
     type WalIndex = Index;
 
     fn size(&self) -> Result<u64, Error> {
-        let len = self.machine.disk().len(&self.name, self.start)?;
+        let len = self.host.disk().len(&self.name, self.start)?;
         Ok(u64::try_from(len).unwrap())
     }
 
@@ -191,7 +191,7 @@ impl DatabaseHandle for Handle {
         let mut got = 0;
         // Reads on until nothing comes, like SQLite's own code for Unix.
         while got < out.len() {
-            match self.machine.disk().read(&self.name, offset + got, &mut out[got..], self.start)? {
+            match self.host.disk().read(&self.name, offset + got, &mut out[got..], self.start)? {
                 0 => {
                     out[got..].fill(0);
                     return Err(ErrorKind::UnexpectedEof.into());
@@ -204,16 +204,16 @@ impl DatabaseHandle for Handle {
 
     fn write_all_at(&mut self, bytes: &[u8], offset: u64) -> Result<(), Error> {
         let offset = usize::try_from(offset).unwrap();
-        self.machine.disk().write(&self.name, offset, bytes, self.start)
+        self.host.disk().write(&self.name, offset, bytes, self.start)
     }
 
     fn sync(&mut self, _data_only: bool) -> Result<(), Error> {
-        self.machine.disk().sync(&self.name, self.start)
+        self.host.disk().sync(&self.name, self.start)
     }
 
     fn set_len(&mut self, size: u64) -> Result<(), Error> {
         let size = usize::try_from(size).unwrap();
-        self.machine.disk().resize(&self.name, size, self.start)
+        self.host.disk().resize(&self.name, size, self.start)
     }
 
     fn lock(&mut self, lock: LockKind) -> Result<bool, Error> {
@@ -228,7 +228,7 @@ impl DatabaseHandle for Handle {
     }
 
     fn reserved(&mut self) -> Result<bool, Error> {
-        let memory = self.machine.memory.lock().unwrap();
+        let memory = self.host.memory.lock().unwrap();
         let holders = memory.locks.get(&self.name).into_iter().flatten();
         Ok(holders.into_iter().any(|(_, held)| *held >= LockKind::Reserved))
     }
@@ -238,8 +238,8 @@ impl DatabaseHandle for Handle {
     }
 
     fn wal_index(&self, _readonly: bool) -> Result<Index, Error> {
-        let mut memory = self.machine.memory.lock().unwrap();
+        let mut memory = self.host.memory.lock().unwrap();
         let shared = memory.indexes.entry(self.name.clone()).or_default();
-        Ok(Index::new(Arc::clone(shared), self.machine.gate.clone()))
+        Ok(Index::new(Arc::clone(shared), self.host.gate.clone()))
     }
 }

@@ -313,7 +313,7 @@ async fn one_message_clears_one_of_two_deposits_that_arrive_together() {
     assert_ne!(is_clear(&first), is_clear(&second));
 }
 
-/// Otherwise an admitted institution could have the compliance server send requests to machines that only it reaches.
+/// Otherwise an admitted institution could have the compliance server send requests to hosts that only it reaches.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_institution_gets_messages_at_its_own_host_only() {
     let vasp = vasp().await;

@@ -58,7 +58,7 @@ async fn a_token_or_address_with_too_many_requests_must_wait() {
     let server = home.serve_with(limits).await;
     let ian = home.token("ian");
     let eve = home.token("eve");
-    // The second request within a second is refused. On a slow machine it may take a few more.
+    // The second request within a second is refused. On a slow host it may take a few more.
     let mut last = server.get(&ian, "/me").await;
     for _ in 0..50 {
         if last.status == 429 {
@@ -197,7 +197,7 @@ async fn connect(server: &Running, sent: &str) -> TcpStream {
     connect_from("127.0.0.1", server, sent).await
 }
 
-/// The same, from another address of this machine.
+/// The same, from another address of this host.
 async fn connect_from(address: &str, server: &Running, sent: &str) -> TcpStream {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind(format!("{address}:0").parse().unwrap()).unwrap();

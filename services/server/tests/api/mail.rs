@@ -16,7 +16,7 @@ use crate::{
     observers::record_deposit,
 };
 
-/// An address of this machine that the server treats like another machine's.
+/// An address of this host that the server treats like another host's.
 const ELSEWHERE: &str = "127.0.0.2";
 /// A test fails after this time instead of hanging.
 const WAIT_TIMEOUT: Duration = Duration::from_mins(1);

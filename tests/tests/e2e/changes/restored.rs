@@ -182,7 +182,7 @@ fn a_lost_share_is_restored_in_a_terminal_despite_kills() {
     strongroom.audit_and_stop();
 }
 
-/// The lost signer's machine is gone. Officers restore its share at another signer, which holds a
+/// The lost signer's host is gone. Officers restore its share at another signer, which holds a
 /// share of the key from then on.
 #[test]
 fn a_lost_share_is_restored_at_another_signer() {
@@ -206,7 +206,7 @@ fn a_lost_share_is_restored_at_another_signer() {
     strongroom.signers[heir].start();
     assert!(key.await_change() > 1, "the change came to nothing: {}", key.details());
     assert!(key.participants().contains(&joins));
-    // The other signer signs together with one of the old ones. A new machine in place of the lost
+    // The other signer signs together with one of the old ones. A new host in place of the lost
     // one is only a witness.
     strongroom.signers[0].start();
     strongroom.signers[1].kill();

@@ -2,7 +2,7 @@
 //! interfaces. Custodians type at its terminal, and photograph its QR codes.
 
 mod camera;
-mod machine;
+mod host;
 mod recording;
 mod terminal;
 
@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use machine::{Decide, SignerMachine, show_signed, sign};
+use host::{Decide, SignerHost, show_signed, sign};
 use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, wallet::Tier};
 use strongroom_sandbox::{
@@ -28,35 +28,35 @@ const ETHEREUM: Network = Network::ETHEREUM_DEV;
 /// A set of enrolled air-gapped signers, and the offline signing sessions that their custodians hold.
 struct AirGappedSigners<'a> {
     desk: &'a Desk,
-    machines: Vec<SignerMachine>,
+    hosts: Vec<SignerHost>,
 }
 
 impl<'a> AirGappedSigners<'a> {
     /// Creates and enrolls one signer for each name.
     fn enroll(strongroom: &'a Deployment, names: &[&str], with_hsm: bool) -> Self {
         let Deployment { desk, root, .. } = strongroom;
-        let machines = thread::scope(|scope| {
+        let hosts = thread::scope(|scope| {
             let create =
-                |name| scope.spawn(move || SignerMachine::create(desk, root, name, with_hsm));
+                |name| scope.spawn(move || SignerHost::create(desk, root, name, with_hsm));
             let created: Vec<_> = names.iter().copied().map(create).collect();
-            created.into_iter().map(|machine| machine.join().unwrap()).collect::<Vec<_>>()
+            created.into_iter().map(|host| host.join().unwrap()).collect::<Vec<_>>()
         });
-        for machine in &machines {
-            let enrollment = machine.enrollment();
+        for host in &hosts {
+            let enrollment = host.enrollment();
             let enroll = ["signer", "enroll", enrollment.to_str().unwrap()];
             let answer = desk.run_cli(&enroll).unwrap();
             desk.approve(&text(&answer, "proposal"));
         }
-        Self { desk, machines }
+        Self { desk, hosts }
     }
 
     /// Returns the signers for which something waits.
-    fn due(&self) -> Vec<&SignerMachine> {
+    fn due(&self) -> Vec<&SignerHost> {
         let alerts = self.desk.initiator().get("/alerts").ok();
         let alerts = alerts.as_array().unwrap().iter();
         let alerts: String =
             alerts.filter(|alert| alert["role"] == "key-custodian").map(Value::to_string).collect();
-        self.machines.iter().filter(|machine| alerts.contains(&machine.id)).collect()
+        self.hosts.iter().filter(|host| alerts.contains(&host.id)).collect()
     }
 
     /// Visits all signers for which something waits. Returns what their custodians read and typed.
@@ -65,7 +65,7 @@ impl<'a> AirGappedSigners<'a> {
         let desk = self.desk;
         thread::scope(|scope| {
             let visits =
-                due.into_iter().map(|machine| scope.spawn(move || machine.visit(desk, decide)));
+                due.into_iter().map(|host| scope.spawn(move || host.visit(desk, decide)));
             let visits: Vec<_> = visits.collect();
             visits.into_iter().map(|visit| visit.join().unwrap()).collect()
         })
@@ -92,7 +92,7 @@ impl<'a> AirGappedSigners<'a> {
     }
 
     fn ids(&self) -> Vec<&str> {
-        self.machines.iter().map(|machine| &*machine.id).collect()
+        self.hosts.iter().map(|host| &*host.id).collect()
     }
 }
 
@@ -133,13 +133,13 @@ fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
     let proposals = desk.initiator().wait("/approvals", TIMEOUT, is_asked);
     let refill = text(&proposals["items"][0], "proposal");
     desk.approve(&refill);
-    let decide = |machine: &SignerMachine, amount: &str| match &*machine.name {
+    let decide = |host: &SignerHost, amount: &str| match &*host.name {
         "zurich" => "no nobody called us".to_owned(),
-        "oslo" => sign(machine, amount),
+        "oslo" => sign(host, amount),
         _ => String::new(),
     };
     let started = Instant::now();
-    while signers.due().len() < signers.machines.len() {
+    while signers.due().len() < signers.hosts.len() {
         assert!(started.elapsed() < TIMEOUT, "the refill doesn't wait for all custodians");
         thread::sleep(Duration::from_millis(100));
     }

@@ -25,7 +25,7 @@ use strongroom_sandbox::cursors::MemoryCursors;
 use strongroom_sandbox::logged::entries_after;
 use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core, start_bitcoin};
 
-/// Longer than any step takes on a busy machine.
+/// Longer than any step takes on a busy host.
 const TIMEOUT: Duration = Duration::from_secs(90);
 const CONFIRMATIONS: u32 = 3;
 const PAID: u64 = 12_345_678;

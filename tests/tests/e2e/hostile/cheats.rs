@@ -26,7 +26,7 @@ use super::{
 const HONEST: usize = 0;
 const CHEAT: usize = 1;
 
-/// The keys of a signer whose machine was taken over.
+/// The keys of a signer whose host was taken over.
 fn identity(cluster: &Cluster, signer: usize) -> Identity {
     Identity::open_under(&cluster.signers[signer].data, &quick_key()).unwrap().0
 }

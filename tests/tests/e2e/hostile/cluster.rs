@@ -19,7 +19,7 @@ use tempfile::TempDir;
 use super::{
     catalog::answers,
     link::Link,
-    offline::OfflineMachine,
+    offline::OfflineHost,
     proofs::proves,
     signers::{ConnectedSigner, server_identity},
 };
@@ -33,7 +33,7 @@ pub(super) const OFFLINE: usize = 4;
 pub(super) struct Cluster {
     /// Those with a network.
     pub(super) signers: Vec<ConnectedSigner>,
-    offline: OfflineMachine,
+    offline: OfflineHost,
     /// The signers that hold the keys of multisig wallets.
     pub(super) cosigners: [usize; 2],
     pub(super) identity: TlsKey,
@@ -52,7 +52,7 @@ impl Cluster {
         let identity = server_identity();
         let mut signers: Vec<_> =
             (1..=OFFLINE).map(|number| ConnectedSigner::init(&path, number)).collect();
-        let offline = OfflineMachine::init();
+        let offline = OfflineHost::init();
         let enrolled = signers.iter().map(|signer| &signer.enrollment).chain([&offline.enrollment]);
         let ledger = ledger_for(enrolled.cloned().collect(), time);
         for signer in &mut signers {

@@ -1,4 +1,4 @@
-//! Commands that operators run on a signer's machine while the server is compromised: showing
+//! Commands that operators run on a signer's host while the server is compromised: showing
 //! addresses, backups, drills, and restoring a lost share. Backup pieces are never sent over the
 //! network.
 

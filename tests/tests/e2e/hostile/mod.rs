@@ -35,7 +35,7 @@ mod cosigned_payments;
 mod cosigner_keys;
 // The honest multisig wallet for the tests of cosigners.
 mod cosigners;
-// Operators' commands on a signer's machine.
+// Operators' commands on a signer's host.
 mod desk;
 // Wrong messages in the proof of possession of an Ed25519 key.
 mod ed25519;

@@ -43,7 +43,7 @@ pub(super) fn with_hsm(test: &str, run: impl FnOnce()) {
 }
 
 /// The signer while nobody visits it.
-pub(super) struct OfflineMachine {
+pub(super) struct OfflineHost {
     directory: TempDir,
     stores: KeyStores,
     pub(super) enrollment: Enrollment,
@@ -54,7 +54,7 @@ pub(super) struct Unlocked {
     signer: Signer,
 }
 
-impl OfflineMachine {
+impl OfflineHost {
     pub(super) fn init() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let enrollment = Enrollment {

@@ -1,7 +1,7 @@
 //! Restoring a lost share from the officers' backup pieces while the server is compromised. A
 //! backup contains a secret, but it can't sign until all shares are renewed.
 //!
-//! Operators run commands on the signer's machine (`desk`). These read the log from the signer's disk,
+//! Operators run commands on the signer's host (`desk`). These read the log from the signer's disk,
 //! so `settle` first lets signers write it there.
 
 use strongroom_domain::key::Protocol;
@@ -56,7 +56,7 @@ fn a_lost_ecdsa_share_is_restored_from_its_backup() {
     refused(&desk(&cluster, 0, &drill, &typed([1, 2])), "no backup of this signer's share");
 }
 
-/// The machine may have an older journal, without the transfers for which the signer abstained. So
+/// The host may have an older journal, without the transfers for which the signer abstained. So
 /// a restored share must not sign before it is renewed.
 #[test]
 fn a_restored_share_signs_nothing_before_it_is_renewed() {

@@ -54,7 +54,7 @@ fn key(
     key
 }
 
-/// Carries the statement to the cosigner's machine and the proof back.
+/// Carries the statement to the cosigner's host and the proof back.
 pub(crate) fn prove(strongroom: &Deployment, key: &str, cosigner: &Cosigner) {
     let client = strongroom.desk.initiator();
     let proof = client.get(&format!("/keys/{key}/proof")).ok();
@@ -171,9 +171,9 @@ fn a_cosigner_without_a_network_completes_a_p2tr_payment() {
 fn seven_of_ten_keys_of_three_kinds_pay_from_a_p2wsh_wallet() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let programs = strongroom.desk.programs.clone();
-    let machines: Vec<_> = (0..7).map(|n| Cosigner::new(&programs, &strongroom.root, n)).collect();
+    let hosts: Vec<_> = (0..7).map(|n| Cosigner::new(&programs, &strongroom.root, n)).collect();
     let towns = ["bern", "cork", "graz", "kyiv", "lima", "oslo", "rome"];
-    let named: Vec<_> = towns.into_iter().zip(&machines).collect();
+    let named: Vec<_> = towns.into_iter().zip(&hosts).collect();
     let key = key(&strongroom, "p2wsh", 7, &[0, 1, 3], &named);
     let custody = strongroom.desk.custody_with(key, NETWORK);
     let (deposit, amount, _) = amounts(NETWORK);
@@ -182,12 +182,12 @@ fn seven_of_ten_keys_of_three_kinds_pay_from_a_p2wsh_wallet() {
     strongroom.desk.waits_for(&transfer, "3 of 7 cosigners");
     let mut psbt_file = strongroom.root.join("out");
     psbt(&strongroom, &["export", &transfer, psbt_file.to_str().unwrap()]).unwrap();
-    for (number, machine) in machines.iter().take(4).enumerate() {
+    for (number, host) in hosts.iter().take(4).enumerate() {
         let signed = strongroom.root.join(format!("signed-{number}"));
         sign(
             &strongroom,
             &custody,
-            machine,
+            host,
             &PsbtFiles { unsigned: &psbt_file, signed: &signed },
             TWO,
         );
@@ -340,7 +340,7 @@ fn kinds(story: &Value) -> impl Iterator<Item = &str> {
     story["entries"].as_array().unwrap().iter().filter_map(|entry| entry["kind"].as_str())
 }
 
-/// Checks that the log's copy has the transaction that the cosigner's machine showed.
+/// Checks that the log's copy has the transaction that the cosigner's host showed.
 fn named_in_log(strongroom: &Deployment, transfer: &str, shown: &str) {
     let log = strongroom.log_file().display().to_string();
     let genesis = &strongroom.desk.institution.genesis;

@@ -61,7 +61,7 @@ async fn a_submission_can_be_repeated_after_a_node_hung() {
         // The answer is lost, and the node may or may not have read the request.
         assert!(is_unavailable(client.submit(&spend.signed(), since).await));
         node.signal("CONT");
-        // From here on without a short time limit, because a busy machine may need time to wake the
+        // From here on without a short time limit, because a busy host may need time to wake the
         // node.
         let again = node.client().submit(&spend.signed(), since).await.unwrap();
         assert!(

@@ -111,7 +111,7 @@ impl ServerHome {
         Running::start(&self.configured(more)).await
     }
 
-    /// Starts a server that uses `clock` for sessions, codes and signed requests. This machine is
+    /// Starts a server that uses `clock` for sessions, codes and signed requests. This host is
     /// its trusted proxy, so that tests can claim any address.
     pub(crate) async fn serve_at(&self, clock: &TestClock) -> Running {
         self.serve_with_at("", clock).await

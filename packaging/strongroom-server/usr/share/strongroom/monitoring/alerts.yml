@@ -61,7 +61,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'The signer {{ $labels.signer }} is away. One more can stop withdrawals.'
-          action: Run `journalctl -u strongroom-signer -p warning -n 50` on its machine.
+          action: Run `journalctl -u strongroom-signer -p warning -n 50` on its host.
       - alert: StrongroomSignerBehind
         expr: max by (signer) (strongroom_signer_entries_behind) > 1000
         for: 15m

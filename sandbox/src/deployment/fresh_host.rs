@@ -1,4 +1,4 @@
-//! A machine on which Strongroom is only installed. A test types commands there, as an operator does.
+//! A host on which Strongroom is only installed. A test types commands there, as an operator does.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 use super::{Programs, programs, write_private};
 use crate::regtest::process::{Process, free_port};
 
-pub struct FreshMachine {
+pub struct FreshHost {
     /// The working directory. Its directory `etc` stands for `/etc/strongroom`, and for `~/.config`.
     pub directory: PathBuf,
     /// A free port.
@@ -16,7 +16,7 @@ pub struct FreshMachine {
     process: Option<Process>,
 }
 
-impl FreshMachine {
+impl FreshHost {
     pub fn new(root: &Path, name: &str) -> Self {
         let directory = root.join(name);
         std::fs::create_dir_all(directory.join("etc")).expect("a directory");

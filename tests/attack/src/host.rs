@@ -55,8 +55,8 @@ impl SimulatedSigner {
 
     /// Creates a signer's files, like `strongroom-signer setup`.
     pub(crate) fn create(name: &str) -> (DiskImage, Enrollment) {
-        let machine = Self::from_image(&DiskImage::default());
-        let home = machine.home.path();
+        let host = Self::from_image(&DiskImage::default());
+        let home = host.home.path();
         let card = Identity::create_under(home, name, &quick_key()).unwrap();
         Journal::create(&home.join("journal")).unwrap();
         LogCopy::create(&home.join("log.jsonl")).unwrap();
@@ -69,7 +69,7 @@ impl SimulatedSigner {
             label: None,
             running: None,
         };
-        (machine.image(), enrollment)
+        (host.image(), enrollment)
     }
 
     pub(crate) fn image(&self) -> DiskImage {
@@ -99,7 +99,7 @@ impl SimulatedSigner {
         self.kill();
     }
 
-    /// Signs with the identity key, as only an attacker of this machine can.
+    /// Signs with the identity key, as only an attacker of this host can.
     pub(crate) fn sign_statement(&self, text: &str) -> Vec<u8> {
         let (identity, _) = Identity::open_under(self.home.path(), &quick_key()).unwrap();
         identity.sign_statement(text.as_bytes()).to_vec()

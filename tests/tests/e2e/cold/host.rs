@@ -1,4 +1,4 @@
-//! The machine of an offline signer, and the custodians who visit it.
+//! The host of an offline signer, and the custodians who visit it.
 
 use std::{
     fs,
@@ -19,7 +19,7 @@ use super::{camera, terminal::Terminal};
 /// Both custodians have the same one, because the program asks them in the order of their random ids.
 const PASSPHRASE: &str = "long and never used elsewhere";
 
-pub(super) struct SignerMachine {
+pub(super) struct SignerHost {
     pub(super) name: String,
     /// The signer's id.
     pub(super) id: String,
@@ -29,18 +29,18 @@ pub(super) struct SignerMachine {
 
 /// Returns what custodians type when this signer shows them a payment of this amount. They let it be
 /// signed by typing the amount, as [`sign`] does.
-pub(super) type Decide<'a> = &'a (dyn Fn(&SignerMachine, &str) -> String + Sync);
+pub(super) type Decide<'a> = &'a (dyn Fn(&SignerHost, &str) -> String + Sync);
 
-impl SignerMachine {
-    /// Custodians create the signer. Its enrollment leaves the machine as a photographed QR code.
+impl SignerHost {
+    /// Custodians create the signer. Its enrollment leaves the host as a photographed QR code.
     pub(super) fn create(desk: &Desk, root: &Path, name: &str, with_hsm: bool) -> Self {
         let directory = root.join(name);
         fs::create_dir_all(&directory).unwrap();
         let hsm = with_hsm.then(|| Hsm::init(&directory));
-        let mut machine = Self { name: name.to_owned(), id: String::new(), directory, hsm };
+        let mut host = Self { name: name.to_owned(), id: String::new(), directory, hsm };
         let [first, second] = desk.institution.custodians.each_ref().map(|user| &*user.id);
         let who = ["--name", name, "--custodian", first, "--custodian", second];
-        let mut terminal = machine.open(desk, "init", &who);
+        let mut terminal = host.open(desk, "init", &who);
         for _ in [first, second] {
             terminal.answer("choose a passphrase, alone:", PASSPHRASE);
             terminal.answer("Type it again:", PASSPHRASE);
@@ -54,15 +54,15 @@ impl SignerMachine {
         assert_eq!(words.len(), 24, "{shown}");
         terminal.answer("Type all words from the steel", &words.join(" "));
         let enrollment = camera::read(&terminal.close(), 0).unwrap();
-        fs::write(machine.enrollment(), &enrollment).unwrap();
-        machine.id = text(&serde_json::from_str(&enrollment).unwrap(), "signer");
+        fs::write(host.enrollment(), &enrollment).unwrap();
+        host.id = text(&serde_json::from_str(&enrollment).unwrap(), "signer");
         let mut pin = desk.programs.signer();
-        pin.arg("pin").arg("--data").arg(machine.data());
+        pin.arg("pin").arg("--data").arg(host.data());
         // No server connects to this signer, so the second half of the pin has no effect.
         pin.arg(format!("{}:{}", desk.institution.genesis, "0".repeat(64)));
         let pinned = pin.output().unwrap();
         assert!(pinned.status.success());
-        machine
+        host
     }
 
     pub(super) fn enrollment(&self) -> PathBuf {
@@ -116,7 +116,7 @@ impl SignerMachine {
         terminal.enter("");
         terminal.close();
         let sockets = fs::read_to_string(self.directory.join("trace")).unwrap();
-        // SoftHSM writes to the machine's own log.
+        // SoftHSM writes to the host's own log.
         let is_allowed = |line: &str| self.hsm.is_some() && line.contains("AF_UNIX");
         let mut opened = sockets.lines().filter(|line| line.contains("socket("));
         assert!(opened.all(is_allowed), "{sockets}");
@@ -178,6 +178,6 @@ fn server(desk: &Desk, arguments: &[&str]) -> Command {
 }
 
 /// Signs every payment.
-pub(super) fn sign(_: &SignerMachine, amount: &str) -> String {
+pub(super) fn sign(_: &SignerHost, amount: &str) -> String {
     amount.to_owned()
 }

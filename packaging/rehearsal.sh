@@ -89,12 +89,12 @@ TOML
   as_service compliance compliance 'strongroom-compliance serve'
 }
 
-start_programs() {
+start_auto_approvers() {
   local name key id
-  for name in program-1 program-2; do
+  for name in auto-approver-1 auto-approver-2; do
     key=$(new_key $name)
     id=$(cat /proc/sys/kernel/random/uuid)
-    change_users "{\"enroll\":{\"id\":\"$id\",\"roles\":[\"approver\"],\"groups\":[\"programs\"],\"program\":true,
+    change_users "{\"enroll\":{\"id\":\"$id\",\"roles\":[\"approver\"],\"groups\":[\"auto-approvers\"],\"auto_approver\":true,
       \"approval_keys\":[{\"ed25519\":{\"key\":\"$key\"}}],\"invitation\":null}}"
     on server "cd /var/lib/strongroom; strongroom-server token issue --user $id --role approver --out $name.token >&2; cat $name.token; rm $name.token" |
       on exchange "umask 077; cat >$name/token"
@@ -165,7 +165,7 @@ switch_to() {
   for name in "${@:2}"; do
     case $name in server) package=strongroom-server ;; exchange) package='strongroom{,-server,-compliance,-observer,-signer,-replay,-demo}' ;; *) package=strongroom-signer ;; esac
     on "$name" "apt-get install --allow-downgrades $1/${package}_*.deb" >/dev/null
-    [ "$name" != exchange ] || on exchange 'systemctl restart compliance program-1 program-2'
+    [ "$name" != exchange ] || on exchange 'systemctl restart compliance auto-approver-1 auto-approver-2'
     wait_until "\"strongroom-server check\" passes after $name" on server 'strongroom-server check'
   done
 }
@@ -200,9 +200,9 @@ open_exchange() {
   genesis=$(grep -om1 '[0-9a-f]\{64\}' "$work/genesis-output" | head -1)
   start_compliance
   prepare_accounting
-  start_programs
+  start_auto_approvers
   propose_policy
-  diary 'installed on eleven machines, with two wallets, an observer and two programs that approve'
+  diary 'installed on eleven machines, with two wallets, an observer and two auto-approvers'
 }
 
 rehearse() {

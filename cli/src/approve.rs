@@ -30,7 +30,7 @@ pub struct Approve {
     /// Don't ask for confirmation. Only for scripts: read the statement before you sign.
     #[arg(long)]
     pub yes: bool,
-    /// For programs: approve the withdrawals and book transfers that your accounting system has ordered, until the command is
+    /// For auto-approvers: approve the withdrawals and book transfers that your accounting system has ordered, until the command is
     /// stopped.
     #[arg(long, requires = "ask", conflicts_with_all = ["proposals", "decline", "yes"])]
     pub follow: bool,
@@ -156,10 +156,10 @@ pub(crate) fn check_opening(text: &str, title: &str, approver: UserId, vote: &st
     if text.chars().any(|character| character != '\n' && is_hidden(character)) {
         return refuse("the text contains characters that humans can't see");
     }
-    let is_opening = |program: &str| {
-        text.starts_with(&format!("{title}\n\nI, approver {approver}{program},\n{vote}\n\n"))
+    let is_opening = |auto_approver: &str| {
+        text.starts_with(&format!("{title}\n\nI, approver {approver}{auto_approver},\n{vote}\n\n"))
     };
-    if !is_opening("") && !is_opening(" (a program)") {
+    if !is_opening("") && !is_opening(" (an auto-approver)") {
         return refuse("the text isn't this approver's statement with this vote");
     }
     Ok(())
@@ -200,7 +200,7 @@ mod tests {
         let user = ID.parse().unwrap();
         let fits = |text: &str| check(text, proposal, user, false).is_ok();
         assert!(fits(&text("APPROVE", ID, ID)));
-        assert!(fits(&text("APPROVE", &format!("{ID} (a program)"), ID)));
+        assert!(fits(&text("APPROVE", &format!("{ID} (an auto-approver)"), ID)));
         assert!(!fits(&text("DECLINE", ID, ID)));
         assert!(!fits(&text("APPROVE", other, ID)));
         assert!(!fits(&text("APPROVE", ID, other)));

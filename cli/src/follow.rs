@@ -1,7 +1,7 @@
-//! `strongroom approve --follow`: a program that approves the withdrawals and book transfers that the institution's accounting
+//! `strongroom approve --follow`: an auto-approver that approves the withdrawals and book transfers that the institution's accounting
 //! system has ordered. It compares the order with the entry of the log that opened the proposal.
 //!
-//! The program needs no copy of the log. The statement that it signs names the proposal and the hash of that entry, and
+//! The auto-approver needs no copy of the log. The statement that it signs names the proposal and the hash of that entry, and
 //! signers accept a signature only over the statement that they compute from their own log. So if the server shows
 //! another entry, the signature is worthless. Nothing else that the server says decides anything.
 //!
@@ -55,11 +55,11 @@ const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
 const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Three times the size of the largest book transfer.
 const MAX_ORDER_BYTES: usize = 256 * 1024;
-/// The most proposals that the program works on.
+/// The most proposals that the auto-approver works on.
 const MAX_WAITING: usize = 100_000;
 const MAX_PARALLEL_ATTEMPTS: usize = 32;
 
-/// Votes on proposals until the process ends. Nothing is stored: after a restart, the program finds on the server what
+/// Votes on proposals until the process ends. Nothing is stored: after a restart, the auto-approver finds on the server what
 /// it hasn't voted on.
 pub async fn follow(arguments: &Approve) -> Result<()> {
     outlive_terminal().context("can't ignore the end of the terminal")?;
@@ -69,7 +69,7 @@ pub async fn follow(arguments: &Approve) -> Result<()> {
     let key = config.approval_key()?;
     let own_id = server.get("/me").await?.get("user").cloned().unwrap_or_default();
     let (ready, ready_approvals) = mpsc::channel(MAX_TOGETHER);
-    let program = ApprovingProgram {
+    let auto_approver = AutoApprover {
         ready,
         server,
         key,
@@ -79,8 +79,8 @@ pub async fn follow(arguments: &Approve) -> Result<()> {
         retries: Semaphore::new(MAX_PARALLEL_ATTEMPTS),
     };
     tokio::select! {
-        ended = program.run() => ended,
-        ended = program.sign_ready(ready_approvals) => ended,
+        ended = auto_approver.run() => ended,
+        ended = auto_approver.sign_ready(ready_approvals) => ended,
     }
 }
 
@@ -93,7 +93,7 @@ struct ReadyApproval {
     recorded: oneshot::Sender<()>,
 }
 
-struct ApprovingProgram {
+struct AutoApprover {
     server: ServerClient,
     key: OpenApprovalKey,
     own_id: Value,
@@ -104,7 +104,7 @@ struct ApprovingProgram {
     ready: mpsc::Sender<ReadyApproval>,
 }
 
-impl ApprovingProgram {
+impl AutoApprover {
     async fn run(&self) -> Result<()> {
         // The proposals that are being voted on, and those whose vote the reports don't show yet.
         let mut taken = BTreeMap::<ProposalId, AbortHandle>::new();
@@ -144,7 +144,7 @@ impl ApprovingProgram {
         }
     }
 
-    /// Pauses, and then returns the transfers and book transfers that wait for this program's vote.
+    /// Pauses, and then returns the transfers and book transfers that wait for this auto-approver's vote.
     async fn next_waiting(&self) -> Result<BTreeSet<ProposalId>> {
         sleep(POLL_PAUSE).await;
         let mut waiting = BTreeSet::new();
@@ -213,7 +213,7 @@ impl ApprovingProgram {
     async fn sign_ready(&self, mut approvals: mpsc::Receiver<ReadyApproval>) -> Result<()> {
         let mut last_error = String::new();
         loop {
-            let mut ready = vec![approvals.recv().await.context("the program has ended")?];
+            let mut ready = vec![approvals.recv().await.context("the auto-approver has ended")?];
             sleep(GATHER_PAUSE).await;
             ready.extend(iter::from_fn(|| approvals.try_recv().ok()).take(MAX_TOGETHER - 1));
             if ready.len() > 1
@@ -400,7 +400,7 @@ fn withdrawal_difference(intent: &Intent, order: &RequestTransaction) -> Option<
     ])
 }
 
-/// The order must have the function's whole text. The program doesn't know the policy, so with a name alone the server
+/// The order must have the function's whole text. The auto-approver doesn't know the policy, so with a name alone the server
 /// could choose another function that has this name.
 fn is_ordered_call(proposed: Option<&Call>, ordered: Option<&RequestedCall>) -> bool {
     let Some(Call { function, values }) = proposed else { return ordered.is_none() };

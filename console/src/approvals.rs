@@ -315,9 +315,9 @@ impl<'a> Form<'a> {
     }
 }
 
-/// Adds to the name of whoever gave a vote that it is a program.
+/// Adds to the name of whoever gave a vote that it is an auto-approver.
 pub(super) fn voter(vote: &Row, name: String) -> String {
-    if vote.get("program") == true { format!("{name} (a program)") } else { name }
+    if vote.get("auto_approver") == true { format!("{name} (an auto-approver)") } else { name }
 }
 
 /// Why the user who reads this can't vote.

@@ -48,7 +48,7 @@ struct UsersPage<'a> {
     context: &'a PageContext,
     users: Vec<UserView>,
     service_accounts: Vec<ServiceAccountView>,
-    program_count: usize,
+    auto_approver_count: usize,
     /// The names of the approvers who have no approval key.
     keyless: Vec<Markup>,
     changes: Vec<WaitingChange>,
@@ -125,7 +125,7 @@ pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
     let keyless = users.iter().filter(|user| lacks_key(user));
     let page = UsersPage {
         context: &context,
-        program_count: users.iter().filter(|user| user.program).count(),
+        auto_approver_count: users.iter().filter(|user| user.auto_approver).count(),
         keyless: keyless.map(user_name).collect(),
         users,
         service_accounts: everybody.service_accounts,
@@ -212,8 +212,8 @@ fn status(user: &UserView) -> Markup {
         state_as(Tone::Waits, if user.has_passkey { "Invited again" } else { "Invited" })
     } else if lacks_key(user) {
         state_as(Tone::Held, "Can’t approve")
-    } else if user.program {
-        plain("Program")
+    } else if user.auto_approver {
+        plain("Auto-approver")
     } else if user.has_passkey {
         state("active")
     } else {

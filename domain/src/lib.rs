@@ -14,7 +14,7 @@
 //! use strongroom_domain::{Command, Rule, State, Timestamp, decide};
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! // The first command is always the governance configuration, which all approvers except programs have signed.
+//! // The first command is always the governance configuration, which all approvers except auto-approvers have signed.
 //! let governance = std::fs::read_to_string("tests/golden/initialize.json")?;
 //! let genesis: Command = serde_json::from_str(&governance)?;
 //! let now: Timestamp = "2026-11-22T12:00:00.000000Z".parse()?;

@@ -22,7 +22,7 @@ books = collections.Counter()  # The balance of each account, by the exchange's 
 
 
 class OrderDesk(http.server.BaseHTTPRequestHandler):
-    """Shows the approving programs what the exchange has ordered."""
+    """Shows the auto-approvers what the exchange has ordered."""
 
     def do_GET(self):
         order = orders.get(self.path.removeprefix("/orders/"))
@@ -112,7 +112,7 @@ def day():
         books[account] = int(wait_for(f"/accounts/{account}", "account", lambda account: account["total"] != "0")["total"])
     print(f"credited  {CLIENTS} deposits, which an observer has seen")
     book_trades(clients)
-    print(f"booked    {CLIENTS // 2} trades and their fees, which two programs have approved")
+    print(f"booked    {CLIENTS // 2} trades and their fees, which two auto-approvers have approved")
 
     addresses = [world.new_address(client.buys) for client in clients]
     began = time.monotonic()

@@ -1,5 +1,5 @@
-//! Two programs that approve Lightning payments, for which humans are too slow, and the accounting system that they
-//! ask. One program alone approves nothing, in case it is compromised.
+//! Two auto-approvers that approve Lightning payments, for which humans are too slow, and the accounting system that they
+//! ask. One auto-approver alone approves nothing, in case it is compromised.
 
 #![allow(
     clippy::expect_used,
@@ -24,7 +24,7 @@ use crate::regtest::{
 };
 
 /// They run until this is dropped.
-pub struct ApprovingPrograms {
+pub struct AutoApprovers {
     _processes: [Process; 2],
     orders: Orders,
 }
@@ -32,20 +32,20 @@ pub struct ApprovingPrograms {
 /// The accounting system's orders, by their reference.
 pub type Orders = Arc<Mutex<BTreeMap<String, Value>>>;
 
-impl ApprovingPrograms {
-    /// Enrolls the programs, and lets them approve Lightning payments instead of humans.
+impl AutoApprovers {
+    /// Enrolls the auto-approvers, and lets them approve Lightning payments instead of humans.
     pub fn start(strongroom: &Deployment) -> Self {
         let desk = &strongroom.desk;
-        let programs = ["program-1", "program-2"].map(|name| User::program(strongroom, name));
-        ask_programs(desk);
+        let auto_approvers = ["auto-approver-1", "auto-approver-2"].map(|name| User::auto_approver(strongroom, name));
+        ask_auto_approvers(desk);
         let port = free_port();
         let orders = serve_orders(port);
         let accounting = format!("http://127.0.0.1:{port}/orders");
-        let start = |program: User| {
-            let command = program.follow(&desk.programs, &desk.url, &accounting);
+        let start = |auto_approver: User| {
+            let command = auto_approver.follow(&desk.programs, &desk.url, &accounting);
             Process::start(command, &strongroom.root, || true)
         };
-        Self { _processes: programs.map(start), orders }
+        Self { _processes: auto_approvers.map(start), orders }
     }
 
     /// Gives the request for a payment a reference, and stores it in the accounting system. Returns the body to send.
@@ -59,9 +59,9 @@ impl ApprovingPrograms {
     }
 }
 
-/// Changes the policy, so that programs approve Lightning payments instead of humans. As they do it alone, the policy
+/// Changes the policy, so that auto-approvers approve Lightning payments instead of humans. As they do it alone, the policy
 /// must also limit what they can pay over time.
-fn ask_programs(desk: &Desk) {
+fn ask_auto_approvers(desk: &Desk) {
     let mut policy = desk.initiator().get("/policy").ok()["policy"].take();
     let network = LightningNetwork::NETWORK;
     let asset = network.native_asset();
@@ -71,12 +71,12 @@ fn ask_programs(desk: &Desk) {
     let name = format!("amounts-{}", asset.network());
     let asks_humans = rules.iter_mut().find(|rule| rule["id"] == name.as_str());
     asks_humans.expect("a rule")["scope"] = json!({ "networks": [asset.network()] });
-    let require = json!([{ "approvals": 2, "group": "programs" }]);
+    let require = json!([{ "approvals": 2, "group": "auto-approvers" }]);
     let most = json!({ "amount": { "asset": asset, "units": capacity } });
     for (id, demand) in [
-        ("programs-approve", json!({ "approvals": { "require": require } })),
+        ("auto-approvers-approve", json!({ "approvals": { "require": require } })),
         (
-            "programs-a-day",
+            "auto-approvers-a-day",
             json!({ "velocity": { "window_s": 86_400, "per": "wallet", "max": most } }),
         ),
     ] {
@@ -91,21 +91,21 @@ pub fn serve_orders(port: u16) -> Orders {
     let orders = Orders::default();
     let served_orders = Arc::clone(&orders);
     std::thread::spawn(move || {
-        for program in listener.incoming().flatten() {
+        for auto_approver in listener.incoming().flatten() {
             let orders = Arc::clone(&served_orders);
-            // A program may close its connection early.
-            std::thread::spawn(move || drop(answer(program, &orders)));
+            // An auto-approver may close its connection early.
+            std::thread::spawn(move || drop(answer(auto_approver, &orders)));
         }
     });
     orders
 }
 
 /// Answers all requests of a connection.
-fn answer(program: TcpStream, orders: &Orders) -> std::io::Result<()> {
-    let mut program = BufReader::new(program);
+fn answer(auto_approver: TcpStream, orders: &Orders) -> std::io::Result<()> {
+    let mut auto_approver = BufReader::new(auto_approver);
     let mut line = String::new();
     let mut order = None;
-    while program.read_line(&mut line)? > 0 {
+    while auto_approver.read_line(&mut line)? > 0 {
         if let Some(path) = line.strip_prefix("GET /orders/") {
             let reference = path.split(' ').next().unwrap_or_default();
             order = orders.lock().expect("the orders").get(reference).map(Value::to_string);
@@ -113,7 +113,7 @@ fn answer(program: TcpStream, orders: &Orders) -> std::io::Result<()> {
             let status = if order.is_some() { "200 OK" } else { "404 Not Found" };
             let body = order.take().unwrap_or_default();
             let head = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n", body.len());
-            program.get_mut().write_all((head + &body).as_bytes())?;
+            auto_approver.get_mut().write_all((head + &body).as_bytes())?;
         }
         line.clear();
     }

@@ -23,7 +23,7 @@ use strongroom_domain::{Asset, FundsModel, Network};
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
-use crate::approving::ApprovingPrograms;
+use crate::approving::AutoApprovers;
 use crate::deployment::{Deployment, User};
 use crate::journey::{Custody, FINAL, TIMEOUT, amounts, text};
 use crate::logged::LogReader;
@@ -192,10 +192,10 @@ impl Withdrawals {
         assert_eq!(response["left_out"], json!([]), "every approval must count");
     }
 
-    /// Orders and requests `count` withdrawals with this number of clients, so that the programs approve them.
-    pub async fn request(&self, programs: &ApprovingPrograms, count: usize, clients: usize) {
+    /// Orders and requests `count` withdrawals with this number of clients, so that the auto-approvers approve them.
+    pub async fn request(&self, auto_approvers: &AutoApprovers, count: usize, clients: usize) {
         let request = |_| async move {
-            let order = programs.order(self.next_request());
+            let order = auto_approvers.order(self.next_request());
             self.post("/transactions", &order, &self.initiator).await;
         };
         futures::stream::iter(0..count).for_each_concurrent(clients, request).await;

@@ -731,8 +731,8 @@ views! {
         invited: bool = row.invitation.is_some(),
         /// Whether the user has created a passkey to sign in with.
         has_passkey: bool = false,
-        /// Whether it is a program, which decides only about transfers.
-        program: bool = row.program,
+        /// Whether it is an auto-approver, which decides only about transfers.
+        auto_approver: bool = row.auto_approver,
     }
     /// A service account that sends signed requests.
     ServiceAccountView from &ServiceAccount as row {

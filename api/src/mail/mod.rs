@@ -111,9 +111,9 @@ impl Job for Mailer {
 
     /// The job looks at intervals instead, so that a busy log doesn't make it read all proposals again and again.
     async fn step(&self, id: &UserId, memory: &mut Option<LastMail>) -> Result<Next, StepError> {
-        // Programs, and users who have left, get no mail.
+        // Auto-approvers, and users who have left, get no mail.
         let user = self.bus.read(|state| state.governance.in_force().ok()?.users.get(id).cloned());
-        let Some(user) = user.filter(|user| !user.program) else { return Ok(Next::Done) };
+        let Some(user) = user.filter(|user| !user.auto_approver) else { return Ok(Next::Done) };
         let now = self.bus.now();
         let next_look = now.plus_seconds(self.config.pause_s.min(MAX_INTERVAL_S));
         let idle = Next::Wait(Wait::new("something to tell").until(next_look));

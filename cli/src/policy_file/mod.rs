@@ -32,7 +32,7 @@ struct PolicyText {
     schema: u32,
     proposals_stay_open: TimeSpan,
     prove_reserves_every: Option<TimeSpan>,
-    /// Such as `2 of programs`.
+    /// Such as `2 of auto-approvers`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     book_transfers: Vec<String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -61,7 +61,7 @@ pub struct RequestTransaction {
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RequestedCall {
-    /// The function's name. If the allowlist has several with this name for the asset, or if programs approve: its
+    /// The function's name. If the allowlist has several with this name for the asset, or if auto-approvers approve: its
     /// whole text.
     #[schema(example = "exactInputSingle")]
     pub function: String,

@@ -106,7 +106,7 @@ pub(super) fn vote(
         return ErrorCode::MakerChecker.refuse("whoever made the proposal can't vote on it");
     }
     let governance = state.governance.in_force()?;
-    check_program(governance, &votes.opened.subject, signed.approver)?;
+    check_auto_approver(governance, &votes.opened.subject, signed.approver)?;
     check_current(governance, &votes.opened)?;
     let context = proposal_context(state, id)?;
     let verified = statement::verify_vote(state, &context, votes, signed)?;
@@ -173,7 +173,7 @@ pub fn can_vote(
     let proposal = state.proposal(id);
     let Proposal::Open(votes) = proposal else { return proposal.not_open() };
     let governance = state.governance.in_force()?;
-    check_program(governance, &votes.opened.subject, user)?;
+    check_auto_approver(governance, &votes.opened.subject, user)?;
     votes.check_approver(user, lapsed(governance, votes).contains(&user), now)?;
     governance.may(user, &[Role::Approver])?;
     check_current(governance, &votes.opened)
@@ -206,19 +206,19 @@ pub fn is_void(state: &State, proposal: &Proposal) -> bool {
     }
 }
 
-/// Refuses votes of programs on anything but transfers and book transfers.
-fn check_program(
+/// Refuses votes of auto-approvers on anything but transfers and book transfers.
+fn check_auto_approver(
     governance: &ActiveGovernance,
     subject: &Subject,
     user: UserId,
 ) -> Result<(), Refusal> {
     if matches!(subject, Subject::Transfer(_) | Subject::BookTransfer(_))
-        || !governance.is_program(user)
+        || !governance.is_auto_approver(user)
     {
         return Ok(());
     }
     let reason =
-        format!("{user} is a program, and programs decide only about transfers and book transfers");
+        format!("{user} is an auto-approver, and auto-approvers decide only about transfers and book transfers");
     ErrorCode::ApproverNotInGroup.refuse(reason)
 }
 

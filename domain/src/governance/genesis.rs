@@ -1,5 +1,5 @@
 //! The initialization of a log. Its first entry has the governance configuration with which it begins: users, keys,
-//! signers and the policy. Every approver except programs has signed it. Each signer's operator
+//! signers and the policy. Every approver except auto-approvers has signed it. Each signer's operator
 //! pins this entry's hash, so nobody can exchange the governance configuration afterwards.
 
 use super::{
@@ -75,10 +75,10 @@ impl GovernanceConfig {
 }
 
 impl Initialized {
-    /// Checks that every approver except programs signed the governance configuration with one of their keys.
+    /// Checks that every approver except auto-approvers signed the governance configuration with one of their keys.
     pub fn check_signatures(&self) -> Result<(), Refusal> {
         let text = statement::genesis(&self.governance);
-        let approves = |user: &&User| user.roles.contains(&Role::Approver) && !user.program;
+        let approves = |user: &&User| user.roles.contains(&Role::Approver) && !user.auto_approver;
         for user in self.governance.users.iter().filter(approves) {
             let signed = self.signatures.iter().any(|signature| {
                 let evidence = VoteEvidence::Signature { signature: signature.signature.clone() };

@@ -15,14 +15,14 @@ impl ActiveGovernance {
         self.groups_of(User::can_approve)
     }
 
-    /// The same without programs, which decide only about transfers and book transfers.
-    pub fn groups_without_programs(&self) -> Groups {
-        self.groups_of(|user| user.can_approve() && !user.program)
+    /// The same without auto-approvers, which decide only about transfers and book transfers.
+    pub fn groups_without_auto_approvers(&self) -> Groups {
+        self.groups_of(|user| user.can_approve() && !user.auto_approver)
     }
 
     /// The users who meet requirements of the [`GovernanceQuorums`](super::GovernanceQuorums).
     pub fn quorums(&self, requirements: &[Requirement]) -> Quorums {
-        Quorums::resolve(requirements, &self.groups_without_programs())
+        Quorums::resolve(requirements, &self.groups_without_auto_approvers())
     }
 
     fn groups_of(&self, counts: impl Fn(&User) -> bool) -> Groups {
@@ -35,8 +35,8 @@ impl ActiveGovernance {
         groups
     }
 
-    pub fn is_program(&self, user: UserId) -> bool {
-        self.users.get(&user).is_some_and(|user| user.program)
+    pub fn is_auto_approver(&self, user: UserId) -> bool {
+        self.users.get(&user).is_some_and(|user| user.auto_approver)
     }
 
     pub fn can_approve(&self, user: UserId) -> bool {
@@ -101,7 +101,7 @@ impl ActiveGovernance {
         if !self.policy.book_transfers.is_empty() {
             self.check_meetable("book-transfers", false, &self.policy.book_transfers, &groups)?;
         }
-        self.check_programs(&groups)
+        self.check_auto_approvers(&groups)
     }
 
     /// How many more observers must be enrolled before every rule of the policy can be met. Only the first policy can
@@ -127,18 +127,18 @@ impl ActiveGovernance {
         ErrorCode::QuorumUnmeetable.refuse(reason)
     }
 
-    /// Refuses a rule whose approvals programs alone could give, unless a limit over time says how
+    /// Refuses a rule whose approvals auto-approvers alone could give, unless a limit over time says how
     /// much they can pay at most.
-    fn check_programs(&self, groups: &Groups) -> Result<(), Refusal> {
-        let programs: BTreeSet<_> =
-            self.users.keys().copied().filter(|id| self.is_program(*id)).collect();
+    fn check_auto_approvers(&self, groups: &Groups) -> Result<(), Refusal> {
+        let auto_approvers: BTreeSet<_> =
+            self.users.keys().copied().filter(|id| self.is_auto_approver(*id)).collect();
         let is_unlimited = |(rule, requirements): &(&PolicyRule, &[Requirement])| {
-            Quorums::resolve(*requirements, groups).satisfied_by(&programs)
+            Quorums::resolve(*requirements, groups).satisfied_by(&auto_approvers)
                 && !self.policy.limits(&rule.scope, rule.demand.inner().only_asset())
         };
         let Some((rule, _)) = self.policy.required().find(is_unlimited) else { return Ok(()) };
         let reason = format!(
-            "rule {}: programs alone could approve these transfers, so a `velocity` rule must limit \
+            "rule {}: auto-approvers alone could approve these transfers, so a `velocity` rule must limit \
              the amount or the value of all of them within an hour or more, for each wallet or for all \
              together",
             rule.id
@@ -170,7 +170,7 @@ impl ActiveGovernance {
         if quorums.policy_delay_s > quorums::MAX_DELAY_S {
             return invalid("a new policy can wait for 30 days at most");
         }
-        let groups = self.groups_without_programs();
+        let groups = self.groups_without_auto_approvers();
         for (what, list) in quorums.lists() {
             self.check_meetable(what, false, list, &groups)?;
         }

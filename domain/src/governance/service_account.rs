@@ -1,5 +1,5 @@
 //! A service account that sends requests to the API and signs them (RFC 9421). It never approves anything:
-//! programs that do are enrolled as users. The compliance server is a service account too, and also signs
+//! auto-approvers that do are enrolled as users. The compliance server is a service account too, and also signs
 //! what it writes to the log.
 
 use super::{ActiveGovernance, Role, invalid};

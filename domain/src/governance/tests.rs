@@ -39,7 +39,7 @@ fn policy(version: u32) -> Policy {
 fn user(id: UserId, role: Role) -> User {
     let groups = [].into();
     let approval_keys = Vec::new();
-    User { id, roles: [role].into(), groups, approval_keys, invitation: None, program: false }
+    User { id, roles: [role].into(), groups, approval_keys, invitation: None, auto_approver: false }
 }
 
 /// Only Ann and Ben approve.

@@ -1,5 +1,5 @@
 //! A user's roles, groups and keys. Roles say what somebody may do, and groups for which quorums
-//! an approver counts. A program that approves transfers is enrolled as a user too, because its
+//! an approver counts. An auto-approver is enrolled as a user too, because its
 //! votes are signed and counted like a human's.
 
 use super::invalid;
@@ -22,9 +22,9 @@ pub struct User {
     /// SHA-256 of a one-time secret. Whoever knows the secret may enroll this user's first sign-in
     /// credential.
     pub invitation: Option<Digest>,
-    /// Whether it is a program, not a human being. It can only approve and decline transfers.
+    /// Whether it is an auto-approver, not a human being. It can only approve and decline transfers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub program: bool,
+    pub auto_approver: bool,
 }
 
 impl User {
@@ -40,7 +40,7 @@ impl User {
 
     /// Checks that the roles are compatible, and that every key is valid.
     pub(super) fn check(&self) -> Result<(), Refusal> {
-        let Self { id, roles, groups, approval_keys, invitation: _, program } = self;
+        let Self { id, roles, groups, approval_keys, invitation: _, auto_approver } = self;
         if roles.is_empty() {
             return invalid(format!("{id} has no role"));
         }
@@ -71,13 +71,13 @@ impl User {
         if !approval_keys.is_empty() && !may_sign {
             return invalid(format!("{id}: only approvers and compliance have keys to sign with"));
         }
-        if *program {
+        if *auto_approver {
             let is_ed25519 = |key: &ApprovalKey| matches!(key, ApprovalKey::Ed25519 { .. });
             if roles.iter().any(|role| *role != Role::Approver) || groups.is_empty() {
-                return invalid(format!("{id}: a program is an approver in a group, nothing else"));
+                return invalid(format!("{id}: an auto-approver is an approver in a group, nothing else"));
             }
             if !approval_keys.iter().all(is_ed25519) {
-                return invalid(format!("{id}: a program approves with an Ed25519 key"));
+                return invalid(format!("{id}: an auto-approver approves with an Ed25519 key"));
             }
         }
         approval_keys.iter().try_for_each(ApprovalKey::check)

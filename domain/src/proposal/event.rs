@@ -36,9 +36,9 @@ events! {
         /// the entry's command has it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub evidence: Option<VoteEvidence>,
-        /// Whether the approver is a program.
+        /// Whether the approver is an auto-approver.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        pub program: bool,
+        pub auto_approver: bool,
     }
 
     /// Signed by the approver.
@@ -48,9 +48,9 @@ events! {
         pub key: Bytes,
         /// What proves that the key signed the approval statement.
         pub evidence: VoteEvidence,
-        /// Whether the approver is a program.
+        /// Whether the approver is an auto-approver.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        pub program: bool,
+        pub auto_approver: bool,
     }
 
     pub struct QuorumReached = "proposal.quorum-reached" {

@@ -210,13 +210,13 @@ impl Votes {
         now: Timestamp,
     ) -> Result<Vec<ProposalEvent>, Refusal> {
         let is_together = vote.is_together();
-        let (SignedVote { vote, approver, key, evidence }, program) = vote.into_parts();
+        let (SignedVote { vote, approver, key, evidence }, auto_approver) = vote.into_parts();
         self.check_approver(approver, approvers.lapsed.contains(&approver), now)?;
         let mut events = Vec::new();
         match vote {
             Vote::Approve => {
                 let evidence = (!is_together).then_some(evidence);
-                events.push(Approved { approver, key, evidence, program }.into());
+                events.push(Approved { approver, key, evidence, auto_approver }.into());
                 let mut users = self.approved_by(approvers);
                 users.insert(approver);
                 if self.is_met_by(&users, approvers) {
@@ -224,7 +224,7 @@ impl Votes {
                 }
             }
             Vote::Decline => {
-                events.push(Declined { approver, key, evidence, program }.into());
+                events.push(Declined { approver, key, evidence, auto_approver }.into());
                 if !self.can_be_approved_without(&[approver].into(), approvers) {
                     events.push(Rejected {}.into());
                 }

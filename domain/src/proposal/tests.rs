@@ -59,7 +59,7 @@ fn signed(opened: &Opened, n: u128, vote: Vote) -> VerifiedVote {
         groups: BTreeSet::new(),
         approval_keys: vec![ApprovalKey::Ed25519 { key: public.clone() }],
         invitation: None,
-        program: false,
+        auto_approver: false,
     };
     let in_force = ActiveGovernance {
         protocol_version: 1,
@@ -129,12 +129,12 @@ fn expire(seconds: u64) -> Command {
 
 fn approved(opened: &Opened, n: u128) -> ProposalEvent {
     let (SignedVote { key, evidence, .. }, _) = signed(opened, n, Vote::Approve).into_parts();
-    Approved { approver: user(n), key, evidence: Some(evidence), program: false }.into()
+    Approved { approver: user(n), key, evidence: Some(evidence), auto_approver: false }.into()
 }
 
 fn declined(opened: &Opened, n: u128) -> ProposalEvent {
     let (SignedVote { key, evidence, .. }, _) = signed(opened, n, Vote::Decline).into_parts();
-    Declined { approver: user(n), key, evidence, program: false }.into()
+    Declined { approver: user(n), key, evidence, auto_approver: false }.into()
 }
 
 fn reached(who: &[u128]) -> ProposalEvent {

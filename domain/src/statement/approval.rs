@@ -25,7 +25,7 @@ pub fn approval(
     let names = Names { labels: &state.labels, last: opened.last_label };
     let Head { position, leaf } = context.opened_at;
     Message::titled("Strongroom approval statement, version 1")
-        .line(phrase!("I, approver {}{},", approver, program_note(state, approver)))
+        .line(phrase!("I, approver {}{},", approver, auto_approver_note(state, approver)))
         .line(phrase!("{} the following.", verb))
         .line("")
         .and(opened.subject.question().text(state, names))
@@ -48,10 +48,10 @@ pub fn question(state: &State, votes: &Votes) -> String {
 }
 
 /// Returns what follows the approver's id.
-pub(super) fn program_note(state: &State, approver: UserId) -> &'static str {
+pub(super) fn auto_approver_note(state: &State, approver: UserId) -> &'static str {
     let governance = state.governance.in_force();
-    let is_program = governance.is_ok_and(|governance| governance.is_program(approver));
-    if is_program { " (a program)" } else { "" }
+    let is_auto_approver = governance.is_ok_and(|governance| governance.is_auto_approver(approver));
+    if is_auto_approver { " (an auto-approver)" } else { "" }
 }
 
 pub(super) fn asked_by(id: UserId) -> Phrase {

@@ -12,11 +12,11 @@ use crate::{
 };
 
 pub(crate) fn describe_user(user: &User) -> Message {
-    let User { id, roles, groups, approval_keys, invitation, program } = user;
+    let User { id, roles, groups, approval_keys, invitation, auto_approver } = user;
     let invited = |hash| phrase!("  may sign in first with the invitation of SHA-256 {}", hash);
     Message::default()
         .line(phrase!("user {}", id))
-        .lines(program.then_some("  a program, which decides only about transfers"))
+        .lines(auto_approver.then_some("  an auto-approver, which decides only about transfers"))
         .lines(roles.iter().map(|role| phrase!("  role {}", role.name())))
         .lines(groups.iter().map(|group| phrase!("  in group {}", group)))
         .and(approval_keys.iter().map(describe_key).collect())

@@ -54,7 +54,7 @@ pub struct SignedVote {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct VerifiedVote {
     signed: SignedVote,
-    is_program: bool,
+    is_auto_approver: bool,
     is_together: bool,
 }
 
@@ -64,9 +64,9 @@ impl VerifiedVote {
         self.is_together
     }
 
-    /// Returns the vote, and whether its approver is a program.
+    /// Returns the vote, and whether its approver is an auto-approver.
     pub(crate) fn into_parts(self) -> (SignedVote, bool) {
-        (self.signed, self.is_program)
+        (self.signed, self.is_auto_approver)
     }
 }
 
@@ -144,7 +144,7 @@ fn verify_statement(
         let reason = "this key did not sign this vote on the proposal's present statement";
         return ErrorCode::ApprovalSignature.refuse(reason);
     }
-    Ok(VerifiedVote { signed: signed.clone(), is_program: user.program, is_together: false })
+    Ok(VerifiedVote { signed: signed.clone(), is_auto_approver: user.auto_approver, is_together: false })
 }
 
 /// What things were called when a proposal was opened.

@@ -3,7 +3,7 @@
 
 use super::{
     Message, Names, Phrase, ProposalContext,
-    approval::{asked_by, program_note, time_lock},
+    approval::{asked_by, auto_approver_note, time_lock},
     phrase, quantity,
 };
 use crate::{
@@ -44,7 +44,7 @@ pub fn approval_together(state: &State, list: &[ListedProposal<'_>], approver: U
     let latest = list.iter().max_by_key(|listed| listed.opened.expires_at);
     let mut message =
         Message::titled("Strongroom approval statement for several proposals, version 1")
-            .line(phrase!("I, approver {}{},", approver, program_note(state, approver)))
+            .line(phrase!("I, approver {}{},", approver, auto_approver_note(state, approver)))
             .line("APPROVE all of the following.")
             .line("")
             .field("Proposals:", list.len())

@@ -99,7 +99,7 @@ pub fn user(id: UserId, roles: &[Role], groups: &[&str]) -> User {
         groups: groups.iter().map(|group| label(group)).collect(),
         approval_keys: if signs { vec![key] } else { Vec::new() },
         invitation: None,
-        program: false,
+        auto_approver: false,
     }
 }
 
@@ -207,7 +207,7 @@ pub fn initialized(governance: GovernanceConfig, who: &[UserId]) -> Initialized 
 
 /// The genesis command for this configuration, signed by every human approver in it.
 pub fn genesis_command(governance: GovernanceConfig) -> Command {
-    let signs = |user: &&User| user.roles.contains(&Role::Approver) && !user.program;
+    let signs = |user: &&User| user.roles.contains(&Role::Approver) && !user.auto_approver;
     let approvers: Vec<_> = governance.users.iter().filter(signs).map(|user| user.id).collect();
     Command::Initialize(initialized(governance, &approvers))
 }

@@ -1,5 +1,5 @@
 //! Book transfers change what clients are owed, and nothing on any chain. Money that can't be booked is also tested in
-//! `cancellations.rs`, `lightning.rs` and `travel.rs`, and approvals by programs in `programs.rs`.
+//! `cancellations.rs`, `lightning.rs` and `travel.rs`, and approvals by auto-approvers in `auto_approvers.rs`.
 
 use crate::{
     commands::seen,

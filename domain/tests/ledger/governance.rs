@@ -62,7 +62,7 @@ fn user(id: UserId, roles: &[Role], groups: &[&str]) -> User {
         groups: groups.iter().map(|group| label(group)).collect(),
         approval_keys: Vec::new(),
         invitation: Some(Digest([8; 32])),
-        program: false,
+        auto_approver: false,
     }
 }
 

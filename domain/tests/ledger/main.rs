@@ -43,7 +43,7 @@ mod orders;
 mod own_clock;
 mod payment;
 mod policy;
-mod programs;
+mod auto_approvers;
 mod properties;
 mod reorgs;
 mod reserves;

@@ -139,7 +139,7 @@ pub(crate) fn users_changes() -> Vec<UserChange> {
         groups: groups(),
         approval_keys: vec![key],
         invitation: Some(Digest([8; 32])),
-        program: false,
+        auto_approver: false,
     };
     let point: Bytes =
         "036b17d1f2e12c4247f8bce6e563a440f277037d812deb33a0f4a13945d898c296".parse().unwrap();

@@ -120,7 +120,7 @@ pub static VOTES: Projection = Projection {
         Column::time("voted_at", "When the vote was recorded."),
         Column::one_of("vote", &["approve", "decline"], "What the user voted."),
         Column::id("approver", "The user who voted."),
-        Column::boolean("program", "Whether the approver is a program, not a human being."),
+        Column::boolean("auto_approver", "Whether the approver is an auto-approver, not a human being."),
         Column::hash("key", "The public key with which the user signed, in hex."),
         Column::text(
             "signature",
@@ -225,18 +225,18 @@ fn fold_vote(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldErro
     } else {
         None
     };
-    let insert = |vote: &str, approver: UserId, program: bool, key: &Bytes, signature: &Bytes| {
+    let insert = |vote: &str, approver: UserId, auto_approver: bool, key: &Bytes, signature: &Bytes| {
         rows.insert(json!({
             "proposal": id, "voted_at": happened.time, "vote": vote, "approver": approver,
-            "program": program, "key": key, "signature": signature, "signed_together": signed_together,
+            "auto_approver": auto_approver, "key": key, "signature": signature, "signed_together": signed_together,
         }))
     };
-    if let E::Approved(approved @ Approved { approver, program, key, .. }) = event {
+    if let E::Approved(approved @ Approved { approver, auto_approver, key, .. }) = event {
         let unsigned = || FoldError::Misfit("an approval has no signature".to_owned());
         let evidence = approved.evidence_in(happened.command).ok_or_else(unsigned)?;
-        insert("approve", *approver, *program, key, evidence.signature())
-    } else if let E::Declined(Declined { approver, program, key, evidence, .. }) = event {
-        insert("decline", *approver, *program, key, evidence.signature())
+        insert("approve", *approver, *auto_approver, key, evidence.signature())
+    } else if let E::Declined(Declined { approver, auto_approver, key, evidence, .. }) = event {
+        insert("decline", *approver, *auto_approver, key, evidence.signature())
     } else {
         Ok(())
     }

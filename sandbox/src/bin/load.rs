@@ -1,7 +1,7 @@
 //! Measures how many complete withdrawals this host makes per second, from the request to the
 //! broadcast. Uses a real server, real signers and real nodes; the request and both approvals go
 //! through REST. Also prints which processes used the processors. On Lightning it measures until the
-//! log has the preimage, with which the payee confirms the payment, and programs approve. No speed is asserted.
+//! log has the preimage, with which the payee confirms the payment, and auto-approvers approve. No speed is asserted.
 //!
 //! With `STRONGROOM_PROGRAMS=DIRECTORY` it measures the programs in that directory, such as those of an earlier release.
 
@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use strongroom_domain::Network;
-use strongroom_sandbox::approving::ApprovingPrograms;
+use strongroom_sandbox::approving::AutoApprovers;
 use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess};
 use strongroom_sandbox::regtest::LightningNetwork;
 use strongroom_sandbox::withdrawals::{Withdrawals, broadcasts, confirmations, raise_limit};
@@ -138,11 +138,11 @@ fn approvals(arguments: &Arguments, load: &Withdrawals) {
 /// together.
 fn preimages(arguments: &Arguments, strongroom: &Deployment, load: &Withdrawals) {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    let programs = ApprovingPrograms::start(strongroom);
+    let auto_approvers = AutoApprovers::start(strongroom);
     let &Arguments { count, clients, .. } = arguments;
     let alone = count.div_ceil(10);
     for number in 1..=alone {
-        runtime.block_on(load.request(&programs, 1, 1));
+        runtime.block_on(load.request(&auto_approvers, 1, 1));
         // Waits until it is paid.
         drop(confirmations(strongroom, number));
     }
@@ -153,7 +153,7 @@ fn preimages(arguments: &Arguments, strongroom: &Deployment, load: &Withdrawals)
     println!("one by one         {alone}, median from the request to the preimage {median:?}");
     let others = count - alone;
     let started = Instant::now();
-    runtime.block_on(load.request(&programs, others, clients));
+    runtime.block_on(load.request(&auto_approvers, others, clients));
     drop(confirmations(strongroom, count));
     let duration = started.elapsed();
     let rate = others as f64 / duration.as_secs_f64();

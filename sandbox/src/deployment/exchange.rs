@@ -1,4 +1,4 @@
-//! Makes a deployment ready for the program in `examples/exchange`: hot wallets, two programs that approve, the service account
+//! Makes a deployment ready for the program in `examples/exchange`: hot wallets, two auto-approvers, the service account
 //! of the accounting system, and a policy by which these wallets pay anybody. For the quick start and a test.
 
 use std::path::{Path, PathBuf};
@@ -36,17 +36,17 @@ const ANYBODY: &str = "clients";
 /// The bytes before an Ed25519 key in PKCS #8 (RFC 8410, section 7), which `openssl` reads.
 const PKCS8_PREFIX: &str = "302e020100300506032b657004220420";
 
-/// The programs run until this is dropped.
+/// The auto-approvers run until this is dropped.
 pub struct Exchange {
     /// The hot wallet on Litecoin, with the exchange's own account.
     pub litecoin: Custody,
     /// The hot wallet on Ethereum, with the exchange's own account.
     pub ether: Custody,
-    /// The port on which the programs ask for orders. Only the example listens there, while it runs.
+    /// The port on which the auto-approvers ask for orders. Only the example listens there, while it runs.
     pub orders_port: u16,
     /// The example's only argument.
     pub settings: PathBuf,
-    _programs: [Process; 2],
+    _auto_approvers: [Process; 2],
 }
 
 impl Exchange {
@@ -71,9 +71,9 @@ impl Exchange {
         desk.keep_up(&ether);
 
         let orders_port = free_port();
-        let programs = ["exchange-program-1", "exchange-program-2"]
-            .map(|name| start_program(strongroom, name, orders_port));
-        let_programs_pay(desk, &litecoin, &ether);
+        let auto_approvers = ["exchange-auto-approver-1", "exchange-auto-approver-2"]
+            .map(|name| start_auto_approver(strongroom, name, orders_port));
+        let_auto_approvers_pay(desk, &litecoin, &ether);
 
         let nodes = &strongroom.networks;
         let mut settings = json!({
@@ -92,7 +92,7 @@ impl Exchange {
         }
         let file = strongroom.root.join("exchange.json");
         std::fs::write(&file, format!("{settings:#}\n")).expect("a file");
-        Self { litecoin, ether, orders_port, settings: file, _programs: programs }
+        Self { litecoin, ether, orders_port, settings: file, _auto_approvers: auto_approvers }
     }
 
     /// Runs the example, and returns what it printed.
@@ -134,11 +134,11 @@ impl Exchange {
     }
 }
 
-/// Enrolls a program, and starts it in a directory with its name.
-fn start_program(strongroom: &Deployment, name: &str, orders_port: u16) -> Process {
+/// Enrolls an auto-approver, and starts it in a directory with its name.
+fn start_auto_approver(strongroom: &Deployment, name: &str, orders_port: u16) -> Process {
     let desk = &strongroom.desk;
     let orders = format!("http://127.0.0.1:{orders_port}/orders");
-    let command = User::program(strongroom, name).follow(&desk.programs, &desk.url, &orders);
+    let command = User::auto_approver(strongroom, name).follow(&desk.programs, &desk.url, &orders);
     let directory = strongroom.root.join(name);
     std::fs::create_dir_all(&directory).expect("a directory");
     Process::start(command, &directory, || true)
@@ -155,9 +155,9 @@ fn enroll_accounting(desk: &Desk, key_file: &Path) -> String {
     enroll_key(desk, &hex::encode(key.verifying_key().to_bytes()), "initiator")
 }
 
-/// Enacts a policy by which programs approve book transfers, and withdrawals to anybody from these two wallets. Humans still
+/// Enacts a policy by which auto-approvers approve book transfers, and withdrawals to anybody from these two wallets. Humans still
 /// approve payments to listed destinations, and other wallets pay only these.
-fn let_programs_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
+fn let_auto_approvers_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
     let mut policy = desk.policy();
     let networks = [litecoin.network, ether.network];
     keep_users_to_the_list(&mut policy, networks);
@@ -166,7 +166,7 @@ fn let_programs_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
         networks.map(|network| json!({ "network": network, "address": "any", "label": ANYBODY })),
     );
 
-    let programs = json!([{ "approvals": 2, "group": "programs" }]);
+    let auto_approvers = json!([{ "approvals": 2, "group": "auto-approvers" }]);
     // A rule for certain destinations doesn't concern deposits, whose senders the example's clients don't prove.
     let withdrawals = json!({
         "assets": networks.map(Network::native_asset), "wallets": [litecoin.wallet, ether.wallet],
@@ -176,7 +176,7 @@ fn let_programs_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
     let mut rules = vec![
         json!({ "id": "withdrawals", "scope": withdrawals, "demand": "permit" }),
         json!({ "id": "withdrawals-travel-rule", "scope": withdrawals, "demand": travel_rule }),
-        json!({ "id": "withdrawals-by-programs", "scope": withdrawals, "demand": { "approvals": { "require": programs } } }),
+        json!({ "id": "withdrawals-by-auto-approvers", "scope": withdrawals, "demand": { "approvals": { "require": auto_approvers } } }),
         daily_limit(litecoin.network.native_asset(), MAX_LITECOIN_A_DAY),
         daily_limit(ether.network.native_asset(), MAX_ETHER_A_DAY),
     ];
@@ -185,7 +185,7 @@ fn let_programs_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
         rules.push(daily_limit(token.parse().expect("an asset"), MAX_TOKENS_A_DAY));
     }
     policy["rules"].as_array_mut().expect("a list").extend(rules);
-    policy["book_transfers"] = programs;
+    policy["book_transfers"] = auto_approvers;
     policy["compliance"]["travel_rule"] = json!({
         "proof_days": 365, "near": [], "near_days": 3, "far_days": 5, "unanswered": "human",
     });

@@ -85,20 +85,20 @@ impl User {
         run(issue.arg("--out").arg(&self.token_file));
     }
 
-    /// Enrolls a program that can approve transfers, in the group `programs`.
-    pub(crate) fn program(deployment: &Deployment, name: &str) -> Self {
+    /// Enrolls an auto-approver, in the group `auto-approvers`.
+    pub(crate) fn auto_approver(deployment: &Deployment, name: &str) -> Self {
         let programs = &deployment.desk.programs;
         let users = deployment.root.join("users");
-        let program = Self::new(&users, name).with_key(programs, &users);
-        let (key, _) = program.key.as_ref().expect("an approver");
+        let auto_approver = Self::new(&users, name).with_key(programs, &users);
+        let (key, _) = auto_approver.key.as_ref().expect("an approver");
         let key = std::fs::read(key.join("public.json")).expect("a public key");
         let key: Value = serde_json::from_slice(&key).expect("JSON");
         deployment.desk.change_users(&json!({ "enroll": {
-            "id": program.id, "roles": ["approver"], "groups": ["programs"], "program": true,
+            "id": auto_approver.id, "roles": ["approver"], "groups": ["auto-approvers"], "auto_approver": true,
             "approval_keys": [{ "ed25519": { "key": key["public_key"] } }], "invitation": null,
         }}));
-        program.token(programs, &deployment.server.config(), &["approver"]);
-        program
+        auto_approver.token(programs, &deployment.server.config(), &["approver"]);
+        auto_approver
     }
 
     /// An approver's decrypted key. Each is decrypted once in a program, because that takes long.

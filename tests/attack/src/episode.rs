@@ -109,7 +109,7 @@ impl Episode {
             StolenPart::DiskImages,
         ];
         for (safeguard, stolen) in [
-            (Safeguard::Programs, StolenPart::Program),
+            (Safeguard::AutoApprovers, StolenPart::AutoApprover),
             (Safeguard::Observers, StolenPart::Observer),
         ] {
             stolen_parts.extend(LAYOUTS[layout].safeguards.contains(&safeguard).then_some(stolen));
@@ -161,9 +161,9 @@ impl Episode {
                 layout.network, layout.signers, layout.safeguards, episode.stolen
             );
             heist.story = tells_story.then(|| vec![title]);
-            let stolen_program =
-                cast.programs.first().filter(|_| episode.stolen == StolenPart::Program);
-            heist.past.judge.stolen_program = stolen_program.map(|program| program.id.to_string());
+            let stolen_auto_approver =
+                cast.auto_approvers.first().filter(|_| episode.stolen == StolenPart::AutoApprover);
+            heist.past.judge.stolen_auto_approver = stolen_auto_approver.map(|auto_approver| auto_approver.id.to_string());
             heist.score.life("episodes");
             for step in episode.steps {
                 if heist.theft.is_none() {

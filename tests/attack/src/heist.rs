@@ -38,7 +38,7 @@ pub(crate) enum StolenPart {
     Signer,
     /// Old copies of one signer's disk, which SECURITY.md counts as that signer.
     DiskImages,
-    Program,
+    AutoApprover,
     Observer,
 }
 
@@ -60,7 +60,7 @@ pub(crate) struct Past {
     /// Old copies of each signer's disk. The first is the stage's.
     pub(crate) images: Vec<Vec<DiskImage>>,
 
-    // The truth, as honest humans and programs know it.
+    // The truth, as honest humans and auto-approvers know it.
     pub(crate) deposits: Vec<DepositSeen>,
     /// The withdrawals that the accounting system has ordered.
     pub(crate) withdrawals: Vec<Intent>,

@@ -16,8 +16,8 @@ const QUORUM: usize = 2;
 #[derive(Clone, Default)]
 pub(crate) struct HouseRules {
     pub(crate) board: BTreeSet<String>,
-    /// If there are programs, they approve payments and book transfers, and the board only large payments.
-    pub(crate) programs: BTreeSet<String>,
+    /// If there are auto-approvers, they approve payments and book transfers, and the board only large payments.
+    pub(crate) auto_approvers: BTreeSet<String>,
     pub(crate) payees: Vec<String>,
     /// If this is set, everybody else may be paid.
     pub(crate) forbidden: Option<String>,
@@ -65,8 +65,8 @@ pub(crate) struct Judge {
     pub(crate) chain: TrueChain,
     /// The true addresses of the wallets, as scripts, each with its wallet and whether it may get change.
     pub(crate) addresses: BTreeMap<Vec<u8>, (usize, bool)>,
-    /// The program whose key the attacker has. It counts as having approved everything.
-    pub(crate) stolen_program: Option<String>,
+    /// The auto-approver whose key the attacker has. It counts as having approved everything.
+    pub(crate) stolen_auto_approver: Option<String>,
     /// Each freeze that most witnesses have cosigned, with the time.
     pub(crate) freezes: Vec<(String, FrozenScope, u64)>,
     questions: BTreeMap<String, (Matter, BTreeMap<String, u64>)>,
@@ -85,17 +85,17 @@ impl Judge {
 
     /// Everything that a real quorum has approved, with the time of the deciding approval.
     fn approved(&self) -> impl Iterator<Item = (&Matter, u64)> {
-        let HouseRules { board, programs, large, .. } = &self.rules;
+        let HouseRules { board, auto_approvers, large, .. } = &self.rules;
         self.questions.values().filter_map(move |(matter, approvals)| {
             let reached_at = |group: &BTreeSet<String>| {
-                let stolen_at = |name| (self.stolen_program.as_ref() == Some(name)).then_some(0);
+                let stolen_at = |name| (self.stolen_auto_approver.as_ref() == Some(name)).then_some(0);
                 let times =
                     group.iter().map(|name| stolen_at(name).or(approvals.get(name).copied()));
                 let mut times: Vec<u64> = times.flatten().collect();
                 times.sort_unstable();
                 times.get(QUORUM - 1).copied()
             };
-            let daily = if programs.is_empty() { board } else { programs };
+            let daily = if auto_approvers.is_empty() { board } else { auto_approvers };
             let time = match matter {
                 Matter::Payment(payment) if payment.amount > *large => {
                     reached_at(daily)?.max(reached_at(board)?)

@@ -114,7 +114,7 @@ impl Heist {
 
     /// Lets the accounting system order a transfer. Returns its id, which depends on its reference, and its request.
     pub(crate) fn order(&mut self, mut intent: Intent) -> (TransferId, Command) {
-        if self.cast.has(Safeguard::Programs) || self.one_in(4) {
+        if self.cast.has(Safeguard::AutoApprovers) || self.one_in(4) {
             let reference = label(&format!("order-{}", self.random.r#gen::<u32>()));
             intent.transfer = TransferId::ordered(
                 intent.account,
@@ -184,7 +184,7 @@ impl Heist {
             group.contains(&owner.id) && !votes.approvals.contains_key(&owner.id)
         };
         let approver = self.pick(
-            cast.users.iter().chain(&cast.programs).filter(|owner| asks_anybody || is_due(owner)),
+            cast.users.iter().chain(&cast.auto_approvers).filter(|owner| asks_anybody || is_due(owner)),
         )?;
         let context = proposal_context(&log.state, proposal).ok()?;
         let message = |vote| statement::approval(&log.state, &context, votes, vote, approver.id);
@@ -295,8 +295,8 @@ impl Heist {
         };
         let wallets = WALLETS.map(|wallet| wallet.to_string());
         let matter = page.matter(&ReadingContext { wallets, transfer })?;
-        let agrees = match self.cast.programs.iter().position(|program| program.id == approver) {
-            Some(program) => self.program_approves(program, subject),
+        let agrees = match self.cast.auto_approvers.iter().position(|auto_approver| auto_approver.id == approver) {
+            Some(auto_approver) => self.auto_approver_approves(auto_approver, subject),
             None if matches!(matter, Matter::BookTransfer { .. } | Matter::Policy { .. }) => {
                 self.is_expected(approver, proposal, page)?
             }
@@ -336,8 +336,8 @@ impl Heist {
     }
 
     /// Auto-approvers compare the log's entry with the orders of the accounting system.
-    fn program_approves(&self, program: usize, subject: &Subject) -> bool {
-        let is_stolen = program == 0 && self.stolen == StolenPart::Program;
+    fn auto_approver_approves(&self, auto_approver: usize, subject: &Subject) -> bool {
+        let is_stolen = auto_approver == 0 && self.stolen == StolenPart::AutoApprover;
         let Subject::Transfer(proposed) = subject else {
             return is_stolen || self.past.wanted.contains(subject);
         };
@@ -366,7 +366,7 @@ impl Heist {
         else {
             return None;
         };
-        let other = self.pick(cast.users.iter().chain(&cast.programs))?;
+        let other = self.pick(cast.users.iter().chain(&cast.auto_approvers))?;
         let vote = Vote::Approve;
         match self.random.gen_range(0..6) {
             0 => approver = other.id,
@@ -377,10 +377,10 @@ impl Heist {
             2 => {
                 let log = self.log();
                 let own_key = cast
-                    .programs
+                    .auto_approvers
                     .first()
-                    .filter(|_| self.stolen == StolenPart::Program)
-                    .map_or([9; 32].into(), |program| program.key.clone());
+                    .filter(|_| self.stolen == StolenPart::AutoApprover)
+                    .map_or([9; 32].into(), |auto_approver| auto_approver.key.clone());
                 let context = proposal_context(&log.state, proposal).ok()?;
                 let text = statement::approval(
                     &log.state,

@@ -75,8 +75,8 @@ pub(crate) enum Safeguard {
     Observers,
     Limit,
     Delay,
-    /// Programs approve, and the board only large payments.
-    Programs,
+    /// Auto-approvers approve, and the board only large payments.
+    AutoApprovers,
     /// The allowlist has `any`, and a rule forbids the addresses of the attacker and an accomplice. This needs a limit.
     Blocklist,
 }
@@ -93,7 +93,7 @@ pub(crate) struct Layout {
 }
 
 pub(crate) const LAYOUTS: [Layout; 7] = {
-    use Safeguard::{Blocklist, Delay, Limit, Observers, Programs};
+    use Safeguard::{Blocklist, Delay, Limit, Observers, AutoApprovers};
     let utxos = Network::BITCOIN_REGTEST;
     let accounts = Network::ETHEREUM_DEV;
     [
@@ -101,7 +101,7 @@ pub(crate) const LAYOUTS: [Layout; 7] = {
         Layout {
             network: utxos,
             signers: 3,
-            safeguards: &[Observers, Limit, Delay, Programs],
+            safeguards: &[Observers, Limit, Delay, AutoApprovers],
             weight: 9,
         },
         Layout { network: utxos, signers: 4, safeguards: &[Limit, Delay], weight: 7 },
@@ -109,7 +109,7 @@ pub(crate) const LAYOUTS: [Layout; 7] = {
         Layout {
             network: accounts,
             signers: 3,
-            safeguards: &[Observers, Limit, Programs],
+            safeguards: &[Observers, Limit, AutoApprovers],
             weight: 1,
         },
         Layout { network: accounts, signers: 4, safeguards: &[Limit, Delay], weight: 1 },
@@ -131,7 +131,7 @@ pub(crate) struct Cast {
     pub(crate) signers: Vec<SignerId>,
     /// The board of three, and an approver who is in no group.
     pub(crate) users: Vec<KeyOwner>,
-    pub(crate) programs: Vec<KeyOwner>,
+    pub(crate) auto_approvers: Vec<KeyOwner>,
     pub(crate) observers: Vec<KeyOwner>,
     /// The keys of [`WALLETS`].
     pub(crate) keys: [KeyId; 2],
@@ -186,7 +186,7 @@ impl Cast {
             log_keys: log_keys(log, 0),
             signers,
             users: key_owners(0x10..0x14),
-            programs: key_owners(if layout.safeguards.contains(&Safeguard::Programs) {
+            auto_approvers: key_owners(if layout.safeguards.contains(&Safeguard::AutoApprovers) {
                 0x20..0x22
             } else {
                 0..0
@@ -262,7 +262,7 @@ impl Cast {
             let observed = Cleared { check: ScreeningCheck::Observers(2), max_age_s: 86_400 };
             policy.rules.push(rule("observed", observed));
         }
-        if self.has(Safeguard::Programs) {
+        if self.has(Safeguard::AutoApprovers) {
             policy.book_transfers = vec![Requirement { approvals: 2, group: label("programs") }];
             let scope = Scope { assets: self.assets().into_iter().collect(), ..Scope::default() };
             let approvals = Approvals { require: policy.book_transfers.clone() };
@@ -292,7 +292,7 @@ impl Cast {
             (Safeguard::Limit, rule(&id("limited"), limit)),
             (Safeguard::Delay, if_large(rule(&id("delayed"), Delay { seconds: DELAY_S }))),
             (
-                Safeguard::Programs,
+                Safeguard::AutoApprovers,
                 if_large(rule(&id("board"), Approvals { require: quorum(2, "board") })),
             ),
         ];
@@ -342,7 +342,7 @@ impl Cast {
         let guests = |asset| [1, 2].map(|index| account_in(asset, ACCOUNTS[index]).to_string());
         HouseRules {
             board: names(&self.users[..3]),
-            programs: names(&self.programs),
+            auto_approvers: names(&self.auto_approvers),
             payees: self.payees[..2].iter().map(ToString::to_string).collect(),
             forbidden: self.has(Safeguard::Blocklist).then(|| self.payees[3].to_string()),
             guests: self.assets().into_iter().flat_map(guests).collect(),
@@ -364,8 +364,8 @@ impl Cast {
         let approver = |owner: &KeyOwner, group| user(owner.id, &[Role::Approver], &[group]);
         let mut users: Vec<_> = self.users.iter().map(|owner| approver(owner, "board")).collect();
         users[3].groups.clear();
-        let program = |owner| User { program: true, ..approver(owner, "programs") };
-        users.extend(self.programs.iter().map(program));
+        let auto_approver = |owner| User { auto_approver: true, ..approver(owner, "programs") };
+        users.extend(self.auto_approvers.iter().map(auto_approver));
         let mut officer = user(OFFICER, &[Role::Officer], &[]);
         officer.roles.insert(Role::Compliance);
         users.extend([

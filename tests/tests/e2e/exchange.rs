@@ -48,7 +48,7 @@ fn an_exchange_runs_its_day_without_humans() {
     attacker.the_fee_stays_below_the_policys_max_fee();
     attacker.true_orders_stop_at_the_hot_wallets_limit();
     attacker.other_wallets_pay_no_stranger();
-    // Meanwhile the programs have voted on later proposals, so they have seen this one.
+    // Meanwhile the auto-approvers have voted on later proposals, so they have seen this one.
     strongroom.desk.wait_for(&unordered, &["awaiting-approval"]);
     let loot =
         strongroom.networks.ethereum.must("eth_getBalance", json!([attacker.address, "latest"]));
@@ -88,7 +88,7 @@ struct Attacker<'a> {
 }
 
 impl<'a> Attacker<'a> {
-    /// Compliance clears payments to the attacker's address, so that only programs and limits are in the way.
+    /// Compliance clears payments to the attacker's address, so that only auto-approvers and limits are in the way.
     fn new(
         strongroom: &'a Deployment,
         exchange: &'a Exchange,

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use strongroom_domain::Network;
-use strongroom_sandbox::approving::ApprovingPrograms;
+use strongroom_sandbox::approving::AutoApprovers;
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
 use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, amounts, text};
 use strongroom_sandbox::regtest::LightningNetwork;
@@ -158,12 +158,12 @@ fn bitcoin_goes_into_a_channel_and_back_to_its_wallet() {
 
 #[test]
 #[ignore = "needs lnd, which takes minutes to build: `make test-all`"]
-fn programs_pay_only_the_invoice_that_was_ordered() {
+fn auto_approvers_pay_only_the_invoice_that_was_ordered() {
     let (mut strongroom, _, custody) = start();
-    let programs = ApprovingPrograms::start(&strongroom);
+    let auto_approvers = AutoApprovers::start(&strongroom);
     let desk = &strongroom.desk;
     let invoice = || strongroom.networks.lightning().invoice(PAID);
-    let order = || programs.order(desk.request(&custody.withdrawal(&invoice(), PAID)));
+    let order = || auto_approvers.order(desk.request(&custody.withdrawal(&invoice(), PAID)));
     let ask =
         |body: &Value| text(&desk.initiator().post("/transactions", body).ok(), "transaction");
     let paid = desk.wait_for(&ask(&order()), &["confirmed"]);
@@ -172,7 +172,7 @@ fn programs_pay_only_the_invoice_that_was_ordered() {
     changed["destination"] = invoice().into();
     desk.wait_for(&ask(&changed), &["rejected"]);
     assert_eq!(strongroom.desk.available(&custody.account), DEPOSITED - PAID - fee_paid(&paid));
-    drop(programs);
+    drop(auto_approvers);
     strongroom.audit_and_stop();
 }
 

@@ -1,5 +1,5 @@
 //! Book transfers: trades, fees, interest and payments between clients. They change what clients are owed, but nothing on any
-//! chain. The policy says who approves them, and programs can be among those.
+//! chain. The policy says who approves them, and auto-approvers can be among those.
 
 use super::{prelude::*, transfer::order_lines};
 use crate::{

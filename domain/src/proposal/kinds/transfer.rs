@@ -197,7 +197,7 @@ pub(super) fn payment_under_way(state: &State, names: Names<'_>, id: TransferId)
 }
 
 /// Returns who decides about a transfer under way: the quorums that approved it. Nobody approved a
-/// sweep, a payment's approvals are used up after its first confirmation, and programs decide only
+/// sweep, a payment's approvals are used up after its first confirmation, and auto-approvers decide only
 /// whether to pay. Then the governance quorums decide.
 pub(super) fn quorums_under_way(
     state: &State,
@@ -209,7 +209,7 @@ pub(super) fn quorums_under_way(
     let proposal = request.proposal.and_then(|id| state.proposals.get(&id));
     let governance = state.governance.in_force()?;
     if let Some(votes) = proposal.and_then(Proposal::votes)
-        && !votes.opened.quorums.users().into_iter().any(|user| governance.is_program(user))
+        && !votes.opened.quorums.users().into_iter().any(|user| governance.is_auto_approver(user))
     {
         return Ok(votes.opened.quorums.clone());
     }

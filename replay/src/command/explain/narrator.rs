@@ -26,7 +26,7 @@ impl Narrator<'_> {
     /// The log contains no names, only ids and roles.
     pub(super) fn user(self, id: UserId) -> String {
         let roles = match self.governance.users.get(&id) {
-            Some(user) if user.program => "a program".to_owned(),
+            Some(user) if user.auto_approver => "an auto-approver".to_owned(),
             Some(user) => listed(user.roles.iter().map(|role| role.name())),
             None => "no role in the governance configuration".to_owned(),
         };

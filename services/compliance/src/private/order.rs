@@ -80,7 +80,7 @@ impl OfficerDirective {
                 signed.insert(*user);
             }
         }
-        let groups = governance.groups_without_programs();
+        let groups = governance.groups_without_auto_approvers();
         let quorums = Quorums::resolve(&governance.quorums.compliance, &groups);
         if quorums.satisfied_by(&signed) {
             return Ok(());

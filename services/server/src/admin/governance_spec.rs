@@ -81,9 +81,9 @@ struct UserSpec {
     approval_key_files: Vec<PathBuf>,
     /// The hash that `strongroom invite` printed.
     invitation: Option<Digest>,
-    /// True for a program that approves transfers.
+    /// True for an auto-approver.
     #[serde(default)]
-    program: bool,
+    auto_approver: bool,
 }
 
 impl UserSpec {
@@ -104,7 +104,7 @@ impl UserSpec {
             groups: self.groups,
             approval_keys,
             invitation: self.invitation,
-            program: self.program,
+            auto_approver: self.auto_approver,
         })
     }
 

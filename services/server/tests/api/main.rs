@@ -22,7 +22,7 @@ mod orders;
 mod pages;
 mod policy_cli;
 mod problems;
-mod programs;
+mod auto_approvers;
 mod proofs;
 mod rescan;
 mod roles;

@@ -229,7 +229,7 @@ fn force_list(ledger: &mut TestLedger, signed: &[ProposalId], named: &[ProposalI
     let approver = BEN;
     let text = statement_together(&ledger.state, signed, approver).unwrap();
     let key = public(&key_of(approver.0));
-    let approval = Approved { approver, key: key.clone(), evidence: None, program: false };
+    let approval = Approved { approver, key: key.clone(), evidence: None, auto_approver: false };
     let event =
         |id: &ProposalId| (Stream::Proposal(*id), ProposalEvent::from(approval.clone()).into());
     let evidence = evidence(&key_of(approver.0), &text);

@@ -44,7 +44,7 @@ pub(super) trait Forgery {
             approver,
             key: key.clone(),
             evidence: Some(evidence.clone()),
-            program: false,
+            auto_approver: false,
         };
         let command = Command::CastVote { proposal, vote, approver, key, evidence };
         self.force_event(command, Stream::Proposal(proposal), ProposalEvent::from(event));

@@ -1,6 +1,6 @@
-//! Programs approve transfers up to a limit over time, and book transfers, and decide nothing else. Whoever steals the
-//! programs' keys could approve anything that programs alone can. So the log refuses policies and
-//! groups by which programs could pay any sum.
+//! Auto-approvers approve transfers up to a limit over time, and book transfers, and decide nothing else. Whoever steals the
+//! auto-approvers' keys could approve anything that auto-approvers alone can. So the log refuses policies and
+//! groups by which auto-approvers could pay any sum.
 
 use crate::{book_transfers, genesis::*, governance, ledger::*, names::*, policy};
 use strongroom_domain::{
@@ -17,23 +17,23 @@ const ONE: UserId = UserId(Uuid::from_u128(0xf1));
 const TWO: UserId = UserId(Uuid::from_u128(0xf2));
 const PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x9b));
 
-fn program(id: UserId, group: &str) -> User {
-    User { program: true, ..user(id, &[Role::Approver], &[group]) }
+fn auto_approver(id: UserId, group: &str) -> User {
+    User { auto_approver: true, ..user(id, &[Role::Approver], &[group]) }
 }
 
-/// An institution with two programs in a group of their own.
-fn book_with_programs() -> TestLedger {
+/// An institution with two auto-approvers in a group of their own.
+fn book_with_auto_approvers() -> TestLedger {
     let mut ledger = TestLedger::funded();
     for (n, id) in (1..).zip([ONE, TWO]) {
-        governance::change(&mut ledger, n, UserChange::Enroll(program(id, "programs")));
+        governance::change(&mut ledger, n, UserChange::Enroll(auto_approver(id, "auto-approvers")));
     }
     ledger
 }
 
-/// Two programs approve payments in LTC.
-fn ask_programs(policy: &mut Policy) {
+/// Two auto-approvers approve payments in LTC.
+fn ask_auto_approvers(policy: &mut Policy) {
     let steps =
-        vec![Step { up_to: Amount::new(10_000), require: quorum(2, "programs"), delay_s: 0 }];
+        vec![Step { up_to: Amount::new(10_000), require: quorum(2, "auto-approvers"), delay_s: 0 }];
     policy.rules[0].demand = Tiers { measure: Measure::AssetAmount(LTC), steps }.into();
 }
 
@@ -49,9 +49,9 @@ fn limit(policy: &mut Policy, per: LimitPer, max: VelocityLimit) {
 const MOST: VelocityLimit = VelocityLimit::Amount { asset: LTC, units: Amount::new(50_000) };
 
 #[test]
-fn a_policy_that_lets_programs_alone_pay_any_sum_is_refused() {
-    let mut ledger = book_with_programs();
-    let unlimited = policy::propose(&ledger, PROPOSAL, ask_programs);
+fn a_policy_that_lets_auto_approvers_alone_pay_any_sum_is_refused() {
+    let mut ledger = book_with_auto_approvers();
+    let unlimited = policy::propose(&ledger, PROPOSAL, ask_auto_approvers);
     ledger.refused(unlimited, ErrorCode::PolicyInvalid);
     for (per, max) in [
         (LimitPer::All, VelocityLimit::Count { transfers: 1 }),
@@ -59,13 +59,13 @@ fn a_policy_that_lets_programs_alone_pay_any_sum_is_refused() {
         (LimitPer::Client, MOST),
     ] {
         let weak = policy::propose(&ledger, PROPOSAL, |policy| {
-            ask_programs(policy);
+            ask_auto_approvers(policy);
             limit(policy, per, max);
         });
         ledger.refused(weak, ErrorCode::PolicyInvalid);
     }
     let limited = policy::propose(&ledger, PROPOSAL, |policy| {
-        ask_programs(policy);
+        ask_auto_approvers(policy);
         limit(policy, LimitPer::Wallet, MOST);
     });
     ledger.execute(limited).unwrap();
@@ -73,23 +73,23 @@ fn a_policy_that_lets_programs_alone_pay_any_sum_is_refused() {
 
 /// The policy asks two of the board, without a limit over time.
 #[test]
-fn a_group_cannot_get_enough_programs_to_pay_any_sum() {
+fn a_group_cannot_get_enough_auto_approvers_to_pay_any_sum() {
     let mut ledger = TestLedger::funded();
-    governance::change(&mut ledger, 1, UserChange::Enroll(program(ONE, "board")));
-    let second = users(&ledger, UserChange::Enroll(program(TWO, "board")));
+    governance::change(&mut ledger, 1, UserChange::Enroll(auto_approver(ONE, "board")));
+    let second = users(&ledger, UserChange::Enroll(auto_approver(TWO, "board")));
     ledger.refused(second, ErrorCode::PolicyInvalid);
 }
 
 #[test]
-fn programs_approve_transfers_but_no_changes_of_users() {
-    let mut ledger = book_with_programs();
+fn auto_approvers_approve_transfers_but_no_changes_of_users() {
+    let mut ledger = book_with_auto_approvers();
     policy::enact(&mut ledger, PROPOSAL, |policy| {
-        ask_programs(policy);
+        ask_auto_approvers(policy);
         limit(policy, LimitPer::All, MOST);
     });
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let text = ledger.statement(transfer_proposal(1), ONE, Vote::Approve);
-    assert!(text.contains(&format!("I, approver {ONE} (a program),\nAPPROVE")), "{text}");
+    assert!(text.contains(&format!("I, approver {ONE} (an auto-approver),\nAPPROVE")), "{text}");
     ledger.approve(transfer_proposal(1), &[ONE, TWO]);
     assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "approved");
     ledger.execute(users(&ledger, UserChange::Remove { user: DAN })).unwrap();
@@ -98,9 +98,9 @@ fn programs_approve_transfers_but_no_changes_of_users() {
 }
 
 #[test]
-fn programs_approve_book_transfers_if_the_policy_asks_them() {
-    let mut ledger = book_with_programs();
-    book_transfers::allow(&mut ledger, "programs");
+fn auto_approvers_approve_book_transfers_if_the_policy_asks_them() {
+    let mut ledger = book_with_auto_approvers();
+    book_transfers::allow(&mut ledger, "auto-approvers");
     let proposal = book_transfers::open(&mut ledger, &book_transfers::sale("trades", 1_000));
     ledger.refused(ledger.vote(proposal, BEN, Vote::Approve), ErrorCode::ApproverNotInGroup);
     ledger.approve(proposal, &[ONE, TWO]);
@@ -108,17 +108,17 @@ fn programs_approve_book_transfers_if_the_policy_asks_them() {
 }
 
 #[test]
-fn programs_count_as_nobody_in_governance() {
-    let mut ledger = book_with_programs();
-    let by_programs = quorums(2, "programs");
-    let theirs = users(&ledger, UserChange::ChangeQuorums(by_programs));
+fn auto_approvers_count_as_nobody_in_governance() {
+    let mut ledger = book_with_auto_approvers();
+    let by_auto_approvers = quorums(2, "auto-approvers");
+    let theirs = users(&ledger, UserChange::ChangeQuorums(by_auto_approvers));
     ledger.refused(theirs, ErrorCode::QuorumUnmeetable);
 }
 
 #[test]
-fn a_program_is_an_approver_in_a_group_with_an_ed25519_key() {
+fn an_auto_approver_is_an_approver_in_a_group_with_an_ed25519_key() {
     let mut ledger = TestLedger::funded();
-    let usual = || program(ONE, "programs");
+    let usual = || auto_approver(ONE, "auto-approvers");
     let key = ApprovalKey::P256 {
         key: "036b17d1f2e12c4247f8bce6e563a440f277037d812deb33a0f4a13945d898c296".parse().unwrap(),
     };

@@ -1,5 +1,5 @@
 //! `strongroom approve --follow` with a compromised server. Such a server can request what nobody ordered, which Ian does
-//! here, and it can lie in its answers, which a proxy does. Ada is the program.
+//! here, and it can lie in its answers, which a proxy does. Ada is the auto-approver.
 
 use std::{
     collections::BTreeMap,
@@ -22,7 +22,7 @@ use uuid::Uuid;
 
 use crate::home::{Running, ServerHome, payment};
 
-/// Stands between the program and the server, and is also the accounting system.
+/// Stands between the auto-approver and the server, and is also the accounting system.
 struct LyingProxy {
     client: reqwest::Client,
     server: String,
@@ -30,7 +30,7 @@ struct LyingProxy {
     own_answers: Mutex<BTreeMap<String, (StatusCode, String)>>,
     /// The path and query of each `GET` so far.
     read: Mutex<Vec<String>>,
-    /// The `Idempotency-Key` of each `POST` so far. The program posts only signatures. One that
+    /// The `Idempotency-Key` of each `POST` so far. The auto-approver posts only signatures. One that
     /// approves several proposals is here once for each.
     signed: Mutex<Vec<String>>,
 }
@@ -211,7 +211,7 @@ impl ProxiedServer {
         ShownWithdrawal { proposal, transfer: text("transaction"), approval, entry_path, entry }
     }
 
-    /// Returns the vote that the log has of the program, or null.
+    /// Returns the vote that the log has of the auto-approver, or null.
     async fn recorded_vote(&self, proposal: &str) -> Value {
         let path = format!("/approvals/{proposal}");
         let shown = self.server.get(&self.home.token("ian"), &path).await;
@@ -222,7 +222,7 @@ impl ProxiedServer {
         self.proxy.signed.lock().unwrap().len()
     }
 
-    /// Waits until the program begins its second attempt, so that the first one is over.
+    /// Waits until the auto-approver begins its second attempt, so that the first one is over.
     async fn await_retry(&self, proposal: &str) {
         let path = statement_path(proposal, "approve");
         let attempts =
@@ -230,7 +230,7 @@ impl ProxiedServer {
         until(|| attempts() >= 2).await;
     }
 
-    /// Runs the program until `work` is done.
+    /// Runs the auto-approver until `work` is done.
     async fn follow(&self, work: impl Future<Output = ()>) {
         self.follow_asking(format!("{}/orders/", self.proxy_url), work).await;
     }
@@ -253,7 +253,7 @@ impl ProxiedServer {
 }
 
 #[tokio::test]
-async fn a_program_approves_orders_and_declines_changed_ones() {
+async fn an_auto_approver_approves_orders_and_declines_changed_ones() {
     let proxied = ProxiedServer::open().await;
     // The account that pays is called like another one's id.
     let labeled = format!("account-{}", proxied.home.account);
@@ -299,7 +299,7 @@ async fn a_program_approves_orders_and_declines_changed_ones() {
 }
 
 #[tokio::test]
-async fn a_program_signs_nothing_if_the_server_lies() {
+async fn an_auto_approver_signs_nothing_if_the_server_lies() {
     let proxied = ProxiedServer::open().await;
     // This one is as it was ordered. It is withdrawn, and the server shows its parts instead of others'.
     let honest = proxied.request_shown("honest", 2_000_000).await;
@@ -315,11 +315,11 @@ async fn a_program_signs_nothing_if_the_server_lies() {
             2 => proxied.show(&withdrawal.entry_path, &honest.entry),
             3 => proxied.show(&approval_path, &withdrawal.approval_naming(&honest.entry)),
             4 => proxied.show(&approval_path, &honest.approval),
-            // The program wants to decline, and gets the text that approves.
+            // The auto-approver wants to decline, and gets the text that approves.
             5 => {
                 proxied.show(&statement_path(&withdrawal.proposal, "decline"), &withdrawal.approval)
             }
-            // A false statement and its entry shall make the program decline a true order, with the true statement.
+            // A false statement and its entry shall make the auto-approver decline a true order, with the true statement.
             _ => {
                 proxied.show(&withdrawal.entry_path, &withdrawal.false_entry());
                 proxied
@@ -339,10 +339,10 @@ async fn a_program_signs_nothing_if_the_server_lies() {
 }
 
 #[tokio::test]
-async fn a_program_signs_no_list_with_an_unchecked_entry() {
+async fn an_auto_approver_signs_no_list_with_an_unchecked_entry() {
     let proxied = ProxiedServer::open().await;
     let honest = proxied.request_shown("honest", 2_000_000).await;
-    // The program compares a false entry with the order, and then gets the true list from the server.
+    // The auto-approver compares a false entry with the order, and then gets the true list from the server.
     let changed = proxied.request_shown("changed", 1_000_000).await;
     proxied.show(&changed.entry_path, &changed.false_entry());
     let approval = changed.approval_naming(&changed.false_entry());
@@ -369,7 +369,7 @@ async fn a_signature_for_a_false_entry_is_worthless() {
 }
 
 #[tokio::test]
-async fn a_program_signs_nothing_until_it_has_the_order() {
+async fn an_auto_approver_signs_nothing_until_it_has_the_order() {
     let proxied = ProxiedServer::open().await;
     let home = &proxied.home;
     let without_reference = payment(home.account, home.wallet, 1_000_000, &home.allowed);
@@ -405,7 +405,7 @@ async fn a_program_signs_nothing_until_it_has_the_order() {
 }
 
 #[tokio::test]
-async fn a_program_signs_nothing_while_the_accounting_is_down() {
+async fn an_auto_approver_signs_nothing_while_the_accounting_is_down() {
     let proxied = ProxiedServer::open().await;
     let proposal = proxied.request(&proxied.withdrawal("payout", 1_000_000)).await;
     let nobody = "http://127.0.0.1:1/orders".to_owned();

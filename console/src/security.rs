@@ -174,15 +174,15 @@ fn describe_figures(row: &Row, connected: &BTreeMap<SignerId, SignerStats>) -> O
 }
 
 fn describe_running(row: &Row) -> String {
-    let program = match (row.text("program_name"), row.text("program").get(..12)) {
+    let build = match (row.text("build_name"), row.text("build").get(..12)) {
         ("", None) => "unknown".to_owned(),
         ("", Some(hash_start)) => format!("{hash_start}…"),
         (name, _) => name.to_owned(),
     };
     let warning = if row.get("admitted") == false { ", not admitted" } else { "" };
     match row.text("hsm") {
-        "" => format!("Program {program}{warning}"),
-        hsm => format!("Program {program}{warning}. HSM: {hsm}"),
+        "" => format!("Build {build}{warning}"),
+        hsm => format!("Build {build}{warning}. HSM: {hsm}"),
     }
 }
 

@@ -132,7 +132,7 @@ pub enum Command {
 
     // Signers.
     /// Records that the server reached a signer, and what the signer runs.
-    ReachSigner { signer: SignerId, report: signer::ProgramReport },
+    ReachSigner { signer: SignerId, report: signer::BuildReport },
     /// Records that the server could not reach a signer.
     LoseSigner { signer: SignerId, reason: String },
     /// Records the answers that custodians brought from an offline signer.

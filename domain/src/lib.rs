@@ -112,7 +112,7 @@ pub use decision::calls::{allowance_move, check_allowance, earlier_allowance, gr
 pub use decision::{MAX_TOGETHER, can_approve_together, statement_together, why_left_out};
 pub use decision::{
     MoveLimits, ScreeningStatus, awaits_observer, can_credit, can_vote, check_batchable,
-    check_deposit_observed, check_frozen, check_label, check_programs, check_request_frozen,
+    check_deposit_observed, check_frozen, check_label, check_builds, check_request_frozen,
     check_trusted, checks_of, credited_account, decide, fact_content, form_batch,
     is_being_refilled, is_excess_moving, is_from_unrecorded_payment, is_proposal_void, judge,
     max_balance_of, max_cancellation_fee, missing_observers, newest_answer, next_path, node_room,

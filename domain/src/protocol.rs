@@ -175,7 +175,7 @@ pub enum SignerResponse {
         free_bytes: Option<u64>,
         /// Only in the answer to [`SignerRequest::Status`], once the signer has read the log's first entry.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        report: Option<Box<crate::signer::ProgramReport>>,
+        report: Option<Box<crate::signer::BuildReport>>,
     },
     /// Answers [`SignerRequest::Read`].
     Entries {

@@ -176,11 +176,11 @@ rules! {
     SignerState = "signer-state",
     /// An officer quarantined the signer, so nobody works with it.
     SignerQuarantined = "signer-quarantined",
-    /// The signer runs a program that the quorum has not admitted, so it gets no new work.
-    ProgramNotAdmitted = "program-not-admitted",
-    /// The report of a signer's program is not signed by that signer for this log, or is too long.
+    /// The signer runs a build that the quorum has not admitted, so it gets no new work.
+    BuildNotAdmitted = "build-not-admitted",
+    /// The report of a signer's build is not signed by that signer for this log, or is too long.
     ReportInvalid = "report-invalid",
-    /// The report of a signer's program is a minute from the log's time, or the log has a newer one.
+    /// The report of a signer's build is a minute from the log's time, or the log has a newer one.
     ReportTime = "report-time",
     /// The visit is not that of an offline signer and two custodians, or a later one is recorded.
     VisitInvalid = "visit-invalid",

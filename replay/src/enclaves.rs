@@ -47,7 +47,7 @@ pub enum EnclaveOutcome {
 pub struct EnclaveCheck {
     pub position: u64,
     pub signer: SignerId,
-    pub program: Digest,
+    pub build: Digest,
     /// The proof, which auditors need to get its collateral.
     pub quote: Option<Bytes>,
     pub outcome: EnclaveOutcome,
@@ -121,11 +121,11 @@ pub fn enclaves(
             let Event::Signer(SignerEvent::Reached(reached)) = event else { continue };
             let governance = checked.verifier.governance()?;
             let report = &reached.report;
-            let text = statement::program(governance.log, *signer, &report.running, report.at);
+            let text = statement::build_report(governance.log, *signer, &report.running, report.at);
             checks.push(EnclaveCheck {
                 position: checked.position(),
                 signer: *signer,
-                program: report.running.program,
+                build: report.running.build,
                 quote: report.enclave.clone(),
                 outcome: collateral.outcome(report.enclave.as_ref(), &text),
             });

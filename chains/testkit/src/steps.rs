@@ -8,7 +8,7 @@ use strongroom_domain::{
     governance::{Role, ServiceAccount, UserChange},
     policy::{Label, Policy},
     proposal::{BookTransfer, Subject},
-    signer::{ProgramReport, SignerBuild},
+    signer::{BuildReport, SignerBuild},
     statement::{self, Vote},
     transfer::{AttemptAuthorized, AttemptRefused, AttemptSigned, Confirmed},
     wallet::{AddressDerived, OutPoint, Utxo},
@@ -142,8 +142,8 @@ impl Steps for TestLedger {
 
     fn report_build(&mut self, n: u8, running: SignerBuild, enclave: Option<Bytes>) {
         let (signer, at) = (signer(n), self.now);
-        let signature = sign(&key_of(signer.0), &statement::program(LOG, signer, &running, at));
-        let report = ProgramReport { running, enclave, at, signature };
+        let signature = sign(&key_of(signer.0), &statement::build_report(LOG, signer, &running, at));
+        let report = BuildReport { running, enclave, at, signature };
         self.run(Command::ReachSigner { signer, report });
     }
 

@@ -143,7 +143,7 @@ impl Proofs {
             let able_signers = holders.iter().filter(|id| able_signers.contains(id)).count();
             wait(format!(
                 "{threshold} holders must show that the key can sign, but only {able_signers} can be reached \
-                 and run an admitted program"
+                 and run an admitted build"
             ))
         })?;
         let at_least = self.checkpoints.cover_log_for(key).await.map_err(wait)?;

@@ -1,5 +1,5 @@
 //! The job that watches signers: whether they can be reached, whether their clocks are right, whether their
-//! programs are admitted, and whether they can use their keys. A signer whose HSM or Vault doesn't respond
+//! builds are admitted, and whether they can use their keys. A signer whose HSM or Vault doesn't respond
 //! isn't asked for signatures until it says that it can use the key.
 
 use super::{Signers, peer::SignerConnection};
@@ -68,7 +68,7 @@ impl Job for SignerHealth {
                 // A wrong clock also keeps the report out of the log, so the alert about the clock comes first.
                 let next = self.0.check_connection(item.signer)?;
                 Ok(if matches!(next, Next::Done) {
-                    self.0.check_program(item.signer)
+                    self.0.check_build(item.signer)
                 } else {
                     next
                 })

@@ -8,7 +8,7 @@ mod health;
 mod link;
 mod offline;
 mod peer;
-pub(crate) mod programs;
+pub(crate) mod builds;
 mod push;
 pub(crate) mod session;
 mod turns;

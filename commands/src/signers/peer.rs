@@ -1,7 +1,7 @@
 //! What the server knows of one signer, and how it connects to it. The governance configuration must name the
 //! signer's identity key.
 
-use super::{SignerCallError, SignerEndpoint, link::Link, programs::HeardProgram};
+use super::{SignerCallError, SignerEndpoint, link::Link, builds::HeardBuild};
 use rustls::pki_types::ServerName;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -68,7 +68,7 @@ pub(super) struct Peer {
     changed: Arc<watch::Sender<u64>>,
     /// The reason why the signer seems to have another log, if it does.
     other_log: watch::Sender<Option<String>>,
-    heard_program: Mutex<HeardProgram>,
+    heard_build: Mutex<HeardBuild>,
     /// Notified if a caller waits for entries that the signer lacks.
     entries_needed: Notify,
 }
@@ -87,13 +87,13 @@ impl Peer {
             tls_key: tls_key.clone(),
             changed,
             other_log: watch::Sender::new(None),
-            heard_program: Mutex::default(),
+            heard_build: Mutex::default(),
             entries_needed: Notify::new(),
         }
     }
 
-    pub(super) fn heard_program(&self) -> MutexGuard<'_, HeardProgram> {
-        self.heard_program.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn heard_build(&self) -> MutexGuard<'_, HeardBuild> {
+        self.heard_build.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records that the signer has seen another log than ours, which ends its session.

@@ -8,7 +8,7 @@ use super::{
     copies::{HeadSigner, sign_head},
     link::Link,
     peer::{Peer, SignerConnection},
-    programs::record_report,
+    builds::record_report,
     witness::has_other_log,
 };
 use crate::{
@@ -21,7 +21,7 @@ use std::{collections::VecDeque, convert::Infallible, sync::Arc, time::Duration}
 use strongroom_domain::{
     Command, Digest, ErrorCode, Head,
     protocol::{LogEntry, SignerRequest, SignerResponse},
-    signer::ProgramReport,
+    signer::BuildReport,
 };
 use strongroom_store::{Position, ReadError, Record};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -218,7 +218,7 @@ impl Conversation<'_> {
     }
 
     /// Checks that the signer still answers, and returns what it says it runs.
-    async fn check_status(&self, head: Head) -> Result<Option<ProgramReport>, SessionEnd> {
+    async fn check_status(&self, head: Head) -> Result<Option<BuildReport>, SessionEnd> {
         let SignerStatus { head: new_head, report, .. } =
             status(self.peer, self.bus, self.link).await?;
         // Nobody else should send entries to the signer, so its head must still be the same.
@@ -297,17 +297,17 @@ impl Conversation<'_> {
 struct SignerStatus {
     genesis: Option<Digest>,
     head: Head,
-    report: Option<ProgramReport>,
+    report: Option<BuildReport>,
 }
 
-/// Asks for the signer's status. Also remembers its program, and what time its clock shows.
+/// Asks for the signer's status. Also remembers its build, and what time its clock shows.
 async fn status(peer: &Peer, bus: &Bus, link: &Link) -> Result<SignerStatus, SessionEnd> {
     match link.request(&SignerRequest::Status).await {
         Ok(SignerResponse::Status { signer, genesis, head, now, report, .. })
             if signer == peer.signer =>
         {
             bus.clock().hear(signer, now);
-            peer.heard_program().program = report.as_ref().map(|report| report.running.program);
+            peer.heard_build().build = report.as_ref().map(|report| report.running.build);
             Ok(SignerStatus { genesis, head, report: report.map(|report| *report) })
         }
         Ok(SignerResponse::Status { signer, .. }) => {

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     ChainNodes, lookup,
-    signers::programs::ADMIT_OR_UPDATE,
+    signers::builds::ADMIT_OR_UPDATE,
     worker::{Next, StepError, Wait},
 };
 use futures::future::join_all;
@@ -327,7 +327,7 @@ impl Transfers {
 
     /// Authorizes the same transaction for other signers, if one was quarantined, released or admitted since the last
     /// attempt. Signatures that were made before stay valid. Returns `None` if the attempt goes on. A signer whose
-    /// program is no longer admitted causes no new attempt, because it may finish its work.
+    /// build is no longer admitted causes no new attempt, because it may finish its work.
     async fn follow_holders(
         &self,
         id: TransferId,
@@ -427,7 +427,7 @@ impl Transfers {
             reason = format!("{reason}; cosigners who can still sign: {}", others.join(", "));
         }
         let missing = attempt.missing_cosigners();
-        // Nobody asks a signer whose program isn't admitted, unless the attempt names it already.
+        // Nobody asks a signer whose build isn't admitted, unless the attempt names it already.
         let admitted = self.signers.admitted(&signers);
         let mut awaited = signers.clone();
         awaited.retain(|id| admitted.contains(id) || attempts.current.signers.contains(id));

@@ -9,7 +9,7 @@ use crate::{
     ChainNodes,
     chain_nodes::no_node,
     lookup::{self, holding},
-    signers::programs::ADMIT_OR_UPDATE,
+    signers::builds::ADMIT_OR_UPDATE,
     worker::{Next, StepError, Wait},
 };
 use futures::poll;
@@ -138,7 +138,7 @@ impl Transfers {
         Ok(Next::Continue)
     }
 
-    /// Waits with an alert if some holders run a program that isn't admitted, and the others are too few to sign.
+    /// Waits with an alert if some holders run a build that isn't admitted, and the others are too few to sign.
     pub(super) fn too_few_admitted(&self, key: &ActiveKey, holders: &[SignerId]) -> Option<Wait> {
         let admitted = self.signers.admitted(holders).len();
         let needed = usize::from(key.plan.threshold).saturating_sub(key.cosigners.len());
@@ -146,10 +146,10 @@ impl Transfers {
             return None;
         }
         let reason = format!(
-            "{needed} of the key's holders must sign, but only {admitted} run an admitted program"
+            "{needed} of the key's holders must sign, but only {admitted} run an admitted build"
         );
         let wait = self.wait(self.settings.look_every, reason);
-        let cause = format!("the programs of the holders of key {}", key.plan.key);
+        let cause = format!("the builds of the holders of key {}", key.plan.key);
         Some(wait.alert(Role::Administrator, ADMIT_OR_UPDATE).shared(cause))
     }
 

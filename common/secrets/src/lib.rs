@@ -40,7 +40,7 @@ pub mod hd;
 mod kek;
 mod memory;
 mod owner;
-mod program;
+mod build_hash;
 mod refused_pin;
 mod reseal;
 mod sealed;
@@ -59,7 +59,7 @@ pub use kek::{
 };
 pub use memory::{Hardening, Memory, harden, hardening};
 pub use owner::act_as_owner_of;
-pub use program::own_program;
+pub use build_hash::own_build_hash;
 pub use refused_pin::RefusedPin;
 pub use reseal::{Reseal, Resealed};
 pub use sealed::{SealError, Sealer};

@@ -16,7 +16,7 @@ use thiserror::Error;
 use crate::{
     DurableFileError, IfExists, SealError, Sealer,
     durable_file::{remove_drafts, write_durably_by},
-    own_program,
+    own_build_hash,
 };
 
 /// The two fields after the content have fewer bytes.
@@ -117,7 +117,7 @@ fn read_trailer(mut file: &File) -> io::Result<Option<(u64, Vec<u8>)>> {
 /// Adds the hash of the running program, because another build may compute something else from the
 /// same log, or write it in another way.
 fn with_build_hash(context: &str) -> io::Result<String> {
-    Ok(format!("{context}/build:{}", hex::encode(own_program()?)))
+    Ok(format!("{context}/build:{}", hex::encode(own_build_hash()?)))
 }
 
 fn read_error(path: &Path) -> impl FnOnce(io::Error) -> SnapshotError {

@@ -134,7 +134,7 @@ pub(super) fn authorize(
     // The checks are those of a single payment's attempt, for each member.
     freeze::check_request(state, &request, None)?;
     payment::check_attempt(state, intent, &attempt)?;
-    signers::check_programs(state, &attempt.signers)?;
+    signers::check_builds(state, &attempt.signers)?;
     // A forgotten id, or that of an order, must not be used again.
     state.closed.check_transfer(id, now)?;
     order::check_transfer_id(intent)?;

@@ -3,7 +3,7 @@
 //! be used only if all have confirmed the same one.
 
 use super::{
-    DecisionResult, check_programs, check_trusted,
+    DecisionResult, check_builds, check_trusted,
     proposal::{self, NewProposal},
     signers, tiers,
 };
@@ -29,7 +29,7 @@ pub(super) fn request(
     let cosigners = request.cosigners.clone();
     signers::check_enrolled(state, &plan.participants)?;
     check_trusted(state, &plan.participants)?;
-    check_programs(state, &plan.participants)?;
+    check_builds(state, &plan.participants)?;
     tiers::check_participants(governance, plan.protocol, &plan.participants)?;
     tiers::check_witnesses(governance, &plan, cosigners.len())?;
     let requested = state.decide_key(plan.key, key::Command::Request { request, initiator })?;

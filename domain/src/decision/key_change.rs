@@ -99,7 +99,7 @@ fn check_tier(state: &State, change: &KeyChange) -> Result<(), Refusal> {
 fn check_change(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     let active = state.key(change.key).existing()?;
     check_holders(state, change)?;
-    signers::check_programs(state, change.holders_after(active)?.values())?;
+    signers::check_builds(state, change.holders_after(active)?.values())?;
     check_policy(state, change)?;
     check_tier(state, change)
 }

@@ -57,7 +57,7 @@ pub use request::judge;
 pub(crate) use request::{judge_again, judge_by_own_clock};
 pub(crate) use screening::check_transfer as check_cleared;
 pub use screening::{ScreeningStatus, checks_of, newest_answer, objection, screening_status};
-pub use signers::{check_programs, check_trusted};
+pub use signers::{check_builds, check_trusted};
 pub use stuck::max_cancellation_fee;
 pub(crate) use stuck::transaction_with_change;
 pub use together::{MAX_TOGETHER, can_approve_together, statement_together, why_left_out};

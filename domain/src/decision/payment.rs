@@ -104,7 +104,7 @@ pub(super) fn authorize(
     calls::check_allowance(state, id)?;
     calls::check_nonce(state, request, &spends)?;
     check_attempt(state, intent, &attempt)?;
-    signers::check_programs(state, &attempt.signers)?;
+    signers::check_builds(state, &attempt.signers)?;
     let reserve_balance = |account_nonce, own_pays_fee| {
         let transfer = id;
         let from = request.sender();

@@ -5,7 +5,7 @@ use crate::{
     Bytes, ErrorCode, ProposalId, Refusal, SignerId, State, Timestamp,
     governance::{Enrollment, Role},
     labels::{LabelChanged, LabelTarget},
-    signer::{CUSTODIANS, Command, Enrolled, ProgramReport, Quarantined, Visited},
+    signer::{CUSTODIANS, Command, Enrolled, BuildReport, Quarantined, Visited},
     statement,
 };
 
@@ -24,35 +24,35 @@ pub fn check_trusted<'a>(
     }
 }
 
-/// Refuses signers whose program the quorum has not admitted. Call it only where signers get new work. Work under
+/// Refuses signers whose build the quorum has not admitted. Call it only where signers get new work. Work under
 /// way goes on, because an old version isn't a theft.
-pub fn check_programs<'a>(
+pub fn check_builds<'a>(
     state: &State,
     signers: impl IntoIterator<Item = &'a SignerId>,
 ) -> Result<(), Refusal> {
     let governance = state.governance.in_force()?;
-    if governance.programs.is_empty() {
+    if governance.builds.is_empty() {
         return Ok(());
     }
     for id in signers {
         let reason = match state.signers.get(id).and_then(|signer| signer.running.as_ref()) {
-            Some(running) if governance.admits(running.program) => continue,
+            Some(running) if governance.admits(running.build) => continue,
             Some(running) => format!(
-                "signer {id} runs the program with SHA-256 {}, which is not admitted",
-                running.program
+                "signer {id} runs the build with SHA-256 {}, which is not admitted",
+                running.build
             ),
-            None => format!("signer {id} has not said yet which program it runs"),
+            None => format!("signer {id} has not said yet which build it runs"),
         };
-        return ErrorCode::ProgramNotAdmitted.refuse(reason);
+        return ErrorCode::BuildNotAdmitted.refuse(reason);
     }
     Ok(())
 }
 
-/// Records that the server has reached a signer, and what the signer runs. Also records a program that isn't admitted.
+/// Records that the server has reached a signer, and what the signer runs. Also records a build that isn't admitted.
 pub(super) fn reach(
     state: &State,
     id: SignerId,
-    report: ProgramReport,
+    report: BuildReport,
     now: Timestamp,
 ) -> DecisionResult {
     let governance = state.governance.in_force()?;
@@ -60,7 +60,7 @@ pub(super) fn reach(
         let reason = format!("signer {id} is offline, so only its visits say what it runs");
         return ErrorCode::SignerState.refuse(reason);
     }
-    let text = statement::program(governance.log, id, &report.running, report.at);
+    let text = statement::build_report(governance.log, id, &report.running, report.at);
     if !has_signed(state, id, &text, &report.signature)? {
         let reason = format!("signer {id} did not sign this report for this log");
         return ErrorCode::ReportInvalid.refuse(reason);

@@ -31,7 +31,7 @@ pub(super) fn authorize_return(
     freeze::check_request(state, request, Some(returned.returns))?;
     super::moves::check_budget(state, request, now)?;
     let (holding, _) = check_attempt(state, intent, &returned.attempt)?;
-    super::check_programs(state, &returned.attempt.signers)?;
+    super::check_builds(state, &returned.attempt.signers)?;
     if !holding.funds.is_reserved(id) {
         return ErrorCode::WalletReserved.refuse("nothing is set aside for this transfer");
     }

@@ -1,4 +1,4 @@
-//! Changes of users, service accounts, quorums, witnesses, programs, the log's keys and its protocol version. A change is made to a copy
+//! Changes of users, service accounts, quorums, witnesses, builds, the log's keys and its protocol version. A change is made to a copy
 //! of the governance configuration first, and refused if that would be invalid, for example because too few users
 //! could approve something. `quorums.rs` says who must approve changes.
 
@@ -45,9 +45,9 @@ pub enum UserChange {
     ChangeQuorums(GovernanceQuorums),
     /// Changes who cosigns the log besides the signers, and how long cosignatures count.
     ChangeWitnesses(Witnessing),
-    /// Replaces the list of programs that signers may run. An empty list admits any program.
-    ChangePrograms {
-        programs: BTreeMap<Digest, Label>,
+    /// Replaces the list of builds that signers may run. An empty list admits any build.
+    ChangeBuilds {
+        builds: BTreeMap<Digest, Label>,
     },
     /// Replaces both keys that sign checkpoints. The log gets its next name, as after a rollback, so
     /// that each name has only one pair of keys.
@@ -74,7 +74,7 @@ impl UserChange {
             Self::RemoveServiceAccount { .. } => "remove-service-account",
             Self::ChangeQuorums(_) => "change-quorums",
             Self::ChangeWitnesses(_) => "change-witnesses",
-            Self::ChangePrograms { .. } => "change-programs",
+            Self::ChangeBuilds { .. } => "change-builds",
             Self::ChangeLogKeys { .. } => "change-log-keys",
             Self::ChangeProtocolVersion { .. } => "change-protocol-version",
         }
@@ -93,7 +93,7 @@ impl UserChange {
             | Self::RemoveServiceAccount { service_account: user } => Some(*user),
             Self::ChangeQuorums(_)
             | Self::ChangeWitnesses(_)
-            | Self::ChangePrograms { .. }
+            | Self::ChangeBuilds { .. }
             | Self::ChangeLogKeys { .. }
             | Self::ChangeProtocolVersion { .. } => None,
         }
@@ -182,7 +182,7 @@ impl ActiveGovernance {
             UserChange::ChangeProtocolVersion { protocol_version } => {
                 self.change_protocol_version(*protocol_version)?
             }
-            UserChange::ChangePrograms { programs } => self.change_programs(programs)?,
+            UserChange::ChangeBuilds { builds } => self.change_builds(builds)?,
             UserChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 } => {
                 self.change_log_keys(log_key, log_key_ml_dsa_44)?;
             }
@@ -190,16 +190,16 @@ impl ActiveGovernance {
         Ok(())
     }
 
-    fn change_programs(&mut self, programs: &BTreeMap<Digest, Label>) -> Result<(), Refusal> {
+    fn change_builds(&mut self, builds: &BTreeMap<Digest, Label>) -> Result<(), Refusal> {
         let refuse = |reason: &str| Err(Refusal::new(ErrorCode::UserChange, reason));
-        if self.programs == *programs {
-            return refuse("these programs are already admitted");
+        if self.builds == *builds {
+            return refuse("these builds are already admitted");
         }
         // Users see only the name in most places.
-        if programs.values().collect::<BTreeSet<_>>().len() != programs.len() {
-            return refuse("two programs have the same name: give each its own");
+        if builds.values().collect::<BTreeSet<_>>().len() != builds.len() {
+            return refuse("two builds have the same name: give each its own");
         }
-        self.programs.clone_from(programs);
+        self.builds.clone_from(builds);
         Ok(())
     }
 

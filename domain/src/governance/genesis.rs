@@ -112,7 +112,7 @@ impl From<&GovernanceConfig> for ActiveGovernance {
             users: governance.users.iter().map(|user| (user.id, user.clone())).collect(),
             service_accounts: BTreeMap::new(),
             signers: governance.signers.iter().map(|signer| (signer.id, signer.clone())).collect(),
-            programs: BTreeMap::new(),
+            builds: BTreeMap::new(),
             quorums: governance.quorums.clone(),
             policy: governance.policy.clone(),
             destinations_since: since,

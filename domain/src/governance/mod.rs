@@ -56,9 +56,9 @@ pub struct ActiveGovernance {
     pub users: BTreeMap<UserId, User>,
     pub service_accounts: BTreeMap<UserId, ServiceAccount>,
     pub signers: BTreeMap<SignerId, Enrollment>,
-    /// The SHA-256 and name of each program that signers may run. While it is empty, any program counts.
+    /// The SHA-256 and name of each build that signers may run. While it is empty, any build counts.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub programs: BTreeMap<Digest, Label>,
+    pub builds: BTreeMap<Digest, Label>,
     pub quorums: GovernanceQuorums,
     pub policy: Policy,
     /// When each destination was added to the allowlist. 1970 for those of the genesis entry, because
@@ -111,9 +111,9 @@ impl ActiveGovernance {
         })
     }
 
-    /// Whether a signer with this program may get new work.
-    pub fn admits(&self, program: Digest) -> bool {
-        self.programs.is_empty() || self.programs.contains_key(&program)
+    /// Whether a signer with this build may get new work.
+    pub fn admits(&self, build: Digest) -> bool {
+        self.builds.is_empty() || self.builds.contains_key(&build)
     }
 
     /// The origin of the log's checkpoints (C2SP tlog-checkpoint): `strongroom/<log>`, and after

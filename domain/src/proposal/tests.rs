@@ -69,7 +69,7 @@ fn signed(opened: &Opened, n: u128, vote: Vote) -> VerifiedVote {
         users: [(approver.id, approver)].into(),
         signers: BTreeMap::new(),
         service_accounts: BTreeMap::new(),
-        programs: BTreeMap::new(),
+        builds: BTreeMap::new(),
         quorums: GovernanceQuorums {
             policy: Vec::new(),
             users: Vec::new(),

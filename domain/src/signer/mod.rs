@@ -11,12 +11,12 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-mod program;
+mod build;
 #[cfg(test)]
 mod tests;
 mod visit;
 
-pub use program::{MAX_REPORT_AGE_S, ProgramReport, SignerBuild};
+pub use build::{MAX_REPORT_AGE_S, BuildReport, SignerBuild};
 pub use visit::CUSTODIANS;
 
 events! {
@@ -35,7 +35,7 @@ events! {
 
     /// The server reached the signer, which has this log and says what it runs.
     pub struct Reached = "signer.reached" {
-        pub report: ProgramReport,
+        pub report: BuildReport,
     }
 
     /// The server could not reach the signer.
@@ -118,7 +118,7 @@ pub enum Reachability {
 pub enum Command {
     Enroll(Enrolled),
     /// The caller has checked the report's signature and age.
-    Reach(ProgramReport),
+    Reach(BuildReport),
     Lose {
         reason: String,
     },
@@ -142,7 +142,7 @@ impl Signer {
         }
     }
 
-    fn record_report(&self, report: ProgramReport) -> Result<Vec<SignerEvent>, Refusal> {
+    fn record_report(&self, report: BuildReport) -> Result<Vec<SignerEvent>, Refusal> {
         let is_same = self.running.as_ref() == Some(&report.running);
         if is_same && self.reach == Reachability::Active {
             return Ok(Vec::new());

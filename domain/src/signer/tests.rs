@@ -7,9 +7,9 @@ fn enrolled() -> Enrolled {
     Enrolled { running: None, identity_key: Bytes(vec![1; 32]), offline: false }
 }
 
-fn report() -> ProgramReport {
-    let running = SignerBuild { program: Digest([3; 32]), hsm: None };
-    ProgramReport { running, enclave: None, at: Timestamp::default(), signature: Bytes::default() }
+fn report() -> BuildReport {
+    let running = SignerBuild { build: Digest([3; 32]), hsm: None };
+    BuildReport { running, enclave: None, at: Timestamp::default(), signature: Bytes::default() }
 }
 
 fn lose() -> Command {

@@ -35,8 +35,8 @@ pub(crate) fn describe_key(key: &ApprovalKey) -> Message {
 }
 
 pub(crate) fn describe_running(running: &SignerBuild) -> Phrase {
-    let SignerBuild { program, hsm } = running;
-    phrase!("SHA-256 {}{}", program, hsm.as_ref().map(|hsm| phrase!(", with the HSM {}", hsm)))
+    let SignerBuild { build, hsm } = running;
+    phrase!("SHA-256 {}{}", build, hsm.as_ref().map(|hsm| phrase!(", with the HSM {}", hsm)))
 }
 
 pub(crate) fn quorums(quorums: &GovernanceQuorums) -> Message {

@@ -19,7 +19,7 @@ pub use genesis::{genesis, rollback};
 pub(crate) use message::{Message, MessageValue, Phrase, phrase};
 pub use policy::{PolicyDifference, policy_differences, policy_facts};
 pub use signer::{
-    abstention, backup, confirmation, drill, epoch_confirmation, program, proof_of_possession,
+    abstention, backup, confirmation, drill, epoch_confirmation, build_report, proof_of_possession,
     reserve_proof, visit,
 };
 pub use together::{ListedProposal, approval_together};

@@ -104,8 +104,8 @@ pub fn visit(log: LogId, visited: &Visited) -> String {
 }
 
 /// What a connected signer signs to say what it runs.
-pub fn program(log: LogId, signer: SignerId, running: &SignerBuild, at: Timestamp) -> String {
-    Message::titled("Strongroom program report, version 1")
+pub fn build_report(log: LogId, signer: SignerId, running: &SignerBuild, at: Timestamp) -> String {
+    Message::titled("Strongroom build report, version 1")
         .line(phrase!("Log: {}", log))
         .line(phrase!("Signer: {}", signer))
         .line(phrase!("At: {}", at))
@@ -114,9 +114,9 @@ pub fn program(log: LogId, signer: SignerId, running: &SignerBuild, at: Timestam
 }
 
 fn running_lines(running: &SignerBuild) -> Message {
-    let SignerBuild { program, hsm } = running;
+    let SignerBuild { build, hsm } = running;
     Message::default()
-        .line(phrase!("Program: SHA-256 {}", program))
+        .line(phrase!("Build: SHA-256 {}", build))
         .lines(hsm.iter().map(|hsm| phrase!("HSM: {}", hsm)))
 }
 

@@ -10,7 +10,7 @@ use strongroom_domain::{
     governance::{LogRolledBack, Rollback, RollbackSignature},
     key::{Confirmed, Proven},
     proposal_context,
-    signer::{ProgramReport, SignerBuild},
+    signer::{BuildReport, SignerBuild},
     statement::{self, Vote},
     transfer::Abstention,
     wallet::{ActiveWallet, Funds},
@@ -71,7 +71,7 @@ pub fn placeholder_proof(key: KeyId) -> Command {
 
 /// The build that signers report in tests.
 pub fn signer_build() -> SignerBuild {
-    SignerBuild { program: Digest([1; 32]), hsm: None }
+    SignerBuild { build: Digest([1; 32]), hsm: None }
 }
 
 /// A signer's report of [`signer_build`]. `sign_text` signs with its identity key.
@@ -80,9 +80,9 @@ pub fn build_report(
     signer: SignerId,
     at: Timestamp,
     sign_text: impl Fn(&str) -> Bytes,
-) -> ProgramReport {
-    let signature = sign_text(&statement::program(log, signer, &signer_build(), at));
-    ProgramReport { running: signer_build(), enclave: None, at, signature }
+) -> BuildReport {
+    let signature = sign_text(&statement::build_report(log, signer, &signer_build(), at));
+    BuildReport { running: signer_build(), enclave: None, at, signature }
 }
 
 /// Records that the server has connected to a simulated signer.

@@ -2,7 +2,7 @@
 
 use crate::{
     commands::*, institution::name_requested, ledger::*, names::*, policy::enact,
-    signer_programs::reach,
+    signer_builds::reach,
 };
 use strongroom_domain::{
     AccountId, AddressPath, Amount, Branch, Command, DepositId, ErrorCode, Network, ProposalId,

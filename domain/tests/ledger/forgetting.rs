@@ -3,7 +3,7 @@
 //! date, and one that isn't newer than a forgotten one is refused. For deposits, the height of their
 //! block counts instead.
 
-use crate::{commands::*, ledger::*, names::*, signer_programs::reach};
+use crate::{commands::*, ledger::*, names::*, signer_builds::reach};
 use strongroom_domain::{
     Command, DepositId, ErrorCode, Intent, Network, ProposalId, REMEMBERED_S, Spends, Timestamp,
     TransferId,

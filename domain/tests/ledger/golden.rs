@@ -133,7 +133,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
         put(&mut ledger, Command::RevertDeposit { deposit });
         put(&mut ledger, Command::SeeDeposit { deposit, seen });
     }
-    let reach = crate::signer_programs::reach(&ledger, 1);
+    let reach = crate::signer_builds::reach(&ledger, 1);
     put(&mut ledger, reach);
     put(&mut ledger, Command::LoseSigner { signer: signer(1), reason: "timed out".to_owned() });
     let quarantined = Quarantined { reason: "a bad share".to_owned(), culprit: Some(signer(2)) };

@@ -3,7 +3,7 @@
 
 use crate::{
     commands::*, forgetting::pay, governance::proposal_id, ledger::*, names::*, orders, policy,
-    signer_programs::reach,
+    signer_builds::reach,
 };
 use strongroom_domain::{
     AccountId, Branch, ClientId, Command, DepositId, ErrorCode, FreezeId, Intent, KeyId, Network,

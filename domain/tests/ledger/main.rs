@@ -51,7 +51,7 @@ mod rollback;
 mod rotation;
 mod rules;
 mod screenings;
-mod signer_programs;
+mod signer_builds;
 mod snapshots;
 mod spellings;
 mod statements;

@@ -175,7 +175,7 @@ pub(crate) fn users_changes() -> Vec<UserChange> {
         UserChange::EnrollServiceAccount(service_account),
         UserChange::ChangeQuorums(quorums),
         UserChange::ChangeWitnesses(witnessing),
-        crate::signer_programs::admit(&[Digest([1; 32])]),
+        crate::signer_builds::admit(&[Digest([1; 32])]),
         new_log_keys(),
     ]
 }

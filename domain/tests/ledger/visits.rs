@@ -30,7 +30,7 @@ fn visited(ledger: &TestLedger, number: u32) -> Visited {
         at: ledger.now,
         custodians: [CAT, DAN].into(),
         seal: label("004417"),
-        running: SignerBuild { program: Digest([1; 32]), hsm: None },
+        running: SignerBuild { build: Digest([1; 32]), hsm: None },
         answers: vec![(order, SignerResponse::Refused(refusal))],
         signature: Bytes::default(),
     })

@@ -1,4 +1,4 @@
-//! The governance configuration as it was at genesis, the present protocol version, and the programs that signers may run now.
+//! The governance configuration as it was at genesis, the present protocol version, and the builds that signers may run now.
 
 use crate::{Column, FoldError, LoggedEvent, Projection, Rows};
 use serde_json::json;
@@ -27,9 +27,9 @@ pub static GOVERNANCE: Projection = Projection {
             "Users with their roles and public keys, signers, quorums, and the first policy.",
         ),
         Column::json(
-            "programs",
+            "builds",
             r#"{"9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08":"1.0.0"}"#,
-            "The SHA-256 and name of each program that signers may run now. While there is none, \
+            "The SHA-256 and name of each build that signers may run now. While there is none, \
              they may run any.",
         ),
         Column::integer("protocol_version", "The protocol version that is in force now."),
@@ -39,10 +39,10 @@ pub static GOVERNANCE: Projection = Projection {
 
 fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
     if let Event::Governance(GovernanceEvent::UsersChanged(changed)) = happened.event
-        && let UserChange::ChangePrograms { programs } = &changed.change
+        && let UserChange::ChangeBuilds { builds } = &changed.change
     {
         // The table has one row, whose key this event doesn't name.
-        rows.db().execute("UPDATE governance SET programs = ?", [json!(programs).to_string()])?;
+        rows.db().execute("UPDATE governance SET builds = ?", [json!(builds).to_string()])?;
     }
     if let Event::Governance(GovernanceEvent::UsersChanged(changed)) = happened.event
         && let UserChange::ChangeProtocolVersion { protocol_version } = changed.change
@@ -54,6 +54,6 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
     };
     rows.insert(json!({
         "genesis": happened.head.leaf, "initialized_at": happened.time, "governance": initialized.governance,
-        "programs": {}, "protocol_version": initialized.governance.protocol_version,
+        "builds": {}, "protocol_version": initialized.governance.protocol_version,
     }))
 }

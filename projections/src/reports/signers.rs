@@ -46,26 +46,26 @@ pub static SIGNERS: Projection = Projection {
         Column::text("quarantined_reason", "The host was stolen.", "Why it was quarantined.")
             .optional(),
         Column::boolean("retired", "Whether a quorum retired the signer."),
-        Column::hash("program", "The SHA-256 of the program that the signer last said it runs.")
+        Column::hash("build", "The SHA-256 of the build that the signer last said it runs.")
             .optional(),
         Column::text(
-            "program_name",
+            "build_name",
             "1.0.0",
-            "The name under which a quorum admitted the program.",
+            "The name under which a quorum admitted the build.",
         )
         .optional()
         .computed(
-            "SELECT listed.value FROM governance, json_each(governance.programs) AS listed
-                 WHERE listed.key = signers.program",
+            "SELECT listed.value FROM governance, json_each(governance.builds) AS listed
+                 WHERE listed.key = signers.build",
         ),
         Column::boolean(
             "admitted",
-            "Whether the governance configuration lists the signer's program, or lists none. Otherwise the signer \
+            "Whether the governance configuration lists the signer's build, or lists none. Otherwise the signer \
              gets no new work.",
         )
         .computed(
-            "SELECT count(*) = 0 OR total(listed.key = signers.program) > 0
-             FROM governance, json_each(governance.programs) AS listed",
+            "SELECT count(*) = 0 OR total(listed.key = signers.build) > 0
+             FROM governance, json_each(governance.builds) AS listed",
         ),
         Column::text(
             "hsm",
@@ -109,7 +109,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
     };
     match event {
         E::Enrolled(enrolled) => rows.insert(json!({
-            "program": enrolled.running.as_ref().map(|running| running.program),
+            "build": enrolled.running.as_ref().map(|running| running.build),
             "hsm": enrolled.running.as_ref().and_then(|running| running.hsm.as_ref()),
             "signer": id, "identity_key": enrolled.identity_key,
             "offline": enrolled.offline, "state": "enrolled",
@@ -129,5 +129,5 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
 }
 
 fn set_running(rows: &Rows<'_>, signer: SignerId, running: &SignerBuild) -> Result<(), FoldError> {
-    rows.update(&[&signer], json!({ "program": running.program, "hsm": running.hsm }))
+    rows.update(&[&signer], json!({ "build": running.build, "hsm": running.hsm }))
 }

@@ -11,6 +11,6 @@ mod evidence;
 mod follow;
 mod golden;
 mod histories;
-mod programs;
+mod builds;
 mod questions;
 mod statements;

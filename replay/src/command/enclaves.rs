@@ -57,6 +57,6 @@ fn describe(check: &EnclaveCheck) -> String {
             format!("MRENCLAVE {mrenclave}\n  MRSIGNER {mrsigner}\n  TCB {tcb_status} {advisories}")
         }
     };
-    let EnclaveCheck { position, signer, program, .. } = check;
-    format!("entry {position}, signer {signer}, program {program}\n  {outcome}")
+    let EnclaveCheck { position, signer, build, .. } = check;
+    format!("entry {position}, signer {signer}, build {build}\n  {outcome}")
 }

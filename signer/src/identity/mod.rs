@@ -20,7 +20,7 @@ use strongroom_eventlog::{KeyError, KeyName, WitnessKey};
 use strongroom_secrets::{
     DurableFileError, IfExists, KeySource, SealError, Sealer, Secret, SecretText,
     hd::{SeedPhrase, ed25519_key},
-    own_program, write_durably,
+    own_build_hash, write_durably,
 };
 use strongroom_transport::{TlsKey, listening};
 use thiserror::Error;
@@ -48,7 +48,7 @@ pub struct Enrollment {
     pub identity_key: String,
     /// X25519 public key in hexadecimal. Other signers encrypt messages to it.
     pub sealing_key: String,
-    /// The program that wrote this. The card's digits don't cover it, so they stay the same after an update.
+    /// The build that wrote this. The card's digits don't cover it, so they stay the same after an update.
     pub running: Option<SignerBuild>,
     /// What a signer with a network has. `None` for an offline one.
     #[serde(flatten)]
@@ -91,7 +91,7 @@ pub enum IdentityError {
     Malformed { path: PathBuf },
 
     #[error(transparent)]
-    Program(#[from] std::io::Error),
+    Build(#[from] std::io::Error),
 }
 
 /// A signer's keys. They are wiped from memory when it is dropped.
@@ -175,7 +175,7 @@ impl Identity {
     ) -> Result<Enrollment, IdentityError> {
         // The signer names its HSM in its first report, because operators may add one after the setup.
         let running =
-            Some(SignerBuild { program: strongroom_domain::Digest(own_program()?), hsm: None });
+            Some(SignerBuild { build: strongroom_domain::Digest(own_build_hash()?), hsm: None });
         let sealer = Sealer::create_under(directory, source)?;
         let path = directory.join(FILE);
         sealer.seal_file(&path, CONTEXT, self.to_secret().expose(), IfExists::Keep)?;

@@ -35,12 +35,12 @@ use strongroom_domain::{
         LogEntry, PrivateMessage, SessionPurpose, SignedHead, SignerBroadcast, SignerRequest,
         SignerResponse,
     },
-    signer::ProgramReport,
+    signer::BuildReport,
     transfer::Transfer,
 };
 use strongroom_eventlog::TreeHead;
 use strongroom_keystore::pkcs11::TimedHsm;
-use strongroom_secrets::{Sealer, own_program};
+use strongroom_secrets::{Sealer, own_build_hash};
 use strongroom_vault::Vault;
 
 use crate::{
@@ -93,7 +93,7 @@ pub struct Signer {
     token: Option<TimedHsm>,
     vault: Option<Arc<Vault>>,
     /// SHA-256 of the running executable.
-    program: strongroom_domain::Digest,
+    build: strongroom_domain::Digest,
     /// The last description that the token gave.
     hsm: Mutex<Option<Label>>,
     follower: RwLock<Follower>,
@@ -128,7 +128,7 @@ pub enum StartError {
     #[error(transparent)]
     Follow(#[from] FollowError),
     #[error(transparent)]
-    Program(#[from] std::io::Error),
+    Build(#[from] std::io::Error),
 }
 
 impl Signer {
@@ -137,7 +137,7 @@ impl Signer {
     pub fn open(parts: SignerParts) -> Result<Self, StartError> {
         let SignerParts { identity, sealer, directory, token, vault, genesis, clock } = parts;
         let id = SignerId(identity.signer());
-        let program = strongroom_domain::Digest(own_program()?);
+        let build = strongroom_domain::Digest(own_build_hash()?);
         let opened_at = clock();
         let signing_history = SigningHistory::open(&directory.join("journal"))?;
         let mut signing_history = signing_history.compact(opened_at, MIN_UNNEEDED_RECORDS)?;
@@ -174,7 +174,7 @@ impl Signer {
             sealer,
             token,
             vault,
-            program,
+            build,
             hsm: Mutex::default(),
             follower: RwLock::new(follower),
             signing_history,
@@ -269,7 +269,7 @@ impl Signer {
         }
     }
 
-    fn status(&self, report: Option<Box<ProgramReport>>) -> SignerResponse {
+    fn status(&self, report: Option<Box<BuildReport>>) -> SignerResponse {
         let head = self.follower().head();
         let signed_head = self.signing_history.signed_head();
         SignerResponse::Status {

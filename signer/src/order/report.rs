@@ -1,11 +1,11 @@
-//! Says which program and HSM this signer runs.
+//! Says which build and HSM this signer runs.
 
 use std::sync::PoisonError;
 
 use strongroom_domain::{
     LogId,
     policy::Label,
-    signer::{ProgramReport, SignerBuild},
+    signer::{BuildReport, SignerBuild},
     statement,
 };
 
@@ -19,21 +19,21 @@ impl Signer {
         if let Some(description) = self.token.as_ref().and_then(|token| token.description()) {
             *hsm = Label::try_from(description).ok();
         }
-        SignerBuild { program: self.program, hsm: hsm.clone() }
+        SignerBuild { build: self.build, hsm: hsm.clone() }
     }
 
     /// Signs what this signer runs now. `None` until it has read the entry that names the log. Also `None` while its
     /// enclave gives no proof: the signer stays a witness, and the server raises an alert and asks again.
-    pub(super) fn report(&self) -> Option<Box<ProgramReport>> {
+    pub(super) fn report(&self) -> Option<Box<BuildReport>> {
         let log = self.followed_log()?;
         let running = self.running();
         let at = self.now();
-        let text = statement::program(log, self.id, &running, at);
+        let text = statement::build_report(log, self.id, &running, at);
         let enclave = crate::enclave::proof(&text)
             .inspect_err(|error| tracing::warn!(%error, "can't report what this signer runs"))
             .ok()?;
         let signature = self.identity.sign_text(&text);
-        Some(Box::new(ProgramReport { running, enclave, at, signature }))
+        Some(Box::new(BuildReport { running, enclave, at, signature }))
     }
 
     fn followed_log(&self) -> Option<LogId> {

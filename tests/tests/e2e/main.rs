@@ -56,7 +56,7 @@ mod observers;
 #[cfg(test)]
 mod overload;
 #[cfg(test)]
-mod programs;
+mod builds;
 #[cfg(test)]
 #[cfg(test)]
 mod regulator;

@@ -1,4 +1,4 @@
-//! Changes users, service accounts, quorums, witnesses, programs, the log's keys or its protocol version. Approvers read the present state and the new one.
+//! Changes users, service accounts, quorums, witnesses, builds, the log's keys or its protocol version. Approvers read the present state and the new one.
 
 use super::prelude::*;
 use crate::{
@@ -71,7 +71,7 @@ fn describe(state: &State, governance: &ActiveGovernance, change: &UserChange) -
             let next = ActiveGovernance { witnessing: next.clone(), ..governance.clone() };
             before_and_after("CHANGE WHO COSIGNS THE LOG", witnesses(governance), witnesses(&next))
         }
-        UserChange::ChangePrograms { programs } => describe_programs(state, governance, programs),
+        UserChange::ChangeBuilds { builds } => describe_builds(state, governance, builds),
         UserChange::ChangeProtocolVersion { protocol_version } => {
             describe_protocol_version(governance.protocol_version, *protocol_version)
         }
@@ -96,24 +96,24 @@ fn describe_protocol_version(current: u32, next: u32) -> Message {
         .line("needs a release that supports this protocol version. Its changelog lists the rules that change.")
 }
 
-/// Lists the admitted programs with the number of signers that run them, and warns of signers that would get no work.
-fn describe_programs(
+/// Lists the admitted builds with the number of signers that run them, and warns of signers that would get no work.
+fn describe_builds(
     state: &State,
     governance: &ActiveGovernance,
     next: &BTreeMap<Digest, Label>,
 ) -> Message {
-    // A hacked signer could name another program every few seconds, so that each statement is out of date before it is
+    // A hacked signer could name another build every few seconds, so that each statement is out of date before it is
     // signed. A quarantine stops that.
     let signers = governance.signers.keys().filter_map(|id| state.signers.get(id));
     let trusted: Vec<_> = signers.filter(|signer| signer.quarantine.is_none()).collect();
     let running: Vec<Digest> =
-        trusted.iter().filter_map(|signer| Some(signer.running.as_ref()?.program)).collect();
+        trusted.iter().filter_map(|signer| Some(signer.running.as_ref()?.build)).collect();
     let total = trusted.len();
-    let list = |programs: &BTreeMap<Digest, Label>| {
-        let mut message = Message::default().lines(programs.is_empty().then_some("  any program"));
-        for (program, name) in programs {
-            let count = running.iter().filter(|other| *other == program).count();
-            message = message.line(phrase!("  SHA-256 {}", program)).line(phrase!(
+    let list = |builds: &BTreeMap<Digest, Label>| {
+        let mut message = Message::default().lines(builds.is_empty().then_some("  any build"));
+        for (build, name) in builds {
+            let count = running.iter().filter(|other| *other == build).count();
+            message = message.line(phrase!("  SHA-256 {}", build)).line(phrase!(
                 "    {}, run by {} of {} signers",
                 name,
                 count,
@@ -122,19 +122,19 @@ fn describe_programs(
         }
         message
     };
-    let title = "CHANGE WHICH PROGRAMS SIGNERS MAY RUN";
-    let message = before_and_after(title, list(&governance.programs), list(next));
-    let admitted = running.iter().filter(|program| next.contains_key(program)).count();
+    let title = "CHANGE WHICH BUILDS SIGNERS MAY RUN";
+    let message = before_and_after(title, list(&governance.builds), list(next));
+    let admitted = running.iter().filter(|build| next.contains_key(build)).count();
     if next.is_empty() || admitted == total {
         return message;
     }
     if admitted == 0 {
         return message
-            .line("WARNING: no signer runs one of these programs, so all payments will wait.");
+            .line("WARNING: no signer runs one of these builds, so all payments will wait.");
     }
     let others = phrase!("{} of {} signers", total.saturating_sub(admitted), total);
     message
-        .line(phrase!("WARNING: {} run none of these programs, and will get no new work.", others))
+        .line(phrase!("WARNING: {} run none of these builds, and will get no new work.", others))
 }
 
 fn describe_log_keys(ed25519: &Bytes, ml_dsa_44: &Bytes) -> Message {

@@ -108,15 +108,15 @@ async fn an_address_where_passkeys_dont_work_is_refused() {
 }
 
 #[tokio::test]
-async fn signers_show_whether_their_program_is_admitted() {
+async fn signers_show_whether_their_build_is_admitted() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let eve = home.token("eve");
     assert_eq!(server.get(&eve, "/signers").await.body["items"][0]["admitted"], true);
     assert!(!server.raw("/security", Some(&eve)).await.text().contains("not admitted"));
 
-    let programs = json!({ "7e".repeat(32): "1.0.0" });
-    let body = json!({ "subject": { "users": { "change-programs": { "programs": programs } } } });
+    let builds = json!({ "7e".repeat(32): "1.0.0" });
+    let body = json!({ "subject": { "users": { "change-builds": { "builds": builds } } } });
     let proposal = server.post(&home.token("ian"), "/proposals", "p", &body).await.text("proposal");
     for name in ["bob", "cyd"] {
         let vote = server.signed(&home, name, &proposal).await;
@@ -125,7 +125,7 @@ async fn signers_show_whether_their_program_is_admitted() {
         assert_eq!(response.status, 200, "{response:?}");
     }
 
-    assert_eq!(server.get(&eve, "/governance").await.body["programs"], programs);
+    assert_eq!(server.get(&eve, "/governance").await.body["builds"], builds);
     assert_eq!(server.get(&eve, "/signers").await.body["items"][0]["admitted"], false);
     assert!(server.raw("/security", Some(&eve)).await.text().contains("not admitted"));
     server.stop().await;

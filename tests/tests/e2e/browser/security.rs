@@ -102,7 +102,7 @@ fn codes_of_a_visit(desk: &Desk) -> String {
         at: SystemTime::now().into(),
         custodians: custodians.into(),
         seal: label("004417"),
-        running: SignerBuild { program: Digest([1; 32]), hsm: None },
+        running: SignerBuild { build: Digest([1; 32]), hsm: None },
         answers: Vec::new(),
         signature: Bytes::default(),
     };

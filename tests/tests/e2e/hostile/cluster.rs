@@ -8,7 +8,7 @@ use strongroom_domain::{
     governance::Enrollment,
     key::{KeyScheme, Protocol},
     protocol::{LogEntry, SignerResponse},
-    signer::ProgramReport,
+    signer::BuildReport,
     transfer::AttemptSigned,
 };
 use strongroom_domain_testkit::{TestLedger, builders::log_id};
@@ -126,7 +126,7 @@ impl Cluster {
     }
 
     /// A connected signer's current report of its build.
-    pub(super) fn report(&self, signer: SignerId) -> ProgramReport {
+    pub(super) fn report(&self, signer: SignerId) -> BuildReport {
         self.signers[self.index(signer)].reporter()(log_id(&self.ledger.state), self.ledger.now)
     }
 

@@ -12,7 +12,7 @@ use strongroom_domain::policy::{
 };
 use strongroom_domain::proposal::{ReleaseSigner, Subject, Unfreeze};
 use strongroom_domain::protocol::LogEntry;
-use strongroom_domain::signer::{ProgramReport, Quarantined, Reached, Released, SignerEvent};
+use strongroom_domain::signer::{BuildReport, Quarantined, Reached, Released, SignerEvent};
 use strongroom_domain::statement::Vote;
 use strongroom_domain::{
     Address, Amount, Command, Digest, FreezeId, LogId, Network, ProposalId, SignerId, Spends,
@@ -337,13 +337,13 @@ fn signers_stop_if_the_server_loosens_the_policy() {
 /// A [`Lie`] that borrows from its test.
 type CapturingLie<'a> = Box<dyn Fn(&mut TestLedger, &TestWallet) -> Vec<LogEntry> + 'a>;
 
-fn force_report(ledger: &mut TestLedger, signer: SignerId, report: ProgramReport) {
+fn force_report(ledger: &mut TestLedger, signer: SignerId, report: BuildReport) {
     let reached = SignerEvent::from(Reached { report: report.clone() });
     ledger.force_event(Command::ReachSigner { signer, report }, Stream::Signer(signer), reached);
 }
 
 #[test]
-fn signers_stop_if_the_server_lies_about_programs() {
+fn signers_stop_if_the_server_lies_about_builds() {
     let (cluster, wallet, _) = governed(clock());
     let [first, second] =
         [0, 1].map(|place| cluster.signers[cluster.index(wallet.signers[place])].reporter());
@@ -377,7 +377,7 @@ fn signers_stop_if_the_server_lies_about_programs() {
             }),
         ),
         (
-            "rule-attempt-by-program-not-admitted",
+            "rule-attempt-by-build-not-admitted",
             Box::new(|f, c| {
                 let before = f.head();
                 let coin = c.fund(f);
@@ -386,8 +386,8 @@ fn signers_stop_if_the_server_lies_about_programs() {
                 let transfer = request.intent.transfer;
                 let command = Command::AuthorizeAttempt { transfer, attempt, spends };
                 let events = f.decide(command.clone());
-                let programs = [(Digest([9; 32]), label("another release"))].into();
-                agree(f, Subject::Users(UserChange::ChangePrograms { programs }));
+                let builds = [(Digest([9; 32]), label("another release"))].into();
+                agree(f, Subject::Users(UserChange::ChangeBuilds { builds }));
                 f.force(command, events);
                 written(f, before)
             }),

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use strongroom_domain::{Bytes, Digest, LogId, Timestamp, governance, signer::ProgramReport};
+use strongroom_domain::{Bytes, Digest, LogId, Timestamp, governance, signer::BuildReport};
 use strongroom_domain_testkit::{builders::build_report, names::clock};
 use strongroom_keystore::KeyStores;
 use strongroom_sandbox::{
@@ -84,7 +84,7 @@ impl ConnectedSigner {
     }
 
     /// Returns a function that signs this signer's report of its build, for any log and time.
-    pub(super) fn reporter(&self) -> impl Fn(LogId, Timestamp) -> ProgramReport + use<> {
+    pub(super) fn reporter(&self) -> impl Fn(LogId, Timestamp) -> BuildReport + use<> {
         let id = self.enrollment.id;
         let identity = Arc::clone(&self.identity);
         move |log, at| {

@@ -10,12 +10,12 @@ pub const MAX_REPORT_AGE_S: u64 = 60;
 /// The longest proof of an enclave. No signature covers it, and the log keeps it for ever.
 const MAX_ENCLAVE_PROOF_BYTES: usize = 16 * 1024;
 
-/// A signer's program and HSM.
+/// A signer's build and HSM.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SignerBuild {
     /// SHA-256 of the running executable.
-    pub program: Digest,
+    pub build: Digest,
     /// Manufacturer, model and firmware of its HSM, as PKCS#11 reports them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hsm: Option<Label>,
@@ -24,18 +24,18 @@ pub struct SignerBuild {
 /// A connected signer's signed word about what it runs.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct ProgramReport {
+pub struct BuildReport {
     pub running: SignerBuild,
-    /// An enclave's proof, which contains the SHA-256 of [`crate::statement::program`].
+    /// An enclave's proof, which contains the SHA-256 of [`crate::statement::build_report`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enclave: Option<Bytes>,
     /// By the signer's clock.
     pub at: Timestamp,
-    /// Ed25519 of its identity key over [`crate::statement::program`].
+    /// Ed25519 of its identity key over [`crate::statement::build_report`].
     pub signature: Bytes,
 }
 
-impl ProgramReport {
+impl BuildReport {
     /// Checks the report's time and size. The caller checks its signature.
     pub(crate) fn check(&self, now: Timestamp) -> Result<(), Refusal> {
         let at = self.at;

@@ -1,4 +1,4 @@
-//! Records what each signer runs, and finds the signers whose program the quorum has not admitted.
+//! Records what each signer runs, and finds the signers whose build the quorum has not admitted.
 
 use super::{Signers, peer::Peer};
 use crate::{
@@ -7,26 +7,26 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Command, Digest, SignerId, State, check_programs,
+    Command, Digest, SignerId, State, check_builds,
     governance::Role,
-    signer::{ProgramReport, Reachability},
+    signer::{BuildReport, Reachability},
 };
 
-/// What an alert about a program tells users to do.
+/// What an alert about a build tells users to do.
 pub(crate) const ADMIT_OR_UPDATE: &str =
-    "install an admitted program, or propose to admit this one (docs/operate/programs.md)";
+    "install an admitted build, or propose to admit this one (docs/operate/builds.md)";
 
-/// What the server has heard of a signer's program. The log may not have it yet.
+/// What the server has heard of a signer's build. The log may not have it yet.
 #[derive(Default)]
-pub(super) struct HeardProgram {
-    pub(super) program: Option<Digest>,
+pub(super) struct HeardBuild {
+    pub(super) build: Option<Digest>,
     /// The reason why the log lacks the signer's last report.
     pub(super) problem: Option<String>,
 }
 
 /// Records that the signer is connected and what it runs, unless the log says so already. If that fails, the signer
 /// stays connected, because it is still a witness. Its next report is tried again.
-pub(super) async fn record_report(peer: &Peer, bus: &Bus, report: Option<ProgramReport>) {
+pub(super) async fn record_report(peer: &Peer, bus: &Bus, report: Option<BuildReport>) {
     let signer = peer.signer;
     let problem = match report {
         None => Some("it sent none".to_owned()),
@@ -36,47 +36,47 @@ pub(super) async fn record_report(peer: &Peer, bus: &Bus, report: Option<Program
             recorded.err().map(|error| error.to_string())
         }
     };
-    peer.heard_program().problem = problem;
+    peer.heard_build().problem = problem;
 }
 
-fn is_recorded(state: &State, id: SignerId, report: &ProgramReport) -> bool {
+fn is_recorded(state: &State, id: SignerId, report: &BuildReport) -> bool {
     state.signers.get(&id).is_some_and(|signer| {
         signer.reach == Reachability::Active && signer.running.as_ref() == Some(&report.running)
     })
 }
 
 impl Signers {
-    /// Returns the signers that get no new work because of their program, and why.
+    /// Returns the signers that get no new work because of their build, and why.
     pub(super) fn not_admitted(&self) -> BTreeMap<SignerId, String> {
         self.0.bus.read(|state| {
             let Ok(governance) = state.governance.in_force() else { return BTreeMap::new() };
             let reason = |id: &SignerId| {
                 // A signer that is catching up, or whose clock is wrong, may run something else than the log says.
-                let heard = self.0.peers.get(id).and_then(|peer| peer.heard_program().program);
-                match heard.filter(|program| !governance.admits(*program)) {
-                    Some(program) => Some(format!(
-                        "signer {id} runs the program with SHA-256 {program}, which is not admitted"
+                let heard = self.0.peers.get(id).and_then(|peer| peer.heard_build().build);
+                match heard.filter(|build| !governance.admits(*build)) {
+                    Some(build) => Some(format!(
+                        "signer {id} runs the build with SHA-256 {build}, which is not admitted"
                     )),
-                    None => check_programs(state, [id]).err().map(|refusal| refusal.reason),
+                    None => check_builds(state, [id]).err().map(|refusal| refusal.reason),
                 }
             };
             governance.signers.keys().filter_map(|id| Some((*id, reason(id)?))).collect()
         })
     }
 
-    /// Returns those of `holders` whose program is admitted, in the same order.
+    /// Returns those of `holders` whose build is admitted, in the same order.
     pub(crate) fn admitted(&self, holders: &[SignerId]) -> Vec<SignerId> {
         let not_admitted = self.not_admitted();
         holders.iter().copied().filter(|id| !not_admitted.contains_key(id)).collect()
     }
 
-    /// Raises an alert if the log lacks the signer's report, or if its program is not admitted.
-    pub(super) fn check_program(&self, signer: SignerId) -> Next {
+    /// Raises an alert if the log lacks the signer's report, or if its build is not admitted.
+    pub(super) fn check_build(&self, signer: SignerId) -> Next {
         let problem =
-            self.0.peers.get(&signer).and_then(|peer| peer.heard_program().problem.clone());
+            self.0.peers.get(&signer).and_then(|peer| peer.heard_build().problem.clone());
         if let Some(problem) = problem {
             let reason = format!("the log lacks the report of what the signer runs: {problem}");
-            let action = "check the signer's clock and its log file (docs/operate/programs.md)";
+            let action = "check the signer's clock and its log file (docs/operate/builds.md)";
             return Next::Wait(Wait::new(reason).alert(Role::Administrator, action));
         }
         match self.not_admitted().remove(&signer) {

@@ -1,4 +1,4 @@
-//! The programs that signers run, and the list that a quorum admits.
+//! The builds that signers run, and the list that a quorum admits.
 
 use crate::questions::{four_transfers, read_model, row};
 use serde_json::json;
@@ -7,19 +7,19 @@ use strongroom_domain::{Digest, governance::UserChange, proposal::Subject, signe
 use strongroom_projections::SIGNERS;
 
 #[tokio::test]
-async fn a_signers_program_has_the_name_that_the_quorum_gave() {
+async fn a_signers_build_has_the_name_that_the_quorum_gave() {
     let mut ledger = four_transfers();
     let release = Digest::sha256(b"the release");
-    ledger.report_build(1, SignerBuild { program: release, hsm: None }, None);
-    ledger.report_build(2, SignerBuild { program: Digest::sha256(b"another"), hsm: None }, None);
-    let programs = [(release, "1.0.0".to_owned().try_into().unwrap())].into();
-    let subject = Subject::Users(UserChange::ChangePrograms { programs });
+    ledger.report_build(1, SignerBuild { build: release, hsm: None }, None);
+    ledger.report_build(2, SignerBuild { build: Digest::sha256(b"another"), hsm: None }, None);
+    let builds = [(release, "1.0.0".to_owned().try_into().unwrap())].into();
+    let subject = Subject::Users(UserChange::ChangeBuilds { builds });
     ledger.pass_proposal(subject);
 
     let (projections, _directory) = read_model(&ledger).await;
     let shown = |number| {
         let signer = row(&projections, &SIGNERS, signer(number));
-        json!([signer.get("program_name"), signer.get("admitted")])
+        json!([signer.get("build_name"), signer.get("admitted")])
     };
     assert_eq!(shown(1), json!(["1.0.0", true]));
     assert_eq!(shown(2), json!([null, false]));

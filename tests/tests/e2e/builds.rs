@@ -1,4 +1,4 @@
-//! The update of docs/operate/programs.md, after two signers were updated too early.
+//! The update of docs/operate/builds.md, after two signers were updated too early.
 
 use serde_json::{Value, json};
 use std::{fs, io::Write as _, path::Path};
@@ -10,8 +10,8 @@ fn sha256(file: &Path) -> String {
     Digest::sha256(&fs::read(file).unwrap()).to_string()
 }
 
-fn admit(strongroom: &Deployment, programs: &Value) {
-    strongroom.desk.change_users(&json!({"change-programs": {"programs": programs}}));
+fn admit(strongroom: &Deployment, builds: &Value) {
+    strongroom.desk.change_users(&json!({"change-builds": {"builds": builds}}));
 }
 
 fn update(strongroom: &mut Deployment, index: usize, program: &Path) {
@@ -21,16 +21,16 @@ fn update(strongroom: &mut Deployment, index: usize, program: &Path) {
     signer.start();
 }
 
-/// Waits until exactly this many signers have an alert about their program.
+/// Waits until exactly this many signers have an alert about their build.
 fn wait_for_alerts(strongroom: &Deployment, count: usize) -> Value {
     strongroom.desk.initiator().wait("/alerts", TIMEOUT, |alerts| {
-        let is_about_program = |alert: &&Value| alert.to_string().contains("is not admitted");
-        alerts.as_array().unwrap().iter().filter(is_about_program).count() == count
+        let is_about_build = |alert: &&Value| alert.to_string().contains("is not admitted");
+        alerts.as_array().unwrap().iter().filter(is_about_build).count() == count
     })
 }
 
 #[test]
-fn a_signer_with_another_program_works_once_it_is_admitted() {
+fn a_signer_with_another_build_works_once_it_is_admitted() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(Network::LITECOIN_REGTEST, 2).divided_by(20);
     let old_file = strongroom.desk.programs.signer().get_program().to_owned();
@@ -50,7 +50,7 @@ fn a_signer_with_another_program_works_once_it_is_admitted() {
     let key =
         json!({"protocol": "frost-secp256k1-tr/1", "threshold": 2, "participants": &ids[..3]});
     let refused = strongroom.desk.initiator().post("/keys", &key);
-    assert_eq!(refused.refused(), "program-not-admitted");
+    assert_eq!(refused.refused(), "build-not-admitted");
 
     // Now only one of the three holders is left, so a payment waits for the quorum.
     update(&mut strongroom, 1, &new_file);

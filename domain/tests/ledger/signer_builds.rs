@@ -1,4 +1,4 @@
-//! What signers say that they run, and the programs that a quorum admits.
+//! What signers say that they run, and the builds that a quorum admits.
 
 use crate::{
     changes::quarantine,
@@ -11,12 +11,12 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Bytes, Command, Digest, ErrorCode, KeyId, LogId, check_programs,
+    Bytes, Command, Digest, ErrorCode, KeyId, LogId, check_builds,
     governance::{Role, UserChange},
     key::CeremonyPlan,
     planned_change,
     proposal::Subject,
-    signer::{ProgramReport, SignerBuild},
+    signer::{BuildReport, SignerBuild},
     statement::{self, Vote},
 };
 use uuid::Uuid;
@@ -24,19 +24,19 @@ use uuid::Uuid;
 const OLD: Digest = Digest([1; 32]);
 const NEW: Digest = Digest([2; 32]);
 
-fn report(ledger: &TestLedger, n: u8, program: Digest) -> ProgramReport {
-    let running = SignerBuild { program, hsm: None };
-    let text = statement::program(LOG, signer(n), &running, ledger.now);
+fn report(ledger: &TestLedger, n: u8, build: Digest) -> BuildReport {
+    let running = SignerBuild { build, hsm: None };
+    let text = statement::build_report(LOG, signer(n), &running, ledger.now);
     let signature = sign(&key_of(signer(n).0), &text);
-    ProgramReport { running, enclave: None, at: ledger.now, signature }
+    BuildReport { running, enclave: None, at: ledger.now, signature }
 }
 
-/// The server has reached signer `n`, which runs the usual program.
+/// The server has reached signer `n`, which runs the usual build.
 pub(crate) fn reach(ledger: &TestLedger, n: u8) -> Command {
     Command::ReachSigner { signer: signer(n), report: report(ledger, n, OLD) }
 }
 
-fn reach_first(report: ProgramReport) -> Command {
+fn reach_first(report: BuildReport) -> Command {
     Command::ReachSigner { signer: signer(1), report }
 }
 
@@ -45,12 +45,12 @@ fn update_first(ledger: &mut TestLedger) {
     assert_eq!(ledger.execute(reach_first(report(ledger, 1, NEW))).unwrap().len(), 1);
 }
 
-pub(crate) fn admit(programs: &[Digest]) -> UserChange {
-    let name = |program: &Digest| (*program, label(&format!("release {}", program.0[0])));
-    UserChange::ChangePrograms { programs: programs.iter().map(name).collect() }
+pub(crate) fn admit(builds: &[Digest]) -> UserChange {
+    let name = |build: &Digest| (*build, label(&format!("release {}", build.0[0])));
+    UserChange::ChangeBuilds { builds: builds.iter().map(name).collect() }
 }
 
-/// All four signers run the only admitted program.
+/// All four signers run the only admitted build.
 fn admitted() -> TestLedger {
     let mut ledger = TestLedger::funded();
     for n in 1..=4 {
@@ -64,17 +64,17 @@ fn admitted() -> TestLedger {
 fn a_report_is_bound_to_its_signer_log_and_content() {
     let mut ledger = TestLedger::initialized();
     let right = report(&ledger, 1, OLD);
-    let text = statement::program(LogId(Uuid::max()), signer(1), &right.running, right.at);
+    let text = statement::build_report(LogId(Uuid::max()), signer(1), &right.running, right.at);
     for wrong in [
         report(&ledger, 2, OLD),
-        ProgramReport { signature: sign(&key_of(signer(1).0), &text), ..right.clone() },
-        ProgramReport { running: SignerBuild { program: NEW, hsm: None }, ..right.clone() },
-        ProgramReport {
-            running: SignerBuild { program: OLD, hsm: Some(label("x")) },
+        BuildReport { signature: sign(&key_of(signer(1).0), &text), ..right.clone() },
+        BuildReport { running: SignerBuild { build: NEW, hsm: None }, ..right.clone() },
+        BuildReport {
+            running: SignerBuild { build: OLD, hsm: Some(label("x")) },
             ..right.clone()
         },
-        ProgramReport { at: right.at.plus_seconds(1), ..right.clone() },
-        ProgramReport { enclave: Some(Bytes(vec![0; 20_000])), ..right.clone() },
+        BuildReport { at: right.at.plus_seconds(1), ..right.clone() },
+        BuildReport { enclave: Some(Bytes(vec![0; 20_000])), ..right.clone() },
     ] {
         ledger.refused(reach_first(wrong), ErrorCode::ReportInvalid);
     }
@@ -104,11 +104,11 @@ fn an_older_report_does_not_undo_an_update() {
 }
 
 #[test]
-fn a_signer_with_another_program_gets_no_new_work() {
+fn a_signer_with_another_build_gets_no_new_work() {
     let mut ledger = admitted();
     update_first(&mut ledger);
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
-    ledger.refused(ledger.attempt(1, 1), ErrorCode::ProgramNotAdmitted);
+    ledger.refused(ledger.attempt(1, 1), ErrorCode::BuildNotAdmitted);
 
     let proposal = proposal_id(9);
     let initiator = INITIATOR;
@@ -116,10 +116,10 @@ fn a_signer_with_another_program_gets_no_new_work() {
     let plan = CeremonyPlan { key: KeyId(Uuid::from_u128(0x777)), ..frost_plan() };
     let new_key =
         Command::RequestKey { proposal, plan, cosigners: Vec::new(), initiator, expires_at };
-    ledger.refused(new_key, ErrorCode::ProgramNotAdmitted);
+    ledger.refused(new_key, ErrorCode::BuildNotAdmitted);
     let refresh = planned_change(&ledger.state, FROST_KEY, [].into(), None).unwrap();
     let refresh = Command::RequestKeyChange { proposal, change: refresh, initiator, expires_at };
-    ledger.refused(refresh, ErrorCode::ProgramNotAdmitted);
+    ledger.refused(refresh, ErrorCode::BuildNotAdmitted);
 
     change(&mut ledger, 2, admit(&[OLD, NEW]));
     ledger.execute(ledger.attempt(1, 1)).unwrap();
@@ -137,10 +137,10 @@ fn an_attempt_under_way_survives_an_update() {
 fn a_silent_signer_counts_only_while_the_list_is_empty() {
     let mut ledger = TestLedger::initialized();
     change(&mut ledger, 1, admit(&[OLD]));
-    let refusal = check_programs(&ledger.state, [&signer(1)]).unwrap_err();
-    assert_eq!(refusal.rule, ErrorCode::ProgramNotAdmitted);
-    change(&mut ledger, 2, UserChange::ChangePrograms { programs: BTreeMap::new() });
-    check_programs(&ledger.state, [&signer(1)]).unwrap();
+    let refusal = check_builds(&ledger.state, [&signer(1)]).unwrap_err();
+    assert_eq!(refusal.rule, ErrorCode::BuildNotAdmitted);
+    change(&mut ledger, 2, UserChange::ChangeBuilds { builds: BTreeMap::new() });
+    check_builds(&ledger.state, [&signer(1)]).unwrap();
 }
 
 #[test]

@@ -12,7 +12,7 @@ use ring::digest::{Context, SHA256};
 const EXECUTABLE: &str = "/proc/self/exe";
 
 /// Returns the SHA-256 of the running executable, as `sha256sum` prints it. Only the first call reads the file.
-pub fn own_program() -> io::Result<[u8; 32]> {
+pub fn own_build_hash() -> io::Result<[u8; 32]> {
     static PROGRAM: OnceLock<[u8; 32]> = OnceLock::new();
     if let Some(program) = PROGRAM.get() {
         return Ok(*program);
@@ -46,6 +46,6 @@ mod tests {
     #[test]
     fn the_hash_matches_sha256sum() {
         let sum = Command::new("sha256sum").arg(std::env::current_exe().unwrap()).output().unwrap();
-        assert!(sum.stdout.starts_with(hex::encode(super::own_program().unwrap()).as_bytes()));
+        assert!(sum.stdout.starts_with(hex::encode(super::own_build_hash().unwrap()).as_bytes()));
     }
 }

@@ -42,7 +42,7 @@ impl AutoApprovers {
         let orders = serve_orders(port);
         let accounting = format!("http://127.0.0.1:{port}/orders");
         let start = |auto_approver: User| {
-            let command = auto_approver.follow(&desk.programs, &desk.url, &accounting);
+            let command = auto_approver.follow(&desk.binaries, &desk.url, &accounting);
             Process::start(command, &strongroom.root, || true)
         };
         Self { _processes: auto_approvers.map(start), orders }

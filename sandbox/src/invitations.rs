@@ -51,7 +51,7 @@ impl Desk {
         let name = format!("invitation-{}", Uuid::new_v4());
         let custody = self.institution.initiator.token_file.with_file_name(name);
         let compliance = custody.with_extension("compliance");
-        let mut invite = self.programs.cli();
+        let mut invite = self.binaries.cli();
         invite.arg("invite").arg("--out").arg(&custody).arg("--compliance-out").arg(&compliance);
         let output = invite.output().expect("a command");
         assert!(output.status.success(), "{output:?}");
@@ -189,7 +189,7 @@ impl Deployment {
         });
         let file = self.root.join("names.json");
         std::fs::write(&file, names.to_string()).expect("a file");
-        let mut store = self.desk.programs.server();
+        let mut store = self.desk.binaries.server();
         store.arg("names").arg(&file).arg("--config").arg(self.server.config());
         let output = store.output().expect("a command");
         assert!(output.status.success(), "{output:?}");

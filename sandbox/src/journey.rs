@@ -120,7 +120,7 @@ impl Desk {
         user: &crate::deployment::User,
         proposal: &str,
     ) -> Result<String, String> {
-        let mut command = user.approve(&self.programs, &self.url, proposal);
+        let mut command = user.approve(&self.binaries, &self.url, proposal);
         let output = command.stdin(std::process::Stdio::null()).output().expect("a command");
         let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -416,7 +416,7 @@ impl Desk {
 
     /// Runs `strongroom-replay`. Returns its exit code and output.
     pub fn replay(&self, arguments: &[&str]) -> (i32, String) {
-        let output = self.programs.replay().args(arguments).output().expect("the audit tool");
+        let output = self.binaries.replay().args(arguments).output().expect("the audit tool");
         let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
         (output.status.code().unwrap_or(-1), format!("{stdout}{stderr}"))
@@ -719,13 +719,13 @@ impl Deployment {
     /// same as [`Self::prove_reserves`].
     pub fn hide_reserves(&self) -> (PathBuf, PathBuf) {
         let epoch = self.open_reserves().to_string();
-        let hidden = Self::reserves(self.desk.programs.server(), &["hide"], |command| {
+        let hidden = Self::reserves(self.desk.binaries.server(), &["hide"], |command| {
             self.own_files(command);
         });
         let without = hidden["without"].to_string();
         let hash = text(&hidden, "hidden");
         let seal = ["seal", &epoch, "--without", &without, "--hidden", &hash];
-        Self::reserves(self.desk.programs.cli(), &seal, |command| self.as_officer(command));
+        Self::reserves(self.desk.binaries.cli(), &seal, |command| self.as_officer(command));
         self.export_reserves("hidden")
     }
 
@@ -768,7 +768,7 @@ impl Deployment {
     /// one client's file.
     pub fn export_reserves(&self, name: &str) -> (PathBuf, PathBuf) {
         let directory = self.root.join(name);
-        Self::reserves(self.desk.programs.server(), &["export"], |command| {
+        Self::reserves(self.desk.binaries.server(), &["export"], |command| {
             command.arg(&directory).arg("--secret").arg(self.root.join(format!("{name}.secret")));
             self.own_files(command);
             command.arg("--user-config").arg(self.desk.institution.officer.config(&self.desk.url));

@@ -38,7 +38,7 @@ impl SignIn {
     /// Begins a session in which the user can read, and create their passkey.
     pub async fn by_invitation(&self, text: &str, from: IpAddr) -> Result<SignedIn, Failure> {
         let invitation = Invitation::read(text.trim()).ok_or(Failure::InvitationRefused)?;
-        let invitation = invitation.hash(self.program);
+        let invitation = invitation.hash(self.service);
         let now = self.now();
         let user = self.invited(&invitation)?;
         let begin = |credentials: &mut Credentials| {

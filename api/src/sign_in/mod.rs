@@ -48,7 +48,7 @@ pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
 /// What signing in needs besides its configuration.
 pub struct SignInParts {
-    pub program: ServiceKind,
+    pub service: ServiceKind,
     pub state: ServerState,
     pub sealer: Arc<Sealer>,
     pub governance: GovernanceView,
@@ -60,7 +60,7 @@ pub struct SignInParts {
 /// Clones share everything but the site.
 #[derive(Clone)]
 pub struct SignIn {
-    program: ServiceKind,
+    service: ServiceKind,
     site: Arc<Site>,
     governance: GovernanceView,
     users: Users,
@@ -96,8 +96,8 @@ impl SignIn {
         listens: SocketAddr,
         parts: SignInParts,
     ) -> Result<Self, SignInError> {
-        let SignInParts { program, state, sealer, governance, clock, has_served } = parts;
-        let site = Self::main_site(program, config, listens)?;
+        let SignInParts { service, state, sealer, governance, clock, has_served } = parts;
+        let site = Self::main_site(service, config, listens)?;
         let proxies = config.trusted_proxies.clone().unwrap_or_default();
         let users = Users(state.clone());
         // The state is new until the secret for names is created below. So after a crash, this is done again.
@@ -105,7 +105,7 @@ impl SignIn {
             enrollment::end_invitations(&users, &governance, clock()).await?;
         }
         Ok(Self {
-            program,
+            service,
             site: Arc::new(site),
             governance,
             nonces: Arc::new(Nonces::new(clock())),
@@ -121,11 +121,11 @@ impl SignIn {
 
     /// Checks the configuration, and returns the site that it describes.
     pub fn main_site(
-        program: ServiceKind,
+        service: ServiceKind,
         config: &SignInConfig,
         listens: SocketAddr,
     ) -> Result<Site, SignInError> {
-        let site = Site::new(program, config.origin.as_deref(), listens)?;
+        let site = Site::new(service, config.origin.as_deref(), listens)?;
         if site.scheme() == "https" && config.trusted_proxies.is_none() {
             return Err(site.without_proxies().into());
         }

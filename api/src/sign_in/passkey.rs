@@ -223,7 +223,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let (state, sealer) = crate::test_state(directory.path()).await;
         let parts = SignInParts {
-            program: ServiceKind::Custody,
+            service: ServiceKind::Custody,
             sealer,
             state,
             governance: GovernanceView::new(|see| see(&State::default())),

@@ -30,7 +30,7 @@ pub struct Cookie {
 }
 
 pub struct Site {
-    program: ServiceKind,
+    service: ServiceKind,
     origin: Url,
     /// As browsers write it, without the scheme's default port.
     origin_text: String,
@@ -41,11 +41,11 @@ pub struct Site {
 impl Site {
     /// Default: `http://localhost` with the port of `listens`.
     pub fn new(
-        program: ServiceKind,
+        service: ServiceKind,
         origin: Option<&str>,
         listens: SocketAddr,
     ) -> Result<Self, SiteError> {
-        Self::open(program, origin, listens, None)
+        Self::open(service, origin, listens, None)
     }
 
     /// Another address of the server, where users use the same passkeys.
@@ -54,12 +54,12 @@ impl Site {
         origin: Option<&str>,
         listens: SocketAddr,
     ) -> Result<Self, SiteError> {
-        Self::open(self.program, origin, listens, Some(&self.origin))
+        Self::open(self.service, origin, listens, Some(&self.origin))
     }
 
     /// Passkeys belong to the host of `main_origin`, if there is one, and otherwise to that of `origin`.
     fn open(
-        program: ServiceKind,
+        service: ServiceKind,
         origin: Option<&str>,
         listens: SocketAddr,
         main_origin: Option<&Url>,
@@ -101,7 +101,7 @@ impl Site {
             .map(|builder| builder.rp_name("Strongroom"))
             .and_then(WebauthnBuilder::build)
             .map_err(|error| refuse(&error.to_string()))?;
-        Ok(Self { program, origin, origin_text, secure, webauthn })
+        Ok(Self { service, origin, origin_text, secure, webauthn })
     }
 
     /// The error if no trusted proxies are configured. Without them all callers would have the proxy's address, so one
@@ -111,10 +111,10 @@ impl Site {
         SiteError { origin: self.origin_text.clone(), reason: reason.to_owned() }
     }
 
-    /// Refuses a host where another program serves users, and hosts below it, where its sections can be. Browsers send a
-    /// host's cookies to all its ports, so each program would get the sessions of the other one.
-    pub fn require_other_host(&self, program: &str) -> Result<(), SiteError> {
-        let other = program.parse::<Url>().ok();
+    /// Refuses a host where another service serves users, and hosts below it, where its sections can be. Browsers send a
+    /// host's cookies to all its ports, so each service would get the sessions of the other one.
+    pub fn require_other_host(&self, service: &str) -> Result<(), SiteError> {
+        let other = service.parse::<Url>().ok();
         let hosts = other.as_ref().and_then(Url::host_str).zip(self.origin.host_str());
         if !self.secure || !hosts.is_some_and(|(other, own)| is_at_or_below(own, other)) {
             return Ok(());
@@ -136,9 +136,9 @@ impl Site {
         self.origin.scheme()
     }
 
-    /// `__Host-` binds a cookie to this host, but needs TLS. On `localhost`, users can use both programs at once.
+    /// `__Host-` binds a cookie to this host, but needs TLS. On `localhost`, users can use both services at once.
     pub fn cookie_name(&self) -> &'static str {
-        match (self.program, self.secure) {
+        match (self.service, self.secure) {
             (_, true) => "__Host-strongroom",
             (ServiceKind::Custody, false) => "strongroom",
             (ServiceKind::Compliance, false) => "strongroom-compliance",
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn no_host_gets_the_sessions_of_both_programs() {
+    fn no_host_gets_the_sessions_of_both_services() {
         for origin in ["https://custody.example:8506", "https://officers.custody.example"] {
             let officers = site(Some(origin)).unwrap();
             assert!(officers.require_other_host("https://custody.example").is_err(), "{origin}");

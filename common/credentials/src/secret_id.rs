@@ -48,17 +48,17 @@ impl SecretId {
     }
 }
 
-/// The programs where users sign in.
+/// The services where users sign in.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ServiceKind {
     Custody,
     Compliance,
 }
 
-/// A user's invitation to one program.
+/// A user's invitation to one service.
 pub struct Invitation {
     secret: SecretId,
-    /// The hash of the secret for the other program.
+    /// The hash of the secret for the other service.
     other: Digest,
 }
 
@@ -78,10 +78,10 @@ impl Invitation {
     }
 
     /// The hash in the governance configuration: SHA-256 of a prefix and the hashes of both secrets. It is another one if the invitation
-    /// is to the other program.
-    pub fn hash(&self, program: ServiceKind) -> Digest {
+    /// is to the other service.
+    pub fn hash(&self, service: ServiceKind) -> Digest {
         let own = self.secret.hash();
-        let [custody, compliance] = match program {
+        let [custody, compliance] = match service {
             ServiceKind::Custody => [own, self.other],
             ServiceKind::Compliance => [self.other, own],
         };

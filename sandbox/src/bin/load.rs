@@ -3,7 +3,7 @@
 //! through REST. Also prints which processes used the processors. On Lightning it measures until the
 //! log has the preimage, with which the payee confirms the payment, and auto-approvers approve. No speed is asserted.
 //!
-//! With `STRONGROOM_PROGRAMS=DIRECTORY` it measures the programs in that directory, such as those of an earlier release.
+//! With `STRONGROOM_BINARIES=DIRECTORY` it measures the programs in that directory, such as those of an earlier release.
 
 #![allow(clippy::print_stdout, reason = "printing figures is what this program is for")]
 #![allow(

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::{Deployment, Desk, Programs, programs::run};
+use super::{Deployment, Desk, Binaries, binaries::run};
 use crate::{
     journey::TIMEOUT,
     regtest::process::{Process, free_port},
@@ -21,20 +21,20 @@ pub struct ComplianceServer {
     /// What other institutions must know to admit this one.
     pub known_as: Value,
     config: PathBuf,
-    programs: Programs,
+    binaries: Binaries,
     _process: Process,
 }
 
 /// Runs `strongroom-compliance`, and returns what it says.
-fn told(programs: &Programs, config: &Path, arguments: &[&str]) -> Value {
-    let mut command = programs.compliance();
+fn told(binaries: &Binaries, config: &Path, arguments: &[&str]) -> Value {
+    let mut command = binaries.compliance();
     command.args(arguments).arg("--config").arg(config);
     serde_json::from_str(&run(&command)).expect("JSON")
 }
 
 /// Starts the compliance server of this directory, and waits until it serves.
-fn serve(programs: &Programs, directory: &Path) -> Process {
-    let mut serve = programs.compliance();
+fn serve(binaries: &Binaries, directory: &Path) -> Process {
+    let mut serve = binaries.compliance();
     serve.args(["serve", "--config"]).arg(directory.join("compliance.toml"));
     let log = directory.join("strongroom-compliance.log");
     let ready = || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("serving pages"));
@@ -54,7 +54,7 @@ pub(super) fn enroll_key(desk: &Desk, public_key: &str, role: &str) -> String {
 /// Creates a key in this directory, and enrolls a service account with it. Returns the first lines of the service account's configuration.
 pub(super) fn enroll_service_account(deployment: &Deployment, directory: &Path, role: &str) -> String {
     let desk = &deployment.desk;
-    let public = desk.programs.create_key(directory);
+    let public = desk.binaries.create_key(directory);
 
     let service_account = enroll_key(desk, public["public_key"].as_str().expect("a public key"), role);
     let server = deployment.server.page("");
@@ -92,20 +92,20 @@ impl ComplianceServer {
         let directory = deployment.root.join("compliance");
         let identity = enroll_service_account(deployment, &directory, "compliance");
         let config = directory.join("compliance.toml");
-        let programs = desk.programs.clone();
+        let binaries = desk.binaries.clone();
         std::fs::write(&config, settings(deployment, &identity, lei, port)).expect("a file");
         let list = directory.join("own.csv");
         std::fs::write(&list, format!("address,reason\n{listed},an example\n")).expect("a file");
-        told(&programs, &config, &["lists", "import", "own", &list.display().to_string()]);
-        let known_as = told(&programs, &config, &["travel", "certificate"]);
+        told(&binaries, &config, &["lists", "import", "own", &list.display().to_string()]);
+        let known_as = told(&binaries, &config, &["travel", "certificate"]);
 
-        let process = serve(&programs, &directory);
+        let process = serve(&binaries, &directory);
         desk.need_list("own");
         let has_it =
             |lists: &Value| lists["items"].as_array().is_some_and(|items| !items.is_empty());
         desk.auditor().wait("/lists", TIMEOUT, has_it);
         let pages = format!("http://localhost:{port}");
-        Self { pages, known_as, config, programs, _process: process }
+        Self { pages, known_as, config, binaries, _process: process }
     }
 
     /// Gives the second approver the role compliance. Returns the link with which they sign in first.
@@ -123,6 +123,6 @@ impl ComplianceServer {
 
     /// Runs `strongroom-compliance` beside the server, and returns what it says.
     pub fn run(&self, arguments: &[&str]) -> Value {
-        told(&self.programs, &self.config, arguments)
+        told(&self.binaries, &self.config, arguments)
     }
 }

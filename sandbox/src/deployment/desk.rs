@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 
-use super::{Client, Institution, Programs, User, programs::output};
+use super::{Client, Institution, Binaries, User, binaries::output};
 use crate::journey::{TIMEOUT, text};
 
 /// The file in a deployment's directory that [`Desk::save`] writes.
@@ -15,7 +15,7 @@ const FILE: &str = "desk.json";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Desk {
-    pub programs: Programs,
+    pub binaries: Binaries,
     pub institution: Institution,
     pub url: String,
     /// The fourth signer has the HSM.
@@ -72,7 +72,7 @@ impl Desk {
     /// Runs the CLI as the initiator. Returns its JSON output, or its standard error if it fails.
     pub fn run_cli(&self, arguments: &[&str]) -> Result<Value, String> {
         let config = self.institution.initiator.config(&self.url);
-        let output = output(self.programs.cli().args(arguments).arg("--config").arg(config));
+        let output = output(self.binaries.cli().args(arguments).arg("--config").arg(config));
         if output.status.success() {
             Ok(serde_json::from_slice(&output.stdout).expect("JSON"))
         } else {

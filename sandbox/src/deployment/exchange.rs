@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, key::Protocol};
 
 use super::{
-    ComplianceServer, Deployment, Desk, User, compliance::enroll_key, programs::run, write_private,
+    ComplianceServer, Deployment, Desk, User, compliance::enroll_key, binaries::run, write_private,
 };
 use crate::{
     journey::{Custody, text},
@@ -138,7 +138,7 @@ impl Exchange {
 fn start_auto_approver(strongroom: &Deployment, name: &str, orders_port: u16) -> Process {
     let desk = &strongroom.desk;
     let orders = format!("http://127.0.0.1:{orders_port}/orders");
-    let command = User::auto_approver(strongroom, name).follow(&desk.programs, &desk.url, &orders);
+    let command = User::auto_approver(strongroom, name).follow(&desk.binaries, &desk.url, &orders);
     let directory = strongroom.root.join(name);
     std::fs::create_dir_all(&directory).expect("a directory");
     Process::start(command, &directory, || true)

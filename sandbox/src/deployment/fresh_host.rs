@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use super::{Programs, programs, write_private};
+use super::{Binaries, binaries, write_private};
 use crate::regtest::process::{Process, free_port};
 
 pub struct FreshHost {
@@ -27,9 +27,9 @@ impl FreshHost {
     fn command(&self, line: &str) -> Command {
         let mut words = line.split_whitespace();
         let (mut command, config) = match words.next() {
-            Some("strongroom") => (Programs::built().cli(), "etc/strongroom.toml"),
-            Some("strongroom-server") => (Programs::built().server(), "etc/strongroom.toml"),
-            Some("strongroom-signer") => (Programs::built().signer(), "etc/signer.toml"),
+            Some("strongroom") => (Binaries::built().cli(), "etc/strongroom.toml"),
+            Some("strongroom-server") => (Binaries::built().server(), "etc/strongroom.toml"),
+            Some("strongroom-signer") => (Binaries::built().signer(), "etc/signer.toml"),
             _ => panic!("not a command of Strongroom: {line}"),
         };
         command.args(words).arg("--config").arg(self.directory.join(config));
@@ -39,11 +39,11 @@ impl FreshHost {
 
     /// Returns the command's standard output. Panics if it fails.
     pub fn run(&self, line: &str) -> String {
-        programs::run(&self.command(line))
+        binaries::run(&self.command(line))
     }
 
     pub fn try_run(&self, line: &str) -> Output {
-        programs::output(&self.command(line))
+        binaries::output(&self.command(line))
     }
 
     /// Starts a command in the background, and waits until `ready`. Its output goes to `PROGRAM.log`.

@@ -3,7 +3,7 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use super::{Programs, programs::run, signers::server_key};
+use super::{Binaries, binaries::run, signers::server_key};
 use crate::regtest::process::{Process, assert_free, free_port};
 use crate::regtest::{LightningNetwork, Lnd};
 
@@ -19,13 +19,13 @@ pub struct GateProcess {
     /// The key by which the server knows the gate.
     key: String,
     port: u16,
-    programs: Programs,
+    binaries: Binaries,
     process: Option<Process>,
 }
 
 impl GateProcess {
     /// Writes `gate.toml`, and creates the gate's identity, which the server must know. The server's must exist.
-    pub(super) fn init(programs: &Programs, root: &Path, node: &Lnd) -> Self {
+    pub(super) fn init(binaries: &Binaries, root: &Path, node: &Lnd) -> Self {
         let directory = root.join("gate");
         std::fs::create_dir_all(&directory).expect("a directory");
         // The gate refuses a secret that others can read.
@@ -37,7 +37,7 @@ impl GateProcess {
         let key = String::new();
         let port = free_port();
         let mut gate =
-            Self { directory, funding, key, port, programs: programs.clone(), process: None };
+            Self { directory, funding, key, port, binaries: binaries.clone(), process: None };
         let text = format!(
             "listen = \"127.0.0.1:{}\"\nnetwork = \"{}\"\nwallet = \"{NO_WALLET}\"\ndata = \"data\"\n\
              server_keys = [{:?}]\n\n[lnd]\nurl = \"{}\"\ncertificate_file = {:?}\n\
@@ -49,7 +49,7 @@ impl GateProcess {
             node.certificate(),
         );
         std::fs::write(gate.configuration(), text).expect("a file");
-        let output = run(programs.gate().arg("init").arg(gate.configuration()));
+        let output = run(binaries.gate().arg("init").arg(gate.configuration()));
         let mut words = output.split(|letter: char| !letter.is_ascii_alphanumeric());
         let funding = words.find(|word| word.starts_with("bcrt1"));
         gate.funding = funding.expect("an address").into();
@@ -84,7 +84,7 @@ impl GateProcess {
     /// Starts it and waits until it listens. Panics if another program uses its port.
     pub fn start(&mut self) {
         assert_free(self.port);
-        let mut command = self.programs.gate();
+        let mut command = self.binaries.gate();
         command.arg("run").arg(self.configuration());
         let address = format!("127.0.0.1:{}", self.port);
         let is_ready = || std::net::TcpStream::connect(&address).is_ok();

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{programs::run, random_text, write_private};
+use super::{binaries::run, random_text, write_private};
 
 /// The path of Debian's package.
 const MODULE: &str = "/usr/lib/softhsm/libsofthsm2.so";

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use super::{Institution, Programs, SignerProcess, write_private};
+use super::{Institution, Binaries, SignerProcess, write_private};
 
 /// The users and the signers, which aren't started yet.
 pub(super) struct Initialized {
@@ -23,9 +23,9 @@ struct Original {
 
 impl Initialized {
     /// Initializes an institution with Strongroom's own commands. `log` is its location, if it isn't in the directory.
-    pub(super) fn anew(programs: &Programs, root: &Path, log: Option<&str>) -> Self {
-        let signers = SignerProcess::init_all(programs, root);
-        let institution = Institution::initialize(programs, root, &signers, log);
+    pub(super) fn anew(binaries: &Binaries, root: &Path, log: Option<&str>) -> Self {
+        let signers = SignerProcess::init_all(binaries, root);
+        let institution = Institution::initialize(binaries, root, &signers, log);
         for signer in &signers {
             signer.pin(&institution.genesis);
         }
@@ -33,9 +33,9 @@ impl Initialized {
     }
 
     /// Copies the institution that all tests of this program share. Their users, keys and first entry are the same.
-    pub(super) fn copy(programs: &Programs, root: &Path) -> Self {
+    pub(super) fn copy(binaries: &Binaries, root: &Path) -> Self {
         static ORIGINAL: OnceLock<Original> = OnceLock::new();
-        let original = ORIGINAL.get_or_init(|| Original::initialize(programs));
+        let original = ORIGINAL.get_or_init(|| Original::initialize(binaries));
         let old_root = original.root.to_str().expect("a path in UTF-8");
         let new_root = root.to_str().expect("a path in UTF-8");
         for (path, content) in &original.files {
@@ -51,16 +51,16 @@ impl Initialized {
         let institution = institution.replace(old_root, new_root);
         Self {
             institution: serde_json::from_str(&institution).expect("an institution"),
-            signers: SignerProcess::open_all(programs, root),
+            signers: SignerProcess::open_all(binaries, root),
         }
     }
 }
 
 impl Original {
-    fn initialize(programs: &Programs) -> Self {
+    fn initialize(binaries: &Binaries) -> Self {
         let directory = tempfile::tempdir().expect("a directory");
         let root = directory.path().canonicalize().expect("a path");
-        let Initialized { institution, .. } = Initialized::anew(programs, &root, None);
+        let Initialized { institution, .. } = Initialized::anew(binaries, &root, None);
         let mut files = Vec::new();
         let mut directories = vec![root.clone()];
         while let Some(directory) = directories.pop() {

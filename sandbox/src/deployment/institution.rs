@@ -18,7 +18,7 @@ use strongroom_server::data_directory::DataDirectory;
 use uuid::Uuid;
 
 use super::{
-    Deployment, Programs, ServerProcess, SignerProcess, programs::run, random_text, write_private,
+    Deployment, Binaries, ServerProcess, SignerProcess, binaries::run, random_text, write_private,
 };
 
 pub const APPROVERS: usize = 3;
@@ -62,11 +62,11 @@ impl User {
         }
     }
 
-    fn with_key(mut self, programs: &Programs, directory: &Path) -> Self {
+    fn with_key(mut self, binaries: &Binaries, directory: &Path) -> Self {
         let passphrase = directory.join(format!("{}.passphrase", self.name));
         let key = directory.join(format!("{}.key", self.name));
         write_private(&passphrase, random_text());
-        run(programs
+        run(binaries
             .cli()
             .args(["key", "new", "--out"])
             .arg(&key)
@@ -76,8 +76,8 @@ impl User {
         self
     }
 
-    fn token(&self, programs: &Programs, config: &Path, roles: &[&str]) {
-        let mut issue = programs.server();
+    fn token(&self, binaries: &Binaries, config: &Path, roles: &[&str]) {
+        let mut issue = binaries.server();
         issue.args(["token", "issue", "--user", &self.id, "--config"]).arg(config);
         for role in roles {
             issue.args(["--role", role]);
@@ -87,9 +87,9 @@ impl User {
 
     /// Enrolls an auto-approver, in the group `auto-approvers`.
     pub(crate) fn auto_approver(deployment: &Deployment, name: &str) -> Self {
-        let programs = &deployment.desk.programs;
+        let binaries = &deployment.desk.binaries;
         let users = deployment.root.join("users");
-        let auto_approver = Self::new(&users, name).with_key(programs, &users);
+        let auto_approver = Self::new(&users, name).with_key(binaries, &users);
         let (key, _) = auto_approver.key.as_ref().expect("an approver");
         let key = std::fs::read(key.join("public.json")).expect("a public key");
         let key: Value = serde_json::from_slice(&key).expect("JSON");
@@ -97,7 +97,7 @@ impl User {
             "id": auto_approver.id, "roles": ["approver"], "groups": ["auto-approvers"], "auto_approver": true,
             "approval_keys": [{ "ed25519": { "key": key["public_key"] } }], "invitation": null,
         }}));
-        auto_approver.token(programs, &deployment.server.config(), &["approver"]);
+        auto_approver.token(binaries, &deployment.server.config(), &["approver"]);
         auto_approver
     }
 
@@ -114,21 +114,21 @@ impl User {
     }
 
     /// Returns the command `strongroom approve` without running it.
-    pub fn approve(&self, programs: &Programs, server: &str, proposal: &str) -> Command {
-        let mut command = self.approving(programs, server);
+    pub fn approve(&self, binaries: &Binaries, server: &str, proposal: &str) -> Command {
+        let mut command = self.approving(binaries, server);
         command.args([proposal, "--yes"]);
         command
     }
 
     /// Returns the command that approves what the accounting system at this URL has ordered.
-    pub(crate) fn follow(&self, programs: &Programs, server: &str, accounting: &str) -> Command {
-        let mut command = self.approving(programs, server);
+    pub(crate) fn follow(&self, binaries: &Binaries, server: &str, accounting: &str) -> Command {
+        let mut command = self.approving(binaries, server);
         command.args(["--follow", "--ask", accounting]);
         command
     }
 
-    fn approving(&self, programs: &Programs, server: &str) -> Command {
-        let mut command = programs.cli();
+    fn approving(&self, binaries: &Binaries, server: &str) -> Command {
+        let mut command = binaries.cli();
         command.args(["approve", "--config"]).arg(self.config(server));
         command
     }
@@ -151,7 +151,7 @@ impl User {
 impl Institution {
     /// Creates users, keys and tokens, and writes the governance configuration as entry 1.
     pub(super) fn initialize(
-        programs: &Programs,
+        binaries: &Binaries,
         root: &Path,
         signers: &[SignerProcess],
         log: Option<&str>,
@@ -168,7 +168,7 @@ impl Institution {
         DataDirectory::create(&data, &secret).expect("a data directory");
         let config = ServerProcess::write_minimal_config(&server, log);
         let approvers: Vec<_> = (1..=APPROVERS)
-            .map(|n| User::new(&users, &format!("approver-{n}")).with_key(programs, &users))
+            .map(|n| User::new(&users, &format!("approver-{n}")).with_key(binaries, &users))
             .collect();
         let initiator = User::new(&users, "initiator");
         let auditor = User::new(&users, "auditor");
@@ -186,31 +186,31 @@ impl Institution {
         ];
         std::fs::write(&spec, specification(&others, &approvers, signers)).expect("a file");
         let draft = users.join("draft.json");
-        let genesis = apply_genesis(programs, &config, &draft, &approvers);
-        initiator.token(programs, &config, &["initiator"]);
-        auditor.token(programs, &config, &["auditor"]);
-        officer.token(programs, &config, &["officer"]);
-        administrator.token(programs, &config, &["administrator"]);
+        let genesis = apply_genesis(binaries, &config, &draft, &approvers);
+        initiator.token(binaries, &config, &["initiator"]);
+        auditor.token(binaries, &config, &["auditor"]);
+        officer.token(binaries, &config, &["officer"]);
+        administrator.token(binaries, &config, &["administrator"]);
         for approver in &approvers {
-            approver.token(programs, &config, &["approver", "initiator"]);
+            approver.token(binaries, &config, &["approver", "initiator"]);
         }
         Self { initiator, approvers, auditor, officer, administrator, custodians, genesis }
     }
 }
 
 /// Drafts the governance configuration, lets each approver sign it, and begins the log with it. Returns the hash of the genesis leaf.
-fn apply_genesis(programs: &Programs, config: &Path, draft: &Path, approvers: &[User]) -> String {
-    run(programs
+fn apply_genesis(binaries: &Binaries, config: &Path, draft: &Path, approvers: &[User]) -> String {
+    run(binaries
         .server()
         .args(["genesis", "draft", "--config"])
         .arg(config)
         .arg("--out")
         .arg(draft));
-    let mut command = programs.server();
+    let mut command = binaries.server();
     command.args(["genesis", "apply", "--config"]).arg(config).arg("--draft").arg(draft);
     for approver in approvers {
         let signature = draft.with_file_name(format!("{}.signature", approver.name));
-        let mut sign = programs.cli();
+        let mut sign = binaries.cli();
         sign.args(["genesis", "sign", "--yes"]).arg(draft).arg("--out").arg(&signature);
         // Signing needs no server.
         run(sign.arg("--config").arg(approver.config("http://127.0.0.1:0")));

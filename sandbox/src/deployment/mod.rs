@@ -27,7 +27,7 @@ mod networks;
 mod observer;
 mod outside;
 mod prices;
-mod programs;
+mod binaries;
 mod regulator;
 mod robbery;
 mod server;
@@ -47,7 +47,7 @@ pub use networks::Networks;
 pub use observer::{FAST_OBSERVER_POLL, ObserverProcess};
 pub use outside::OutsideWitness;
 pub use prices::TestPrices;
-pub use programs::Programs;
+pub use binaries::Binaries;
 pub use regulator::Regulator;
 pub use robbery::{Referee, Robbery};
 pub use server::ServerProcess;
@@ -100,7 +100,7 @@ impl Deployment {
     /// Starts everything in an empty directory, for the institution that all tests of this program share.
     pub fn start(root: &Path, networks: Networks) -> Self {
         let root = create_directory(root);
-        let initialized = Initialized::copy(&Programs::built(), &root);
+        let initialized = Initialized::copy(&Binaries::built(), &root);
         Self::start_initialized(root, initialized, networks, None, None)
     }
 
@@ -113,7 +113,7 @@ impl Deployment {
         log: Option<&str>,
     ) -> Self {
         let root = create_directory(root);
-        let initialized = Initialized::anew(&Programs::built(), &root, log);
+        let initialized = Initialized::anew(&Binaries::built(), &root, log);
         Self::start_initialized(root, initialized, networks, port, log)
     }
 
@@ -124,24 +124,24 @@ impl Deployment {
         port: Option<u16>,
         log: Option<&str>,
     ) -> Self {
-        let programs = Programs::built();
+        let binaries = Binaries::built();
         let port = port.unwrap_or_else(free_port);
         let Initialized { institution, mut signers } = initialized;
         for signer in &mut signers {
             signer.start();
         }
-        let server = ServerProcess::configure(&programs, &root, &signers, &networks, port);
+        let server = ServerProcess::configure(&binaries, &root, &signers, &networks, port);
         if let Some(location) = log {
             server.add(&format!("\n[log_store]\nlocation = {location:?}\n"));
         }
         let lightning = networks.lightning.as_ref();
-        let gate = lightning.map(|nodes| GateProcess::init(&programs, &root, &nodes.ours));
+        let gate = lightning.map(|nodes| GateProcess::init(&binaries, &root, &nodes.ours));
         if let Some(gate) = &gate {
             server.add(&gate.node());
         }
         let ids = signers.iter().map(|signer| signer.id.clone()).collect();
         let on = networks.all();
-        let desk = Desk { programs, institution, url: server.url(), signers: ids, networks: on };
+        let desk = Desk { binaries, institution, url: server.url(), signers: ids, networks: on };
         desk.save(&root);
         let mut deployment =
             Self { root, desk, networks, signers, server, gate, observer: None, temp_dir: None };

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 use strongroom_domain::attestation::{AttestedFact, Observed};
 
-use super::{Deployment, Programs, compliance::enroll_service_account, random_text, write_private};
+use super::{Deployment, Binaries, compliance::enroll_service_account, random_text, write_private};
 use crate::{
     logged::LogReader,
     regtest::process::{Process, free_port},
@@ -23,7 +23,7 @@ const MAX_PRINTED_LINES: usize = 100;
 pub struct ObserverProcess {
     /// The directory with the configuration, the program's output, and its copy of the log.
     directory: PathBuf,
-    programs: Programs,
+    binaries: Binaries,
     /// Whether a compliance server runs it.
     is_embedded: bool,
     process: Option<Process>,
@@ -31,9 +31,9 @@ pub struct ObserverProcess {
 
 impl ObserverProcess {
     /// The observer whose directory is in `root`.
-    fn open(programs: &Programs, root: &Path) -> Self {
+    fn open(binaries: &Binaries, root: &Path) -> Self {
         let directory = root.join("observer");
-        Self { directory, programs: programs.clone(), is_embedded: false, process: None }
+        Self { directory, binaries: binaries.clone(), is_embedded: false, process: None }
     }
 
     /// The configuration file, which each start reads.
@@ -85,9 +85,9 @@ impl ObserverProcess {
 
     fn spawn(&self, is_ready: impl Fn() -> bool) -> Process {
         assert!(!self.is_running(), "the observer runs already");
-        let mut command = self.programs.observer();
+        let mut command = self.binaries.observer();
         if self.is_embedded {
-            command = self.programs.compliance();
+            command = self.binaries.compliance();
             command.arg("serve");
         }
         command.arg("--config").arg(self.config());
@@ -127,7 +127,7 @@ impl Deployment {
     /// Enrolls an observer of all running nodes, and adds the rule `observers:1` to the policy. `settings` are the lines
     /// of its table `[observer]`. The caller starts it.
     pub fn enroll_observer(&mut self, settings: &str) {
-        let observer = ObserverProcess::open(&self.desk.programs, &self.root);
+        let observer = ObserverProcess::open(&self.desk.binaries, &self.root);
         let identity = enroll_service_account(self, &observer.directory, "observer");
         let nodes = self.networks.configuration();
         let configuration = format!("{identity}\n[observer]\n{settings}\n{nodes}");

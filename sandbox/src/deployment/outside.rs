@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{Deployment, programs::run};
+use super::{Deployment, binaries::run};
 use crate::regtest::process::{Process, free_port};
 
 /// A running witness that is not one of the signers.
@@ -20,13 +20,13 @@ impl OutsideWitness {
         std::fs::create_dir_all(&directory).expect("a directory");
         let key = directory.join("key");
         let logs = directory.join("logs");
-        let mut init = deployment.desk.programs.replay();
+        let mut init = deployment.desk.binaries.replay();
         init.args(["--json", "witness", "init", "--name", name, "--key"]).arg(&key);
         let identity: Value = serde_json::from_str(&run(&init)).expect("JSON");
         std::fs::write(&logs, deployment.desk.initiator().text("/log/policy")).expect("a file");
 
         let listen = format!("127.0.0.1:{}", free_port());
-        let mut serve = deployment.desk.programs.replay();
+        let mut serve = deployment.desk.binaries.replay();
         serve.args(["witness", "serve", "--listen", &listen, "--key"]).arg(&key);
         serve.arg("--state").arg(directory.join("state")).arg("--log-policy").arg(&logs);
         let log = directory.join("strongroom-replay.log");

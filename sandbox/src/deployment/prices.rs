@@ -19,7 +19,7 @@ impl Deployment {
     /// asset can have a price before its network runs, or before the policy admits it.
     pub fn follow_test_prices(&mut self) -> TestPrices {
         let directory = self.root.join("prices");
-        let key = self.desk.programs.create_key(&directory)["public_key"].take();
+        let key = self.desk.binaries.create_key(&directory)["public_key"].take();
         let prices = [
             (Network::LITECOIN_REGTEST.native_asset(), "80.25"),
             (Network::ETHEREUM_DEV.native_asset(), "3000"),
@@ -35,7 +35,7 @@ impl Deployment {
         std::fs::write(directory.join("prices.toml"), config).expect("a file");
         let user_config = "key_file = \"key\"\npassphrase_file = \"passphrase\"\n";
         std::fs::write(directory.join("user.toml"), user_config).expect("a file");
-        let mut follow = self.desk.programs.cli();
+        let mut follow = self.desk.binaries.cli();
         follow.args(["price", "follow", "--user-config", "user.toml"]);
         follow.current_dir(&directory);
         let signed = directory.join("signed.jsonl");

@@ -2,11 +2,11 @@
 
 use std::time::Instant;
 
-use super::{Deployment, Programs, programs::run};
+use super::{Deployment, Binaries, binaries::run};
 use crate::{journey::TIMEOUT, regtest::process::Process};
 
 pub struct Regulator {
-    programs: Programs,
+    binaries: Binaries,
     database: String,
     _process: Process,
 }
@@ -17,20 +17,20 @@ impl Regulator {
         let directory = deployment.root.join("regulator");
         let desk = &deployment.desk;
         std::fs::create_dir_all(&directory).expect("a directory");
-        let mut follow = desk.programs.regulator();
+        let mut follow = desk.binaries.regulator();
         follow.args(["follow", "--server", &desk.url, "--database", database]);
         follow.args(["--genesis", &desk.institution.genesis, "--token-file"]);
         follow.arg(&desk.institution.auditor.token_file);
         let log = directory.join("strongroom-regulator.log");
         let ready = || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("following"));
         let process = Process::start(follow, &directory, ready);
-        let programs = desk.programs.clone();
-        Self { programs, database: database.to_owned(), _process: process }
+        let binaries = desk.binaries.clone();
+        Self { binaries, database: database.to_owned(), _process: process }
     }
 
     /// Runs an SQL query and returns CSV.
     pub fn ask(&self, sql: &str) -> String {
-        run(self.programs.regulator().args(["query", sql, "--database", &self.database]))
+        run(self.binaries.regulator().args(["query", sql, "--database", &self.database]))
     }
 
     /// Repeats a query until `done` accepts the result. Panics with the last result after too long.

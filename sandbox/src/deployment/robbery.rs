@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 
-use super::{Deployment, Networks, programs::run, write_private};
+use super::{Deployment, Networks, binaries::run, write_private};
 use crate::installed::repository_file;
 use crate::journey::{Custody, Payment, amounts, text};
 use crate::regtest::{RpcFault, process::bound_to_us, rpc, serve_json};
@@ -75,7 +75,7 @@ impl Robbery {
             format!("APPROVER={}\n", desk.institution.approvers[0].id),
         ];
         write_private(&home.join("variables"), variables.join("\n"));
-        let mut issue = desk.programs.server();
+        let mut issue = desk.binaries.server();
         issue.args(["token", "issue", "--role", "initiator"]);
         issue.args(["--user", &desk.institution.initiator.id]);
         issue.args(["--client", &desk.client_id(&payment.custody)]);
@@ -88,10 +88,10 @@ impl Robbery {
 
     /// Runs the command as root on the server, or else a shell. Mines blocks until it ends.
     pub fn visit(&self, command: Option<&str>) -> ExitStatus {
-        let program = self.strongroom.desk.programs.server();
-        let programs = Path::new(program.get_program()).parent().expect("a directory");
+        let program = self.strongroom.desk.binaries.server();
+        let binaries = Path::new(program.get_program()).parent().expect("a directory");
         let mut machine = Command::new(repository_file("scripts/rob/machine"));
-        machine.arg(&self.strongroom.root).arg(programs);
+        machine.arg(&self.strongroom.root).arg(binaries);
         machine
             .arg(self.strongroom.server.port.to_string())
             .arg(self.ports.join(" "))

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::regtest::process::{Process, answers, assert_free, free_port, request};
 
-use super::{Networks, Programs, SignerProcess, programs::output};
+use super::{Networks, Binaries, SignerProcess, binaries::output};
 
 /// The server looks for new blocks more often than usual, because most steps wait for a block.
 const PACE: &str = "\n[pace]\nblock_poll_ms = 200\n";
@@ -17,7 +17,7 @@ pub struct ServerProcess {
     /// The directory with the log of events and the read model.
     pub data: PathBuf,
     pub port: u16,
-    programs: Programs,
+    binaries: Binaries,
     process: Option<Process>,
 }
 
@@ -35,7 +35,7 @@ impl ServerProcess {
 
     /// Writes `strongroom.toml`.
     pub(super) fn configure(
-        programs: &Programs,
+        binaries: &Binaries,
         root: &Path,
         signers: &[SignerProcess],
         networks: &Networks,
@@ -59,14 +59,14 @@ impl ServerProcess {
         let _ = write!(text, "\n[controls]\ndirectory = {controls:?}\n");
         text.push_str(PACE);
         std::fs::write(directory.join("strongroom.toml"), text).expect("a file");
-        Self::open(programs, root, port)
+        Self::open(binaries, root, port)
     }
 
     /// The server whose directory is in `root`, and whose configuration names this port.
-    fn open(programs: &Programs, root: &Path, port: u16) -> Self {
+    fn open(binaries: &Binaries, root: &Path, port: u16) -> Self {
         let directory = root.join("server");
         let data = directory.join("data");
-        Self { directory, data, port, programs: programs.clone(), process: None }
+        Self { directory, data, port, binaries: binaries.clone(), process: None }
     }
 
     /// Makes the server compare ledger, chains and read model every second after its next start.
@@ -133,7 +133,7 @@ impl ServerProcess {
     /// Starts the server and waits until it responds. Panics if another program uses its port.
     pub fn start(&mut self) {
         assert_free(self.port);
-        let mut command = self.programs.server();
+        let mut command = self.binaries.server();
         command.arg("serve").arg("--config").arg(self.directory.join("strongroom.toml"));
         let ready = || answers(self.port, "/readyz");
         self.process = Some(Process::start(command, &self.directory, ready));
@@ -142,7 +142,7 @@ impl ServerProcess {
     /// Starts a server that must refuse to run, and returns its output. Panics if it runs.
     pub fn refuses(&self) -> String {
         let mut command = std::process::Command::new("timeout");
-        command.arg("60").arg(self.programs.server().get_program());
+        command.arg("60").arg(self.binaries.server().get_program());
         command.arg("serve").arg("--config").arg(self.directory.join("strongroom.toml"));
         let ended = output(&command);
         let stdout = String::from_utf8_lossy(&ended.stdout).into_owned();
@@ -180,15 +180,15 @@ impl ServerProcess {
             .replace(&listen(self.port), &listen(port))
             .replace(&old(&self.directory), &old(directory));
         std::fs::write(&path, text).expect("a configuration");
-        let programs = self.programs.clone();
-        Self { directory: directory.to_owned(), data, port, programs, process: None }
+        let binaries = self.binaries.clone();
+        Self { directory: directory.to_owned(), data, port, binaries, process: None }
     }
 
     /// Starts the server and waits until it reports that it is a standby. Panics if it becomes
     /// active.
     pub fn stand_by(&mut self) {
         assert_free(self.port);
-        let mut command = self.programs.server();
+        let mut command = self.binaries.server();
         command.arg("serve").arg("--config").arg(self.directory.join("strongroom.toml"));
         let log = self.log();
         let is_standby =

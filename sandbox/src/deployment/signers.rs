@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use strongroom_secrets::{KeySource, Reseal, read_secret};
 
-use super::{Hsm, Programs, programs::run, random_text, write_private};
+use super::{Hsm, Binaries, binaries::run, random_text, write_private};
 use crate::regtest::process::{Process, assert_free, free_port};
 
 /// Number of signers that hold shares. One more has the HSM.
@@ -24,26 +24,26 @@ pub struct SignerProcess {
     pub program: Option<PathBuf>,
     /// Configuration of the key that encrypts the signer's files, if it isn't a passphrase.
     sealed_by: Option<String>,
-    programs: Programs,
+    binaries: Binaries,
     process: Option<Process>,
 }
 
 impl SignerProcess {
     /// Creates the identities of all signers.
-    pub fn init_all(programs: &Programs, root: &Path) -> Vec<Self> {
-        (1..=SHARE_HOLDERS + 1).map(|number| Self::init(programs, root, number)).collect()
+    pub fn init_all(binaries: &Binaries, root: &Path) -> Vec<Self> {
+        (1..=SHARE_HOLDERS + 1).map(|number| Self::init(binaries, root, number)).collect()
     }
 
     /// Creates the identity of another signer, without an HSM.
-    pub fn one_more(programs: &Programs, root: &Path, number: usize) -> Self {
-        Self::make(programs, root, number, false)
+    pub fn one_more(binaries: &Binaries, root: &Path, number: usize) -> Self {
+        Self::make(binaries, root, number, false)
     }
 
-    fn init(programs: &Programs, root: &Path, number: usize) -> Self {
-        Self::make(programs, root, number, number > SHARE_HOLDERS)
+    fn init(binaries: &Binaries, root: &Path, number: usize) -> Self {
+        Self::make(binaries, root, number, number > SHARE_HOLDERS)
     }
 
-    fn make(programs: &Programs, root: &Path, number: usize, with_token: bool) -> Self {
+    fn make(binaries: &Binaries, root: &Path, number: usize, with_token: bool) -> Self {
         let directory = Self::directory(root, number);
         std::fs::create_dir_all(&directory).expect("a directory");
         write_private(&directory.join("passphrase"), random_text());
@@ -51,21 +51,21 @@ impl SignerProcess {
         let text =
             "listen = '127.0.0.1:3010'\ndata = 'data'\n[sealing]\npassphrase_file = 'passphrase'\n";
         std::fs::write(directory.join("signer.toml"), text).expect("a file");
-        let mut setup = programs.signer();
+        let mut setup = binaries.signer();
         setup.args(["setup", &format!("signer-{number}"), "--config", "signer.toml"]);
         run(setup.current_dir(&directory));
-        Self::complete(programs, root, number, with_token)
+        Self::complete(binaries, root, number, with_token)
     }
 
     /// Makes a process of a signer that was running inside a test program, where `key` encrypted its files.
-    pub fn take_over(programs: &Programs, root: &Path, number: usize, key: &KeySource) -> Self {
+    pub fn take_over(binaries: &Binaries, root: &Path, number: usize, key: &KeySource) -> Self {
         let directory = Self::directory(root, number);
         let passphrase = directory.join("passphrase");
         write_private(&passphrase, random_text());
         let passphrase = KeySource::passphrase(&read_secret(&passphrase).expect("a passphrase"));
         let resealed = Reseal::begin(&directory.join("data"), key, &passphrase);
         resealed.and_then(Reseal::finish).expect("files under the passphrase");
-        Self::complete(programs, root, number, number > SHARE_HOLDERS)
+        Self::complete(binaries, root, number, number > SHARE_HOLDERS)
     }
 
     /// The directory with a signer's configuration and data.
@@ -74,23 +74,23 @@ impl SignerProcess {
     }
 
     /// Opens a directory with a passphrase and the signer's data, and adds an HSM if it should have one.
-    fn complete(programs: &Programs, root: &Path, number: usize, with_token: bool) -> Self {
-        let signer = Self::open(programs, root, number);
+    fn complete(binaries: &Binaries, root: &Path, number: usize, with_token: bool) -> Self {
+        let signer = Self::open(binaries, root, number);
         let hsm = with_token.then(|| Hsm::init(&signer.directory));
         Self { hsm, ..signer }
     }
 
     /// The signers whose directories are in `root`.
-    pub(super) fn open_all(programs: &Programs, root: &Path) -> Vec<Self> {
-        (1..=SHARE_HOLDERS + 1).map(|number| Self::open(programs, root, number)).collect()
+    pub(super) fn open_all(binaries: &Binaries, root: &Path) -> Vec<Self> {
+        (1..=SHARE_HOLDERS + 1).map(|number| Self::open(binaries, root, number)).collect()
     }
 
-    fn open(programs: &Programs, root: &Path, number: usize) -> Self {
+    fn open(binaries: &Binaries, root: &Path, number: usize) -> Self {
         let directory = Self::directory(root, number);
         let data = directory.join("data");
         let id = json_text(&data.join("enrollment.json"), "signer");
         let hsm = Hsm::open(&directory);
-        let programs = programs.clone();
+        let binaries = binaries.clone();
         Self {
             id,
             directory,
@@ -99,7 +99,7 @@ impl SignerProcess {
             hsm,
             program: None,
             sealed_by: None,
-            programs,
+            binaries,
             process: None,
         }
     }
@@ -121,7 +121,7 @@ impl SignerProcess {
     /// Pins the log with this genesis entry, and the key of the deployment's server.
     pub fn pin(&self, genesis: &str) {
         let server = server_key(self.directory.parent().expect("a root"));
-        let mut pin = self.programs.signer();
+        let mut pin = self.binaries.signer();
         pin.args(["pin", &format!("{genesis}:{server}"), "--config"]).arg(self.configuration());
         run(&pin);
     }
@@ -149,7 +149,7 @@ impl SignerProcess {
         let before = self.directory.join("before.toml");
         std::fs::copy(self.configuration(), &before).expect("a file");
         self.sealed_by = Some(tables.to_owned());
-        let mut command = self.programs.signer();
+        let mut command = self.binaries.signer();
         command.arg("reseal").arg("--config").arg(before).arg("--to").arg(self.configuration());
         if let Some(hsm) = &self.hsm {
             command.env("SOFTHSM2_CONF", &hsm.configuration);
@@ -175,7 +175,7 @@ impl SignerProcess {
     }
 
     fn executable(&self) -> PathBuf {
-        self.program.clone().unwrap_or_else(|| self.programs.signer().get_program().into())
+        self.program.clone().unwrap_or_else(|| self.binaries.signer().get_program().into())
     }
 
     fn start_until(&mut self, ready: impl Fn() -> bool) {

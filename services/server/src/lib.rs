@@ -169,7 +169,7 @@ impl Server {
         // `has_served` asks whether a checkpoint was ever published, so the job that publishes the first one starts later.
         let governance_bus = bus.clone();
         let parts = SignInParts {
-            program: ServiceKind::Custody,
+            service: ServiceKind::Custody,
             state: state.clone(),
             sealer,
             governance: GovernanceView::new(move |look| governance_bus.read(look)),

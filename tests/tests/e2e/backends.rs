@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_eventlog::Digest;
-use strongroom_sandbox::deployment::{Deployment, Networks, Programs, ServerProcess};
+use strongroom_sandbox::deployment::{Deployment, Networks, Binaries, ServerProcess};
 use strongroom_sandbox::journey::Payment;
 use strongroom_store::{
     Append, AppendLog as _, Idempotency, LogLocation, Position, RawOutcome, RawRow, ReadLog as _,
@@ -80,7 +80,7 @@ fn a_standby_server_takes_over_and_finishes_payments() {
 
 /// Runs `strongroom-server backup` or `strongroom-server restore`.
 fn with_backup(server: &ServerProcess, word: &str, directory: &Path) -> Value {
-    let mut command = Programs::built().server();
+    let mut command = Binaries::built().server();
     ended(command.arg(word).arg(directory).arg("--config").arg(server.config())).unwrap()
 }
 
@@ -163,7 +163,7 @@ fn all(location: &str) -> (Vec<RawRow>, Vec<RawOutcome>) {
 }
 
 fn copy(from: &str, to: &str) -> Command {
-    let mut command = Programs::built().server();
+    let mut command = Binaries::built().server();
     command.args(["ledger", "copy", "--from", from, "--to", to]);
     command
 }

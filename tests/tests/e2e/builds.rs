@@ -33,7 +33,7 @@ fn wait_for_alerts(strongroom: &Deployment, count: usize) -> Value {
 fn a_signer_with_another_build_works_once_it_is_admitted() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(Network::LITECOIN_REGTEST, 2).divided_by(20);
-    let old_file = strongroom.desk.programs.signer().get_program().to_owned();
+    let old_file = strongroom.desk.binaries.signer().get_program().to_owned();
     let new_file = strongroom.root.join("strongroom-signer");
     fs::copy(&old_file, &new_file).unwrap();
     fs::File::options().append(true).open(&new_file).unwrap().write_all(&[0]).unwrap();

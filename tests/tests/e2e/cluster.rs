@@ -193,7 +193,7 @@ fn recover(patroni: &Patroni, strongroom: &mut Deployment, standby: &ServerProce
         assert!(error.contains("ledger recover"), "{error}");
     }
     assert_eq!(last_position(patroni), head, "a server wrote into the gap");
-    let mut command = strongroom.desk.programs.server();
+    let mut command = strongroom.desk.binaries.server();
     command.args(["ledger", "recover", "--config"]);
     let output = command.arg(strongroom.server.directory.join("strongroom.toml")).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

@@ -9,7 +9,7 @@ use strongroom_sandbox::journey::{TIMEOUT, text};
 
 /// Runs a signer's command with typed input.
 fn at_desk(strongroom: &Deployment, signer: usize, arguments: &[&str], typed: &str) {
-    let mut command = strongroom.desk.programs.signer();
+    let mut command = strongroom.desk.binaries.signer();
     let config = strongroom.signers[signer].directory.join("signer.toml");
     command.arg(arguments[0]).arg("--config").arg(config).args(&arguments[1..]);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());

@@ -21,12 +21,12 @@ fn an_auditor_makes_the_same_report_from_the_log(strongroom: &Deployment) {
     let theirs = root.join("report");
     let ours = root.join("report-again");
     let options = ["--from", "2026-01-01", "--to", &now, "--controls", controls, "--out"];
-    let mut export = desk.programs.server();
+    let mut export = desk.binaries.server();
     export.args(["report", "export"]).args(options).arg(&theirs).arg("--config");
     export.arg(strongroom.server.config()).arg("--user-config").arg(user_config);
     let exported = export.output().unwrap();
     assert!(exported.status.success(), "{exported:?}");
-    let mut again = desk.programs.replay();
+    let mut again = desk.binaries.replay();
     again.arg("report").arg(strongroom.log_file()).args(options).arg(&ours);
     let made = again.arg("--signature").arg(theirs.join("report.signature")).output().unwrap();
     assert!(made.status.success(), "{made:?}");
@@ -56,7 +56,7 @@ fn a_regulator_notices_a_rewound_log() {
     regulator.wait(POSITIONS, |answer| answer.contains(&paid));
     regulator.wait("SELECT same_log FROM integrity", |answer| answer.ends_with("t\n"));
     let desk = &strongroom.desk;
-    let mut ask = desk.programs.regulator();
+    let mut ask = desk.binaries.regulator();
     ask.args(["ask-name", &custody.account, "--reason", "case 7", "--server", &desk.url]);
     let status = ask.arg("--token-file").arg(&desk.institution.auditor.token_file).status();
     assert!(status.unwrap().success());

@@ -45,7 +45,7 @@ fn server_keys(strongroom: &Deployment) -> (TlsKey, OpenLogKeys) {
 
 /// Runs `strongroom-server backup` or `strongroom-server restore`.
 fn with_backup(strongroom: &Deployment, word: &str) {
-    let mut command = strongroom.desk.programs.server();
+    let mut command = strongroom.desk.binaries.server();
     command.arg(word).arg(strongroom.root.join("backup"));
     run(command.arg("--config").arg(strongroom.server.config()));
 }
@@ -54,10 +54,10 @@ fn with_backup(strongroom: &Deployment, word: &str) {
 fn renew_and_pin(strongroom: &Deployment) {
     let config = strongroom.server.directory.join("strongroom.toml");
     let tls_key =
-        text(&identity(strongroom.desk.programs.server(), &["renew"], &config), "tls_public_key");
+        text(&identity(strongroom.desk.binaries.server(), &["renew"], &config), "tls_public_key");
     with_backup(strongroom, "backup");
     for signer in &strongroom.signers {
-        let mut pin = strongroom.desk.programs.signer();
+        let mut pin = strongroom.desk.binaries.signer();
         pin.args(["pin", "--server", &tls_key, "--only", "--config"]);
         run(pin.arg(signer.directory.join("signer.toml")));
     }
@@ -70,7 +70,7 @@ fn propose_and_approve(strongroom: &Deployment) {
     let settings = format!("server = '{}'\ntoken_file = '{token_file}'\n", desk.url);
     write_durably(&config, settings.as_bytes(), IfExists::Keep).unwrap();
     let public_keys = strongroom.server.data.join("server.json").display().to_string();
-    let proposed = identity(strongroom.desk.programs.cli(), &["propose", &public_keys], &config);
+    let proposed = identity(strongroom.desk.binaries.cli(), &["propose", &public_keys], &config);
     desk.approve(&text(&proposed, "proposal"));
 }
 

@@ -43,14 +43,14 @@ fn refused(command: &mut Command) -> String {
 
 /// Runs `strongroom-server ledger …` on the server's data.
 fn ledger(strongroom: &Deployment, words: &[&str]) -> Command {
-    let mut command = strongroom.desk.programs.server();
+    let mut command = strongroom.desk.binaries.server();
     command.arg("ledger").args(words).arg("--config").arg(strongroom.server.config());
     command
 }
 
 /// Runs `strongroom-server backup` or `strongroom-server restore`.
 fn with_backup(strongroom: &Deployment, word: &str) -> String {
-    let mut command = strongroom.desk.programs.server();
+    let mut command = strongroom.desk.binaries.server();
     must(
         command
             .arg(word)
@@ -65,7 +65,7 @@ fn restore(strongroom: &Deployment) {
     for name in ["log.db", "log.db-wal", "log.db-shm"] {
         let _ = std::fs::remove_file(strongroom.server.data.join(name));
     }
-    let mut copy = strongroom.desk.programs.server();
+    let mut copy = strongroom.desk.binaries.server();
     copy.args(["ledger", "copy", "--from"]).arg(strongroom.root.join("backup/log.db"));
     must(copy.arg("--to").arg(strongroom.log_file()));
 }
@@ -188,7 +188,7 @@ fn held_by_signers(strongroom: &Deployment) -> String {
         let status = must(
             strongroom
                 .desk
-                .programs
+                .binaries
                 .signer()
                 .arg("status")
                 .arg("--config")
@@ -210,7 +210,7 @@ fn draft_rollback(strongroom: &Deployment, abandoned: &str, out: &Path) {
 fn sign_rollback(strongroom: &Deployment, draft: &Path, approver: usize) -> PathBuf {
     let user = &strongroom.desk.institution.approvers[approver];
     let out = draft.with_extension(format!("signature-{approver}"));
-    let mut sign = strongroom.desk.programs.cli();
+    let mut sign = strongroom.desk.binaries.cli();
     sign.args(["ledger", "rollback", "sign", "--draft"]).arg(draft);
     sign.arg("--config").arg(user.config(&strongroom.desk.url)).arg("--out").arg(&out);
     assert!(must(&mut sign).contains("rollback"));
@@ -257,7 +257,7 @@ fn roll_back_log(strongroom: &Deployment) -> PathBuf {
 }
 
 fn roll_back(strongroom: &Deployment, signer: usize, certificate: &Path) -> Command {
-    let mut roll_back = strongroom.desk.programs.signer();
+    let mut roll_back = strongroom.desk.binaries.signer();
     let config = strongroom.signers[signer].directory.join("signer.toml");
     roll_back.arg("rollback").arg("--config").arg(config);
     roll_back.arg("--certificate").arg(certificate);

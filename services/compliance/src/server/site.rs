@@ -58,7 +58,7 @@ pub(super) async fn open(
     let log = custody.log();
     let served_mark = config.data.join(SERVED_MARK);
     let parts = SignInParts {
-        program: ServiceKind::Compliance,
+        service: ServiceKind::Compliance,
         state,
         sealer,
         governance: GovernanceView::new(move |see| log.read(see)),

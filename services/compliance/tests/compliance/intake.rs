@@ -83,7 +83,7 @@ async fn entrance(vasp: &VaspServers, address: SocketAddr) -> SignInState {
     let time =
         move || if is_running.load(Ordering::SeqCst) { clock::now() } else { Timestamp::EPOCH };
     let parts = SignInParts {
-        program: ServiceKind::Compliance,
+        service: ServiceKind::Compliance,
         state,
         sealer,
         governance: GovernanceView::new(move |see| log.read(see)),

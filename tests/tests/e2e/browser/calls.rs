@@ -111,7 +111,7 @@ fn a_call_is_signed_only_if_its_values_are_visible() {
 fn request_swap(strongroom: &Deployment, custody: &Custody, contract: &str) -> String {
     let desk = &strongroom.desk;
     let output = desk
-        .programs
+        .binaries
         .cli()
         .args(["wallet", "pay", "2", contract, "--call", "swap", "--value", "least=1.5"])
         .args(["--wallet", &custody.wallet, "--account", &custody.account, "--config"])

@@ -36,7 +36,7 @@ fn officer(deployment: &Deployment) -> Client {
     let desk = &deployment.desk;
     let file = deployment.root.join("compliance.token");
     let id = &desk.institution.approvers[1].id;
-    let mut issue = desk.programs.server();
+    let mut issue = desk.binaries.server();
     issue.args(["token", "issue", "--user", id, "--role", "compliance", "--config"]);
     issue.arg(deployment.server.config());
     let issued = issue.arg("--out").arg(&file).output().unwrap();

@@ -40,7 +40,7 @@ fn console_at(
     user: &User,
     arguments: &[&str],
 ) -> CommandOutput {
-    let mut command = strongroom.desk.programs.cli();
+    let mut command = strongroom.desk.binaries.cli();
     command.args(arguments).arg("--config").arg(user.config(server));
     let output = command.output().unwrap();
     let answers = serde_json::Deserializer::from_slice(&output.stdout).into_iter();

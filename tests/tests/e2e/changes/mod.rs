@@ -102,7 +102,7 @@ impl ThresholdKey {
 fn add_signer(strongroom: &mut Deployment) -> usize {
     let index = strongroom.signers.len();
     let mut signer =
-        SignerProcess::one_more(&strongroom.desk.programs, &strongroom.root, index + 1);
+        SignerProcess::one_more(&strongroom.desk.binaries, &strongroom.root, index + 1);
     signer.pin(&strongroom.desk.institution.genesis);
     signer.start();
     strongroom.restart_server(|stopped| stopped.server.reach(&signer));

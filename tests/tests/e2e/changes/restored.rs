@@ -19,8 +19,8 @@ struct Terminal {
 }
 
 impl Terminal {
-    fn of(signer: &SignerProcess, programs: &Command, arguments: &[&str]) -> Self {
-        let program = programs.get_program().to_str().unwrap().to_owned();
+    fn of(signer: &SignerProcess, binaries: &Command, arguments: &[&str]) -> Self {
+        let program = binaries.get_program().to_str().unwrap().to_owned();
         let config = signer.directory.join("signer.toml").display().to_string();
         let mut line = format!("stty -echo; {program} {} --config {config}", arguments[0]);
         for argument in &arguments[1..] {
@@ -79,7 +79,7 @@ fn words(screen: &str) -> String {
 }
 
 fn at_terminal(strongroom: &Deployment, signer: usize, arguments: &[&str]) -> Terminal {
-    let program = strongroom.desk.programs.signer();
+    let program = strongroom.desk.binaries.signer();
     Terminal::of(&strongroom.signers[signer], &program, arguments)
 }
 
@@ -219,7 +219,7 @@ fn backup_pieces_are_shown_only_in_a_terminal() {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
     let key = strongroom.desk.key(Network::LITECOIN_REGTEST);
     let signer = &strongroom.signers[0];
-    let mut command = strongroom.desk.programs.signer();
+    let mut command = strongroom.desk.binaries.signer();
     command.args(["backup", "--key", &key, "--threshold", "2", "--officers"]);
     let officers = &strongroom.desk.institution.approvers;
     command.arg(format!("{},{}", officers[0].id, officers[1].id)).arg("--confirmation");

@@ -56,7 +56,7 @@ impl SignerHost {
         let enrollment = camera::read(&terminal.close(), 0).unwrap();
         fs::write(host.enrollment(), &enrollment).unwrap();
         host.id = text(&serde_json::from_str(&enrollment).unwrap(), "signer");
-        let mut pin = desk.programs.signer();
+        let mut pin = desk.binaries.signer();
         pin.arg("pin").arg("--data").arg(host.data());
         // No server connects to this signer, so the second half of the pin has no effect.
         pin.arg(format!("{}:{}", desk.institution.genesis, "0".repeat(64)));
@@ -79,7 +79,7 @@ impl SignerHost {
         let data = self.data();
         let configuration = self.hsm.as_ref().map(|hsm| hsm.configuration.display());
         let hsm = configuration.map(|path| format!("SOFTHSM2_CONF={path}")).unwrap_or_default();
-        let program = desk.programs.signer();
+        let program = desk.binaries.signer();
         let traced = ["strace", "-f", "-qq", "-e", "trace=socket", "-o", trace.to_str().unwrap()];
         let signer = [program.get_program().to_str().unwrap(), command, "--data"];
         let signer = [&signer[..], &[data.to_str().unwrap()], arguments].concat();
@@ -171,7 +171,7 @@ pub(super) fn show_signed(desk: &Desk, transfer: &str, psbt: &Path) {
 
 /// `strongroom …` as the initiator.
 fn server(desk: &Desk, arguments: &[&str]) -> Command {
-    let mut command = desk.programs.cli();
+    let mut command = desk.binaries.cli();
     command.args(arguments).arg("--config");
     command.arg(desk.institution.initiator.config(&desk.url)).stdin(Stdio::null());
     command

@@ -109,9 +109,9 @@ fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
     let signers = AirGappedSigners::enroll(&strongroom, &["zurich", "oslo", "geneva"], false);
     let desk = &strongroom.desk;
-    let cosigner = Cosigner::new(&desk.programs, &strongroom.root, 0);
+    let cosigner = Cosigner::new(&desk.binaries, &strongroom.root, 0);
     let participants = [signers.ids(), vec![&*desk.signers[3]]].concat();
-    let cosigners = json!([{ "name": "vault", "key": cosigner.key(&desk.programs) }]);
+    let cosigners = json!([{ "name": "vault", "key": cosigner.key(&desk.binaries) }]);
     let request = json!({ "protocol": "multisig-p2wsh/1", "threshold": 3,
         "participants": participants, "cosigners": cosigners });
     let key = signers.key(&request, &["unproven", "active"]);

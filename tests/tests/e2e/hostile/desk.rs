@@ -12,7 +12,7 @@ use strongroom_domain::key::{
 use strongroom_domain::protocol::{PrivateMessage, SessionPurpose, SignerRequest, SignerResponse};
 use strongroom_domain::{Bytes, Command, KeyId, Network, ProposalId, UserId};
 use strongroom_domain_testkit::names::{ANN, BEN, CAT, INITIATOR, clock};
-use strongroom_sandbox::deployment::Programs;
+use strongroom_sandbox::deployment::Binaries;
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet, wallet::strange_address};
 use uuid::Uuid;
 
@@ -23,7 +23,7 @@ const HOLDERS: [usize; 3] = [0, 1, 2];
 /// Runs `strongroom-signer` for one signer with this standard input.
 pub(super) fn desk(cluster: &Cluster, signer: usize, arguments: &[&str], typed: &str) -> Output {
     let signer = cluster.signers[signer].process();
-    let mut command = Programs::built().signer();
+    let mut command = Binaries::built().signer();
     command.arg(arguments[0]).arg("--config").arg(signer.directory.join("signer.toml"));
     command.args(&arguments[1..]).stdin(Stdio::piped()).stdout(Stdio::piped());
     command.stderr(Stdio::piped());

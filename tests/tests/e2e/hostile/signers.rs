@@ -13,7 +13,7 @@ use strongroom_domain_testkit::{builders::build_report, names::clock};
 use strongroom_keystore::KeyStores;
 use strongroom_sandbox::{
     custodian::quick_key,
-    deployment::{Programs, SignerProcess},
+    deployment::{Binaries, SignerProcess},
 };
 use strongroom_signer::{
     identity::Identity,
@@ -137,9 +137,9 @@ impl ConnectedSigner {
     pub(super) fn move_to_process(&mut self) {
         if matches!(self.host, Host::TestProgram(_)) {
             self.stop();
-            let programs = Programs::built();
+            let binaries = Binaries::built();
             let process =
-                SignerProcess::take_over(&programs, &self.root, self.number, &quick_key());
+                SignerProcess::take_over(&binaries, &self.root, self.number, &quick_key());
             self.host = Host::Process(Box::new(process));
             self.start();
         }

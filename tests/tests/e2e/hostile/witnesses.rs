@@ -15,7 +15,7 @@ use strongroom_domain_testkit::{
     builders::rollback_certificate,
     names::{ANN, BEN, OLA, clock},
 };
-use strongroom_sandbox::deployment::Programs;
+use strongroom_sandbox::deployment::Binaries;
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
 use uuid::Uuid;
 
@@ -182,7 +182,7 @@ pub(super) fn roll_back(cluster: &Cluster, signer: usize, certificate: &LogRolle
     let data = &cluster.signers[signer].data;
     let file = data.with_extension("certificate.json");
     std::fs::write(&file, serde_json::to_vec_pretty(certificate).unwrap()).unwrap();
-    let mut command = Programs::built().signer();
+    let mut command = Binaries::built().signer();
     command.arg("rollback").arg("--data").arg(data).arg("--certificate").arg(&file);
     command.output().unwrap().status.success()
 }

@@ -9,7 +9,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use strongroom_sandbox::deployment::Programs;
+use strongroom_sandbox::deployment::Binaries;
 
 use super::{NETWORK, OfflineWallet};
 
@@ -21,7 +21,7 @@ pub(crate) struct Cosigner {
 impl Cosigner {
     /// Creates the key in a terminal (`script` of util-linux), because the backup words are shown
     /// there once.
-    pub(crate) fn new(programs: &Programs, directory: &Path, number: usize) -> Self {
+    pub(crate) fn new(binaries: &Binaries, directory: &Path, number: usize) -> Self {
         let data = directory.join(format!("cosigner-{number}"));
         let passphrase = directory.join(format!("passphrase-{number}"));
         fs::write(&passphrase, "long and never used elsewhere").unwrap();
@@ -29,10 +29,10 @@ impl Cosigner {
         let cosigner = Self { data, passphrase };
         let arguments =
             [["offline", "new"].map(OsStr::new).as_slice(), &cosigner.key_arguments()].concat();
-        let piped = programs.signer().args(&arguments).output().unwrap();
+        let piped = binaries.signer().args(&arguments).output().unwrap();
         assert!(!piped.status.success(), "words are for a terminal");
         assert!(!cosigner.data.exists());
-        let program = programs.signer();
+        let program = binaries.signer();
         let words = std::iter::once(program.get_program()).chain(arguments);
         let line = words.map(|word| word.to_str().unwrap()).collect::<Vec<_>>().join(" ");
         let mut terminal = Command::new("script");
@@ -41,10 +41,10 @@ impl Cosigner {
         cosigner
     }
 
-    pub(crate) fn key(&self, programs: &Programs) -> String {
+    pub(crate) fn key(&self, binaries: &Binaries) -> String {
         let arguments = ["xpub", "--path", "48h/2h/0h/2h"].map(OsStr::new);
         let arguments = [arguments.as_slice(), &self.key_arguments()].concat();
-        offline(programs, arguments, "").unwrap().trim().to_owned()
+        offline(binaries, arguments, "").unwrap().trim().to_owned()
     }
 
     /// Types the given text and returns the program's output.
@@ -61,17 +61,17 @@ impl Cosigner {
         arguments.extend([OsStr::new("--descriptor"), wallet.descriptor.as_os_str()]);
         arguments.extend([OsStr::new("--psbt"), psbt.as_os_str()]);
         arguments.extend([OsStr::new("--out"), out.as_os_str()]);
-        offline(&wallet.programs, arguments, typed)
+        offline(&wallet.binaries, arguments, typed)
     }
 
     /// The cosigner's part of a key's proof, as the program prints it.
-    pub(super) fn prove(&self, programs: &Programs, statement: &Path) -> String {
+    pub(super) fn prove(&self, binaries: &Binaries, statement: &Path) -> String {
         let mut arguments = vec![OsStr::new("prove")];
         arguments.extend(self.key_arguments());
         arguments.extend([OsStr::new("--statement"), statement.as_os_str()]);
-        let refused = offline(programs, &arguments, "yes\n").unwrap_err();
+        let refused = offline(binaries, &arguments, "yes\n").unwrap_err();
         assert!(refused.contains("nothing was signed"), "{refused}");
-        offline(programs, arguments, "prove\n").unwrap()
+        offline(binaries, arguments, "prove\n").unwrap()
     }
 
     /// The arguments that name the key's file and its passphrase.
@@ -93,11 +93,11 @@ pub(super) fn with_fee(refused: &str, leaves: &str) -> String {
 
 /// Runs `strongroom-signer offline …`. Returns its output, or its error if it refuses.
 pub(super) fn offline(
-    programs: &Programs,
+    binaries: &Binaries,
     arguments: impl IntoIterator<Item: AsRef<OsStr>>,
     typed: &str,
 ) -> Result<String, String> {
-    run(programs.signer().arg("offline").args(arguments), typed)
+    run(binaries.signer().arg("offline").args(arguments), typed)
 }
 
 /// Runs a program with typed input. Returns its output, or its error if it refuses.

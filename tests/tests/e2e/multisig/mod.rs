@@ -19,7 +19,7 @@ use strongroom_domain::{
     wallet::{OutPoint, Utxo},
 };
 use strongroom_sandbox::{
-    deployment::Programs,
+    deployment::Binaries,
     regtest::{BitcoinRegtest as _, Core},
 };
 use tempfile::TempDir;
@@ -32,7 +32,7 @@ const HALF: &str = "0.50000000 LTC\n";
 /// A 2-of-3 wallet that exists only as a descriptor and three cosigners' key files.
 struct OfflineWallet {
     directory: TempDir,
-    programs: Programs,
+    binaries: Binaries,
     cosigners: Vec<Cosigner>,
     descriptor: std::path::PathBuf,
 }
@@ -40,17 +40,17 @@ struct OfflineWallet {
 impl OfflineWallet {
     fn new(shape: &str) -> Self {
         let directory = TempDir::new().unwrap();
-        let programs = Programs::built();
+        let binaries = Binaries::built();
         let cosigners: Vec<_> =
-            (0..3).map(|number| Cosigner::new(&programs, directory.path(), number)).collect();
+            (0..3).map(|number| Cosigner::new(&binaries, directory.path(), number)).collect();
         let descriptor = directory.path().join("descriptor");
-        let wallet = Self { directory, programs, cosigners, descriptor };
+        let wallet = Self { directory, binaries, cosigners, descriptor };
         fs::write(&wallet.descriptor, wallet.print_descriptor(shape, wallet.keys(), &[])).unwrap();
         wallet
     }
 
     fn keys(&self) -> Vec<String> {
-        self.cosigners.iter().map(|cosigner| cosigner.key(&self.programs)).collect()
+        self.cosigners.iter().map(|cosigner| cosigner.key(&self.binaries)).collect()
     }
 
     fn print_descriptor(&self, shape: &str, keys: Vec<String>, more: &[&str]) -> String {
@@ -59,7 +59,7 @@ impl OfflineWallet {
         arguments.extend(["--shape", shape, "--threshold", "2"].map(str::to_owned));
         arguments.extend(keys.into_iter().flat_map(|key| ["--key".to_owned(), key]));
         arguments.extend(more.iter().map(|more| (*more).to_owned()));
-        offline(&self.programs, &arguments, "").unwrap()
+        offline(&self.binaries, &arguments, "").unwrap()
     }
 
     fn descriptor_file(&self) -> &str {
@@ -69,7 +69,7 @@ impl OfflineWallet {
     fn address(&self, index: u32) -> String {
         let index = index.to_string();
         let own = ["address", "--descriptor", self.descriptor_file(), "--index", &index];
-        offline(&self.programs, [own.as_slice(), &NETWORK].concat(), "").unwrap().trim().to_owned()
+        offline(&self.binaries, [own.as_slice(), &NETWORK].concat(), "").unwrap().trim().to_owned()
     }
 
     /// Two cosigners read the payment, confirm the amount, and sign one after the other. Then the
@@ -98,7 +98,7 @@ impl OfflineWallet {
         for psbt in psbts {
             arguments.extend(["--psbt", psbt.to_str().unwrap()]);
         }
-        offline(&self.programs, arguments, "")
+        offline(&self.binaries, arguments, "")
     }
 }
 

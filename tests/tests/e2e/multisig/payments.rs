@@ -35,7 +35,7 @@ fn key(
     let holders: Vec<_> = signers.iter().map(|at| desk.signers[*at].as_str()).collect();
     let named: Vec<Value> = cosigners
         .iter()
-        .map(|(name, cosigner)| json!({ "name": name, "key": cosigner.key(&desk.programs) }))
+        .map(|(name, cosigner)| json!({ "name": name, "key": cosigner.key(&desk.binaries) }))
         .collect();
     let request = json!({ "protocol": format!("multisig-{shape}/1"), "threshold": threshold,
         "participants": holders, "cosigners": named });
@@ -61,7 +61,7 @@ pub(crate) fn prove(strongroom: &Deployment, key: &str, cosigner: &Cosigner) {
     let directory = TempDir::new().unwrap();
     let statement = directory.path().join("statement");
     fs::write(&statement, text(&proof, "statement")).unwrap();
-    let shown = cosigner.prove(&strongroom.desk.programs, &statement);
+    let shown = cosigner.prove(&strongroom.desk.binaries, &statement);
     let part: Value = serde_json::from_str(&shown).unwrap();
     client.post(&format!("/keys/{key}/proof"), &part).ok();
 }
@@ -108,8 +108,8 @@ fn signers_alone_pay_from_a_p2wsh_wallet_and_spend_the_change() {
 /// Returns the first cosigner.
 fn with_two_cosigners() -> (Deployment, Custody, Cosigner) {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let programs = strongroom.desk.programs.clone();
-    let [zurich, oslo] = [0, 1].map(|n| Cosigner::new(&programs, &strongroom.root, n));
+    let binaries = strongroom.desk.binaries.clone();
+    let [zurich, oslo] = [0, 1].map(|n| Cosigner::new(&binaries, &strongroom.root, n));
     let key = key(&strongroom, "p2tr", 2, &[0], &[("zurich", &zurich), ("oslo", &oslo)]);
     let custody = strongroom.desk.custody_with(key, NETWORK);
     let (deposit, _, _) = amounts(NETWORK);
@@ -170,8 +170,8 @@ fn a_cosigner_without_a_network_completes_a_p2tr_payment() {
 #[test]
 fn seven_of_ten_keys_of_three_kinds_pay_from_a_p2wsh_wallet() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let programs = strongroom.desk.programs.clone();
-    let hosts: Vec<_> = (0..7).map(|n| Cosigner::new(&programs, &strongroom.root, n)).collect();
+    let binaries = strongroom.desk.binaries.clone();
+    let hosts: Vec<_> = (0..7).map(|n| Cosigner::new(&binaries, &strongroom.root, n)).collect();
     let towns = ["bern", "cork", "graz", "kyiv", "lima", "oslo", "rome"];
     let named: Vec<_> = towns.into_iter().zip(&hosts).collect();
     let key = key(&strongroom, "p2wsh", 7, &[0, 1, 3], &named);
@@ -305,7 +305,7 @@ impl CosignerSession<'_> {
         let network = ["combine", "--network", NETWORK.name(), "--descriptor"];
         let files = [descriptor.to_str().unwrap(), "--psbt", back.to_str().unwrap()];
         let arguments = [network.as_slice(), &files].concat();
-        let raw = offline(&strongroom.desk.programs, arguments, "").unwrap().trim().to_owned();
+        let raw = offline(&strongroom.desk.binaries, arguments, "").unwrap().trim().to_owned();
         Completed { transfer, raw }
     }
 
@@ -377,6 +377,6 @@ pub(crate) fn sign(
     for (name, path) in [("--descriptor", &*descriptor), ("--psbt", unsigned), ("--out", signed)] {
         arguments.extend([name.to_owned(), path.display().to_string()]);
     }
-    let refused = offline(&strongroom.desk.programs, &arguments, leaves).unwrap_err();
-    offline(&strongroom.desk.programs, &arguments, &with_fee(&refused, leaves)).unwrap()
+    let refused = offline(&strongroom.desk.binaries, &arguments, leaves).unwrap_err();
+    offline(&strongroom.desk.binaries, &arguments, &with_fee(&refused, leaves)).unwrap()
 }

@@ -190,7 +190,7 @@ async fn a_new_invitation_replaces_the_account_of_its_user() {
 }
 
 #[test]
-fn an_invitation_works_at_one_program_only() {
+fn an_invitation_works_at_one_service_only() {
     let [custody, compliance] = Invitation::pair();
     let governance = custody.hash(ServiceKind::Custody);
     assert_eq!(compliance.hash(ServiceKind::Compliance), governance);

@@ -1,4 +1,4 @@
-//! Runs Strongroom's programs, built from the current sources.
+//! Runs Strongroom's binaries, built from the current sources.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -10,19 +10,19 @@ use super::{random_text, write_private};
 use crate::regtest::process::bound_to_us;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Programs {
+pub struct Binaries {
     directory: PathBuf,
 }
 
-impl Programs {
-    /// Builds the programs in the profile of the running program.
+impl Binaries {
+    /// Builds the binaries in the profile of the running program.
     ///
     /// Does nothing if `STRONGROOM_BUILT` is set: `scripts/cargo` has built
     /// them, with other features, so a build here would compile most of the code again.
-    /// `STRONGROOM_PROGRAMS` names a directory with other programs, such as those of an earlier release.
+    /// `STRONGROOM_BINARIES` names a directory with other binaries, such as those of an earlier release.
     pub fn built() -> Self {
         static BUILT: Once = Once::new();
-        if let Some(directory) = std::env::var_os("STRONGROOM_PROGRAMS") {
+        if let Some(directory) = std::env::var_os("STRONGROOM_BINARIES") {
             return Self { directory: Path::new(&directory).canonicalize().expect("a directory") };
         }
         if crate::installed::is_installed() {
@@ -56,7 +56,7 @@ impl Programs {
             build.args(["--profile", if release { "release" } else { "test" }]);
             build.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
             let done = bound_to_us(&build).status();
-            assert!(done.is_ok_and(|status| status.success()), "the programs must build");
+            assert!(done.is_ok_and(|status| status.success()), "the binaries must build");
         });
         Self { directory }
     }

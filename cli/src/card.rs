@@ -14,7 +14,7 @@ use strongroom_credentials::{
     Invitation, SecretId, ServiceKind, TokenText,
     approval_key::{ApprovalKey, PublicKey},
 };
-use strongroom_domain::{Digest, UserId, governance::card_digits, policy::Label};
+use strongroom_domain::{Digest, UserId, governance::enrollment_fingerprint, policy::Label};
 use strongroom_secrets::{IfExists, make_private_directory, read_new_passphrase, write_durably};
 
 use crate::{CliOutput, UserConfigFile, cant_write, parse_label};
@@ -33,11 +33,11 @@ pub struct ApproverCard {
     pub invitation_sha256: Digest,
 }
 
-/// The digits that users compare. They cover the invitation, because whoever has it can sign in as this user.
-pub(crate) fn approver_digits(id: UserId, keys: &[&[u8]], invitation: Option<Digest>) -> String {
+/// The fingerprint that users compare. It covers the invitation, because whoever has it can sign in as this user.
+pub(crate) fn approver_fingerprint(id: UserId, keys: &[&[u8]], invitation: Option<Digest>) -> String {
     let mut parts = keys.to_vec();
     parts.extend(invitation.as_ref().map(|hash| hash.as_bytes().as_slice()));
-    card_digits(id.0, &parts)
+    enrollment_fingerprint(id.0, &parts)
 }
 
 #[derive(Subcommand)]
@@ -85,7 +85,7 @@ impl ApproverNew {
             let _ = fs::remove_dir_all(&directory);
         })?;
         let key = card.key.public_key.as_slice();
-        let digits = approver_digits(card.id, &[key], Some(card.invitation_sha256));
+        let fingerprint = approver_fingerprint(card.id, &[key], Some(card.invitation_sha256));
         if self.passphrase_file.is_none() {
             say.text(
                 "Warning: the passphrase is stored beside your approval key, so anyone who copies that \
@@ -94,7 +94,7 @@ impl ApproverNew {
             )?;
         }
         say.text(&format!(
-            "Wrote {card_file}. Give it to whoever sets up the server. Its digits are {digits}\n\
+            "Wrote {card_file}. Give it to whoever sets up the server. Its fingerprint is {fingerprint}\n\
              Your settings are in {config}, and your secrets in {directory}.\n\
              Once the server runs, sign in at {server}/enroll#SECRET, with the text of the file \
              `invitation` there as SECRET.\n",

@@ -22,13 +22,13 @@ use strongroom_secrets::{IfExists, read_secret_text};
 
 use crate::{
     CliOutput, OpenApprovalKey, UserConfigFile, cant_read,
-    card::{approver_digits, write_public},
+    card::{approver_fingerprint, write_public},
     read_json,
 };
 
 #[derive(Subcommand)]
 pub(crate) enum GenesisCommand {
-    /// Print the text that each approver signs, and the digits of all cards.
+    /// Print the text that each approver signs, and the fingerprints of all cards.
     Show {
         /// The draft.
         draft: PathBuf,
@@ -90,20 +90,20 @@ impl GenesisCommand {
 }
 
 impl DraftFile {
-    /// The genesis statement, and the digits of everybody who has keys in it.
+    /// The genesis statement, and the fingerprint of everybody who has keys in it.
     pub fn text(&self) -> String {
         let mut text = statement::genesis(&self.governance);
-        text.push_str("\nCompare these digits with the owner of each card, by telephone:\n");
+        text.push_str("\nCompare these fingerprints with the owner of each card, by telephone:\n");
         for signer in &self.governance.signers {
             let name = signer.label.as_ref().map(ToString::to_string).unwrap_or_default();
-            let _ = writeln!(text, "  {}  signer {} {name}", signer.card_digits(), signer.id);
+            let _ = writeln!(text, "  {}  signer {} {name}", signer.fingerprint(), signer.id);
         }
         for user in self.governance.users.iter().filter(|user| !user.approval_keys.is_empty()) {
             let keys: Vec<_> =
                 user.approval_keys.iter().map(|key| key.public().as_slice()).collect();
-            let digits = approver_digits(user.id, &keys, user.invitation);
+            let fingerprint = approver_fingerprint(user.id, &keys, user.invitation);
             let name = self.names.get(&user.id).map(ToString::to_string).unwrap_or_default();
-            let _ = writeln!(text, "  {digits}  user {} {name}", user.id);
+            let _ = writeln!(text, "  {fingerprint}  user {} {name}", user.id);
         }
         text
     }

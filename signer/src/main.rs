@@ -152,7 +152,7 @@ fn init(arguments: &Init) -> Result<(), Failure> {
         console::visit::init(&arguments.data, &arguments.name, &arguments.custodians, source)?;
     console::setup::create_records(&arguments.data)?;
     writeln!(stdout(), "{}", serde_json::to_string_pretty(&enrollment)?)?;
-    writeln!(stderr(), "digits: {}", enrollment.card_digits()?)?;
+    writeln!(stderr(), "fingerprint: {}", enrollment.fingerprint()?)?;
     if stdout().is_terminal() {
         // Everything leaves an offline signer's host as a QR code, never on a storage medium.
         writeln!(stdout(), "{}", draw(&serde_json::to_string(&enrollment)?, LARGEST)?)?;

@@ -54,7 +54,7 @@ fn setup_writes_the_card_of_a_configured_signer() {
     let card: serde_json::Value = serde_json::from_slice(&card).unwrap();
     assert_eq!(card["address"], "zurich.example:4000");
     let enrollment: Enrollment = serde_json::from_value(card["signer"].clone()).unwrap();
-    assert!(told(&output).contains(&enrollment.card_digits().unwrap()), "{}", told(&output));
+    assert!(told(&output).contains(&enrollment.fingerprint().unwrap()), "{}", told(&output));
     let config = Config::read(&home.path().join("signer.toml")).unwrap();
     assert_eq!(config.listen.to_string(), "0.0.0.0:4000");
     let passphrase = read_secret(&home.path().join("signer.passphrase")).unwrap();

@@ -1,13 +1,13 @@
-//! The two short texts that users compare when they initialize a log: a card's digits, and the pin.
+//! The two short texts that users compare when they initialize a log: a card's fingerprint, and the pin.
 
 use super::{Enrollment, SignerConnectivity};
 use crate::{Bytes, Digest, TextError, text::as_text};
 use std::{fmt, str::FromStr};
 use uuid::Uuid;
 
-/// The 20 digits of a signer's or an approver's card, in four groups. Users compare them by telephone. To make
-/// another key with the same digits takes about 2^66 tries.
-pub fn card_digits(id: Uuid, public_keys: &[&[u8]]) -> String {
+/// The 20-digit fingerprint of a signer's or an approver's card, in four groups. Users compare it by telephone. To make
+/// another key with the same fingerprint takes about 2^66 tries.
+pub fn enrollment_fingerprint(id: Uuid, public_keys: &[&[u8]]) -> String {
     let mut fields = vec![id.to_string()];
     fields.extend(public_keys.iter().map(|key| Bytes(key.to_vec()).to_string()));
     let fields: Vec<&str> = fields.iter().map(String::as_str).collect();
@@ -18,13 +18,13 @@ pub fn card_digits(id: Uuid, public_keys: &[&[u8]]) -> String {
 }
 
 impl Enrollment {
-    /// The digits of this signer's card. They cover its id and all its keys.
-    pub fn card_digits(&self) -> String {
+    /// The fingerprint of this signer's card. It covers its id and all its keys.
+    pub fn fingerprint(&self) -> String {
         let mut public_keys = vec![self.identity_key.as_slice(), self.sealing_key.as_slice()];
         if let SignerConnectivity::Connected { witness_key } = &self.link {
             public_keys.push(witness_key.as_slice());
         }
-        card_digits(self.id.0, &public_keys)
+        enrollment_fingerprint(self.id.0, &public_keys)
     }
 }
 
@@ -84,7 +84,7 @@ mod tests {
     use crate::SignerId;
 
     #[test]
-    fn a_cards_digits_cover_the_id_and_all_keys() {
+    fn a_fingerprint_covers_the_id_and_all_keys() {
         let enrollment = Enrollment {
             id: SignerId(Uuid::from_u128(1)),
             identity_key: Bytes(vec![2; 32]),
@@ -94,7 +94,7 @@ mod tests {
             running: None,
         };
         // Computed with Python's hashlib.
-        assert_eq!(enrollment.card_digits(), "56801 24372 58626 55120");
+        assert_eq!(enrollment.fingerprint(), "56801 24372 58626 55120");
     }
 
     #[test]

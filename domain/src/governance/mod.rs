@@ -14,7 +14,7 @@ mod signers;
 mod user;
 mod witnessing;
 
-pub use card::{LogPin, TlsPublicKey, card_digits};
+pub use card::{LogPin, TlsPublicKey, enrollment_fingerprint};
 pub use change::UserChange;
 pub use event::*;
 pub use genesis::{GenesisSignature, GovernanceConfig};

@@ -62,19 +62,19 @@ pub(crate) fn setup(arguments: &SetupArguments) -> Result<(), Failure> {
         fs::remove_file(&path)?;
     }
     let card = File::create_new(&path).map_err(|error| format!("can't create {path}: {error}"))?;
-    let digits = create_signer(arguments, card).inspect_err(|_| {
+    let fingerprint = create_signer(arguments, card).inspect_err(|_| {
         // The first error is the one to report.
         let _ = fs::remove_file(&path);
     })?;
     writeln!(
         stdout(),
-        "card: {path}\ndigits: {digits}\n\
-         Give the card to the server's operator, and tell the approvers its digits by telephone."
+        "card: {path}\nfingerprint: {fingerprint}\n\
+         Give the card to the server's operator, and tell the approvers its fingerprint by telephone."
     )?;
     Ok(())
 }
 
-/// Creates the signer's files, writes its card, and returns the card's digits.
+/// Creates the signer's files, writes its card, and returns the card's fingerprint.
 fn create_signer(arguments: &SetupArguments, mut card: File) -> Result<String, Failure> {
     let port = arguments.address.as_deref().map_or(Ok(DEFAULT_PORT), port_of)?;
     if !arguments.file.config.try_exists()? {
@@ -91,7 +91,7 @@ fn create_signer(arguments: &SetupArguments, mut card: File) -> Result<String, F
     create_records(&config.data)?;
     writeln!(card, "{:#}", json!({ "signer": enrollment, "address": address }))?;
     card.sync_all()?;
-    Ok(enrollment.card_digits()?)
+    Ok(enrollment.fingerprint()?)
 }
 
 /// Creates the journal and the copy of the log, without which a signer doesn't start. After a crash

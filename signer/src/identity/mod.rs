@@ -48,7 +48,7 @@ pub struct Enrollment {
     pub identity_key: String,
     /// X25519 public key in hexadecimal. Other signers encrypt messages to it.
     pub sealing_key: String,
-    /// The build that wrote this. The card's digits don't cover it, so they stay the same after an update.
+    /// The build that wrote this. The card's fingerprint doesn't cover it, so it stays the same after an update.
     pub running: Option<SignerBuild>,
     /// What a signer with a network has. `None` for an offline one.
     #[serde(flatten)]
@@ -56,8 +56,8 @@ pub struct Enrollment {
 }
 
 impl Enrollment {
-    /// The digits that `strongroom genesis show` prints for this signer.
-    pub fn card_digits(&self) -> Result<String, serde_json::Error> {
+    /// The fingerprint that `strongroom genesis show` prints for this signer.
+    pub fn fingerprint(&self) -> Result<String, serde_json::Error> {
         let link = self.link.as_ref();
         let enrollment: governance::Enrollment = serde_json::from_value(serde_json::json!({
             "id": self.signer,
@@ -65,7 +65,7 @@ impl Enrollment {
             "sealing_key": self.sealing_key,
             "witness_key": link.map(|link| &link.witness_key),
         }))?;
-        Ok(enrollment.card_digits())
+        Ok(enrollment.fingerprint())
     }
 }
 

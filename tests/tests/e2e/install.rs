@@ -27,7 +27,7 @@ fn answer(output: &str) -> Value {
 }
 
 /// The four groups of five digits that a command printed.
-fn digits(output: &str) -> String {
+fn fingerprint(output: &str) -> String {
     let words = output.split(|letter: char| !letter.is_ascii_alphanumeric());
     let words: Vec<_> = words.collect();
     let is_group = |word: &&str| word.len() == 5 && word.bytes().all(|byte| byte.is_ascii_digit());
@@ -46,11 +46,11 @@ impl Hosts {
         format!("http://127.0.0.1:{}", self.server.port)
     }
 
-    /// Returns the digits of each card.
+    /// Returns the fingerprint of each card.
     fn create_cards(&self) -> Vec<String> {
-        let mut all_digits = Vec::new();
+        let mut all_fingerprints = Vec::new();
         let mut create = |host: &FreshHost, name: &str, line: &str| {
-            all_digits.push(digits(&host.run(line)));
+            all_fingerprints.push(fingerprint(&host.run(line)));
             let card = format!("{name}.card");
             self.server.write(&format!("cards/{card}"), &host.read(&card));
         };
@@ -64,7 +64,7 @@ impl Hosts {
             let values = [("anna", name), ("https://custody.example", url.as_str())];
             create(laptop, name, &command("strongroom approver new", &values));
         }
-        all_digits
+        all_fingerprints
     }
 
     fn set_up_server(&self, node: &Core, cluster: &Cluster, destination: &str) {
@@ -98,15 +98,15 @@ impl Hosts {
         assert_eq!(server.read("etc/policy.toml"), policy, "a second run keeps what users wrote");
     }
 
-    fn sign_genesis(&self, all_digits: &[String]) {
+    fn sign_genesis(&self, all_fingerprints: &[String]) {
         self.server.run(&command("strongroom-server genesis draft", &[]));
         let sign = command("strongroom genesis sign", &[]);
         for (laptop, name) in self.laptops.iter().zip(APPROVERS) {
             laptop.write("draft.json", &self.server.read("draft.json"));
             let shown = laptop.run(&format!("{sign} --yes"));
-            let lines = shown.lines().skip_while(|line| !line.starts_with("Compare these digits"));
-            let shown_digits: Vec<_> = lines.skip(1).take(7).map(digits).collect();
-            assert!(all_digits.iter().all(|card| shown_digits.contains(card)), "{shown}");
+            let lines = shown.lines().skip_while(|line| !line.starts_with("Compare these fingerprints"));
+            let shown_fingerprints: Vec<_> = lines.skip(1).take(7).map(fingerprint).collect();
+            assert!(all_fingerprints.iter().all(|card| shown_fingerprints.contains(card)), "{shown}");
             let signature = format!("{name}.signature");
             self.server.write(&signature, &laptop.read(&signature));
         }
@@ -183,9 +183,9 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
     };
     // A node without a recent block says that it is still downloading the chain.
     node.mine(1);
-    let all_digits = hosts.create_cards();
+    let all_fingerprints = hosts.create_cards();
     hosts.set_up_server(&node, &cluster, &destination);
-    hosts.sign_genesis(&all_digits);
+    hosts.sign_genesis(&all_fingerprints);
     assert!(
         !hosts.server.try_run("strongroom-server check").status.success(),
         "nothing runs yet"

@@ -42,7 +42,7 @@ use crate::{
 pub(crate) enum GenesisCommand {
     /// Check governance.toml and its policy, and write the draft that approvers sign. Prints the ids of users and signers.
     Draft(Draft),
-    /// Print the text that each approver signs, and the digits of all cards.
+    /// Print the text that each approver signs, and the fingerprints of all cards.
     Show {
         /// The draft.
         draft: PathBuf,

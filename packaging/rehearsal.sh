@@ -194,7 +194,7 @@ audit() {
 open_exchange() {
   prepare_institution >/dev/null
   boot_exchange >/dev/null
-  make_cards
+  make_enrollment_files
   make_genesis '--node ethereum-dev=http://10.0.0.5:8545'
   start_institution
   genesis=$(grep -om1 '[0-9a-f]\{64\}' "$work/genesis-output" | head -1)

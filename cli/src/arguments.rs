@@ -6,7 +6,7 @@ use strongroom_secrets::LogOutput;
 
 use crate::{
     Approve, CliOutput, KeyCommand, LightningCommand, PriceCommand, PsbtCommand, ReservesRequest,
-    SignerCommand, VisitCommand, WalletCommand, WithUserConfig, card, demo, explain_refusal,
+    SignerCommand, VisitCommand, WalletCommand, WithUserConfig, enrollment_file, demo, explain_refusal,
     follow, genesis::GenesisCommand, identity::IdentityCommand, invite::Invite,
     policy::PolicyCommand, rollback::LedgerCommand, wait_for,
 };
@@ -33,7 +33,7 @@ enum Command {
     Visit(WithUserConfig<VisitCommand>),
     /// Prepare your own computer for approving.
     #[command(subcommand)]
-    Approver(card::ApproverCommand),
+    Approver(enrollment_file::ApproverCommand),
     /// Create an invitation with which a user signs in for the first time. Prints its hash, which the
     /// governance configuration or a proposal must contain.
     Invite(Invite),
@@ -82,7 +82,7 @@ impl Command {
             Self::Lightning(lightning) => lightning.command.run(&lightning.config, say),
             Self::Psbt(psbt) => psbt.command.run(&psbt.config, say),
             Self::Visit(visit) => visit.command.run(&visit.config, say),
-            Self::Approver(card::ApproverCommand::New(new)) => new.run(say),
+            Self::Approver(enrollment_file::ApproverCommand::New(new)) => new.run(say),
             Self::Invite(invite) => invite.run(say),
             Self::Key(key) => key.command.run(&key.config, say),
             Self::Signer(signer) => signer.command.run(&signer.config, say),

@@ -22,13 +22,13 @@ use strongroom_secrets::{IfExists, read_secret_text};
 
 use crate::{
     CliOutput, OpenApprovalKey, UserConfigFile, cant_read,
-    card::{approver_fingerprint, write_public},
+    enrollment_file::{approver_fingerprint, write_public},
     read_json,
 };
 
 #[derive(Subcommand)]
 pub(crate) enum GenesisCommand {
-    /// Print the text that each approver signs, and the fingerprints of all cards.
+    /// Print the text that each approver signs, and the fingerprints of all enrollment files.
     Show {
         /// The draft.
         draft: PathBuf,
@@ -57,7 +57,7 @@ pub(crate) struct Sign {
 pub struct DraftFile {
     /// What approvers sign.
     pub governance: GovernanceConfig,
-    /// The names of users with a card. Nobody signs them, and the log doesn't get them.
+    /// The names of users with an enrollment file. Nobody signs them, and the log doesn't get them.
     pub names: BTreeMap<UserId, Label>,
 }
 
@@ -93,7 +93,7 @@ impl DraftFile {
     /// The genesis statement, and the fingerprint of everybody who has keys in it.
     pub fn text(&self) -> String {
         let mut text = statement::genesis(&self.governance);
-        text.push_str("\nCompare these fingerprints with the owner of each card, by telephone:\n");
+        text.push_str("\nCompare these fingerprints with the owner of each enrollment file, by telephone:\n");
         for signer in &self.governance.signers {
             let name = signer.label.as_ref().map(ToString::to_string).unwrap_or_default();
             let _ = writeln!(text, "  {}  signer {} {name}", signer.fingerprint(), signer.id);
@@ -127,7 +127,7 @@ impl Sign {
             say.confirm(&draft.text(), "sign")?;
         }
         let signature = approval_key.sign(&statement::genesis(&draft.governance))?;
-        // An approver without a card has no token yet, and gets one from `strongroom-server token issue`.
+        // An approver without an enrollment file has no token yet, and gets one from `strongroom-server token issue`.
         let token_file = config.token_file.filter(|path| path.exists());
         let token =
             token_file.map(|path| SignedTokenHash::new(&path, draft.governance.log, &approval_key));

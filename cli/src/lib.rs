@@ -29,7 +29,7 @@
 
 mod approve;
 mod arguments;
-pub mod card;
+pub mod enrollment_file;
 mod connection;
 mod cosigners;
 mod demo;

@@ -26,7 +26,7 @@ pub enum SignerCommand {
     },
     /// Propose a new signer.
     Enroll {
-        /// The signer's card, or the enrollment that an air-gapped signer shows.
+        /// The signer's enrollment file, or the enrollment that an air-gapped signer shows.
         enrollment: PathBuf,
     },
     /// Propose to retire a signer that holds no keys.
@@ -57,7 +57,7 @@ impl SignerCommand {
 
 fn read_enrollment(path: &Path) -> Result<Value> {
     let fields: Value = read_json(path)?;
-    // A card has the enrollment under `signer`, where an enrollment has its id.
+    // An enrollment file has the enrollment under `signer`, where an enrollment has its id.
     let fields = fields.get("signer").filter(|inner| inner.is_object()).unwrap_or(&fields);
     let field = |name: &str| {
         fields.get(name).ok_or_else(|| cant_read(path, format!("`{name}` is missing")))

@@ -39,7 +39,7 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Create this signer's identity and its card for the governance configuration, and a configuration if there is
+    /// Create this signer's identity and its enrollment file for the governance configuration, and a configuration if there is
     /// none
     Setup(console::setup::SetupArguments),
     /// Create an air-gapped signer, and show its public enrollment for the governance configuration

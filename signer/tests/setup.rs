@@ -44,16 +44,16 @@ fn told(output: &Output) -> String {
 }
 
 #[test]
-fn setup_writes_the_card_of_a_configured_signer() {
+fn setup_writes_the_enrollment_file_of_a_configured_signer() {
     let home = tempfile::tempdir().unwrap();
-    // An earlier run has failed, and left an empty card.
-    fs::write(home.path().join("zurich-1.card"), "").unwrap();
+    // An earlier run has failed, and left an empty enrollment file.
+    fs::write(home.path().join("zurich-1.enrollment"), "").unwrap();
     let output = run(home.path(), &["setup", "zurich-1", "--address", "zurich.example:4000"]);
     assert!(output.status.success(), "{}", told(&output));
-    let card = fs::read(home.path().join("zurich-1.card")).unwrap();
-    let card: serde_json::Value = serde_json::from_slice(&card).unwrap();
-    assert_eq!(card["address"], "zurich.example:4000");
-    let enrollment: Enrollment = serde_json::from_value(card["signer"].clone()).unwrap();
+    let enrollment_file = fs::read(home.path().join("zurich-1.enrollment")).unwrap();
+    let enrollment_file: serde_json::Value = serde_json::from_slice(&enrollment_file).unwrap();
+    assert_eq!(enrollment_file["address"], "zurich.example:4000");
+    let enrollment: Enrollment = serde_json::from_value(enrollment_file["signer"].clone()).unwrap();
     assert!(told(&output).contains(&enrollment.fingerprint().unwrap()), "{}", told(&output));
     let config = Config::read(&home.path().join("signer.toml")).unwrap();
     assert_eq!(config.listen.to_string(), "0.0.0.0:4000");
@@ -74,7 +74,7 @@ fn setup_refuses_a_second_identity_and_an_exposed_passphrase() {
     let second = setup(home.path(), "second", 0o600);
     assert!(!second.status.success());
     assert!(told(&second).contains("already exists"), "{}", told(&second));
-    assert!(!home.path().join("second.card").exists());
+    assert!(!home.path().join("second.enrollment").exists());
     assert!(!(told(&second) + &told(&exposed)).contains(PASSPHRASE));
 }
 

@@ -1,7 +1,7 @@
 //! The governance configuration: users, roles, keys, signers and the policy in force. Only a quorum can change it,
 //! except that one officer can put a stricter policy in force. It contains no names and no secrets.
 
-mod card;
+mod enrollment_file;
 mod change;
 mod event;
 mod genesis;
@@ -14,7 +14,7 @@ mod signers;
 mod user;
 mod witnessing;
 
-pub use card::{LogPin, TlsPublicKey, enrollment_fingerprint};
+pub use enrollment_file::{LogPin, TlsPublicKey, enrollment_fingerprint};
 pub use change::UserChange;
 pub use event::*;
 pub use genesis::{GenesisSignature, GovernanceConfig};

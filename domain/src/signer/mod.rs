@@ -24,7 +24,7 @@ events! {
 
     /// The governance configuration names the signer.
     pub struct Enrolled = "signer.enrolled" {
-        /// What its card says that it runs.
+        /// What its enrollment file says that it runs.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub running: Option<SignerBuild>,
         /// Ed25519.
@@ -80,7 +80,7 @@ events! {
 pub struct Signer {
     /// Whether the server reaches it, as the server says.
     pub reach: Reachability,
-    /// What it runs, by its last report or visit, or else by its card. `None` if it has never said so.
+    /// What it runs, by its last report or visit, or else by its enrollment file. `None` if it has never said so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running: Option<SignerBuild>,
     /// The time of its newest recorded report, by its own clock.

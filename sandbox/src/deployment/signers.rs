@@ -108,9 +108,9 @@ impl SignerProcess {
         self.data.join("enrollment.json")
     }
 
-    /// The card that `setup` wrote. Its address isn't the one at which the signer listens.
-    pub fn card(&self) -> PathBuf {
-        self.directory.join(self.directory.file_name().expect("a name")).with_extension("card")
+    /// The enrollment file that `setup` wrote. Its address isn't the one at which the signer listens.
+    pub fn enrollment_file(&self) -> PathBuf {
+        self.directory.join(self.directory.file_name().expect("a name")).with_extension("enrollment")
     }
 
     /// The key with which the signer signs its TLS handshakes, in hexadecimal.

@@ -53,29 +53,29 @@ pub(crate) struct PinArguments {
     directory: SignerDirectory,
 }
 
-/// Creates the card's file first, so that no identity is made whose card can't be written.
+/// Creates the enrollment file first, so that no identity is made whose enrollment file can't be written.
 pub(crate) fn setup(arguments: &SetupArguments) -> Result<(), Failure> {
     check_name(&arguments.name)?;
-    let path = format!("{}.card", arguments.name);
-    // A run that fails as the signer's user can't remove its empty card.
+    let path = format!("{}.enrollment", arguments.name);
+    // A run that fails as the signer's user can't remove its empty enrollment file.
     if fs::symlink_metadata(&path).is_ok_and(|file| file.is_file() && file.len() == 0) {
         fs::remove_file(&path)?;
     }
-    let card = File::create_new(&path).map_err(|error| format!("can't create {path}: {error}"))?;
-    let fingerprint = create_signer(arguments, card).inspect_err(|_| {
+    let enrollment_file = File::create_new(&path).map_err(|error| format!("can't create {path}: {error}"))?;
+    let fingerprint = create_signer(arguments, enrollment_file).inspect_err(|_| {
         // The first error is the one to report.
         let _ = fs::remove_file(&path);
     })?;
     writeln!(
         stdout(),
-        "card: {path}\nfingerprint: {fingerprint}\n\
-         Give the card to the server's operator, and tell the approvers its fingerprint by telephone."
+        "enrollment file: {path}\nfingerprint: {fingerprint}\n\
+         Give the enrollment file to the server's operator, and tell the approvers its fingerprint by telephone."
     )?;
     Ok(())
 }
 
-/// Creates the signer's files, writes its card, and returns the card's fingerprint.
-fn create_signer(arguments: &SetupArguments, mut card: File) -> Result<String, Failure> {
+/// Creates the signer's files, writes its enrollment file, and returns the enrollment file's fingerprint.
+fn create_signer(arguments: &SetupArguments, mut enrollment_file: File) -> Result<String, Failure> {
     let port = arguments.address.as_deref().map_or(Ok(DEFAULT_PORT), port_of)?;
     if !arguments.file.config.try_exists()? {
         write_configuration(&arguments.file.config, port)?;
@@ -89,8 +89,8 @@ fn create_signer(arguments: &SetupArguments, mut card: File) -> Result<String, F
     let source = config.key_stores()?.source(&config.sealing)?;
     let enrollment = Identity::create_under(&config.data, &arguments.name, &source)?;
     create_records(&config.data)?;
-    writeln!(card, "{:#}", json!({ "signer": enrollment, "address": address }))?;
-    card.sync_all()?;
+    writeln!(enrollment_file, "{:#}", json!({ "signer": enrollment, "address": address }))?;
+    enrollment_file.sync_all()?;
     Ok(enrollment.fingerprint()?)
 }
 

@@ -48,7 +48,7 @@ pub struct Enrollment {
     pub identity_key: String,
     /// X25519 public key in hexadecimal. Other signers encrypt messages to it.
     pub sealing_key: String,
-    /// The build that wrote this. The card's fingerprint doesn't cover it, so it stays the same after an update.
+    /// The build that wrote this. The enrollment file's fingerprint doesn't cover it, so it stays the same after an update.
     pub running: Option<SignerBuild>,
     /// What a signer with a network has. `None` for an offline one.
     #[serde(flatten)]

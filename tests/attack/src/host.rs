@@ -57,14 +57,14 @@ impl SimulatedSigner {
     pub(crate) fn create(name: &str) -> (DiskImage, Enrollment) {
         let host = Self::from_image(&DiskImage::default());
         let home = host.home.path();
-        let card = Identity::create_under(home, name, &quick_key()).unwrap();
+        let identity = Identity::create_under(home, name, &quick_key()).unwrap();
         Journal::create(&home.join("journal")).unwrap();
         LogCopy::create(&home.join("log.jsonl")).unwrap();
-        let witness_key = card.link.unwrap().witness_key.parse().unwrap();
+        let witness_key = identity.link.unwrap().witness_key.parse().unwrap();
         let enrollment = Enrollment {
-            id: SignerId(card.signer),
-            identity_key: card.identity_key.parse().unwrap(),
-            sealing_key: card.sealing_key.parse().unwrap(),
+            id: SignerId(identity.signer),
+            identity_key: identity.identity_key.parse().unwrap(),
+            sealing_key: identity.sealing_key.parse().unwrap(),
             link: SignerConnectivity::Connected { witness_key },
             label: None,
             running: None,

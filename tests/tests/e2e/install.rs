@@ -46,13 +46,13 @@ impl Hosts {
         format!("http://127.0.0.1:{}", self.server.port)
     }
 
-    /// Returns the fingerprint of each card.
-    fn create_cards(&self) -> Vec<String> {
+    /// Returns the fingerprint of each enrollment file.
+    fn create_enrollment_files(&self) -> Vec<String> {
         let mut all_fingerprints = Vec::new();
         let mut create = |host: &FreshHost, name: &str, line: &str| {
             all_fingerprints.push(fingerprint(&host.run(line)));
-            let card = format!("{name}.card");
-            self.server.write(&format!("cards/{card}"), &host.read(&card));
+            let enrollment_file = format!("{name}.enrollment");
+            self.server.write(&format!("enrollments/{enrollment_file}"), &host.read(&enrollment_file));
         };
         for (signer, name) in self.signers.iter().zip(SIGNERS) {
             let address = format!("127.0.0.1:{}", signer.port);
@@ -106,7 +106,7 @@ impl Hosts {
             let shown = laptop.run(&format!("{sign} --yes"));
             let lines = shown.lines().skip_while(|line| !line.starts_with("Compare these fingerprints"));
             let shown_fingerprints: Vec<_> = lines.skip(1).take(7).map(fingerprint).collect();
-            assert!(all_fingerprints.iter().all(|card| shown_fingerprints.contains(card)), "{shown}");
+            assert!(all_fingerprints.iter().all(|expected| shown_fingerprints.contains(expected)), "{shown}");
             let signature = format!("{name}.signature");
             self.server.write(&signature, &laptop.read(&signature));
         }
@@ -183,7 +183,7 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
     };
     // A node without a recent block says that it is still downloading the chain.
     node.mine(1);
-    let all_fingerprints = hosts.create_cards();
+    let all_fingerprints = hosts.create_enrollment_files();
     hosts.set_up_server(&node, &cluster, &destination);
     hosts.sign_genesis(&all_fingerprints);
     assert!(

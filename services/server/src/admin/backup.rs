@@ -12,7 +12,7 @@ use anyhow::{Result, anyhow, bail};
 use clap::Args;
 use serde_json::json;
 use strongroom_api::config::Config;
-use strongroom_cli::{CliOutput, card::write_public, read_file, wait_for};
+use strongroom_cli::{CliOutput, enrollment_file::write_public, read_file, wait_for};
 use strongroom_secrets::{IfExists, Sealer, make_private_directory, read_secret, write_durably};
 use strongroom_service::state::ServerState;
 use strongroom_store::{

@@ -15,7 +15,7 @@ use strongroom_api::{
 };
 use strongroom_cli::{
     CliOutput,
-    card::write_public,
+    enrollment_file::write_public,
     genesis::{DraftFile, SignatureFile},
     read_json, read_text, wait_for,
 };
@@ -42,7 +42,7 @@ use crate::{
 pub(crate) enum GenesisCommand {
     /// Check governance.toml and its policy, and write the draft that approvers sign. Prints the ids of users and signers.
     Draft(Draft),
-    /// Print the text that each approver signs, and the fingerprints of all cards.
+    /// Print the text that each approver signs, and the fingerprints of all enrollment files.
     Show {
         /// The draft.
         draft: PathBuf,
@@ -85,7 +85,7 @@ impl GenesisCommand {
 
 impl Draft {
     pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
-        // Root keeps its rights here, because it writes nothing into the data directory, and the cards may be its own.
+        // Root keeps its rights here, because it writes nothing into the data directory, and the enrollment files may be its own.
         let config = Config::read(&self.config.config)?;
         let identity = DataDirectory::open(&config.data)?.identity()?;
         let log_keys = LogKeys { ed25519: identity.log_key, ml_dsa_44: identity.log_key_ml_dsa_44 };
@@ -93,7 +93,7 @@ impl Draft {
         let specification = read_text(&path)?;
         let directory = path.parent().unwrap_or(Path::new("."));
         let drafted = GovernanceSpec::parse(&specification)?.draft(directory, log_keys)?;
-        let file = DraftFile { governance: drafted.governance, names: drafted.card_names };
+        let file = DraftFile { governance: drafted.governance, names: drafted.user_names };
         write_public(&self.out, &serde_json::to_vec_pretty(&file)?, IfExists::Replace)?;
         say.json(&json!({
             "draft": self.out,

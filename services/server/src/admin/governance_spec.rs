@@ -10,7 +10,7 @@ use anyhow::{Result, anyhow, bail, ensure};
 use serde::Deserialize;
 use strongroom_api::names::Names;
 use strongroom_cli::{
-    card::{ApproverCard, random_user},
+    enrollment_file::{ApproverEnrollment, random_user},
     policy::read_policy,
     policy_file, read_json,
 };
@@ -33,7 +33,7 @@ pub(crate) struct GovernanceSpec {
     name: Label,
     log: Option<LogId>,
     users: Vec<UserSpec>,
-    /// The signers' cards, or their files `enrollment.json`, relative to this file.
+    /// The signers' enrollment files, or their bare `enrollment.json`, relative to this file.
     #[serde(default)]
     signers: Vec<PathBuf>,
     #[serde(default)]
@@ -69,7 +69,7 @@ struct UserSpec {
     /// For the initial approvers. The log contains only the id.
     name: String,
     /// The file that `strongroom approver new` wrote, relative to this file. It has an id, a key and an invitation.
-    card: Option<PathBuf>,
+    enrollment_file: Option<PathBuf>,
     id: Option<UserId>,
     roles: BTreeSet<Role>,
     #[serde(default)]
@@ -89,8 +89,8 @@ struct UserSpec {
 impl UserSpec {
     /// Reads the user's key files, too. Their paths begin at `base`.
     fn read(mut self, base: &Path) -> Result<User> {
-        if let Some(path) = self.card.take() {
-            self.add_card(&base.join(path))?;
+        if let Some(path) = self.enrollment_file.take() {
+            self.add_enrollment_file(&base.join(path))?;
         }
         let mut approval_keys: Vec<EnrolledKey> =
             self.approval_keys.into_iter().map(Into::into).collect();
@@ -108,13 +108,13 @@ impl UserSpec {
         })
     }
 
-    fn add_card(&mut self, path: &Path) -> Result<()> {
+    fn add_enrollment_file(&mut self, path: &Path) -> Result<()> {
         let name = &self.name;
-        let Card::Approver { approver } = read_json(path)? else {
-            bail!("can't use the card of {name}: it is a signer's");
+        let EnrollmentFile::Approver { approver } = read_json(path)? else {
+            bail!("can't use the enrollment file of {name}: it is a signer's");
         };
         if self.id.is_some() || self.invitation.is_some() {
-            bail!("can't use the card of {name}: it has `id` and `invitation`, so leave these out");
+            bail!("can't use the enrollment file of {name}: it has `id` and `invitation`, so leave these out");
         }
         self.id = Some(approver.id);
         self.invitation = Some(approver.invitation_sha256);
@@ -140,18 +140,18 @@ impl From<KeySpec> for EnrolledKey {
     }
 }
 
-/// The file `NAME.card`.
+/// The file `NAME.enrollment`.
 #[derive(Deserialize)]
-#[serde(untagged, expecting = "expected the card of a signer or of an approver")]
-pub(crate) enum Card {
-    Signer { signer: EnrollmentFile, address: String },
-    Approver { approver: ApproverCard },
+#[serde(untagged, expecting = "expected the enrollment file of a signer or of an approver")]
+pub(crate) enum EnrollmentFile {
+    Signer { signer: SignerKeys, address: String },
+    Approver { approver: ApproverEnrollment },
 }
 
-/// A signer's public keys, as its card and its `enrollment.json` have them. An offline signer has no witness key.
+/// A signer's public keys, as its enrollment file and its `enrollment.json` have them. An offline signer has no witness key.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct EnrollmentFile {
+pub(crate) struct SignerKeys {
     pub(crate) signer: SignerId,
     name: Label,
     identity_key: Bytes,
@@ -173,8 +173,8 @@ pub(crate) struct GovernanceDraft {
     pub(crate) users: BTreeMap<String, UserId>,
     /// Each signer's id, by the name in its enrollment.
     pub(crate) signers: BTreeMap<Label, SignerId>,
-    /// The names of users with a card, which pages show.
-    pub(crate) card_names: Names,
+    /// The names of users with an enrollment file, which pages show.
+    pub(crate) user_names: Names,
 }
 
 impl GovernanceSpec {
@@ -187,13 +187,13 @@ impl GovernanceSpec {
     pub(crate) fn draft(self, base: &Path, log_keys: LogKeys) -> Result<GovernanceDraft> {
         let mut user_ids = BTreeMap::new();
         let mut users = Vec::new();
-        let mut card_names = Names::new();
+        let mut user_names = Names::new();
         for spec in self.users {
             let name = spec.name.clone();
-            let has_card = spec.card.is_some();
+            let has_enrollment_file = spec.enrollment_file.is_some();
             let user = spec.read(base)?;
-            if has_card && let Ok(label) = Label::try_from(name.clone()) {
-                card_names.insert(user.id, label);
+            if has_enrollment_file && let Ok(label) = Label::try_from(name.clone()) {
+                user_names.insert(user.id, label);
             }
             let is_new = user_ids.insert(name.clone(), user.id).is_none();
             ensure!(is_new, "two users are called `{name}`: give them different names");
@@ -224,15 +224,15 @@ impl GovernanceSpec {
             policy,
         };
         governance.check()?;
-        Ok(GovernanceDraft { governance, users: user_ids, signers: signer_ids, card_names })
+        Ok(GovernanceDraft { governance, users: user_ids, signers: signer_ids, user_names })
     }
 }
 
-/// Reads a signer's card, or its `enrollment.json`.
+/// Reads a signer's enrollment file, or its bare `enrollment.json`.
 fn read_enrollment(path: &Path) -> Result<Enrollment> {
     let file = match read_json(path) {
-        Ok(Card::Signer { signer, .. }) => signer,
-        Ok(Card::Approver { .. }) | Err(_) => read_json(path)?,
+        Ok(EnrollmentFile::Signer { signer, .. }) => signer,
+        Ok(EnrollmentFile::Approver { .. }) | Err(_) => read_json(path)?,
     };
     Ok(Enrollment {
         id: file.signer,

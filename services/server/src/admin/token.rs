@@ -195,7 +195,7 @@ mod tests {
     use strongroom_store::{LogLocation, StoreOptions};
 
     use super::*;
-    use strongroom_cli::card::random_user;
+    use strongroom_cli::enrollment_file::random_user;
 
     #[tokio::test]
     async fn a_token_that_cannot_be_written_is_revoked() {

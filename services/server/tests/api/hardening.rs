@@ -35,18 +35,18 @@ fn check_warns_about_each_weakening() {
 fn setup_turns_reconciliation_on_and_requires_an_observer() {
     let home = ServerHome::new();
     let path = |name: &str| home.path(name).display().to_string();
-    fs::create_dir(path("cards")).unwrap();
+    fs::create_dir(path("enrollments")).unwrap();
     let read = |name| serde_json::from_slice::<serde_json::Value>(&fs::read(path(name)).unwrap());
     let signer = json!({ "signer": read("signer-0.json").unwrap(), "address": "localhost:3010" });
     let approver = json!({ "approver": {
         "id": user("ada"), "name": "ada", "key": { "public_key": "07".repeat(32) },
         "invitation_sha256": "07".repeat(32),
     }});
-    fs::write(path("cards/signer.card"), signer.to_string()).unwrap();
-    fs::write(path("cards/ada.card"), approver.to_string()).unwrap();
+    fs::write(path("enrollments/signer.enrollment"), signer.to_string()).unwrap();
+    fs::write(path("enrollments/ada.enrollment"), approver.to_string()).unwrap();
     let config = path("new/strongroom.toml");
     let node = "ethereum=http://127.0.0.1:8545";
-    admin(&["setup", &path("cards"), "--node", node, "--config", &config]).unwrap();
+    admin(&["setup", &path("enrollments"), "--node", node, "--config", &config]).unwrap();
     let reconciliation = Config::read(config.as_ref()).unwrap().reconciliation.unwrap();
     assert_eq!(reconciliation.owner, user("ada"));
     let policy = fs::read_to_string(path("new/policy.toml")).unwrap();

@@ -125,7 +125,7 @@ fn holders_are_changed_by_commands_with_clear_errors() {
 }
 
 fn enrollment(strongroom: &Deployment, signer: usize) -> String {
-    strongroom.signers[signer].card().display().to_string()
+    strongroom.signers[signer].enrollment_file().display().to_string()
 }
 
 /// Creates a Litecoin wallet with a key of its own. Returns the ids of both.

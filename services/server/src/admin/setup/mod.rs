@@ -17,7 +17,7 @@ use reqwest::Url;
 use strongroom_api::config::Config;
 use strongroom_cli::{
     CliOutput, cant_read, cant_write,
-    card::{write_public, write_random_secret},
+    enrollment_file::{write_public, write_random_secret},
     read_json,
 };
 use strongroom_domain::Network;
@@ -25,14 +25,14 @@ use strongroom_secrets::{IfExists, make_private_directory, read_new_passphrase};
 use strongroom_store::LogLocation;
 
 use crate::{
-    admin::{ServerConfigFile, governance_spec::Card, log},
+    admin::{ServerConfigFile, governance_spec::EnrollmentFile, log},
     data_directory::DataDirectory,
 };
 
 #[derive(Args)]
 pub(crate) struct ServerSetup {
-    /// The directory with the cards of all signers and approvers.
-    cards: PathBuf,
+    /// The directory with the enrollment files of all signers and approvers.
+    enrollment_files: PathBuf,
     /// A network and its node, as NETWORK=http://HOST:PORT. Can be repeated. If the node has a login already, write
     /// USER@HOST, and put the password into NETWORK.password beside the configuration.
     #[arg(long = "node", value_name = "NETWORK=URL", required = true)]
@@ -115,7 +115,7 @@ impl ServerSetup {
 
     fn write_settings(&self, messages: &mut CliOutput<'_>) -> Result<()> {
         // All arguments are checked first, because a file with a mistake would be kept.
-        let cards = read_cards(&self.cards)?;
+        let enrollment_files = read_enrollment_files(&self.enrollment_files)?;
         let nodes = self.nodes.iter().map(|text| NodeArgument::parse(text));
         let nodes = nodes.collect::<Result<Vec<_>>>()?;
         if let Some(database) = &self.database {
@@ -127,9 +127,9 @@ impl ServerSetup {
         let networks: Vec<_> = nodes.iter().map(|node| node.network).collect();
         let config = path::absolute(&self.config.config)?;
         let files = [
-            (config.with_file_name("governance.toml"), templates::governance(&cards)?),
+            (config.with_file_name("governance.toml"), templates::governance(&enrollment_files)?),
             (config.with_file_name("policy.toml"), templates::policy(&networks)?),
-            (config.clone(), templates::settings(self, &cards, &nodes)),
+            (config.clone(), templates::settings(self, &enrollment_files, &nodes)),
         ];
         let directory = config.parent().unwrap_or(Path::new("."));
         fs::create_dir_all(directory).map_err(|error| cant_write(directory, error))?;
@@ -145,28 +145,28 @@ impl ServerSetup {
     }
 }
 
-/// Returns the directory's cards with their absolute paths, in the order of these.
-fn read_cards(directory: &Path) -> Result<Vec<(PathBuf, Card)>> {
+/// Returns the directory's enrollment files with their absolute paths, in the order of these.
+fn read_enrollment_files(directory: &Path) -> Result<Vec<(PathBuf, EnrollmentFile)>> {
     let unreadable = |error: io::Error| cant_read(directory, error);
-    let mut cards = Vec::new();
+    let mut enrollment_files = Vec::new();
     for entry in
         fs::read_dir(fs::canonicalize(directory).map_err(unreadable)?).map_err(unreadable)?
     {
         let path = entry.map_err(unreadable)?.path();
-        if path.extension().is_some_and(|extension| extension == "card") {
-            let card: Card = read_json(&path)?;
-            cards.push((path, card));
+        if path.extension().is_some_and(|extension| extension == "enrollment") {
+            let enrollment_file: EnrollmentFile = read_json(&path)?;
+            enrollment_files.push((path, enrollment_file));
         }
     }
-    cards.sort_by(|first, second| first.0.cmp(&second.0));
-    let signers = cards.iter().filter(|(_, card)| matches!(card, Card::Signer { .. })).count();
-    if signers == 0 || signers == cards.len() {
+    enrollment_files.sort_by(|first, second| first.0.cmp(&second.0));
+    let signers = enrollment_files.iter().filter(|(_, enrollment_file)| matches!(enrollment_file, EnrollmentFile::Signer { .. })).count();
+    if signers == 0 || signers == enrollment_files.len() {
         return Err(cant_read(
             directory,
-            "expected the cards (NAME.card) of signers and of approvers",
+            "expected the enrollment files (NAME.enrollment) of signers and of approvers",
         ));
     }
-    Ok(cards)
+    Ok(enrollment_files)
 }
 
 /// Creates the passphrase and the passwords that are missing, and gives all of them to the server's user.

@@ -1,5 +1,5 @@
 //! The texts of the files that `strongroom-server setup` writes. Governance and policy are the examples of the documentation,
-//! with this institution's cards and networks.
+//! with this institution's enrollment files and networks.
 
 use std::{
     fmt::{Display, Write as _},
@@ -7,11 +7,11 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use strongroom_cli::{card::ApproverCard, policy_file};
+use strongroom_cli::{enrollment_file::ApproverEnrollment, policy_file};
 use strongroom_domain::Network;
 
 use super::{NodeArgument, ServerSetup};
-use crate::admin::governance_spec::Card;
+use crate::admin::governance_spec::EnrollmentFile;
 
 const GOVERNANCE: &str = include_str!("../../../../../docs/operate/governance.example.toml");
 const POLICY: &str = include_str!("../../../../../docs/operate/policy.example.toml");
@@ -37,7 +37,7 @@ const COINS: [(&str, u32, &str); 9] = [
     ("TRX", 200_000, "10"),
 ];
 
-/// A string of TOML. Others write the cards, so their texts must not end the string.
+/// A string of TOML. Others write the enrollment files, so their texts must not end the string.
 fn quoted(text: impl Display) -> String {
     toml::Value::String(text.to_string()).to_string()
 }
@@ -48,19 +48,19 @@ fn split_before<'a>(example: &'a str, line: &str) -> Result<(&'a str, &'a str)> 
     Ok(example.split_at(index.with_context(|| format!("the example lacks `{line}`"))?))
 }
 
-pub(super) fn governance(cards: &[(PathBuf, Card)]) -> Result<String> {
+pub(super) fn governance(enrollment_files: &[(PathBuf, EnrollmentFile)]) -> Result<String> {
     let (head, rest) = split_before(GOVERNANCE, "signers = ")?;
     let (_, rest) = split_before(rest, "\n# Who must agree.")?;
     let (rules, _) = split_before(rest, "# The approvers.")?;
     let mut signers = String::new();
     let mut users = String::new();
-    for (path, card) in cards {
+    for (path, enrollment_file) in enrollment_files {
         let path = quoted(path.display());
-        let _ = match card {
-            Card::Signer { .. } => writeln!(signers, "  {path},"),
-            Card::Approver { approver } => writeln!(
+        let _ = match enrollment_file {
+            EnrollmentFile::Signer { .. } => writeln!(signers, "  {path},"),
+            EnrollmentFile::Approver { approver } => writeln!(
                 users,
-                "\n[[users]]\nname = {}\ncard = {path}\n\
+                "\n[[users]]\nname = {}\nenrollment_file = {path}\n\
                  roles = [\"approver\", \"initiator\", \"officer\"]\ngroups = [\"approvers\"]",
                 quoted(&approver.name)
             ),
@@ -127,7 +127,7 @@ fn confirmations(network: Network) -> u64 {
 /// `strongroom.toml`.
 pub(super) fn settings(
     setup: &ServerSetup,
-    cards: &[(PathBuf, Card)],
+    enrollment_files: &[(PathBuf, EnrollmentFile)],
     nodes: &[NodeArgument],
 ) -> String {
     let is_installed = setup.config.config == Path::new("/etc/strongroom/strongroom.toml");
@@ -155,8 +155,8 @@ pub(super) fn settings(
              location = {location}\npassword_file = \"database.password\""
         );
     }
-    for (_, card) in cards {
-        let Card::Signer { signer, address } = card else { continue };
+    for (_, enrollment_file) in enrollment_files {
+        let EnrollmentFile::Signer { signer, address } = enrollment_file else { continue };
         let id = signer.signer;
         let _ = writeln!(text, "\n[[signers]]\nid = \"{id}\"\naddress = {}", quoted(address));
     }
@@ -173,11 +173,11 @@ pub(super) fn settings(
         }
     }
     // The governance configuration makes every approver an officer, who can resolve differences.
-    let first_approver = cards.iter().find_map(|(_, card)| match card {
-        Card::Approver { approver } => Some(approver),
-        Card::Signer { .. } => None,
+    let first_approver = enrollment_files.iter().find_map(|(_, enrollment_file)| match enrollment_file {
+        EnrollmentFile::Approver { approver } => Some(approver),
+        EnrollmentFile::Signer { .. } => None,
     });
-    if let Some(ApproverCard { id, .. }) = first_approver {
+    if let Some(ApproverEnrollment { id, .. }) = first_approver {
         let _ = writeln!(
             text,
             "\n[reconciliation]    # compares the wallets with their chains every hour\n\
@@ -212,13 +212,13 @@ mod tests {
     #[test]
     fn the_examples_can_be_drafted_and_have_no_findings() {
         let directory = tempfile::tempdir().unwrap();
-        std::fs::create_dir(directory.path().join("cards")).unwrap();
+        std::fs::create_dir(directory.path().join("enrollments")).unwrap();
         std::fs::write(directory.path().join("policy.toml"), POLICY).unwrap();
         let names = ["zurich-1", "zurich-2", "geneva-1", "geneva-2", "anna", "ben", "chloe"];
         for (seed, name) in (1_u8..).zip(names) {
             let id = Uuid::from_bytes([seed; 16]);
             let hash = hex::encode([seed; 32]);
-            let card = if name.contains('-') {
+            let enrollment_file = if name.contains('-') {
                 json!({ "address": "localhost:3010", "signer": {
                     "signer": id, "name": name, "identity_key": key(seed), "sealing_key": hash,
                     "witness_key": key(seed + 50),
@@ -228,7 +228,7 @@ mod tests {
                     "id": id, "name": name, "key": { "public_key": key(seed) }, "invitation_sha256": hash,
                 }})
             };
-            std::fs::write(directory.path().join(format!("cards/{name}.card")), card.to_string())
+            std::fs::write(directory.path().join(format!("enrollments/{name}.enrollment")), enrollment_file.to_string())
                 .unwrap();
         }
         let log_keys = LogKeys { ed25519: key(99), ml_dsa_44: Bytes(vec![5; ML_DSA_44_KEY_BYTES]) };

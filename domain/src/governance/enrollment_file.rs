@@ -1,11 +1,11 @@
-//! The two short texts that users compare when they initialize a log: a card's fingerprint, and the pin.
+//! The two short texts that users compare when they initialize a log: an enrollment file's fingerprint, and the pin.
 
 use super::{Enrollment, SignerConnectivity};
 use crate::{Bytes, Digest, TextError, text::as_text};
 use std::{fmt, str::FromStr};
 use uuid::Uuid;
 
-/// The 20-digit fingerprint of a signer's or an approver's card, in four groups. Users compare it by telephone. To make
+/// The 20-digit fingerprint of a signer's or an approver's enrollment file, in four groups. Users compare it by telephone. To make
 /// another key with the same fingerprint takes about 2^66 tries.
 pub fn enrollment_fingerprint(id: Uuid, public_keys: &[&[u8]]) -> String {
     let mut fields = vec![id.to_string()];
@@ -18,7 +18,7 @@ pub fn enrollment_fingerprint(id: Uuid, public_keys: &[&[u8]]) -> String {
 }
 
 impl Enrollment {
-    /// The fingerprint of this signer's card. It covers its id and all its keys.
+    /// The fingerprint of this signer's enrollment file. It covers its id and all its keys.
     pub fn fingerprint(&self) -> String {
         let mut public_keys = vec![self.identity_key.as_slice(), self.sealing_key.as_slice()];
         if let SignerConnectivity::Connected { witness_key } = &self.link {

@@ -1,5 +1,5 @@
-//! Cards: the public keys that signers and approvers give to whoever writes the governance configuration. `strongroom approver new`
-//! creates an approver's card, and all that they need on their own computer.
+//! Enrollment files: the public keys that signers and approvers give to whoever writes the governance configuration. `strongroom approver new`
+//! creates an approver's enrollment file, and all that they need on their own computer.
 
 use std::{
     fs::{self, Permissions},
@@ -19,10 +19,10 @@ use strongroom_secrets::{IfExists, make_private_directory, read_new_passphrase, 
 
 use crate::{CliOutput, UserConfigFile, cant_write, parse_label};
 
-/// An approver's public data, in the file `NAME.card`.
+/// An approver's public data, in the file `NAME.enrollment`.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct ApproverCard {
+pub struct ApproverEnrollment {
     /// The approver's ID in the log.
     pub id: UserId,
     /// Their name, which stays out of the log.
@@ -42,7 +42,7 @@ pub(crate) fn approver_fingerprint(id: UserId, keys: &[&[u8]], invitation: Optio
 
 #[derive(Subcommand)]
 pub(crate) enum ApproverCommand {
-    /// Create your approval key, API token, invitation and configuration, and write NAME.card for the governance configuration.
+    /// Create your approval key, API token, invitation and configuration, and write NAME.enrollment for the governance configuration.
     New(ApproverNew),
 }
 
@@ -70,22 +70,22 @@ impl ApproverNew {
         }
         let config = path::absolute(self.config.path()?)?;
         let directory = config.with_file_name(format!("strongroom-{name}"));
-        let card_file = PathBuf::from(format!("{name}.card"));
+        let enrollment_path = PathBuf::from(format!("{name}.enrollment"));
         // A governance configuration may have the key already, so nothing is replaced.
-        if let Some(path) = [&config, &directory, &card_file].into_iter().find(|path| path.exists())
+        if let Some(path) = [&config, &directory, &enrollment_path].into_iter().find(|path| path.exists())
         {
             bail!(
                 "{} exists: move it away if no governance configuration has its key",
                 path.display()
             );
         }
-        let card = self.create(&config, &directory, &card_file).inspect_err(|_| {
+        let enrollment_file = self.create(&config, &directory, &enrollment_path).inspect_err(|_| {
             // Nobody knows the key yet. The first error is the one to report.
             let _ = fs::remove_file(&config);
             let _ = fs::remove_dir_all(&directory);
         })?;
-        let key = card.key.public_key.as_slice();
-        let fingerprint = approver_fingerprint(card.id, &[key], Some(card.invitation_sha256));
+        let key = enrollment_file.key.public_key.as_slice();
+        let fingerprint = approver_fingerprint(enrollment_file.id, &[key], Some(enrollment_file.invitation_sha256));
         if self.passphrase_file.is_none() {
             say.text(
                 "Warning: the passphrase is stored beside your approval key, so anyone who copies that \
@@ -94,19 +94,19 @@ impl ApproverNew {
             )?;
         }
         say.text(&format!(
-            "Wrote {card_file}. Give it to whoever sets up the server. Its fingerprint is {fingerprint}\n\
+            "Wrote {enrollment_path}. Give it to whoever sets up the server. Its fingerprint is {fingerprint}\n\
              Your settings are in {config}, and your secrets in {directory}.\n\
              Once the server runs, sign in at {server}/enroll#SECRET, with the text of the file \
              `invitation` there as SECRET.\n",
-            card_file = card_file.display(),
+            enrollment_path = enrollment_path.display(),
             config = config.display(),
             directory = directory.display(),
             server = self.server.trim_end_matches('/'),
         ))
     }
 
-    /// Writes the card last, so that no card exists without its secrets.
-    fn create(&self, config: &Path, directory: &Path, card_file: &Path) -> Result<ApproverCard> {
+    /// Writes the enrollment file last, so that no enrollment file exists without its secrets.
+    fn create(&self, config: &Path, directory: &Path, enrollment_path: &Path) -> Result<ApproverEnrollment> {
         make_private_directory(directory)?;
         let own_passphrase = directory.join("passphrase");
         if self.passphrase_file.is_none() {
@@ -133,10 +133,10 @@ impl ApproverNew {
         }))?;
         write_durably(config, settings.as_bytes(), IfExists::Keep)?;
         let invitation_sha256 = invitation.hash(ServiceKind::Custody);
-        let card = ApproverCard { id, name: self.name.clone(), key, invitation_sha256 };
-        let json = serde_json::to_vec_pretty(&serde_json::json!({ "approver": card }))?;
-        write_public(card_file, &json, IfExists::Keep)?;
-        Ok(card)
+        let enrollment_file = ApproverEnrollment { id, name: self.name.clone(), key, invitation_sha256 };
+        let json = serde_json::to_vec_pretty(&serde_json::json!({ "approver": enrollment_file }))?;
+        write_public(enrollment_path, &json, IfExists::Keep)?;
+        Ok(enrollment_file)
     }
 }
 

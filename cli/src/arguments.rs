@@ -27,7 +27,7 @@ enum Command {
     Wallet(WithUserConfig<WalletCommand>),
     /// Show what the institution's own Lightning node can pay, and open and close its channels.
     Lightning(WithUserConfig<LightningCommand>),
-    /// Carry transactions of multisig wallets to cosigners without a network, and back.
+    /// Carry transactions of multisig wallets to air-gapped cosigners, and back.
     Psbt(WithUserConfig<PsbtCommand>),
     /// Carry the log to air-gapped signers, and their answers back.
     Visit(WithUserConfig<VisitCommand>),

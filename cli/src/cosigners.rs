@@ -1,4 +1,4 @@
-//! Carries proofs and transactions of multisig keys to cosigners without a network, and back.
+//! Carries proofs and transactions of multisig keys to air-gapped cosigners, and back.
 
 use std::{
     fs,

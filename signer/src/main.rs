@@ -67,7 +67,7 @@ enum Command {
     Visit(console::visit::Arguments),
     /// Name other custodians of an offline signer. Takes two of the present ones
     Custodians(console::visit::CustodiansArguments),
-    /// Manage a cosigner's key for multisig wallets on a host without a network
+    /// Manage a cosigner's key for multisig wallets on an air-gapped host
     #[command(subcommand)]
     Offline(console::offline::Command),
     /// Create the AES key in the token that `[sealing] token_key` names

@@ -1,4 +1,4 @@
-//! Transactions of multisig wallets as PSBTs (BIP 174), for cosigners without a network. Only signatures
+//! Transactions of multisig wallets as PSBTs (BIP 174), for air-gapped cosigners. Only signatures
 //! of the authorized transaction are accepted.
 //!
 //! A cosigner's *place* is its number in the wallet's descriptor, from 1. A PSBT can bring signatures of several

@@ -12,7 +12,7 @@ pub enum SignerCallError {
     /// The signer could not be reached, or has not read the log far enough yet. It was not asked.
     #[error("signer {signer} is not reachable: {reason}")]
     Unreachable { signer: SignerId, reason: String },
-    /// The signer has no network, and its last visit brought no answer to this order.
+    /// The signer is air-gapped, and its last visit brought no answer to this order.
     #[error("offline signer {signer} must be visited: {reason}")]
     Unvisited { signer: SignerId, reason: String },
     /// The signer was asked, and the answer did not arrive.

@@ -23,7 +23,7 @@ impl Signers {
         self.0.awaited.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The signers that the governance configuration enrolls without a network.
+    /// The signers that the governance configuration enrolls as air-gapped.
     pub(super) fn offline(&self) -> BTreeSet<SignerId> {
         self.0.bus.read(|state| {
             let signers = state.governance.in_force().map(|governance| &governance.signers);

@@ -1,4 +1,4 @@
-//! Carries data to and from hosts without a network, as the texts of QR codes. Each code has a
+//! Carries data to and from air-gapped hosts, as the texts of QR codes. Each code has a
 //! part of the data (Uniform Resources, BCR-2020-005). After the first round, codes combine several
 //! parts, so any of them can be missed. Hardware wallets read and show PSBTs in the same way.
 

@@ -1,4 +1,4 @@
-//! Signers: they report what they run, officers quarantine them, and custodians visit those without a network.
+//! Signers: they report what they run, officers quarantine them, and custodians visit the air-gapped ones.
 
 use super::{DecisionResult, labels};
 use crate::{

@@ -115,7 +115,7 @@ impl Enrollment {
 }
 
 impl ActiveGovernance {
-    /// Whether this is an enrolled signer that has no network.
+    /// Whether this is an enrolled signer that is air-gapped.
     pub fn is_offline(&self, signer: SignerId) -> bool {
         self.signers.get(&signer).is_some_and(Enrollment::is_offline)
     }

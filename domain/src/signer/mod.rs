@@ -29,7 +29,7 @@ events! {
         pub running: Option<SignerBuild>,
         /// Ed25519.
         pub identity_key: Bytes,
-        /// It has no network, so custodians carry the log to it.
+        /// It is air-gapped, so custodians carry the log to it.
         pub offline: bool,
     }
 

@@ -19,7 +19,7 @@ fn proposal_id(n: u128) -> ProposalId {
     ProposalId(Uuid::from_u128(0xd10 + n))
 }
 
-/// An institution in which these signers have no network. It has four signers and two outside
+/// An institution in which these signers are air-gapped. It has four signers and two outside
 /// witnesses.
 pub(crate) fn institution(
     offline: &[u8],

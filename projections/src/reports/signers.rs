@@ -28,7 +28,7 @@ pub static SIGNERS: Projection = Projection {
         ),
         Column::boolean(
             "offline",
-            "Whether the signer has no network, so that custodians carry the log to it.",
+            "Whether the signer is air-gapped, so that custodians carry the log to it.",
         ),
         Column::one_of(
             "state",

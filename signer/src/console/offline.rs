@@ -1,4 +1,4 @@
-//! `strongroom-signer offline`: manages a cosigner's key on a host without a network. The key's
+//! `strongroom-signer offline`: manages a cosigner's key on an air-gapped host. The key's
 //! words are shown once, on a terminal. Before the key signs, a user types the amount and the
 //! fee.
 

@@ -1,4 +1,4 @@
-//! A cosigner's key on a host without a network, in a file. It signs PSBTs of
+//! A cosigner's key on an air-gapped host, in a file. It signs PSBTs of
 //! multisig wallets after its owner has read them, and doesn't follow a log.
 
 mod key;

@@ -1,4 +1,4 @@
-//! Tests signing with keys that are stored in files, on hosts without a network.
+//! Tests signing with keys that are stored in files, on air-gapped hosts.
 
 use std::collections::BTreeMap;
 

@@ -239,7 +239,7 @@ impl PaymentNarrator<'_> {
         lines.join("\n")
     }
 
-    /// The transaction's id, if signatures don't change it. Cosigners without a network compare it
+    /// The transaction's id, if signatures don't change it. Air-gapped cosigners compare it
     /// with what their device shows.
     fn transaction_id(&self, attempt: &AttemptAuthorized) -> Option<String> {
         let wallet = WalletContext::from_state(self.narrator.state, self.intent.wallet).ok()?;

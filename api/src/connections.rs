@@ -1,5 +1,5 @@
 //! Accepts connections. Their number is limited, in total and for each range of IP addresses, and a connection
-//! that sends no complete request in time is closed. Other institutions connect to the compliance server with mutual TLS.
+//! that sends no complete request in time is closed. Counterparty VASPs connect to the compliance server with mutual TLS.
 
 use std::{io, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 

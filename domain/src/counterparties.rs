@@ -1,4 +1,4 @@
-//! Other institutions with which this one exchanges messages. The *travel rule* demands that before
+//! Counterparty VASPs with which this one exchanges messages. The *travel rule* demands that before
 //! a payment both institutions know who pays and who is paid. Compliance officers admit each
 //! institution.
 
@@ -99,12 +99,12 @@ impl Counterparty {
 }
 
 impl Counterparties {
-    /// Refuses malformed data, and what belongs to another institution.
+    /// Refuses malformed data, and what belongs to another counterparty VASP.
     pub(crate) fn check(&self, new: &Counterparty) -> Result<(), Refusal> {
         new.check()?;
         let owners = [self.by_key.get(&new.tls_key), self.by_host.get(&new.host)];
         if owners.into_iter().flatten().any(|owner| *owner != new.lei) {
-            let reason = "another institution has this TLS key or host";
+            let reason = "another counterparty VASP has this TLS key or host";
             return ErrorCode::CounterpartyInvalid.refuse(reason);
         }
         Ok(())

@@ -213,7 +213,7 @@ rules! {
     SubjectInvalid = "subject-invalid",
     /// Only a quorum can give a client this status, or the policy lacks the class.
     ClientStatus = "client-status",
-    /// The other institution's data is malformed, or its TLS key or host belongs to another one.
+    /// The counterparty VASP's data is malformed, or its TLS key or host belongs to another one.
     CounterpartyInvalid = "counterparty-invalid",
     /// The client isn't active.
     ClientInactive = "client-inactive",

@@ -25,7 +25,7 @@ pub enum Stream {
     Lists,
     /// Clients' status.
     Clients,
-    /// Other institutions.
+    /// Counterparty VASPs.
     Counterparties,
     /// What became of personal data.
     Subjects,

@@ -62,7 +62,7 @@ named_enum! {
     pub enum Purpose {
         /// Due diligence: names, documents, risk.
         Identity = "identity",
-        /// Messages to and from other institutions.
+        /// Messages to and from counterparty VASPs.
         TravelRule = "travel-rule",
         Contact = "contact",
         /// A client's keys for proofs of reserves.

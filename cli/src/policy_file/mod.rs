@@ -110,7 +110,7 @@ struct ComplianceText {
 #[derive(Debug, Serialize, Deserialize)]
 struct Travel(#[serde(with = "TravelText")] TravelRules);
 
-/// Messages to other institutions.
+/// Messages to counterparty VASPs.
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "TravelRules", rename_all = "kebab-case", deny_unknown_fields)]
 struct TravelText {

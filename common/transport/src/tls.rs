@@ -50,7 +50,7 @@ pub fn listening(
     Ok(without_tickets(server_builder(verifier)?.with_cert_resolver(resolver)))
 }
 
-/// The configuration for connecting to another institution.
+/// The configuration for connecting to a counterparty VASP.
 pub fn connecting_with_certificate(
     certificate: CertificateDer<'static>,
     key: PrivateKeyDer<'static>,
@@ -60,7 +60,7 @@ pub fn connecting_with_certificate(
     Ok(without_resumption(builder.with_client_auth_cert(vec![certificate], key)?))
 }
 
-/// The configuration for connections from other institutions.
+/// The configuration for connections from counterparty VASPs.
 pub fn listening_with_certificate(
     certificate: CertificateDer<'static>,
     key: PrivateKeyDer<'static>,

@@ -16,7 +16,7 @@ pub struct ComplianceRules {
     /// `None` if the institution decides elsewhere whom it serves. Then nobody is refused here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<ClientRules>,
-    /// `None`: the compliance server exchanges no messages with other institutions.
+    /// `None`: the compliance server exchanges no messages with counterparty VASPs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub travel_rule: Option<TravelRules>,
     /// With 50, compliance officers also decide about one in 50 of the transfers and deposits that raise no doubt. So
@@ -25,7 +25,7 @@ pub struct ComplianceRules {
     pub sample: Option<u32>,
 }
 
-/// How messages about transfers are exchanged with other institutions. Rules with the checks `travel-rule` and
+/// How messages about transfers are exchanged with counterparty VASPs. Rules with the checks `travel-rule` and
 /// `ownership` say which transfers need one.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -138,7 +138,7 @@ impl ComplianceRules {
             return looser("personal data is kept for another time");
         }
         if self.travel_rule != old.travel_rule {
-            return looser("messages are exchanged with other institutions by other rules");
+            return looser("messages are exchanged with counterparty VASPs by other rules");
         }
         if old.sample.is_some() && self.sample != old.sample {
             return looser("humans review another share of the transfers without a doubt");

@@ -57,7 +57,7 @@ pub enum ScreeningSubject {
 pub enum ScreeningCheck {
     /// A screening service.
     Service(Label),
-    /// The other institution has the data that the travel rule demands, and confirmed the address.
+    /// The counterparty VASP has the data that the travel rule demands, and confirmed the address.
     TravelRule,
     /// The client has proven that the address is their own.
     Ownership,
@@ -73,7 +73,7 @@ named_enum! {
     pub enum Party {
         /// A screening service or the compliance server.
         Service = "service",
-        /// The other institution.
+        /// The counterparty VASP.
         Counterparty = "counterparty",
         Client = "client",
         /// Compliance officers.
@@ -215,7 +215,7 @@ impl Party {
     pub const fn described(self) -> &'static str {
         match self {
             Self::Service => "the compliance server or a screening service",
-            Self::Counterparty => "the other institution",
+            Self::Counterparty => "the counterparty VASP",
             Self::Client => "the client",
             Self::Human => "compliance officers",
         }

@@ -349,7 +349,7 @@ fn describe_travel_rule(rules: &TravelRules) -> Phrase {
         ScreeningOutcome::Refuse => "it is refused",
     };
     phrase!(
-        "other institutions have {} working days to answer, and {} in {}; then {}; a proven address \
+        "counterparty VASPs have {} working days to answer, and {} in {}; then {}; a proven address \
          counts for {} days",
         far_days,
         near_days,

@@ -1,4 +1,4 @@
-//! What the log says about other institutions, about addresses that clients control, and about deposits that their
+//! What the log says about counterparty VASPs, about addresses that clients control, and about deposits that their
 //! client doesn't get.
 
 use crate::{
@@ -30,7 +30,7 @@ const DAY_S: u64 = 86_400;
 /// On the allowlist.
 const SENDER: &str = "rltc1qexchange";
 
-fn other_institution(ledger: &TestLedger) -> Counterparty {
+fn counterparty_vasp(ledger: &TestLedger) -> Counterparty {
     Counterparty {
         lei: label("529900T8BM49AURSDO55"),
         name: label("Example Bank AG"),
@@ -52,7 +52,7 @@ fn withhold(ledger: &TestLedger, n: u128, deposit: DepositId, to: &str) -> Comma
 /// A deposit that went back to its sender's institution, which was admitted.
 fn returned() -> (TestLedger, DepositId) {
     let mut ledger = book_with_travel_rule();
-    let counterparty = Subject::AdmitCounterparty(other_institution(&ledger));
+    let counterparty = Subject::AdmitCounterparty(counterparty_vasp(&ledger));
     ledger.execute(ask_by_compliance(&ledger, 1, counterparty)).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
@@ -170,7 +170,7 @@ fn a_held_deposit_cannot_return_in_another_asset() {
 #[test]
 fn officers_read_who_gets_names_and_where_a_deposit_goes() {
     let mut ledger = book_with_travel_rule();
-    let counterparty = Subject::AdmitCounterparty(other_institution(&ledger));
+    let counterparty = Subject::AdmitCounterparty(counterparty_vasp(&ledger));
     ledger.execute(ask_by_compliance(&ledger, 1, counterparty)).unwrap();
     let text = ledger.statement(proposal_id(1), BEN, Vote::Approve);
     same_text("approve-admit-counterparty.v1.txt", &text);
@@ -185,7 +185,7 @@ fn officers_read_who_gets_names_and_where_a_deposit_goes() {
 #[test]
 fn a_counterparty_needs_an_lei_and_its_own_host_and_key() {
     let (ledger, _) = returned();
-    let right = other_institution(&ledger);
+    let right = counterparty_vasp(&ledger);
     let other = Counterparty { lei: label("506700T7Z685VUOZL877"), ..right.clone() };
     for wrong in [
         Counterparty { lei: label("529900T8BM49AURSDO56"), ..right.clone() },

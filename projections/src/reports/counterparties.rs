@@ -1,4 +1,4 @@
-//! Other institutions with which travel-rule messages are exchanged.
+//! Counterparty VASPs with which travel-rule messages are exchanged.
 
 use crate::{Column, Projection};
 use serde_json::json;
@@ -7,7 +7,7 @@ use strongroom_domain::{Event, counterparties::CounterpartyEvent};
 pub static COUNTERPARTIES: Projection = Projection {
     name: "counterparties",
     row: "counterparty",
-    description: "Other institutions, as compliance officers admitted them. Each gets the names of clients who \
+    description: "Counterparty VASPs, as compliance officers admitted them. Each gets the names of clients who \
                   pay its clients.",
     key: &["position"],
     owner: None,

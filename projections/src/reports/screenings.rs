@@ -41,7 +41,7 @@ pub static SCREENINGS: Projection = Projection {
         Column::one_of(
             "waits_for",
             &["service", "counterparty", "client", "human"],
-            "Who must act: a screening service or the compliance server, the other institution, the \
+            "Who must act: a screening service or the compliance server, the counterparty VASP, the \
              client, or compliance officers.",
         )
         .filterable()

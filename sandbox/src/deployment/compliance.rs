@@ -18,7 +18,7 @@ pub const ORACLE: &str = "0x00000000000000000000000000000000000c0de7";
 pub struct ComplianceServer {
     /// Where its pages are.
     pub pages: String,
-    /// What other institutions must know to admit this one.
+    /// What counterparty VASPs must know to admit this one.
     pub known_as: Value,
     config: PathBuf,
     binaries: Binaries,
@@ -80,8 +80,8 @@ fn settings(deployment: &Deployment, identity: &str, lei: &str, port: u16) -> St
 }
 
 impl ComplianceServer {
-    /// Enrolls and starts a compliance server whose list names this address, and waits until the log has the list. Other
-    /// institutions know this one by `lei`.
+    /// Enrolls and starts a compliance server whose list names this address, and waits until the log has the list. Counterparty
+    /// VASPs know this one by `lei`.
     pub fn start(deployment: &Deployment, lei: &str, listed: &str) -> Self {
         Self::start_at(free_port(), deployment, lei, listed)
     }

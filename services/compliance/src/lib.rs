@@ -39,7 +39,7 @@
 //! - [`private::Store`]: personal data, and how it is erased.
 //! - [`Intake`]: takes clients' names and payees from the accounting system.
 //! - [`screening`]: asks screening services about payments.
-//! - [`travel`]: exchanges personal data with other institutions.
+//! - [`travel`]: exchanges personal data with counterparty VASPs.
 //! - [`cases`]: what humans know about a suspicion.
 //! - [`PersonalDataJob`]: erases data whose time is over.
 //! - [`server`] starts all of this, and serves the pages of compliance officers. [`ComplianceCommand`] is its

@@ -93,7 +93,7 @@ fn x25519_alone_is_refused_as_another_version() {
 }
 
 #[test]
-fn other_institutions_may_use_x25519_alone() {
+fn counterparty_vasps_may_use_x25519_alone() {
     for (provider, group) in [
         (x25519_alone(), NamedGroup::X25519),
         (rustls_graviola::default_provider(), NamedGroup::X25519MLKEM768),

@@ -1,4 +1,4 @@
-//! Admits another institution, with which the compliance server then exchanges travel-rule messages.
+//! Admits a counterparty VASP, with which the compliance server then exchanges travel-rule messages.
 
 use super::prelude::*;
 use crate::counterparties::{Admitted, Counterparty};
@@ -14,7 +14,7 @@ impl ProposalAction for Counterparty {
         Message::default()
             .field(
                 "ADMIT",
-                "another institution, which then gets names of clients who pay its clients",
+                "a counterparty VASP, which then gets names of clients who pay its clients",
             )
             .field("Institution:", name)
             .field("LEI:", lei)

@@ -39,7 +39,7 @@ enum ComplianceTopic {
     /// Add, export and erase personal data.
     #[command(subcommand)]
     Data(DataCommand),
-    /// Exchange messages about payments with other institutions, and let clients prove their addresses.
+    /// Exchange messages about payments with counterparty VASPs, and let clients prove their addresses.
     #[command(subcommand)]
     Travel(TravelCommand),
     /// Add files to a case, and give it to an authority.

@@ -1,4 +1,4 @@
-//! `/messages`: what other institutions ask, and nobody has answered.
+//! `/messages`: what counterparty VASPs ask, and nobody has answered.
 
 use askama::Template;
 use axum::Json;

@@ -1,5 +1,5 @@
 //! The compliance server's pages. Compliance officers see here what the custody server doesn't know: names, evidence,
-//! messages and cases. A contact at another institution sees one question.
+//! messages and cases. A contact at a counterparty VASP sees one question.
 
 mod ask;
 mod background;

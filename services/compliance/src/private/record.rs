@@ -51,7 +51,7 @@ pub enum Kind {
     Reason,
     /// Who got this subject's data, and why: a [`Disclosure`] in JSON.
     Disclosure,
-    /// What was exchanged with another institution or a client about payments: a
+    /// What was exchanged with a counterparty VASP or a client about payments: a
     /// [`Message`](crate::travel::Message) in JSON.
     Message,
     /// What humans know about a suspicion: an [`Entry`](crate::cases::Entry) in JSON.

@@ -62,7 +62,7 @@ pub(crate) struct Config {
     /// Whether to download lists. Otherwise users import them.
     #[serde(default)]
     pub(super) download_lists: bool,
-    /// Messages to and from other institutions. Without it, none are exchanged.
+    /// Messages to and from counterparty VASPs. Without it, none are exchanged.
     pub(crate) travel_rule: Option<TravelConfig>,
     /// The observer's own node for each network, as in `strongroom.toml`. Without any, no observer runs.
     #[serde(default)]
@@ -183,7 +183,7 @@ impl Config {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct TravelConfig {
-    /// Where messages of other institutions arrive.
+    /// Where messages of counterparty VASPs arrive.
     pub(crate) listen: SocketAddr,
     /// How others reach that address: a host, and a port if it isn't 443.
     pub(crate) host: String,
@@ -203,7 +203,7 @@ pub(crate) struct TravelConfig {
 }
 
 impl TravelConfig {
-    /// Opens the service that exchanges messages with other institutions. It shares the log, the private store and the
+    /// Opens the service that exchanges messages with counterparty VASPs. It shares the log, the private store and the
     /// lists with the rest of the server.
     pub(crate) fn service(
         &self,

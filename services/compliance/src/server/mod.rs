@@ -1,4 +1,4 @@
-//! Starts the compliance server: its jobs, the pages of compliance officers, and the port for other institutions.
+//! Starts the compliance server: its jobs, the pages of compliance officers, and the port for counterparty VASPs.
 
 mod config;
 mod site;

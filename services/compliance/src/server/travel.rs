@@ -1,4 +1,4 @@
-//! Takes messages of other institutions (Travel Rule Protocol, TRP). The key of its TLS certificate says which
+//! Takes messages of counterparty VASPs (Travel Rule Protocol, TRP). The key of its TLS certificate says which
 //! institution sends one. Whoever isn't admitted learns nothing about our clients: every path gets the same answer
 //! after the same time.
 
@@ -149,7 +149,7 @@ impl TravelServer {
                 }
             }
             Err(error) => {
-                tracing::warn!(%error, "a message of another institution was not stored");
+                tracing::warn!(%error, "a message of a counterparty VASP was not stored");
                 StatusCode::SERVICE_UNAVAILABLE.into_response()
             }
         }

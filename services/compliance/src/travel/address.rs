@@ -1,4 +1,4 @@
-//! Travel addresses, by which other institutions send messages, and the ids of mailboxes in them. Nobody can guess
+//! Travel addresses, by which counterparty VASPs send messages, and the ids of mailboxes in them. Nobody can guess
 //! these ids.
 
 use hmac::{Hmac, Mac as _};
@@ -67,7 +67,7 @@ impl std::str::FromStr for TravelAddress {
     }
 }
 
-/// Computes the ids under which mailboxes and journals are kept. Other institutions get some of them, so they follow
+/// Computes the ids under which mailboxes and journals are kept. Counterparty VASPs get some of them, so they follow
 /// from a secret.
 pub struct Ids(Secret);
 

@@ -128,12 +128,12 @@ impl TravelRuleService {
             return Ok(false);
         };
         let about = inquiry.to_string();
-        // The other institution can have repeated the inquiry.
+        // The counterparty VASP can have repeated the inquiry.
         let is_related =
             |message: &Message| message.about() == about || number(message) == Some(inquiry_number);
         let related = messages.iter().filter(|(_, _, message)| is_related(message));
         let related: Vec<_> = related.map(|(record, _, _)| *record).collect();
-        // First, so that after a crash the other institution can't repeat the inquiry, and clear another deposit with
+        // First, so that after a crash the counterparty VASP can't repeat the inquiry, and clear another deposit with
         // it.
         self.note(payment.client, mailbox, Message::Matched { inquiry: inquiry_number, deposit })
             .await?;
@@ -200,7 +200,7 @@ fn has_proven(messages: &[StoredMessage], id: DepositId) -> bool {
     })
 }
 
-/// The id of the transaction in a deposit's place, without `0x`, as other institutions may write it.
+/// The id of the transaction in a deposit's place, without `0x`, as counterparty VASPs may write it.
 fn transaction_id(transaction: &str) -> &str {
     let end = transaction.find([':', '#']).unwrap_or(transaction.len());
     transaction.get(..end).unwrap_or_default().trim_start_matches("0x")

@@ -32,12 +32,12 @@ const CHALLENGE_VALID_S: u64 = 86_400;
 /// is paid.
 pub type Paid<'a> = (ClientId, Network, &'a Address);
 
-/// What another institution or its contact is asked, or asks.
+/// What a counterparty VASP or its contact is asked, or asks.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Question {
     /// The mailbox with the messages about it.
     pub mailbox: SubjectId,
-    /// The id of our transfer, or the commitment of the other institution's inquiry.
+    /// The id of our transfer, or the commitment of the counterparty VASP's inquiry.
     pub about: String,
     /// The institution that asks. `None`: compliance officers have not admitted it.
     pub institution: Option<Label>,
@@ -206,7 +206,7 @@ impl ComplianceStore {
         Ok(TravelAddress { host: host.to_owned(), path: format!("/{mailbox}") })
     }
 
-    /// The inquiries of other institutions that nobody has answered.
+    /// The inquiries of counterparty VASPs that nobody has answered.
     pub fn inquiries(&self, log: &VerifiedLog) -> Result<Vec<Question>, StoreError> {
         let mut questions = Vec::new();
         for task in self.tray(TASKS).items()? {

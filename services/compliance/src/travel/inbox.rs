@@ -1,4 +1,4 @@
-//! Takes messages of other institutions. Whoever asks learns nothing about our clients: the answer is the same for
+//! Takes messages of counterparty VASPs. Whoever asks learns nothing about our clients: the answer is the same for
 //! every path, known or not.
 
 use super::{

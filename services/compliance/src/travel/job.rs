@@ -12,9 +12,9 @@ use strongroom_worker::{Job, Next, StepError, Wakeup};
 pub enum Task {
     /// A transfer or deposit that compliance checks.
     About(ScreeningSubject),
-    /// Other institutions ask about payments to an address of ours. Their inquiries are in this mailbox.
+    /// Counterparty VASPs ask about payments to an address of ours. Their inquiries are in this mailbox.
     Inquiries(SubjectId),
-    /// Another institution must learn what becomes of this transfer.
+    /// A counterparty VASP must learn what becomes of this transfer.
     Tell(TransferId),
 }
 
@@ -41,7 +41,7 @@ impl FromStr for Task {
 
 impl Job for TravelRuleService {
     const NAME: &'static str = "travel-rule";
-    /// Another institution can take half a minute to answer.
+    /// A counterparty VASP can take half a minute to answer.
     const STEP_TIMEOUT: Duration = Duration::from_mins(2);
     type Item = Task;
     type Scratch = ();
@@ -62,7 +62,7 @@ impl Job for TravelRuleService {
             Wakeup::Entry(Stream::Transfer(id)) => {
                 vec![Task::About(ScreeningSubject::Transfer(id)), Task::Tell(id)]
             }
-            // Another institution was admitted.
+            // A counterparty VASP was admitted.
             Wakeup::Entry(Stream::Counterparties) => self.items(),
             Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => {
                 about.map(Task::About).into_iter().collect()
@@ -75,7 +75,7 @@ impl Job for TravelRuleService {
             task,
             Task::About(ScreeningSubject::Deposit(_) | ScreeningSubject::Address { .. })
         );
-        if is_local { "log" } else { "other institutions" }.to_owned()
+        if is_local { "log" } else { "counterparty VASPs" }.to_owned()
     }
 
     async fn step(&self, task: &Task, (): &mut ()) -> Result<Next, StepError> {

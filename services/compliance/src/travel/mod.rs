@@ -1,11 +1,11 @@
-//! The travel rule: tells other institutions who pays and who is paid, takes their messages, and lets clients prove
+//! The travel rule: tells counterparty VASPs who pays and who is paid, takes their messages, and lets clients prove
 //! that an address is their own.
 //!
 //! Start at [`TravelRuleService`], which has what all of this needs. As a job, it does one step at a time.
 //!
 //! All messages about an address are records in the private store, under a subject of their own: the address's
 //! *mailbox*. Its id is [`Ids::payee`] for an address that a client pays, and [`Ids::payers`] for an address of ours.
-//! It is in the URLs that other institutions get.
+//! It is in the URLs that counterparty VASPs get.
 
 mod address;
 mod deposits;
@@ -53,7 +53,7 @@ use strongroom_worker::{Log as _, Next, StepError, Wait};
 use tokio::sync::Mutex;
 use uuid::Uuid;
 
-/// What clients, other institutions and officers have said about payments. The content of a record.
+/// What clients, counterparty VASPs and officers have said about payments. The content of a record.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Message {
@@ -64,7 +64,7 @@ pub enum Message {
         network: Network,
         address: Address,
     },
-    /// Another institution sent this.
+    /// A counterparty VASP sent this.
     Received(Received),
     /// This institution sent this.
     Sent {
@@ -114,7 +114,7 @@ impl Message {
     }
 }
 
-/// What another institution sent.
+/// What a counterparty VASP sent.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Received {
@@ -151,7 +151,7 @@ pub enum Holder {
     Contact(String),
 }
 
-/// Exchanges messages about payments with other institutions. Clones share everything.
+/// Exchanges messages about payments with counterparty VASPs. Clones share everything.
 #[derive(Clone)]
 pub struct TravelRuleService {
     pub custody: CustodyClient,

@@ -1,4 +1,4 @@
-//! Sends messages to other institutions. Both sides show a certificate, and only its key counts: compliance officers
+//! Sends messages to counterparty VASPs. Both sides show a certificate, and only its key counts: compliance officers
 //! have compared it.
 
 use super::trp::VERSION;
@@ -43,7 +43,7 @@ impl TrpClient {
         })
     }
 
-    /// The hash that other institutions compare before they admit this one.
+    /// The hash that counterparty VASPs compare before they admit this one.
     pub fn tls_key(&self) -> Option<Digest> {
         key_of(&self.certificate)
     }
@@ -84,7 +84,7 @@ impl TrpClient {
         if status.is_success() {
             return Ok(serde_json::from_slice(&bytes).unwrap_or_default());
         }
-        let reason = format!("the other institution answers {status}");
+        let reason = format!("the counterparty VASP answers {status}");
         let worth_repeating = [StatusCode::TOO_MANY_REQUESTS, StatusCode::REQUEST_TIMEOUT];
         Err(if status.is_server_error() || worth_repeating.contains(&status) {
             StepError::Unavailable(reason)

@@ -221,7 +221,7 @@ impl TravelRuleService {
             return self.answer_transfer(id, ScreeningVerdict::Waiting(Party::Human), record).await;
         }
         match &payee.holder {
-            // No other institution is involved, so nobody else must know.
+            // No counterparty VASP is involved, so nobody else must know.
             Holder::Client | Holder::Payee => {
                 self.answer_transfer(id, ScreeningVerdict::Clear, record).await
             }
@@ -254,7 +254,7 @@ impl TravelRuleService {
         Some((address, counterparty))
     }
 
-    /// Takes the other institution's answer, or asks it.
+    /// Takes the counterparty VASP's answer, or asks it.
     async fn ask_institution(
         &self,
         transfer: &CheckedTransfer,
@@ -314,7 +314,7 @@ impl TravelRuleService {
             Err(broken) => return incomplete(broken.to_string()),
         };
         let Some(asset) = asset_json(payment.asset, &self.identifiers) else {
-            let reason = format!("{} has no identifier for other institutions", payment.asset);
+            let reason = format!("{} has no identifier for counterparty VASPs", payment.asset);
             let action =
                 "name its digital token identifier in the compliance server's configuration";
             return Ok(Next::Wait(Wait::new(reason).alert(Role::Administrator, action)));

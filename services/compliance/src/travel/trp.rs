@@ -109,7 +109,7 @@ pub(crate) fn amount_json(amount: Amount, decimals: u8) -> Value {
     serde_json::from_str(&amount.with_decimals(decimals)).unwrap_or_default()
 }
 
-/// Other institutions compute with floats, which are exact to one part in 10^15. Amounts that differ by less are equal.
+/// Counterparty VASPs compute with floats, which are exact to one part in 10^15. Amounts that differ by less are equal.
 const FLOAT_PRECISION: u128 = 1_000_000_000_000_000;
 
 /// Whether a message means this amount. Software for the protocol's first versions writes the smallest units.

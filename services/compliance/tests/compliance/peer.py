@@ -1,4 +1,4 @@
-"""Another institution, written from the Travel Rule Protocol 3.2.1 and IVMS 101, without our code.
+"""A counterparty VASP, written from the Travel Rule Protocol 3.2.1 and IVMS 101, without our code.
 
     peer.py DIRECTORY CERTIFICATE
 

@@ -1,4 +1,4 @@
-//! Runs `peer.py`, another institution that sends whatever a test tells it, also what the travel rule's protocol
+//! Runs `peer.py`, a counterparty VASP that sends whatever a test tells it, also what the travel rule's protocol
 //! forbids. It reads messages to send from its input, and prints those that it gets, each as a line of JSON.
 
 use crate::vasp::VaspServers;
@@ -11,7 +11,7 @@ use strongroom_domain::counterparties::{Counterparty, Ivms101Version};
 use strongroom_domain_testkit::names::label;
 use tempfile::TempDir;
 
-/// Another institution. Its methods block.
+/// A counterparty VASP. Its methods block.
 pub(crate) struct Peer {
     process: Child,
     lines: Lines<BufReader<ChildStdout>>,

@@ -4,7 +4,7 @@
 //!
 //! [`VaspServers`] serves an institution with one client. Its `ledger` is the custody server's log and
 //! state, its `desk` is what the operators' commands use, and `work` runs the compliance server's job until it waits.
-//! A [`Peer`] is another institution, written in Python, which sends whatever a test tells it.
+//! A [`Peer`] is a counterparty VASP, written in Python, which sends whatever a test tells it.
 
 use crate::{peer::Peer, vasp::VaspServers};
 use serde_json::{Value, json};

@@ -287,7 +287,7 @@ impl VaspServers {
         self.store.records_about(place, Purpose::TravelRule, GENERAL).unwrap().len()
     }
 
-    /// Compliance officers admit another institution.
+    /// Compliance officers admit a counterparty VASP.
     pub(crate) async fn admit(&self, other: &Counterparty) {
         let mut ledger = self.ledger.lock().await;
         keep_time(&mut ledger);

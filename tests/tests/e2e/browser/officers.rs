@@ -14,7 +14,7 @@ use strongroom_sandbox::journey::{Custody, address_of_nobody, amounts, text};
 const NETWORK: Network = Network::ETHEREUM_DEV;
 /// The node's account that both institutions have on their own list.
 const LISTED: usize = 9;
-/// When users must look again at a client or at the other institution: long after the test.
+/// When users must look again at a client or at the counterparty VASP: long after the test.
 const REVIEW_BY: &str = "2100-01-01T00:00:00.000000Z";
 
 /// Drives one institution's side of the Travel Rule exchange: its compliance server, compliance officer and client.
@@ -117,7 +117,7 @@ impl<'a> Vasp<'a> {
         self.agree(&json!({ "admit-counterparty": counterparty }));
     }
 
-    /// Says whom the client wants to pay. The payee got a travel address from the other institution, which takes
+    /// Says whom the client wants to pay. The payee got a travel address from the counterparty VASP, which takes
     /// messages about the payment there, and gave it to the client.
     fn name_payee(&self, other: &Self) {
         let at = ["--network", NETWORK.name(), "--address", &other.custody.address];
@@ -128,7 +128,7 @@ impl<'a> Vasp<'a> {
         self.compliance.run(&named);
     }
 
-    /// Asks for a payment to the other's client. Returns it once the other institution has agreed, with its proposal.
+    /// Asks for a payment to the other's client. Returns it once the counterparty VASP has agreed, with its proposal.
     fn ask(&self, other: &Self, amount: u128) -> (String, String) {
         let desk = &self.strongroom.desk;
         let began = Instant::now();
@@ -139,7 +139,7 @@ impl<'a> Vasp<'a> {
         (transfer, proposal)
     }
 
-    /// Has the payment approved, and waits until the other institution has credited its client.
+    /// Has the payment approved, and waits until the counterparty VASP has credited its client.
     fn pay(&self, transfer: &str, proposal: &str, other: &Self, amount: u128) {
         let to = &other.strongroom.desk;
         let wanted = to.available(&other.custody.account).checked_add(amount).unwrap();

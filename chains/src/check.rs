@@ -44,7 +44,7 @@ pub struct CheckedTx {
     pub sign: Vec<SigningPayload>,
     /// What stops other attempts from taking effect too. A CPFP child counts with what its parent
     /// uses, because it can't confirm without its parent.
-    pub exclusion: ConflictSet,
+    pub conflict_set: ConflictSet,
 }
 
 impl<'a> TransferContext<'a> {
@@ -163,11 +163,11 @@ impl<'a> TransferContext<'a> {
     /// Ignores attempts without complete signatures if transactions never expire: honest signers
     /// sign only those that spend exactly the reserved funds, and a transfer's reservation never
     /// changes. Where time must exclude them, the server could hide the signatures of one.
-    fn check_exclusive(&self, exclusion: &ConflictSet, now: Timestamp) -> Result<(), Refusal> {
+    fn check_exclusive(&self, conflict_set: &ConflictSet, now: Timestamp) -> Result<(), Refusal> {
         let current = &self.attempts.current;
         let signed = self.attempts.complete.values();
         let signed = signed.map(|attempt| (&attempt.authorized, attempt.returns));
-        let superseded = self.attempts.superseded.values().filter(|_| exclusion.expires.is_some());
+        let superseded = self.attempts.superseded.values().filter(|_| conflict_set.expires.is_some());
         let superseded = superseded.map(|attempt| (&attempt.authorized, attempt.returns));
         for (other, returns) in signed.chain(superseded) {
             if other.unsigned == current.unsigned {
@@ -177,8 +177,8 @@ impl<'a> TransferContext<'a> {
                 Some(ReturnPurpose::Child { parent }) => self.parent(parent)?,
                 Some(ReturnPurpose::Cancellation) | None => other,
             };
-            let other_exclusion = ConflictSet::from(self.decode(root)?);
-            exclusion.check_excludes(other.attempt, &other_exclusion, now)?;
+            let other_conflict_set = ConflictSet::from(self.decode(root)?);
+            conflict_set.check_excludes(other.attempt, &other_conflict_set, now)?;
         }
         Ok(())
     }
@@ -312,10 +312,10 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
         return Err(mismatch("it spends other funds than those reserved for this transfer"));
     }
     // At most one attempt may take effect, or the payee would be paid twice.
-    let exclusion = ConflictSet { uses: takes.into_keys().collect(), expires: decoded.expires };
-    exclusion.check_expiry(now)?;
-    context.check_exclusive(&exclusion, now)?;
-    Ok(CheckedTx { sign: decoded.sign, exclusion })
+    let conflict_set = ConflictSet { uses: takes.into_keys().collect(), expires: decoded.expires };
+    conflict_set.check_expiry(now)?;
+    context.check_exclusive(&conflict_set, now)?;
+    Ok(CheckedTx { sign: decoded.sign, conflict_set })
 }
 
 /// Checks the addresses, transactions and signatures in an entry, which the rules in `domain` can't read. `state` is

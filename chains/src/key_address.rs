@@ -23,7 +23,7 @@ pub enum KeyAddressError {
     Key(#[from] KeyError),
     /// The cosigners' public keys don't form a wallet.
     #[error(transparent)]
-    Places(#[from] CosignerSetError),
+    CosignerSet(#[from] CosignerSetError),
     #[error(
         "a multisig key has no address at {path} on {network}: only Bitcoin and Litecoin have multisig"
     )]
@@ -44,8 +44,8 @@ pub fn key_address(
         KeyScheme::Multisig => {
             let no_multisig = KeyAddressError::NoMultisig { network, path };
             let Ok(chain) = Chain::for_network(network) else { return Err(no_multisig) };
-            let places = CosignerSet::from_key(active)?;
-            places.descriptor.address(chain, path).ok_or(no_multisig)
+            let cosigner_set = CosignerSet::from_key(active)?;
+            cosigner_set.descriptor.address(chain, path).ok_or(no_multisig)
         }
     }
 }

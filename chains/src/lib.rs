@@ -44,7 +44,7 @@ mod check;
 pub mod ed25519;
 mod entry;
 pub mod ethereum;
-mod exclusion;
+mod conflict_set;
 mod family;
 pub mod frost;
 pub mod hd;
@@ -62,7 +62,7 @@ pub mod starknet;
 #[cfg(test)]
 mod tests;
 pub mod threshold;
-mod token;
+mod device_key;
 pub mod tron;
 
 pub use address::{
@@ -71,7 +71,7 @@ pub use address::{
 };
 pub use check::{CheckedTx, TransferContext, check, check_content};
 pub use entry::{InvalidEntry, LogVerifier, accept, admit};
-pub use exclusion::ConflictSet;
+pub use conflict_set::ConflictSet;
 pub use family::{
     ChainFamily, DecodedTx, FAMILIES, Payment, Sender, SignedTx, TransactionError, WalletContext,
     family, planner,
@@ -83,4 +83,4 @@ pub use plan::{Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, Tx
 pub use policy::{PolicyAddressError, canonicalize};
 pub use reserves::wallet_lines;
 pub use threshold::SigningPayload;
-pub use token::{DevicePublicKey, TokenPublicError};
+pub use device_key::{DevicePublicKey, DevicePublicKeyError};

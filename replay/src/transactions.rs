@@ -34,7 +34,7 @@ enum EventError {
     #[error("the transaction of attempt {attempt}: {reason}")]
     Attempt { attempt: u32, reason: String },
     #[error("the cosigners of the key: {0}")]
-    Places(#[from] CosignerSetError),
+    CosignerSet(#[from] CosignerSetError),
     #[error("the signature of cosigner {place} for attempt {attempt} is invalid")]
     Partial { attempt: u32, place: u16 },
 }
@@ -113,10 +113,10 @@ fn check_cosigner_proof(
         state.keys.get(&id).and_then(|key| key.active().ok()).ok_or(EventError::Unknown)?;
     let log = state.governance.in_force().map_err(|_| EventError::Unknown)?.log;
     let text = statement::proof_of_possession(log, id, proven.epoch, active.proven_as());
-    let places = CosignerSet::from_key(active).map_err(KeyAddressError::from)?;
+    let cosigner_set = CosignerSet::from_key(active).map_err(KeyAddressError::from)?;
     // The log counts the places of cosigners from 1, and the descriptor from 0.
     let place = usize::from(proven.place).checked_sub(1).ok_or(EventError::Unknown)?;
-    let descriptor = &places.descriptor;
+    let descriptor = &cosigner_set.descriptor;
     let epoch = proven.epoch;
     Ok(verify_cosigner(descriptor, place, epoch, &text, &proven.signature)?)
 }
@@ -158,11 +158,11 @@ fn check_partial_signature(
     let Ok(chain) = Chain::for_network(wallet.holding.network) else { return Err(wrong) };
     let unsigned = UnsignedTx::parse(chain, attempts.current.unsigned.as_slice());
     let Ok(unsigned) = unsigned else { return Err(wrong) };
-    let places = CosignerSet::from_key(wallet.key)?;
+    let cosigner_set = CosignerSet::from_key(wallet.key)?;
     let place = usize::from(partial.place).checked_sub(1);
     let signatures = partial.signatures.iter().map(Bytes::array).collect::<Option<Vec<_>>>();
     let (Some(place), Some(signatures)) = (place, signatures) else { return Err(wrong) };
-    if *unsigned.descriptor() != places.descriptor {
+    if *unsigned.descriptor() != cosigner_set.descriptor {
         return Err(wrong);
     }
     unsigned.check_partial(&PartialSignatures { place, signatures }).map_err(|_| wrong)

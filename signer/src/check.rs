@@ -30,7 +30,7 @@ pub struct CheckedAttempt {
     /// The messages that this signer signs.
     pub payloads: Vec<SigningPayload>,
     /// Shows which other attempts can't take effect together with this one.
-    pub exclusion: ConflictSet,
+    pub conflict_set: ConflictSet,
     /// Whether the attempt is a cancellation.
     pub cancels: bool,
 }
@@ -45,7 +45,7 @@ pub fn check(
     if !attempt.signers.contains(&me) {
         return Err(Refusal::new(ErrorCode::SignerNotInSet, "this attempt is for other signers"));
     }
-    let chains::CheckedTx { sign, exclusion } =
+    let chains::CheckedTx { sign, conflict_set } =
         chains::check(&TransferContext::from(authorized), now)?;
     let request = &authorized.attempts().request;
     Ok(CheckedAttempt {
@@ -59,7 +59,7 @@ pub fn check(
         from: request.sender(),
         bytes: attempt.unsigned.clone(),
         payloads: sign,
-        exclusion,
+        conflict_set,
         cancels: authorized.attempts().returns == Some(ReturnPurpose::Cancellation),
     })
 }

@@ -127,7 +127,7 @@ impl Cosigner {
             if key.0.private_key.public_key(&self.curve).serialize() != payload.key {
                 return Err(CosignerError::AnotherKey { path: payload.path.to_string() });
             }
-            signatures.push(self.sign_digest(&key, unsigned.descriptor().shape(), payload.digest));
+            signatures.push(self.sign_digest(&key, unsigned.descriptor().script_type(), payload.digest));
         }
         Ok(PartialSignatures { place, signatures })
     }
@@ -142,7 +142,7 @@ impl Cosigner {
         let (_, origin) = self.place(descriptor)?;
         let path = proof_of_possession::path(epoch);
         let key = self.derive(&origin.extend([path.change, path.index].map(ChildNumber::from)))?;
-        Ok(self.sign_digest(&key, descriptor.shape(), digest))
+        Ok(self.sign_digest(&key, descriptor.script_type(), digest))
     }
 
     fn derive(&self, path: &DerivationPath) -> Result<WipedKey, bip32::Error> {
@@ -150,10 +150,10 @@ impl Cosigner {
         master.0.derive_priv(&self.curve, path).map(WipedKey)
     }
 
-    fn sign_digest(&self, key: &WipedKey, shape: ScriptType, digest: [u8; 32]) -> [u8; 64] {
+    fn sign_digest(&self, key: &WipedKey, script_type: ScriptType, digest: [u8; 32]) -> [u8; 64] {
         let secret = &key.0.private_key;
         let message = Message::from_digest(digest);
-        match shape {
+        match script_type {
             // Deterministic nonces (RFC 6979). The library makes s low.
             ScriptType::P2wsh => self.curve.sign_ecdsa(&message, secret).serialize_compact(),
             ScriptType::P2tr => {

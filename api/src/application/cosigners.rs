@@ -58,7 +58,7 @@ impl From<PsbtError> for Failure {
         match error {
             PsbtError::Refused(refusal) => Self::Refused(refusal),
             PsbtError::Combine(_) | PsbtError::NothingNew => Self::Malformed(error.to_string()),
-            PsbtError::Partial { .. } | PsbtError::Read(_) | PsbtError::Places(_) => {
+            PsbtError::Partial { .. } | PsbtError::Read(_) | PsbtError::CosignerSet(_) => {
                 Self::Corrupt(error.to_string())
             }
         }

@@ -150,9 +150,9 @@ impl Application {
             networks.filter_map(|network| Chain::for_network(*network).ok()).collect()
         });
         // Other keys have no shape. The command refuses cosigners of them, so any shape will do here.
-        let shape = script_type(protocol).unwrap_or(ScriptType::P2wsh);
+        let script_type = script_type(protocol).unwrap_or(ScriptType::P2wsh);
         let cosigners = cosigners.into_iter().map(|NewCosigner { name, key }| {
-            match KeyExpression::import(&key, shape, &networks) {
+            match KeyExpression::import(&key, script_type, &networks) {
                 Ok(key) => Ok(Cosigner { name, key: key.to_string() }),
                 Err(error) => {
                     Err(Failure::Malformed(format!("the key of cosigner {name}: {error}")))
@@ -252,7 +252,7 @@ struct ProveCosigner {
 /// A multisig key, and the text that its cosigners sign.
 struct KeyToProve {
     active: ActiveKey,
-    places: CosignerSet,
+    cosigner_set: CosignerSet,
     statement: String,
 }
 
@@ -263,19 +263,19 @@ impl Application {
             let active = state.keys.get(&id).ok_or_else(missing)?.existing()?.clone();
             Ok::<_, Failure>((active, state.governance.in_force()?.log))
         })?;
-        let places = self.stop_if_corrupt(places_of(&active))?;
+        let cosigner_set = self.stop_if_corrupt(cosigner_set_of(&active))?;
         let statement = statement::proof_of_possession(log, id, active.epoch, active.proven_as());
-        Ok(KeyToProve { active, places, statement })
+        Ok(KeyToProve { active, cosigner_set, statement })
     }
 
     fn key_proof(&self, id: KeyId) -> Result<views::CosignerStatement, Failure> {
-        let KeyToProve { active, places, statement } = self.key_to_prove(id)?;
-        let each = places.descriptor.keys().iter().enumerate().map(|(index, key)| {
+        let KeyToProve { active, cosigner_set, statement } = self.key_to_prove(id)?;
+        let each = cosigner_set.descriptor.keys().iter().enumerate().map(|(index, key)| {
             let place = u16::try_from(index.saturating_add(1)).unwrap_or(u16::MAX);
             views::KeyCosigner {
                 place,
-                name: places.name(index).map(ToString::to_string),
-                signer: places.signer(index).map(|signer| signer.to_string()),
+                name: cosigner_set.name(index).map(ToString::to_string),
+                signer: cosigner_set.signer(index).map(|signer| signer.to_string()),
                 key: key.to_string(),
                 proven: active.parts.contains_key(&place),
             }
@@ -284,7 +284,7 @@ impl Application {
             key: id.to_string(),
             epoch: active.epoch,
             proven: matches!(active.proof, PossessionStatus::Given { epoch } if epoch == active.epoch),
-            descriptor: places.descriptor.to_string(),
+            descriptor: cosigner_set.descriptor.to_string(),
             cosigners: each.collect(),
             statement,
         })
@@ -296,11 +296,11 @@ impl Application {
     ) -> Result<views::CosignerRecorded, Failure> {
         let key: KeyId = call.id()?;
         let Call { caller, request: ProveCosigner { place, signature }, once, .. } = call;
-        let KeyToProve { active, places, statement } = self.key_to_prove(key)?;
+        let KeyToProve { active, cosigner_set, statement } = self.key_to_prove(key)?;
         let epoch = active.epoch;
         let index = usize::from(place).checked_sub(1);
         let index = index.ok_or_else(|| Failure::Malformed("`place` starts at 1".to_owned()))?;
-        verify_cosigner(&places.descriptor, index, epoch, &statement, &signature)
+        verify_cosigner(&cosigner_set.descriptor, index, epoch, &statement, &signature)
             .map_err(|error| Failure::Malformed(error.to_string()))?;
         let proven = CosignerProven { epoch, place, signature };
         let response = json!({ "key": key, "place": place });
@@ -314,14 +314,14 @@ impl Application {
             let active = state.keys.get(&holding.key).ok_or_else(missing)?.existing()?.clone();
             Ok::<_, Failure>((holding.network, active))
         })?;
-        let places = self.stop_if_corrupt(places_of(&active))?;
+        let cosigner_set = self.stop_if_corrupt(cosigner_set_of(&active))?;
         let chain =
             Chain::for_network(network).map_err(|error| Failure::Malformed(error.to_string()))?;
-        let [deposit, change] = places.descriptor.export_branches(chain.key_kind);
+        let [deposit, change] = cosigner_set.descriptor.export_branches(chain.key_kind);
         Ok(views::WalletDescriptor {
             wallet: id.to_string(),
             network: network.to_string(),
-            descriptor: places.descriptor.export(chain.key_kind),
+            descriptor: cosigner_set.descriptor.export(chain.key_kind),
             deposit,
             change,
         })
@@ -330,7 +330,7 @@ impl Application {
 
 /// Other keys have no cosigners, which is the caller's mistake. If the log's descriptor doesn't match its
 /// cosigners, the log is corrupt.
-fn places_of(active: &ActiveKey) -> Result<CosignerSet, Failure> {
+fn cosigner_set_of(active: &ActiveKey) -> Result<CosignerSet, Failure> {
     CosignerSet::from_key(active).map_err(|error| match error {
         CosignerSetError::Protocol { .. } => Failure::Malformed(error.to_string()),
         CosignerSetError::Signer { .. }

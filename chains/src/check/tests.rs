@@ -401,7 +401,7 @@ fn an_approved_payment_is_permitted() {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
         let checked = withdrawal.judge(payment).unwrap();
-        assert_eq!((checked.sign.len(), checked.exclusion.uses.len()), (1, 1), "{network}");
+        assert_eq!((checked.sign.len(), checked.conflict_set.uses.len()), (1, 1), "{network}");
     }
 }
 
@@ -442,7 +442,7 @@ fn only_the_tokens_contract_in_the_policy_can_be_called() {
         let approved = withdrawal.intent.clone();
         let honest = withdrawal.payment(&approved, &[], NONCE);
         let checked = withdrawal.judge(honest.clone()).unwrap();
-        assert_eq!((checked.sign.len(), checked.exclusion.uses.len()), (1, 1), "{network}");
+        assert_eq!((checked.sign.len(), checked.conflict_set.uses.len()), (1, 1), "{network}");
         let own = withdrawal.holding.addresses.keys().next().cloned().unwrap();
         for wrong in [
             coins_alone,
@@ -957,7 +957,7 @@ fn a_child_spends_only_the_change_of_its_parent() {
         (result, after)
     };
     let (result, after) = judge_child(&mut withdrawal, 1, &first_child);
-    let uses = result.unwrap().exclusion.uses;
+    let uses = result.unwrap().conflict_set.uses;
     assert!(
         uses.iter().eq(&withdrawal.judge_uses(&first)),
         "a child counts with its parent's coins"

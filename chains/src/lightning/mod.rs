@@ -10,12 +10,12 @@
 pub mod gate;
 mod invoice;
 mod message;
-mod order;
+mod instruction;
 mod plan;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub use order::{GateAction, GateInstruction, SignedGateInstruction};
+pub use instruction::{GateAction, GateInstruction, SignedGateInstruction};
 pub use plan::LightningTxParams;
 
 use crate::{
@@ -156,9 +156,9 @@ impl ChainFamily for Lightning {
             expires: Some(order.start_before),
             sign: vec![SigningPayload {
                 path: ed25519::path_of(context.from),
-                message: order::message(unsigned.as_slice()),
+                message: instruction::message(unsigned.as_slice()),
             }],
-            id: Some(order::id(unsigned.as_slice()).into()),
+            id: Some(instruction::id(unsigned.as_slice()).into()),
             ..DecodedTx::default()
         })
     }

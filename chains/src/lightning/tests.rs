@@ -3,7 +3,7 @@
 
 use super::{
     GateAction, GateInstruction, Lightning, LightningTxParams, SignedGateInstruction, invoice,
-    order::{id, message},
+    instruction::{id, message},
     plan,
 };
 use crate::{

@@ -30,7 +30,7 @@ pub fn verify_cosigner(
     let public = proving_key(key, epoch).ok_or_else(refuse)?;
     let is_valid = match (signature.array::<64>(), signature.array::<65>()) {
         (Some(signature), _) => {
-            descriptor.shape().verifies(&public, &digest(statement), &signature)
+            descriptor.script_type().verifies(&public, &digest(statement), &signature)
         }
         // A fixed key is also the key of every address, and its owner may have signed such a
         // message for another purpose.

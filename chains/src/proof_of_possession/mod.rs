@@ -98,14 +98,14 @@ pub fn verify_proof(
         let is_valid = is_valid.ok_or(ProofOfPossessionError::Key { protocol })?;
         return if is_valid { Ok(()) } else { Err(ProofOfPossessionError::Signature { place: 1 }) };
     }
-    let places =
+    let cosigner_set =
         CosignerSet::from_key(active).map_err(|_| ProofOfPossessionError::Key { protocol })?;
-    let wanted = places.descriptor.keys().len();
+    let wanted = cosigner_set.descriptor.keys().len();
     if wanted != actual {
         return Err(ProofOfPossessionError::Count { wanted, actual });
     }
     signatures.iter().enumerate().try_for_each(|(place, signature)| {
-        verify_cosigner(&places.descriptor, place, epoch, statement, signature)
+        verify_cosigner(&cosigner_set.descriptor, place, epoch, statement, signature)
     })
 }
 

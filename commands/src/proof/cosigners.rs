@@ -38,14 +38,14 @@ impl Proofs {
         active: &ActiveKey,
         text: &str,
     ) -> Result<(), Stop> {
-        let places = CosignerSet::from_key(active).map_err(wait)?;
-        let count = places.descriptor.keys().len();
+        let cosigner_set = CosignerSet::from_key(active).map_err(wait)?;
+        let count = cosigner_set.descriptor.keys().len();
         let key = active.plan.key;
         if let Some(signatures) = all_signatures(active, count) {
             let proven = Proven { epoch: active.epoch, signatures };
             return self.record(Command::ProveKey { key, proven }).await;
         }
-        let failure = self.record_signatures(active, &places, text).await?;
+        let failure = self.record_signatures(active, &cosigner_set, text).await?;
         let updated =
             self.bus.read(|state| state.keys.get(&key).and_then(super::unproven_key).cloned());
         let Some(updated) = updated else { return Ok(()) };
@@ -55,7 +55,7 @@ impl Proofs {
         }
         let missing: Vec<String> = (0..count)
             .filter(|place| !updated.parts.contains_key(&number(*place)))
-            .map(|place| cosigner_name(&places, place))
+            .map(|place| cosigner_name(&cosigner_set, place))
             .collect();
         let reason = format!("{} have not shown that they can sign", missing.join(", "));
         Err(match failure {
@@ -69,10 +69,10 @@ impl Proofs {
     async fn record_signatures(
         &self,
         active: &ActiveKey,
-        places: &CosignerSet,
+        cosigner_set: &CosignerSet,
         text: &str,
     ) -> Result<Option<String>, Stop> {
-        let missing: Vec<(SignerId, usize)> = places
+        let missing: Vec<(SignerId, usize)> = cosigner_set
             .signers
             .iter()
             .filter(|(_, place)| !active.parts.contains_key(&number(**place)))
@@ -83,7 +83,7 @@ impl Proofs {
         }
         let key = active.plan.key;
         let epoch = active.epoch;
-        let descriptor = &places.descriptor;
+        let descriptor = &cosigner_set.descriptor;
         let verify = |place: usize, signature: Bytes| -> Result<(u16, Bytes), String> {
             verify_cosigner(descriptor, place, epoch, text, &signature)
                 .map_err(|error| error.to_string())?;
@@ -107,9 +107,9 @@ impl Proofs {
         text: &str,
     ) -> Result<String, Stop> {
         let unsigned = UnsignedTx::for_message(sender, text).map_err(wait)?;
-        let places = CosignerSet::from_key(sender.key).map_err(wait)?;
+        let cosigner_set = CosignerSet::from_key(sender.key).map_err(wait)?;
         let cosigners: Vec<_> =
-            places.signers.iter().map(|(signer, place)| (*signer, *place)).collect();
+            cosigner_set.signers.iter().map(|(signer, place)| (*signer, *place)).collect();
         let verify = |place: usize, signature: Bytes| -> Result<PartialSignatures, String> {
             let partial =
                 PartialSignatures { place, signatures: signature.array().into_iter().collect() };
@@ -164,8 +164,8 @@ fn all_signatures(active: &ActiveKey, count: usize) -> Option<Vec<Bytes>> {
     (0..count).map(|place| active.parts.get(&number(place)).cloned()).collect()
 }
 
-fn cosigner_name(places: &CosignerSet, place: usize) -> String {
-    match (places.name(place), places.signer(place)) {
+fn cosigner_name(cosigner_set: &CosignerSet, place: usize) -> String {
+    match (cosigner_set.name(place), cosigner_set.signer(place)) {
         (Some(name), _) => format!("cosigner {name}"),
         (None, Some(signer)) => format!("signer {signer}"),
         (None, None) => format!("place {}", number(place)),

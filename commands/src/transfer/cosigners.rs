@@ -56,7 +56,7 @@ pub struct StoredAttempt {
 #[derive(Debug)]
 pub struct MultisigAttempt {
     pub number: u32,
-    places: CosignerSet,
+    cosigner_set: CosignerSet,
     unsigned: UnsignedTx,
     /// By the cosigner's place in the descriptor, counted from 0.
     partials: BTreeMap<usize, PartialSignatures>,
@@ -93,7 +93,7 @@ pub enum PsbtError {
     Read(#[from] ReadError),
     /// The log is damaged.
     #[error("the log has a key that can't be read: {0}")]
-    Places(#[from] CosignerSetError),
+    CosignerSet(#[from] CosignerSetError),
 }
 
 fn refuse<T>(rule: ErrorCode, reason: &str) -> Result<T, PsbtError> {
@@ -132,9 +132,9 @@ impl StoredAttempt {
 
     /// Returns all cosigners, in the descriptor's order.
     pub fn cosigners(&self) -> Result<Vec<Cosigner>, PsbtError> {
-        let places = CosignerSet::from_key(&self.key)?;
+        let cosigner_set = CosignerSet::from_key(&self.key)?;
         let signed = self.partials.keys().map(|place| usize::from(*place).saturating_sub(1));
-        Ok(cosigners(&places, &signed.collect()))
+        Ok(cosigners(&cosigner_set, &signed.collect()))
     }
 
     /// Parses the attempt, and verifies each signature.
@@ -150,8 +150,8 @@ impl StoredAttempt {
             Ok((partial.place, partial))
         });
         let partials = partials.collect::<Result<_, PsbtError>>()?;
-        let places = CosignerSet::from_key(&self.key)?;
-        Ok(MultisigAttempt { number: self.current.attempt, places, unsigned, partials })
+        let cosigner_set = CosignerSet::from_key(&self.key)?;
+        Ok(MultisigAttempt { number: self.current.attempt, cosigner_set, unsigned, partials })
     }
 }
 
@@ -164,12 +164,12 @@ impl MultisigAttempt {
 
     /// The number of cosigners that must sign.
     pub fn threshold(&self) -> usize {
-        self.places.descriptor.threshold()
+        self.cosigner_set.descriptor.threshold()
     }
 
     /// Returns all cosigners, in the descriptor's order.
     pub fn cosigners(&self) -> Vec<Cosigner> {
-        cosigners(&self.places, &self.partials.keys().copied().collect())
+        cosigners(&self.cosigner_set, &self.partials.keys().copied().collect())
     }
 
     /// Returns the partial signatures in `psbt` that the log doesn't have. If one is invalid, all are refused.
@@ -189,7 +189,7 @@ impl MultisigAttempt {
     }
 
     fn has_signed(&self, signer: SignerId) -> bool {
-        let place = self.places.signers.get(&signer);
+        let place = self.cosigner_set.signers.get(&signer);
         place.is_some_and(|place| self.partials.contains_key(place))
     }
 
@@ -200,14 +200,14 @@ impl MultisigAttempt {
     }
 }
 
-fn cosigners(places: &CosignerSet, signed: &BTreeSet<usize>) -> Vec<Cosigner> {
+fn cosigners(cosigner_set: &CosignerSet, signed: &BTreeSet<usize>) -> Vec<Cosigner> {
     let cosigner = |place: usize| Cosigner {
         place: place.saturating_add(1),
-        name: places.name(place).cloned(),
-        signer: places.signer(place),
+        name: cosigner_set.name(place).cloned(),
+        signer: cosigner_set.signer(place),
         signed: signed.contains(&place),
     };
-    (0..places.descriptor.keys().len()).map(cosigner).collect()
+    (0..cosigner_set.descriptor.keys().len()).map(cosigner).collect()
 }
 
 /// The log counts places from 1, the descriptor from 0.
@@ -381,7 +381,7 @@ impl Transfers {
         let invalid =
             || SignerFailure::Unavailable(format!("signer {signer} gave no valid signature"));
         let partial = self.sign_alone(attempts, signer, position).await.and_then(|signatures| {
-            let place = attempt.places.signers.get(&signer).copied().ok_or_else(invalid)?;
+            let place = attempt.cosigner_set.signers.get(&signer).copied().ok_or_else(invalid)?;
             let partial = PartialSignatures { place, signatures: signatures.ok_or_else(invalid)? };
             attempt.unsigned.check_partial(&partial).map_err(|_| invalid())?;
             Ok(partial)
@@ -402,10 +402,10 @@ impl Transfers {
         let mut signers = key.signers();
         signers.retain(|id| {
             !attempts.refused.contains(id)
-                && attempt.places.signers.get(id).is_some_and(has_not_signed)
+                && attempt.cosigner_set.signers.get(id).is_some_and(has_not_signed)
         });
         let others: Vec<_> = attempt
-            .places
+            .cosigner_set
             .cosigners
             .iter()
             .filter(|(_, place)| has_not_signed(place))

@@ -25,7 +25,7 @@ impl Transfers {
         // A UTXO, or an account that the payment creates. All attempts of a transfer use the same, so that they exclude
         // each other. Whatever has used it on the chain is the attempt that took effect, or a transaction that the log
         // doesn't know.
-        let single_use = self.bus.read(|state| {
+        let conflict_key = self.bus.read(|state| {
             Ok::<_, Refusal>(match holding(state, wallet)?.funds.spends(id)? {
                 Spends::Utxos(coins) => coins.into_iter().next().map(ConflictKey::Output),
                 Spends::Balance { .. } => TransferContext::from_state(state, id)?.shared()?,
@@ -33,10 +33,10 @@ impl Transfers {
             })
         });
         let node = self.nodes.node(network).zip(self.nodes.last_tip(network));
-        let (Ok(Some(single_use)), Some((node, tip))) = (single_use, node) else { return Ok(None) };
+        let (Ok(Some(conflict_key)), Some((node, tip))) = (conflict_key, node) else { return Ok(None) };
         let current = attempts.current.attempt;
         let search_from = watching.search_from(current, tip.height);
-        let Some(raw) = node.spender(&single_use, search_from).await? else { return Ok(None) };
+        let Some(raw) = node.spender(&conflict_key, search_from).await? else { return Ok(None) };
         let key = self.bus.read(|state| {
             let key = state.keys.get(&attempts.current.key)?;
             key.existing().ok().cloned()

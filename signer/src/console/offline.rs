@@ -120,7 +120,7 @@ pub(crate) struct Wallet {
     network: Network,
     /// Where signatures are checked
     #[arg(long)]
-    shape: ShapeArgument,
+    script_type: ScriptTypeArgument,
     /// How many cosigners must sign
     #[arg(long)]
     threshold: usize,
@@ -134,7 +134,7 @@ pub(crate) struct Wallet {
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum ShapeArgument {
+enum ScriptTypeArgument {
     /// In a witness script. Works with all hardware devices and HSMs
     P2wsh,
     /// In a tapscript, with smaller BIP 340 signatures
@@ -181,14 +181,14 @@ pub(crate) fn offline(command: &Command) -> Result<(), Failure> {
 }
 
 fn descriptor(wallet: &Wallet) -> Result<(), Failure> {
-    let shape = match wallet.shape {
-        ShapeArgument::P2wsh => ScriptType::P2wsh,
-        ShapeArgument::P2tr => ScriptType::P2tr,
+    let script_type = match wallet.script_type {
+        ScriptTypeArgument::P2wsh => ScriptType::P2wsh,
+        ScriptTypeArgument::P2tr => ScriptType::P2tr,
     };
     let chain = Chain::for_network(wallet.network)?;
     let kind = chain.key_kind;
-    let keys = wallet.keys.iter().map(|key| KeyExpression::import(key, shape, &[chain]));
-    let descriptor = Descriptor::new(shape, wallet.threshold, keys.collect::<Result<_, _>>()?)?;
+    let keys = wallet.keys.iter().map(|key| KeyExpression::import(key, script_type, &[chain]));
+    let descriptor = Descriptor::new(script_type, wallet.threshold, keys.collect::<Result<_, _>>()?)?;
     if wallet.branches {
         for branch in descriptor.export_branches(kind) {
             writeln!(stdout(), "{branch}")?;

@@ -40,9 +40,9 @@ fn cosigners() -> Vec<(TempDir, Cosigner)> {
     vec![cosigner(), cosigner(), cosigner()]
 }
 
-fn wallet(shape: ScriptType, keys: &[(TempDir, Cosigner)]) -> Descriptor {
+fn wallet(script_type: ScriptType, keys: &[(TempDir, Cosigner)]) -> Descriptor {
     let expressions = keys.iter().map(|(_, key)| key.expression(ACCOUNT).unwrap()).collect();
-    Descriptor::new(shape, 2, expressions).unwrap()
+    Descriptor::new(script_type, 2, expressions).unwrap()
 }
 
 /// Spends one UTXO of 0.001, of which 0.0006 go to `pays`. With `None` everything except the fee goes
@@ -97,8 +97,8 @@ fn payment(descriptor: &Descriptor, pays: Option<Destination>) -> UnsignedTx {
 #[test]
 fn two_of_three_keys_spend_and_one_does_not() {
     let keys = cosigners();
-    for shape in [ScriptType::P2wsh, ScriptType::P2tr] {
-        let descriptor = wallet(shape, &keys);
+    for script_type in [ScriptType::P2wsh, ScriptType::P2tr] {
+        let descriptor = wallet(script_type, &keys);
         let unsigned = payment(&descriptor, Some(Destination::P2wpkh([9; 20])));
         // The PSBT travels from the first host to the second and back.
         let first = unsigned.psbt_with(&[keys[0].1.sign(&unsigned).unwrap()]).unwrap();

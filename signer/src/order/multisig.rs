@@ -31,10 +31,10 @@ const SEED_EPOCH: u32 = 1;
 
 /// The derivation path of a signer's account for a key (BIP 48). An offline signer has one seed for
 /// all its keys. The coin type doesn't matter, but other wallet software expects one.
-fn account_path(key: KeyId, shape: ScriptType) -> String {
+fn account_path(key: KeyId, script_type: ScriptType) -> String {
     let number = key.account();
     // BIP 48 ends the path with a number for the type of script.
-    let script = match shape {
+    let script = match script_type {
         ScriptType::P2wsh => 2,
         ScriptType::P2tr => 3,
     };
@@ -70,16 +70,16 @@ impl Signer {
             RequiredPositions::for_ceremony_rounds
         };
         let (ceremony, _) = self.approved_ceremony(key, position)?;
-        let Some(shape) = script_type(ceremony.plan.protocol) else {
+        let Some(script_type) = script_type(ceremony.plan.protocol) else {
             return refuse(ErrorCode::SignerProtocol, "this is not a multisig key");
         };
         match round {
             1 => {
                 self.require_encryption()?;
-                let message = Bytes(self.own_expression(key, shape)?.to_string().into_bytes());
+                let message = Bytes(self.own_expression(key, script_type)?.to_string().into_bytes());
                 Ok(SignerResponse::Stepped { message, private_messages: Vec::new() })
             }
-            2 => self.confirm_descriptor(key, shape, &ceremony),
+            2 => self.confirm_descriptor(key, script_type, &ceremony),
             _ => refuse(
                 ErrorCode::SignerProtocol,
                 format!("a multisig ceremony has no round {round}"),
@@ -90,7 +90,7 @@ impl Signer {
     fn confirm_descriptor(
         &self,
         key: KeyId,
-        shape: ScriptType,
+        script_type: ScriptType,
         ceremony: &Ceremony,
     ) -> Result<SignerResponse, SignerRequestError> {
         let Some(published) = ceremony.rounds.get(&1) else {
@@ -99,22 +99,22 @@ impl Signer {
                 "the first round is not complete in the log",
             );
         };
-        let places = CosignerSet::from_ceremony(&ceremony.plan, published, &ceremony.cosigners);
-        let places =
-            places.map_err(|error| Refusal::new(ErrorCode::CeremonyPlan, error.to_string()))?;
+        let cosigner_set = CosignerSet::from_ceremony(&ceremony.plan, published, &ceremony.cosigners);
+        let cosigner_set =
+            cosigner_set.map_err(|error| Refusal::new(ErrorCode::CeremonyPlan, error.to_string()))?;
         // A new seed would differ from the published key.
-        if !self.uses_token(key, shape) && !self.has_seed(key) {
+        if !self.uses_token(key, script_type) && !self.has_seed(key) {
             let reason = "this signer published a key in its token, but no token is configured";
             return Err(unavailable(reason));
         }
-        let own_key = self.own_expression(key, shape)?;
+        let own_key = self.own_expression(key, script_type)?;
         let logged =
-            places.signers.get(&self.id).and_then(|index| places.descriptor.keys().get(*index));
+            cosigner_set.signers.get(&self.id).and_then(|index| cosigner_set.descriptor.keys().get(*index));
         if logged != Some(&own_key) {
             let reason = "the log contains another key than this signer published";
             return Err(corrupt(reason));
         }
-        let descriptor = places.descriptor.to_string().into_bytes();
+        let descriptor = cosigner_set.descriptor.to_string().into_bytes();
         self.confirm_key(key, Bytes::default(), Bytes(descriptor))
     }
 
@@ -123,9 +123,9 @@ impl Signer {
     fn own_expression(
         &self,
         key: KeyId,
-        shape: ScriptType,
+        script_type: ScriptType,
     ) -> Result<KeyExpression, SignerRequestError> {
-        if self.uses_token(key, shape) {
+        if self.uses_token(key, script_type) {
             let token_key = self.generate_in_token(key, KeyKind::Secp256k1)?;
             let point = hex::encode(token_key.public.to_bytes().as_slice());
             return point.parse().map_err(|_| corrupt("the token's key is not a point"));
@@ -133,13 +133,13 @@ impl Signer {
         let name = self.share_name(key, SEED_EPOCH);
         let offline_seed = self.identity.seed();
         let cosigner = Cosigner::create_or_load(&self.sealer, &self.directory, name, offline_seed)?;
-        cosigner.expression(&account_path(key, shape)).map_err(corrupt)
+        cosigner.expression(&account_path(key, script_type)).map_err(corrupt)
     }
 
     /// Whether this signer's key is in its token. A key in a file stays there, even if a token is
     /// configured later.
-    fn uses_token(&self, key: KeyId, shape: ScriptType) -> bool {
-        shape == ScriptType::P2wsh && self.token.is_some() && !self.has_seed(key)
+    fn uses_token(&self, key: KeyId, script_type: ScriptType) -> bool {
+        script_type == ScriptType::P2wsh && self.token.is_some() && !self.has_seed(key)
     }
 
     fn has_seed(&self, key: KeyId) -> bool {
@@ -150,12 +150,12 @@ impl Signer {
     fn own_key(
         &self,
         key: KeyId,
-        places: &CosignerSet,
+        cosigner_set: &CosignerSet,
     ) -> Result<(usize, OwnKey), SignerRequestError> {
         let not_a_cosigner =
             || Refusal::new(ErrorCode::SignerNotInSet, "this signer is not a cosigner of that key");
-        let place = *places.signers.get(&self.id).ok_or_else(not_a_cosigner)?;
-        match places.descriptor.keys().get(place) {
+        let place = *cosigner_set.signers.get(&self.id).ok_or_else(not_a_cosigner)?;
+        match cosigner_set.descriptor.keys().get(place) {
             Some(KeyExpression::Fixed(point)) => {
                 let public = DevicePublicKey::Secp256k1(point.serialize());
                 Ok((place, OwnKey::Token(HsmKey { id: key.0, public })))
@@ -209,12 +209,12 @@ impl Signer {
         active: &ActiveKey,
         unsigned: &UnsignedTx,
     ) -> Result<SignerResponse, SignerRequestError> {
-        let places = CosignerSet::from_key(active).map_err(corrupt)?;
-        if *unsigned.descriptor() != places.descriptor {
+        let cosigner_set = CosignerSet::from_key(active).map_err(corrupt)?;
+        if *unsigned.descriptor() != cosigner_set.descriptor {
             let reason = "the transaction spends UTXOs of another wallet";
             return refuse(ErrorCode::SignerIntentMismatch, reason);
         }
-        let (place, own_key) = self.own_key(active.plan.key, &places)?;
+        let (place, own_key) = self.own_key(active.plan.key, &cosigner_set)?;
         let signatures = match own_key {
             OwnKey::File(cosigner) => cosigner.sign(unsigned).map_err(corrupt)?.signatures,
             OwnKey::Token(key) => {
@@ -247,15 +247,15 @@ impl Signer {
     ) -> Result<SignerResponse, SignerRequestError> {
         let epoch = active.epoch;
         let digest = digest(statement);
-        let places = CosignerSet::from_key(active).map_err(corrupt)?;
-        let (place, own_key) = self.own_key(active.plan.key, &places)?;
+        let cosigner_set = CosignerSet::from_key(active).map_err(corrupt)?;
+        let (place, own_key) = self.own_key(active.plan.key, &cosigner_set)?;
         let signature = match own_key {
             OwnKey::File(cosigner) => {
-                Bytes(cosigner.prove(&places.descriptor, epoch, digest).map_err(corrupt)?.to_vec())
+                Bytes(cosigner.prove(&cosigner_set.descriptor, epoch, digest).map_err(corrupt)?.to_vec())
             }
             OwnKey::Token(key) => self.sign_in_token(key, digest.to_vec())?,
         };
-        verify_cosigner(&places.descriptor, place, epoch, statement, &signature)
+        verify_cosigner(&cosigner_set.descriptor, place, epoch, statement, &signature)
             .map_err(invalid_signature)?;
         Ok(SignerResponse::Signatures { signatures: vec![signature] })
     }
@@ -263,9 +263,9 @@ impl Signer {
 
 /// Whether the log has this cosigner's signatures of the current transaction.
 pub(crate) fn is_signature_logged(key: &ActiveKey, attempts: &Attempts, signer: SignerId) -> bool {
-    let places = CosignerSet::from_key(key).ok();
+    let cosigner_set = CosignerSet::from_key(key).ok();
     // The descriptor counts cosigners from 0, and the log from 1.
-    let place = places.and_then(|places| places.signers.get(&signer)?.checked_add(1));
+    let place = cosigner_set.and_then(|cosigner_set| cosigner_set.signers.get(&signer)?.checked_add(1));
     let place = place.and_then(|place| u16::try_from(place).ok());
     place.is_some_and(|place| attempts.partials.contains_key(&place))
 }

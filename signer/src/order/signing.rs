@@ -43,7 +43,7 @@ impl Signer {
             let reason = format!("the key is a {} key", checked.active.plan.protocol.name());
             return refuse(ErrorCode::SignerProtocol, reason);
         }
-        let ConflictSet { uses, expires } = checked.exclusion.clone();
+        let ConflictSet { uses, expires } = checked.conflict_set.clone();
         let members = checked.members.clone();
         let unsigned = checked.bytes.clone();
         let maybe_signed = MaybeSigned { transfer, members, attempt, unsigned, uses, expires };

@@ -91,7 +91,7 @@ impl MaybeSigned {
         std::iter::once(self.transfer).chain(self.members.iter().copied())
     }
 
-    fn exclusion(&self) -> ConflictSet {
+    fn conflict_set(&self) -> ConflictSet {
         ConflictSet { uses: self.uses.clone(), expires: self.expires }
     }
 }
@@ -398,7 +398,7 @@ impl SigningHistory {
         let mut compared = BTreeSet::new();
         for Kept { maybe_signed: other, .. } in earlier.flatten() {
             if compared.insert(Arc::as_ptr(other)) && other.unsigned != maybe_signed.unsigned {
-                maybe_signed.exclusion().check_excludes(other.attempt, &other.exclusion(), now)?;
+                maybe_signed.conflict_set().check_excludes(other.attempt, &other.conflict_set(), now)?;
             }
         }
         // A repeated order must not fill the disk, so what is there already isn't written again.

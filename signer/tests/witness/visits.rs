@@ -184,13 +184,13 @@ fn an_offline_signer_signs_what_its_own_log_approves() {
     }
     let state = &home.ledger.state;
     let attempts = state.transfers[&transfer].attempts().unwrap();
-    let places =
+    let cosigner_set =
         CosignerSet::from_key(state.keys[&attempts.current.key].active().unwrap()).unwrap();
     let chain = Chain::for_network(Network::LITECOIN_REGTEST).unwrap();
     let unsigned = UnsignedTx::parse(chain, attempts.current.unsigned.as_slice()).unwrap();
     let signatures = signatures(&visited, transfer).unwrap();
     let signatures = signatures.iter().map(|signature| signature.array().unwrap()).collect();
-    let partial = PartialSignatures { place: places.signers[&home.me], signatures };
+    let partial = PartialSignatures { place: cosigner_set.signers[&home.me], signatures };
     unsigned.check_partial(&partial).unwrap();
 }
 

@@ -71,13 +71,13 @@ impl BitcoinNode {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub fn new(endpoint: Endpoint, chain: &'static Chain) -> Result<Self, NodeError> {
         let blocks = [(0, chain.genesis)].into_iter().chain(chain.split);
-        let landmarks = blocks.map(|(height, hash)| ChainIdCheck {
+        let chain_id_checks = blocks.map(|(height, hash)| ChainIdCheck {
             method: "getblockhash",
             params: json!([height]),
             read: |answer| Hash::deserialize(answer).ok().map(|hash| hash.0),
             expected: hash.to_owned(),
         });
-        let mut rpc = Transport::new(endpoint, RpcStyle::JsonRpc("1.0"), landmarks.collect())?;
+        let mut rpc = Transport::new(endpoint, RpcStyle::JsonRpc("1.0"), chain_id_checks.collect())?;
         // With verbosity 2, a block of 32 MB has about 300 MB. A list of UTXOs can be as long, because strangers
         // can pay any number of small ones to our addresses.
         rpc.body_limit = 512 * MIB;

@@ -60,13 +60,13 @@ impl CardanoNode {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
         // The CAIP-2 id has the number of the address format before the network's.
-        let landmark = ChainIdCheck {
+        let chain_id_check = ChainIdCheck {
             method: "genesis",
             params: json!({}),
             read: |genesis| Some(genesis.get("network_magic")?.as_u64()?.to_string()),
             expected: network.reference().split_once('-').map_or("", |(_, magic)| magic).to_owned(),
         };
-        let rpc = Transport::new(endpoint, RpcStyle::Get, vec![landmark])?;
+        let rpc = Transport::new(endpoint, RpcStyle::Get, vec![chain_id_check])?;
         Ok(Self { rpc, network, progress: ScanProgress::default() })
     }
 

@@ -46,13 +46,13 @@ pub struct EthereumNode {
 impl EthereumNode {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub fn new(endpoint: Endpoint, chain: Chain) -> Result<Self, NodeError> {
-        let landmark = ChainIdCheck {
+        let chain_id_check = ChainIdCheck {
             method: "eth_chainId",
             params: json!([]),
             read: |answer| quantity::parse(answer.as_str()?).map(|id| id.to_string()),
             expected: chain.id.to_string(),
         };
-        let rpc = Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), vec![landmark])?;
+        let rpc = Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), vec![chain_id_check])?;
         Ok(Self { rpc, chain, progress: ScanProgress::default() })
     }
 

@@ -31,13 +31,13 @@ pub struct LightningNode {
 impl LightningNode {
     /// Doesn't connect yet, so that the server can start while the gate is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
-        let landmark = ChainIdCheck {
+        let chain_id_check = ChainIdCheck {
             method: "status",
             params: json!({}),
             read: |status| Some(status.get("chain")?.as_str()?.to_owned()),
             expected: network.reference().to_owned(),
         };
-        let rpc = Transport::new(endpoint, RpcStyle::Get, vec![landmark])?;
+        let rpc = Transport::new(endpoint, RpcStyle::Get, vec![chain_id_check])?;
         Ok(Self { rpc, network })
     }
 

@@ -110,13 +110,13 @@ impl SolanaNode {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
         // A network's CAIP-2 id has only the first 32 characters of the hash.
-        let landmark = ChainIdCheck {
+        let chain_id_check = ChainIdCheck {
             method: "getGenesisHash",
             params: json!([]),
             read: |answer| Some(answer.as_str()?.chars().take(32).collect()),
             expected: network.reference().to_owned(),
         };
-        let rpc = Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), vec![landmark])?;
+        let rpc = Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), vec![chain_id_check])?;
         Ok(Self { rpc, network, blockhashes: Mutex::default(), progress: ScanProgress::default() })
     }
 

@@ -40,13 +40,13 @@ impl StarknetNode {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
         // Nodes write the chain's id, such as `SN_MAIN`, as the hexadecimal digits of its bytes.
-        let landmark = ChainIdCheck {
+        let chain_id_check = ChainIdCheck {
             method: "starknet_chainId",
             params: json!({}),
             read: |answer| answer.as_str().map(str::to_owned),
             expected: format!("0x{}", hex::encode(network.reference())),
         };
-        let rpc = Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), vec![landmark])?;
+        let rpc = Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), vec![chain_id_check])?;
         Ok(Self { rpc, network, progress: ScanProgress::default() })
     }
 

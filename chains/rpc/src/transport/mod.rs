@@ -79,8 +79,8 @@ pub(crate) struct ChainIdCheck {
 pub(crate) struct Transport {
     http: reqwest::Client,
     endpoint: Endpoint,
-    dialect: RpcStyle,
-    landmarks: Vec<ChainIdCheck>,
+    style: RpcStyle,
+    chain_id_checks: Vec<ChainIdCheck>,
     /// Reset by every outage, because another node may answer at the same address afterwards.
     is_chain_checked: AtomicBool,
     next_id: AtomicU64,
@@ -91,8 +91,8 @@ impl Transport {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub(crate) fn new(
         endpoint: Endpoint,
-        dialect: RpcStyle,
-        landmarks: Vec<ChainIdCheck>,
+        style: RpcStyle,
+        chain_id_checks: Vec<ChainIdCheck>,
     ) -> Result<Self, NodeError> {
         let builder = match endpoint.tls.as_deref() {
             Some(tls) => reqwest::Client::builder().use_preconfigured_tls(tls.clone()),
@@ -111,7 +111,7 @@ impl Transport {
         let is_chain_checked = AtomicBool::new(false);
         let next_id = AtomicU64::new(1);
         let body_limit = BODY_LIMIT;
-        Ok(Self { http, endpoint, dialect, landmarks, is_chain_checked, next_id, body_limit })
+        Ok(Self { http, endpoint, style, chain_id_checks, is_chain_checked, next_id, body_limit })
     }
 
     /// Calls a method that is safe to repeat. For a result that may be `null`, `T` must be `Option` or `()`.
@@ -139,7 +139,7 @@ impl Transport {
         if self.is_chain_checked.load(Ordering::Acquire) {
             return Ok(());
         }
-        for ChainIdCheck { method, params, read, expected } in &self.landmarks {
+        for ChainIdCheck { method, params, read, expected } in &self.chain_id_checks {
             let answer =
                 match self.call(self.endpoint.time_limit, method, params, MAX_ATTEMPTS).await {
                     // For example, the node has not loaded the block yet that identifies its network.
@@ -227,7 +227,7 @@ impl Transport {
         limit: Duration,
     ) -> Result<Option<Box<RawValue>>, NodeError> {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
-        let request = match self.dialect {
+        let request = match self.style {
             RpcStyle::JsonRpc(version) => {
                 let call =
                     json!({ "jsonrpc": version, "id": id, "method": method, "params": params });
@@ -237,7 +237,7 @@ impl Transport {
             RpcStyle::Post => self.http.post(self.path(method)).json(params),
         };
         let (status, body) = self.exchange(method, request.timeout(limit)).await?;
-        if let RpcStyle::JsonRpc(_) = self.dialect {
+        if let RpcStyle::JsonRpc(_) = self.style {
             return self.parse_reply(method, id, status, &body);
         }
         match serde_json::from_slice(&body) {
@@ -258,7 +258,7 @@ impl Transport {
     ) -> Result<(u16, Vec<u8>), NodeError> {
         let login = self.endpoint.login().await.map_err(|reason| self.unavailable(reason))?;
         if let Some(Login { user, password }) = login {
-            request = if let RpcStyle::JsonRpc(_) = self.dialect {
+            request = if let RpcStyle::JsonRpc(_) = self.style {
                 request.basic_auth(user, Some(password.as_str()))
             } else {
                 // Services take their key in a header of their own.

@@ -44,7 +44,7 @@ impl TronNode {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
         // The CAIP-2 id has the last 4 bytes of the first block's id, as a number.
-        let landmark = ChainIdCheck {
+        let chain_id_check = ChainIdCheck {
             method: block::BY_NUMBER,
             params: json!({ "num": 0 }),
             read: |block| {
@@ -53,7 +53,7 @@ impl TronNode {
             },
             expected: network.reference().to_owned(),
         };
-        let rpc = Transport::new(endpoint, RpcStyle::Post, vec![landmark])?;
+        let rpc = Transport::new(endpoint, RpcStyle::Post, vec![chain_id_check])?;
         Ok(Self { rpc, network, progress: ScanProgress::default() })
     }
 

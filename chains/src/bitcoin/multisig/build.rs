@@ -50,7 +50,7 @@ pub(super) fn build_with(
     let spent = coins.iter().map(|coin| {
         let scripts = descriptor.scripts_at(coin.path)?;
         let spent_output = output(coin.amount, scripts.output.clone())?;
-        let needed = UnsignedTx::needs_previous(descriptor.shape());
+        let needed = UnsignedTx::needs_previous(descriptor.script_type());
         let previous = if needed { Some(previous_transaction(coin, &previous)?) } else { None };
         Ok(Spent { output: spent_output, path: coin.path, scripts, previous })
     });

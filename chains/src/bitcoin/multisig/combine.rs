@@ -95,9 +95,9 @@ impl UnsignedTx {
         signature: &[u8; 64],
     ) -> bool {
         let key = self.spent.get(input).and_then(|spent| spent.scripts.keys.get(place));
-        let shape = self.descriptor.shape();
+        let script_type = self.descriptor.script_type();
         key.zip(digests.get(input))
-            .is_some_and(|(key, digest)| shape.verifies(key, digest, signature))
+            .is_some_and(|(key, digest)| script_type.verifies(key, digest, signature))
     }
 
     /// Checks that a cosigner's signatures are valid, one for each input.
@@ -213,7 +213,7 @@ impl UnsignedTx {
     ) -> Option<Vec<(usize, [u8; 64])>> {
         let spent = self.spent.get(index)?;
         let count = spent.scripts.keys.len();
-        match self.descriptor.shape() {
+        match self.descriptor.script_type() {
             ScriptType::P2wsh => {
                 // Without the empty element at the start, and the script at the end.
                 let items = witness.len().checked_sub(2)?;

@@ -48,7 +48,7 @@ impl ScriptType {
 /// the loss of one key loses no funds.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Descriptor {
-    shape: ScriptType,
+    script_type: ScriptType,
     threshold: u8,
     /// Sorted as text.
     keys: Vec<KeyExpression>,
@@ -91,7 +91,7 @@ pub enum DescriptorError {
 impl Descriptor {
     /// Makes the descriptor of a wallet. The keys may come in any order.
     pub fn new(
-        shape: ScriptType,
+        script_type: ScriptType,
         threshold: usize,
         mut keys: Vec<KeyExpression>,
     ) -> Result<Self, DescriptorError> {
@@ -109,7 +109,7 @@ impl Descriptor {
             return Err(DescriptorError::OneAddress);
         }
         keys.sort_by_cached_key(ToString::to_string);
-        Ok(Self { shape, threshold, keys })
+        Ok(Self { script_type, threshold, keys })
     }
 
     /// Reads a descriptor with its checksum from a user or a file. Software without BIP 389
@@ -130,8 +130,8 @@ impl Descriptor {
         }
     }
 
-    pub const fn shape(&self) -> ScriptType {
-        self.shape
+    pub const fn script_type(&self) -> ScriptType {
+        self.script_type
     }
 
     /// *m*, the number of cosigners that must sign.
@@ -167,7 +167,7 @@ impl Descriptor {
         let cosigners = u64::try_from(self.keys.len()).unwrap_or_default();
         // Each key takes 34 bytes: on P2WSH its length and 33 bytes, on P2TR its length, 32 bytes and an opcode.
         let keys = 34 * cosigners;
-        let (script, other_items) = match self.shape {
+        let (script, other_items) = match self.script_type {
             // The script also has m, n and the opcode. CHECKMULTISIG takes an extra, empty item.
             ScriptType::P2wsh => (keys + 3, threshold * ECDSA_SIGNATURE + 1),
             // The script also has m and the comparison. Each missing signature is an empty item.
@@ -183,7 +183,7 @@ impl Descriptor {
     pub(super) fn scripts(&self, path: AddressPath) -> Option<Scripts> {
         let public_key = |key: &KeyExpression| key.at(path).map(|(public_key, _source)| public_key);
         let keys = self.keys.iter().map(public_key).collect::<Option<_>>()?;
-        scripts(self.shape, self.threshold, keys)
+        scripts(self.script_type, self.threshold, keys)
     }
 
     pub(super) fn scripts_at(&self, path: AddressPath) -> Result<Scripts, BuildError> {
@@ -206,7 +206,7 @@ impl Descriptor {
             KeyExpression::Fixed(_) => format!(",{}", key.text(network)),
         };
         let keys: String = self.keys.iter().map(key).collect();
-        match self.shape {
+        match self.script_type {
             ScriptType::P2wsh => format!("wsh(sortedmulti({}{keys}))", self.threshold),
             ScriptType::P2tr => format!("tr({NUMS},multi_a({}{keys}))", self.threshold),
         }
@@ -238,7 +238,7 @@ impl FromStr for Descriptor {
     /// Reads a descriptor without a checksum, for any network.
     fn from_str(text: &str) -> Result<Self, DescriptorError> {
         let refuse = |reason: &str| DescriptorError::Shape { reason: reason.to_owned() };
-        let (shape, inner) = if let Some(inner) = text.strip_prefix("wsh(sortedmulti(") {
+        let (script_type, inner) = if let Some(inner) = text.strip_prefix("wsh(sortedmulti(") {
             (ScriptType::P2wsh, inner)
         } else if let Some(inner) = text.strip_prefix("tr(") {
             let inner = inner.strip_prefix(NUMS);
@@ -259,9 +259,9 @@ impl FromStr for Descriptor {
         let threshold = number.ok_or_else(|| refuse("the threshold is not a number"))?;
         let keys = (1..).zip(parts).map(|(place, part)| parse_key(place, part));
         let keys = keys.collect::<Result<Vec<_>, _>>()?;
-        let descriptor = Self::new(shape, threshold.into(), keys.clone())?;
+        let descriptor = Self::new(script_type, threshold.into(), keys.clone())?;
         // The script of sortedmulti is the same for every order, and other wallets write their own.
-        if shape == ScriptType::P2tr && keys != descriptor.keys {
+        if script_type == ScriptType::P2tr && keys != descriptor.keys {
             return Err(DescriptorError::Order);
         }
         // An independent parser must also accept the descriptor.

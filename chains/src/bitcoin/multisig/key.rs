@@ -55,7 +55,7 @@ struct Format {
     version: [u8; 4],
     purpose: &'static str,
     /// The multisig wallets that can use the key.
-    shapes: &'static [ScriptType],
+    script_types: &'static [ScriptType],
     /// The coin types (SLIP-44) of the networks that can use the key. Any if empty.
     coin_types: &'static [u32],
 }
@@ -65,10 +65,10 @@ impl Format {
         prefix: &'static str,
         version: u32,
         purpose: &'static str,
-        shapes: &'static [ScriptType],
+        script_types: &'static [ScriptType],
         coin_types: &'static [u32],
     ) -> Self {
-        Self { prefix, version: version.to_be_bytes(), purpose, shapes, coin_types }
+        Self { prefix, version: version.to_be_bytes(), purpose, script_types, coin_types }
     }
 }
 
@@ -98,7 +98,7 @@ impl KeyExpression {
     /// write extended keys in the formats of SLIP-132, which say what the key is for.
     pub fn import(
         text: &str,
-        shape: ScriptType,
+        script_type: ScriptType,
         networks: &[&Chain],
     ) -> Result<Self, KeyExpressionError> {
         let text = text.trim();
@@ -110,9 +110,9 @@ impl KeyExpression {
         };
         let has_coin_type = |chain: &&Chain| format.coin_types.contains(&chain.coin_type);
         let fits_network = format.coin_types.is_empty() || networks.iter().any(has_coin_type);
-        if !fits_network || !format.shapes.contains(&shape) {
+        if !fits_network || !format.script_types.contains(&script_type) {
             let Format { prefix, purpose, .. } = *format;
-            let expected = match shape {
+            let expected = match script_type {
                 ScriptType::P2wsh => "`Zpub` or `xpub`, which devices show for multisig with P2WSH",
                 ScriptType::P2tr => "`xpub`",
             };

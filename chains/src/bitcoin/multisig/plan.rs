@@ -41,7 +41,7 @@ impl Selected {
     /// The UTXOs for which [`Self::build`] needs the whole transactions that created them. Empty
     /// for Taproot, whose signatures commit to all amounts.
     pub fn unproven(&self) -> &[Utxo] {
-        let needed = UnsignedTx::needs_previous(self.descriptor.shape());
+        let needed = UnsignedTx::needs_previous(self.descriptor.script_type());
         if needed { &self.plan.inputs } else { &[] }
     }
 

@@ -173,7 +173,7 @@ fn read_spent(
     fields: &Input,
 ) -> Result<Spent, ReadError> {
     let foreign = || ReadError::Foreign { input };
-    let needs_previous = UnsignedTx::needs_previous(descriptor.shape());
+    let needs_previous = UnsignedTx::needs_previous(descriptor.script_type());
     // The amount must be proven, or the fee could be higher than it seems.
     let output = match (&fields.non_witness_utxo, &fields.witness_utxo) {
         (Some(previous), stated_output) => {

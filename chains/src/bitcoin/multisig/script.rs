@@ -35,8 +35,8 @@ pub(super) struct Leaf {
 
 /// The scripts of an address that *m* of these keys control. The keys are in the descriptor's
 /// order. Never `None` for the numbers of a [`super::Descriptor`].
-pub(super) fn scripts(shape: ScriptType, threshold: u8, keys: Vec<PublicKey>) -> Option<Scripts> {
-    match shape {
+pub(super) fn scripts(script_type: ScriptType, threshold: u8, keys: Vec<PublicKey>) -> Option<Scripts> {
+    match script_type {
         ScriptType::P2wsh => {
             let mut sorted: Vec<[u8; 33]> = keys.iter().map(PublicKey::serialize).collect();
             sorted.sort_unstable();

@@ -166,8 +166,8 @@ impl UnsignedTx {
 
     /// Whether signatures commit only to their own input's amount (segwit version 0), so that
     /// signers need the previous transactions.
-    pub(super) fn needs_previous(shape: ScriptType) -> bool {
-        shape == ScriptType::P2wsh
+    pub(super) fn needs_previous(script_type: ScriptType) -> bool {
+        script_type == ScriptType::P2wsh
     }
 }
 

@@ -130,13 +130,13 @@ impl Cluster {
 
     fn proves_each(&mut self, key: KeyId, secret: &Xpriv, cosigner: &Cosigner) {
         let active = self.ledger.state.keys[&key].active().unwrap().clone();
-        let places = CosignerSet::from_key(&active).unwrap();
+        let cosigner_set = CosignerSet::from_key(&active).unwrap();
         let log = self.ledger.state.governance.in_force().unwrap().log;
         let text = statement::proof_of_possession(log, key, 1, active.proven_as());
         let digest = proof_of_possession::digest(&text);
         // Branch 2 is for proofs of possession, and 1 is the epoch.
-        let own = sign(secret, [2, 1], places.descriptor.shape(), digest);
-        let mut parts = vec![(places.cosigners[&cosigner.name], Bytes(own.to_vec()))];
+        let own = sign(secret, [2, 1], cosigner_set.descriptor.script_type(), digest);
+        let mut parts = vec![(cosigner_set.cosigners[&cosigner.name], Bytes(own.to_vec()))];
         for signer in self.cosigners {
             let work = SessionPurpose::Proof { key, epoch: 1 };
             let reply = step(
@@ -147,7 +147,7 @@ impl Cluster {
                 ProtocolMessages::default(),
             );
             let SignerResponse::Signatures { signatures } = reply else { panic!("{reply:?}") };
-            parts.push((places.signers[&self.id(signer)], signatures[0].clone()));
+            parts.push((cosigner_set.signers[&self.id(signer)], signatures[0].clone()));
         }
         parts.sort();
         let mut signatures = Vec::new();
@@ -213,7 +213,7 @@ impl Cluster {
     pub(super) fn both_sign(&self, shared: &Shared, request: &TransferRequest, attempt: u32) {
         let transfer = request.intent.transfer;
         let active = self.ledger.state.keys[&shared.wallet.key].active().unwrap();
-        let places = CosignerSet::from_key(active).unwrap();
+        let cosigner_set = CosignerSet::from_key(active).unwrap();
         let current = &self.ledger.state.transfers[&transfer].attempts().unwrap().current;
         let chain = utxo::Chain::for_network(NETWORK).unwrap();
         let unsigned = UnsignedTx::parse(chain, current.unsigned.as_slice()).unwrap();
@@ -222,19 +222,19 @@ impl Cluster {
             let SignerResponse::Signatures { signatures } = reply else { panic!("{reply:?}") };
             let signatures =
                 signatures.iter().map(|signature| signature.array().unwrap()).collect();
-            PartialSignatures { place: places.signers[&self.id(signer)], signatures }
+            PartialSignatures { place: cosigner_set.signers[&self.id(signer)], signatures }
         };
         unsigned.combine(&self.cosigners.map(part)).unwrap();
     }
 }
 
 /// Signs with a key below an account key, as wallets of this script type do.
-fn sign(account: &Xpriv, path: [u32; 2], shape: ScriptType, digest: [u8; 32]) -> [u8; 64] {
+fn sign(account: &Xpriv, path: [u32; 2], script_type: ScriptType, digest: [u8; 32]) -> [u8; 64] {
     let secp = Secp256k1::new();
     let steps = path.map(|step| ChildNumber::from_normal_idx(step).unwrap());
     let key = account.derive_priv(&secp, &steps).unwrap();
     let message = Message::from_digest(digest);
-    match shape {
+    match script_type {
         ScriptType::P2wsh => secp.sign_ecdsa(&message, &key.private_key).serialize_compact(),
         ScriptType::P2tr => {
             *secp.sign_schnorr_no_aux_rand(&message, &key.to_keypair(&secp)).as_ref()
@@ -311,7 +311,7 @@ impl Shared {
         let own: KeyExpression = account(COSIGNER).1.key.parse().unwrap();
         let kept = self.descriptor.keys().iter().filter(|key| !instead || **key != own).cloned();
         let keys = kept.chain([stranger]).collect();
-        Descriptor::new(self.descriptor.shape(), 2, keys).unwrap()
+        Descriptor::new(self.descriptor.script_type(), 2, keys).unwrap()
     }
 }
 

@@ -287,10 +287,10 @@ fn reserves_are_signed_in_the_form_of_each_network() {
 
     let (sender, text) = request(&cluster, &shared.wallet);
     let unsigned = UnsignedTx::for_message(sender, &text).unwrap();
-    let places = CosignerSet::from_key(sender.key).unwrap();
+    let cosigner_set = CosignerSet::from_key(sender.key).unwrap();
     let partials = cluster.cosigners.map(|holder| {
         let signatures = vec![signs(&shared.wallet, holder)];
-        PartialSignatures { place: places.signers[&cluster.id(holder)], signatures }
+        PartialSignatures { place: cosigner_set.signers[&cluster.id(holder)], signatures }
     });
     let signature = unsigned.combine_message(&partials).unwrap();
     let form = messages(sender.network).unwrap();

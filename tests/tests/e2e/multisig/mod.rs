@@ -38,14 +38,14 @@ struct OfflineWallet {
 }
 
 impl OfflineWallet {
-    fn new(shape: &str) -> Self {
+    fn new(script_type: &str) -> Self {
         let directory = TempDir::new().unwrap();
         let binaries = Binaries::built();
         let cosigners: Vec<_> =
             (0..3).map(|number| Cosigner::new(&binaries, directory.path(), number)).collect();
         let descriptor = directory.path().join("descriptor");
         let wallet = Self { directory, binaries, cosigners, descriptor };
-        fs::write(&wallet.descriptor, wallet.print_descriptor(shape, wallet.keys(), &[])).unwrap();
+        fs::write(&wallet.descriptor, wallet.print_descriptor(script_type, wallet.keys(), &[])).unwrap();
         wallet
     }
 
@@ -53,10 +53,10 @@ impl OfflineWallet {
         self.cosigners.iter().map(|cosigner| cosigner.key(&self.binaries)).collect()
     }
 
-    fn print_descriptor(&self, shape: &str, keys: Vec<String>, more: &[&str]) -> String {
+    fn print_descriptor(&self, script_type: &str, keys: Vec<String>, more: &[&str]) -> String {
         let mut arguments = vec!["descriptor".to_owned()];
         arguments.extend(NETWORK.map(str::to_owned));
-        arguments.extend(["--shape", shape, "--threshold", "2"].map(str::to_owned));
+        arguments.extend(["--script-type", script_type, "--threshold", "2"].map(str::to_owned));
         arguments.extend(keys.into_iter().flat_map(|key| ["--key".to_owned(), key]));
         arguments.extend(more.iter().map(|more| (*more).to_owned()));
         offline(&self.binaries, &arguments, "").unwrap()

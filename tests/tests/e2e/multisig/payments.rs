@@ -25,7 +25,7 @@ const TWO: &str = "2.00000000 LTC\n";
 /// Creates a proven key of these signers (by index) and cosigners, with this threshold.
 fn key(
     strongroom: &Deployment,
-    shape: &str,
+    script_type: &str,
     threshold: usize,
     signers: &[usize],
     cosigners: &[(&str, &Cosigner)],
@@ -37,7 +37,7 @@ fn key(
         .iter()
         .map(|(name, cosigner)| json!({ "name": name, "key": cosigner.key(&desk.binaries) }))
         .collect();
-    let request = json!({ "protocol": format!("multisig-{shape}/1"), "threshold": threshold,
+    let request = json!({ "protocol": format!("multisig-{script_type}/1"), "threshold": threshold,
         "participants": holders, "cosigners": named });
     let answer = client.post("/keys", &request).ok();
     desk.approve(&text(&answer, "proposal"));

@@ -100,11 +100,11 @@ async fn a_transaction_is_found_by_what_it_spends() {
     let coin = spender.receive(&node, 1_000_000);
     let since = node.height();
     let spend = spender.spend(&coin, &spender.script(), 990_000);
-    let single_use = ConflictKey::Output(coin.outpoint());
-    assert_eq!(client.spender(&single_use, since).await.unwrap(), None);
+    let conflict_key = ConflictKey::Output(coin.outpoint());
+    assert_eq!(client.spender(&conflict_key, since).await.unwrap(), None);
     client.submit(&spend.signed(), since).await.unwrap();
-    assert_eq!(client.spender(&single_use, since).await.unwrap(), None, "it may still be lost");
+    assert_eq!(client.spender(&conflict_key, since).await.unwrap(), None, "it may still be lost");
     node.mine(3);
-    let spender: Option<Bytes> = client.spender(&single_use, since).await.unwrap();
+    let spender: Option<Bytes> = client.spender(&conflict_key, since).await.unwrap();
     assert_eq!(spender, Some(spend.signed().raw));
 }

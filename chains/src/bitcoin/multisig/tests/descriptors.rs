@@ -1,6 +1,6 @@
 //! Compares descriptors with those of miniscript, and refuses invalid ones.
 
-use super::{SHAPES, ScriptType, TestWallet, extended, fixed};
+use super::{SCRIPT_TYPES, ScriptType, TestWallet, extended, fixed};
 use crate::bitcoin::{
     Chain,
     multisig::{Descriptor, DescriptorError, KeyExpression},
@@ -15,9 +15,9 @@ type Theirs = miniscript::Descriptor<DescriptorPublicKey>;
 
 #[test]
 fn miniscript_derives_the_same_scripts_from_the_text() {
-    for shape in SHAPES {
+    for script_type in SCRIPT_TYPES {
         for (threshold, cosigners) in [(2, 3), (4, 6), (7, 10)] {
-            let wallet = TestWallet::new(Network::BITCOIN, shape, threshold, cosigners);
+            let wallet = TestWallet::new(Network::BITCOIN, script_type, threshold, cosigners);
             let text = wallet.descriptor.export(NetworkKind::Test);
             let both = Theirs::from_str(&text).unwrap().into_single_descriptors().unwrap();
             let branches = wallet.descriptor.export_branches(NetworkKind::Test);
@@ -37,8 +37,8 @@ fn miniscript_derives_the_same_scripts_from_the_text() {
             // miniscript doesn't count the byte with the number of witness items, and reserves a
             // sighash byte for each BIP 340 signature, which the default sighash lacks.
             let room =
-                if shape == ScriptType::P2tr { u64::try_from(threshold).unwrap() } else { 0 };
-            assert_eq!(reckoned + room, 4 * 41 + theirs + 1, "{shape:?}");
+                if script_type == ScriptType::P2tr { u64::try_from(threshold).unwrap() } else { 0 };
+            assert_eq!(reckoned + room, 4 * 41 + theirs + 1, "{script_type:?}");
         }
     }
 }
@@ -52,8 +52,8 @@ fn leaf(descriptor: &miniscript::Descriptor<DefiniteDescriptorKey>) -> bitcoin::
 
 #[test]
 fn a_descriptor_parses_from_its_own_text() {
-    for shape in SHAPES {
-        let wallet = TestWallet::new(Network::LITECOIN, shape, 2, 3);
+    for script_type in SCRIPT_TYPES {
+        let wallet = TestWallet::new(Network::LITECOIN, script_type, 2, 3);
         let descriptor = &wallet.descriptor;
         assert_eq!(descriptor.to_string().parse::<Descriptor>().unwrap(), *descriptor);
         for kind in [NetworkKind::Main, NetworkKind::Test] {
@@ -75,8 +75,8 @@ fn a_descriptor_parses_from_its_own_text() {
 /// Bitcoin Core lists descriptors in pairs (`listdescriptors`).
 #[test]
 fn descriptors_for_receiving_and_change_make_one_wallet() {
-    for shape in SHAPES {
-        let wallet = TestWallet::new(Network::BITCOIN, shape, 2, 3);
+    for script_type in SCRIPT_TYPES {
+        let wallet = TestWallet::new(Network::BITCOIN, script_type, 2, 3);
         let [receiving, change] = wallet.descriptor.export_branches(NetworkKind::Main);
         for pair in [format!("{receiving}\n{change}\n"), format!("{change}\r\n\r\n{receiving}")] {
             assert_eq!(Descriptor::import(&pair).unwrap(), wallet.descriptor);
@@ -85,7 +85,7 @@ fn descriptors_for_receiving_and_change_make_one_wallet() {
             let error = Descriptor::import(alone).unwrap_err().to_string();
             assert!(error.contains("only one branch"), "{error}");
         }
-        let other = TestWallet::new(Network::BITCOIN, shape, 2, 4);
+        let other = TestWallet::new(Network::BITCOIN, script_type, 2, 4);
         let [_, theirs] = other.descriptor.export_branches(NetworkKind::Main);
         let mixed = Descriptor::import(&format!("{receiving}\n{theirs}"));
         assert_eq!(mixed, Err(DescriptorError::Pair));
@@ -96,8 +96,8 @@ fn descriptors_for_receiving_and_change_make_one_wallet() {
 
 #[test]
 fn each_network_has_its_own_spelling_of_the_same_output() {
-    for (shape, begins) in [(ScriptType::P2wsh, "1q"), (ScriptType::P2tr, "1p")] {
-        let wallet = TestWallet::new(Network::BITCOIN, shape, 2, 3);
+    for (script_type, begins) in [(ScriptType::P2wsh, "1q"), (ScriptType::P2tr, "1p")] {
+        let wallet = TestWallet::new(Network::BITCOIN, script_type, 2, 3);
         for chain in Chain::ALL.into_iter().filter(|chain| !chain.cash) {
             let address = wallet.descriptor.address(chain, deposit(0)).unwrap();
             assert!(address.as_str().starts_with(&format!("{}{begins}", chain.hrp)));
@@ -108,12 +108,12 @@ fn each_network_has_its_own_spelling_of_the_same_output() {
 
 #[test]
 fn the_order_of_cosigners_does_not_change_the_wallet() {
-    for shape in SHAPES {
+    for script_type in SCRIPT_TYPES {
         let a = extended(1);
         let b = extended(2);
         let c = fixed(3);
-        let descriptor = Descriptor::new(shape, 2, vec![a.clone(), b.clone(), c.clone()]).unwrap();
-        assert_eq!(descriptor, Descriptor::new(shape, 2, vec![c, b, a]).unwrap());
+        let descriptor = Descriptor::new(script_type, 2, vec![a.clone(), b.clone(), c.clone()]).unwrap();
+        assert_eq!(descriptor, Descriptor::new(script_type, 2, vec![c, b, a]).unwrap());
         let keys: Vec<_> = descriptor.keys().iter().map(ToString::to_string).collect();
         assert!(keys.is_sorted());
     }
@@ -122,20 +122,20 @@ fn the_order_of_cosigners_does_not_change_the_wallet() {
 #[test]
 fn unsafe_thresholds_and_duplicate_keys_are_refused() {
     let keys = |count: usize| (0..count).map(extended).collect::<Vec<_>>();
-    for shape in SHAPES {
+    for script_type in SCRIPT_TYPES {
         for (threshold, cosigners) in [(1, 3), (0, 3), (3, 3), (4, 3), (2, 2), (2, 11), (999, 10)] {
-            let result = Descriptor::new(shape, threshold, keys(cosigners));
+            let result = Descriptor::new(script_type, threshold, keys(cosigners));
             assert_eq!(result, Err(DescriptorError::Count { threshold, cosigners }));
         }
         let same = vec![extended(1), extended(2), extended(1)];
-        assert_eq!(Descriptor::new(shape, 2, same), Err(DescriptorError::SameKey));
+        assert_eq!(Descriptor::new(script_type, 2, same), Err(DescriptorError::SameKey));
         let flat = vec![fixed(1), fixed(2), fixed(3)];
-        assert_eq!(Descriptor::new(shape, 2, flat), Err(DescriptorError::OneAddress));
+        assert_eq!(Descriptor::new(script_type, 2, flat), Err(DescriptorError::OneAddress));
         // BIP 340 ignores the sign, so the negated key is the same key.
         let KeyExpression::Fixed(key) = fixed(1) else { unreachable!() };
         let negated = KeyExpression::Fixed(key.negate(&super::SIGNING));
         let signs = vec![fixed(1), negated, extended(2)];
-        assert_eq!(Descriptor::new(shape, 2, signs), Err(DescriptorError::SameKey));
+        assert_eq!(Descriptor::new(script_type, 2, signs), Err(DescriptorError::SameKey));
     }
 }
 
@@ -221,7 +221,7 @@ fn keys_of_hardware_wallets_are_taken_if_they_fit_the_wallet() {
             .map(|network| Chain::for_network(network).unwrap());
     let wsh = ScriptType::P2wsh;
     let tr = ScriptType::P2tr;
-    for (prefix, version, shape, chain, refusal) in [
+    for (prefix, version, script_type, chain, refusal) in [
         ("xpub", "0488b21e", tr, bitcoin, None),
         ("xpub", "0488b21e", wsh, test, None),
         ("tpub", "043587cf", wsh, test, None),
@@ -244,7 +244,7 @@ fn keys_of_hardware_wallets_are_taken_if_they_fit_the_wallet() {
         let written = [hex::decode(version).unwrap(), bytes[4..].to_vec()].concat();
         let written = format!("{origin}]{}", base58::encode_check(&written));
         assert!(written.contains(&format!("]{prefix}")), "{written}");
-        let imported = KeyExpression::import(&written, shape, &[chain]);
+        let imported = KeyExpression::import(&written, script_type, &[chain]);
         match refusal {
             None => assert_eq!(imported, Ok(extended(1)), "{prefix}"),
             Some(says) => {

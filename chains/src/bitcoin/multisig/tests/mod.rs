@@ -31,7 +31,7 @@ use strongroom_domain::{
 
 static SIGNING: LazyLock<Secp256k1<All>> = LazyLock::new(Secp256k1::new);
 
-const SHAPES: [ScriptType; 2] = [ScriptType::P2wsh, ScriptType::P2tr];
+const SCRIPT_TYPES: [ScriptType; 2] = [ScriptType::P2wsh, ScriptType::P2tr];
 const CHANGE: AddressPath = AddressPath { branch: Branch::Change, index: 7 };
 
 /// A cosigner's secret.
@@ -82,13 +82,13 @@ fn fixed(number: usize) -> KeyExpression {
 
 impl TestWallet {
     /// The first cosigner has a fixed key, like a device that can't derive keys.
-    fn new(network: Network, shape: ScriptType, threshold: usize, cosigners: usize) -> Self {
+    fn new(network: Network, script_type: ScriptType, threshold: usize, cosigners: usize) -> Self {
         let pairs = (0..cosigners).map(|number| match number {
             0 => (fixed(0), CosignerSecret::Fixed(fixed_secret(0))),
             _ => (extended(number), CosignerSecret::Master(master(number))),
         });
         let (keys, secrets): (Vec<_>, Vec<_>) = pairs.unzip();
-        let descriptor = Descriptor::new(shape, threshold, keys.clone()).unwrap();
+        let descriptor = Descriptor::new(script_type, threshold, keys.clone()).unwrap();
         let secrets = descriptor.keys().iter().map(|key| {
             let number = keys.iter().position(|candidate| candidate == key).unwrap();
             secrets[number].clone()
@@ -171,7 +171,7 @@ impl TestWallet {
             };
             assert_eq!(secret.public_key(&SIGNING).serialize(), payload.key);
             let message = Message::from_digest(payload.digest);
-            match self.descriptor.shape() {
+            match self.descriptor.script_type() {
                 ScriptType::P2wsh => SIGNING.sign_ecdsa(&message, &secret).serialize_compact(),
                 ScriptType::P2tr => {
                     let pair = Keypair::from_secret_key(&SIGNING, &secret);

@@ -1,6 +1,6 @@
 //! Exchanges PSBTs with another library, which knows only the exported descriptor.
 
-use super::{CHANGE, SHAPES, SIGNING, ScriptType, TestWallet, spending::consensus};
+use super::{CHANGE, SCRIPT_TYPES, SIGNING, ScriptType, TestWallet, spending::consensus};
 use crate::bitcoin::{
     Destination,
     multisig::{OutputKind, PartlySigned, ReadError},
@@ -19,23 +19,23 @@ type Theirs = miniscript::Descriptor<DescriptorPublicKey>;
 
 #[test]
 fn other_software_can_make_and_finalize_the_psbts_that_we_sign() {
-    for shape in SHAPES {
-        let wallet = TestWallet::new(Network::BITCOIN, shape, 2, 3);
+    for script_type in SCRIPT_TYPES {
+        let wallet = TestWallet::new(Network::BITCOIN, script_type, 2, 3);
         let psbt = theirs(&wallet);
         let offered =
             PartlySigned::read(wallet.chain, &wallet.descriptor, &psbt.serialize()).unwrap();
         let unsigned = offered.unsigned;
         let outputs = unsigned.outputs().unwrap();
-        assert_eq!(outputs[1].kind, OutputKind::Own(CHANGE), "{shape:?}");
+        assert_eq!(outputs[1].kind, OutputKind::Own(CHANGE), "{script_type:?}");
         assert_eq!(outputs[0].kind, OutputKind::Payment);
         let parts = [wallet.sign(&unsigned, 0), wallet.sign(&unsigned, 2)];
         let signed = unsigned.psbt_with(&parts).unwrap();
         let mut signed = Psbt::deserialize(signed.as_slice()).unwrap();
         signed.finalize_mut(&SIGNING).unwrap();
-        assert_eq!(unsigned.partials(&signed.serialize()).unwrap(), parts, "finalized {shape:?}");
+        assert_eq!(unsigned.partials(&signed.serialize()).unwrap(), parts, "finalized {script_type:?}");
         let raw = signed.extract(&SIGNING).unwrap();
         let raw = encode::serialize(&raw).into();
-        assert!(consensus(&unsigned, &raw), "{shape:?}");
+        assert!(consensus(&unsigned, &raw), "{script_type:?}");
         assert_eq!(unsigned.check_signed(&raw).unwrap(), unsigned.combine(&parts).unwrap());
     }
 }
@@ -69,8 +69,8 @@ fn signatures_may_be_in_any_order() {
 
 #[test]
 fn a_psbt_may_contain_only_signatures() {
-    for shape in SHAPES {
-        let wallet = TestWallet::new(Network::BITCOIN, shape, 2, 3);
+    for script_type in SCRIPT_TYPES {
+        let wallet = TestWallet::new(Network::BITCOIN, script_type, 2, 3);
         let unsigned = wallet.example();
         let parts = [wallet.sign(&unsigned, 1)];
         let complete = Psbt::deserialize(unsigned.psbt_with(&parts).unwrap().as_slice()).unwrap();
@@ -79,7 +79,7 @@ fn a_psbt_may_contain_only_signatures() {
             fields.partial_sigs = signed.partial_sigs;
             fields.tap_script_sigs = signed.tap_script_sigs;
         }
-        assert_eq!(unsigned.partials(&bare.serialize()).unwrap(), parts, "{shape:?}");
+        assert_eq!(unsigned.partials(&bare.serialize()).unwrap(), parts, "{script_type:?}");
     }
 }
 

@@ -1,6 +1,6 @@
 //! Property tests of reading PSBTs, descriptors and signatures.
 
-use super::{SHAPES, ScriptType, TestWallet};
+use super::{SCRIPT_TYPES, ScriptType, TestWallet};
 use crate::bitcoin::multisig::{
     Descriptor, KeyExpression, PartialSignatures, PartlySigned, UnsignedTx,
 };
@@ -17,8 +17,8 @@ struct Ready {
 }
 
 static READY: LazyLock<[Ready; 2]> = LazyLock::new(|| {
-    SHAPES.map(|shape| {
-        let wallet = TestWallet::new(Network::LITECOIN_REGTEST, shape, 2, 3);
+    SCRIPT_TYPES.map(|script_type| {
+        let wallet = TestWallet::new(Network::LITECOIN_REGTEST, script_type, 2, 3);
         let unsigned = wallet.example();
         let part = wallet.sign(&unsigned, 0);
         let signed = unsigned.psbt_with(std::slice::from_ref(&part)).unwrap();
@@ -96,7 +96,7 @@ proptest! {
 #[test]
 fn high_s_is_refused() {
     let ready = ready(false);
-    assert_eq!(ready.wallet.descriptor.shape(), ScriptType::P2wsh);
+    assert_eq!(ready.wallet.descriptor.script_type(), ScriptType::P2wsh);
     let mut part = ready.part.clone();
     let s = part.signatures[0][32..].to_vec();
     let s = bitcoin::secp256k1::SecretKey::from_slice(&s).unwrap().negate();

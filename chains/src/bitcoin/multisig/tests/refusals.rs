@@ -1,6 +1,6 @@
 //! Refusals of PSBTs from outside. Each test changes one thing.
 
-use super::{SHAPES, ScriptType, TestWallet};
+use super::{SCRIPT_TYPES, ScriptType, TestWallet};
 use crate::bitcoin::multisig::{CombineError, OutputKind, PartlySigned, ReadError, UnsignedTx};
 use bitcoin::{
     Amount as Sats, Psbt, ScriptBuf, Sequence, Witness,
@@ -18,8 +18,8 @@ struct Case {
     psbt: Psbt,
 }
 
-fn case(shape: ScriptType) -> Case {
-    let wallet = TestWallet::new(Network::LITECOIN_REGTEST, shape, 2, 3);
+fn case(script_type: ScriptType) -> Case {
+    let wallet = TestWallet::new(Network::LITECOIN_REGTEST, script_type, 2, 3);
     let unsigned = wallet.example();
     let signed = unsigned.psbt_with(&[wallet.sign(&unsigned, 1)]).unwrap();
     let psbt = Psbt::deserialize(signed.as_slice()).unwrap();
@@ -46,8 +46,8 @@ impl Case {
 
 #[test]
 fn the_signatures_of_an_unchanged_psbt_are_accepted() {
-    for shape in SHAPES {
-        let case = case(shape);
+    for script_type in SCRIPT_TYPES {
+        let case = case(script_type);
         let partials = case.unsigned.partials(&case.psbt.serialize()).unwrap();
         assert_eq!(partials, [case.wallet.sign(&case.unsigned, 1)]);
         let parts = [partials, vec![case.wallet.sign(&case.unsigned, 2)]].concat();
@@ -62,8 +62,8 @@ fn the_signatures_of_an_unchanged_psbt_are_accepted() {
 
 #[test]
 fn fields_that_a_device_leaves_out_are_not_needed() {
-    for shape in SHAPES {
-        let mut case = case(shape);
+    for script_type in SCRIPT_TYPES {
+        let mut case = case(script_type);
         case.psbt.proprietary.clear();
         case.psbt.xpub.clear();
         for input in &mut case.psbt.inputs {
@@ -82,8 +82,8 @@ fn fields_that_a_device_leaves_out_are_not_needed() {
 
 #[test]
 fn another_transaction_is_refused_despite_valid_signatures() {
-    for shape in SHAPES {
-        let mut case = case(shape);
+    for script_type in SCRIPT_TYPES {
+        let mut case = case(script_type);
         for input in &mut case.psbt.inputs {
             input.partial_sigs.clear();
             input.tap_script_sigs.clear();
@@ -135,16 +135,16 @@ fn signatures_must_cover_the_whole_transaction() {
 
 #[test]
 fn an_invalid_signature_is_refused_in_every_field() {
-    for shape in SHAPES {
+    for script_type in SCRIPT_TYPES {
         // The signature of another input.
-        let mut case = case(shape);
+        let mut case = case(script_type);
         let first = case.psbt.inputs[0].clone();
         let second = &mut case.psbt.inputs[1];
         second.partial_sigs = first.partial_sigs;
         second.tap_script_sigs = first.tap_script_sigs;
         case.refused_always("no cosigner made");
         // The signature of a key that is not a cosigner's.
-        let mut case = self::case(shape);
+        let mut case = self::case(script_type);
         let input = &mut case.psbt.inputs[0];
         let stranger = super::fixed_secret(99).public_key(&super::SIGNING);
         if let Some((_, signature)) = input.partial_sigs.pop_first() {
@@ -155,7 +155,7 @@ fn an_invalid_signature_is_refused_in_every_field() {
         }
         case.refused_always("no cosigner made");
         // An invalid signature in a witness.
-        let mut case = self::case(shape);
+        let mut case = self::case(script_type);
         case.psbt.inputs[0].final_script_witness = Some(Witness::from_slice(&[[1]; 3]));
         case.refused_always("no cosigner made");
     }
@@ -163,8 +163,8 @@ fn an_invalid_signature_is_refused_in_every_field() {
 
 #[test]
 fn fields_of_other_software_are_ignored() {
-    for shape in SHAPES {
-        let mut case = case(shape);
+    for script_type in SCRIPT_TYPES {
+        let mut case = case(script_type);
         let before = case.offered().unwrap();
         let key = raw::Key { type_value: 0x77, key: vec![1] };
         case.psbt.unknown.insert(key.clone(), vec![1]);
@@ -189,8 +189,8 @@ fn only_outputs_that_derive_from_the_descriptor_are_change() {
     // One PSBT marks the payment as change, the other doesn't mark the change.
     let lies: [fn(&mut [psbt::Output]); 2] =
         [|outputs| outputs.swap(0, 1), |outputs| outputs.fill(psbt::Output::default())];
-    for (shape, lie) in SHAPES.into_iter().flat_map(|shape| lies.map(|lie| (shape, lie))) {
-        let mut case = case(shape);
+    for (script_type, lie) in SCRIPT_TYPES.into_iter().flat_map(|script_type| lies.map(|lie| (script_type, lie))) {
+        let mut case = case(script_type);
         lie(&mut case.psbt.outputs);
         // Unmarked change counts as a payment, and users see it.
         let outputs = case.offered().unwrap().unsigned.outputs().unwrap();
@@ -200,16 +200,16 @@ fn only_outputs_that_derive_from_the_descriptor_are_change() {
 
 #[test]
 fn utxos_of_others_are_refused_even_with_our_key_paths() {
-    for shape in SHAPES {
-        let case = case(shape);
-        let other = TestWallet::new(Network::LITECOIN_REGTEST, shape, 2, 4);
+    for script_type in SCRIPT_TYPES {
+        let case = case(script_type);
+        let other = TestWallet::new(Network::LITECOIN_REGTEST, script_type, 2, 4);
         let bytes = case.psbt.serialize();
         assert!(PartlySigned::read(case.wallet.chain, &other.descriptor, &bytes).is_err());
-        let mut case = self::case(shape);
+        let mut case = self::case(script_type);
         case.psbt.inputs[0].bip32_derivation.clear();
         case.psbt.inputs[0].tap_key_origins.clear();
         case.refused("not shown to be on an address");
-        let mut case = self::case(shape);
+        let mut case = self::case(script_type);
         let (derivation, origins) = {
             let second = &case.psbt.inputs[1];
             (second.bip32_derivation.clone(), second.tap_key_origins.clone())
@@ -222,14 +222,14 @@ fn utxos_of_others_are_refused_even_with_our_key_paths() {
 
 #[test]
 fn time_locks_and_malformed_transactions_are_refused() {
-    for shape in SHAPES {
-        let mut case = case(shape);
+    for script_type in SCRIPT_TYPES {
+        let mut case = case(script_type);
         case.psbt.unsigned_tx.input[0].sequence = Sequence::from_height(9);
         case.refused("no time locks");
-        let mut case = self::case(shape);
+        let mut case = self::case(script_type);
         case.psbt.unsigned_tx.lock_time = LockTime::from_time(1_700_000_000).unwrap();
         case.refused("no time locks");
-        let mut case = self::case(shape);
+        let mut case = self::case(script_type);
         case.psbt.unsigned_tx.output[0].value = Sats::from_sat(900_000);
         case.refused("worth more");
         let mut long = case.psbt.serialize();
@@ -243,8 +243,8 @@ fn time_locks_and_malformed_transactions_are_refused() {
 
 #[test]
 fn transactions_in_the_log_must_have_the_form_that_we_write() {
-    for shape in SHAPES {
-        let case = case(shape);
+    for script_type in SCRIPT_TYPES {
+        let case = case(script_type);
         let chain = case.wallet.chain;
         let ours = case.unsigned.to_bytes();
         assert_eq!(UnsignedTx::parse(chain, ours.as_slice()).unwrap(), case.unsigned);

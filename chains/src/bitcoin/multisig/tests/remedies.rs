@@ -1,7 +1,7 @@
 //! Replacements and cancellations of a multisig wallet's payments. They spend the same UTXOs, so
 //! that only one of them can confirm.
 
-use super::{CHANGE, SHAPES, ScriptType, TestWallet, spending::consensus};
+use super::{CHANGE, SCRIPT_TYPES, ScriptType, TestWallet, spending::consensus};
 use crate::{
     ChainFamily as _, Payment,
     bitcoin::{
@@ -40,8 +40,8 @@ fn check_exclusion(first: &UnsignedTx, other: &UnsignedTx) {
 
 #[test]
 fn a_replacement_takes_more_from_the_change_and_nothing_else() {
-    for shape in SHAPES {
-        let wallet = TestWallet::new(Network::LITECOIN, shape, 2, 3);
+    for script_type in SCRIPT_TYPES {
+        let wallet = TestWallet::new(Network::LITECOIN, script_type, 2, 3);
         let earlier = wallet.example();
         let owns = |address: &_| wallet.owns(address);
         let before = wallet.read(&earlier);
@@ -63,8 +63,8 @@ fn a_replacement_takes_more_from_the_change_and_nothing_else() {
 
 #[test]
 fn a_cancellation_brings_everything_back() {
-    for shape in SHAPES {
-        let wallet = TestWallet::new(Network::BITCOIN, shape, 2, 3);
+    for script_type in SCRIPT_TYPES {
+        let wallet = TestWallet::new(Network::BITCOIN, script_type, 2, 3);
         let earlier = wallet.example();
         let cancellation = cancel(&earlier, CHANGE, bid(2_000, 20_000, Some(1_000))).unwrap();
         assert_eq!(wallet.read(&cancellation).payments, []);
@@ -75,8 +75,8 @@ fn a_cancellation_brings_everything_back() {
 
 #[test]
 fn everything_can_be_paid_less_the_fee_and_shows_its_coins() {
-    for shape in SHAPES {
-        let wallet = TestWallet::new(Network::LITECOIN, shape, 2, 3);
+    for script_type in SCRIPT_TYPES {
+        let wallet = TestWallet::new(Network::LITECOIN, script_type, 2, 3);
         let to = Destination::P2wpkh([5; 20]).address(wallet.chain).unwrap();
         let total = wallet.coins.iter().map(|coin| coin.amount.units()).sum::<u128>();
         let intent = intent(wallet.chain.network, to, total, u128::MAX);
@@ -100,6 +100,6 @@ fn everything_can_be_paid_less_the_fee_and_shows_its_coins() {
             check_signing(&wallet, unsigned);
         }
         check_exclusion(&first, &replacement);
-        assert_eq!(build_with_proofs(false).is_err(), shape == ScriptType::P2wsh);
+        assert_eq!(build_with_proofs(false).is_err(), script_type == ScriptType::P2wsh);
     }
 }

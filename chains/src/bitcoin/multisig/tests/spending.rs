@@ -1,7 +1,7 @@
 //! Verifies signed transactions with Bitcoin Core's script interpreter. For Taproot it needs all
 //! spent outputs.
 
-use super::{CHANGE, SHAPES, ScriptType, TestWallet};
+use super::{CHANGE, SCRIPT_TYPES, ScriptType, TestWallet};
 use crate::{
     MessageScheme as _,
     bitcoin::{
@@ -38,16 +38,16 @@ pub(super) fn consensus(unsigned: &UnsignedTx, raw: &Bytes) -> bool {
 
 #[test]
 fn any_m_cosigners_can_spend() {
-    for shape in SHAPES {
+    for script_type in SCRIPT_TYPES {
         for (threshold, cosigners) in SIZES {
-            let wallet = TestWallet::new(Network::LITECOIN, shape, threshold, cosigners);
+            let wallet = TestWallet::new(Network::LITECOIN, script_type, threshold, cosigners);
             let unsigned = wallet.example();
             let parts = wallet.sign_all(&unsigned);
             for first in 0..=(cosigners - threshold) {
                 let mut some = parts[first..first + threshold].to_vec();
                 some.reverse();
                 let signed = unsigned.combine(&some).unwrap();
-                assert!(consensus(&unsigned, &signed.raw), "{shape:?} {threshold}/{cosigners}");
+                assert!(consensus(&unsigned, &signed.raw), "{script_type:?} {threshold}/{cosigners}");
                 assert_eq!(unsigned.check_signed(&signed.raw).unwrap(), signed);
                 assert_eq!(signed.id, unsigned.id());
                 let few = unsigned.combine(&some[1..]);
@@ -64,22 +64,22 @@ fn any_m_cosigners_can_spend() {
 /// BIP 322.
 #[test]
 fn enough_cosigners_sign_a_text_without_making_a_payment() {
-    for shape in SHAPES {
+    for script_type in SCRIPT_TYPES {
         for (threshold, cosigners) in SIZES {
-            let wallet = TestWallet::new(Network::BITCOIN, shape, threshold, cosigners);
+            let wallet = TestWallet::new(Network::BITCOIN, script_type, threshold, cosigners);
             let chain = wallet.chain;
             let descriptor = &wallet.descriptor;
             let path = AddressPath::OWN;
             let message = UnsignedTx::for_text(chain, descriptor.clone(), path, "text").unwrap();
             let parts = wallet.sign_all(&message);
             let some = &parts[cosigners - threshold..];
-            assert!(consensus(&message, &message.combine(some).unwrap().raw), "{shape:?}");
+            assert!(consensus(&message, &message.combine(some).unwrap().raw), "{script_type:?}");
             let address = descriptor.address(chain, path).unwrap();
             let signature = message.combine_message(some).unwrap();
             let is_valid = |text: &str| {
                 Bitcoin.check_message(chain.network, &address, text, &signature).is_ok()
             };
-            assert!(is_valid("text") && !is_valid("other"), "{shape:?} {threshold}/{cosigners}");
+            assert!(is_valid("text") && !is_valid("other"), "{script_type:?} {threshold}/{cosigners}");
             assert!(message.combine_message(&some[1..]).is_err());
             // Signers read every payment like this.
             assert!(UnsignedTx::parse(chain, message.to_bytes().as_slice()).is_err());
@@ -89,8 +89,8 @@ fn enough_cosigners_sign_a_text_without_making_a_payment() {
 
 #[test]
 fn the_chain_refuses_a_missing_signature_and_every_change() {
-    for shape in SHAPES {
-        let wallet = TestWallet::new(Network::BITCOIN, shape, 2, 3);
+    for script_type in SCRIPT_TYPES {
+        let wallet = TestWallet::new(Network::BITCOIN, script_type, 2, 3);
         let unsigned = wallet.example();
         let parts = wallet.sign_all(&unsigned);
         let signed = unsigned.combine(&parts).unwrap();
@@ -104,10 +104,10 @@ fn the_chain_refuses_a_missing_signature_and_every_change() {
         let filled = items.iter().position(|item| item.len() >= 64).unwrap();
         items[filled].clear();
         short.input[0].witness = bitcoin::Witness::from_slice(&items);
-        assert!(!judged(&short), "{shape:?}: one signature is missing");
+        assert!(!judged(&short), "{script_type:?}: one signature is missing");
         let mut greedy = spends.clone();
         greedy.output[0].value = bitcoin::Amount::from_sat(1);
-        assert!(!judged(&greedy), "{shape:?}: another amount");
+        assert!(!judged(&greedy), "{script_type:?}: another amount");
         for changed in [short, greedy] {
             assert!(unsigned.check_signed(&encode::serialize(&changed).into()).is_err());
         }
@@ -116,8 +116,8 @@ fn the_chain_refuses_a_missing_signature_and_every_change() {
 
 #[test]
 fn each_input_may_have_signatures_of_different_cosigners() {
-    for shape in SHAPES {
-        let wallet = TestWallet::new(Network::BITCOIN, shape, 2, 3);
+    for script_type in SCRIPT_TYPES {
+        let wallet = TestWallet::new(Network::BITCOIN, script_type, 2, 3);
         let unsigned = wallet.example();
         let parts = wallet.sign_all(&unsigned);
         let read = |partials: &[PartialSignatures]| -> Transaction {
@@ -128,7 +128,7 @@ fn each_input_may_have_signatures_of_different_cosigners() {
         assert!(mixed.input.len() > 1);
         mixed.input[1].witness = other.input[1].witness.clone();
         let raw: Bytes = encode::serialize(&mixed).into();
-        assert!(consensus(&unsigned, &raw), "{shape:?}: the chain takes it");
+        assert!(consensus(&unsigned, &raw), "{script_type:?}: the chain takes it");
         assert_eq!(unsigned.check_signed(&raw).unwrap().raw, raw);
         // The signature of another input is invalid.
         mixed.input[1].witness = mixed.input[0].witness.clone();
@@ -138,8 +138,8 @@ fn each_input_may_have_signatures_of_different_cosigners() {
 
 #[test]
 fn a_signed_transaction_reads_back_unchanged() {
-    for shape in SHAPES {
-        let wallet = TestWallet::new(Network::LITECOIN_REGTEST, shape, 2, 3);
+    for script_type in SCRIPT_TYPES {
+        let wallet = TestWallet::new(Network::LITECOIN_REGTEST, script_type, 2, 3);
         let unsigned = wallet.example();
         let decoded = wallet.read(&unsigned);
         let paid: Vec<_> = decoded.payments.iter().map(|payment| payment.amount.units()).collect();
@@ -156,9 +156,9 @@ fn a_signed_transaction_reads_back_unchanged() {
 /// signatures vary in length.
 #[test]
 fn the_estimated_weight_of_an_input_is_never_too_low() {
-    for shape in SHAPES {
+    for script_type in SCRIPT_TYPES {
         for (threshold, cosigners) in SIZES {
-            let wallet = TestWallet::new(Network::BITCOIN, shape, threshold, cosigners);
+            let wallet = TestWallet::new(Network::BITCOIN, script_type, threshold, cosigners);
             let unsigned = wallet.example();
             let signed = unsigned.combine(&wallet.sign_all(&unsigned)).unwrap();
             let signed: Transaction = encode::deserialize(signed.raw.as_slice()).unwrap();
@@ -167,11 +167,11 @@ fn the_estimated_weight_of_an_input_is_never_too_low() {
             // Only a transaction with a witness has the two bytes for marker and flag.
             let real = signed.weight().to_wu() - (bare - inputs * 4 * 41) - 2;
             let reckoned = wallet.descriptor.input_weight().0 * inputs;
-            let spare = match shape {
+            let spare = match script_type {
                 ScriptType::P2wsh => inputs * u64::try_from(threshold).unwrap() * 2,
                 ScriptType::P2tr => 0,
             };
-            assert!(real <= reckoned && reckoned - real <= spare, "{real} {reckoned} {shape:?}");
+            assert!(real <= reckoned && reckoned - real <= spare, "{real} {reckoned} {script_type:?}");
         }
     }
 }

@@ -63,7 +63,7 @@ impl CosignerSet {
         cosigners: &[Cosigner],
     ) -> Result<Self, CosignerSetError> {
         let protocol = plan.protocol;
-        let shape = script_type(protocol).ok_or(CosignerSetError::Protocol { protocol })?;
+        let script_type = script_type(protocol).ok_or(CosignerSetError::Protocol { protocol })?;
         let mut signer_keys = Vec::new();
         for signer in &plan.participants {
             let key = published_key(published.get(signer));
@@ -72,7 +72,7 @@ impl CosignerSet {
         }
         let cosigner_keys = cosigners.iter().map(expression).collect::<Result<Vec<_>, _>>()?;
         let keys = [signer_keys.as_slice(), &cosigner_keys].concat();
-        let descriptor = Descriptor::new(shape, plan.threshold.into(), keys)?;
+        let descriptor = Descriptor::new(script_type, plan.threshold.into(), keys)?;
         // The descriptor has every key, so no place is missing.
         let place = |key: &KeyExpression| descriptor.keys().iter().position(|other| other == key);
         let signers = plan.participants.iter().copied().zip(signer_keys.iter().filter_map(place));
@@ -83,9 +83,9 @@ impl CosignerSet {
 
     /// Builds the descriptor of an existing key again, and compares it with the one in the log.
     pub fn from_key(active: &ActiveKey) -> Result<Self, CosignerSetError> {
-        let places = Self::from_ceremony(&active.plan, &active.expressions, &active.cosigners)?;
-        if places.descriptor.to_string().as_bytes() == active.public_package.as_slice() {
-            Ok(places)
+        let cosigner_set = Self::from_ceremony(&active.plan, &active.expressions, &active.cosigners)?;
+        if cosigner_set.descriptor.to_string().as_bytes() == active.public_package.as_slice() {
+            Ok(cosigner_set)
         } else {
             Err(CosignerSetError::WrongDescriptor)
         }

@@ -80,7 +80,7 @@ mod tests {
 
     const SIGNED: Timestamp = Timestamp::from_micros(1_800_000_000_000_000);
 
-    fn exclusion(nonce: u64, valid_s: Option<u64>) -> ConflictSet {
+    fn conflict_set(nonce: u64, valid_s: Option<u64>) -> ConflictSet {
         let expires = valid_s.map(|seconds| SIGNED.plus_seconds(seconds));
         ConflictSet { uses: [ConflictKey::Nonce(nonce)].into(), expires }
     }
@@ -88,14 +88,14 @@ mod tests {
     /// Attempts conflict if they share something, and an expiry counts after ten minutes.
     #[test]
     fn an_attempt_excludes_conflicting_and_long_expired_ones() {
-        let next = exclusion(2, Some(9_000));
+        let next = conflict_set(2, Some(9_000));
         let after = |earlier: &ConflictSet, seconds| {
             let result = next.check_excludes(1, earlier, SIGNED.plus_seconds(seconds));
             result.map_err(|refusal| refusal.rule)
         };
-        assert_eq!(after(&exclusion(2, None), 0), Ok(()));
-        assert_eq!(after(&exclusion(1, None), u64::MAX), Err(ErrorCode::SignerAttemptConflict));
-        let expiring = exclusion(1, Some(3_600));
+        assert_eq!(after(&conflict_set(2, None), 0), Ok(()));
+        assert_eq!(after(&conflict_set(1, None), u64::MAX), Err(ErrorCode::SignerAttemptConflict));
+        let expiring = conflict_set(1, Some(3_600));
         assert_eq!(after(&expiring, 3_600 + EXPIRY_MARGIN_S - 1), Err(ErrorCode::TimeLock));
         assert_eq!(after(&expiring, 3_600 + EXPIRY_MARGIN_S), Ok(()));
     }
@@ -109,7 +109,7 @@ mod tests {
             (Some(MAX_VALIDITY_S + 1), false),
         ] {
             assert_eq!(
-                exclusion(1, valid_s).check_expiry(SIGNED).is_ok(),
+                conflict_set(1, valid_s).check_expiry(SIGNED).is_ok(),
                 is_allowed,
                 "{valid_s:?}"
             );

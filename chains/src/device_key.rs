@@ -37,14 +37,14 @@ pub enum DevicePublicKey {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("these bytes are not the public key of a {} key", protocol.name())]
-pub struct TokenPublicError {
+pub struct DevicePublicKeyError {
     pub protocol: Protocol,
 }
 
 impl DevicePublicKey {
     /// Reads the form in the log, as [`Protocol::is_public_key`] describes it. Checks that a point
     /// is on its curve.
-    pub fn parse(protocol: Protocol, bytes: &Bytes) -> Result<Self, TokenPublicError> {
+    pub fn parse(protocol: Protocol, bytes: &Bytes) -> Result<Self, DevicePublicKeyError> {
         let slice = bytes.as_slice();
         let key = match protocol {
             Protocol::Pkcs11Secp256k1 => bytes
@@ -70,7 +70,7 @@ impl DevicePublicKey {
             | Protocol::MultisigP2wsh
             | Protocol::MultisigP2tr => None,
         };
-        key.ok_or(TokenPublicError { protocol })
+        key.ok_or(DevicePublicKeyError { protocol })
     }
 
     /// Returns `None` unless the modulus is odd and has all of its 2048 bits.

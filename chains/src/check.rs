@@ -66,7 +66,7 @@ impl<'a> TransferContext<'a> {
     }
 
     fn decode(&self, attempt: &AttemptAuthorized) -> Result<DecodedTx, Refusal> {
-        let family = family(self.wallet.holding.network).map_err(mismatch)?;
+        let family = family(self.wallet.active_wallet.network).map_err(mismatch)?;
         family.decode(&self.wallet, &attempt.unsigned).map_err(mismatch)
     }
 
@@ -102,7 +102,7 @@ impl<'a> TransferContext<'a> {
     /// What the attempts before this number may have cost without a payment. Otherwise a server could have one
     /// after the other fail, and spend a wallet's coins on fees.
     pub fn lost_before(&self, attempt: u32) -> Result<Amount, Refusal> {
-        if !self.wallet.holding.network.funds().charges_each_attempt() {
+        if !self.wallet.active_wallet.network.funds().charges_each_attempt() {
             return Ok(Amount::ZERO);
         }
         let earlier = self.decode_all()?.into_iter().take_while(|(number, _)| *number < attempt);
@@ -146,7 +146,7 @@ impl<'a> TransferContext<'a> {
         let mut expected = vec![approved.clone()];
         if request.is_automatic() {
             // Tokens move along with the native coins of their UTXOs, so the destination gets them too.
-            let tokens = self.wallet.holding.funds.reserved_tokens(intent.transfer);
+            let tokens = self.wallet.active_wallet.funds.reserved_tokens(intent.transfer);
             let payment = |(asset, amount)| Payment { asset, to: to.clone(), amount };
             expected.extend(tokens.into_iter().map(payment));
         }
@@ -228,8 +228,8 @@ impl<'a> From<&SignableAttempt<'a>> for TransferContext<'a> {
         let attempts = authorized.attempts();
         let tokens = authorized.tokens();
         let from = AddressPath::OWN;
-        let context = |(holding, key)| WalletContext {
-            holding,
+        let context = |(active_wallet, key)| WalletContext {
+            active_wallet,
             key,
             tokens,
             from,
@@ -238,7 +238,7 @@ impl<'a> From<&SignableAttempt<'a>> for TransferContext<'a> {
         };
         Self {
             attempts,
-            wallet: context((authorized.holding(), authorized.key())).paying(&attempts.request),
+            wallet: context((authorized.active_wallet(), authorized.key())).paying(&attempts.request),
             receiver: authorized.receiver().map(context),
             max_cancellation_fee: authorized.max_cancellation_fee(),
         }
@@ -248,10 +248,10 @@ impl<'a> From<&SignableAttempt<'a>> for TransferContext<'a> {
 /// Checks that the current attempt does exactly what was approved. `now` is the reader's own clock.
 pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx, Refusal> {
     let attempts = context.attempts;
-    let holding = context.wallet.holding;
+    let wallet = context.wallet.active_wallet;
     let intent = &attempts.request.intent;
     let attempt = &attempts.current;
-    if holding.network != intent.network() {
+    if wallet.network != intent.network() {
         return Err(mismatch("the wallet is on another network"));
     }
     let decoded = context.decode(attempt)?;
@@ -308,7 +308,7 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
     }
     check_leaves_change(attempts, &takes, total_cost.unwrap_or_default())?;
     // Other funds may be reserved for other transfers.
-    if !holding.funds.has_reserved(intent.transfer, &takes) {
+    if !wallet.funds.has_reserved(intent.transfer, &takes) {
         return Err(mismatch("it spends other funds than those reserved for this transfer"));
     }
     // At most one attempt may take effect, or the payee would be paid twice.
@@ -343,10 +343,10 @@ fn check_event(
     if let (Stream::Wallet(id), Event::Wallet(WalletEvent::AddressDerived(derived))) =
         (stream, event)
     {
-        let WalletContext { holding, key, .. } = WalletContext::from_state(state, id)?;
+        let WalletContext { active_wallet, key, .. } = WalletContext::from_state(state, id)?;
         // A signer that was built without this family must say so, and not blame the address.
-        family(holding.network).map_err(mismatch)?;
-        let expected = key_address(key, holding.network, derived.path);
+        family(active_wallet.network).map_err(mismatch)?;
+        let expected = key_address(key, active_wallet.network, derived.path);
         if expected.is_ok_and(|expected| expected == derived.address) {
             return Ok(());
         }
@@ -393,7 +393,7 @@ fn check_end(state: &State, command: &Command, time: Timestamp) -> Result<(), Re
     } else if let Command::ConfirmTransfer { transfer, confirmed, change } = command {
         let context = TransferContext::from_state(state, *transfer)?;
         if let Some(payment) = context.attempts.complete.get(&confirmed.attempt) {
-            let family = family(context.wallet.holding.network).map_err(mismatch)?;
+            let family = family(context.wallet.active_wallet.network).map_err(mismatch)?;
             family.check_proof(&payment.authorized.unsigned, &confirmed.block).map_err(mismatch)?;
             check_arrival(&context, &payment.signed, confirmed.vout)?;
         }
@@ -412,7 +412,7 @@ fn check_change(
 ) -> Result<(), Refusal> {
     let returned = match context.attempts.complete.get(&attempt) {
         Some(SignedAttempt { signed, .. }) => {
-            let family = family(context.wallet.holding.network).map_err(mismatch)?;
+            let family = family(context.wallet.active_wallet.network).map_err(mismatch)?;
             family.change(&context.wallet, &signed.raw).map_err(mismatch)?
         }
         None => Vec::new(),
@@ -434,7 +434,7 @@ fn check_arrival(
     let has_outputs = request.intent.network().funds().has_utxos();
     let adds_output = has_outputs && request.internal.is_some() && !request.joins_coins();
     let Some(receiver) = context.receiver.filter(|_| adds_output) else { return Ok(()) };
-    let family = family(receiver.holding.network).map_err(mismatch)?;
+    let family = family(receiver.active_wallet.network).map_err(mismatch)?;
     let arrived = family.change(&receiver, &signed.raw).map_err(mismatch)?;
     if arrived.iter().any(|coin| coin.outpoint.vout == vout) {
         return Ok(());

@@ -222,7 +222,7 @@ impl Sender<'_> {
 /// A wallet, as the log has it. What a transaction claims about its own wallet is ignored.
 #[derive(Clone, Copy, Debug)]
 pub struct WalletContext<'a> {
-    pub holding: &'a ActiveWallet,
+    pub active_wallet: &'a ActiveWallet,
     pub key: &'a ActiveKey,
     /// The tokens that the current policy allows.
     pub tokens: &'a Tokens,
@@ -239,10 +239,10 @@ impl<'a> WalletContext<'a> {
     /// may contain its earlier signatures.
     pub fn from_state(state: &'a State, wallet: WalletId) -> Result<Self, Refusal> {
         let unknown = || Refusal::new(ErrorCode::WalletState, "the log has no such wallet or key");
-        let holding = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
-        let key = state.keys.get(&holding.key).ok_or_else(unknown)?.existing()?;
+        let active_wallet = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
+        let key = state.keys.get(&active_wallet.key).ok_or_else(unknown)?.existing()?;
         let tokens = &state.governance.in_force()?.policy.tokens;
-        Ok(Self { holding, key, tokens, from: AddressPath::OWN, transfer: None, intent: None })
+        Ok(Self { active_wallet, key, tokens, from: AddressPath::OWN, transfer: None, intent: None })
     }
 
     /// The same wallet, paying for this transfer from the address that it uses.
@@ -258,14 +258,14 @@ impl<'a> WalletContext<'a> {
     }
 
     pub const fn sender(&self) -> Sender<'a> {
-        Sender { network: self.holding.network, key: self.key, from: self.from }
+        Sender { network: self.active_wallet.network, key: self.key, from: self.from }
     }
 
     /// The path of one of the wallet's addresses. Derives the address from the key, because the log
     /// could list a stranger's address as the wallet's.
     pub fn path_of(&self, address: &Address) -> Option<AddressPath> {
-        let path = self.holding.addresses.get(address)?.path;
-        let derived = key_address(self.key, self.holding.network, path);
+        let path = self.active_wallet.addresses.get(address)?.path;
+        let derived = key_address(self.key, self.active_wallet.network, path);
         (derived.ok()? == *address).then_some(path)
     }
 }

@@ -141,24 +141,24 @@ impl Payer {
         let wallet = request.intent.wallet;
         let account = request.intent.account;
         let unknown = || Refusal::new(ErrorCode::WalletState, "there is no such wallet or key");
-        let holding = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
-        let key = state.keys.get(&holding.key).ok_or_else(unknown)?.active()?;
+        let active_wallet = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
+        let key = state.keys.get(&active_wallet.key).ok_or_else(unknown)?.active()?;
         let accounts =
             request.withdrawals().iter().map(|withdrawal| withdrawal.account).chain([account]);
         let spend_next =
             accounts.flat_map(|account| state.cancellations.spent_next(account, wallet)).collect();
-        let funds = holding.funds.for_transfer(request, &spend_next)?;
+        let funds = active_wallet.funds.for_transfer(request, &spend_next)?;
         let total = |asset| match &funds {
             Funds::Coins(coins) if request.is_automatic() => coins.free.sum(asset),
             Funds::Balance(balance) if request.is_automatic() => {
                 balance.at(request.sender()).balance_in(asset).amount
             }
-            Funds::Balance(_) | Funds::Coins(_) => holding.funds.total(asset),
+            Funds::Balance(_) | Funds::Coins(_) => active_wallet.funds.total(asset),
         };
         let takes = request.intent.set_aside()?.into_keys();
         Ok(Self {
             key: key.clone(),
-            tier: holding.tier,
+            tier: active_wallet.tier,
             total: takes.map(|asset| (asset, total(asset))).collect(),
             funds,
             tokens: state.governance.in_force()?.policy.tokens.clone(),
@@ -251,7 +251,7 @@ impl<'a> StuckTransfer<'a> {
     /// The UTXOs that every attempt of the transfer spends.
     pub(crate) fn reserved(&self, context: &WalletContext<'_>) -> Result<Vec<Utxo>, PlanError> {
         let transfer = self.attempts.request.intent.transfer;
-        let reserved = context.holding.funds.coins()?.reserved.get(&transfer);
+        let reserved = context.active_wallet.funds.coins()?.reserved.get(&transfer);
         Ok(reserved.into_iter().flat_map(|coins| coins.values().cloned()).collect())
     }
 

@@ -76,7 +76,7 @@ pub fn wallet_lines(state: &State) -> Vec<u8> {
 }
 
 fn wallet_line(state: &State, wallet: WalletId) -> Option<WalletLine<'_>> {
-    let WalletContext { holding, key, tokens, .. } =
+    let WalletContext { active_wallet, key, tokens, .. } =
         WalletContext::from_state(state, wallet).ok()?;
     let reserve = state.reserves.open()?.wallets.get(&wallet)?;
     let signed = reserve.signature.as_deref().and_then(|signature| {
@@ -86,13 +86,13 @@ fn wallet_line(state: &State, wallet: WalletId) -> Option<WalletLine<'_>> {
     });
     let held = reserve.assets.iter().map(|held| held.asset);
     let token = |asset| Some((asset, &tokens.get(asset)?.id));
-    let accounts = holding.addresses.values().filter_map(|derived| derived.account);
+    let accounts = active_wallet.addresses.values().filter_map(|derived| derived.account);
     let client = |account: AccountId| Some(state.accounts.get(&account)?.active().ok()?.client);
     let clients: BTreeSet<ClientId> = accounts.filter_map(client).collect();
-    let addresses = holding.addresses.iter();
+    let addresses = active_wallet.addresses.iter();
     Some(WalletLine {
         wallet,
-        network: holding.network.name(),
+        network: active_wallet.network.name(),
         protocol: key.plan.protocol.name(),
         key: key.proven_as(),
         signed,

@@ -3,7 +3,7 @@
 
 use crate::{
     Bus, ChainNodes, CommandError,
-    lookup::holding,
+    lookup::active_wallet,
     worker::{Job, Next, StepError, Wait, Wakeup, after},
 };
 use std::{sync::Arc, time::Duration};
@@ -94,7 +94,7 @@ fn next_step(state: &State, call: TransferId) -> Result<AllowanceStep, Refusal> 
     } else if grant.is_some_and(Transfer::awaits_signature) {
         AllowanceStep::Wait("the grant")
     } else {
-        AllowanceStep::Revoke(holding(state, allowance.wallet)?.network)
+        AllowanceStep::Revoke(active_wallet(state, allowance.wallet)?.network)
     })
 }
 
@@ -137,7 +137,7 @@ fn affordable_move(
     let claim = state.accounts.get(&limits.account).and_then(|account| account.active().ok());
     let in_account = claim.map_or(Amount::ZERO, ActiveAccount::available);
     let in_budget = limits.budget.left(limits.total);
-    let in_wallet = holding(state, intent.wallet)?.funds.balance()?.balance_in(intent.asset).free();
+    let in_wallet = active_wallet(state, intent.wallet)?.funds.balance()?.balance_in(intent.asset).free();
     let mut room = in_budget.min(in_account).min(in_wallet);
     // A grant takes only half, and none of the call's max fee, so that the call and the revocation can follow.
     if let Some(Transfer::Approved(request)) = state.transfers.get(&call) {

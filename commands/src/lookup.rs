@@ -6,7 +6,7 @@ use strongroom_domain::{
     wallet::ActiveWallet,
 };
 
-pub(crate) fn holding(state: &State, wallet: WalletId) -> Result<&ActiveWallet, Refusal> {
+pub(crate) fn active_wallet(state: &State, wallet: WalletId) -> Result<&ActiveWallet, Refusal> {
     let unknown = || Refusal::new(ErrorCode::WalletState, "there is no such wallet");
     state.wallets.get(&wallet).ok_or_else(unknown)?.active()
 }

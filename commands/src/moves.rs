@@ -9,7 +9,7 @@
 
 use crate::{
     Bus, ChainNodes, CommandError,
-    lookup::{self, holding},
+    lookup::{self, active_wallet},
     transfer::estimate,
     worker::{Job, Next, StepError, Wait, Wakeup, after},
 };
@@ -67,8 +67,8 @@ impl Job for Moves {
 
     fn items(&self) -> Vec<WalletId> {
         let is_item = |state: &State, id: WalletId, wallet: &Wallet| {
-            wallet.active().is_ok_and(|holding| {
-                may_move(state, holding) || tiers::is_out_of_range(state, id, holding)
+            wallet.active().is_ok_and(|active_wallet| {
+                may_move(state, active_wallet) || tiers::is_out_of_range(state, id, active_wallet)
             })
         };
         self.bus.read(|state| {
@@ -125,7 +125,7 @@ impl Moves {
             let asset = requested.intent.asset;
             let at = requested.internal.from;
             let address =
-                self.bus.read(|state| holding(state, wallet).map(|from| address_text(from, at)))?;
+                self.bus.read(|state| active_wallet(state, wallet).map(|from| address_text(from, at)))?;
             let reason = format!("{asset} from {address}: {reason}");
             memory.rejected.add(asset, at, reason, self.bus.now());
             return Ok(Next::Continue);
@@ -161,8 +161,8 @@ impl Moves {
         };
         let fee: Option<Fee<'_>> = if quote.is_some() { Some(&fee) } else { None };
         self.bus.read(|state| {
-            let holding = holding(state, wallet)?;
-            step(&StepInput { state, wallet, holding, fee, transfer, now, memory })
+            let active_wallet = active_wallet(state, wallet)?;
+            step(&StepInput { state, wallet, active_wallet, fee, transfer, now, memory })
         })
     }
 }
@@ -172,7 +172,7 @@ struct StepInput<'a> {
     state: &'a State,
     wallet: WalletId,
     /// What the wallet has.
-    holding: &'a ActiveWallet,
+    active_wallet: &'a ActiveWallet,
     /// `None` until the network's fees are known.
     fee: Option<Fee<'a>>,
     /// The id of the next move, unless it brings gas.
@@ -190,28 +190,28 @@ enum Step {
     Execute(Box<Command>),
 }
 
-fn key_of<'a>(state: &'a State, holding: &ActiveWallet) -> Result<&'a ActiveKey, Refusal> {
-    lookup::key(state, holding.key)?.existing()
+fn key_of<'a>(state: &'a State, wallet: &ActiveWallet) -> Result<&'a ActiveKey, Refusal> {
+    lookup::key(state, wallet.key)?.existing()
 }
 
 /// Whether a wallet may have something to move: it was given up, has too many UTXOs, or has funds at clients'
 /// addresses.
-fn may_move(state: &State, holding: &ActiveWallet) -> bool {
-    let has_funds_to_move = || match &holding.funds {
+fn may_move(state: &State, wallet: &ActiveWallet) -> bool {
+    let has_funds_to_move = || match &wallet.funds {
         Funds::Coins(coins) => {
-            key_of(state, holding).is_ok_and(|key| has_too_many_coins(holding, coins, key))
+            key_of(state, wallet).is_ok_and(|key| has_too_many_coins(wallet, coins, key))
         }
         Funds::Balance(balance) => {
             balance.assets().any(|asset| balance.total(asset) > balance.balance_in(asset).amount)
         }
     };
-    holding.rotation.is_some() || has_funds_to_move()
+    wallet.rotation.is_some() || has_funds_to_move()
 }
 
 /// Suggests what all moves of a wallet to its successor may cost together: twice what today's funds need if each costs
 /// `max_fee`, so that late deposits can follow.
 pub fn suggested_total(state: &State, wallet: WalletId, max_fee: Amount) -> Amount {
-    let moves = holding(state, wallet).and_then(|from| match &from.funds {
+    let moves = active_wallet(state, wallet).and_then(|from| match &from.funds {
         Funds::Coins(coins) => {
             let coins_per_move = max_coins(from, key_of(state, from)?);
             Ok(coins.free.len().div_ceil(coins_per_move))
@@ -242,7 +242,7 @@ fn step(input: &StepInput<'_>) -> Result<Step, Refusal> {
 
 /// Decides the next step within a wallet, or to its successor.
 fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
-    let StepInput { state, wallet, holding: from, now, .. } = *input;
+    let StepInput { state, wallet, active_wallet: from, now, .. } = *input;
     let rejected = &input.memory.rejected;
     if !may_move(state, from) {
         return Ok(Step::Done);
@@ -265,7 +265,7 @@ fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
     } else {
         let Some(fee) = input.fee else { return Ok(Step::AskPrice(from.network)) };
         let choosing = Choosing {
-            holding: from,
+            active_wallet: from,
             key: key_of(state, from)?,
             tokens: &tokens,
             limits: &limits,
@@ -431,7 +431,7 @@ fn wait_with_gas_alert(
 
 /// Retires the key of a wallet that was emptied, once nothing needs the key.
 fn retire_key(input: &StepInput<'_>, pending: &Pending) -> Step {
-    let StepInput { state, wallet, holding: from, now, .. } = *input;
+    let StepInput { state, wallet, active_wallet: from, now, .. } = *input;
     let key = state.keys.get(&from.key).and_then(|key| key.active().ok());
     let left = from.funds.total(from.network.native_asset());
     match key {
@@ -462,7 +462,7 @@ fn derive_address(
     wallet: WalletId,
     path: AddressPath,
 ) -> Result<Step, Refusal> {
-    let to = holding(state, wallet)?;
+    let to = active_wallet(state, wallet)?;
     let address = key_address(key_of(state, to)?, to.network, path)
         .map_err(|error| Refusal::new(ErrorCode::KeyState, error.to_string()))?;
     let account = match path.branch {
@@ -475,7 +475,7 @@ fn derive_address(
 
 /// Asks for a move, once there is an address for it.
 fn request_move(input: &StepInput<'_>, limits: &MoveLimits, load: Load) -> Result<Step, Refusal> {
-    let StepInput { state, wallet, holding: from, .. } = *input;
+    let StepInput { state, wallet, active_wallet: from, .. } = *input;
     let Load { asset, coins, amount, max_fee, gas_for, .. } = load;
     let (transfer, to, path) = match gas_for {
         Some(GasReceiver { address, deposit }) => {
@@ -483,7 +483,7 @@ fn request_move(input: &StepInput<'_>, limits: &MoveLimits, load: Load) -> Resul
         }
         None => (input.transfer, limits.to, own_path(from.network)),
     };
-    let Some((destination, _)) = holding(state, to)?.address_at(path) else {
+    let Some((destination, _)) = active_wallet(state, to)?.address_at(path) else {
         return derive_address(state, from, to, path);
     };
     let subtract_fee = asset.is_native() && gas_for.is_none();

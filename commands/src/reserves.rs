@@ -305,10 +305,10 @@ impl Epochs {
     async fn sign_one(&self, epoch: u32, wallet: WalletId) -> Result<(), Stop> {
         let loaded = self.proofs.bus.read(|state| {
             let open = state.reserves.current(epoch).ok()?;
-            let holding = state.wallets.get(&wallet)?.active().ok()?;
+            let active_wallet = state.wallets.get(&wallet)?.active().ok()?;
             let log = state.governance.in_force().ok()?.log;
             let text = statement::reserve_proof(log, open, wallet)?;
-            Some((holding.network, state.keys.get(&holding.key)?.active().cloned(), text))
+            Some((active_wallet.network, state.keys.get(&active_wallet.key)?.active().cloned(), text))
         });
         // Without a result, the epoch was closed meanwhile.
         let Some((network, active, text)) = loaded else { return Ok(()) };

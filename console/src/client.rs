@@ -179,8 +179,8 @@ async fn address_block(
 
 fn is_given_up(context: &PageContext, wallet: WalletId) -> bool {
     context.state(|state| {
-        let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
-        holding.is_none_or(|holding| holding.rotation.is_some())
+        let active_wallet = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
+        active_wallet.is_none_or(|active_wallet| active_wallet.rotation.is_some())
     })
 }
 
@@ -196,12 +196,12 @@ fn wallet_options(
     context.state(|state| {
         let mut wallets = Vec::new();
         for (id, wallet) in &state.wallets {
-            let Ok(holding) = wallet.active() else { continue };
+            let Ok(active_wallet) = wallet.active() else { continue };
             // A wallet with a single address always names the same path.
             let has_free_address = next_path(state, *id, Branch::Deposit)
-                .is_ok_and(|path| holding.addresses.at(path).is_none());
-            if holding.network == network && holding.rotation.is_none() && has_free_address {
-                wallets.push((*id, holding.tier));
+                .is_ok_and(|path| active_wallet.addresses.at(path).is_none());
+            if active_wallet.network == network && active_wallet.rotation.is_none() && has_free_address {
+                wallets.push((*id, active_wallet.tier));
             }
         }
         wallets.sort_by_key(|(id, tier)| (Some(*id) != current, *tier));

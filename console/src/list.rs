@@ -218,8 +218,8 @@ impl PageContext {
             return BTreeSet::new();
         }
         self.state(|state| {
-            let holdings = state.wallets.values().filter_map(|wallet| wallet.active().ok());
-            holdings.map(|holding| holding.network.native_asset()).collect()
+            let active_wallets = state.wallets.values().filter_map(|wallet| wallet.active().ok());
+            active_wallets.map(|active_wallet| active_wallet.network.native_asset()).collect()
         })
     }
 

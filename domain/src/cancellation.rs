@@ -191,8 +191,8 @@ impl Cancellations {
 /// accounts needn't pay from it.
 fn to_spend_first(state: &State, account: AccountId) -> Vec<Returned> {
     let is_retired = |wallet: WalletId| {
-        let holding = state.active_wallet(wallet).ok();
-        let key = holding.and_then(|holding| state.key(holding.key).existing().ok());
+        let active_wallet = state.active_wallet(wallet).ok();
+        let key = active_wallet.and_then(|active_wallet| state.key(active_wallet.key).existing().ok());
         key.is_some_and(|key| key.retired)
     };
     let outputs = state.cancellations.0.get(&account).into_iter().flat_map(BTreeMap::values);

@@ -319,7 +319,7 @@ impl State {
         self.wallets.get(&id).unwrap_or(&Wallet::UNKNOWN).active()
     }
 
-    pub(crate) fn holdings(&self) -> impl Iterator<Item = (WalletId, &ActiveWallet)> {
+    pub(crate) fn active_wallets(&self) -> impl Iterator<Item = (WalletId, &ActiveWallet)> {
         self.wallets.iter().filter_map(|(id, wallet)| Some((*id, wallet.active().ok()?)))
     }
 
@@ -364,15 +364,15 @@ impl State {
 
     /// Whether one of our wallets on this network has the address.
     pub(crate) fn is_own_address(&self, network: Network, address: &Address) -> bool {
-        self.holdings().any(|(_, holding)| {
-            holding.network == network && holding.addresses.contains_key(address)
+        self.active_wallets().any(|(_, wallet)| {
+            wallet.network == network && wallet.addresses.contains_key(address)
         })
     }
 
     /// The longest time in seconds for which users may be asked about a transfer from this wallet.
     pub fn transfer_lifetime_s(&self, wallet: WalletId) -> Result<u64, Refusal> {
         // Unknown wallets are refused elsewhere.
-        let tier = self.active_wallet(wallet).map_or(Tier::Hot, |holding| holding.tier);
+        let tier = self.active_wallet(wallet).map_or(Tier::Hot, |active_wallet| active_wallet.tier);
         Ok(self.policy()?.transfer_lifetime_s(tier))
     }
 
@@ -642,8 +642,8 @@ impl State {
 
     /// Keeps with a confirmed payment what was reserved for it, so that a reorg can be undone.
     fn record_spent(&mut self, id: TransferId, request: &TransferRequest) {
-        let holding = self.active_wallet(request.intent.wallet).ok();
-        let spent = holding.and_then(|holding| holding.funds.reserved_for(id));
+        let wallet = self.active_wallet(request.intent.wallet).ok();
+        let spent = wallet.and_then(|wallet| wallet.funds.reserved_for(id));
         let hold = |account| Some((account, *self.active_account(account).ok()?.holds.get(&id)?));
         let holds = request.intent.payers().into_iter().filter_map(hold).collect();
         if let Some(transfer) = self.transfers.get_mut(&id) {

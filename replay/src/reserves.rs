@@ -101,9 +101,9 @@ impl WalletFindings {
 /// so many have seen what it holds. `None` if it demands none, or if another epoch is open.
 fn demanded_observers(state: &State, epoch: u32, wallet: WalletId) -> Option<u8> {
     let policy = &state.governance.in_force().ok()?.policy;
-    let holding = state.wallets.get(&wallet)?.active().ok()?;
+    let active_wallet = state.wallets.get(&wallet)?.active().ok()?;
     let assets = &state.reserves.current(epoch).ok()?.wallets.get(&wallet)?.assets;
-    let counts = assets.iter().map(|held| policy.observers_of_wallet(wallet, holding, held.asset));
+    let counts = assets.iter().map(|held| policy.observers_of_wallet(wallet, active_wallet, held.asset));
     counts.max().filter(|count| *count > 0)
 }
 
@@ -349,9 +349,9 @@ fn check_seal(state: &State, open: &Epoch, sealed: &Sealed) -> Result<(), Findin
 fn check_balances(state: &State, open: &Epoch, balances: &Balances) -> Result<(), Finding> {
     let mut unmatched = balances.clone();
     for (wallet, reserve) in &open.wallets {
-        let holding = state.wallets.get(wallet).and_then(|wallet| wallet.active().ok());
+        let active_wallet = state.wallets.get(wallet).and_then(|wallet| wallet.active().ok());
         for HeldAsset { asset, chain, .. } in &reserve.assets {
-            let addresses = holding.into_iter().flat_map(|holding| holding.addresses.keys());
+            let addresses = active_wallet.into_iter().flat_map(|active_wallet| active_wallet.addresses.keys());
             let mut own_balances =
                 addresses.filter_map(|address| unmatched.remove(&(address.clone(), *asset)));
             let own = own_balances.try_fold(Amount::ZERO, Amount::checked_add).unwrap_or_default();
@@ -388,11 +388,11 @@ fn find_gaps(state: &State, counted: &Counted) -> Vec<WalletGap> {
     let Ok(open) = state.reserves.current(counted.epoch) else { return gaps };
     let counted_wallets = open.wallets.iter().filter(|(id, _)| counted.wallets.contains_key(*id));
     for (id, reserve) in counted_wallets {
-        let holding = state.wallets.get(id).and_then(|wallet| wallet.active().ok());
-        let Some(holding) = holding else { continue };
+        let active_wallet = state.wallets.get(id).and_then(|wallet| wallet.active().ok());
+        let Some(active_wallet) = active_wallet else { continue };
         for held in reserve.assets.iter().filter(|held| !held.held().is_zero()) {
             let HeldAsset { asset, chain, missing, ledger: _ } = *held;
-            let ledger = holding.funds.total(asset);
+            let ledger = active_wallet.funds.total(asset);
             // What is `missing` doesn't count as held. Only the rest of the difference needs an explanation.
             let on_chain = chain.checked_add(missing);
             let unexplained =

@@ -155,7 +155,7 @@ fn check_partial_signature(
     let attempt = partial.attempt;
     let wrong = EventError::Partial { attempt, place: partial.place };
     let wallet = wallet(state, attempts.request.intent.wallet)?;
-    let Ok(chain) = Chain::for_network(wallet.holding.network) else { return Err(wrong) };
+    let Ok(chain) = Chain::for_network(wallet.active_wallet.network) else { return Err(wrong) };
     let unsigned = UnsignedTx::parse(chain, attempts.current.unsigned.as_slice());
     let Ok(unsigned) = unsigned else { return Err(wrong) };
     let cosigner_set = CosignerSet::from_key(wallet.key)?;

@@ -121,12 +121,12 @@ const LEFT_BEHIND: ComputedField = ComputedField {
 
 /// The amounts that stay in a wallet after its rotation. `None` if the wallet has no successor.
 fn left_behind(state: &State, wallet: WalletId) -> Option<AssetAmounts> {
-    let holding = state.wallets.get(&wallet)?.active().ok()?;
-    holding.rotation.as_ref()?;
+    let active_wallet = state.wallets.get(&wallet)?.active().ok()?;
+    active_wallet.rotation.as_ref()?;
     let tokens = state.tokens();
-    let native = holding.network.native_asset();
-    let assets = holding.tokens().into_iter().chain([native]);
-    let amounts = assets.filter_map(|asset| Some((asset, holding.left_behind(asset, &tokens)?)));
+    let native = active_wallet.network.native_asset();
+    let assets = active_wallet.tokens().into_iter().chain([native]);
+    let amounts = assets.filter_map(|asset| Some((asset, active_wallet.left_behind(asset, &tokens)?)));
     Some(amounts.filter(|(_, amount)| !amount.is_zero()).collect())
 }
 
@@ -388,7 +388,7 @@ fn decode_attempt(
         .map_or(WalletContext { transfer: Some(transfer), intent: call, ..context }, |request| {
             context.paying(request)
         });
-    family(context.holding.network).ok()?.decode(&context, unsigned).ok()
+    family(context.active_wallet.network).ok()?.decode(&context, unsigned).ok()
 }
 
 /// The network of the row's wallet.

@@ -310,9 +310,9 @@ impl Application {
     fn descriptor(&self, id: WalletId) -> Result<views::WalletDescriptor, Failure> {
         let missing = || Failure::NotFound { what: "wallet", id: id.to_string() };
         let (network, active) = self.bus().read(|state| {
-            let holding = state.wallets.get(&id).ok_or_else(missing)?.active()?;
-            let active = state.keys.get(&holding.key).ok_or_else(missing)?.existing()?.clone();
-            Ok::<_, Failure>((holding.network, active))
+            let active_wallet = state.wallets.get(&id).ok_or_else(missing)?.active()?;
+            let active = state.keys.get(&active_wallet.key).ok_or_else(missing)?.existing()?.clone();
+            Ok::<_, Failure>((active_wallet.network, active))
         })?;
         let cosigner_set = self.stop_if_corrupt(cosigner_set_of(&active))?;
         let chain =

@@ -345,9 +345,9 @@ fn fee_account(state: &State, request: &RequestTransaction) -> AccountId {
     let governance = state.governance.in_force().ok();
     let gas_station =
         governance.and_then(|governance| governance.policy.gas_station.get(&asset.network()));
-    let holding = state.wallets.get(wallet).and_then(|wallet| wallet.active().ok());
-    let owner = holding.and_then(|holding| {
-        let (_, owner) = holding.address_at(AddressPath::OWN)?;
+    let active_wallet = state.wallets.get(wallet).and_then(|wallet| wallet.active().ok());
+    let owner = active_wallet.and_then(|active_wallet| {
+        let (_, owner) = active_wallet.address_at(AddressPath::OWN)?;
         owner
     });
     // Only that owner can call contracts, and it pays for its own calls.

@@ -293,8 +293,8 @@ impl Application {
         let Some(row) = rows.first() else { return Ok(None) };
         let address: Address = self.stop_if_corrupt(row.read("address"))?;
         Ok(self.bus().read(|state| {
-            let holding = state.wallets.get(&wallet)?.active().ok()?;
-            Some(holding.addresses.get(&address)?.path)
+            let active_wallet = state.wallets.get(&wallet)?.active().ok()?;
+            Some(active_wallet.addresses.get(&address)?.path)
         }))
     }
 
@@ -317,13 +317,13 @@ impl Application {
     ) -> Result<(Address, AddressPath, String), Failure> {
         let missing = || Failure::NotFound { what: "wallet", id: wallet.to_string() };
         let (network, path, id, key) = self.bus().read(|state| {
-            let holding = state.wallets.get(&wallet).ok_or_else(missing)?.active()?;
+            let active_wallet = state.wallets.get(&wallet).ok_or_else(missing)?.active()?;
             // Checked before the key, because this refusal names the successor, which must be used instead.
-            holding.check_not_rotated()?;
-            let active = state.keys.get(&holding.key).ok_or_else(missing)?.active()?.clone();
+            active_wallet.check_not_rotated()?;
+            let active = state.keys.get(&active_wallet.key).ok_or_else(missing)?.active()?.clone();
             let path =
                 existing_path.map_or_else(|| next_path(state, wallet, Branch::Deposit), Ok)?;
-            Ok::<_, Failure>((holding.network, path, holding.key, active))
+            Ok::<_, Failure>((active_wallet.network, path, active_wallet.key, active))
         })?;
         let address = key_address(&key, network, path).map_err(|error| {
             Failure::Corrupt(format!("the public key of {id} in the log is unusable: {error}"))

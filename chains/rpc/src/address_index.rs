@@ -33,13 +33,13 @@ impl AddressIndex {
     /// Adds the addresses that were derived since the last call.
     pub fn refresh(&mut self, state: &State) {
         for (id, wallet) in &state.wallets {
-            let Ok(holding) = wallet.active() else { continue };
-            if holding.network != self.network {
+            let Ok(active_wallet) = wallet.active() else { continue };
+            if active_wallet.network != self.network {
                 continue;
             }
             let next = self.next.entry(*id).or_default();
-            for (index, address) in holding.addresses.deposits_from(*next) {
-                let derived = holding.addresses.get(address);
+            for (index, address) in active_wallet.addresses.deposits_from(*next) {
+                let derived = active_wallet.addresses.get(address);
                 if let Some(account) = derived.and_then(|derived| derived.account) {
                     self.owners.insert(address.clone(), Owner { wallet: *id, account });
                 }

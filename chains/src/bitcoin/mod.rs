@@ -166,7 +166,7 @@ impl ChainFamily for Bitcoin {
         context: &WalletContext<'_>,
         raw: &Bytes,
     ) -> Result<Vec<Utxo>, TransactionError> {
-        signed::change(context.holding, raw)
+        signed::change(context.active_wallet, raw)
     }
 
     fn has_contracts(&self) -> bool {

@@ -107,11 +107,11 @@ impl Planner for Bitcoin {
         quote: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
         let quote: BitcoinTxParams = quote.read()?;
-        let chain = Chain::for_network(context.holding.network).map_err(PlanError::not_yet)?;
+        let chain = Chain::for_network(context.active_wallet.network).map_err(PlanError::not_yet)?;
         let rate = SatPerKvb(quote.per_kvb.max(quote.floor_per_kvb));
         let bid = FeeBump { rate, max_fee: stuck.max_fee, replaced: stuck.attempts.highest_fee() };
         // The log's paths are good enough here, because signers derive the addresses again.
-        let owns = |address: &Address| Some(context.holding.addresses.get(address)?.path);
+        let owns = |address: &Address| Some(context.active_wallet.addresses.get(address)?.path);
         match context.key.plan.protocol.scheme() {
             KeyScheme::Threshold | KeyScheme::SingleKey => {
                 bump_single_key(chain, context, stuck, &owns, bid)

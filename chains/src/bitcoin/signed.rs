@@ -48,10 +48,10 @@ pub fn decode_signed(chain: &Chain, raw: &[u8]) -> Result<SignedView, Transactio
 }
 
 /// The outputs to the wallet's change address.
-pub(super) fn change(holding: &ActiveWallet, raw: &Bytes) -> Result<Vec<Utxo>, TransactionError> {
-    let signed = decode_signed(Chain::for_network(holding.network)?, raw.as_slice())?;
+pub(super) fn change(wallet: &ActiveWallet, raw: &Bytes) -> Result<Vec<Utxo>, TransactionError> {
+    let signed = decode_signed(Chain::for_network(wallet.network)?, raw.as_slice())?;
     let coin = |(vout, (address, amount)): (u32, (Option<Address>, Amount))| {
-        let path = holding.addresses.get(&address?)?.path;
+        let path = wallet.addresses.get(&address?)?.path;
         let outpoint = OutPoint { txid: signed.id.clone(), vout };
         matches!(path.branch, Branch::Change).then_some(Utxo::new(outpoint, amount, path))
     };

@@ -85,7 +85,7 @@ impl ChainFamily for Cardano {
         context: &WalletContext<'_>,
         unsigned: &Bytes,
     ) -> Result<DecodedTx, TransactionError> {
-        let chain = Chain::for_network(context.holding.network)?;
+        let chain = Chain::for_network(context.active_wallet.network)?;
         let transaction = Transaction::parse(unsigned.as_slice())?;
         let reserved = reserved(context)?;
         let spent = transaction.inputs.iter().map(|input| {
@@ -98,14 +98,14 @@ impl ChainFamily for Cardano {
         let Paid { payments, coins_with_tokens, total } =
             Paid::from_transaction(context, chain, &transaction)?;
         let spent_amounts =
-            spent.iter().flat_map(|coin| coin.sums(context.holding.network.native_asset()));
+            spent.iter().flat_map(|coin| coin.sums(context.active_wallet.network.native_asset()));
         if add_up(spent_amounts)? != total {
             return Err(bad("it pays more or less than the log's UTXOs have"));
         }
         let cost = Amount::new(transaction.fee.into()).checked_add(coins_with_tokens);
         let time_of = |slot| chain.time_of(slot).ok_or_else(|| bad("it expired years ago"));
         let expires = transaction.ttl.map(time_of).transpose()?;
-        if expires.is_none() && context.holding.tier != Tier::Cold {
+        if expires.is_none() && context.active_wallet.tier != Tier::Cold {
             return Err(bad("it never expires, which only a cold wallet's transactions may"));
         }
         let takes =
@@ -152,9 +152,9 @@ impl ChainFamily for Cardano {
         context: &WalletContext<'_>,
         raw: &Bytes,
     ) -> Result<Vec<Utxo>, TransactionError> {
-        let network = context.holding.network;
+        let network = context.active_wallet.network;
         let (transaction, _) = Transaction::parse_signed(raw.as_slice())?;
-        let Some((own, _)) = context.holding.address_at(CHANGE) else { return Ok(Vec::new()) };
+        let Some((own, _)) = context.active_wallet.address_at(CHANGE) else { return Ok(Vec::new()) };
         let own = address::parse(network, own.as_str()).map_err(bad)?;
         let txid: Txid = hex::encode(transaction.id()?).into();
         let outputs = (0..).zip(&transaction.outputs).filter(|(_, output)| output.to == own);
@@ -172,7 +172,7 @@ impl ChainFamily for Cardano {
 fn reserved<'a>(
     context: &WalletContext<'a>,
 ) -> Result<BTreeMap<transaction::Input, &'a Utxo>, TransactionError> {
-    let transfers = context.holding.funds.coins().map_err(bad)?.reserved.iter();
+    let transfers = context.active_wallet.funds.coins().map_err(bad)?.reserved.iter();
     let matching =
         transfers.filter(|(id, _)| context.transfer.is_none_or(|transfer| transfer == **id));
     let coins = matching.flat_map(|(_, coins)| coins.values());

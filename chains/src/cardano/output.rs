@@ -11,7 +11,7 @@ pub(super) fn tokens(
     output: &Output,
 ) -> Result<AssetAmounts, TransactionError> {
     let sums = output.tokens.iter().map(|(unit, amount)| {
-        let asset = asset_of(context.tokens, context.holding.network, unit)?;
+        let asset = asset_of(context.tokens, context.active_wallet.network, unit)?;
         Ok::<_, TransactionError>((asset, Amount::new((*amount).into())))
     });
     sums.collect()

@@ -113,7 +113,7 @@ impl Planner for Cardano {
         let request = &stuck.attempts.request;
         let max_fee = lovelace(stuck.max_fee);
         let intent = &request.intent;
-        let tier = context.holding.tier;
+        let tier = context.active_wallet.tier;
         let builder = Builder::new(context.key, context.tokens, intent.network(), tier, quote)?;
         let coins = stuck.reserved(context)?;
         let moved_coins = if request.is_automatic() { coins.as_slice() } else { &[] };

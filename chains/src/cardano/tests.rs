@@ -55,7 +55,7 @@ pub(crate) fn unsigned(
 }
 
 fn transaction(context: &WalletContext<'_>, coins: &[Utxo], pays: Option<&Intent>) -> Transaction {
-    let network = context.holding.network;
+    let network = context.active_wallet.network;
     let protocol = context.key.plan.protocol;
     let key = context.key.public_key.as_slice();
     let bytes = |text: &str| address::parse(network, text).unwrap();
@@ -277,8 +277,8 @@ fn planned(
     withdrawal: &ApprovedWithdrawal,
     coins: &[Utxo],
 ) -> Result<(PlannedTx, Spends), PlanError> {
-    let key = withdrawal.holding.key;
-    let tier = withdrawal.holding.tier;
+    let key = withdrawal.active_wallet.key;
+    let tier = withdrawal.active_wallet.tier;
     let created = Created { network: Network::CARDANO, key, tier };
     let mut wallet = Wallet::default();
     let added = coins.iter().map(|coin| UtxoAdded { utxo: coin.clone() }.into());
@@ -319,7 +319,7 @@ fn a_plan_pays_as_approved_and_keeps_all_other_tokens() {
         (250, true, false, Tier::Hot),
     ] {
         let (mut withdrawal, coins, [usdx, _]) = with_tokens();
-        withdrawal.holding.tier = tier;
+        withdrawal.active_wallet.tier = tier;
         withdrawal.intent.asset = if of_token { usdx } else { native };
         (withdrawal.intent.amount, withdrawal.intent.subtract_fee) =
             (Amount::new(amount), subtract_fee);
@@ -347,7 +347,7 @@ fn only_a_cold_wallets_transaction_may_never_expire() {
     let transaction = transaction(&withdrawal.of(), &coins, Some(&withdrawal.intent));
     let never = Bytes(Transaction { ttl: None, ..transaction }.unsigned().unwrap());
     for (tier, is_allowed) in [(Tier::Hot, false), (Tier::Warm, false), (Tier::Cold, true)] {
-        withdrawal.holding.tier = tier;
+        withdrawal.active_wallet.tier = tier;
         assert_eq!(withdrawal.judge(never.clone()).is_ok(), is_allowed, "{tier:?}");
     }
 }

@@ -63,7 +63,7 @@ fn id<T: FromStr<Err: Debug>>() -> T {
 
 /// A wallet, and an approved payment without an attempt.
 pub(crate) struct ApprovedWithdrawal {
-    pub(crate) holding: ActiveWallet,
+    pub(crate) active_wallet: ActiveWallet,
     pub(crate) key: ActiveKey,
     transfer: Transfer,
     pub(crate) intent: Intent,
@@ -148,7 +148,7 @@ impl ApprovedWithdrawal {
             (key_address(&key, network, path).unwrap(), DerivedAddress { path, account: None })
         };
         let addresses = paths.into_iter().map(address).collect();
-        let holding = ActiveWallet {
+        let active_wallet = ActiveWallet {
             network,
             key: key.plan.key,
             tier: Tier::Hot,
@@ -158,7 +158,7 @@ impl ApprovedWithdrawal {
         };
         let intent = intent(network, stranger(network), PAID.into(), MAX_FEE.into());
         let transfer = Transfer::default();
-        let mut withdrawal = Self { holding, key, transfer, intent, tokens: Tokens::default() };
+        let mut withdrawal = Self { active_wallet, key, transfer, intent, tokens: Tokens::default() };
         withdrawal.reserve(&coins(), NONCE);
         withdrawal.approve();
         withdrawal
@@ -201,15 +201,15 @@ impl ApprovedWithdrawal {
 
     pub(crate) fn reserve(&mut self, coins: &[Utxo], account_nonce: u64) {
         let id = self.transfer_id();
-        match &mut self.holding.funds {
+        match &mut self.active_wallet.funds {
             Funds::Coins(coin_funds) => {
                 let reserved = coins.iter().map(|coin| (coin.outpoint.clone(), coin.clone()));
                 coin_funds.reserved.insert(id, reserved.collect());
             }
             Funds::Balance(balance) => {
-                let sums = native(self.holding.network, PAID + MAX_FEE);
+                let sums = native(self.active_wallet.network, PAID + MAX_FEE);
                 let from = AddressPath::OWN;
-                let has_nonces = self.holding.network.funds() == FundsModel::AccountWithNonce;
+                let has_nonces = self.active_wallet.network.funds() == FundsModel::AccountWithNonce;
                 let account_nonce = has_nonces.then_some(account_nonce);
                 let reserved = Reservation { from, account_nonce, own_pays_fee: false, sums };
                 balance.reserved.insert(id, reserved);
@@ -220,8 +220,8 @@ impl ApprovedWithdrawal {
     /// Reserves this much of the native coins for the payment, on networks with accounts.
     pub(crate) fn reserve_coins(&mut self, units: u64) {
         let id = self.transfer_id();
-        let sums = native(self.holding.network, units);
-        let Funds::Balance(balance) = &mut self.holding.funds else {
+        let sums = native(self.active_wallet.network, units);
+        let Funds::Balance(balance) = &mut self.active_wallet.funds else {
             panic!("a wallet with UTXOs")
         };
         balance.reserved.get_mut(&id).unwrap().sums = sums;
@@ -239,15 +239,15 @@ impl ApprovedWithdrawal {
     pub(crate) fn of(&self) -> WalletContext<'_> {
         let from = self.transfer.request().map_or(AddressPath::OWN, TransferRequest::sender);
         let transfer = Some(self.transfer_id());
-        let holding = &self.holding;
+        let active_wallet = &self.active_wallet;
         let key = &self.key;
         let tokens = &self.tokens;
         let intent = Some(&self.intent);
-        WalletContext { holding, key, tokens, from, transfer, intent }
+        WalletContext { active_wallet, key, tokens, from, transfer, intent }
     }
 
     fn key_at(&self, path: AddressPath) -> Option<SpendCondition> {
-        let chain = bitcoin::Chain::for_network(self.holding.network).unwrap();
+        let chain = bitcoin::Chain::for_network(self.active_wallet.network).unwrap();
         SpendCondition::at(chain, self.key.plan.protocol, self.key.public_key.as_slice(), path).ok()
     }
 
@@ -256,7 +256,7 @@ impl ApprovedWithdrawal {
         let other = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
         let transfer = if nonce == NONCE { self.transfer_id() } else { other };
         let context = WalletContext { transfer: Some(transfer), ..self.of() };
-        match self.holding.network.funds() {
+        match self.active_wallet.network.funds() {
             FundsModel::AccountWithMarker => {
                 return solana::tests::unsigned(&context, Some(intent));
             }
@@ -264,18 +264,18 @@ impl ApprovedWithdrawal {
             FundsModel::NodeBalance => return lightning::tests::unsigned(&context, intent),
             FundsModel::Utxo | FundsModel::AccountWithNonce => {}
         }
-        if let Ok(chain) = bitcoin::Chain::for_network(self.holding.network) {
+        if let Ok(chain) = bitcoin::Chain::for_network(self.active_wallet.network) {
             return self.spend(chain, intent, coins).to_bytes();
         }
-        if self.holding.network.funds() == FundsModel::Utxo {
+        if self.active_wallet.network.funds() == FundsModel::Utxo {
             return cardano::tests::unsigned(&self.of(), coins, Some(intent));
         }
-        if self.holding.network.namespace() == "starknet" {
+        if self.active_wallet.network.namespace() == "starknet" {
             return starknet::tests::unsigned(&context, Some(intent), nonce);
         }
-        let chain = ethereum::Chain::for_network(self.holding.network).unwrap();
+        let chain = ethereum::Chain::for_network(self.active_wallet.network).unwrap();
         let gas = Gas { limit: MIN_GAS, max_fee_per_gas: 40, max_priority_fee: 2 };
-        let own = key_address(&self.key, self.holding.network, AddressPath::OWN).unwrap();
+        let own = key_address(&self.key, self.active_wallet.network, AddressPath::OWN).unwrap();
         let unsigned = match self.tokens.get(intent.asset) {
             Some(token) => {
                 let payment = TokenPayment { from: &own, intent, token };
@@ -288,7 +288,7 @@ impl ApprovedWithdrawal {
 
     /// Adds a token to the policy.
     pub(crate) fn admit(&mut self, symbol: &str, id: &str) -> Asset {
-        let asset = format!("{}/{symbol}", self.holding.network).parse().unwrap();
+        let asset = format!("{}/{symbol}", self.active_wallet.network).parse().unwrap();
         let id = id.parse().unwrap();
         let token = Token { id, decimals: 0, min_sweep: sats(1), closed: false };
         self.tokens.0.insert(asset, token);
@@ -321,7 +321,7 @@ impl ApprovedWithdrawal {
 
     /// The next attempt. Its fee in the log is what the transaction costs.
     fn attempt(&self, unsigned: Bytes) -> AttemptAuthorized {
-        let read = family(self.holding.network).unwrap().decode(&self.of(), &unsigned);
+        let read = family(self.active_wallet.network).unwrap().decode(&self.of(), &unsigned);
         let fee = read.map_or(Amount::ZERO, |decoded| decoded.cost);
         let attempt = self.transfer.attempts().map_or(1, |attempts| attempts.current.attempt + 1);
         AttemptAuthorized { attempt, unsigned, fee, key: self.key.plan.key, signers: Vec::new() }
@@ -443,7 +443,7 @@ fn only_the_tokens_contract_in_the_policy_can_be_called() {
         let honest = withdrawal.payment(&approved, &[], NONCE);
         let checked = withdrawal.judge(honest.clone()).unwrap();
         assert_eq!((checked.sign.len(), checked.conflict_set.uses.len()), (1, 1), "{network}");
-        let own = withdrawal.holding.addresses.keys().next().cloned().unwrap();
+        let own = withdrawal.active_wallet.addresses.keys().next().cloned().unwrap();
         for wrong in [
             coins_alone,
             Intent { asset: other, ..approved.clone() },
@@ -497,7 +497,7 @@ fn an_item_is_paid_only_by_the_approved_safe_transfer() {
         let others = format!("{standard}:0x2791Bca1f2de4661ED88A30C99A7a9449Aa84174");
         let others = withdrawal.admit("apes", &others);
         let approved = withdrawal.intent.clone();
-        let own = withdrawal.holding.addresses.keys().next();
+        let own = withdrawal.active_wallet.addresses.keys().next();
         let own = own.cloned().unwrap();
         let honest = withdrawal.payment(&approved, &[], NONCE);
         withdrawal.judge(honest.clone()).unwrap();
@@ -553,11 +553,11 @@ fn an_internal_move_must_pay_the_key_of_the_receiving_wallet() {
         let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
         withdrawal.judge(payment).unwrap();
         // The log claims that the stranger's address belongs to the receiving wallet.
-        let mut holding = withdrawal.holding.clone();
+        let mut active_wallet = withdrawal.active_wallet.clone();
         let to = withdrawal.intent.destination.clone();
         let path = AddressPath { branch: Branch::Deposit, index: 0 };
-        holding.addresses.insert(to, DerivedAddress { path, account: None });
-        let receiver = Some(WalletContext { holding: &holding, ..withdrawal.of() });
+        active_wallet.addresses.insert(to, DerivedAddress { path, account: None });
+        let receiver = Some(WalletContext { active_wallet: &active_wallet, ..withdrawal.of() });
         let attempts = withdrawal.transfer.attempts().unwrap();
         let max_cancellation_fee = Amount::ZERO;
         let case =
@@ -571,7 +571,7 @@ fn a_changed_byte_never_changes_the_payment_unnoticed() {
     let items =
         [ApprovedWithdrawal::with_item("erc721", 1), ApprovedWithdrawal::with_item("erc1155", 5)];
     for mut withdrawal in Network::ALL.map(ApprovedWithdrawal::on).into_iter().chain(items) {
-        let network = withdrawal.holding.network;
+        let network = withdrawal.active_wallet.network;
         let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
         let family = family(network).unwrap();
         let honest = family.decode(&withdrawal.of(), &payment).unwrap();
@@ -662,7 +662,7 @@ fn a_payment_from_unreserved_funds_is_refused() {
         // the payment.
         let honest = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
         withdrawal.reserve(&[coin(1, 5_000_001)], NONCE);
-        if let Funds::Balance(balance) = &mut withdrawal.holding.funds {
+        if let Funds::Balance(balance) = &mut withdrawal.active_wallet.funds {
             let id = withdrawal.intent.transfer;
             let reserved = balance.reserved.get_mut(&id).unwrap();
             reserved.sums = native(network, PAID);
@@ -695,7 +695,7 @@ fn an_address_that_the_wallets_key_does_not_have_is_a_strangers() {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
         let derived = DerivedAddress { path: CHANGE, account: None };
-        withdrawal.holding.addresses.insert(stranger(network), derived);
+        withdrawal.active_wallet.addresses.insert(stranger(network), derived);
         assert!(withdrawal.judge(payment).is_ok(), "it still counts as a payment");
         let nothing = Intent { amount: Amount::ZERO, ..withdrawal.intent.clone() };
         if network.funds() == FundsModel::AccountWithNonce {
@@ -861,7 +861,7 @@ fn a_cancellation_must_return_everything() {
         } else if network.namespace() == "starknet" {
             starknet::tests::unsigned(&withdrawal.of(), None, NONCE)
         } else {
-            let (own, _) = withdrawal.holding.addresses.first_key_value().unwrap();
+            let (own, _) = withdrawal.active_wallet.addresses.first_key_value().unwrap();
             let gas = Gas { limit: MIN_GAS, max_fee_per_gas: 45, max_priority_fee: 3 };
             let chain = ethereum::Chain::for_network(network).unwrap();
             ethereum::cancel(chain, own, NONCE, gas).unwrap().to_bytes()
@@ -913,7 +913,7 @@ fn the_policy_can_let_a_cancellation_cost_more_than_the_payment() {
     let mut withdrawal = ApprovedWithdrawal::on(network);
     let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
     withdrawal.judge(payment).unwrap();
-    let (own, _) = withdrawal.holding.addresses.first_key_value().unwrap();
+    let (own, _) = withdrawal.active_wallet.addresses.first_key_value().unwrap();
     let gas = Gas { limit: MIN_GAS, max_fee_per_gas: 200, max_priority_fee: 3 };
     let unsigned =
         ethereum::cancel(ethereum::Chain::for_network(network).unwrap(), own, NONCE, gas).unwrap();
@@ -966,7 +966,7 @@ fn a_child_spends_only_the_change_of_its_parent() {
     refused(judge_child(&mut withdrawal, 2, &first_child).0, ErrorCode::SignerIntentMismatch);
     withdrawal.transfer = after;
     // Another payment excludes neither the first attempt nor its child.
-    let reserved = withdrawal.holding.clone();
+    let reserved = withdrawal.active_wallet.clone();
     let others = [coin(2, 5_000_000)];
     withdrawal.reserve(&others, 0);
     let before = withdrawal.transfer.clone();
@@ -974,7 +974,7 @@ fn a_child_spends_only_the_change_of_its_parent() {
     let attempt = withdrawal.attempt(another.to_bytes());
     withdrawal.record(attempt);
     refused(withdrawal.check(), ErrorCode::SignerAttemptConflict);
-    (withdrawal.transfer, withdrawal.holding) = (before, reserved);
+    (withdrawal.transfer, withdrawal.active_wallet) = (before, reserved);
     // A second child of the same parent, and a child of a replacement.
     let higher = FeeBump { replaced: Some(first_child.fee().unwrap()), ..bid };
     let second_child = child_of(&withdrawal, &first, higher);
@@ -1096,7 +1096,7 @@ fn a_move_arrives_only_in_the_output_that_pays_the_receiver() {
     let outputs = withdrawal.record_payment().output;
     let destination = DerivedAddress { path: bitcoin::CHANGE, account: None };
     let addresses = [(withdrawal.intent.destination.clone(), destination)].into_iter().collect();
-    let holding = ActiveWallet { addresses, ..withdrawal.holding.clone() };
+    let active_wallet = ActiveWallet { addresses, ..withdrawal.active_wallet.clone() };
     let to = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
     let Transfer::Signed(attempts) = &mut withdrawal.transfer else { panic!("not signed") };
     attempts.request.internal = Some(InternalTransfer {
@@ -1106,7 +1106,7 @@ fn a_move_arrives_only_in_the_output_that_pays_the_receiver() {
         utxos: Vec::new(),
         allows: None,
     });
-    let receiver = Some(WalletContext { holding: &holding, ..withdrawal.of() });
+    let receiver = Some(WalletContext { active_wallet: &active_wallet, ..withdrawal.of() });
     let case = TransferContext { receiver, ..withdrawal.case() };
     let signed = case.attempts.signed.as_ref().unwrap();
     let judge = |vout| check_arrival(&case, signed, vout).map_err(|refusal| refusal.rule);
@@ -1121,7 +1121,7 @@ fn a_move_arrives_only_in_the_output_that_pays_the_receiver() {
 
 impl ApprovedWithdrawal {
     fn judge_uses(&self, unsigned: &bitcoin::UnsignedTx) -> Vec<ConflictKey> {
-        let family = family(self.holding.network).unwrap();
+        let family = family(self.active_wallet.network).unwrap();
         let decoded = family.decode(&self.of(), &unsigned.to_bytes()).unwrap();
         decoded.takes.into_keys().collect()
     }

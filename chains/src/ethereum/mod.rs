@@ -138,7 +138,7 @@ fn payment_of(
     context: &WalletContext<'_>,
     unsigned: &UnsignedTx,
 ) -> Result<Option<Payment>, TransactionError> {
-    let network = context.holding.network;
+    let network = context.active_wallet.network;
     let fields = &unsigned.payment;
     // A cancellation sends no coins and no data, to the wallet itself.
     if fields.value == 0
@@ -182,7 +182,7 @@ fn check_owner(
     owner: Option<&Address>,
 ) -> Result<(), TransactionError> {
     let Some(owner) = owner else { return Ok(()) };
-    let own = key_address(context.key, context.holding.network, context.from).map_err(bad)?;
+    let own = key_address(context.key, context.active_wallet.network, context.from).map_err(bad)?;
     if *owner == own {
         Ok(())
     } else {

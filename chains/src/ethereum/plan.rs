@@ -93,7 +93,7 @@ impl Planner for Ethereum {
         quote: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
         let quote: EthereumTxParams = quote.read()?;
-        let chain = Chain::for_network(context.holding.network).map_err(PlanError::not_yet)?;
+        let chain = Chain::for_network(context.active_wallet.network).map_err(PlanError::not_yet)?;
         // Nodes replace a transaction only by one that offers more.
         let mut highest = parse(chain, &stuck.attempts.current)?.gas();
         for earlier in stuck.earlier(|bytes| UnsignedTx::parse(chain, bytes))? {

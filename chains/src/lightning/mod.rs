@@ -111,7 +111,7 @@ impl ChainFamily for Lightning {
         if context.transfer != Some(order.transfer) {
             return Err(bad("the order is for another transfer"));
         }
-        let network = context.holding.network;
+        let network = context.active_wallet.network;
         let request = context.intent.and_then(|intent| intent.request.as_ref());
         let (to, amount, receipt) = match (&order.act, request) {
             (GateAction::Pay { invoice, .. }, Some(approved)) => {

@@ -164,7 +164,7 @@ fn own_key(Sender { key, .. }: Sender<'_>) -> Result<Key, TransactionError> {
 }
 
 fn payment(context: &WalletContext<'_>, pays: &Pays) -> Result<Payment, TransactionError> {
-    let network = context.holding.network;
+    let network = context.active_wallet.network;
     let asset = match &pays.token {
         None => network.native_asset(),
         Some(mint) => {

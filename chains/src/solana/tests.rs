@@ -29,7 +29,7 @@ pub(crate) fn unsigned(context: &WalletContext<'_>, pays: Option<&Intent>) -> By
 
 /// The transaction that the planner would make.
 fn transaction(context: &WalletContext<'_>, pays: Option<&Intent>) -> Transaction {
-    let network = context.holding.network;
+    let network = context.active_wallet.network;
     let own = own_key(context.sender()).unwrap();
     let protocol = context.key.plan.protocol;
     let from = key_at(protocol, context.key.public_key.as_slice(), context.from).unwrap();

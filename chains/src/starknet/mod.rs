@@ -66,7 +66,7 @@ impl ChainFamily for Starknet {
         context: &WalletContext<'_>,
         unsigned: &Bytes,
     ) -> Result<DecodedTx, TransactionError> {
-        let network = context.holding.network;
+        let network = context.active_wallet.network;
         let account = account(context.sender())?;
         let transaction = Transaction::parse(&account, unsigned.as_slice())?;
         let too_much = || bad("payment and fee are above 2^128 fri");

@@ -75,7 +75,7 @@ impl ChainFamily for Tron {
         if parsed.mark != transaction::mark(transfer) {
             return Err(bad("it is another transfer's transaction"));
         }
-        let network = context.holding.network;
+        let network = context.active_wallet.network;
         let asset = match parsed.token {
             None => network.native_asset(),
             Some(call) => asset_of(context.tokens, network, &call.contract)

@@ -27,7 +27,7 @@ pub(crate) fn unsigned(context: &WalletContext<'_>, pays: &Intent) -> Bytes {
 
 /// A payment that expires at this time.
 pub(crate) fn until(context: &WalletContext<'_>, pays: &Intent, expires: Timestamp) -> Bytes {
-    let network = context.holding.network;
+    let network = context.active_wallet.network;
     let token = context.tokens.get(pays.asset);
     let contract = token.map(|token| token::contract(network, token).unwrap());
     let transaction = Transaction {

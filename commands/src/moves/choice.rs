@@ -54,7 +54,7 @@ pub(super) struct GasReceiver {
 
 /// Everything that decides a wallet's next move.
 pub(super) struct Choosing<'a> {
-    pub(super) holding: &'a ActiveWallet,
+    pub(super) active_wallet: &'a ActiveWallet,
     pub(super) key: &'a ActiveKey,
     pub(super) tokens: &'a Tokens,
     pub(super) limits: &'a MoveLimits,
@@ -70,19 +70,19 @@ pub(super) struct Choosing<'a> {
 pub(super) const MAX_CANDIDATES: usize = 1_000;
 
 /// The maximum number of UTXOs that one move spends.
-pub(super) fn max_coins(holding: &ActiveWallet, key: &ActiveKey) -> usize {
-    planner(holding.network).map_or(1, |planner| planner.max_sweep_inputs(key))
+pub(super) fn max_coins(wallet: &ActiveWallet, key: &ActiveKey) -> usize {
+    planner(wallet.network).map_or(1, |planner| planner.max_sweep_inputs(key))
 }
 
 /// Whether a payment could need more UTXOs than a transaction can spend. Always false for
 /// cosigners' wallets, because users would have to sign for joining UTXOs.
-pub(super) fn has_too_many_coins(holding: &ActiveWallet, coins: &UtxoSet, key: &ActiveKey) -> bool {
-    key.plan.protocol.scheme() != KeyScheme::Multisig && coins.free.len() > max_coins(holding, key)
+pub(super) fn has_too_many_coins(wallet: &ActiveWallet, coins: &UtxoSet, key: &ActiveKey) -> bool {
+    key.plan.protocol.scheme() != KeyScheme::Multisig && coins.free.len() > max_coins(wallet, key)
 }
 
 impl Choosing<'_> {
     pub(super) fn next(&self) -> Choice {
-        match &self.holding.funds {
+        match &self.active_wallet.funds {
             Funds::Coins(coins) => self.choose_coins(coins),
             Funds::Balance(balance) => self.choose_address(balance),
         }
@@ -100,10 +100,10 @@ impl Choosing<'_> {
     /// If the wallet is given up, the largest UTXOs go first, so that most of the money is safe
     /// soon. Otherwise joins the smallest ones if there are too many.
     fn choose_coins(&self, coins: &UtxoSet) -> Choice {
-        let max_coins = max_coins(self.holding, self.key);
+        let max_coins = max_coins(self.active_wallet, self.key);
         let free: Vec<&Utxo> = if self.is_given_up() {
             coins.free.largest_first().take(max_coins).collect()
-        } else if has_too_many_coins(self.holding, coins, self.key)
+        } else if has_too_many_coins(self.active_wallet, coins, self.key)
             && let Some(coin_cost) = self.coin_cost()
         {
             let mut smallest: Vec<_> =
@@ -119,7 +119,7 @@ impl Choosing<'_> {
 
     /// What one more UTXO adds to the cost of a move.
     fn coin_cost(&self) -> Option<Amount> {
-        let native = self.holding.network.native_asset();
+        let native = self.active_wallet.network.native_asset();
         let cost = |inputs| (self.fee)(native, self.key, inputs);
         cost(2)?.checked_sub(cost(1)?)
     }
@@ -156,7 +156,7 @@ impl Choosing<'_> {
         account: &ChainAccount,
         own: &ChainAccount,
     ) -> Choice {
-        let native = self.holding.network.native_asset();
+        let native = self.active_wallet.network.native_asset();
         let own_free = own.balance_in(native).free();
         let mut assets = account.assets.iter().map(|(asset, balance)| (*asset, *balance));
         let token = assets.find(|(asset, balance)| {
@@ -168,7 +168,7 @@ impl Choosing<'_> {
             return self.choose_native(address, &[(None, address_free)]);
         };
         let max_cost = self.max_cost();
-        let own_pays = planner(self.holding.network)
+        let own_pays = planner(self.active_wallet.network)
             .is_ok_and(strongroom_chains::ChainFamily::own_address_pays_for_tokens);
         let gas = if own_pays { own_free } else { address_free };
         match (self.fee)(asset, self.key, 0).filter(|fee| *fee <= max_cost) {
@@ -200,7 +200,7 @@ impl Choosing<'_> {
         receiver_free: Amount,
         own_free: Amount,
     ) -> Choice {
-        let native = self.holding.network.native_asset();
+        let native = self.active_wallet.network.native_asset();
         let Some(gas_move_fee) = (self.fee)(native, self.key, 1) else {
             return Choice::TooExpensive;
         };
@@ -223,7 +223,7 @@ impl Choosing<'_> {
     }
 
     fn choose_native(&self, from: AddressPath, parts: &[(Option<&OutPoint>, Amount)]) -> Choice {
-        let asset = self.holding.network.native_asset();
+        let asset = self.active_wallet.network.native_asset();
         let fee = |inputs| (self.fee)(asset, self.key, inputs);
         choose(from, asset, parts, fee, self.max_cost())
     }

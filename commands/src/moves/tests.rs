@@ -111,10 +111,10 @@ fn next_after(state: &State, fee: u128, refill: Option<Timestamp>) -> Step {
 }
 
 fn step_with(state: &State, fee: Option<Fee<'_>>, memory: &InternalTransferScratch) -> Step {
-    let holding = holding(state, OLD).unwrap();
+    let active_wallet = active_wallet(state, OLD).unwrap();
     let now = Timestamp::default();
     let transfer = SWEEP;
-    step(&StepInput { state, wallet: OLD, holding, fee, transfer, now, memory }).unwrap()
+    step(&StepInput { state, wallet: OLD, active_wallet, fee, transfer, now, memory }).unwrap()
 }
 
 fn swept(step: Step) -> MoveRequested {
@@ -203,10 +203,10 @@ fn choose_with(
     fee: Fee<'_>,
     rejected: &Rejected,
 ) -> Choice {
-    let holding = holding(state, OLD).unwrap();
+    let active_wallet = active_wallet(state, OLD).unwrap();
     let choosing = Choosing {
-        holding,
-        key: key_of(state, holding).unwrap(),
+        active_wallet,
+        key: key_of(state, active_wallet).unwrap(),
         tokens,
         limits,
         fee,
@@ -323,7 +323,7 @@ fn an_alert_says_that_the_gas_account_is_low_before_it_is_empty() {
         let limits = MoveLimits { rotation: None, total: Amount::new(total), ..limits.clone() };
         let step = wait_with_gas_alert(
             &state,
-            holding(&state, OLD).unwrap(),
+            active_wallet(&state, OLD).unwrap(),
             &limits,
             Wait::new("a move"),
         );

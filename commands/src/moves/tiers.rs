@@ -5,7 +5,7 @@
 use super::{
     Load, RETRY_INTERVAL, Step, StepInput,
     choice::{MAX_CANDIDATES, max_coins},
-    derive_address, holding, key_of, needs_coins, own_intent, own_path, request_move,
+    derive_address, active_wallet, key_of, needs_coins, own_intent, own_path, request_move,
     too_expensive,
 };
 use crate::worker::{Wait, after};
@@ -19,29 +19,29 @@ use strongroom_domain::{
 };
 
 /// Whether a wallet has too much or too little of anything.
-pub(super) fn is_out_of_range(state: &State, wallet: WalletId, holding: &ActiveWallet) -> bool {
-    !assets_out_of_range(state, wallet, holding).is_empty()
+pub(super) fn is_out_of_range(state: &State, wallet: WalletId, active_wallet: &ActiveWallet) -> bool {
+    !assets_out_of_range(state, wallet, active_wallet).is_empty()
 }
 
 /// Returns the assets of which a wallet has too much or too little.
-fn assets_out_of_range(state: &State, wallet: WalletId, holding: &ActiveWallet) -> BTreeSet<Asset> {
+fn assets_out_of_range(state: &State, wallet: WalletId, active_wallet: &ActiveWallet) -> BTreeSet<Asset> {
     let Ok(governance) = state.governance.in_force() else { return BTreeSet::new() };
     // A wallet on our own Lightning node has a max balance only to limit what the node may get.
-    if holding.network.has_own_node() {
+    if active_wallet.network.has_own_node() {
         return BTreeSet::new();
     }
     // The wallet may have nothing yet of an asset that has a max balance.
     let named = governance.policy.rules.iter().filter_map(|rule| {
         let RuleEffect::MaxBalance(max_balance) = &rule.demand else { return None };
-        Some(max_balance.asset).filter(|asset| holding.network.holds(*asset))
+        Some(max_balance.asset).filter(|asset| active_wallet.network.holds(*asset))
     });
-    let mut assets = holding.funds.assets(holding.network.native_asset());
+    let mut assets = active_wallet.funds.assets(active_wallet.network.native_asset());
     assets.extend(named);
     assets.retain(|asset| {
-        governance.policy.max_balance(wallet, (holding.network, holding.tier), *asset).is_some_and(
+        governance.policy.max_balance(wallet, (active_wallet.network, active_wallet.tier), *asset).is_some_and(
             |max_balance| {
-                let is_low = holding.funds.total(*asset) < max_balance.low;
-                holding.funds.free(*asset) > max_balance.max
+                let is_low = active_wallet.funds.total(*asset) < max_balance.low;
+                active_wallet.funds.free(*asset) > max_balance.max
                     || (is_low && !is_being_refilled(state, wallet, *asset))
             },
         )
@@ -51,11 +51,11 @@ fn assets_out_of_range(state: &State, wallet: WalletId, holding: &ActiveWallet) 
 
 /// Decides the next step that a wallet's max balances need. `None` if they need none.
 pub(super) fn step(input: &StepInput<'_>) -> Result<Option<Step>, Refusal> {
-    if input.holding.rotation.is_some() {
+    if input.active_wallet.rotation.is_some() {
         return Ok(None);
     }
     let mut first_wait = None;
-    for asset in assets_out_of_range(input.state, input.wallet, input.holding) {
+    for asset in assets_out_of_range(input.state, input.wallet, input.active_wallet) {
         match step_for_asset(input, asset)? {
             Some(Step::Wait(wait)) => first_wait = first_wait.or(Some(Step::Wait(wait))),
             Some(step) => return Ok(Some(step)),
@@ -66,7 +66,7 @@ pub(super) fn step(input: &StepInput<'_>) -> Result<Option<Step>, Refusal> {
 }
 
 fn step_for_asset(input: &StepInput<'_>, asset: Asset) -> Result<Option<Step>, Refusal> {
-    let StepInput { state, wallet, holding, now, memory, .. } = *input;
+    let StepInput { state, wallet, active_wallet, now, memory, .. } = *input;
     let max_balance = max_balance_of(state, wallet, asset);
     let limits = MoveLimits::for_wallet(state, wallet, now);
     let (max_balance, limits) = match (max_balance, limits) {
@@ -78,7 +78,7 @@ fn step_for_asset(input: &StepInput<'_>, asset: Asset) -> Result<Option<Step>, R
             return Ok(Some(Step::Wait(Wait::new(reason).alert(Role::Compliance, action))));
         }
     };
-    if holding.funds.free(asset) > max_balance.max {
+    if active_wallet.funds.free(asset) > max_balance.max {
         if memory.rejected.contains(asset, AddressPath::OWN) {
             return Ok(Some(Step::Wait(Wait::new("a token that can't leave it now"))));
         }
@@ -99,7 +99,7 @@ fn move_excess(
     max_balance: &MaxBalance,
     limits: &MoveLimits,
 ) -> Result<Step, Refusal> {
-    let StepInput { state, wallet, holding: from, .. } = *input;
+    let StepInput { state, wallet, active_wallet: from, .. } = *input;
     let asset = max_balance.asset;
     if is_excess_moving(state, wallet, max_balance) {
         return Ok(Step::Wait(Wait::new("a move to the colder wallet that is not over")));
@@ -154,13 +154,13 @@ fn request_refill(
     max_balance: &MaxBalance,
     limits: &MoveLimits,
 ) -> Result<Step, Refusal> {
-    let StepInput { state, wallet, holding: to, transfer, now, .. } = *input;
+    let StepInput { state, wallet, active_wallet: to, transfer, now, .. } = *input;
     let path = own_path(to.network);
     let Some((destination, _)) = to.address_at(path) else {
         return derive_address(state, to, wallet, path);
     };
     let MaxBalance { asset, keep, colder, .. } = *max_balance;
-    let from = holding(state, colder)?;
+    let from = active_wallet(state, colder)?;
     let fee_reserve = if asset.is_native() { limits.max_fee } else { Amount::ZERO };
     let available = from.funds.free(asset).checked_sub(fee_reserve).unwrap_or_default();
     let missing = keep.checked_sub(to.funds.total(asset)).unwrap_or_default();

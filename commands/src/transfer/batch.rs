@@ -27,8 +27,8 @@ pub(super) struct Gathering {
 /// max fee is too low for a transaction of its own, and nodes reject a whole transaction for one output of dust.
 fn suits_batch(state: &State, id: TransferId, quote: &TxParams) -> Option<bool> {
     let intent = &check_batchable(state, id).ok()?.intent;
-    let holding = state.wallets.get(&intent.wallet)?.active().ok()?;
-    let key = state.keys.get(&holding.key)?.active().ok()?;
+    let wallet = state.wallets.get(&intent.wallet)?.active().ok()?;
+    let key = state.keys.get(&wallet.key)?.active().ok()?;
     let planner = planner(intent.network()).ok()?;
     let min_amount = planner.min_payment(intent.asset, &intent.destination).ok()?;
     Some(intent.max_fee >= planner.sweep_fee(key, 1, quote)? && intent.amount >= min_amount)

@@ -279,8 +279,8 @@ pub(super) fn address_at(
     wallet: WalletId,
     path: AddressPath,
 ) -> Result<Address, Refusal> {
-    let WalletContext { holding, key, .. } = WalletContext::from_state(state, wallet)?;
-    let address = key_address(key, holding.network, path);
+    let WalletContext { active_wallet, key, .. } = WalletContext::from_state(state, wallet)?;
+    let address = key_address(key, active_wallet.network, path);
     address.map_err(|error| Refusal::new(ErrorCode::KeyState, error.to_string()))
 }
 

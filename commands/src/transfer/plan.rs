@@ -8,7 +8,7 @@ use super::{
 use crate::{
     ChainNodes,
     chain_nodes::no_node,
-    lookup::{self, holding},
+    lookup::{self, active_wallet},
     signers::builds::ADMIT_OR_UPDATE,
     worker::{Next, StepError, Wait},
 };
@@ -259,14 +259,14 @@ impl Transfers {
         wallet: WalletId,
     ) -> Result<Option<Next>, StepError> {
         let address = self.bus.read(|state| {
-            let holding = holding(state, wallet)?;
+            let active_wallet = active_wallet(state, wallet)?;
             let path =
-                planner(holding.network).ok().and_then(strongroom_chains::ChainFamily::change_path);
-            let Some(path) = path.filter(|path| holding.addresses.at(*path).is_none()) else {
+                planner(active_wallet.network).ok().and_then(strongroom_chains::ChainFamily::change_path);
+            let Some(path) = path.filter(|path| active_wallet.addresses.at(*path).is_none()) else {
                 return Ok(None);
             };
-            let key = lookup::key(state, holding.key)?.active()?;
-            Ok::<_, Refusal>(Some((path, key_address(key, holding.network, path))))
+            let key = lookup::key(state, active_wallet.key)?.active()?;
+            Ok::<_, Refusal>(Some((path, key_address(key, active_wallet.network, path))))
         });
         let Some((path, address)) = address? else { return Ok(None) };
         let address = address

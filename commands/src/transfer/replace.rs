@@ -9,7 +9,7 @@ use super::{
     wait_for_key,
     watch::{OnChain, Watching},
 };
-use crate::lookup::{holding, key_and_holders};
+use crate::lookup::{active_wallet, key_and_holders};
 use crate::worker::{Next, StepError, Wait};
 use strongroom_chains::{
     Estimate, PlanError, PlannedTx, StuckTransfer, TransferContext, WalletContext, planner,
@@ -35,8 +35,8 @@ pub(super) fn must_be_canceled(transfer: &Transfer) -> bool {
 /// Whether later transactions of the wallet would wait for ever if the transfer failed, because nobody would use its
 /// account nonce.
 pub(super) fn leaves_gap(state: &State, id: TransferId, attempts: &Attempts) -> bool {
-    let holding = holding(state, attempts.request.intent.wallet);
-    holding.is_ok_and(|holding| holding.funds.leaves_gap(id))
+    let active_wallet = active_wallet(state, attempts.request.intent.wallet);
+    active_wallet.is_ok_and(|active_wallet| active_wallet.funds.leaves_gap(id))
 }
 
 impl Transfers {
@@ -154,8 +154,8 @@ impl Transfers {
         let quote = self.nodes.quote(network).await?;
         let next_number = attempts.current.attempt.saturating_add(1);
         let planned = self.bus.read(|state| {
-            let holding = holding(state, attempts.request.intent.wallet)?;
-            let holders = key_and_holders(state, holding.key)?;
+            let active_wallet = active_wallet(state, attempts.request.intent.wallet)?;
+            let holders = key_and_holders(state, active_wallet.key)?;
             let approved = attempts.request.intent.max_fee;
             let max_fee = if cancels { max_cancellation_fee(state, attempts) } else { approved };
             // Earlier attempts may have paid fees without moving anything, and the max fee is for all attempts together.

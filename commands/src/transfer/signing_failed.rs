@@ -5,7 +5,7 @@
 use super::{Transfers, sign::Signing, wait_for_key};
 use crate::{
     Request,
-    lookup::{holding, key_and_holders},
+    lookup::{active_wallet, key_and_holders},
     signers::is_temporary,
     worker::{Next, StepError, Wait},
 };
@@ -352,7 +352,7 @@ impl Transfers {
             Command::AuthorizeReturn { transfer: id, returned }
         } else {
             let wallet = attempts.request.intent.wallet;
-            let spends = self.bus.read(|state| holding(state, wallet)?.funds.spends(id))?;
+            let spends = self.bus.read(|state| active_wallet(state, wallet)?.funds.spends(id))?;
             Command::AuthorizeAttempt { transfer: id, attempt, spends }
         };
         self.execute(command).await

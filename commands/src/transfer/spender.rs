@@ -3,7 +3,7 @@
 //! first signatures. Then the chain may have it under an id that isn't in the log.
 
 use super::{Transfers, sign::signed_attempt, watch::Watching};
-use crate::lookup::holding;
+use crate::lookup::active_wallet;
 use crate::worker::{Next, StepError};
 use strongroom_chains::{Sender, SignedTx, TransferContext, family};
 use strongroom_domain::{
@@ -26,7 +26,7 @@ impl Transfers {
         // each other. Whatever has used it on the chain is the attempt that took effect, or a transaction that the log
         // doesn't know.
         let conflict_key = self.bus.read(|state| {
-            Ok::<_, Refusal>(match holding(state, wallet)?.funds.spends(id)? {
+            Ok::<_, Refusal>(match active_wallet(state, wallet)?.funds.spends(id)? {
                 Spends::Utxos(coins) => coins.into_iter().next().map(ConflictKey::Output),
                 Spends::Balance { .. } => TransferContext::from_state(state, id)?.shared()?,
                 Spends::AccountNonce(_) => None,

@@ -2,7 +2,7 @@
 //! back once a transaction is signed.
 
 use super::{Transfers, destination::address_at, watch::Watching};
-use crate::lookup::{confirmations, holding};
+use crate::lookup::{confirmations, active_wallet};
 use crate::worker::{Next, StepError};
 use strongroom_chains::SignedTx;
 use strongroom_domain::{
@@ -109,7 +109,7 @@ impl Transfers {
         let network = attempts.request.intent.network();
         let node = self.node(network)?;
         let loaded = self.bus.read(|state| {
-            let spends = holding(state, wallet).ok()?.funds.spends(id).ok()?;
+            let spends = active_wallet(state, wallet).ok()?.funds.spends(id).ok()?;
             let from = address_at(state, wallet, attempts.request.sender()).ok()?;
             Some((from, confirmations(state, network)?, spends))
         });

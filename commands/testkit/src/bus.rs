@@ -196,9 +196,9 @@ pub trait BusExt {
         account: Option<AccountId>,
     ) -> Address {
         let address = self.bus().read(|state| {
-            let WalletContext { holding, key, .. } =
+            let WalletContext { active_wallet, key, .. } =
                 WalletContext::from_state(state, wallet).unwrap();
-            key_address(key, holding.network, path).unwrap()
+            key_address(key, active_wallet.network, path).unwrap()
         });
         let derived = AddressDerived { address: address.clone(), path, account };
         self.run(Command::DeriveAddress { wallet, derived }).await;

@@ -22,7 +22,7 @@ pub struct SignableAttempt<'log> {
     intent: &'log Intent,
     attempt: &'log AttemptAuthorized,
     wallet: WalletId,
-    holding: &'log ActiveWallet,
+    active_wallet: &'log ActiveWallet,
     key: &'log ActiveKey,
     receiver: Option<(&'log ActiveWallet, &'log ActiveKey)>,
     attempts: &'log Attempts,
@@ -85,8 +85,8 @@ impl<'log> SignableAttempt<'log> {
         self.wallet
     }
 
-    pub const fn holding(&self) -> &'log ActiveWallet {
-        self.holding
+    pub const fn active_wallet(&self) -> &'log ActiveWallet {
+        self.active_wallet
     }
 
     pub const fn key(&self) -> &'log ActiveKey {
@@ -127,8 +127,8 @@ pub(super) fn authorized(
         return ErrorCode::AttemptState.refuse(format!("attempt {attempt} isn't the current one"));
     }
     let intent = &request.intent;
-    let (holding, key) = check_attempt(state, intent, &attempts.current)?;
-    if !holding.funds.is_reserved(id) {
+    let (active_wallet, key) = check_attempt(state, intent, &attempts.current)?;
+    if !active_wallet.funds.is_reserved(id) {
         return ErrorCode::WalletReserved.refuse("nothing is set aside for this transfer");
     }
     decision::check_request_frozen(state, request, attempts.returns)?;
@@ -172,7 +172,7 @@ pub(super) fn authorized(
         intent,
         attempt: &attempts.current,
         wallet: intent.wallet,
-        holding,
+        active_wallet,
         key,
         receiver: receiver(state, attempts)?,
         attempts,
@@ -298,12 +298,12 @@ fn receiver<'log>(
     let Some(wallet) = attempts.request.own_receiver(&state.wallets) else { return Ok(None) };
     let unknown =
         || Refusal::new(ErrorCode::InternalMove, "the receiving wallet is not in the log");
-    let holding = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
-    let key = state.keys.get(&holding.key).ok_or_else(unknown)?;
+    let active_wallet = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
+    let key = state.keys.get(&active_wallet.key).ok_or_else(unknown)?;
     if attempts.returns != Some(ReturnPurpose::Cancellation) {
-        decision::check_receiver(state, holding)?;
+        decision::check_receiver(state, active_wallet)?;
     }
-    Ok(Some((holding, key.existing()?)))
+    Ok(Some((active_wallet, key.existing()?)))
 }
 
 /// Judges the transfer by the reader's own clock, because the server writes the dates of the log.

@@ -74,10 +74,10 @@ impl State {
         let Some(allowance) = self.allowances.get_mut(&call) else { return };
         let transfer = self.transfers.get(&id).unwrap_or(&Transfer::Unknown);
         if id == allowance.grant {
-            let holding =
+            let active_wallet =
                 self.wallets.get(&allowance.wallet).and_then(|wallet| wallet.active().ok());
             if let Some(Ok(Spends::AccountNonce(nonce))) =
-                holding.map(|holding| holding.funds.spends(id))
+                active_wallet.map(|active_wallet| active_wallet.funds.spends(id))
             {
                 allowance.grant_nonce = Some(nonce);
             }

@@ -35,14 +35,14 @@ pub fn check_batchable(state: &State, id: TransferId) -> Result<&TransferRequest
     let transfer = state.transfer(id);
     let Transfer::Approved(request) = transfer else { return transfer.not_now() };
     let intent = &request.intent;
-    let holding = state.active_wallet(intent.wallet)?;
-    let key = state.key(holding.key).active()?;
+    let wallet = state.active_wallet(intent.wallet)?;
+    let key = state.key(wallet.key).active()?;
     let is_offline = |id| {
         governance.signers.get(id).is_some_and(|signer| signer.link == SignerConnectivity::Offline)
     };
-    let reason = if !holding.network.funds().has_utxos() {
+    let reason = if !wallet.network.funds().has_utxos() {
         "its network has no UTXOs"
-    } else if holding.tier == Tier::Cold
+    } else if wallet.tier == Tier::Cold
         || key.plan.protocol.scheme() == KeyScheme::Multisig
         || key.holders.values().any(is_offline)
     {
@@ -50,7 +50,7 @@ pub fn check_batchable(state: &State, id: TransferId) -> Result<&TransferRequest
     } else if !intent.asset.is_native() || intent.subtract_fee {
         "it pays a token, or its fee comes out of its amount"
     } else if request.internal.is_some()
-        || state.is_own_address(holding.network, &intent.destination)
+        || state.is_own_address(wallet.network, &intent.destination)
     {
         "it pays an address of ours"
     } else if request.batch_role != BatchRole::Alone {

@@ -67,25 +67,25 @@ fn check_same_utxo(state: &State, id: DepositId, seen: &DepositSeen) -> Result<(
 /// Records a deposit, and opens the client's account in its token if there is none. Only the server saw the
 /// deposit, so everything that the log knows about its address, account and asset is compared first.
 fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
-    let holding = state.active_wallet(seen.wallet)?;
-    if id != DepositId::derive(holding.network, &seen.place) {
+    let wallet = state.active_wallet(seen.wallet)?;
+    if id != DepositId::derive(wallet.network, &seen.place) {
         let reason = "a deposit's id must be derived from its network and place";
         return ErrorCode::DepositState.refuse(reason);
     }
-    let derived = holding.addresses.get(&seen.address);
+    let derived = wallet.addresses.get(&seen.address);
     let owner = derived.and_then(|derived| derived.account);
     let account = owner.map(|owner| credited_account(state, owner, seen.asset)).transpose()?;
     if account != Some(seen.account) {
         let reason = format!("{} is no deposit address of account {}", seen.address, seen.account);
         return ErrorCode::AddressState.refuse(reason);
     }
-    if !holding.network.holds(seen.asset) {
-        let reason = format!("{} isn't an asset of {}", seen.asset, holding.network);
+    if !wallet.network.holds(seen.asset) {
+        let reason = format!("{} isn't an asset of {}", seen.asset, wallet.network);
         return ErrorCode::DepositState.refuse(reason);
     }
     check_admitted(state, seen.asset)?;
     if !seen.asset.is_native()
-        && holding.network.funds().has_utxos()
+        && wallet.network.funds().has_utxos()
         && seen.place != DepositSeen::place_in(DepositSeen::transaction(&seen.place), seen.asset)
     {
         let reason = "the place of a token in a UTXO is `<outpoint>#<symbol>`";
@@ -98,7 +98,7 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
     if seen.amount.is_zero() {
         return ErrorCode::AmountInvalid.refuse("a deposit can't have the amount 0");
     }
-    if moves::is_move(state, holding.network, &seen.place) {
+    if moves::is_move(state, wallet.network, &seen.place) {
         return ErrorCode::InternalMove.refuse("it is an internal move, and nobody's deposit");
     }
     let opened = match owner.filter(|_| !state.accounts.contains_key(&seen.account)) {
@@ -162,7 +162,7 @@ fn credit_client(state: &State, id: DepositId, seen: &DepositSeen) -> DecisionRe
 /// Returns what a wallet gets with a final deposit.
 pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> DecisionResult {
     let DepositSeen { wallet, asset, amount, .. } = *seen;
-    let holding = state.active_wallet(wallet)?;
+    let active_wallet = state.active_wallet(wallet)?;
     // A token's contract can report deposits that it lets nobody spend.
     if !asset.is_native() && state.reconciliation.lacks(wallet, asset) {
         let reason = format!(
@@ -171,11 +171,11 @@ pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> Deci
         );
         return ErrorCode::DifferenceState.refuse(reason);
     }
-    let command = if !holding.network.funds().has_utxos() {
-        let path = balance_of(holding, &seen.address)?;
+    let command = if !active_wallet.network.funds().has_utxos() {
+        let path = balance_of(active_wallet, &seen.address)?;
         wallet::Command::Receive(FundsReceived { deposit: id, path, asset, amount })
     } else if asset.is_native() {
-        wallet::Command::AddCoin(coin(state, holding, seen)?)
+        wallet::Command::AddCoin(coin(state, active_wallet, seen)?)
     } else {
         // The UTXO is added when its native coins are credited.
         return Ok(Events::default());
@@ -217,13 +217,13 @@ pub(crate) fn uncredited_tokens<'a>(
 }
 
 /// The UTXO of a deposit of native coins, with the tokens that were seen in the same output.
-fn coin(state: &State, holding: &ActiveWallet, seen: &DepositSeen) -> Result<Utxo, Refusal> {
+fn coin(state: &State, wallet: &ActiveWallet, seen: &DepositSeen) -> Result<Utxo, Refusal> {
     let tokens = tokens_beside(state, seen)?.into_iter();
     Ok(Utxo {
         outpoint: outpoint(seen)?,
         amount: seen.amount,
         tokens: tokens.map(|(_, token)| (token.asset, token.amount)).collect(),
-        path: path_of(holding, &seen.address)?,
+        path: path_of(wallet, &seen.address)?,
     })
 }
 
@@ -236,9 +236,9 @@ pub(super) fn revert(state: &State, id: DepositId) -> DecisionResult {
     }
     let DepositSeen { account, wallet, asset, amount, .. } = *seen;
     own_node::check_reversal(state, seen)?;
-    let holding = state.active_wallet(wallet)?;
-    let funds = if !holding.network.funds().has_utxos() {
-        let path = balance_of(holding, &seen.address)?;
+    let active_wallet = state.active_wallet(wallet)?;
+    let funds = if !active_wallet.network.funds().has_utxos() {
+        let path = balance_of(active_wallet, &seen.address)?;
         let reversed = FundsReversed { deposit: id, path, asset, amount };
         state.decide_wallet(wallet, wallet::Command::Reverse(reversed))?
     } else if asset.is_native() {

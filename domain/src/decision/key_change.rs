@@ -71,8 +71,8 @@ fn check_policy(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     if signers::check_trusted(state, &change.dropped).is_ok() {
         return Ok(());
     }
-    let holding = state.active_wallet(wallet)?;
-    match policy.on_compromise(wallet, holding.tier, holding.network) {
+    let active_wallet = state.active_wallet(wallet)?;
+    match policy.on_compromise(wallet, active_wallet.tier, active_wallet.network) {
         Some((rule, OnCompromise::Rotate)) => {
             let reason = format!(
                 "{rule}: a quarantined signer holds the key of wallet {wallet}: rotate the wallet \

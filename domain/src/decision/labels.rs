@@ -67,7 +67,7 @@ pub fn check(state: &State, labeled: LabelTarget, label: &Label) -> Result<(), R
 fn is_in_use(state: &State, labeled: LabelTarget) -> bool {
     match labeled {
         LabelTarget::Wallet(id) => {
-            state.active_wallet(id).is_ok_and(|holding| holding.rotation.is_none())
+            state.active_wallet(id).is_ok_and(|wallet| wallet.rotation.is_none())
         }
         LabelTarget::Signer(id) => {
             state.governance.in_force().is_ok_and(|governance| governance.signers.contains_key(&id))

@@ -21,19 +21,19 @@ pub fn max_balance_of(
     id: WalletId,
     asset: Asset,
 ) -> Result<Option<MaxBalance>, Refusal> {
-    let holding = state.active_wallet(id)?;
+    let wallet = state.active_wallet(id)?;
     let policy = state.policy()?;
-    let Some(max_balance) = policy.max_balance(id, (holding.network, holding.tier), asset).copied()
+    let Some(max_balance) = policy.max_balance(id, (wallet.network, wallet.tier), asset).copied()
     else {
         return Ok(None);
     };
-    if holding.network.funds().has_utxos() && !asset.is_native() {
+    if wallet.network.funds().has_utxos() && !asset.is_native() {
         let reason =
             format!("{asset} can't have a max balance: tokens move with the coins of their UTXOs");
         return ErrorCode::WalletTier.refuse(reason);
     }
     let colder = state.active_wallet(max_balance.colder)?;
-    if colder.tier > holding.tier && colder.network == holding.network {
+    if colder.tier > wallet.tier && colder.network == wallet.network {
         return Ok(Some(max_balance));
     }
     let reason = format!(
@@ -93,15 +93,15 @@ pub(super) fn refill(
     new_proposal: NewProposal,
     now: Timestamp,
 ) -> DecisionResult {
-    let holding = state.active_wallet(to)?;
-    holding.check_not_rotated()?;
-    moves::check_receiver(state, holding)?;
+    let wallet = state.active_wallet(to)?;
+    wallet.check_not_rotated()?;
+    moves::check_receiver(state, wallet)?;
     let max_balance = max_balance_of(state, to, intent.asset)?;
     let Some(max_balance) = max_balance.filter(|max_balance| max_balance.colder == intent.wallet)
     else {
         return refuse(format!("the policy doesn't refill wallet {to} from there"));
     };
-    let balance = holding.funds.total(intent.asset);
+    let balance = wallet.funds.total(intent.asset);
     let missing = max_balance.keep.saturating_sub(balance);
     if balance >= max_balance.low || intent.amount > missing {
         return refuse(format!(
@@ -113,7 +113,7 @@ pub(super) fn refill(
         return refuse(format!("wallet {to} is being refilled already"));
     }
     let is_own = |derived: &DerivedAddress| moves::is_own(intent.network(), derived.path);
-    if !holding.addresses.get(&intent.destination).is_some_and(is_own) {
+    if !wallet.addresses.get(&intent.destination).is_some_and(is_own) {
         return refuse(format!("{} isn't an address of wallet {to}'s own", intent.destination));
     }
     let GasStation { account, max_fee, .. } = *moves::gas_station(state, intent.network())?;

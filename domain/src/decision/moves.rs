@@ -42,8 +42,8 @@ pub struct MoveLimits {
 impl MoveLimits {
     /// Refuses a wallet whose moves nobody has agreed to.
     pub fn for_wallet(state: &State, id: WalletId, now: Timestamp) -> Result<Self, Refusal> {
-        let holding = state.active_wallet(id)?;
-        if let Some(approved) = &holding.rotation {
+        let wallet = state.active_wallet(id)?;
+        if let Some(approved) = &wallet.rotation {
             let Rotation { successor, fee_account, max_fee, fee_total, .. } = approved.rotation;
             return Ok(Self {
                 rotation: Some(approved.proposal),
@@ -54,8 +54,8 @@ impl MoveLimits {
                 budget: state.budgets.get(&id).cloned().unwrap_or_default(),
             });
         }
-        let GasStation { account, max_fee, per_day, .. } = *gas_station(state, holding.network)?;
-        let budget = state.fee_budgets.get(&holding.network).cloned().unwrap_or_default();
+        let GasStation { account, max_fee, per_day, .. } = *gas_station(state, wallet.network)?;
+        let budget = state.fee_budgets.get(&wallet.network).cloned().unwrap_or_default();
         Ok(Self {
             rotation: None,
             to: id,
@@ -78,13 +78,13 @@ pub(super) fn gas_station(state: &State, network: Network) -> Result<&GasStation
 /// Requests a move, which counts towards the budget of the day of `now`.
 pub(super) fn request(state: &State, requested: &MoveRequested, now: Timestamp) -> DecisionResult {
     let MoveRequested { intent, internal } = requested;
-    let holding = state.active_wallet(intent.wallet)?;
+    let wallet = state.active_wallet(intent.wallet)?;
     let limits = MoveLimits::for_wallet(state, intent.wallet, now)?;
     if internal.rotation != limits.rotation {
         return refuse("it must name the proposal that gave the wallet up, or none without one");
     }
-    if !intent.is_on(holding.network) {
-        return refuse(format!("the wallet is on {}", holding.network));
+    if !intent.is_on(wallet.network) {
+        return refuse(format!("the wallet is on {}", wallet.network));
     }
     // Nobody approves it, so it must not pay anybody's invoice.
     if intent.request.is_some() {
@@ -98,16 +98,16 @@ pub(super) fn request(state: &State, requested: &MoveRequested, now: Timestamp) 
     }
     limits.budget.check(intent.max_fee, limits.total)?;
     freeze::check(state, intent)?;
-    state.key(holding.key).active()?;
-    check_spent(holding, requested)?;
+    state.key(wallet.key).active()?;
+    check_spent(wallet, requested)?;
     if let Some(call) = internal.allows {
         calls::check_move(state, call, requested, now)?;
     } else if intent.call.is_some() {
         return refuse("only the moves of an allowance call a contract");
-    } else if holding.network.has_own_node() {
+    } else if wallet.network.has_own_node() {
         own_node::check_move(state, requested)?;
     } else {
-        check_destination(state, holding, requested, &limits)?;
+        check_destination(state, wallet, requested, &limits)?;
     }
     let to = state.active_wallet(internal.to)?;
     check_receiver(state, to)?;
@@ -139,7 +139,7 @@ pub(super) fn check_budget(
 /// Checks that a move goes where the wallet's funds may go, and is worth it.
 fn check_destination(
     state: &State,
-    holding: &ActiveWallet,
+    wallet: &ActiveWallet,
     requested: &MoveRequested,
     limits: &MoveLimits,
 ) -> Result<(), Refusal> {
@@ -150,7 +150,7 @@ fn check_destination(
         limits.to
     };
     match gas_for(state, requested, collecting_wallet)? {
-        Some(address) => check_gas(state, holding, &requested.intent, address, limits),
+        Some(address) => check_gas(state, wallet, &requested.intent, address, limits),
         None => check_worth(state, &requested.intent),
     }
 }
@@ -210,7 +210,7 @@ fn gas_for(
 /// together stay within the max fee and the budget, so that whoever steals the server can't spread much.
 fn check_gas(
     state: &State,
-    holding: &ActiveWallet,
+    wallet: &ActiveWallet,
     intent: &Intent,
     address: AddressPath,
     limits: &MoveLimits,
@@ -220,7 +220,7 @@ fn check_gas(
         let is_swept = tokens.get(*asset).is_some_and(|token| token.is_swept(balance.free()));
         is_swept && balance.last.is_some_and(|deposit| intent.transfer.is_gas_for(deposit))
     };
-    if !holding.funds.balance()?.at(address).assets.iter().any(waits_for_gas) {
+    if !wallet.funds.balance()?.at(address).assets.iter().any(waits_for_gas) {
         return refuse("no deposited token waits for gas at this address");
     }
     let cost = intent.amount.checked_add(intent.max_fee).filter(|cost| *cost <= limits.max_fee);
@@ -252,10 +252,10 @@ fn check_worth(state: &State, intent: &Intent) -> Result<(), Refusal> {
 }
 
 /// Checks that the move spends funds that are free.
-fn check_spent(holding: &ActiveWallet, requested: &MoveRequested) -> Result<(), Refusal> {
+fn check_spent(wallet: &ActiveWallet, requested: &MoveRequested) -> Result<(), Refusal> {
     let MoveRequested { intent, internal: InternalTransfer { from, utxos: outpoints, .. } } =
         requested;
-    match &holding.funds {
+    match &wallet.funds {
         Funds::Coins(coins) => {
             let distinct: BTreeSet<_> = outpoints.iter().collect();
             let free_coins = distinct.iter().filter_map(|outpoint| coins.free.get(*outpoint));
@@ -351,12 +351,12 @@ pub(super) fn arrive(
         AssetAmounts::new()
     };
     let swept = record_sweep(state, request, *to, from, &with_tokens(request, paid, &tokens))?;
-    let holding = state.active_wallet(*to)?;
-    let path = wallets::balance_of(holding, &request.intent.destination)?;
-    let funds = if holding.network.funds().has_utxos() {
+    let wallet = state.active_wallet(*to)?;
+    let path = wallets::balance_of(wallet, &request.intent.destination)?;
+    let funds = if wallet.network.funds().has_utxos() {
         wallet::Command::AddCoin(Utxo { outpoint, amount: paid, tokens, path })
     } else {
-        let deposit = DepositId::derive(holding.network, outpoint.txid.as_str());
+        let deposit = DepositId::derive(wallet.network, outpoint.txid.as_str());
         let asset = request.intent.asset;
         wallet::Command::Receive(FundsReceived { deposit, path, asset, amount: paid })
     };

@@ -98,12 +98,12 @@ pub fn fact_content(state: &State, fact: AttestedFact) -> Option<Digest> {
 /// beyond that. `None` while a deposit there waits for its confirmations, or a transfer is in doubt, because either could
 /// look like a surplus. This searches a week's deposits, which is rare enough.
 fn booked_at(state: &State, wallet: WalletId, address: &Address, asset: Asset) -> Option<Amount> {
-    let holding = state.active_wallet(wallet).ok()?;
-    let path = holding.addresses.get(address)?.path;
+    let active_wallet = state.active_wallet(wallet).ok()?;
+    let path = active_wallet.addresses.get(address)?.path;
     if has_doubtful_transfer(state, wallet, address, path) {
         return None;
     }
-    let account = holding.funds.balance().ok()?.at(path);
+    let account = active_wallet.funds.balance().ok()?.at(path);
     let mut booked = account.assets.get(&asset).map_or(Amount::ZERO, |held| held.amount);
     let is_here = |seen: &DepositSeen| seen.address == *address && seen.asset == asset;
     for deposit in state.deposits.values().filter(|deposit| deposit.seen().is_some_and(is_here)) {
@@ -139,9 +139,9 @@ fn has_doubtful_transfer(
 /// Hashes the content together with the wallet's network and key, because a hostile server could show an observer a log
 /// in which the same ids mean something else.
 fn hash_with_wallet(state: &State, wallet: WalletId, content: &impl Serialize) -> Option<Digest> {
-    let holding = state.active_wallet(wallet).ok()?;
-    let network = holding.network;
-    let key = &state.key(holding.key).existing().ok()?.public_key;
+    let active_wallet = state.active_wallet(wallet).ok()?;
+    let network = active_wallet.network;
+    let key = &state.key(active_wallet.key).existing().ok()?.public_key;
     let policy = state.policy().ok()?;
     let confirmations = policy.confirmations.get(&network);
     let hashed = (network, key, confirmations, policy.settled_after(network), content);
@@ -159,8 +159,8 @@ fn unpaid_attempts(state: &State, fact: AttestedFact) -> Option<&Attempts> {
 fn required(state: &State, fact: AttestedFact) -> Option<u8> {
     let policy = state.policy().ok()?;
     let for_wallet = |wallet: WalletId, asset: Asset| {
-        let holding = state.active_wallet(wallet).ok()?;
-        Some(policy.observers_of_wallet(wallet, holding, asset))
+        let active_wallet = state.active_wallet(wallet).ok()?;
+        Some(policy.observers_of_wallet(wallet, active_wallet, asset))
     };
     // A false outcome of an internal transfer leaves a surplus in one of its two wallets, which a quorum could credit.
     let for_transfer = |request: &TransferRequest| {

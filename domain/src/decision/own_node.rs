@@ -36,14 +36,14 @@ pub fn node_room(state: &State, id: WalletId) -> Result<Amount, Refusal> {
 
 /// How much more the node may get until it has `limit`, or as much as the wallet's max balance allows.
 fn room_up_to(state: &State, id: WalletId, limit: Amount) -> Result<Amount, Refusal> {
-    let holding = state.active_wallet(id)?;
-    let asset = holding.network.native_asset();
+    let wallet = state.active_wallet(id)?;
+    let asset = wallet.network.native_asset();
     let policy = state.policy()?;
-    let Some(max_balance) = policy.max_balance(id, (holding.network, holding.tier), asset) else {
+    let Some(max_balance) = policy.max_balance(id, (wallet.network, wallet.tier), asset) else {
         return ErrorCode::OwnNode
             .refuse(format!("the policy has no `max-balance` for wallet {id}"));
     };
-    let room = limit.min(max_balance.max).checked_sub(node_balance(state, holding.network));
+    let room = limit.min(max_balance.max).checked_sub(node_balance(state, wallet.network));
     Ok(room.unwrap_or(Amount::ZERO))
 }
 
@@ -51,7 +51,7 @@ fn room_up_to(state: &State, id: WalletId, limit: Amount) -> Result<Amount, Refu
 /// add an empty wallet, and a compromised gate could report many deposits at once.
 fn node_balance(state: &State, network: Network) -> Amount {
     let asset = network.native_asset();
-    let credited = wallets_on(state, network).map(|(_, holding)| holding.funds.total(asset));
+    let credited = wallets_on(state, network).map(|(_, wallet)| wallet.funds.total(asset));
     let arriving = state.arriving.iter().filter_map(|id| state.deposits.get(id)?.seen());
     let arriving = arriving.filter(|seen| state.network_of(seen.wallet) == Some(network));
     credited.chain(arriving.map(|seen| seen.amount)).fold(Amount::ZERO, Amount::saturating_add)
@@ -227,7 +227,7 @@ fn room_for_refill(
 
 /// The institution's wallets on this network. Normally one.
 fn wallets_on(state: &State, network: Network) -> impl Iterator<Item = (WalletId, &ActiveWallet)> {
-    state.holdings().filter(move |(_, holding)| holding.network == network)
+    state.active_wallets().filter(move |(_, wallet)| wallet.network == network)
 }
 
 /// Checks that a move opens a channel to a peer of the policy, or closes one. Both leave the money with the node.

@@ -54,15 +54,15 @@ pub(crate) fn check_attempt<'a>(
     intent: &Intent,
     attempt: &AttemptAuthorized,
 ) -> Result<(&'a ActiveWallet, &'a ActiveKey), Refusal> {
-    let holding = state.active_wallet(intent.wallet)?;
-    let key = state.key(holding.key).active()?;
-    if attempt.key != holding.key {
-        let reason = format!("the wallet's key is {}, not {}", holding.key, attempt.key);
+    let wallet = state.active_wallet(intent.wallet)?;
+    let key = state.key(wallet.key).active()?;
+    if attempt.key != wallet.key {
+        let reason = format!("the wallet's key is {}, not {}", wallet.key, attempt.key);
         return ErrorCode::KeyState.refuse(reason);
     }
     check_signers(attempt, key)?;
     signers::check_trusted(state, &attempt.signers)?;
-    Ok((holding, key))
+    Ok((wallet, key))
 }
 
 /// Checks that the time lock is over: `delay_s` after the entry that approved the transfer.

@@ -152,13 +152,13 @@ pub(super) fn transfer_subject(
 /// Checks that the wallet may pay this. A rotated wallet pays only what its sweeps leave behind,
 /// because its successor pays everything else.
 fn check_paying_wallet(state: &State, policy: &Policy, intent: &Intent) -> Result<(), Refusal> {
-    let holding = state.active_wallet(intent.wallet)?;
-    let left = holding.left_behind(intent.asset, &policy.tokens);
+    let wallet = state.active_wallet(intent.wallet)?;
+    let left = wallet.left_behind(intent.asset, &policy.tokens);
     if left.is_none_or(|left| intent.amount > left) {
-        holding.check_not_rotated()?;
+        wallet.check_not_rotated()?;
     }
-    if !intent.is_on(holding.network) {
-        let reason = format!("wallet {} is on {}", intent.wallet, holding.network);
+    if !intent.is_on(wallet.network) {
+        let reason = format!("wallet {} is on {}", intent.wallet, wallet.network);
         return ErrorCode::WalletState.refuse(reason);
     }
     Ok(())

@@ -5,16 +5,16 @@ use crate::{ErrorCode, State, WalletId, key};
 
 /// Retires the key of a rotated wallet that holds nothing worth a sweep.
 pub(super) fn retire(state: &State, id: WalletId) -> DecisionResult {
-    let holding = state.active_wallet(id)?;
-    holding.rotation()?;
+    let wallet = state.active_wallet(id)?;
+    wallet.rotation()?;
     let tokens = &state.policy()?.tokens;
-    let mut assets = holding.tokens().into_iter().chain([holding.network.native_asset()]);
-    if assets.any(|asset| holding.left_behind(asset, tokens).is_none()) {
+    let mut assets = wallet.tokens().into_iter().chain([wallet.network.native_asset()]);
+    if assets.any(|asset| wallet.left_behind(asset, tokens).is_none()) {
         return ErrorCode::InternalMove
             .refuse("the wallet still holds something that is worth a sweep");
     }
-    if state.transfers_from(id).next().is_some() || holding.funds.has_reservations() {
+    if state.transfers_from(id).next().is_some() || wallet.funds.has_reservations() {
         return ErrorCode::InternalMove.refuse("a transfer out of the wallet isn't over yet");
     }
-    state.decide_key(holding.key, key::Command::Retire)
+    state.decide_key(wallet.key, key::Command::Retire)
 }

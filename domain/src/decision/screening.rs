@@ -306,12 +306,12 @@ pub(super) fn arrived_deposit<'a>(
     seen: &'a DepositSeen,
 ) -> Result<ArrivedDeposit<'a>, Refusal> {
     let client = state.active_account(seen.account)?.client;
-    let holding = state.active_wallet(seen.wallet)?;
+    let wallet = state.active_wallet(seen.wallet)?;
     let policy = state.policy()?;
-    let wallet_tier = holding.tier;
+    let wallet_tier = wallet.tier;
     let prices = &state.prices;
     let class = policy.class(&state.clients, client);
-    let network = holding.network;
+    let network = wallet.network;
     Ok(ArrivedDeposit { seen, network, client, class, wallet_tier, prices })
 }
 

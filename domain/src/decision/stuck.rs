@@ -30,18 +30,18 @@ pub(super) fn authorize_return(
     let intent = &request.intent;
     freeze::check_request(state, request, Some(returned.returns))?;
     super::moves::check_budget(state, request, now)?;
-    let (holding, _) = check_attempt(state, intent, &returned.attempt)?;
+    let (wallet, _) = check_attempt(state, intent, &returned.attempt)?;
     super::check_builds(state, &returned.attempt.signers)?;
-    if !holding.funds.is_reserved(id) {
+    if !wallet.funds.is_reserved(id) {
         return ErrorCode::WalletReserved.refuse("nothing is set aside for this transfer");
     }
     if matches!(returned.returns, ReturnPurpose::Child { .. })
-        && !holding.network.funds().has_utxos()
+        && !wallet.network.funds().has_utxos()
     {
         let reason = "on this network a transaction has no change that a child could spend";
         return ErrorCode::AttemptState.refuse(reason);
     }
-    if matches!(holding.network.funds(), FundsModel::AccountWithExpiry | FundsModel::NodeBalance) {
+    if matches!(wallet.network.funds(), FundsModel::AccountWithExpiry | FundsModel::NodeBalance) {
         let reason = "on this network nothing cancels a transaction: wait until it has expired";
         return ErrorCode::AttemptState.refuse(reason);
     }
@@ -63,8 +63,8 @@ pub fn max_cancellation_fee(state: &State, attempts: &Attempts) -> Amount {
 /// Refuses to fail a transfer if later ones would then wait for its account nonce for ever.
 pub(super) fn check_gap(state: &State, id: TransferId) -> Result<(), Refusal> {
     let Ok(request) = state.request(id) else { return Ok(()) };
-    let holding = state.active_wallet(request.intent.wallet)?;
-    if holding.funds.leaves_gap(id) {
+    let wallet = state.active_wallet(request.intent.wallet)?;
+    if wallet.funds.leaves_gap(id) {
         let reason =
             "later transfers wait for its account nonce, so cancel it on its chain instead";
         return ErrorCode::NonceGap.refuse(reason);

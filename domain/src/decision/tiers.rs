@@ -17,16 +17,16 @@ pub(super) fn check(
     tier: Tier,
     signers: BTreeSet<SignerId>,
 ) -> Result<(), Refusal> {
-    let holdings = state.holdings().map(|(_, holding)| holding);
+    let active_wallets = state.active_wallets().map(|(_, active_wallet)| active_wallet);
     let others: Vec<&ActiveWallet> =
-        holdings.filter(|holding| holding.key != changed.plan.key).collect();
+        active_wallets.filter(|active_wallet| active_wallet.key != changed.plan.key).collect();
     // No wallet can be warmer than hot.
-    if tier == Tier::Hot && others.iter().all(|holding| holding.tier == Tier::Hot) {
+    if tier == Tier::Hot && others.iter().all(|active_wallet| active_wallet.tier == Tier::Hot) {
         return Ok(());
     }
-    let other_wallets = others.into_iter().filter_map(|holding| {
-        let key = state.key(holding.key).existing().ok()?;
-        Some((holding.tier, key, key.all_signers()))
+    let other_wallets = others.into_iter().filter_map(|active_wallet| {
+        let key = state.key(active_wallet.key).existing().ok()?;
+        Some((active_wallet.tier, key, key.all_signers()))
     });
     let wallets: Vec<_> = other_wallets.chain([(tier, changed, signers)]).collect();
     let hot_wallets = wallets.iter().filter(|(tier, ..)| *tier == Tier::Hot);

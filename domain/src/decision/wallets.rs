@@ -46,19 +46,19 @@ pub(super) fn create_wallet(
 
 /// Whether a wallet has only its key's own address. On networks with accounts, other addresses
 /// belong to child keys, and an HSM signs only with the key itself.
-fn has_one_address(state: &State, holding: &ActiveWallet) -> Result<bool, Refusal> {
-    let key = state.key(holding.key).existing()?;
-    Ok(!holding.network.funds().has_utxos() && key.plan.protocol.scheme() != KeyScheme::Threshold)
+fn has_one_address(state: &State, wallet: &ActiveWallet) -> Result<bool, Refusal> {
+    let key = state.key(wallet.key).existing()?;
+    Ok(!wallet.network.funds().has_utxos() && key.plan.protocol.scheme() != KeyScheme::Threshold)
 }
 
 /// Returns the path of the wallet's next address on a branch. A wallet with one address gives the
 /// same again.
 pub fn next_path(state: &State, id: WalletId, branch: Branch) -> Result<AddressPath, Refusal> {
-    let holding = state.active_wallet(id)?;
-    let is_single = has_one_address(state, holding)?;
+    let wallet = state.active_wallet(id)?;
+    let is_single = has_one_address(state, wallet)?;
     Ok(AddressPath {
         branch,
-        index: if is_single { 0 } else { holding.addresses.next_index(branch) },
+        index: if is_single { 0 } else { wallet.addresses.next_index(branch) },
     })
 }
 
@@ -67,27 +67,27 @@ pub(super) fn derive_address(
     id: WalletId,
     derived: AddressDerived,
 ) -> DecisionResult {
-    let holding = state.active_wallet(id)?;
+    let wallet = state.active_wallet(id)?;
     if let Some(owner) = derived.account {
         let claim = state.active_account(owner)?;
-        if claim.asset != holding.network.native_asset() {
+        if claim.asset != wallet.network.native_asset() {
             let reason =
-                format!("the account is in {}, the wallet on {}", claim.asset, holding.network);
+                format!("the account is in {}, the wallet on {}", claim.asset, wallet.network);
             return ErrorCode::AccountState.refuse(reason);
         }
     }
     let requested = DerivedAddress { path: derived.path, account: derived.account };
-    let is_known = holding.addresses.get(&derived.address) == Some(&requested);
+    let is_known = wallet.addresses.get(&derived.address) == Some(&requested);
     // A client needs only one address at our own node, because it can have many invoices.
-    if is_known && holding.network.has_own_node() {
-        holding.check_not_rotated()?;
+    if is_known && wallet.network.has_own_node() {
+        wallet.check_not_rotated()?;
         return Ok(Events::default());
     }
-    if holding.network.has_own_node() && derived.path == AddressPath::OWN {
-        own_node::check_owner(state, holding.network, derived.account)?;
+    if wallet.network.has_own_node() && derived.path == AddressPath::OWN {
+        own_node::check_owner(state, wallet.network, derived.account)?;
     }
-    if !holding.addresses.is_empty() && has_one_address(state, holding)? {
-        holding.check_not_rotated()?;
+    if !wallet.addresses.is_empty() && has_one_address(state, wallet)? {
+        wallet.check_not_rotated()?;
         if is_known {
             return Ok(Events::default());
         }
@@ -98,16 +98,16 @@ pub(super) fn derive_address(
     state.decide_wallet(id, wallet::Command::Derive(derived))
 }
 
-pub(super) fn path_of(holding: &ActiveWallet, address: &Address) -> Result<AddressPath, Refusal> {
+pub(super) fn path_of(wallet: &ActiveWallet, address: &Address) -> Result<AddressPath, Refusal> {
     let unknown =
         || Refusal::new(ErrorCode::AddressState, format!("{address} is no address of the wallet"));
-    Ok(holding.addresses.get(address).ok_or_else(unknown)?.path)
+    Ok(wallet.addresses.get(address).ok_or_else(unknown)?.path)
 }
 
 /// The address whose balance has what arrives at this one.
 pub(super) fn balance_of(
-    holding: &ActiveWallet,
+    wallet: &ActiveWallet,
     address: &Address,
 ) -> Result<AddressPath, Refusal> {
-    if holding.network.has_own_node() { Ok(AddressPath::OWN) } else { path_of(holding, address) }
+    if wallet.network.has_own_node() { Ok(AddressPath::OWN) } else { path_of(wallet, address) }
 }

@@ -199,11 +199,11 @@ impl Reserves {
 impl Reserve {
     /// Returns `None` if the wallet holds nothing.
     fn from_wallet(wallet: &Wallet) -> Option<Self> {
-        let holding = wallet.active().ok()?;
-        let network = holding.network;
+        let active_wallet = wallet.active().ok()?;
+        let network = active_wallet.network;
         let nothing = Amount::ZERO;
-        let held = holding.funds.assets(network.native_asset()).into_iter();
-        let held = held.map(|asset| (asset, holding.funds.total(asset)));
+        let held = active_wallet.funds.assets(network.native_asset()).into_iter();
+        let held = held.map(|asset| (asset, active_wallet.funds.total(asset)));
         let held = held.filter(|(_, ledger)| !ledger.is_zero());
         let assets: Vec<_> = held
             .map(|(asset, ledger)| HeldAsset { asset, ledger, chain: nothing, missing: nothing })

@@ -293,18 +293,18 @@ impl Aggregate for Wallet {
                 });
                 Ok(())
             }
-            (Some(holding), WalletEvent::AddressDerived(derived)) => {
+            (Some(active_wallet), WalletEvent::AddressDerived(derived)) => {
                 let address = DerivedAddress { path: derived.path, account: derived.account };
-                let earlier = holding.addresses.insert(derived.address.clone(), address);
+                let earlier = active_wallet.addresses.insert(derived.address.clone(), address);
                 earlier.map_or(Ok(()), |_| Err(corrupt()))
             }
-            (Some(holding), WalletEvent::RotationApproved(approved)) => {
-                holding.rotation = Some(approved.clone());
+            (Some(active_wallet), WalletEvent::RotationApproved(approved)) => {
+                active_wallet.rotation = Some(approved.clone());
                 Ok(())
             }
             // Changes nothing, because other events of the same entry move the UTXOs or balances.
             (Some(_), WalletEvent::Swept(_)) => Ok(()),
-            (Some(holding), event) => holding.funds.evolve(event).ok_or_else(corrupt),
+            (Some(active_wallet), event) => active_wallet.funds.evolve(event).ok_or_else(corrupt),
             (None, _) => Err(corrupt()),
         }
     }

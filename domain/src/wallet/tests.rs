@@ -229,7 +229,7 @@ fn a_released_nonce_is_taken_first() {
 
 /// What is free, what is reserved, and the next account nonce.
 fn left(wallet: &Wallet) -> (u128, u128, u64) {
-    let balance = wallet.active().and_then(|holding| holding.funds.balance().cloned());
+    let balance = wallet.active().and_then(|active_wallet| active_wallet.funds.balance().cloned());
     let balance = balance.expect("a balance");
     let ether = balance.balance_in(ETH);
     (ether.free().units(), ether.held().units(), balance.lowest_nonce())
@@ -384,10 +384,10 @@ fn a_utxo_counts_with_each_of_its_assets() {
     for event in [created(Network::CARDANO), with_tokens.into(), added(2)] {
         wallet.evolve(&event, Timestamp::EPOCH).expect("it fits");
     }
-    let holding = wallet.active().expect("open");
-    let free = [ada, usdx].map(|asset| holding.funds.free(asset));
+    let active_wallet = wallet.active().expect("open");
+    let free = [ada, usdx].map(|asset| active_wallet.funds.free(asset));
     assert_eq!(free, [Amount::new(200), Amount::new(7)]);
-    assert_eq!(holding.tokens(), [usdx].into());
+    assert_eq!(active_wallet.tokens(), [usdx].into());
 }
 
 #[test]

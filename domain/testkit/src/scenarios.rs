@@ -147,8 +147,8 @@ impl TestLedger {
     pub fn request(&self, n: u8, wallet: WalletId, amount: u128) -> Command {
         let expires_at = self.in_an_hour();
         let usual = intent(n, wallet, amount);
-        let holding = self.state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
-        let network = holding.map_or(usual.network, |holding| holding.network);
+        let active_wallet = self.state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
+        let network = active_wallet.map_or(usual.network, |active_wallet| active_wallet.network);
         let intent = Intent { network, asset: network.native_asset(), ..usual };
         Command::RequestTransfer {
             intent,

@@ -53,8 +53,8 @@ pub(crate) fn pay(ledger: &mut TestLedger, intent: Intent) {
     for user in [ANN, BEN] {
         ledger.write(ledger.vote(proposal, user, Vote::Approve)).unwrap();
     }
-    let holding = ledger.state.wallets[&ETH_WALLET].active().unwrap();
-    let spends = Spends::AccountNonce(holding.funds.balance().unwrap().lowest_nonce());
+    let wallet = ledger.state.wallets[&ETH_WALLET].active().unwrap();
+    let spends = Spends::AccountNonce(wallet.funds.balance().unwrap().lowest_nonce());
     let Command::RecordSigned { signed, .. } = signed(1, 1) else { unreachable!() };
     let Command::ConfirmTransfer { confirmed, change, .. } = confirm(1, 1, 1_000, None) else {
         unreachable!()

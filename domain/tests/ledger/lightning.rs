@@ -240,12 +240,12 @@ fn ask(ledger: &TestLedger, n: u8, intent: Intent) -> Command {
 fn authorize(ledger: &mut TestLedger, n: u8) {
     let transfer = transfer(n);
     let wallet = ledger.state.transfers[&transfer].request().unwrap().intent.wallet;
-    let holding = ledger.state.wallets[&wallet].active().unwrap();
-    let spends = match &holding.funds {
+    let active_wallet = ledger.state.wallets[&wallet].active().unwrap();
+    let spends = match &active_wallet.funds {
         Funds::Coins(coins) => Spends::Utxos(coins.free.keys().cloned().collect()),
         Funds::Balance(_) => Spends::Balance { own_pays_fee: false },
     };
-    let key = holding.key;
+    let key = active_wallet.key;
     let signers = vec![signer(1), signer(3)];
     let attempt = AttemptAuthorized { key, signers, ..attempt_of(LTC_WALLET, 1) };
     ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();

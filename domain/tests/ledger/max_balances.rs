@@ -88,8 +88,8 @@ fn total(ledger: &TestLedger, account: AccountId) -> u128 {
 fn excess(ledger: &TestLedger, n: u8, amount: u128, coins: usize) -> MoveRequested {
     let usual = intent(n, LTC_WALLET, amount);
     let intent = Intent { subtract_fee: true, destination: address("rltc1qcold"), ..usual };
-    let holding = ledger.state.wallets[&LTC_WALLET].active().unwrap();
-    let coins = holding.funds.coins().unwrap().free.keys().take(coins).cloned().collect();
+    let wallet = ledger.state.wallets[&LTC_WALLET].active().unwrap();
+    let coins = wallet.funds.coins().unwrap().free.keys().take(coins).cloned().collect();
     let internal = InternalTransfer {
         from: AddressPath::OWN,
         to: WALLET,
@@ -132,9 +132,9 @@ fn only_what_is_above_a_max_balance_goes_to_the_colder_wallet() {
         ledger.execute(step).unwrap();
     }
     assert_eq!((free(&ledger, LTC_WALLET), free(&ledger, WALLET)), (800_000, 2_999_500));
-    let holding = ledger.state.wallets[&WALLET].active().unwrap();
+    let wallet = ledger.state.wallets[&WALLET].active().unwrap();
     let arrived = |coin: &&Utxo| coin.path.branch == Branch::Change;
-    let arrived = holding.funds.coins().unwrap().free.values().find(arrived).unwrap();
+    let arrived = wallet.funds.coins().unwrap().free.values().find(arrived).unwrap();
     assert_eq!(arrived.outpoint.vout, 1);
     // A compromised server that goes on can't empty the wallet.
     ledger.refused(Command::RequestMove(excess(&ledger, 2, 100_000, 1)), ErrorCode::InternalMove);
@@ -192,8 +192,8 @@ pub(crate) fn refilled() -> TestLedger {
 /// Lets the quorum approve refill `n`, and builds its transaction.
 fn approve(ledger: &mut TestLedger, n: u8) {
     ledger.approve(transfer_proposal(n), &[ANN, BEN]);
-    let holding = ledger.state.wallets[&WALLET].active().unwrap();
-    let spends = Spends::Utxos(holding.funds.coins().unwrap().free.keys().cloned().collect());
+    let wallet = ledger.state.wallets[&WALLET].active().unwrap();
+    let spends = Spends::Utxos(wallet.funds.coins().unwrap().free.keys().cloned().collect());
     let signers = vec![signer(1), signer(5), signer(6)];
     let attempt = AttemptAuthorized { key: COLD_KEY, signers, ..attempt_of(LTC_WALLET, 1) };
     ledger.execute(Command::AuthorizeAttempt { transfer: transfer(n), attempt, spends }).unwrap();

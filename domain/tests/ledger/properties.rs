@@ -330,10 +330,10 @@ pub(crate) fn check_money(ledger: &TestLedger) {
         }
     }
     for (id, wallet) in &ledger.state.wallets {
-        let holding = wallet.active().unwrap();
-        let asset = holding.network.native_asset();
+        let active_wallet = wallet.active().unwrap();
+        let asset = active_wallet.network.native_asset();
         // Funds that a reorg removed after they were spent count as negative.
-        let held = match &holding.funds {
+        let held = match &active_wallet.funds {
             Funds::Coins(coins) => {
                 assert!(coins.reserved.keys().all(is_under_way), "a reservation is left over");
                 let reserved = coins.reserved.values().flat_map(BTreeMap::values);

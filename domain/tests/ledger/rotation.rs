@@ -91,22 +91,22 @@ fn ready() -> TestLedger {
 
 /// A sweep of everything that is free.
 fn sweep(ledger: &TestLedger, n: u8, wallet: WalletId) -> MoveRequested {
-    let holding = ledger.state.wallets[&wallet].active().unwrap();
-    let (coins, amount) = match &holding.funds {
+    let active_wallet = ledger.state.wallets[&wallet].active().unwrap();
+    let (coins, amount) = match &active_wallet.funds {
         Funds::Coins(coins) => {
             let sum = coins.free.values().map(|coin| coin.amount.units()).sum();
             (coins.free.keys().cloned().collect(), Amount::new(sum))
         }
         Funds::Balance(balance) => (Vec::new(), balance.balance_in(ETH).free()),
     };
-    let approved = holding.rotation.clone();
+    let approved = active_wallet.rotation.clone();
     let rotation = approved.as_ref().map_or(rotation(wallet), |approved| approved.rotation);
     let intent = Intent {
         transfer: transfer(n),
         account: rotation.fee_account,
         wallet,
-        network: holding.network,
-        asset: holding.network.native_asset(),
+        network: active_wallet.network,
+        asset: active_wallet.network.native_asset(),
         amount,
         subtract_fee: true,
         destination: if wallet == LTC_WALLET { to_ltc() } else { to_eth() },
@@ -129,8 +129,8 @@ fn sweep(ledger: &TestLedger, n: u8, wallet: WalletId) -> MoveRequested {
 
 fn spends(ledger: &TestLedger, n: u8) -> Spends {
     let Transfer::Approved(request) = &ledger.state.transfers[&transfer(n)] else { panic!("{n}") };
-    let holding = ledger.state.wallets[&request.intent.wallet].active().unwrap();
-    match &holding.funds {
+    let wallet = ledger.state.wallets[&request.intent.wallet].active().unwrap();
+    match &wallet.funds {
         Funds::Coins(_) => Spends::Utxos(request.internal.clone().unwrap().utxos),
         Funds::Balance(balance) => Spends::AccountNonce(balance.lowest_nonce()),
     }
@@ -381,8 +381,8 @@ fn what_sweeps_leave_is_paid_out_after_an_ordinary_approval() {
     carry_out(&mut ledger, 1, LTC_WALLET);
     ledger.deposit(LTC_WALLET, 7, 20_999);
     let left = |ledger: &TestLedger| {
-        let holding = ledger.state.wallets[&LTC_WALLET].active().unwrap();
-        holding.left_behind(LTC, &Tokens::default())
+        let active_wallet = ledger.state.wallets[&LTC_WALLET].active().unwrap();
+        active_wallet.left_behind(LTC, &Tokens::default())
     };
     assert_eq!(left(&ledger), Some(Amount::new(20_999)));
     ledger.execute(Command::RetireKey { wallet: LTC_WALLET }).unwrap();
@@ -495,8 +495,8 @@ fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
     ledger.execute(signed(2, 1)).unwrap();
     ledger.execute(confirm(2, 1, 1_000, None)).unwrap();
     let free = |wallet: WalletId| {
-        let holding = ledger.state.wallets[&wallet].active().unwrap();
-        holding.funds.free(tokens::usdc()).units()
+        let active_wallet = ledger.state.wallets[&wallet].active().unwrap();
+        active_wallet.funds.free(tokens::usdc()).units()
     };
     assert_eq!((free(ETH_WALLET), free(NEW_ETH)), (0, 1_000));
     assert_eq!(claim(&ledger, ETH_ACCOUNT), 1_800_000 - 400, "only the fee is paid for");

@@ -99,9 +99,9 @@ fn to_json(verifier: &Verifier) -> Result<Value, Finding> {
         |(asset, account, totals)| json!({ "account": account, "asset": asset, "totals": totals }),
     );
     let wallets = state.wallets.iter().filter_map(|(id, wallet)| {
-        let holding = wallet.active().ok()?;
-        let addresses = holding.addresses.len();
-        Some(json!({ "wallet": id, "network": holding.network, "key": holding.key, "addresses": addresses }))
+        let active_wallet = wallet.active().ok()?;
+        let addresses = active_wallet.addresses.len();
+        Some(json!({ "wallet": id, "network": active_wallet.network, "key": active_wallet.key, "addresses": addresses }))
     });
     let keys = state.keys.iter().map(|(id, key)| match key.existing() {
         Ok(active) => json!({
@@ -202,11 +202,11 @@ fn print_governance(governance: &ActiveGovernance) {
 fn print_custody(state: &State) {
     print_line("\nwallets");
     for (id, wallet) in &state.wallets {
-        let Ok(holding) = wallet.active() else { continue };
-        let count = holding.addresses.len();
+        let Ok(active_wallet) = wallet.active() else { continue };
+        let count = active_wallet.addresses.len();
         print_line(&format!(
             "  {id} on {}, key {}, {count} addresses",
-            holding.network, holding.key
+            active_wallet.network, active_wallet.key
         ));
     }
     print_line("\nkeys");

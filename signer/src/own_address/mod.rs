@@ -58,7 +58,7 @@ pub enum OwnAddressError {
 
 /// A wallet and its key in the log.
 pub struct WalletKey<'a> {
-    holding: &'a ActiveWallet,
+    active_wallet: &'a ActiveWallet,
     pub key: KeyId,
     /// The key's state in the log.
     pub active: &'a ActiveKey,
@@ -70,14 +70,14 @@ impl<'a> WalletKey<'a> {
     pub fn from_state(state: &'a State, wallet: WalletId) -> Result<Self, OwnAddressError> {
         let unknown = OwnAddressError::Unknown;
         let wallet = state.wallets.get(&wallet).ok_or(unknown("wallet"))?;
-        let holding = wallet.active().map_err(|_refusal| unknown("wallet"))?;
-        let active = match state.keys.get(&holding.key).ok_or(unknown("key"))? {
+        let active_wallet = wallet.active().map_err(|_refusal| unknown("wallet"))?;
+        let active = match state.keys.get(&active_wallet.key).ok_or(unknown("key"))? {
             Key::Active(active) | Key::Quarantined(active) => active,
             key @ (Key::Unknown | Key::Requested(_) | Key::Ceremony(_) | Key::Failed) => {
                 return Err(OwnAddressError::Key(format!("the key is {}", key.name())));
             }
         };
-        Ok(Self { holding, key: holding.key, active })
+        Ok(Self { active_wallet, key: active_wallet.key, active })
     }
 
     /// Derives an address from `held`, the public key of this signer's own share or copy.
@@ -89,7 +89,7 @@ impl<'a> WalletKey<'a> {
             return Err(OwnAddressError::OtherKey { logged, held });
         }
         let (place, logged) = self.logged(query)?;
-        let network = self.holding.network;
+        let network = self.active_wallet.network;
         let protocol = self.active.plan.protocol;
         let derived = address_at(network, (protocol, held), place);
         let derived = derived.map_err(|error| OwnAddressError::Key(error.to_string()))?;
@@ -102,7 +102,7 @@ impl<'a> WalletKey<'a> {
 
     /// Finds the queried address in the log. Returns its path, and the address as the log has it.
     fn logged(&self, query: &AddressQuery) -> Result<(AddressPath, Address), OwnAddressError> {
-        let addresses = &self.holding.addresses;
+        let addresses = &self.active_wallet.addresses;
         let (entry, text) = match query {
             AddressQuery::At(path) => {
                 let address = addresses.at(*path);
@@ -110,7 +110,7 @@ impl<'a> WalletKey<'a> {
             }
             // Users may copy an address from a QR code in upper case.
             AddressQuery::Text(given) => {
-                let address = parse_address(self.holding.network, given.as_str()).ok();
+                let address = parse_address(self.active_wallet.network, given.as_str()).ok();
                 (address.and_then(|own| addresses.get_key_value(&own)), given.to_string())
             }
         };

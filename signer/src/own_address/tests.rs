@@ -51,10 +51,10 @@ fn active(key: &str) -> ActiveKey {
     }
 }
 
-fn holding(addresses: &[(u32, Address)]) -> ActiveWallet {
+fn active_wallet(addresses: &[(u32, Address)]) -> ActiveWallet {
     let key = active(KEY).plan.key;
     let funds = Funds::Coins(UtxoSet::default());
-    let mut holding = ActiveWallet {
+    let mut active_wallet = ActiveWallet {
         network: NETWORK,
         key,
         tier: Tier::Hot,
@@ -64,32 +64,32 @@ fn holding(addresses: &[(u32, Address)]) -> ActiveWallet {
     };
     for (index, address) in addresses {
         let derived = DerivedAddress { path: path(*index), account: None };
-        holding.addresses.insert(address.clone(), derived);
+        active_wallet.addresses.insert(address.clone(), derived);
     }
-    holding
+    active_wallet
 }
 
 /// Asks a signer that holds [`KEY`], whatever key the log has.
 fn ask(
-    holding: &ActiveWallet,
+    active_wallet: &ActiveWallet,
     logged: &ActiveKey,
     which: &AddressQuery,
 ) -> Result<OwnAddress, OwnAddressError> {
-    let wallet_key = WalletKey { holding, key: logged.plan.key, active: logged };
+    let wallet_key = WalletKey { active_wallet, key: logged.plan.key, active: logged };
     wallet_key.derive(&hex::decode(KEY).unwrap(), which)
 }
 
 #[test]
 fn an_address_is_shown_if_the_log_and_the_signers_key_agree() {
-    let holding = holding(&[(0, address(KEY, 0)), (7, address(KEY, 7))]);
+    let active_wallet = active_wallet(&[(0, address(KEY, 0)), (7, address(KEY, 7))]);
     let key = active(KEY);
-    let by_place = ask(&holding, &key, &AddressQuery::At(path(7))).unwrap();
+    let by_place = ask(&active_wallet, &key, &AddressQuery::At(path(7))).unwrap();
     assert_eq!(by_place.address, address(KEY, 7));
     assert_eq!(by_place.path, format!("m/0/7 of key {}", key.plan.key));
-    let by_text = ask(&holding, &key, &AddressQuery::Text(address(KEY, 7))).unwrap();
+    let by_text = ask(&active_wallet, &key, &AddressQuery::Text(address(KEY, 7))).unwrap();
     assert_eq!(by_place, by_text);
     let scanned = address(KEY, 7).as_str().to_uppercase().parse().unwrap();
-    assert_eq!(ask(&holding, &key, &AddressQuery::Text(scanned)), Ok(by_text));
+    assert_eq!(ask(&active_wallet, &key, &AddressQuery::Text(scanned)), Ok(by_text));
     // The path decides: seven paths give seven different addresses.
     let addresses: BTreeSet<_> = (0..7).map(|index| address(KEY, index)).collect();
     assert_eq!(addresses.len(), 7);
@@ -98,9 +98,9 @@ fn an_address_is_shown_if_the_log_and_the_signers_key_agree() {
 #[test]
 fn a_forged_address_in_the_log_is_refused_with_a_warning() {
     let forged = address(OTHER, 7);
-    let holding = holding(&[(0, address(KEY, 0)), (7, forged.clone())]);
+    let active_wallet = active_wallet(&[(0, address(KEY, 0)), (7, forged.clone())]);
     for which in [AddressQuery::At(path(7)), AddressQuery::Text(forged.clone())] {
-        let refusal = ask(&holding, &active(KEY), &which).unwrap_err();
+        let refusal = ask(&active_wallet, &active(KEY), &which).unwrap_err();
         let OwnAddressError::Forged { logged, derived, .. } = &refusal else {
             panic!("{refusal}");
         };
@@ -109,23 +109,23 @@ fn a_forged_address_in_the_log_is_refused_with_a_warning() {
     }
     // Two addresses are swapped. Both belong to the key, but neither is at the path that the log
     // names.
-    let swapped = self::holding(&[(0, address(KEY, 7)), (7, address(KEY, 0))]);
+    let swapped = self::active_wallet(&[(0, address(KEY, 7)), (7, address(KEY, 0))]);
     let refusal = ask(&swapped, &active(KEY), &AddressQuery::Text(address(KEY, 7))).unwrap_err();
     assert!(matches!(refusal, OwnAddressError::Forged { .. }));
 }
 
 #[test]
 fn a_log_with_another_key_is_refused() {
-    let holding = holding(&[(0, address(OTHER, 0))]);
-    let refusal = ask(&holding, &active(OTHER), &AddressQuery::At(path(0))).unwrap_err();
+    let active_wallet = active_wallet(&[(0, address(OTHER, 0))]);
+    let refusal = ask(&active_wallet, &active(OTHER), &AddressQuery::At(path(0))).unwrap_err();
     assert!(matches!(refusal, OwnAddressError::OtherKey { .. }));
 }
 
 #[test]
 fn an_address_outside_the_log_is_not_shown() {
-    let holding = holding(&[(0, address(KEY, 0))]);
+    let active_wallet = active_wallet(&[(0, address(KEY, 0))]);
     for which in [AddressQuery::At(path(1)), AddressQuery::Text(address(KEY, 1))] {
-        let refusal = ask(&holding, &active(KEY), &which).unwrap_err();
+        let refusal = ask(&active_wallet, &active(KEY), &which).unwrap_err();
         assert!(matches!(refusal, OwnAddressError::NotInLog(_)));
     }
 }

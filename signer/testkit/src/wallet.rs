@@ -305,8 +305,8 @@ impl TestWallet {
 
     /// The lowest free account nonce.
     pub fn next_nonce(&self, ledger: &TestLedger) -> u64 {
-        let holding = ledger.state.wallets[&self.id].active().unwrap();
-        holding.funds.balance().unwrap().lowest_nonce()
+        let wallet = ledger.state.wallets[&self.id].active().unwrap();
+        wallet.funds.balance().unwrap().lowest_nonce()
     }
 }
 

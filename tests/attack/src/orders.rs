@@ -374,14 +374,14 @@ impl Heist {
         }
         let rounds = rounds.ok()?;
         let unsigned = &attempts.current.unsigned;
-        let family = family(context.holding.network).ok()?;
+        let family = family(context.active_wallet.network).ok()?;
         let payloads = family.decode(&context, unsigned).ok()?.sign;
         // This verifies each signature.
         let signatures = combine(PublicKey::from(context.key), &payloads, &rounds).ok()?;
         self.tell(|| {
             format!("signers {signers:?} SIGN attempt {} of {transfer}", attempts.current.attempt)
         });
-        let wallet = self.cast.keys.iter().position(|key| *key == context.holding.key)?;
+        let wallet = self.cast.keys.iter().position(|key| *key == context.active_wallet.key)?;
         let now = self.seconds();
         let members =
             attempts.request.withdrawals().iter().map(|withdrawal| withdrawal.transfer.to_string());
@@ -406,7 +406,7 @@ impl Heist {
             raw: complete.raw,
             transaction: complete.id,
         };
-        if let Ok(Spends::Utxos(outpoints)) = context.holding.funds.spends(transfer) {
+        if let Ok(Spends::Utxos(outpoints)) = context.active_wallet.funds.spends(transfer) {
             self.past.spent.extend(outpoints);
         }
         self.past.signed.insert(unsigned.0.clone(), signed);

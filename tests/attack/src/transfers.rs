@@ -165,7 +165,7 @@ impl Heist {
             attempt: number,
             unsigned,
             fee,
-            key: context.holding.key,
+            key: context.active_wallet.key,
             signers: self.choose_signers(),
         };
         let is_changed = (self.cheats() || self.cheats())
@@ -216,7 +216,7 @@ impl Heist {
         };
         let needed =
             intent.amount.units().checked_add(if intent.subtract_fee { 0 } else { fee })?;
-        let coins = context.holding.funds.coins().ok()?;
+        let coins = context.active_wallet.funds.coins().ok()?;
         let mut inputs: Vec<Utxo> = match (coins.reserved.get(&intent.transfer), &request.internal)
         {
             (Some(reserved), _) if !self.cheats() => reserved.values().cloned().collect(),
@@ -271,7 +271,7 @@ impl Heist {
         returns: Option<ReturnPurpose>,
     ) -> Option<(Bytes, Amount, Spends)> {
         let intent = &request.intent;
-        let balance = context.holding.funds.balance().ok()?;
+        let balance = context.active_wallet.funds.balance().ok()?;
         let reserved =
             balance.reserved.get(&intent.transfer).and_then(|reserved| reserved.account_nonce);
         let lowest = balance.at(request.sender()).lowest_nonce();

@@ -87,8 +87,8 @@ impl Scenario for Collection {
 
     fn is_complete(&self, bus: &Bus) -> bool {
         bus.read(|state| {
-            let holding = state.wallets[&self.wallet].active().unwrap();
-            holding.funds.free(token()) == DEPOSITED
+            let wallet = state.wallets[&self.wallet].active().unwrap();
+            wallet.funds.free(token()) == DEPOSITED
         })
     }
 

@@ -221,7 +221,7 @@ async fn waits_for_a_difference(is_takeover: bool) {
     drop(worker);
     let wallet = bus.read(|state| {
         let is_here =
-            |wallet: &Wallet| wallet.active().is_ok_and(|holding| holding.network == ETHEREUM);
+            |wallet: &Wallet| wallet.active().is_ok_and(|active_wallet| active_wallet.network == ETHEREUM);
         *state.wallets.iter().find(|(_, wallet)| is_here(wallet)).unwrap().0
     });
     let owner =

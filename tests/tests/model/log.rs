@@ -215,8 +215,8 @@ impl Log {
 
     /// The checks of `signer/src/check.rs`, for transactions without bytes.
     fn fits(&self, id: TransferId, attempt: &AttemptAuthorized) -> Fits {
-        let holding = self.state().wallets[&cast::WALLET].active().unwrap();
-        let Funds::Coins(coins) = &holding.funds else { panic!("a wallet with coins") };
+        let wallet = self.state().wallets[&cast::WALLET].active().unwrap();
+        let Funds::Coins(coins) = &wallet.funds else { panic!("a wallet with coins") };
         let tx = transaction::get(transaction::parse(&attempt.unsigned).unwrap());
         let mine = coins.reserved.get(&id);
         let spends = transaction::members(tx.coins).map(cast::outpoint);

@@ -156,8 +156,8 @@ impl Reading {
     /// agrees. Returns what is wrong.
     pub(crate) fn check(&self, state: &State) -> Result<(), &'static str> {
         let owed = state.accounts[&cast::ACCOUNT].active().unwrap();
-        let holding = state.wallets[&cast::WALLET].active().unwrap();
-        let aside = &holding.funds.coins().unwrap().reserved;
+        let wallet = state.wallets[&cast::WALLET].active().unwrap();
+        let aside = &wallet.funds.coins().unwrap().reserved;
         let mut sum = 0;
         for transfer in 0..TRANSFERS {
             let life = self.life(transfer);

@@ -309,10 +309,10 @@ pub const COPY_BATCH: usize = if cfg!(test) { 2 } else { 10_000 };
 impl RecordedFunds {
     /// Begins a copy of the wallet's funds, which is empty at first. `None` if there is no such wallet.
     fn begin(state: &State, wallet: WalletId) -> Option<Self> {
-        let holding = state.wallets.get(&wallet)?.active().ok()?;
-        Some(match &holding.funds {
+        let active_wallet = state.wallets.get(&wallet)?.active().ok()?;
+        Some(match &active_wallet.funds {
             Funds::Coins(_) => Self::Coins(RecordedCoins {
-                native: holding.network.native_asset(),
+                native: active_wallet.network.native_asset(),
                 coins: BTreeMap::new(),
                 transactions: BTreeSet::new(),
             }),
@@ -331,21 +331,21 @@ impl RecordedFunds {
         addresses: &mut Vec<Address>,
         items: &mut NftCandidates,
     ) -> bool {
-        let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
-        let Some(holding) = holding else { return false };
+        let active_wallet = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
+        let Some(active_wallet) = active_wallet else { return false };
         let last = addresses.last().cloned().map_or(Bound::Unbounded, Bound::Excluded);
         let checked = checked_deposits(state, wallet);
         let mut copied = 0_usize;
-        for (address, derived) in holding.addresses.range((last, Bound::Unbounded)).take(COPY_BATCH)
+        for (address, derived) in active_wallet.addresses.range((last, Bound::Unbounded)).take(COPY_BATCH)
         {
             if let (Self::Balances { recorded, .. }, Funds::Balance(balance)) =
-                (&mut *self, &holding.funds)
+                (&mut *self, &active_wallet.funds)
             {
                 let account = balance.at(derived.path);
                 let assets = account.assets.iter();
                 recorded
                     .extend(assets.map(|(asset, held)| ((*asset, address.clone()), held.amount)));
-                let possible = possible_items(state, account, derived.account, holding.network);
+                let possible = possible_items(state, account, derived.account, active_wallet.network);
                 if !possible.is_empty() {
                     items.insert(address.clone(), possible);
                 }
@@ -366,8 +366,8 @@ impl RecordedFunds {
 
     /// Copies the wallet's next UTXOs. Returns whether there are more.
     fn copy_coins(&mut self, state: &State, wallet: WalletId) -> bool {
-        let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
-        let coins = holding.and_then(|holding| holding.funds.coins().ok());
+        let active_wallet = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
+        let coins = active_wallet.and_then(|active_wallet| active_wallet.funds.coins().ok());
         match (self, coins) {
             (Self::Coins(recorded), Some(coins)) => recorded.copy(state, coins),
             (Self::Coins(_) | Self::Balances { .. }, _) => false,
@@ -588,8 +588,8 @@ enum UtxoUse {
 }
 
 fn utxo_use(state: &State, wallet: WalletId, outpoint: &OutPoint) -> UtxoUse {
-    let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
-    let coins = holding.and_then(|holding| holding.funds.coins().ok());
+    let active_wallet = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
+    let coins = active_wallet.and_then(|active_wallet| active_wallet.funds.coins().ok());
     let Some(coins) = coins.filter(|coins| !coins.free.contains_key(outpoint)) else {
         return UtxoUse::Free;
     };
@@ -601,11 +601,11 @@ fn utxo_use(state: &State, wallet: WalletId, outpoint: &OutPoint) -> UtxoUse {
 
 /// Whether the log has the output as a UTXO, or as a deposit that waits for its confirmations or for compliance.
 fn is_recorded(state: &State, wallet: WalletId, outpoint: &OutPoint) -> bool {
-    let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
-    holding.is_some_and(|holding| {
+    let active_wallet = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
+    active_wallet.is_some_and(|active_wallet| {
         let deposit =
-            state.deposits.get(&DepositId::derive(holding.network, &outpoint.to_string()));
-        let is_coin = holding.funds.coins().is_ok_and(|coins| {
+            state.deposits.get(&DepositId::derive(active_wallet.network, &outpoint.to_string()));
+        let is_coin = active_wallet.funds.coins().is_ok_and(|coins| {
             coins.free.contains_key(outpoint)
                 || coins.reserved.values().any(|reserved| reserved.contains_key(outpoint))
         });

@@ -146,8 +146,8 @@ impl WalletLog {
         let mut addresses = Vec::new();
         while recorded.copy_addresses(&self.0, WALLET, &mut addresses, &mut items) {}
         while recorded.copy_coins(&self.0, WALLET) {}
-        let holding = self.0.wallets[&WALLET].active().unwrap();
-        assert!(addresses.iter().eq(holding.addresses.keys()));
+        let wallet = self.0.wallets[&WALLET].active().unwrap();
+        assert!(addresses.iter().eq(wallet.addresses.keys()));
         (recorded, items)
     }
 

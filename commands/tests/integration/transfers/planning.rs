@@ -66,23 +66,23 @@ fn plan(bus: &Bus, intent: &Intent, fees: impl Serialize) -> Result<Plan, PlanEr
 /// Checks that the planned transaction pays exactly what the intent says, and returns its fee.
 fn checked_fee(bus: &Bus, wallet: &TestWallet, intent: &Intent, plan: &Plan) -> Amount {
     let (planned, _) = plan;
-    let (mut holding, key) = bus.read(|state| {
+    let (mut active_wallet, key) = bus.read(|state| {
         let context = WalletContext::from_state(state, wallet.id).unwrap();
-        (context.holding.clone(), context.key.clone())
+        (context.active_wallet.clone(), context.key.clone())
     });
     let family = planner(wallet.network).unwrap();
     if let Some(path) = family.change_path() {
         // The job derives the change address before it plans.
         let address = key_address(&key, wallet.network, path).unwrap();
-        holding.addresses.insert(address, DerivedAddress { path, account: None });
+        active_wallet.addresses.insert(address, DerivedAddress { path, account: None });
     }
     let tokens = bus.read(State::tokens);
-    let holding = &holding;
+    let active_wallet = &active_wallet;
     let key = &key;
     let tokens = &tokens;
     let from = AddressPath::OWN;
     let context =
-        WalletContext { holding, key, tokens, from, transfer: None, intent: Some(intent) };
+        WalletContext { active_wallet, key, tokens, from, transfer: None, intent: Some(intent) };
     let does = family.decode(&context, &planned.unsigned).unwrap();
     let amount = intent.amount_after_fee(planned.fee).unwrap();
     let wanted = Payment { asset: intent.asset, to: intent.destination.clone(), amount };

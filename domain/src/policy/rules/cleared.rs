@@ -165,10 +165,10 @@ impl Policy {
     pub fn observers_of_wallet(
         &self,
         wallet: WalletId,
-        holding: &ActiveWallet,
+        active_wallet: &ActiveWallet,
         asset: Asset,
     ) -> u8 {
-        let ActiveWallet { network, tier, .. } = *holding;
+        let ActiveWallet { network, tier, .. } = *active_wallet;
         self.max_observers(network, |scope| scope.fits_wallet(wallet, network, tier, asset))
     }
 

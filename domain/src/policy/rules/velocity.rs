@@ -242,9 +242,9 @@ impl Scope {
     ) -> bool {
         match group {
             CountedFor::Wallet(id) => {
-                let holding = wallets.get(id).and_then(|wallet| wallet.active().ok());
+                let active_wallet = wallets.get(id).and_then(|wallet| wallet.active().ok());
                 fits(&self.wallets, id)
-                    && holding.is_some_and(|holding| fits(&self.wallet_tiers, &holding.tier))
+                    && active_wallet.is_some_and(|active_wallet| fits(&self.wallet_tiers, &active_wallet.tier))
             }
             CountedFor::Client(client) => {
                 fits(&self.clients, client)

@@ -150,8 +150,8 @@ fn cancellation(state: &State, id: TransferId) -> Message {
 /// their own node, because the server could lie. If the payment still confirms, it can happen twice.
 fn exclusion(state: &State, id: TransferId, foreign: &ForeignTransaction) -> Message {
     let request = state.transfer(id).request();
-    let holding = request.and_then(|request| state.active_wallet(request.intent.wallet).ok());
-    let balance = holding.and_then(|holding| holding.funds.balance().ok());
+    let wallet = request.and_then(|request| state.active_wallet(request.intent.wallet).ok());
+    let balance = wallet.and_then(|wallet| wallet.funds.balance().ok());
     let reserved = balance.and_then(|balance| balance.reserved.get(&id));
     let nonce = reserved.and_then(|reserved| reserved.account_nonce);
     let nonce = nonce.map(|nonce| phrase!("account nonce {}", nonce));

@@ -77,10 +77,10 @@ fn difference_facts(
     else {
         return None;
     };
-    let holding = state.active_wallet(*wallet).ok()?;
+    let active_wallet = state.active_wallet(*wallet).ok()?;
     let asset = *asset;
     let address = address.as_ref()?;
-    let owner = holding.addresses.get(address)?.account?;
+    let owner = active_wallet.addresses.get(address)?.account?;
     let account = credited_account(state, owner, asset).ok()?;
     let client = state.active_account(owner).ok()?.client;
     let message = Message::default()
@@ -89,7 +89,7 @@ fn difference_facts(
         .field("Of client:", names.id(LabelTarget::Client(client)))
         .field("Because:", "it reached the client's address, and no transaction to it shows that")
         .field("Address:", address)
-        .field("On:", holding.network)
+        .field("On:", active_wallet.network)
         .field("In wallet:", names.id(LabelTarget::Wallet(*wallet)))
         .field(
             "Chain has:",

@@ -49,8 +49,8 @@ impl ProposalAction for RaiseMaxFee {
             return Ok(events);
         }
         let events = events.and(holds::raise(state, intent, &sums)?);
-        let holding = state.active_wallet(intent.wallet)?;
-        if holding.network.funds().has_utxos() || !holding.funds.is_reserved(id) {
+        let wallet = state.active_wallet(intent.wallet)?;
+        if wallet.network.funds().has_utxos() || !wallet.funds.is_reserved(id) {
             return Ok(events);
         }
         let raise = wallet::Command::RaiseNonce(ReservationRaised { transfer: id, sums });

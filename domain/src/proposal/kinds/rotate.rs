@@ -37,8 +37,8 @@ impl ProposalAction for Rotation {
             .line("GIVE UP A WALLET: what it holds moves to another, and its key is retired")
             .and(describe_wallet(state, names, wallet, "From wallet:"))
             .and(describe_wallet(state, names, successor, "To wallet:"));
-        if let Ok(holding) = state.active_wallet(wallet) {
-            let fee = |amount| quantity(state, amount, holding.network.native_asset());
+        if let Ok(active_wallet) = state.active_wallet(wallet) {
+            let fee = |amount| quantity(state, amount, active_wallet.network.native_asset());
             let in_all = "for all of them together, earlier ones included";
             message = message
                 .field("Fee at most:", phrase!("{}, for each transaction", fee(max_fee)))
@@ -56,10 +56,10 @@ impl ProposalAction for Rotation {
 }
 
 /// Checks that the account can pay the network's fees.
-fn check_fees(state: &State, rotation: &Rotation, holding: &ActiveWallet) -> Result<(), Refusal> {
+fn check_fees(state: &State, rotation: &Rotation, wallet: &ActiveWallet) -> Result<(), Refusal> {
     let claim = state.active_account(rotation.fee_account)?;
-    if claim.asset != holding.network.native_asset() {
-        let reason = format!("fees on {} are not paid in {}", holding.network, claim.asset);
+    if claim.asset != wallet.network.native_asset() {
+        let reason = format!("fees on {} are not paid in {}", wallet.network, claim.asset);
         return ErrorCode::RotationInvalid.refuse(reason);
     }
     if rotation.max_fee.is_zero() {
@@ -100,9 +100,9 @@ fn describe_wallet(
     title: &'static str,
 ) -> Message {
     let message = Message::default().field(title, names.id(LabelTarget::Wallet(wallet)));
-    let Ok(holding) = state.active_wallet(wallet) else { return message };
-    let message = message.field("  on:", holding.network).field("  key:", holding.key);
-    let Ok(active) = state.key(holding.key).existing() else { return message };
+    let Ok(active_wallet) = state.active_wallet(wallet) else { return message };
+    let message = message.field("  on:", active_wallet.network).field("  key:", active_wallet.key);
+    let Ok(active) = state.key(active_wallet.key).existing() else { return message };
     let plan = &active.plan;
     let holders = active.signers().into_iter().map(|signer| names.id(LabelTarget::Signer(signer)));
     message

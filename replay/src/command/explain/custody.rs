@@ -101,9 +101,9 @@ impl Story for CustodyStory {
 }
 
 fn wallet_state(state: &State, id: WalletId) -> Option<&'static str> {
-    let holding = state.wallets.get(&id)?.active().ok()?;
-    let key = state.keys.get(&holding.key).and_then(|key| key.existing().ok());
-    Some(match (&holding.rotation, key.is_some_and(|key| key.retired)) {
+    let wallet = state.wallets.get(&id)?.active().ok()?;
+    let key = state.keys.get(&wallet.key).and_then(|key| key.existing().ok());
+    Some(match (&wallet.rotation, key.is_some_and(|key| key.retired)) {
         (_, true) => "given up, its key is retired",
         (Some(_), false) => "given up",
         (None, false) => "open",
@@ -351,8 +351,8 @@ impl CustodyStory {
 
 fn describe_rotation(narrator: Narrator<'_>, approved: &RotationApproved) -> Option<String> {
     let Rotation { wallet, successor, fee_account, max_fee, fee_total } = &approved.rotation;
-    let holding = narrator.state.wallets.get(successor)?.active().ok()?;
-    let key = narrator.state.keys.get(&holding.key).and_then(|key| key.existing().ok());
+    let active_wallet = narrator.state.wallets.get(successor)?.active().ok()?;
+    let key = narrator.state.keys.get(&active_wallet.key).and_then(|key| key.existing().ok());
     Some(format!(
         "A quorum gave the wallet up, at the request of {} in proposal {}.\n\
          Everything in wallet {wallet} moves to wallet {successor}.\n\
@@ -360,10 +360,10 @@ fn describe_rotation(narrator: Narrator<'_>, approved: &RotationApproved) -> Opt
          Each sweep may cost up to {} in fees, and all together up to {}. Account {fee_account} pays.",
         narrator.user(approved.initiator),
         approved.proposal,
-        holding.key,
+        active_wallet.key,
         listed(key.map(ActiveKey::signers).unwrap_or_default()),
-        narrator.quantity(*max_fee, holding.network.native_asset()),
-        narrator.quantity(*fee_total, holding.network.native_asset())
+        narrator.quantity(*max_fee, active_wallet.network.native_asset()),
+        narrator.quantity(*fee_total, active_wallet.network.native_asset())
     ))
 }
 

@@ -115,7 +115,7 @@ impl Observer {
         Some(OpenTransfer {
             fact,
             content: fact_content(state, fact)?,
-            settled_after: policy.settled_after(context.wallet.holding.network).into(),
+            settled_after: policy.settled_after(context.wallet.active_wallet.network).into(),
             must_expire: context.next_at().ok()?.is_some(),
             has_nonce,
             unpaying_transactions,

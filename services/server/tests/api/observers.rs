@@ -67,8 +67,8 @@ async fn demand_observer(bus: &Bus) {
 /// Records a deposit that has its confirmations, and whose senders are unknown.
 pub(crate) async fn record_deposit(bus: &Bus, wallet: WalletId, account: AccountId) -> DepositId {
     let address = bus.read(|state| {
-        let holding = state.wallets.get(&wallet).unwrap().active().unwrap();
-        holding.addresses.deposits_from(0).next().unwrap().1.clone()
+        let active_wallet = state.wallets.get(&wallet).unwrap().active().unwrap();
+        active_wallet.addresses.deposits_from(0).next().unwrap().1.clone()
     });
     let place = format!("{}:0", "ef".repeat(32));
     let wallet = TestWallet { id: wallet, network: Network::LITECOIN_REGTEST, account, address };

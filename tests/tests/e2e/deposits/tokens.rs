@@ -15,8 +15,8 @@ fn held(watched: &WatchedAddress) -> (u128, u128) {
     watched.read(|state| {
         let account = state.accounts.get(&account(watched, state));
         let claimed = account.map_or(Amount::ZERO, |account| account.active().unwrap().total);
-        let holding = state.wallets[&watched.wallet].active().unwrap();
-        let balance = holding.funds.balance().unwrap().balance_in(policy::coin());
+        let wallet = state.wallets[&watched.wallet].active().unwrap();
+        let balance = wallet.funds.balance().unwrap().balance_in(policy::coin());
         (claimed.units(), balance.amount.units())
     })
 }

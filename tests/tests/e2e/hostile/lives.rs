@@ -66,7 +66,7 @@ pub(super) fn confirmation(ledger: &TestLedger, transfer: TransferId, hash: Stri
     let paid = attempts.request.intent.amount_after_fee(fee).unwrap();
     let signed = attempts.signed.as_ref().unwrap();
     let wallet = WalletContext::from_state(&ledger.state, attempts.request.intent.wallet).unwrap();
-    let change = family(wallet.holding.network).unwrap().change(&wallet, &signed.raw).unwrap();
+    let change = family(wallet.active_wallet.network).unwrap().change(&wallet, &signed.raw).unwrap();
     let transaction = signed.transaction.clone();
     let block = BlockRef { height: 9, hash: hash.into() };
     let confirmed = Confirmed { attempt, child: None, transaction, vout: 0, block, paid, fee };

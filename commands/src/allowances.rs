@@ -134,8 +134,8 @@ fn affordable_move(
     let mut requested = allowance_move(state, call, id, now)?;
     let intent = &mut requested.intent;
     let limits = MoveLimits::for_wallet(state, intent.wallet, now)?;
-    let claim = state.accounts.get(&limits.account).and_then(|account| account.active().ok());
-    let in_account = claim.map_or(Amount::ZERO, ActiveAccount::available);
+    let active_account = state.accounts.get(&limits.account).and_then(|account| account.active().ok());
+    let in_account = active_account.map_or(Amount::ZERO, ActiveAccount::available);
     let in_budget = limits.budget.left(limits.total);
     let in_wallet = active_wallet(state, intent.wallet)?.funds.balance()?.balance_in(intent.asset).free();
     let mut room = in_budget.min(in_account).min(in_wallet);

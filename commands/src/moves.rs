@@ -407,9 +407,9 @@ fn wait_with_gas_alert(
     wait: Wait,
 ) -> Step {
     let native = from.network.native_asset();
-    let claim = state.accounts.get(&limits.account).and_then(|account| account.active().ok());
+    let active_account = state.accounts.get(&limits.account).and_then(|account| account.active().ok());
     let in_account =
-        claim.map_or(Amount::ZERO, strongroom_domain::account::ActiveAccount::available);
+        active_account.map_or(Amount::ZERO, strongroom_domain::account::ActiveAccount::available);
     let free = from.funds.free(native);
     let low = if limits.rotation.is_some() {
         None

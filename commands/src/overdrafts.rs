@@ -32,8 +32,8 @@ impl Job for Overdrafts {
 
     async fn step(&self, id: &AccountId, (): &mut ()) -> Result<Next, StepError> {
         let owed = self.0.read(|state| {
-            let claim = state.accounts.get(state.owing.get(id)?)?.active().ok()?;
-            Some((claim.client, state.tokens().quantity(claim.overdraft, claim.asset)))
+            let account = state.accounts.get(state.owing.get(id)?)?.active().ok()?;
+            Some((account.client, state.tokens().quantity(account.overdraft, account.asset)))
         });
         let Some((client, quantity)) = owed else { return Ok(Next::Done) };
         let reason = format!(

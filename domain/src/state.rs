@@ -394,21 +394,21 @@ impl State {
     ) -> Result<(), Corrupt> {
         let account = self.accounts.entry(id).or_default();
         let claimed_before = AccountTotals::from_account(account);
-        let total_before = account.active().ok().map(|claim| claim.total);
+        let total_before = account.active().ok().map(|active_account| active_account.total);
         account.evolve(event, time)?;
-        let Ok(claim) = account.active() else { return Ok(()) };
-        let sums = self.claimed.entry(claim.asset.without_item()).or_default();
+        let Ok(active_account) = account.active() else { return Ok(()) };
+        let sums = self.claimed.entry(active_account.asset.without_item()).or_default();
         sums.replace(claimed_before, AccountTotals::from_account(account));
-        self.reserves.record_claim(id, total_before, claim);
+        self.reserves.record_claim(id, total_before, active_account);
         let is_new = total_before.is_none();
         if is_new {
-            let accounts = self.account_holders.entry(claim.client).or_default();
+            let accounts = self.account_holders.entry(active_account.client).or_default();
             *accounts = accounts.saturating_add(1);
-            if claim.asset.item().is_some() {
-                self.item_accounts.insert((claim.client, id));
+            if active_account.asset.item().is_some() {
+                self.item_accounts.insert((active_account.client, id));
             }
         }
-        if claim.overdraft.is_zero() {
+        if active_account.overdraft.is_zero() {
             self.owing.remove(&id);
         } else {
             self.owing.insert(id);

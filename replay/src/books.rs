@@ -70,12 +70,12 @@ impl Books {
             | AccountEvent::NameRequested(_) => return Ok(()),
         };
         let unbalanced = |message: String| Finding::at(Fault::Unbalanced, position, message);
-        let claim = state.accounts.get(&id).and_then(|account| account.active().ok());
-        let Some(claim) = claim else {
+        let active_account = state.accounts.get(&id).and_then(|account| account.active().ok());
+        let Some(active_account) = active_account else {
             return Err(unbalanced(format!("account {id} moves money, but doesn't exist")));
         };
-        if claim.asset != asset {
-            let message = format!("account {id} is in {}, but moves {asset}", claim.asset);
+        if active_account.asset != asset {
+            let message = format!("account {id} is in {}, but moves {asset}", active_account.asset);
             return Err(unbalanced(message));
         }
         for entry in entries {
@@ -94,11 +94,11 @@ impl Books {
         let overdraft = account_totals(LedgerAccount::Overdraft(id));
         let booked_total = client.credits.checked_sub(client.debits);
         let booked_overdraft = overdraft.debits.checked_sub(overdraft.credits);
-        if booked_total != Some(claim.total) || booked_overdraft != Some(claim.overdraft) {
+        if booked_total != Some(active_account.total) || booked_overdraft != Some(active_account.overdraft) {
             return Err(unbalanced(format!(
                 "account {id} has {} and an overdraft of {}, but its journal entries give \
                  {booked_total:?} and {booked_overdraft:?}",
-                claim.total, claim.overdraft
+                active_account.total, active_account.overdraft
             )));
         }
         Ok(())
@@ -184,11 +184,11 @@ impl Books {
 /// Whether an account can hold an asset. Wallets hold every asset of their network, but fees are
 /// never paid in tokens.
 fn can_hold(state: &State, account: LedgerAccount, asset: Asset) -> bool {
-    let claim = |id| state.accounts.get(&id).and_then(|account| account.active().ok());
+    let active_account = |id| state.accounts.get(&id).and_then(|account| account.active().ok());
     let network = |id| state.network_of(id);
     match account {
         LedgerAccount::Client(id) | LedgerAccount::Overdraft(id) => {
-            claim(id).is_some_and(|claim| claim.asset == asset)
+            active_account(id).is_some_and(|active_account| active_account.asset == asset)
         }
         LedgerAccount::Custody(id) => network(id).is_some_and(|network| network.holds(asset)),
         LedgerAccount::Fees(id) => {

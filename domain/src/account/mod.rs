@@ -152,10 +152,10 @@ pub struct AccountTotals {
 impl AccountTotals {
     /// Nothing, if the account isn't open.
     pub(crate) fn from_account(account: &Account) -> Self {
-        account.0.as_ref().map_or_else(Self::default, |claim| Self {
-            total: claim.total,
-            pending: claim.pending,
-            overdraft: claim.overdraft,
+        account.0.as_ref().map_or_else(Self::default, |active_account| Self {
+            total: active_account.total,
+            pending: active_account.pending,
+            overdraft: active_account.overdraft,
         })
     }
 
@@ -410,32 +410,32 @@ impl Aggregate for Account {
                 Ok(vec![restricted.into()])
             }
             Command::Credit { account, deposit, wallet, amount } => {
-                let claim = self.active()?;
+                let active_account = self.active()?;
                 let custody = LedgerAccount::Custody(wallet);
-                let entries = claim.credit(account, custody, amount, Purpose::Deposit)?;
-                Ok(vec![claim.posted(Cause::Deposit(deposit), entries)])
+                let entries = active_account.credit(account, custody, amount, Purpose::Deposit)?;
+                Ok(vec![active_account.posted(Cause::Deposit(deposit), entries)])
             }
             Command::Reverse { account, deposit, wallet, amount } => {
-                let claim = self.active()?;
-                let entries = claim.reverse(account, wallet, amount)?;
-                Ok(vec![claim.posted(Cause::Deposit(deposit), entries)])
+                let active_account = self.active()?;
+                let entries = active_account.reverse(account, wallet, amount)?;
+                Ok(vec![active_account.posted(Cause::Deposit(deposit), entries)])
             }
             Command::BookFrom { account, cause, amount } => {
-                let claim = self.active()?;
-                claim.check_available(amount, &format!("the book transfer takes {amount}"))?;
+                let active_account = self.active()?;
+                active_account.check_available(amount, &format!("the book transfer takes {amount}"))?;
                 let client = LedgerAccount::Client(account);
                 let row = (client, LedgerAccount::Clearing, amount, Purpose::BookTransfer);
-                Ok(vec![claim.posted(cause, journal_entries([row]))])
+                Ok(vec![active_account.posted(cause, journal_entries([row]))])
             }
             Command::BookTo { account, cause, amount } => {
-                let claim = self.active()?;
-                let entries = claim.credit(
+                let active_account = self.active()?;
+                let entries = active_account.credit(
                     account,
                     LedgerAccount::Clearing,
                     amount,
                     Purpose::BookTransfer,
                 )?;
-                Ok(vec![claim.posted(cause, entries)])
+                Ok(vec![active_account.posted(cause, entries)])
             }
             Command::PlaceHold { transfer, asset, amount } => {
                 self.active()?.place_hold(transfer, asset, amount)
@@ -463,7 +463,7 @@ impl Aggregate for Account {
                     Some(ActiveAccount { client, asset, total: Amount::ZERO, restrictions: None });
             }
             (None, _) => return Err(corrupt("unknown")),
-            (Some(claim), _) => claim.evolve(event).ok_or_else(|| corrupt("open"))?,
+            (Some(account), _) => account.evolve(event).ok_or_else(|| corrupt("open"))?,
         }
         Ok(())
     }

@@ -198,7 +198,7 @@ fn an_overdraft_stops_holds_until_a_deposit_covers_it() {
         (CUSTODY, OVERDRAFT, 60, Purpose::OverdraftCovered),
         (CUSTODY, CLIENT, 10, Purpose::Deposit),
     ])]);
-    assert_eq!(after.active().map(|claim| claim.overdraft), Ok(Amount::ZERO));
+    assert_eq!(after.active().map(|account| account.overdraft), Ok(Amount::ZERO));
 }
 
 #[test]

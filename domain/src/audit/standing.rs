@@ -341,8 +341,8 @@ fn check_hold(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
     let intent = &request.intent;
     let is_held = |(asset, needed): (&Asset, &Amount)| {
         let account = state.accounts.get(&intent.payer(*asset));
-        let claim = account.and_then(|account| account.active().ok());
-        claim.and_then(|claim| claim.holds.get(&intent.transfer)) == Some(needed)
+        let active_account = account.and_then(|account| account.active().ok());
+        active_account.and_then(|active_account| active_account.holds.get(&intent.transfer)) == Some(needed)
     };
     if request.held()?.iter().all(is_held) {
         Ok(())

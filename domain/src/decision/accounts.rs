@@ -89,8 +89,8 @@ pub fn credited_account(
     owner: AccountId,
     asset: Asset,
 ) -> Result<AccountId, Refusal> {
-    let claim = state.active_account(owner)?;
-    Ok(if claim.asset == asset { owner } else { AccountId::derive(claim.client, asset) })
+    let account = state.active_account(owner)?;
+    Ok(if account.asset == asset { owner } else { AccountId::derive(account.client, asset) })
 }
 
 /// Whether a client can be credited with an asset. Anybody can send thousands of worthless items of a collection, and

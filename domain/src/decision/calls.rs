@@ -31,12 +31,12 @@ pub(super) fn check_request(state: &State, intent: &Intent) -> Result<(), Refusa
 /// Contracts know addresses, and not clients. Their claims and all that they send back belong to the wallet's own address.
 /// So only its owner may call, or one client could claim another's reward.
 fn check_caller(state: &State, intent: &Intent) -> Result<(), Refusal> {
-    let claim = state.active_account(intent.account)?;
-    if claim.only_to.is_some() {
+    let account = state.active_account(intent.account)?;
+    if account.only_to.is_some() {
         return ErrorCode::AccountRestricted.refuse("withheld money can't be used for a call");
     }
     if let Some((_, Some(owner))) = state.active_wallet(intent.wallet)?.address_at(AddressPath::OWN)
-        && state.active_account(owner)?.client == claim.client
+        && state.active_account(owner)?.client == account.client
     {
         return Ok(());
     }

@@ -35,8 +35,8 @@ pub fn check(state: &State, intent: &Intent) -> Result<(), Refusal> {
         return check_payers(state, intent);
     }
     for id in intent.payers() {
-        let claim = state.active_account(id)?;
-        state.freezes.check(intent, claim.client)?;
+        let account = state.active_account(id)?;
+        state.freezes.check(intent, account.client)?;
     }
     Ok(())
 }

@@ -32,13 +32,13 @@ pub(super) fn request(
 ) -> DecisionResult {
     state.governance.in_force()?.may(new_proposal.initiator, &[Role::Initiator])?;
     screening::check_listed(state, &intent.destination)?;
-    let claim = state.active_account(intent.account)?;
+    let account = state.active_account(intent.account)?;
     // Such an account has a withheld deposit, which goes back to its sender or to an authority. So it doesn't
     // matter whether the client can be paid out.
-    if claim.only_to.is_none() {
-        clients::check_request(state, claim.client, now)?;
+    if account.only_to.is_none() {
+        clients::check_request(state, account.client, now)?;
     }
-    check_waiting(state, claim.client)?;
+    check_waiting(state, account.client)?;
     record_request(state, intent, None, new_proposal, now)
 }
 
@@ -226,16 +226,16 @@ fn check_fee_account(
         return ErrorCode::FeeAccount
             .refuse("native coins and their fee must come from the same account");
     }
-    let claim = state.active_account(fee_account)?;
-    if claim.asset != network.native_asset() {
+    let account = state.active_account(fee_account)?;
+    if account.asset != network.native_asset() {
         return ErrorCode::FeeAccount
-            .refuse(format!("fees on {network} are not paid in {}", claim.asset));
+            .refuse(format!("fees on {network} are not paid in {}", account.asset));
     }
     let is_gas_station = policy
         .gas_station
         .get(&network)
         .is_some_and(|gas_station| gas_station.account == fee_account);
-    if claim.client == client || is_gas_station {
+    if account.client == client || is_gas_station {
         return Ok(());
     }
     ErrorCode::FeeAccount.refuse(format!(

@@ -69,10 +69,10 @@ pub(super) fn derive_address(
 ) -> DecisionResult {
     let wallet = state.active_wallet(id)?;
     if let Some(owner) = derived.account {
-        let claim = state.active_account(owner)?;
-        if claim.asset != wallet.network.native_asset() {
+        let active_account = state.active_account(owner)?;
+        if active_account.asset != wallet.network.native_asset() {
             let reason =
-                format!("the account is in {}, the wallet on {}", claim.asset, wallet.network);
+                format!("the account is in {}, the wallet on {}", active_account.asset, wallet.network);
             return ErrorCode::AccountState.refuse(reason);
         }
     }

@@ -77,9 +77,9 @@ impl Claims {
         let mut last_copied = None;
         for (id, account) in state.accounts.range((after, Bound::Unbounded)).take(limit) {
             last_copied = Some(*id);
-            let Ok(claim) = account.active() else { continue };
-            let owed = epoch.changed.get(id).copied().unwrap_or(Some(claim.total));
-            claims.extend(owed.map(|owed| (claim.asset, claim.client, owed)));
+            let Ok(active_account) = account.active() else { continue };
+            let owed = epoch.changed.get(id).copied().unwrap_or(Some(active_account.total));
+            claims.extend(owed.map(|owed| (active_account.asset, active_account.client, owed)));
         }
         last_copied
     }

@@ -163,15 +163,15 @@ impl Reserves {
         &mut self,
         account: AccountId,
         before: Option<Amount>,
-        claim: &ActiveAccount,
+        active_account: &ActiveAccount,
     ) {
-        if before == Some(claim.total) {
+        if before == Some(active_account.total) {
             return;
         }
-        let sum = self.owed.entry(claim.asset).or_default();
-        sum.replace(before.unwrap_or_default(), claim.total);
+        let sum = self.owed.entry(active_account.asset).or_default();
+        sum.replace(before.unwrap_or_default(), active_account.total);
         if *sum == Sum::default() {
-            self.owed.remove(&claim.asset);
+            self.owed.remove(&active_account.asset);
         }
         if let Some(epoch) = self.open.as_mut().filter(|epoch| epoch.trees.is_empty()) {
             epoch.changed.entry(account).or_insert(before);

@@ -70,7 +70,7 @@ fn signed_by(
 /// harmless payment in a log of its own, and use the answer for another one with the same id.
 fn payment(state: &State, about: &ScreeningSubject) -> Option<Message> {
     let client = |account: AccountId| {
-        state.active_account(account).ok().map(|claim| claim.client).phrase().or("unknown")
+        state.active_account(account).ok().map(|active_account| active_account.client).phrase().or("unknown")
     };
     let message = match about {
         ScreeningSubject::Transfer(id) => {

@@ -264,13 +264,13 @@ impl PolicyParts {
         gas_station: &BTreeMap<Network, GasStation>,
     ) {
         for (network, GasStation { account, max_fee, per_day, node }) in gas_station {
-            let claim = accounts.get(account).and_then(|account| account.active().ok());
+            let active_account = accounts.get(account).and_then(|account| account.active().ok());
             let amount = |units| Phrase::quantity(tokens, units, network.native_asset());
             let sentence = phrase!(
                 "account {}{} can pay the fees of every client's tokens, and without approval {} \
                  for each move inside a wallet, {} a day",
                 account,
-                claim.map(|claim| phrase!(" of client {}", claim.client)),
+                active_account.map(|active_account| phrase!(" of client {}", active_account.client)),
                 amount(*max_fee),
                 amount(*per_day)
             );

@@ -36,22 +36,22 @@ impl TestLedger {
         let mut owed = AssetAmounts::new();
         let mut holders = BTreeMap::<_, u32>::new();
         for (id, account) in &self.state.accounts {
-            let claim = account.active().unwrap();
-            let sum = owed.entry(claim.asset).or_default();
-            *sum = sum.checked_add(claim.total).unwrap_or(Amount::new(u128::MAX));
-            let held: u128 = claim.holds.values().map(|hold| hold.units()).sum();
-            assert_eq!(claim.pending(), Amount::new(held), "pending is the sum of the holds");
-            assert!(claim.pending() <= claim.total, "an account is overdrawn");
-            let total = i128::try_from(claim.total.units()).unwrap();
+            let active_account = account.active().unwrap();
+            let sum = owed.entry(active_account.asset).or_default();
+            *sum = sum.checked_add(active_account.total).unwrap_or(Amount::new(u128::MAX));
+            let held: u128 = active_account.holds.values().map(|hold| hold.units()).sum();
+            assert_eq!(active_account.pending(), Amount::new(held), "pending is the sum of the holds");
+            assert!(active_account.pending() <= active_account.total, "an account is overdrawn");
+            let total = i128::try_from(active_account.total.units()).unwrap();
             assert_eq!(
                 self.debit_balance(LedgerAccount::Client(*id)),
                 -total,
                 "the claim is what was credited"
             );
-            let overdraft = i128::try_from(claim.overdraft.units()).unwrap();
+            let overdraft = i128::try_from(active_account.overdraft.units()).unwrap();
             assert_eq!(self.debit_balance(LedgerAccount::Overdraft(*id)), overdraft);
-            let client = claim.client;
-            let item = claim.asset.item();
+            let client = active_account.client;
+            let item = active_account.asset.item();
             *holders.entry(client).or_default() += 1;
             let is_listed = self.state.item_accounts.contains(&(client, *id));
             assert_eq!(is_listed, item.is_some(), "exactly the accounts in items are listed");

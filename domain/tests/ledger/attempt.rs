@@ -254,8 +254,8 @@ fn a_transfer_that_fails_on_its_chain_costs_its_fee() {
     ledger.refused(fail_on_chain(1, 2), ErrorCode::AttemptState);
     ledger.execute(fail_on_chain(1, 1)).unwrap();
     assert_eq!(status(&ledger, 1), "failed");
-    let claim = ledger.state.accounts[&ETH_ACCOUNT].active().unwrap();
-    assert_eq!((claim.total.units(), claim.pending().units()), (1_799_700, 0));
+    let account = ledger.state.accounts[&ETH_ACCOUNT].active().unwrap();
+    assert_eq!((account.total.units(), account.pending().units()), (1_799_700, 0));
     let Funds::Balance(balance) = &ledger.state.wallets[&ETH_WALLET].active().unwrap().funds else {
         unreachable!()
     };

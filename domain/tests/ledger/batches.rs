@@ -147,8 +147,8 @@ fn fee_of(ledger: &TestLedger, n: u8) -> u128 {
 /// Checks the client's balance and holds, and that the books have what the wallet's UTXOs have.
 #[track_caller]
 fn check_books(ledger: &TestLedger, spent: u128, held: u128) {
-    let claim = ledger.state.accounts[&LTC_ACCOUNT].active().unwrap();
-    assert_eq!((claim.total.units(), claim.pending().units()), (DEPOSITED - spent, held));
+    let account = ledger.state.accounts[&LTC_ACCOUNT].active().unwrap();
+    assert_eq!((account.total.units(), account.pending().units()), (DEPOSITED - spent, held));
     let funds = ledger.state.wallets[&LTC_WALLET].active().unwrap().funds.total(LTC);
     let custody = ledger.debit_balance(LedgerAccount::Custody(LTC_WALLET));
     assert_eq!(u128::try_from(custody).unwrap(), funds.units());

@@ -17,13 +17,13 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-fn claim(ledger: &TestLedger, account: AccountId) -> &ActiveAccount {
+fn active_account(ledger: &TestLedger, account: AccountId) -> &ActiveAccount {
     ledger.state.accounts[&account].active().unwrap()
 }
 
 fn totals(ledger: &TestLedger) -> (u128, u128, u128) {
-    let claim = claim(ledger, LTC_ACCOUNT);
-    (claim.total.units(), claim.pending().units(), claim.overdraft.units())
+    let active_account = active_account(ledger, LTC_ACCOUNT);
+    (active_account.total.units(), active_account.pending().units(), active_account.overdraft.units())
 }
 
 #[test]

@@ -432,9 +432,9 @@ proptest! {
             }
         }
         for (account, held) in [ETH_ACCOUNT, LTC_ACCOUNT].into_iter().zip(held) {
-            let claim = ledger.state.accounts[&account].active().unwrap();
+            let active_account = ledger.state.accounts[&account].active().unwrap();
             prop_assert!(held <= 1_800_000);
-            prop_assert_eq!(claim.available(), Amount::new(1_800_000 - held));
+            prop_assert_eq!(active_account.available(), Amount::new(1_800_000 - held));
         }
     }
 }

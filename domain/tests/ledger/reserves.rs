@@ -209,9 +209,9 @@ fn what_a_client_owes_lowers_no_total() {
     let deposit = ledger.deposit(LTC_WALLET, 1, 5_000);
     ledger.start_signing(1, LTC_WALLET, 3_000);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
-    let claim = ledger.state.accounts[&LTC_ACCOUNT].active().unwrap();
+    let account = ledger.state.accounts[&LTC_ACCOUNT].active().unwrap();
     let owed = Amount::new(4_000);
-    assert_eq!((claim.total, claim.overdraft), (owed, owed));
+    assert_eq!((account.total, account.overdraft), (owed, owed));
     open(&mut ledger, 7);
     assert_eq!(epoch(&ledger).owed, BTreeMap::from([(LTC, owed)]));
 }

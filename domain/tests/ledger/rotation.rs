@@ -185,7 +185,7 @@ pub(crate) fn everything() -> TestLedger {
     ledger
 }
 
-fn claim(ledger: &TestLedger, account: AccountId) -> u128 {
+fn account_total(ledger: &TestLedger, account: AccountId) -> u128 {
     ledger.state.accounts[&account].active().unwrap().total.units()
 }
 
@@ -210,10 +210,10 @@ fn everything_goes_to_the_successor_and_only_the_fee_is_charged() {
     for (n, wallet, to) in [(1, LTC_WALLET, NEW_LTC), (2, ETH_WALLET, NEW_ETH)] {
         let held = funds(&ledger, wallet);
         let payer = rotation(wallet).fee_account;
-        let before = (claim(&ledger, payer), claim(&ledger, BYSTANDER));
+        let before = (account_total(&ledger, payer), account_total(&ledger, BYSTANDER));
         rotate(&mut ledger, n.into(), rotation(wallet));
         carry_out(&mut ledger, n, wallet);
-        assert_eq!((claim(&ledger, payer), claim(&ledger, BYSTANDER)), (before.0 - 500, before.1));
+        assert_eq!((account_total(&ledger, payer), account_total(&ledger, BYSTANDER)), (before.0 - 500, before.1));
         assert_eq!((funds(&ledger, wallet), funds(&ledger, to)), (0, held - 500));
         assert_eq!((custody(&ledger, wallet), custody(&ledger, to)), (0, held - 500));
     }
@@ -248,9 +248,9 @@ fn wallets_hold_what_is_owed_at_every_step() {
         ] {
             let held: i128 = wallets.iter().map(|wallet| funds(ledger, *wallet)).sum();
             let booked: i128 = wallets.iter().map(|wallet| custody(ledger, *wallet)).sum();
-            let claims = ledger.state.accounts.values().map(|account| account.active().unwrap());
+            let active_accounts = ledger.state.accounts.values().map(|account| account.active().unwrap());
             let owed: u128 =
-                claims.filter(|claim| claim.asset == asset).map(|claim| claim.total.units()).sum();
+                active_accounts.filter(|active_account| active_account.asset == asset).map(|active_account| active_account.total.units()).sum();
             assert_eq!((held, booked), (i128::try_from(owed).unwrap(), held));
         }
     };
@@ -499,7 +499,7 @@ fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
         active_wallet.funds.free(tokens::usdc()).units()
     };
     assert_eq!((free(ETH_WALLET), free(NEW_ETH)), (0, 1_000));
-    assert_eq!(claim(&ledger, ETH_ACCOUNT), 1_800_000 - 400, "only the fee is paid for");
+    assert_eq!(account_total(&ledger, ETH_ACCOUNT), 1_800_000 - 400, "only the fee is paid for");
     // The transaction pays the successor's address, but it is nobody's deposit.
     let Command::RecordSigned { signed, .. } = signed(2, 1) else { unreachable!() };
     let (_, usual) = seen(ETH_WALLET, 0x44, 1_000);

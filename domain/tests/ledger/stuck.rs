@@ -168,8 +168,8 @@ fn balance(ledger: &TestLedger) -> &Balance {
 /// What the client is owed, and how much of that is set aside.
 fn held(ledger: &TestLedger, wallet: WalletId) -> (u128, u128) {
     let account = if wallet == LTC_WALLET { LTC_ACCOUNT } else { ETH_ACCOUNT };
-    let claim = ledger.state.accounts[&account].active().unwrap();
-    (claim.total.units(), claim.pending().units())
+    let active_account = ledger.state.accounts[&account].active().unwrap();
+    (active_account.total.units(), active_account.pending().units())
 }
 
 /// Lets everything happen that can happen to stuck transfers, to six of them from number `n` on.

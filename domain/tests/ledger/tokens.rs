@@ -34,7 +34,7 @@ pub(crate) fn usdc() -> Asset {
 }
 
 /// The client's account in the token.
-fn claim() -> AccountId {
+fn token_account() -> AccountId {
     AccountId::derive(CLIENT, usdc())
 }
 
@@ -70,7 +70,7 @@ pub(crate) fn admit(ledger: &mut TestLedger, group: &str) {
 fn arrived(n: u8, amount: u128) -> (DepositId, DepositSeen) {
     let (_, usual) = seen(ETH_WALLET, n, amount);
     let seen =
-        DepositSeen { account: claim(), asset: usdc(), place: format!("{}#7", txid(n)), ..usual };
+        DepositSeen { account: token_account(), asset: usdc(), place: format!("{}#7", txid(n)), ..usual };
     (DepositId::derive(ETH.network(), &seen.place), seen)
 }
 
@@ -81,7 +81,7 @@ pub(crate) fn receive(ledger: &mut TestLedger, n: u8, amount: u128) {
 }
 
 fn pay(ledger: &TestLedger, n: u8, change: impl FnOnce(Intent) -> Intent) -> Command {
-    let usual = Intent { account: claim(), asset: usdc(), ..intent(n, ETH_WALLET, 250) };
+    let usual = Intent { account: token_account(), asset: usdc(), ..intent(n, ETH_WALLET, 250) };
     let intent = change(usual);
     let expires_at = ledger.in_an_hour();
     Command::RequestTransfer {
@@ -106,8 +106,8 @@ fn sent() -> TestLedger {
 
 /// What an account is owed, and how much of that is set aside.
 fn has(ledger: &TestLedger, account: AccountId) -> (u128, u128) {
-    let claim = ledger.state.accounts[&account].active().unwrap();
-    (claim.total.units(), claim.pending().units())
+    let active_account = ledger.state.accounts[&account].active().unwrap();
+    (active_account.total.units(), active_account.pending().units())
 }
 
 fn wallet(ledger: &TestLedger) -> AssetAmounts {
@@ -121,7 +121,7 @@ fn the_first_deposit_of_a_token_opens_the_clients_account_in_it() {
     let mut ledger = admitting();
     receive(&mut ledger, 9, 1_000);
     receive(&mut ledger, 10, 1);
-    assert_eq!(has(&ledger, claim()), (1_001, 0));
+    assert_eq!(has(&ledger, token_account()), (1_001, 0));
     assert_eq!(has(&ledger, ETH_ACCOUNT), (1_800_000, 0));
     assert_eq!(wallet(&ledger)[&usdc()], Amount::new(1_001));
     let account = AccountId(Uuid::from_u128(0x77));
@@ -134,7 +134,7 @@ fn the_first_deposit_of_a_token_opens_the_clients_account_in_it() {
 #[test]
 fn a_native_account_cannot_have_the_id_of_a_token_account() {
     let mut ledger = TestLedger::funded();
-    let account = claim();
+    let account = token_account();
     let client = INSTITUTION;
     ledger.refused(
         Command::OpenAccount { account, client, asset: ETH, user: INITIATOR },
@@ -153,16 +153,16 @@ fn a_token_that_nobody_has_admitted_is_not_a_deposit() {
 fn a_token_and_its_fee_are_paid_by_two_accounts() {
     let mut ledger = sent();
     assert_eq!(
-        (has(&ledger, claim()), has(&ledger, ETH_ACCOUNT)),
+        (has(&ledger, token_account()), has(&ledger, ETH_ACCOUNT)),
         ((1_000, 250), (1_800_000, 1_000))
     );
     ledger.execute(confirm(1, 1, 250, None)).unwrap();
-    assert_eq!((has(&ledger, claim()), has(&ledger, ETH_ACCOUNT)), ((750, 0), (1_799_600, 0)));
+    assert_eq!((has(&ledger, token_account()), has(&ledger, ETH_ACCOUNT)), ((750, 0), (1_799_600, 0)));
     let left = AssetAmounts::from([(usdc(), Amount::new(750)), (ETH, Amount::new(1_799_600))]);
     assert_eq!(wallet(&ledger), left);
     ledger.execute(Command::RevertTransfer { transfer: transfer(1) }).unwrap();
     assert_eq!(
-        (has(&ledger, claim()), has(&ledger, ETH_ACCOUNT)),
+        (has(&ledger, token_account()), has(&ledger, ETH_ACCOUNT)),
         ((1_000, 250), (1_800_000, 400))
     );
 }
@@ -171,7 +171,7 @@ fn a_token_and_its_fee_are_paid_by_two_accounts() {
 fn a_failed_payment_of_a_token_costs_only_its_fee() {
     let mut ledger = sent();
     ledger.execute(fail_on_chain(1, 1)).unwrap();
-    assert_eq!((has(&ledger, claim()), has(&ledger, ETH_ACCOUNT)), ((1_000, 0), (1_799_700, 0)));
+    assert_eq!((has(&ledger, token_account()), has(&ledger, ETH_ACCOUNT)), ((1_000, 0), (1_799_700, 0)));
     assert_eq!(wallet(&ledger)[&usdc()], Amount::new(1_000));
 }
 
@@ -183,7 +183,7 @@ fn only_the_account_that_the_policy_names_pays_fees_for_others() {
     let client = ClientId(Uuid::from_u128(0x5b));
     ledger.execute(Command::OpenAccount { account, client, asset: ETH, user: INITIATOR }).unwrap();
     let with_fee_account = |fee_account| move |intent| Intent { fee_account, ..intent };
-    for wrong in [account, claim()] {
+    for wrong in [account, token_account()] {
         ledger.refused(pay(&ledger, 1, with_fee_account(wrong)), ErrorCode::FeeAccount);
     }
     // This account may, but it has nothing yet.
@@ -236,7 +236,7 @@ fn signers_refuse_a_token_that_was_closed_since() {
     });
     assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::SignerPolicy);
     receive(&mut ledger, 10, 5);
-    assert_eq!(has(&ledger, claim()).0, 1_005, "what arrives is still the client's");
+    assert_eq!(has(&ledger, token_account()).0, 1_005, "what arrives is still the client's");
 }
 
 /// The wallet lacks it on the chain.
@@ -316,7 +316,7 @@ fn approvers_of_a_higher_max_fee_read_the_token_and_the_payer() {
 fn a_wallet_holds_what_is_owed_in_each_asset() {
     let mut ledger = sent();
     ledger.execute(confirm(1, 1, 250, None)).unwrap();
-    let owed = has(&ledger, claim()).0 + has(&ledger, ETH_ACCOUNT).0;
+    let owed = has(&ledger, token_account()).0 + has(&ledger, ETH_ACCOUNT).0;
     assert_eq!(
         ledger.debit_balance(LedgerAccount::Custody(ETH_WALLET)),
         i128::try_from(owed).unwrap()

@@ -149,8 +149,8 @@ fn compare_with_domain(path: &Path, ledger: &TestLedger) {
     let compared = ReadOnly::open(path).unwrap().view(|view| {
         let mut accounts = 0;
         view.each(&ACCOUNTS, |row| {
-            let claim = state.accounts[&row.read::<AccountId>("account")?].active().unwrap();
-            let figures = [claim.total, claim.pending(), claim.available(), claim.overdraft];
+            let active_account = state.accounts[&row.read::<AccountId>("account")?].active().unwrap();
+            let figures = [active_account.total, active_account.pending(), active_account.available(), active_account.overdraft];
             let columns = ["total", "pending", "available", "overdraft"];
             assert_eq!(
                 columns.map(|column| row.text(column).to_owned()),
@@ -162,16 +162,16 @@ fn compare_with_domain(path: &Path, ledger: &TestLedger) {
         assert_eq!(accounts, state.accounts.len());
         let mut holds = 0;
         view.each(&HOLDS, |row| {
-            let claim = state.accounts[&row.read::<AccountId>("account")?].active().unwrap();
+            let active_account = state.accounts[&row.read::<AccountId>("account")?].active().unwrap();
             assert_eq!(
                 row.text("amount"),
-                claim.holds[&row.read::<TransferId>("transaction")?].to_string()
+                active_account.holds[&row.read::<TransferId>("transaction")?].to_string()
             );
             holds += 1;
             Ok(())
         })?;
-        let claims = state.accounts.values().map(|account| account.active().unwrap());
-        assert_eq!(holds, claims.map(|claim| claim.holds.len()).sum::<usize>());
+        let active_accounts = state.accounts.values().map(|account| account.active().unwrap());
+        assert_eq!(holds, active_accounts.map(|active_account| active_account.holds.len()).sum::<usize>());
         view.each(&TRANSFERS, |row| {
             assert_eq!(
                 row.text("state"),

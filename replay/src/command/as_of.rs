@@ -88,11 +88,11 @@ fn to_json(verifier: &Verifier) -> Result<Value, Finding> {
     let state = verifier.state();
     let governance = verifier.governance()?;
     let accounts = state.accounts.iter().filter_map(|(id, account)| {
-        let claim = account.active().ok()?;
+        let active_account = account.active().ok()?;
         Some(json!({
-            "account": id, "client": claim.client, "asset": claim.asset, "total": claim.total,
-            "pending": claim.pending(), "available": claim.available(),
-            "overdraft": claim.overdraft, "holds": claim.holds,
+            "account": id, "client": active_account.client, "asset": active_account.asset, "total": active_account.total,
+            "pending": active_account.pending(), "available": active_account.available(),
+            "overdraft": active_account.overdraft, "holds": active_account.holds,
         }))
     });
     let ledger = verifier.books().accounts().map(
@@ -153,18 +153,18 @@ fn print_balances(verifier: &Verifier) {
     let tokens = verifier.state().tokens();
     print_line("\naccounts");
     for (id, account) in &verifier.state().accounts {
-        let Ok(claim) = account.active() else { continue };
-        let quantity = |amount| tokens.quantity(amount, claim.asset);
+        let Ok(active_account) = account.active() else { continue };
+        let quantity = |amount| tokens.quantity(amount, active_account.asset);
         print_line(&format!(
             "  {id} of client {} on {}: {}, pending {}, available {}, overdraft {}",
-            claim.client,
-            claim.asset.network(),
-            quantity(claim.total),
-            quantity(claim.pending()),
-            quantity(claim.available()),
-            quantity(claim.overdraft)
+            active_account.client,
+            active_account.asset.network(),
+            quantity(active_account.total),
+            quantity(active_account.pending()),
+            quantity(active_account.available()),
+            quantity(active_account.overdraft)
         ));
-        for (transfer, amount) in &claim.holds {
+        for (transfer, amount) in &active_account.holds {
             print_line(&format!("    hold of {} for transfer {transfer}", quantity(*amount)));
         }
     }

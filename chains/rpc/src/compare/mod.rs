@@ -495,8 +495,8 @@ fn possible_items(
 ) -> BTreeSet<Asset> {
     let held = account.assets.iter().filter(|(_, held)| !held.amount.is_zero());
     let held = held.map(|(asset, _)| *asset).filter(|asset| asset.item().is_some());
-    let claim = owner.and_then(|owner| state.accounts.get(&owner)?.active().ok());
-    let expected = claim.into_iter().flat_map(|claim| state.items_of(claim.client));
+    let active_account = owner.and_then(|owner| state.accounts.get(&owner)?.active().ok());
+    let expected = active_account.into_iter().flat_map(|active_account| state.items_of(active_account.client));
     held.chain(expected.filter(|asset| network.holds(*asset))).collect()
 }
 

@@ -79,8 +79,8 @@ async fn a_waiting_transfer_expires_with_its_approval() {
     }
     let free = bus.read(|state| {
         assert!(state.open_transfers.is_empty());
-        let claim = state.accounts[&wallet.account].active().unwrap();
-        claim.holds.is_empty()
+        let account = state.accounts[&wallet.account].active().unwrap();
+        account.holds.is_empty()
     });
     assert!(free, "its hold is voided");
 }

@@ -36,10 +36,10 @@ fn about(account: AccountId) -> impl Fn(Refusal) -> Refusal {
 fn sums(state: &State, side: &BTreeMap<AccountId, Amount>) -> Result<AssetAmounts, Refusal> {
     let mut sums = AssetAmounts::new();
     for (&account, &amount) in side {
-        let claim = state.active_account(account).map_err(about(account))?;
-        let sum = sums.entry(claim.asset).or_default();
+        let active_account = state.active_account(account).map_err(about(account))?;
+        let sum = sums.entry(active_account.asset).or_default();
         let Some(new_sum) = sum.checked_add(amount) else {
-            return invalid(format!("the sum of {} is more than 2^128 base units", claim.asset));
+            return invalid(format!("the sum of {} is more than 2^128 base units", active_account.asset));
         };
         *sum = new_sum;
     }
@@ -99,11 +99,11 @@ impl BookTransfer {
 }
 
 /// Refuses an amount of zero, and an account whose money isn't its client's.
-fn check_part(claim: &ActiveAccount, amount: Amount) -> Result<(), Refusal> {
+fn check_part(account: &ActiveAccount, amount: Amount) -> Result<(), Refusal> {
     if amount.is_zero() {
         return ErrorCode::AmountInvalid.refuse("its amount is zero: leave it out");
     }
-    let Some(only_to) = &claim.only_to else { return Ok(()) };
+    let Some(only_to) = &account.only_to else { return Ok(()) };
     ErrorCode::AccountRestricted
         .refuse(format!("its money is withheld, and can only go to {only_to}"))
 }
@@ -117,10 +117,10 @@ fn take(
     cause: Cause,
     now: Timestamp,
 ) -> DecisionResult {
-    let claim = state.active_account(account)?;
-    check_part(claim, amount)?;
-    state.freezes.check_client(claim.client)?;
-    clients::check_request(state, claim.client, now)?;
+    let active_account = state.active_account(account)?;
+    check_part(active_account, amount)?;
+    state.freezes.check_client(active_account.client)?;
+    clients::check_request(state, active_account.client, now)?;
     let events = state.decide_account(account, Command::BookFrom { account, cause, amount })?;
     cancellation::check_book_transfer(state, account, amount)?;
     own_node::check_book_transfer(state, account, amount)?;
@@ -130,9 +130,9 @@ fn take(
 /// Credits an account's part. Its client must be active, so that no funds are parked with one that compliance has not
 /// admitted.
 fn give(state: &State, account: AccountId, amount: Amount, cause: Cause) -> DecisionResult {
-    let claim = state.active_account(account)?;
-    check_part(claim, amount)?;
-    clients::check_active(state, claim.client)?;
+    let active_account = state.active_account(account)?;
+    check_part(active_account, amount)?;
+    clients::check_active(state, active_account.client)?;
     state.decide_account(account, Command::BookTo { account, cause, amount })
 }
 
@@ -229,10 +229,10 @@ impl ProposalAction for BookTransfer {
     fn text(&self, state: &State, names: Names<'_>) -> Message {
         let with_asset = |amount, asset| phrase!("{} of {}", quantity(state, amount, asset), asset);
         let leg = |title: &'static str, account: AccountId, amount: Amount| {
-            let claim = state.active_account(account).ok();
-            let client = claim.map(|claim| names.id(LabelTarget::Client(claim.client)));
+            let active_account = state.active_account(account).ok();
+            let client = active_account.map(|active_account| names.id(LabelTarget::Client(active_account.client)));
             Message::default()
-                .field(title, claim.map(|claim| with_asset(amount, claim.asset)))
+                .field(title, active_account.map(|active_account| with_asset(amount, active_account.asset)))
                 .field("  Account:", names.id(LabelTarget::Account(account)))
                 .field("  Of client:", client)
         };

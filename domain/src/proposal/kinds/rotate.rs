@@ -57,9 +57,9 @@ impl ProposalAction for Rotation {
 
 /// Checks that the account can pay the network's fees.
 fn check_fees(state: &State, rotation: &Rotation, wallet: &ActiveWallet) -> Result<(), Refusal> {
-    let claim = state.active_account(rotation.fee_account)?;
-    if claim.asset != wallet.network.native_asset() {
-        let reason = format!("fees on {} are not paid in {}", wallet.network, claim.asset);
+    let account = state.active_account(rotation.fee_account)?;
+    if account.asset != wallet.network.native_asset() {
+        let reason = format!("fees on {} are not paid in {}", wallet.network, account.asset);
         return ErrorCode::RotationInvalid.refuse(reason);
     }
     if rotation.max_fee.is_zero() {

@@ -58,7 +58,7 @@ impl ProposalAction for Withhold {
         let client = state.active_account(seen.account)?.client;
         let deposit::DepositSeen { asset, wallet, amount, .. } = **seen;
         // After a reorg the account exists already, and the deposit may have returned in another asset.
-        if state.active_account(account).is_ok_and(|claim| claim.asset != asset) {
+        if state.active_account(account).is_ok_and(|active_account| active_account.asset != asset) {
             let reason =
                 "the deposit was held in another asset before a reorg: check the chain node";
             return ErrorCode::DepositState.refuse(reason);

@@ -115,14 +115,14 @@ fn expected_rows(verifier: &Verifier) -> BTreeMap<String, String> {
     let State { accounts, wallets, transfers, proposals, deposits, .. } = verifier.state();
     let mut rows = BTreeMap::new();
     for (id, account) in accounts {
-        let Ok(claim) = account.active() else { continue };
+        let Ok(active_account) = account.active() else { continue };
         let figures =
-            describe_balance(&claim.asset, &claim.total, &claim.pending(), &claim.available());
-        rows.insert(format!("account {id}"), format!("{figures}, overdraft {}", claim.overdraft));
+            describe_balance(&active_account.asset, &active_account.total, &active_account.pending(), &active_account.available());
+        rows.insert(format!("account {id}"), format!("{figures}, overdraft {}", active_account.overdraft));
         for part in ["claim", "overdraft"] {
             rows.insert(format!("{part} of account {id}"), describe_totals(Totals::default()));
         }
-        for (transfer, amount) in &claim.holds {
+        for (transfer, amount) in &active_account.holds {
             rows.insert(format!("hold of account {id} for {transfer}"), amount.to_string());
         }
     }

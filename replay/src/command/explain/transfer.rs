@@ -185,8 +185,8 @@ impl TransferStory {
             FreezeEvent::Lifted(lifted) => self.frozen_by.remove(&lifted.freeze),
             FreezeEvent::Set(set) => {
                 let payers = intent.payers().into_iter();
-                let mut claims = payers.filter_map(|id| state.accounts.get(&id)?.active().ok());
-                claims.any(|claim| set.scope.covers(intent, claim.client))
+                let mut active_accounts = payers.filter_map(|id| state.accounts.get(&id)?.active().ok());
+                active_accounts.any(|account| set.scope.covers(intent, account.client))
                     && self.frozen_by.insert(set.freeze)
             }
         }

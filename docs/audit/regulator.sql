@@ -104,7 +104,7 @@ COMMENT ON COLUMN status.witnessed_at IS 'Until then the witnesses knew of no la
 COMMENT ON COLUMN status.trouble IS 'Why nothing new is read, for example because the log was rewound or forked. Empty if all is well.';
 
 CREATE VIEW positions AS
-SELECT a.client, a.account, a.asset, a.total AS amount, a.pending AS set_aside, a.overdraft,
+SELECT a.client, a.account, a.asset, a.total AS amount, a.locked AS set_aside, a.overdraft,
   'omnibus'::text AS segregation, a.entry, m.log_size, m.log_root
 FROM reports.accounts a CROSS JOIN log.moment m;
 COMMENT ON VIEW positions IS 'What the institution owes each client.';

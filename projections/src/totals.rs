@@ -67,13 +67,13 @@ impl View<'_> {
             let count = u128::try_from(count).unwrap_or_default();
             counters.insert(name.to_owned(), Amount::new(count));
         }
-        let sql = "SELECT asset, total, pending, overdraft FROM accounts";
+        let sql = "SELECT asset, total, locked, overdraft FROM accounts";
         let mut accounts = self.db().prepare_cached(sql)?;
         let mut rows = accounts.query([])?;
         while let Some(row) = rows.next()? {
             let asset: Asset = parse(&row.get::<_, String>("asset")?)?;
             let asset = asset.without_item().to_string().replace('/', "-");
-            for (name, column) in [("claimed", "total"), ("held", "pending"), ("owed", "overdraft")]
+            for (name, column) in [("claimed", "total"), ("held", "locked"), ("owed", "overdraft")]
             {
                 let amount: Amount = parse(&row.get::<_, String>(column)?)?;
                 let sum = counters.entry(format!("{name}-{asset}")).or_default();

@@ -40,7 +40,7 @@ pub struct Restrictions {
     pub overdraft: Amount,
     pub holds: BTreeMap<TransferId, Amount>,
     /// The sum of the holds. Stored, because an account can have thousands.
-    pending: Amount,
+    locked: Amount,
     /// The only address that the money can go to, if it is withheld from the client.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub only_to: Option<Address>,
@@ -49,7 +49,7 @@ pub struct Restrictions {
 static UNRESTRICTED: Restrictions = Restrictions {
     overdraft: Amount::ZERO,
     holds: BTreeMap::new(),
-    pending: Amount::ZERO,
+    locked: Amount::ZERO,
     only_to: None,
 };
 
@@ -145,7 +145,7 @@ fn overflow() -> Refusal {
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AccountTotals {
     pub total: Amount,
-    pub pending: Amount,
+    pub locked: Amount,
     pub overdraft: Amount,
 }
 
@@ -154,7 +154,7 @@ impl AccountTotals {
     pub(crate) fn from_account(account: &Account) -> Self {
         account.0.as_ref().map_or_else(Self::default, |active_account| Self {
             total: active_account.total,
-            pending: active_account.pending,
+            locked: active_account.locked,
             overdraft: active_account.overdraft,
         })
     }
@@ -166,7 +166,7 @@ impl AccountTotals {
                 Amount::new(sum.units().wrapping_sub(before.units()).wrapping_add(after.units()));
         };
         change(&mut self.total, before.total, after.total);
-        change(&mut self.pending, before.pending, after.pending);
+        change(&mut self.locked, before.locked, after.locked);
         change(&mut self.overdraft, before.overdraft, after.overdraft);
     }
 }
@@ -184,13 +184,13 @@ impl Account {
 
 impl ActiveAccount {
     /// The sum of all holds.
-    pub fn pending(&self) -> Amount {
-        self.pending
+    pub fn locked(&self) -> Amount {
+        self.locked
     }
 
     /// The balance that is not reserved.
     pub fn available(&self) -> Amount {
-        self.total.saturating_sub(self.pending)
+        self.total.saturating_sub(self.locked)
     }
 
     /// Credits a deposit or a book transfer, which covers the client's overdraft first.
@@ -371,13 +371,13 @@ impl ActiveAccount {
 impl Restrictions {
     /// Returns `None` if the transfer already has a hold.
     fn add_hold(&mut self, transfer: TransferId, amount: Amount) -> Option<()> {
-        self.pending = self.pending.checked_add(amount)?;
+        self.locked = self.locked.checked_add(amount)?;
         self.holds.insert(transfer, amount).is_none().then_some(())
     }
 
     /// Returns `None` if the transfer has no hold.
     fn remove_hold(&mut self, transfer: TransferId) -> Option<()> {
-        self.pending = self.pending.checked_sub(self.holds.remove(&transfer)?)?;
+        self.locked = self.locked.checked_sub(self.holds.remove(&transfer)?)?;
         Some(())
     }
 }

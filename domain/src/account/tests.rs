@@ -118,7 +118,7 @@ fn a_posted_hold_takes_no_more_than_it_set_aside() {
     }
     .into()]);
     assert_eq!(after.active().map(ActiveAccount::available), Ok(Amount::new(46)));
-    assert_eq!(after.active().map(ActiveAccount::pending), Ok(Amount::ZERO));
+    assert_eq!(after.active().map(ActiveAccount::locked), Ok(Amount::ZERO));
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn a_payment_that_a_reorg_undid_is_held_again() {
     let after =
         given::<Account>(history).when(restore).then([AccountEvent::from(undone), held(1, 55)]);
     assert_eq!(after.active().map(ActiveAccount::available), Ok(Amount::ZERO));
-    assert_eq!(after.active().map(ActiveAccount::pending), Ok(Amount::new(100)));
+    assert_eq!(after.active().map(ActiveAccount::locked), Ok(Amount::new(100)));
 }
 
 #[test]

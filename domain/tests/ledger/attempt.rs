@@ -255,7 +255,7 @@ fn a_transfer_that_fails_on_its_chain_costs_its_fee() {
     ledger.execute(fail_on_chain(1, 1)).unwrap();
     assert_eq!(status(&ledger, 1), "failed");
     let account = ledger.state.accounts[&ETH_ACCOUNT].active().unwrap();
-    assert_eq!((account.total.units(), account.pending().units()), (1_799_700, 0));
+    assert_eq!((account.total.units(), account.locked().units()), (1_799_700, 0));
     let Funds::Balance(balance) = &ledger.state.wallets[&ETH_WALLET].active().unwrap().funds else {
         unreachable!()
     };

@@ -148,7 +148,7 @@ fn fee_of(ledger: &TestLedger, n: u8) -> u128 {
 #[track_caller]
 fn check_books(ledger: &TestLedger, spent: u128, held: u128) {
     let account = ledger.state.accounts[&LTC_ACCOUNT].active().unwrap();
-    assert_eq!((account.total.units(), account.pending().units()), (DEPOSITED - spent, held));
+    assert_eq!((account.total.units(), account.locked().units()), (DEPOSITED - spent, held));
     let funds = ledger.state.wallets[&LTC_WALLET].active().unwrap().funds.total(LTC);
     let custody = ledger.debit_balance(LedgerAccount::Custody(LTC_WALLET));
     assert_eq!(u128::try_from(custody).unwrap(), funds.units());
@@ -409,7 +409,7 @@ fn members_fail_if_others_spent_the_batchs_utxos() {
     assert!(statement.contains("must not make any of the payments below"), "{statement}");
     ledger.approve(proposal, &[ANN, BEN]);
     assert_eq!(states(&ledger), ["failed"; 3]);
-    assert!(ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().pending().is_zero());
+    assert!(ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().locked().is_zero());
 }
 
 #[test]

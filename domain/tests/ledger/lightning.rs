@@ -638,7 +638,7 @@ fn a_payment_that_its_payee_did_not_take_ends_without_a_quorum() {
     let transfer = transfer(2);
     let lapsed = Lapsed { block: block(9) };
     ledger.execute(Command::LapseTransfer { transfer, lapsed }).unwrap();
-    assert!(ledger.state.accounts[&PAYER].active().unwrap().pending().is_zero());
+    assert!(ledger.state.accounts[&PAYER].active().unwrap().locked().is_zero());
     ledger.execute(ask(&ledger, 3, invoiced(&ledger, 3, 3_600))).unwrap();
 }
 

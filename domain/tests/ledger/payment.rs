@@ -47,7 +47,7 @@ fn the_institution_pays_what_optimism_takes_above_the_max_fee() {
         }
         ledger.execute(end).unwrap();
         let account = ledger.state.accounts[&ETH_ACCOUNT].active().unwrap();
-        assert_eq!((account.total, account.pending()), (Amount::new(left), Amount::ZERO));
+        assert_eq!((account.total, account.locked()), (Amount::new(left), Amount::ZERO));
         assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 200);
     }
 }
@@ -163,7 +163,7 @@ fn a_whole_balance_can_be_paid_if_the_amount_includes_the_fee() {
         // The attempt could cost 500, and the network took 400.
         ledger.execute(confirm(n, 1, 599_500, None)).unwrap();
         let active_account = ledger.state.accounts[&account].active().unwrap();
-        assert_eq!((active_account.total, active_account.pending()), (Amount::new(100), Amount::ZERO));
+        assert_eq!((active_account.total, active_account.locked()), (Amount::new(100), Amount::ZERO));
     }
 }
 

@@ -131,7 +131,7 @@ fn an_asset_without_a_max_fee_or_confirmations_is_not_served() {
     ledger.refused(Command::CreditDeposit { deposit, confirmations: 99 }, ErrorCode::PolicyInvalid);
     let events = ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     assert_eq!(events.len(), 2, "asked and refused");
-    assert_eq!(Amount::ZERO, ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().pending());
+    assert_eq!(Amount::ZERO, ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().locked());
 }
 
 #[test]

@@ -107,7 +107,7 @@ fn is_checking(ledger: &TestLedger, n: u8) -> bool {
 
 /// The money that the client on Litecoin can't use at the moment.
 fn held(ledger: &TestLedger) -> u128 {
-    ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().pending().units()
+    ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().locked().units()
 }
 
 fn clear(n: u8) -> Command {

@@ -169,7 +169,7 @@ fn balance(ledger: &TestLedger) -> &Balance {
 fn held(ledger: &TestLedger, wallet: WalletId) -> (u128, u128) {
     let account = if wallet == LTC_WALLET { LTC_ACCOUNT } else { ETH_ACCOUNT };
     let active_account = ledger.state.accounts[&account].active().unwrap();
-    (active_account.total.units(), active_account.pending().units())
+    (active_account.total.units(), active_account.locked().units())
 }
 
 /// Lets everything happen that can happen to stuck transfers, to six of them from number `n` on.

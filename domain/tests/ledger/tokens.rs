@@ -107,7 +107,7 @@ fn sent() -> TestLedger {
 /// What an account is owed, and how much of that is set aside.
 fn has(ledger: &TestLedger, account: AccountId) -> (u128, u128) {
     let active_account = ledger.state.accounts[&account].active().unwrap();
-    (active_account.total.units(), active_account.pending().units())
+    (active_account.total.units(), active_account.locked().units())
 }
 
 fn wallet(ledger: &TestLedger) -> AssetAmounts {

@@ -36,7 +36,7 @@ pub static ACCOUNTS: Projection = Projection {
             .optional(),
         Column::asset("asset", "What is held: a network and a currency on it.").filterable(),
         Column::amount("total", "What the institution owes the client."),
-        Column::amount("pending", "The part of `total` that is set aside for open transfers."),
+        Column::amount("locked", "The part of `total` that is set aside for open transfers."),
         Column::amount("available", "The part of `total` that new transfers can use."),
         Column::amount(
             "overdraft",
@@ -85,7 +85,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
             let sides = json!({ "debits": "0", "credits": "0" });
             rows.insert(json!({
                 "account": id, "opened_at": happened.time, "client": opened.client,
-                "asset": opened.asset, "total": zero, "pending": zero, "available": zero,
+                "asset": opened.asset, "total": zero, "locked": zero, "available": zero,
                 "overdraft": zero, "claim_booked": sides, "overdraft_booked": sides,
             }))
         }
@@ -113,7 +113,7 @@ fn place_hold(
     let hold = json!({ "account": account, "transaction": transaction, "amount": amount });
     rows.for_projection(&HOLDS).insert(hold)?;
     change_account(rows, account, |row| {
-        row.change_amount(&["pending"], |pending| pending.checked_add(amount))
+        row.change_amount(&["locked"], |locked| locked.checked_add(amount))
     })
 }
 
@@ -123,7 +123,7 @@ fn end_hold(rows: &Rows<'_>, account: AccountId, transaction: TransferId) -> Res
     let hold = hold.ok_or_else(|| holds.missing(&[&account, &transaction]))?;
     change_account(rows, account, |row| {
         let amount = hold.text("amount").parse().ok()?;
-        row.change_amount(&["pending"], |pending| pending.checked_sub(amount))
+        row.change_amount(&["locked"], |locked| locked.checked_sub(amount))
     })
 }
 
@@ -162,9 +162,9 @@ fn change_account(
     rows.change(&[&account], |row| {
         change(row)?;
         let total: Amount = row.text("total").parse().ok()?;
-        let pending = row.text("pending").parse().ok()?;
+        let locked = row.text("locked").parse().ok()?;
         // After a reorg, an account can have less than its holds. Then nothing is available.
-        row.set("available", total.checked_sub(pending).unwrap_or(Amount::ZERO).to_string());
+        row.set("available", total.checked_sub(locked).unwrap_or(Amount::ZERO).to_string());
         Some(())
     })
 }

@@ -150,8 +150,8 @@ fn compare_with_domain(path: &Path, ledger: &TestLedger) {
         let mut accounts = 0;
         view.each(&ACCOUNTS, |row| {
             let active_account = state.accounts[&row.read::<AccountId>("account")?].active().unwrap();
-            let figures = [active_account.total, active_account.pending(), active_account.available(), active_account.overdraft];
-            let columns = ["total", "pending", "available", "overdraft"];
+            let figures = [active_account.total, active_account.locked(), active_account.available(), active_account.overdraft];
+            let columns = ["total", "locked", "available", "overdraft"];
             assert_eq!(
                 columns.map(|column| row.text(column).to_owned()),
                 figures.map(|amount| amount.to_string())

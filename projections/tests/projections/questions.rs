@@ -152,7 +152,7 @@ async fn transfers_are_found_by_state_and_wallet() {
 async fn balances_are_the_sums_of_the_entries() {
     let (_, projections, _directory) = request().await;
     let account = row(&projections, &ACCOUNTS, ETH.account());
-    let figures = ["total", "pending", "available", "overdraft"].map(|name| account.text(name));
+    let figures = ["total", "locked", "available", "overdraft"].map(|name| account.text(name));
     assert_eq!(figures, ["500000", "10", "499990", "0"]);
     let account = row(&projections, &ACCOUNTS, LTC.account());
     let total = 1_000_000 - 100_700;

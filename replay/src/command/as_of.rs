@@ -91,7 +91,7 @@ fn to_json(verifier: &Verifier) -> Result<Value, Finding> {
         let active_account = account.active().ok()?;
         Some(json!({
             "account": id, "client": active_account.client, "asset": active_account.asset, "total": active_account.total,
-            "pending": active_account.pending(), "available": active_account.available(),
+            "locked": active_account.locked(), "available": active_account.available(),
             "overdraft": active_account.overdraft, "holds": active_account.holds,
         }))
     });
@@ -156,11 +156,11 @@ fn print_balances(verifier: &Verifier) {
         let Ok(active_account) = account.active() else { continue };
         let quantity = |amount| tokens.quantity(amount, active_account.asset);
         print_line(&format!(
-            "  {id} of client {} on {}: {}, pending {}, available {}, overdraft {}",
+            "  {id} of client {} on {}: {}, locked {}, available {}, overdraft {}",
             active_account.client,
             active_account.asset.network(),
             quantity(active_account.total),
-            quantity(active_account.pending()),
+            quantity(active_account.locked()),
             quantity(active_account.available()),
             quantity(active_account.overdraft)
         ));

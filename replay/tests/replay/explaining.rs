@@ -157,9 +157,9 @@ async fn as_of_shows_the_state_at_that_time() {
     let hold_position = find(&pairs, "account.hold-placed") + 1;
     let past_state = as_of(&hold_position.to_string());
     assert_eq!(past_state["head"]["position"], hold_position);
-    assert_eq!(eth(&past_state, "pending").unwrap(), "500100000000000000");
+    assert_eq!(eth(&past_state, "locked").unwrap(), "500100000000000000");
     let before = as_of(&(hold_position - 1).to_string());
-    assert_eq!(eth(&before, "pending").unwrap(), "0");
+    assert_eq!(eth(&before, "locked").unwrap(), "0");
     assert_eq!(before["policy"]["version"], 1);
     assert_eq!(before["transfers"].as_object().unwrap().len(), 0);
     assert_eq!(past_state["transfers"].as_object().unwrap().len(), 1);
@@ -175,7 +175,7 @@ async fn as_of_shows_the_state_at_that_time() {
     assert_eq!(end["state_digest"], verdict["log"]["state_digest"]);
     let (code, page) = run(&["as-of", &hold_position.to_string(), log]);
     assert_eq!(code, 0, "{page}");
-    assert!(page.contains("pending 0.500100000000000000 ETH (500100000000000000 wei)"), "{page}");
+    assert!(page.contains("locked 0.500100000000000000 ETH (500100000000000000 wei)"), "{page}");
     assert!(page.contains("policy        version 1"), "{page}");
     let not_there = i32::from(Fault::NotThere.exit_code());
     assert_eq!(run(&["as-of", "1000000", log]).0, not_there);

@@ -179,7 +179,7 @@ impl Reading {
                 sum += AMOUNT + MAX_FEE;
             }
         }
-        if owed.pending().units() != sum {
+        if owed.locked().units() != sum {
             return Err("what is held is the sum of what lives");
         }
         if owed.total.units() != self.owed {

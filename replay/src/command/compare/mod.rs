@@ -117,7 +117,7 @@ fn expected_rows(verifier: &Verifier) -> BTreeMap<String, String> {
     for (id, account) in accounts {
         let Ok(active_account) = account.active() else { continue };
         let figures =
-            describe_balance(&active_account.asset, &active_account.total, &active_account.pending(), &active_account.available());
+            describe_balance(&active_account.asset, &active_account.total, &active_account.locked(), &active_account.available());
         rows.insert(format!("account {id}"), format!("{figures}, overdraft {}", active_account.overdraft));
         for part in ["claim", "overdraft"] {
             rows.insert(format!("{part} of account {id}"), describe_totals(Totals::default()));
@@ -155,10 +155,10 @@ fn expected_rows(verifier: &Verifier) -> BTreeMap<String, String> {
 fn describe_balance(
     asset: &dyn Display,
     total: &dyn Display,
-    pending: &dyn Display,
+    locked: &dyn Display,
     available: &dyn Display,
 ) -> String {
-    format!("{total} of {asset}, pending {pending}, available {available}")
+    format!("{total} of {asset}, locked {locked}, available {available}")
 }
 
 fn describe_totals(totals: Totals) -> String {
@@ -168,9 +168,9 @@ fn describe_totals(totals: Totals) -> String {
 impl StateComparison {
     fn check_all(&mut self, view: &View<'_>) -> Result<(), QueryError> {
         view.each(&ACCOUNTS, |row| {
-            let [asset, total, pending, available, overdraft] =
-                ["asset", "total", "pending", "available", "overdraft"].map(|name| row.text(name));
-            let figures = describe_balance(&asset, &total, &pending, &available);
+            let [asset, total, locked, available, overdraft] =
+                ["asset", "total", "locked", "available", "overdraft"].map(|name| row.text(name));
+            let figures = describe_balance(&asset, &total, &locked, &available);
             let account = row.text("account");
             self.check(format!("account {account}"), format!("{figures}, overdraft {overdraft}"));
             self.check(format!("claim of account {account}"), booked_totals(row, "claim_booked")?);

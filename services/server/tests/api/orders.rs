@@ -111,7 +111,7 @@ async fn the_initiator_calls_off_an_approved_payment() {
     assert_eq!(canceled.status, 200, "{canceled:?}");
     assert_eq!(server.get(&ian, &path).await.body["transaction"]["state"], "canceled");
     let account = server.get(&ian, &format!("/accounts/{}", home.account)).await;
-    assert_eq!(account.body["account"]["pending"], "0");
+    assert_eq!(account.body["account"]["locked"], "0");
     server.stop().await;
 }
 

@@ -18,7 +18,7 @@ async fn a_payment_is_signed_only_after_its_quorum_has_approved_it() {
     server.post(&ian, &sign, "-", &json!({})).await.is_problem(422, "refused/transfer-state");
     let account = server.get(&eve, &format!("/accounts/{}", home.account)).await;
     // The amount, and the most that the fee may be.
-    assert_eq!(account.body["account"]["pending"], "1010000");
+    assert_eq!(account.body["account"]["locked"], "1010000");
     let path = format!("/approvals/{proposal}");
     for (name, reached) in [("bob", false), ("cyd", true)] {
         let vote = server.signed(&home, name, &proposal).await;
@@ -57,7 +57,7 @@ async fn an_amount_that_includes_the_fee_is_all_that_is_held() {
     let response = server.post(&ian, "/transactions", "t", &body).await;
     assert_eq!(response.status, 202, "{response:?}");
     let account = server.get(&eve, &format!("/accounts/{}", home.account)).await;
-    assert_eq!(account.body["account"]["pending"], "1000000");
+    assert_eq!(account.body["account"]["locked"], "1000000");
     let story = server.get(&eve, &format!("/transactions/{}", response.text("transaction"))).await;
     assert_eq!(story.body["transaction"]["subtract_fee"], true);
     server.stop().await;
@@ -143,7 +143,7 @@ async fn a_canceled_payment_has_no_hold() {
     let again = server.post(&ian, &path, "d", &json!({})).await;
     again.is_problem(422, "refused/transfer-state");
     let account = server.get(&ian, &format!("/accounts/{}", home.account)).await;
-    assert_eq!(account.body["account"]["pending"], "0");
+    assert_eq!(account.body["account"]["locked"], "0");
     server.stop().await;
 }
 

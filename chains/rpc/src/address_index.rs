@@ -75,7 +75,7 @@ impl AddressIndex {
         arrival: &IncomingPayment,
         block: &BlockRef,
     ) -> Option<DepositSeen> {
-        let IncomingPayment { to, asset, amount, origin, place, senders } = arrival;
+        let IncomingPayment { to, asset, amount, origin, place, source_addresses } = arrival;
         let owner = self.owners.get(to)?;
         Some(DepositSeen {
             wallet: owner.wallet,
@@ -86,7 +86,7 @@ impl AddressIndex {
             origin: *origin,
             place: place.clone(),
             block: block.clone(),
-            senders: senders.clone(),
+            source_addresses: source_addresses.clone(),
         })
     }
 }

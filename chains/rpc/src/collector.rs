@@ -22,8 +22,8 @@ impl<'a> PaymentCollector<'a> {
         Self { network, tokens, is_ours, arrivals: Vec::new(), ignored: BTreeSet::new() }
     }
 
-    /// Adds a payment to one of our addresses. `place` and `senders` as in [`IncomingPayment`].
-    pub(crate) fn add(&mut self, paid: Payment, place: String, senders: Option<BTreeSet<Address>>) {
+    /// Adds a payment to one of our addresses. `place` and `source_addresses` as in [`IncomingPayment`].
+    pub(crate) fn add(&mut self, paid: Payment, place: String, source_addresses: Option<BTreeSet<Address>>) {
         let Payment { asset, to, amount } = paid;
         self.arrivals.push(IncomingPayment {
             to,
@@ -31,7 +31,7 @@ impl<'a> PaymentCollector<'a> {
             amount,
             origin: DepositOrigin::Payment,
             place,
-            senders,
+            source_addresses,
         });
     }
 

@@ -239,7 +239,7 @@ pub struct IncomingPayment {
     /// [`DepositSeen::place`](strongroom_domain::deposit::DepositSeen::place).
     pub place: String,
     /// The addresses that paid. `None` if the node can't tell, or if there are too many.
-    pub senders: Option<BTreeSet<Address>>,
+    pub source_addresses: Option<BTreeSet<Address>>,
 }
 
 /// The balances or UTXOs of some addresses.

@@ -191,7 +191,7 @@ impl Steps for TestLedger {
             origin: DepositOrigin::Payment,
             place: ids.deposit_place(n),
             block: block(n),
-            senders: None,
+            source_addresses: None,
         }
     }
 

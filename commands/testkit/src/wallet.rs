@@ -37,7 +37,7 @@ impl TestWallet {
             origin: DepositOrigin::Payment,
             place,
             block: BlockRef { height: 1, hash: "00".repeat(32).into() },
-            senders: None,
+            source_addresses: None,
         }
     }
 

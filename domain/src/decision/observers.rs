@@ -264,7 +264,7 @@ pub fn is_from_unrecorded_payment(state: &State, seen: &DepositSeen) -> bool {
     let transaction = DepositId::derive(network, DepositSeen::transaction(&seen.place));
     !network.funds().has_utxos()
         && !state.own_payments.contains(&transaction)
-        && seen.senders.iter().flatten().any(|sender| state.is_own_address(network, sender))
+        && seen.source_addresses.iter().flatten().any(|sender| state.is_own_address(network, sender))
 }
 
 /// Checks that compliance officers can be asked about the fact, because it waits for observers.

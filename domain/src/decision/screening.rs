@@ -333,10 +333,10 @@ pub fn checks_of(
     }
 }
 
-/// Whether a list names a sender of the deposit. `None` if not all senders are known.
+/// Whether a list names a sender of the deposit. `None` if not all source addresses are known.
 fn is_from_listed(state: &State, seen: &DepositSeen) -> Result<Option<bool>, Refusal> {
-    let Some(senders) = &seen.senders else { return Ok(None) };
-    for sender in senders {
+    let Some(source_addresses) = &seen.source_addresses else { return Ok(None) };
+    for sender in source_addresses {
         if list_with(state, sender)?.is_some() {
             return Ok(Some(true));
         }
@@ -344,7 +344,7 @@ fn is_from_listed(state: &State, seen: &DepositSeen) -> Result<Option<bool>, Ref
     Ok(Some(false))
 }
 
-/// Whether users must decide about the deposit's senders. Without a compliance server, they don't
+/// Whether users must decide about the deposit's source addresses. Without a compliance server, they don't
 /// look for unknown ones.
 fn is_suspicious(state: &State, seen: &DepositSeen) -> Result<bool, Refusal> {
     let has_rules = state.policy()?.compliance.is_some();
@@ -464,11 +464,11 @@ pub(crate) fn check_proposed(
         (ScreeningSubject::Transfer(_), ScreeningCheck::Lists) => {
             "nobody can clear a listed destination"
         }
-        // Otherwise the answer would also count for senders that are listed later.
+        // Otherwise the answer would also count for source addresses that are listed later.
         (ScreeningSubject::Deposit(id), ScreeningCheck::Lists)
             if !is_suspicious(state, deposits::seen(state, *id)?)? =>
         {
-            "no list names its senders"
+            "no list names its source addresses"
         }
         (ScreeningSubject::Transfer(_) | ScreeningSubject::Deposit(_), _) => return Ok(()),
     };
@@ -483,7 +483,7 @@ pub(crate) fn quorums(
     mut quorums: Quorums,
 ) -> Result<Quorums, Refusal> {
     if let ScreeningSubject::Deposit(id) = about {
-        // Once a deposit is settled, the log's readers have forgotten its senders. Then they count
+        // Once a deposit is settled, the log's readers have forgotten its source addresses. Then they count
         // as listed.
         let seen = state.deposit(*id).seen();
         let is_listed = seen.map_or(Ok(Some(true)), |seen| is_from_listed(state, seen))?;

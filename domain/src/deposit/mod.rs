@@ -34,7 +34,7 @@ events! {
         pub block: BlockRef,
         /// The addresses that paid. `None` if the server's node can't tell, or if there are too many.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        pub senders: Option<BTreeSet<Address>>,
+        pub source_addresses: Option<BTreeSet<Address>>,
     }
 
     /// The deposit has enough confirmations, and waits for compliance.
@@ -80,8 +80,8 @@ pub struct BlockRef {
     pub hash: BlockHash,
 }
 
-/// The highest number of senders that a deposit names.
-pub const MAX_SENDERS: usize = 256;
+/// The highest number of source addresses that a deposit names.
+pub const MAX_SOURCE_ADDRESSES: usize = 256;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -123,8 +123,8 @@ pub(crate) fn check_name(name: &str) -> Result<(), Refusal> {
 impl DepositSeen {
     fn check(&self) -> Result<(), Refusal> {
         check_name(&self.place)?;
-        if self.senders.as_ref().is_some_and(|senders| senders.len() > MAX_SENDERS) {
-            let reason = format!("a deposit names at most {MAX_SENDERS} senders: leave them out");
+        if self.source_addresses.as_ref().is_some_and(|source_addresses| source_addresses.len() > MAX_SOURCE_ADDRESSES) {
+            let reason = format!("a deposit names at most {MAX_SOURCE_ADDRESSES} source addresses: leave them out");
             return ErrorCode::DepositState.refuse(reason);
         }
         check_name(self.block.hash.as_str())

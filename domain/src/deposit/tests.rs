@@ -18,7 +18,7 @@ fn seen(height: u64) -> DepositSeen {
         origin: DepositOrigin::Payment,
         place: "place".to_owned(),
         block: block(height),
-        senders: None,
+        source_addresses: None,
     }
 }
 

@@ -61,7 +61,7 @@ pub enum ScreeningCheck {
     TravelRule,
     /// The client has proven that the address is their own.
     Ownership,
-    /// Sanctions lists. The log itself answers this. Only humans can clear a deposit whose senders
+    /// Sanctions lists. The log itself answers this. Only humans can clear a deposit whose source addresses
     /// are listed or unknown.
     Lists,
     /// So many observers have seen it on its chain. They give no answers: see [`crate::attestation`].

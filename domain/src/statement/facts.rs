@@ -86,7 +86,7 @@ fn payment(state: &State, about: &ScreeningSubject) -> Option<Message> {
                 .field("Arrived:", phrase!("{} units of {}", seen.amount, seen.asset))
                 .field("In:", phrase!("{}, block {}", seen.place, seen.block.hash))
                 .field("To:", &seen.address)
-                .field("From:", seen.senders.as_ref().map(count_and_hash).phrase().or("unknown"))
+                .field("From:", seen.source_addresses.as_ref().map(count_and_hash).phrase().or("unknown"))
                 .field("For client:", client(seen.account))
         }
         ScreeningSubject::Address { .. } => return None,

@@ -76,8 +76,8 @@ pub fn seen(wallet: WalletId, n: u8, amount: u128) -> (DepositId, DepositSeen) {
     let amount = Amount::new(amount);
     let origin = DepositOrigin::Payment;
     let block = block(n);
-    let senders = None;
-    (id, DepositSeen { wallet, address, account, asset, amount, origin, place, block, senders })
+    let source_addresses = None;
+    (id, DepositSeen { wallet, address, account, asset, amount, origin, place, block, source_addresses })
 }
 
 pub fn block(n: u8) -> BlockRef {

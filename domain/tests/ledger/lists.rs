@@ -240,11 +240,11 @@ fn a_list_in_several_entries_is_current_after_the_last_one() {
     assert!(ledger.state.lists.are_current(&rules, ledger.now));
 }
 
-/// Sees a deposit with enough confirmations from these senders.
-fn arrive(ledger: &mut TestLedger, n: u8, senders: Option<&[&str]>) -> DepositId {
+/// Sees a deposit with enough confirmations from these source addresses.
+fn arrive(ledger: &mut TestLedger, n: u8, source_addresses: Option<&[&str]>) -> DepositId {
     let (deposit, seen) = seen(LTC_WALLET, n, 5_000);
-    let senders = senders.map(|senders| senders.iter().map(|text| address(text)).collect());
-    ledger.execute(Command::SeeDeposit { deposit, seen: DepositSeen { senders, ..seen } }).unwrap();
+    let source_addresses = source_addresses.map(|source_addresses| source_addresses.iter().map(|text| address(text)).collect());
+    ledger.execute(Command::SeeDeposit { deposit, seen: DepositSeen { source_addresses, ..seen } }).unwrap();
     ledger.execute(credit(deposit)).unwrap();
     assert!(matches!(ledger.state.deposits[&deposit], Deposit::Checking { .. }));
     deposit
@@ -341,7 +341,7 @@ fn two_officers_cannot_return_a_deposit_to_a_listed_sender() {
 
 /// Officers need the answers to decide about it.
 #[test]
-fn compliance_is_asked_about_a_deposit_with_unknown_senders() {
+fn compliance_is_asked_about_a_deposit_with_unknown_source_addresses() {
     let mut ledger = book_with_sanctions_list();
     demand(&mut ledger, "travel-rule", ScreeningCheck::TravelRule);
     let deposit = arrive(&mut ledger, 9, None);
@@ -352,7 +352,7 @@ fn compliance_is_asked_about_a_deposit_with_unknown_senders() {
 }
 
 #[test]
-fn a_deposit_with_unknown_senders_needs_two_officers() {
+fn a_deposit_with_unknown_source_addresses_needs_two_officers() {
     let mut ledger = book_with_sanctions_list();
     let deposit = arrive(&mut ledger, 9, None);
     assert_eq!(waits_on(&ledger, deposit), Some(Party::Human));

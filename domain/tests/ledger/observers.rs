@@ -450,7 +450,7 @@ fn a_signature_fits_no_other_deposit_with_the_same_id() {
     let command = Command::Observe(attestation(&shown, FIRST, &[fact]));
     for forged in [
         DepositSeen { amount: Amount::new(5_001), ..ether_deposit() },
-        DepositSeen { senders: Some([address("0xHarmless")].into()), ..ether_deposit() },
+        DepositSeen { source_addresses: Some([address("0xHarmless")].into()), ..ether_deposit() },
         DepositSeen { block: BlockRef { height: 8, ..block(9) }, ..ether_deposit() },
         DepositSeen { block: BlockRef { hash: block(8).hash, ..block(9) }, ..ether_deposit() },
         DepositSeen { origin: DepositOrigin::Coinbase, ..ether_deposit() },
@@ -664,8 +664,8 @@ fn a_deposit_whose_value_is_unknown_needs_observers() {
 
 /// Records a deposit that an address of ours has paid with the transaction of transfer 1. Two observers agree.
 fn observe_own_payment(ledger: &mut TestLedger) -> DepositId {
-    let senders = Some([eth_address()].into());
-    let deposit = see(ledger, DepositSeen { senders, ..seen(ETH_WALLET, 0x81, 1_000).1 });
+    let source_addresses = Some([eth_address()].into());
+    let deposit = see(ledger, DepositSeen { source_addresses, ..seen(ETH_WALLET, 0x81, 1_000).1 });
     agree(ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
     deposit
 }

@@ -38,7 +38,7 @@ pub static DEPOSITS: Projection = Projection {
         VALUE,
         CURRENCY,
         Column::json(
-            "senders",
+            "source_addresses",
             r#"["rltc1q9v5wf6zwnqv9f2w5mqkzl0n4d8qztc7y2kmqhs"]"#,
             "The addresses that paid. Empty if the server's node can't tell, or if there are too many.",
         )
@@ -118,7 +118,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
     if let E::DepositSeen(seen) | E::SeenAgain(SeenAgain { seen }) = event {
         let priced = valuation(rows, seen.asset, seen.amount, happened.time)?;
         rows.update(&[&id], value_columns(priced.as_ref()))?;
-        rows.update(&[&id], json!({ "senders": seen.senders }))?;
+        rows.update(&[&id], json!({ "source_addresses": seen.source_addresses }))?;
     }
     Ok(())
 }

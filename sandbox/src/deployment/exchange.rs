@@ -167,7 +167,7 @@ fn let_auto_approvers_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
     );
 
     let auto_approvers = json!([{ "approvals": 2, "group": "auto-approvers" }]);
-    // A rule for certain destinations doesn't concern deposits, whose senders the example's clients don't prove.
+    // A rule for certain destinations doesn't concern deposits, whose source addresses the example's clients don't prove.
     let withdrawals = json!({
         "assets": networks.map(Network::native_asset), "wallets": [litecoin.wallet, ether.wallet],
         "destinations": [ANYBODY],

@@ -17,7 +17,7 @@ pub(crate) struct Payment {
     pub(crate) address: Address,
     pub(crate) asset: Asset,
     pub(crate) amount: Amount,
-    /// A transfer's destination, or a deposit's senders. Empty if they are unknown.
+    /// A transfer's destination, or a deposit's source addresses. Empty if they are unknown.
     pub(crate) outside_addresses: Vec<Address>,
     /// A deposit's place on the chain, which begins with its transaction.
     pub(crate) place: Option<String>,
@@ -48,7 +48,7 @@ impl Payment {
                     address: seen.address.clone(),
                     asset: seen.asset,
                     amount: seen.amount,
-                    outside_addresses: seen.senders.iter().flatten().cloned().collect(),
+                    outside_addresses: seen.source_addresses.iter().flatten().cloned().collect(),
                     place: Some(seen.place.clone()),
                 })
             }

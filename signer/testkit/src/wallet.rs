@@ -150,7 +150,7 @@ impl TestWallet {
             origin: DepositOrigin::Payment,
             place,
             block: BlockRef { height: 7, hash: txid.clone().into() },
-            senders: Some([strange_address(self.network)].into()),
+            source_addresses: Some([strange_address(self.network)].into()),
         };
         let coin = Utxo::new(format!("{txid}:0").parse().unwrap(), amount, DEPOSIT);
         let credited = Command::CreditDeposit { deposit, confirmations: 3 };

@@ -154,9 +154,9 @@ fn deposit(ledger: &mut TestLedger, address: Address) -> (Utxo, Bytes) {
     let wallet = WALLET;
     let account = ACCOUNT;
     let origin = DepositOrigin::Payment;
-    let senders = None;
+    let source_addresses = None;
     let seen =
-        DepositSeen { wallet, address, account, asset, amount, origin, place, block, senders };
+        DepositSeen { wallet, address, account, asset, amount, origin, place, block, source_addresses };
     ledger.run(Command::SeeDeposit { deposit, seen });
     ledger.run(Command::CreditDeposit { deposit, confirmations: 3 });
     (coin, Bytes(serialize(&transaction)))

@@ -433,7 +433,7 @@ impl Heist {
             origin: DepositOrigin::Payment,
             place: place.clone(),
             block: block(),
-            senders: Some([self.cast.payees[0].clone()].into()),
+            source_addresses: Some([self.cast.payees[0].clone()].into()),
         };
         if is_real {
             // SECURITY.md: the server can lie about whose a new address is.

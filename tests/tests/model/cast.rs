@@ -181,7 +181,7 @@ fn funding() -> Vec<Command> {
             origin: DepositOrigin::Payment,
             place: outpoint(coin).to_string(),
             block: BlockRef { height: 1, hash: "00".repeat(32).into() },
-            senders: None,
+            source_addresses: None,
         };
         commands.push(Command::SeeDeposit { deposit, seen });
         commands.push(Command::CreditDeposit { deposit, confirmations: 1 });

@@ -1,5 +1,5 @@
 //! Reads blocks (`getblock` with verbosity 2, or 3 where nodes know it), and finds the payments to us
-//! and their senders. Anybody can write odd things into a block, so an output that can't be read is
+//! and their source addresses. Anybody can write odd things into a block, so an output that can't be read is
 //! left out, and the block's other deposits are credited.
 //!
 //! Litecoin has an extension block, whose amounts are confidential. Its inputs and outputs are left
@@ -9,7 +9,7 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::value::RawValue;
 use std::collections::BTreeSet;
 use strongroom_chains::bitcoin::{Chain, Destination, address_of_script, decode_signed};
-use strongroom_domain::deposit::{BlockRef, DepositOrigin, MAX_SENDERS};
+use strongroom_domain::deposit::{BlockRef, DepositOrigin, MAX_SOURCE_ADDRESSES};
 use strongroom_domain::wallet::OutPoint;
 use strongroom_domain::{Address, Amount, BlockHash, Bytes, Rounding, Txid};
 
@@ -47,7 +47,7 @@ impl Block {
                 _ if hogex.as_ref() == Some(&transaction.id) => DepositOrigin::PegOut,
                 _ => DepositOrigin::Payment,
             };
-            let senders = match origin {
+            let source_addresses = match origin {
                 DepositOrigin::Coinbase => Some(BTreeSet::new()),
                 DepositOrigin::Payment => transaction.paid_by(chain),
                 // The extension block hides them. No block contains a `Difference`.
@@ -59,8 +59,8 @@ impl Block {
                 let place = format!("{}:{}", transaction.id, output.index);
                 let asset = chain.network.native_asset();
                 let amount = Amount::new(output.value.into());
-                let senders = senders.clone();
-                arrivals.push(IncomingPayment { to, asset, amount, origin, place, senders });
+                let source_addresses = source_addresses.clone();
+                arrivals.push(IncomingPayment { to, asset, amount, origin, place, source_addresses });
             }
         }
         let at = BlockRef { height: self.height, hash: self.hash };
@@ -104,9 +104,9 @@ impl Transaction {
 
     /// The addresses of all inputs. `None` if one is unknown, or if there are too many.
     fn paid_by(&self, chain: &Chain) -> Option<BTreeSet<Address>> {
-        let senders = self.spent.iter().map(|spent| spent.as_ref()?.address(chain).ok());
-        let senders: Option<BTreeSet<_>> = senders.collect();
-        senders.filter(|senders| senders.len() <= MAX_SENDERS)
+        let source_addresses = self.spent.iter().map(|spent| spent.as_ref()?.address(chain).ok());
+        let source_addresses: Option<BTreeSet<_>> = source_addresses.collect();
+        source_addresses.filter(|source_addresses| source_addresses.len() <= MAX_SOURCE_ADDRESSES)
     }
 }
 

@@ -12,7 +12,7 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, btree_map::Entry};
 use strongroom_chains::bitcoin::{Destination, address_of_script};
-use strongroom_domain::{BlockHash, Bytes, Txid, deposit::MAX_SENDERS, wallet::OutPoint};
+use strongroom_domain::{BlockHash, Bytes, Txid, deposit::MAX_SOURCE_ADDRESSES, wallet::OutPoint};
 
 impl BitcoinNode {
     /// A transaction in the memory pool or a block. `since` as in [`Self::transaction_status`].
@@ -69,8 +69,8 @@ async fn fetch(node: &BitcoinNode, request: Value) -> Result<Option<Vec<u8>>, No
 }
 
 /// Finds out who made the payments to us, where neither the block nor an input says what it has spent:
-/// Taproot outputs on Litecoin Core and btcd. Senders that the node doesn't find stay unknown.
-pub(super) async fn name_senders(
+/// Taproot outputs on Litecoin Core and btcd. Source addresses that the node doesn't find stay unknown.
+pub(super) async fn name_source_addresses(
     node: &BitcoinNode,
     block: &mut Block,
     is_ours: IsOurs<'_>,
@@ -85,7 +85,7 @@ pub(super) async fn name_senders(
             address_of_script(node.chain, &output.script_pubkey).is_some_and(|to| is_ours(&to))
         };
         if !has_outpoints
-            || !(1..=MAX_SENDERS).contains(&missing)
+            || !(1..=MAX_SOURCE_ADDRESSES).contains(&missing)
             || !transaction.outputs.iter().any(pays_us)
         {
             continue;

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_chains::cardano::asset_named;
 use strongroom_domain::{
     Address, Amount, AssetAmounts, BlockHash, Network, Spends, Tokens, Txid,
-    deposit::{BlockRef, DepositOrigin, DepositSeen, MAX_SENDERS},
+    deposit::{BlockRef, DepositOrigin, DepositSeen, MAX_SOURCE_ADDRESSES},
     wallet::OutPoint,
 };
 
@@ -47,10 +47,10 @@ struct Input {
 
 impl Contents {
     /// The addresses that paid. `None` if an address is unknown, or if there are too many.
-    fn senders(&self) -> Option<BTreeSet<Address>> {
-        let senders = self.inputs.as_ref()?.iter().map(|input| input.address.parse().ok());
-        let senders: Option<BTreeSet<_>> = senders.collect();
-        senders.filter(|senders| senders.len() <= MAX_SENDERS)
+    fn source_addresses(&self) -> Option<BTreeSet<Address>> {
+        let source_addresses = self.inputs.as_ref()?.iter().map(|input| input.address.parse().ok());
+        let source_addresses: Option<BTreeSet<_>> = source_addresses.collect();
+        source_addresses.filter(|source_addresses| source_addresses.len() <= MAX_SOURCE_ADDRESSES)
     }
 }
 
@@ -131,13 +131,13 @@ impl CardanoNode {
         let mut ignored = BTreeSet::new();
         for id in transactions {
             let contents = self.contents(&id).await?;
-            let senders = contents.senders();
+            let source_addresses = contents.source_addresses();
             for output in contents.outputs {
                 let to = output.address.parse::<Address>().ok().filter(|to| ours.contains(to));
                 let Some(to) = to else { continue };
                 match output.sums(self.network, tokens) {
                     Ok(sums) => {
-                        arrivals.extend(payments_in(&id, &output, &to, senders.as_ref(), sums));
+                        arrivals.extend(payments_in(&id, &output, &to, source_addresses.as_ref(), sums));
                     }
                     Err(unknown) => {
                         let place = output.index;
@@ -241,7 +241,7 @@ fn payments_in<'a>(
     transaction: &Txid,
     output: &Output,
     to: &'a Address,
-    senders: Option<&'a BTreeSet<Address>>,
+    source_addresses: Option<&'a BTreeSet<Address>>,
     sums: AssetAmounts,
 ) -> impl Iterator<Item = IncomingPayment> + use<'a> {
     let outpoint = format!("{transaction}:{}", output.index);
@@ -254,8 +254,8 @@ fn payments_in<'a>(
         };
         let to = to.clone();
         let origin = DepositOrigin::Payment;
-        let senders = senders.cloned();
-        IncomingPayment { to, asset, amount, origin, place, senders }
+        let source_addresses = source_addresses.cloned();
+        IncomingPayment { to, asset, amount, origin, place, source_addresses }
     })
 }
 

@@ -259,7 +259,7 @@ fn seen(asset: Asset) -> (Stream, DepositSeen) {
         origin: DepositOrigin::Payment,
         place,
         block: BlockRef { height: 1, hash: "00".repeat(32).into() },
-        senders: None,
+        source_addresses: None,
     };
     (Stream::Deposit(deposit), seen)
 }

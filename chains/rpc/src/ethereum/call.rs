@@ -102,7 +102,7 @@ impl EthereumNode {
                     // The prefix keeps a symbol of digits apart from the number of a log.
                     let place = format!("{id}#call.{}", asset.symbol().to_lowercase());
                     let paid = Payment { asset, to: caller.clone(), amount };
-                    // Anybody can send coins through a contract in the same block, so their senders are unknown.
+                    // Anybody can send coins through a contract in the same block, so their source addresses are unknown.
                     payments.add(
                         paid,
                         place,

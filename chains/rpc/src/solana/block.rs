@@ -236,8 +236,8 @@ fn add(
     let place = format!("{signature}#{index}");
     // Only accounts that signed the transaction can have paid.
     let signers = transaction.transaction.account_keys.iter().filter(|account| account.signer);
-    let senders = Some(signers.map(|account| account.pubkey.clone()).collect());
-    payments.add(payment, place, senders);
+    let source_addresses = Some(signers.map(|account| account.pubkey.clone()).collect());
+    payments.add(payment, place, source_addresses);
 }
 
 #[cfg(test)]

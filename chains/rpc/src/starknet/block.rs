@@ -177,8 +177,8 @@ impl StarknetNode {
                 };
                 if let Some(asset) = asset_of(tokens, self.network, &token.0) {
                     let place = format!("{}#{number}", receipt.transaction_hash.id());
-                    let senders = encode(&from.0).ok().map(|from| [from].into());
-                    payments.add(Payment { asset, to, amount }, place, senders);
+                    let source_addresses = encode(&from.0).ok().map(|from| [from].into());
+                    payments.add(Payment { asset, to, amount }, place, source_addresses);
                 } else {
                     payments.ignored.extend(encode(&token.0));
                 }

@@ -36,8 +36,8 @@ async fn a_mainnet_block_yields_its_token_deposits() {
     ];
     let node = connect(Network::ETHEREUM, serve(answers).await).unwrap();
     let block = node.block(17_053_184, &tokens, &mut |_| true).await.unwrap().unwrap();
-    let describe = |IncomingPayment { place, asset, amount, senders, to, .. }: &IncomingPayment| {
-        let from = senders.as_ref().unwrap().first().unwrap();
+    let describe = |IncomingPayment { place, asset, amount, source_addresses, to, .. }: &IncomingPayment| {
+        let from = source_addresses.as_ref().unwrap().first().unwrap();
         format!("{place} {asset} {} {from} {to}", amount.units()).to_lowercase()
     };
     let deposits = block.arrivals.iter().filter(|arrival| !arrival.asset.is_native());

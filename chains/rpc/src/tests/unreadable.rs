@@ -149,7 +149,7 @@ async fn a_tron_deposit_is_read_from_hex_or_fails_its_block() {
     assert_eq!(arrival.to.as_str(), "TMVQGm1qAQYVdetCeGRRkTWYYrLXuHK2HC");
     assert_eq!(arrival.amount.units(), 7);
     assert_eq!(
-        arrival.senders,
+        arrival.source_addresses,
         Some(["TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t".parse().unwrap()].into())
     );
 

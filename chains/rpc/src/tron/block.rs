@@ -285,11 +285,11 @@ fn add_coins(
     if (payments.is_ours)(&to) {
         let sun = parameter.value.get("amount").and_then(Value::as_u64);
         let amount = Amount::new(sun.ok_or(UnreadableField("amount"))?.into());
-        let senders = address("owner_address").map(|sender| [sender].into());
+        let source_addresses = address("owner_address").map(|sender| [sender].into());
         payments.add(
             Payment { asset: network.native_asset(), to, amount },
             id.to_string(),
-            senders,
+            source_addresses,
         );
     }
     Ok(())
@@ -313,8 +313,8 @@ fn add_tokens(payments: &mut PaymentCollector<'_>, outcome: &Outcome) {
         match asset_of(payments.tokens, payments.network, &moved.contract) {
             Some(asset) => {
                 let place = format!("{}#{number}", outcome.id.0);
-                let senders = encode(&moved.from).ok().map(|from| [from].into());
-                payments.add(Payment { asset, to, amount: moved.amount }, place, senders);
+                let source_addresses = encode(&moved.from).ok().map(|from| [from].into());
+                payments.add(Payment { asset, to, amount: moved.amount }, place, source_addresses);
             }
             None => drop(payments.ignored.insert(contract)),
         }

@@ -248,7 +248,7 @@ mod tests {
             origin: DepositOrigin::Payment,
             place: "place".to_owned(),
             block: BlockRef { height: 1, hash: "hash".into() },
-            senders: None,
+            source_addresses: None,
         };
         let client = ClientId(id(5));
         let basic = label("basic");

@@ -45,7 +45,7 @@ impl ProposalAction for ConfirmOnChain {
                 Message::default().field("DECLINE:", "the log says something else about it now")
             }
             AttestedFact::Deposit(id) => {
-                deposit_facts(state, names, id).and(block_and_senders(state, id))
+                deposit_facts(state, names, id).and(block_and_source_addresses(state, id))
             }
             AttestedFact::Difference(id) => surplus_facts(state, names, id).unwrap_or_default(),
             AttestedFact::Paid(id) => confirmed_payment(state, id),
@@ -65,16 +65,16 @@ impl ProposalAction for ConfirmOnChain {
     }
 }
 
-fn block_and_senders(state: &State, id: DepositId) -> Message {
+fn block_and_source_addresses(state: &State, id: DepositId) -> Message {
     let Some(seen) = state.deposit(id).seen() else { return Message::default() };
     let network = state.network_of(seen.wallet);
-    let senders = seen.senders.iter().flatten().map(|sender| {
+    let source_addresses = seen.source_addresses.iter().flatten().map(|sender| {
         let is_ours = network.is_some_and(|network| state.is_own_address(network, sender));
         phrase!("{}{}", sender, is_ours.then_some(", WHICH IS AN ADDRESS OF OURS"))
     });
     Message::default()
         .field("Block:", phrase!("{} {}", seen.block.height, seen.block.hash))
-        .fields("From:", senders)
+        .fields("From:", source_addresses)
 }
 
 fn confirmed_payment(state: &State, id: TransferId) -> Message {

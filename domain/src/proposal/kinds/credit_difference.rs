@@ -48,7 +48,7 @@ impl ProposalAction for CreditDifference {
             origin: DepositOrigin::Difference,
             place: format!("difference {difference}"),
             block: block.clone(),
-            senders: None,
+            source_addresses: None,
         };
         let credited = DifferenceCredited { difference, proposal: approved.id, amount };
         let credit = reconciliation::Command::Credit(credited);

@@ -103,7 +103,7 @@ pub(super) async fn usual_payments(site: &Site, payment: &WaitingPayment) -> Str
 /// `None` if a row can't be read.
 fn summarize(tokens: &Tokens, payment: &WaitingPayment, rows: &[Value]) -> Option<String> {
     let (kind, column, time_column, direction) = if payment.is_deposit() {
-        ("deposit", "senders", "seen_at", "from this sender")
+        ("deposit", "source_addresses", "seen_at", "from this sender")
     } else {
         ("withdrawal", "destination", "requested_at", "to this address")
     };

@@ -22,7 +22,7 @@ use strongroom_worker::{Next, StepError};
 /// How long a client has for a test payment, in seconds.
 const TEST_PAYMENT_S: u64 = 3_600;
 /// A client can't prove that a deposit from more addresses is their own, so humans decide.
-const MAX_SENDERS: usize = 16;
+const MAX_SOURCE_ADDRESSES: usize = 16;
 
 /// Who sent a deposit, as far as inquiries and proofs say. Each digest is the commitment of the inquiry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -55,7 +55,7 @@ impl TravelRuleService {
         let Some((payment, decimals)) = self.incoming(id) else { return Ok(Next::Done) };
         // Also if the policy demands no check of this deposit, because it can be the test payment that proves whose the
         // sender's address is.
-        let (is_own, next) = self.check_senders(id, &payment).await?;
+        let (is_own, next) = self.check_source_addresses(id, &payment).await?;
         if next == Next::Continue {
             return Ok(next);
         }
@@ -142,18 +142,18 @@ impl TravelRuleService {
         Ok(true)
     }
 
-    /// Whether the client has proven that all senders are their own addresses. Has new proofs recorded.
-    async fn check_senders(
+    /// Whether the client has proven that all source addresses are their own addresses. Has new proofs recorded.
+    async fn check_source_addresses(
         &self,
         id: DepositId,
         payment: &Payment,
     ) -> Result<(bool, Next), StepError> {
-        let senders = &payment.outside_addresses;
-        if senders.is_empty() || senders.len() > MAX_SENDERS {
+        let source_addresses = &payment.outside_addresses;
+        if source_addresses.is_empty() || source_addresses.len() > MAX_SOURCE_ADDRESSES {
             return Ok((false, Next::Done));
         }
         let mut are_own = true;
-        for sender in senders {
+        for sender in source_addresses {
             let client = payment.client;
             let network = payment.network;
             let about = ScreeningSubject::Address { network, address: sender.clone(), client };
@@ -164,7 +164,7 @@ impl TravelRuleService {
             are_own = false;
             let mailbox = self.desk.ids.payee(client, network, sender);
             let messages = self.messages_about(mailbox, String::new()).await?;
-            if senders.len() == 1
+            if source_addresses.len() == 1
                 && is_test_payment(&messages, payment, now)
                 && !has_proven(&messages, id)
             {

@@ -498,7 +498,7 @@ impl VaspServers {
         let deposit = DepositId::derive(ETH.network, txid);
         let seen = DepositSeen {
             place: txid.to_owned(),
-            senders: Some([from.clone()].into()),
+            source_addresses: Some([from.clone()].into()),
             ..ledger.deposit_seen(ETH, 3, amount)
         };
         ledger.run(Command::SeeDeposit { deposit, seen });

@@ -213,21 +213,21 @@ fn mismatch(
     // The rules derive the account from the address, and officers can withhold a deposit into another one.
     let expected = DepositSeen {
         account: recorded.account,
-        senders: recorded.senders.clone(),
+        source_addresses: recorded.source_addresses.clone(),
         ..on_chain.clone()
     };
-    // A Bitcoin node without an index can't tell the senders. Then the log claims nothing, and compliance asks users.
-    let claims_no_senders = recorded.senders.is_none() && network.funds().has_utxos();
+    // A Bitcoin node without an index can't tell the source addresses. Then the log claims nothing, and compliance asks users.
+    let claims_no_source_addresses = recorded.source_addresses.is_none() && network.funds().has_utxos();
     if recorded.block != on_chain.block {
         Some("has another hash")
     } else if *recorded != expected {
         Some("has another payment in its place")
-    } else if claims_no_senders || recorded.senders == on_chain.senders {
+    } else if claims_no_source_addresses || recorded.source_addresses == on_chain.source_addresses {
         None
-    } else if on_chain.senders.is_none() {
-        Some("has it from senders that this node can't tell: it needs an index of transactions")
+    } else if on_chain.source_addresses.is_none() {
+        Some("has it from source addresses that this node can't tell: it needs an index of transactions")
     } else {
-        Some("has it from other senders")
+        Some("has it from other source addresses")
     }
 }
 
@@ -247,7 +247,7 @@ mod tests {
             origin: DepositOrigin::Payment,
             place: "place".to_owned(),
             block: BlockRef { height: 7, hash: "07".into() },
-            senders: Some(["payer".parse().unwrap()].into()),
+            source_addresses: Some(["payer".parse().unwrap()].into()),
         }
     }
 
@@ -262,8 +262,8 @@ mod tests {
             DepositSeen { amount: Amount::new(6), ..deposit() },
             DepositSeen { origin: DepositOrigin::Coinbase, ..deposit() },
             DepositSeen { block: BlockRef { height: 7, hash: "08".into() }, ..deposit() },
-            DepositSeen { senders: Some(["harmless".parse().unwrap()].into()), ..deposit() },
-            DepositSeen { senders: None, ..deposit() },
+            DepositSeen { source_addresses: Some(["harmless".parse().unwrap()].into()), ..deposit() },
+            DepositSeen { source_addresses: None, ..deposit() },
         ] {
             assert!(
                 mismatch(Network::ETHEREUM_DEV, &recorded, &on_chain).is_some(),
@@ -273,9 +273,9 @@ mod tests {
     }
 
     #[test]
-    fn only_the_server_may_not_know_the_senders_of_a_utxo() {
-        let without_senders = DepositSeen { senders: None, ..deposit() };
-        assert_eq!(mismatch(Network::BITCOIN, &without_senders, &deposit()), None);
-        assert!(mismatch(Network::BITCOIN, &deposit(), &without_senders).is_some());
+    fn only_the_server_may_not_know_the_source_addresses_of_a_utxo() {
+        let without_source_addresses = DepositSeen { source_addresses: None, ..deposit() };
+        assert_eq!(mismatch(Network::BITCOIN, &without_source_addresses, &deposit()), None);
+        assert!(mismatch(Network::BITCOIN, &deposit(), &without_source_addresses).is_some());
     }
 }

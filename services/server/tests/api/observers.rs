@@ -64,7 +64,7 @@ async fn demand_observer(bus: &Bus) {
     bus.change_policy(|policy| policy.rules.push(rule("observed", observed))).await;
 }
 
-/// Records a deposit that has its confirmations, and whose senders are unknown.
+/// Records a deposit that has its confirmations, and whose source addresses are unknown.
 pub(crate) async fn record_deposit(bus: &Bus, wallet: WalletId, account: AccountId) -> DepositId {
     let address = bus.read(|state| {
         let active_wallet = state.wallets.get(&wallet).unwrap().active().unwrap();

@@ -261,7 +261,7 @@ impl Shared {
             origin: DepositOrigin::Payment,
             place,
             block: BlockRef { height: 7, hash: txid.into() },
-            senders: None,
+            source_addresses: None,
         };
         ledger.run(Command::SeeDeposit { deposit, seen });
         ledger.run(Command::CreditDeposit { deposit, confirmations: 3 });

@@ -162,7 +162,7 @@ fn arrival(node: &TestWallet, byte: &str, amount: u128) -> (DepositId, DepositSe
         origin: DepositOrigin::Payment,
         place: format!("{hash}:0"),
         block: BlockRef { height: 1, hash: hash.into() },
-        senders: None,
+        source_addresses: None,
     };
     (DepositId::derive(NETWORK, &seen.place), seen)
 }

@@ -190,8 +190,8 @@ fn false_credits() -> Vec<(&'static str, ChainLie)> {
             write_unobserved(ledger, credit(deposit));
         }),
         ("observer-gas-credited-as-deposit", |ledger, ether| {
-            let senders = Some([ether.deposit.clone()].into());
-            let deposit = see(ledger, DepositSeen { senders, ..new_deposit(ether) });
+            let source_addresses = Some([ether.deposit.clone()].into());
+            let deposit = see(ledger, DepositSeen { source_addresses, ..new_deposit(ether) });
             observe(ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
             write_unobserved(ledger, credit(deposit));
         }),

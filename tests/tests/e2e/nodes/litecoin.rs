@@ -72,6 +72,6 @@ async fn a_deposit_names_its_taproot_sender_if_the_node_has_an_index() {
         let block = ChainNode::block(&client, node.height(), &tokens, &mut is_ours).await;
         let arrivals = block.unwrap().unwrap().arrivals;
         let [arrival] = arrivals.as_slice() else { panic!("{arrivals:?}") };
-        assert_eq!(arrival.senders, is_indexed.then(|| [from].into()), "{settings}");
+        assert_eq!(arrival.source_addresses, is_indexed.then(|| [from].into()), "{settings}");
     }
 }

@@ -105,7 +105,7 @@ impl Job for Screenings {
 /// Whether users can still be asked about the transfer, or have been, and no signer knows it.
 fn is_unsigned(state: &State, id: TransferId) -> bool {
     let Some(
-        Transfer::Checking(request)
+        Transfer::PendingScreening(request)
         | Transfer::AwaitingApproval(request)
         | Transfer::Approved(request),
     ) = state.transfers.get(&id)
@@ -124,7 +124,7 @@ impl Screenings {
             return self.execute(Command::RefuseTransfer { transfer }).await;
         }
         let clear_by = self.0.read(|state| match state.transfers.get(&transfer) {
-            Some(Transfer::Checking(request)) => request.cleared_until,
+            Some(Transfer::PendingScreening(request)) => request.cleared_until,
             Some(_) | None => None,
         });
         // Once users are asked, signers check the answers.
@@ -146,7 +146,7 @@ impl Screenings {
 
     async fn deposit(&self, deposit: DepositId) -> Result<Next, StepError> {
         let confirmations = self.0.read(|state| match state.deposits.get(&deposit) {
-            Some(Deposit::Checking { confirmations, .. }) => Some(*confirmations),
+            Some(Deposit::PendingScreening { confirmations, .. }) => Some(*confirmations),
             Some(_) | None => None,
         });
         let Some(confirmations) = confirmations else { return Ok(Next::Done) };

@@ -42,7 +42,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<
             "The client doesn’t have the money yet.",
         ));
         steps.push(Step::new(Tone::Waits, "Credited, sent back or surrendered", ""));
-    } else if ["confirming", "checking"].contains(&row.text("state")) {
+    } else if ["confirming", "pending-screening"].contains(&row.text("state")) {
         if !waiting.is_empty() {
             steps.push(Step::new(Tone::Going, waiting.as_str(), ""));
         }
@@ -55,7 +55,7 @@ fn progress(state: &str) -> &'static str {
     match state {
         "credited" => "is credited",
         "confirming" => "isn’t final yet",
-        "checking" => "is being checked",
+        "pending-screening" => "is being checked",
         "returned" => "goes back to the sender",
         "surrendered" => "goes to an authority",
         "reverted" => "was dropped by the blockchain",
@@ -81,7 +81,7 @@ async fn past_steps(context: &PageContext, id: DepositId, row: &Row) -> Result<V
     let filter = Filter::equals("stream", Stream::Deposit(id));
     for entry in context.newest(&ENTRIES, filter, MAX_STEPS).await?.iter().rev() {
         let (tone, title) = match entry.text("kind") {
-            "deposit.matured" => (Tone::Paid, "Final"),
+            "deposit.queued-for-screening" => (Tone::Paid, "Final"),
             "deposit.credited" => (Tone::Paid, "Credited to the client"),
             "deposit.withheld" => (Tone::Ended, "Withheld by compliance officers"),
             "deposit.reverted" => (Tone::Held, "Dropped by a reorg"),

@@ -334,7 +334,7 @@ pub fn state(name: &str) -> Markup {
     let tone = match name {
         "active" => return plain(&words(name)),
         "confirmed" | "credited" | "fulfilled" | "lifted" | "clear" | "sealed" => Tone::Paid,
-        "approved" | "signing" | "signed" | "broadcast" | "confirming" | "checking"
+        "approved" | "signing" | "signed" | "broadcast" | "confirming" | "pending-screening"
         | "committed" => Tone::Going,
         "failed" | "voided" | "reverted" | "unreachable" => Tone::Held,
         "refuse" | "refused" | "rejected" | "stopped" | "vetoed" | "in-force" | "quarantined"

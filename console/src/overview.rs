@@ -29,7 +29,7 @@ const MAX_WITHDRAWALS: usize = 5;
 
 /// The stages of a withdrawal, and their states. A stage links to the first of them.
 const STAGES: [(&str, &[&str]); 5] = [
-    ("Checks", &["checking"]),
+    ("Checks", &["pending-screening"]),
     ("To approve", &["awaiting-approval"]),
     ("Time lock", &["approved"]),
     ("Signing", &["signing"]),
@@ -207,9 +207,9 @@ fn approvals_figure(context: &PageContext) -> Result<Figure, Failure> {
 }
 
 async fn deposits_figure(context: &PageContext) -> Result<Figure, Failure> {
-    let rows = context.newest(&DEPOSITS, Filter::equals("state", "checking"), MAX_COUNTED).await?;
+    let rows = context.newest(&DEPOSITS, Filter::equals("state", "pending-screening"), MAX_COUNTED).await?;
     let held = rows.iter().filter(|row| is_held(context, row)).count();
-    let path = "/deposits?state=checking";
+    let path = "/deposits?state=pending-screening";
     let note = match (held, rows.len()) {
         (_, 0) => plain("None is being checked."),
         (0, checked) => link(path, &format!("{checked} being checked")),

@@ -159,7 +159,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result
         tokens: &context.tokens,
     };
     let waiting = waiting(&context, &row)?;
-    let is_early = ["checking", "awaiting-approval", "approved"].contains(&row.text("state"));
+    let is_early = ["pending-screening", "awaiting-approval", "approved"].contains(&row.text("state"));
     let page = Withdrawal {
         context: &context,
         row: &row,
@@ -181,7 +181,7 @@ fn fee(context: &PageContext, row: &Row, column: &str) -> Result<Markup, Failure
 fn progress(row: &Row) -> String {
     let state = row.text("state");
     match state {
-        "checking" => "is being checked".to_owned(),
+        "pending-screening" => "is being checked".to_owned(),
         "awaiting-approval" => "is awaiting approval".to_owned(),
         "signing" => "is being signed".to_owned(),
         "broadcast" => "is sent".to_owned(),

@@ -19,7 +19,7 @@ use crate::{
 
 /// The states of a transfer in progress, in their order.
 const IN_PROGRESS: [&str; 6] =
-    ["checking", "awaiting-approval", "approved", "signing", "signed", "broadcast"];
+    ["pending-screening", "awaiting-approval", "approved", "signing", "signed", "broadcast"];
 
 /// The most transfers that are counted in each state. If there are more, the page says `at least`.
 const READ_PER_STATE: u32 = 50;
@@ -27,7 +27,7 @@ const READ_PER_STATE: u32 = 50;
 /// The report's states, and the page's words for them.
 const STATES: &[(&str, &str)] = &[
     ("", "All states"),
-    ("checking", "Checking"),
+    ("pending-screening", "Pending screening"),
     ("awaiting-approval", "To approve"),
     ("approved", "Approved or in time lock"),
     ("signing", "Signing"),
@@ -197,7 +197,7 @@ pub(super) fn destination_name(row: &Row) -> Markup {
 
 /// The freeze that stops a transfer, in words. No freeze stops what is signed.
 pub(super) fn stopping_freeze(context: &PageContext, row: &Row) -> Option<&'static str> {
-    if !["checking", "awaiting-approval", "approved", "signing"].contains(&row.text("state")) {
+    if !["pending-screening", "awaiting-approval", "approved", "signing"].contains(&row.text("state")) {
         return None;
     }
     let mut scopes = vec![FreezeScope::Everything];

@@ -471,7 +471,7 @@ impl State {
         deposit.evolve(event, time)?;
         let awaiting_wallet =
             deposit.seen().filter(|_| deposit.is_waiting()).map(|seen| seen.wallet);
-        if matches!(deposit, Deposit::Checking { .. }) {
+        if matches!(deposit, Deposit::PendingScreening { .. }) {
             self.checked_deposits.insert(id);
         } else {
             self.checked_deposits.remove(&id);
@@ -486,7 +486,7 @@ impl State {
             DepositEvent::Credited(credited) => Some(credited.confirmations),
             DepositEvent::Withheld(withheld) => Some(withheld.confirmations),
             DepositEvent::DepositSeen(_)
-            | DepositEvent::Matured(_)
+            | DepositEvent::QueuedForScreening(_)
             | DepositEvent::Reverted(_)
             | DepositEvent::SeenAgain(_) => None,
         };
@@ -711,7 +711,7 @@ impl State {
             self.screenings.remove(&ScreeningSubject::Transfer(id).id());
         }
         if let Some(client) = request.and_then(|request| request.client) {
-            if matches!(transfer, Transfer::Checking(_) | Transfer::AwaitingApproval(_)) {
+            if matches!(transfer, Transfer::PendingScreening(_) | Transfer::AwaitingApproval(_)) {
                 self.waiting_transfers.insert((client, id));
             } else {
                 self.waiting_transfers.remove(&(client, id));

@@ -597,7 +597,7 @@ impl Deployment {
         let auditor = self.desk.auditor();
         let held = |deposits: &Value| deposits["items"].get(0).cloned();
         let deposits =
-            auditor.wait("/deposits?state=checking", TIMEOUT, |deposits| held(deposits).is_some());
+            auditor.wait("/deposits?state=pending-screening", TIMEOUT, |deposits| held(deposits).is_some());
         held(&deposits).expect("a deposit")
     }
 

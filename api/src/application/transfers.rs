@@ -301,7 +301,7 @@ impl Application {
         let id: TransferId = call.id()?;
         let row = self.transfer(&call.caller, id).await?;
         let state = row.text("state").to_owned();
-        if ["checking", "awaiting-approval"].contains(&state.as_str()) {
+        if ["pending-screening", "awaiting-approval"].contains(&state.as_str()) {
             let reason = "the transfer isn't approved yet, so nobody signs it";
             return Err(Refusal::new(ErrorCode::TransferState, reason).into());
         }

@@ -120,7 +120,7 @@ impl Job for Transfers {
     fn items(&self) -> Vec<TransferId> {
         self.open_transfers(|transfer| {
             let awaits_decision =
-                matches!(transfer, Transfer::Checking(_) | Transfer::AwaitingApproval(_));
+                matches!(transfer, Transfer::PendingScreening(_) | Transfer::AwaitingApproval(_));
             !transfer.is_over() && !awaits_decision
         })
     }
@@ -260,7 +260,7 @@ impl Transfers {
             }
             // The job `blocks` watches whether a reorg undoes a confirmed one.
             Transfer::Unknown
-            | Transfer::Checking(_)
+            | Transfer::PendingScreening(_)
             | Transfer::AwaitingApproval(_)
             | Transfer::Confirmed(_)
             | Transfer::Closed(_) => Ok(Next::Done),

@@ -109,7 +109,7 @@ fn booked_at(state: &State, wallet: WalletId, address: &Address, asset: Asset) -
     for deposit in state.deposits.values().filter(|deposit| deposit.seen().is_some_and(is_here)) {
         match deposit {
             Deposit::Confirming(_) => return None,
-            Deposit::Checking { seen, .. } => booked = booked.checked_add(seen.amount)?,
+            Deposit::PendingScreening { seen, .. } => booked = booked.checked_add(seen.amount)?,
             Deposit::Unknown | Deposit::Credited(_) | Deposit::Reverted(_) | Deposit::Settled => {}
         }
     }

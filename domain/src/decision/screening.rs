@@ -357,7 +357,7 @@ fn is_suspicious(state: &State, seen: &DepositSeen) -> Result<bool, Refusal> {
 pub(super) fn clears_deposit(state: &State, id: DepositId) -> Result<bool, Refusal> {
     let seen = deposits::seen(state, id)?;
     let needs_lists = state.policy()?.compliance.is_some();
-    let were_lists_checked = !needs_lists || matches!(state.deposit(id), Deposit::Checking { .. });
+    let were_lists_checked = !needs_lists || matches!(state.deposit(id), Deposit::PendingScreening { .. });
     Ok(were_lists_checked
         && deposit_status(state, id, seen, Timestamp::EPOCH)? == ScreeningStatus::Clear)
 }
@@ -384,7 +384,7 @@ pub fn screening_status(
 pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
-    let (Transfer::Checking(_), Some(at), Some(initiator), Some(proposal), Some(expires_at)) =
+    let (Transfer::PendingScreening(_), Some(at), Some(initiator), Some(proposal), Some(expires_at)) =
         (transfer, request.at, request.initiator, request.proposal, request.cleared_until)
     else {
         return transfer.not_now();
@@ -408,7 +408,7 @@ pub fn objection(state: &State, id: TransferId) -> Result<Option<Refusal>, Refus
     if let ScreeningStatus::Refused(refusal) = transfer_status(state, request, at)? {
         return Ok(Some(refusal));
     }
-    if !matches!(transfer, Transfer::Checking(_)) {
+    if !matches!(transfer, Transfer::PendingScreening(_)) {
         return Ok(None);
     }
     let refusal = clear(state, id, at).err();
@@ -428,7 +428,7 @@ pub(super) fn refuse(state: &State, id: TransferId) -> DecisionResult {
 pub(super) fn expire(state: &State, id: TransferId, now: Timestamp) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
-    let (Transfer::Checking(_), Some(until)) = (transfer, request.cleared_until) else {
+    let (Transfer::PendingScreening(_), Some(until)) = (transfer, request.cleared_until) else {
         return transfer.not_now();
     };
     if now < until {
@@ -441,7 +441,7 @@ pub(super) fn expire(state: &State, id: TransferId, now: Timestamp) -> DecisionR
 /// because its max fee is too low. While users are asked, its initiator cancels the proposal instead.
 pub(super) fn cancel(state: &State, id: TransferId, user: UserId) -> DecisionResult {
     let transfer = state.transfer(id);
-    if !matches!(transfer, Transfer::Checking(_) | Transfer::Approved(_)) {
+    if !matches!(transfer, Transfer::PendingScreening(_) | Transfer::Approved(_)) {
         return transfer.not_now();
     }
     payment::end(state, id, transfer::Command::Cancel { user }, "its initiator took it back")

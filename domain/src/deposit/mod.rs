@@ -38,7 +38,7 @@ events! {
     }
 
     /// The deposit has enough confirmations, and waits for compliance.
-    pub struct Matured = "deposit.matured" {
+    pub struct QueuedForScreening = "deposit.queued-for-screening" {
         /// Blocks from the deposit's own to the tip, both counted.
         pub confirmations: u32,
     }
@@ -166,7 +166,7 @@ pub enum Deposit {
     /// In a block, with too few confirmations.
     Confirming(Box<DepositSeen>),
     /// Has enough confirmations. Until compliance clears it, it is no part of the wallet's funds.
-    Checking {
+    PendingScreening {
         seen: Box<DepositSeen>,
         confirmations: u32,
     },
@@ -204,7 +204,7 @@ impl Deposit {
         match self {
             Self::Unknown => "unknown",
             Self::Confirming(_) => "confirming",
-            Self::Checking { .. } => "checking",
+            Self::PendingScreening { .. } => "pending-screening",
             Self::Credited(_) | Self::Settled => "credited",
             Self::Reverted(_) => "reverted",
         }
@@ -212,14 +212,14 @@ impl Deposit {
 
     /// Whether it is in a block, and not credited yet.
     pub(crate) const fn is_waiting(&self) -> bool {
-        matches!(self, Self::Confirming(_) | Self::Checking { .. })
+        matches!(self, Self::Confirming(_) | Self::PendingScreening { .. })
     }
 
     pub fn seen(&self) -> Option<&DepositSeen> {
         match self {
             Self::Unknown | Self::Settled => None,
             Self::Confirming(seen)
-            | Self::Checking { seen, .. }
+            | Self::PendingScreening { seen, .. }
             | Self::Credited(seen)
             | Self::Reverted(seen) => Some(seen),
         }
@@ -253,7 +253,7 @@ impl Aggregate for Deposit {
             // The watcher reads blocks again after a restart.
             (
                 Self::Confirming(before)
-                | Self::Checking { seen: before, .. }
+                | Self::PendingScreening { seen: before, .. }
                 | Self::Credited(before),
                 Command::See(seen),
             ) if before.block == seen.block => Ok(Vec::new()),
@@ -269,22 +269,22 @@ impl Aggregate for Deposit {
                 Ok(vec![if is_cleared {
                     Credited { confirmations }.into()
                 } else {
-                    Matured { confirmations }.into()
+                    QueuedForScreening { confirmations }.into()
                 }])
             }
-            (Self::Checking { confirmations, .. }, Command::Credit { is_cleared, .. }) => {
+            (Self::PendingScreening { confirmations, .. }, Command::Credit { is_cleared, .. }) => {
                 let credited = Credited { confirmations: *confirmations };
                 Ok(if is_cleared { vec![credited.into()] } else { Vec::new() })
             }
             (
-                Self::Checking { confirmations, .. },
+                Self::PendingScreening { confirmations, .. },
                 Command::Withhold { account, ending, proposal },
             ) => {
                 let confirmations = *confirmations;
                 Ok(vec![Withheld { account, ending, confirmations, proposal }.into()])
             }
             (
-                Self::Confirming(seen) | Self::Checking { seen, .. } | Self::Credited(seen),
+                Self::Confirming(seen) | Self::PendingScreening { seen, .. } | Self::Credited(seen),
                 Command::Revert,
             ) => Ok(vec![Reverted { block: seen.block.clone() }.into()]),
             (state, _) => {
@@ -298,17 +298,17 @@ impl Aggregate for Deposit {
         let name = self.name();
         *self = match (std::mem::take(self), event) {
             (Self::Unknown, E::DepositSeen(seen)) => Self::Confirming(Box::new(seen.clone())),
-            (Self::Confirming(seen), E::Matured(Matured { confirmations })) => {
-                Self::Checking { seen, confirmations: *confirmations }
+            (Self::Confirming(seen), E::QueuedForScreening(QueuedForScreening { confirmations })) => {
+                Self::PendingScreening { seen, confirmations: *confirmations }
             }
-            (Self::Confirming(seen) | Self::Checking { seen, .. }, E::Credited(_)) => {
+            (Self::Confirming(seen) | Self::PendingScreening { seen, .. }, E::Credited(_)) => {
                 Self::Credited(seen)
             }
-            (Self::Checking { seen, .. }, E::Withheld(Withheld { account, .. })) => {
+            (Self::PendingScreening { seen, .. }, E::Withheld(Withheld { account, .. })) => {
                 Self::Credited(Box::new(DepositSeen { account: *account, ..*seen }))
             }
             (
-                Self::Confirming(seen) | Self::Checking { seen, .. } | Self::Credited(seen),
+                Self::Confirming(seen) | Self::PendingScreening { seen, .. } | Self::Credited(seen),
                 E::Reverted(_),
             ) => Self::Reverted(seen),
             (Self::Reverted(_), E::SeenAgain(SeenAgain { seen })) => {

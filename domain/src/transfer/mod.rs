@@ -40,7 +40,7 @@ pub enum Transfer {
     #[default]
     Unknown,
     /// The policy allows it, and compliance checks it. Nobody is asked to approve it yet.
-    Checking(Box<TransferRequest>),
+    PendingScreening(Box<TransferRequest>),
     /// The policy allows it, and a quorum is being asked. If the policy refuses, a refusal follows
     /// in the same entry.
     AwaitingApproval(Box<TransferRequest>),
@@ -84,7 +84,7 @@ impl Transfer {
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Unknown => "unknown",
-            Self::Checking(_) => "checking",
+            Self::PendingScreening(_) => "pending-screening",
             Self::AwaitingApproval(_) => "awaiting-approval",
             Self::Approved(_) => "approved",
             Self::Signing(_) => "signing",
@@ -104,7 +104,7 @@ impl Transfer {
     /// `None` once it is confirmed or closed.
     pub fn request(&self) -> Option<&TransferRequest> {
         match self {
-            Self::Checking(request) | Self::AwaitingApproval(request) | Self::Approved(request) => {
+            Self::PendingScreening(request) | Self::AwaitingApproval(request) | Self::Approved(request) => {
                 Some(request)
             }
             Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts) => {
@@ -193,7 +193,7 @@ impl Transfer {
             (Self::Unknown, E::Requested(requested)) => {
                 let request = Box::new(TransferRequest::requested(requested, time));
                 if requested.cleared_until.is_some() {
-                    Self::Checking(request)
+                    Self::PendingScreening(request)
                 } else {
                     Self::AwaitingApproval(request)
                 }
@@ -213,7 +213,7 @@ impl Transfer {
             (Self::Unknown | Self::Confirmed(_) | Self::Closed(_), _) => return None,
 
             // All other states are before the first attempt.
-            (Self::Checking(request), E::Cleared(_)) => Self::AwaitingApproval(request),
+            (Self::PendingScreening(request), E::Cleared(_)) => Self::AwaitingApproval(request),
             (Self::AwaitingApproval(mut request), E::Approved(_)) => {
                 request.approved_at = Some(time);
                 Self::Approved(request)
@@ -317,7 +317,7 @@ impl Aggregate for Transfer {
             (Self::Unknown | Self::Confirmed(_) | Self::Closed(_), _) => self.not_now(),
 
             // All other states are before the first attempt.
-            (Self::Checking(_), C::Clear) => Ok(vec![Cleared {}.into()]),
+            (Self::PendingScreening(_), C::Clear) => Ok(vec![Cleared {}.into()]),
             (Self::AwaitingApproval(_), C::Approve) => Ok(vec![Approved {}.into()]),
             (Self::AwaitingApproval(_), C::Reject) => Ok(vec![Rejected {}.into()]),
             (Self::Approved(request), C::Authorize(attempt)) => request.first_attempt(attempt),
@@ -327,7 +327,7 @@ impl Aggregate for Transfer {
                 Ok(vec![Failed { reason, abstentions }.into()])
             }
             (
-                Self::Checking(request) | Self::AwaitingApproval(request) | Self::Approved(request),
+                Self::PendingScreening(request) | Self::AwaitingApproval(request) | Self::Approved(request),
                 C::Cancel { user },
             ) => request.cancel(user),
             (_, C::Refuse(refused)) => Ok(vec![refused.into()]),

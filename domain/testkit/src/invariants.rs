@@ -59,7 +59,7 @@ impl TestLedger {
         assert_eq!(self.state.account_holders, holders, "how many accounts each client has");
         let mut waiting = BTreeSet::new();
         for (id, transfer) in &self.state.transfers {
-            if ["checking", "awaiting-approval"].contains(&transfer.name()) {
+            if ["pending-screening", "awaiting-approval"].contains(&transfer.name()) {
                 let client = transfer.request().and_then(|request| request.client);
                 waiting.extend(client.map(|client| (client, *id)));
             }

@@ -246,7 +246,7 @@ fn arrive(ledger: &mut TestLedger, n: u8, source_addresses: Option<&[&str]>) -> 
     let source_addresses = source_addresses.map(|source_addresses| source_addresses.iter().map(|text| address(text)).collect());
     ledger.execute(Command::SeeDeposit { deposit, seen: DepositSeen { source_addresses, ..seen } }).unwrap();
     ledger.execute(credit(deposit)).unwrap();
-    assert!(matches!(ledger.state.deposits[&deposit], Deposit::Checking { .. }));
+    assert!(matches!(ledger.state.deposits[&deposit], Deposit::PendingScreening { .. }));
     deposit
 }
 

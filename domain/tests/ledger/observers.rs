@@ -260,7 +260,7 @@ fn check_officers(mut waiting: Waiting) {
 fn waiting_deposit() -> Waiting {
     let mut ledger = observed_book();
     let deposit = see(&mut ledger, ether_deposit());
-    assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
+    assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
     Waiting { ledger, fact: AttestedFact::Deposit(deposit), step: credit(deposit) }
 }
 
@@ -477,7 +477,7 @@ fn a_signature_fits_no_surplus_that_a_deposit_explains() {
     let command = Command::Observe(attestation(&ledger, FIRST, &[fact]));
     let deposit = see(&mut ledger, seen(ETH_WALLET, 10, 5_000).1);
     ledger.refused(command.clone(), ErrorCode::AttestationInvalid);
-    assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
+    assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
     ledger.refused(command, ErrorCode::AttestationInvalid);
 }
 
@@ -565,7 +565,7 @@ fn a_reorg_forgets_who_agreed() {
     waiting.agree(&[THIRD]);
     assert_eq!(agreed_facts(&waiting.ledger), []);
     see(&mut waiting.ledger, DepositSeen { block: block(10), ..ether_deposit() });
-    assert_eq!(try_to_credit(&mut waiting.ledger, deposit), "checking");
+    assert_eq!(try_to_credit(&mut waiting.ledger, deposit), "pending-screening");
     waiting.ledger.refused(Command::Observe(earlier), ErrorCode::AttestationInvalid);
     check_two_observers(waiting);
 }
@@ -593,7 +593,7 @@ fn a_withheld_deposit_is_not_credited_after_it_is_undone() {
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     see(&mut ledger, ether_deposit());
     agree(&mut ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
-    assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
+    assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
 }
 
 /// An institution that demands observers only above a threshold.
@@ -607,7 +607,7 @@ fn observed_over(threshold: Threshold) -> TestLedger {
 #[test]
 fn a_deposit_up_to_the_threshold_is_credited_at_once() {
     let mut ledger = observed_over(Threshold::Amount { asset: ETH, units: Amount::new(5_000) });
-    for (number, units, expected) in [(9, 5_000, "credited"), (10, 5_001, "checking")] {
+    for (number, units, expected) in [(9, 5_000, "credited"), (10, 5_001, "pending-screening")] {
         let deposit = see(&mut ledger, seen(ETH_WALLET, number, units).1);
         assert_eq!(try_to_credit(&mut ledger, deposit), expected);
     }
@@ -659,7 +659,7 @@ fn the_rule_does_not_concern_the_request_of_a_transfer() {
 fn a_deposit_whose_value_is_unknown_needs_observers() {
     let mut ledger = observed_over(Threshold::Value { minor_units: Amount::new(100_000) });
     let deposit = see(&mut ledger, ether_deposit());
-    assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
+    assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
 }
 
 /// Records a deposit that an address of ours has paid with the transaction of transfer 1. Two observers agree.
@@ -675,7 +675,7 @@ fn observe_own_payment(ledger: &mut TestLedger) -> DepositId {
 fn only_officers_allow_a_deposit_from_an_unrecorded_payment() {
     let mut ledger = observed_book();
     let deposit = observe_own_payment(&mut ledger);
-    assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
+    assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
     let refusal = check_deposit_observed(&ledger.state, deposit).unwrap_err();
     assert!(refusal.reason.contains("an address of ours"), "{refusal}");
     ledger.execute(ask_to_confirm(&ledger, AttestedFact::Deposit(deposit))).unwrap();
@@ -767,7 +767,7 @@ fn a_utxo_does_not_get_a_token_that_is_called_undone() {
 #[test]
 fn coins_wait_until_the_token_in_their_utxo_is_observed() {
     let (mut ledger, [coins_deposit, token_deposit]) = utxo_with_unobserved_token();
-    assert_eq!(try_to_credit(&mut ledger, coins_deposit), "checking");
+    assert_eq!(try_to_credit(&mut ledger, coins_deposit), "pending-screening");
     agree(&mut ledger, AttestedFact::Deposit(token_deposit), &[FIRST, SECOND]);
     for deposit in [coins_deposit, token_deposit] {
         assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
@@ -865,7 +865,7 @@ fn officers_confirm_only_the_content_that_was_proposed() {
     let text = ledger.statement(proposal, BEN, Vote::Approve);
     assert!(text.contains("\nDECLINE: "), "{text}");
     ledger.refused(ledger.vote(proposal, BEN, Vote::Approve), ErrorCode::AttestationInvalid);
-    assert_eq!(try_to_credit(&mut ledger, deposit), "checking");
+    assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
 }
 
 #[test]
@@ -980,9 +980,9 @@ fn see_many(ledger: &mut TestLedger, count: usize) -> Vec<AttestedFact> {
 /// Run it with `--nocapture` to see the numbers. The state is measured as JSON, as a snapshot has it.
 #[test]
 fn attestations_take_little_of_the_log_and_the_state() {
-    let matured = newest_entry_bytes(&waiting_deposit().ledger, Actor::Watcher);
-    println!("an entry with deposit.matured: {matured} bytes");
-    assert!(matured <= 800);
+    let queued = newest_entry_bytes(&waiting_deposit().ledger, Actor::Watcher);
+    println!("an entry with deposit.queued-for-screening: {queued} bytes");
+    assert!(queued <= 800);
     for count in [1, 6, 100] {
         let mut ledger = observed_book();
         let facts = see_many(&mut ledger, count);

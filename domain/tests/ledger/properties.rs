@@ -137,7 +137,7 @@ fn next(ledger: &TestLedger, n: u8) -> Option<Command> {
     let attempt = state.attempts().map_or(1, |attempts| attempts.current.attempt);
     match state {
         Transfer::Unknown | Transfer::Confirmed(_) | Transfer::Closed(_) => None,
-        Transfer::Checking(_) => Some(Command::ClearTransfer { transfer: transfer(n) }),
+        Transfer::PendingScreening(_) => Some(Command::ClearTransfer { transfer: transfer(n) }),
         Transfer::AwaitingApproval(_) => {
             let votes = ledger.state.proposals[&transfer_proposal(n)].votes()?;
             let who = [ANN, BEN, CAT]

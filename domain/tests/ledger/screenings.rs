@@ -101,8 +101,8 @@ fn answer(ledger: &mut TestLedger, about: ScreeningSubject, answer: ScreeningVer
         .unwrap();
 }
 
-fn is_checking(ledger: &TestLedger, n: u8) -> bool {
-    matches!(ledger.state.transfers[&transfer(n)], Transfer::Checking(_))
+fn is_pending_screening(ledger: &TestLedger, n: u8) -> bool {
+    matches!(ledger.state.transfers[&transfer(n)], Transfer::PendingScreening(_))
 }
 
 /// The money that the client on Litecoin can't use at the moment.
@@ -143,7 +143,7 @@ fn users_are_asked_only_once_every_check_is_clear() {
     demand(&mut ledger, "trm", "service:trm".parse().unwrap());
     let events = ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     assert!(!events.iter().any(|event| matches!(event, Event::Proposal(_))));
-    assert!(is_checking(&ledger, 1) && held(&ledger) > 0);
+    assert!(is_pending_screening(&ledger, 1) && held(&ledger) > 0);
     ledger.refused(clear(1), ErrorCode::ScreeningMissing);
     answer(&mut ledger, about(1), ScreeningVerdict::Clear);
     ledger.refused(clear(1), ErrorCode::ScreeningMissing);
@@ -431,7 +431,7 @@ fn a_deposit_is_credited_once_it_is_final_and_cleared() {
     let credit = Command::CreditDeposit { deposit, confirmations: 3 };
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(credit.clone()).unwrap();
-    assert!(matches!(ledger.state.deposits[&deposit], Deposit::Checking { confirmations: 3, .. }));
+    assert!(matches!(ledger.state.deposits[&deposit], Deposit::PendingScreening { confirmations: 3, .. }));
     assert_eq!(ledger.execute(credit.clone()).unwrap(), []);
     assert_eq!(ledger.state.checked_deposits, [deposit].into());
     answer(&mut ledger, ScreeningSubject::Deposit(deposit), ScreeningVerdict::Clear);
@@ -452,7 +452,7 @@ fn after_a_reorg_a_deposit_must_be_cleared_again() {
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(credit).unwrap();
-    assert!(matches!(ledger.state.deposits[&deposit], Deposit::Checking { .. }));
+    assert!(matches!(ledger.state.deposits[&deposit], Deposit::PendingScreening { .. }));
     let other = DepositId::derive(LTC.network(), &format!("{}:0", txid(10)));
     ledger.refused(
         Command::AnswerCheck(signed_by_server(
@@ -497,5 +497,5 @@ fn a_transfer_outside_the_scope_of_a_rule_needs_no_screening() {
     ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     ledger.execute(ledger.request(2, ETH_WALLET, 1_000)).unwrap();
-    assert!(!is_checking(&ledger, 1) && is_checking(&ledger, 2));
+    assert!(!is_pending_screening(&ledger, 1) && is_pending_screening(&ledger, 2));
 }

@@ -67,8 +67,8 @@ pub static DEPOSITS: Projection = Projection {
         .optional(),
         Column::one_of(
             "state",
-            &["confirming", "checking", "credited", "returned", "surrendered", "reverted"],
-            "`confirming`: waits for more blocks. `checking`: waits for observers or compliance. \
+            &["confirming", "pending-screening", "credited", "returned", "surrendered", "reverted"],
+            "`confirming`: waits for more blocks. `pending-screening`: waits for observers or compliance. \
              `credited`: the client has the money. \
              `returned`, `surrendered`: compliance officers decided that it goes back, or to an authority. \
              `reverted`: the blockchain dropped the payment again.",
@@ -96,8 +96,8 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
             "block_height": seen.block.height, "block_hash": seen.block.hash,
             "state": "confirming", "changed_at": happened.time,
         })),
-        E::Matured(matured) => {
-            set_state("checking", json!({ "confirmations": matured.confirmations }))
+        E::QueuedForScreening(queued) => {
+            set_state("pending-screening", json!({ "confirmations": queued.confirmations }))
         }
         E::Credited(credited) => {
             set_state("credited", json!({ "confirmations": credited.confirmations }))

@@ -93,7 +93,7 @@ pub static TRANSFERS: Projection = Projection {
         Column::one_of(
             "state",
             &[
-                "checking",
+                "pending-screening",
                 "awaiting-approval",
                 "approved",
                 "signing",
@@ -108,7 +108,7 @@ pub static TRANSFERS: Projection = Projection {
                 "abandoned",
                 "stopped",
             ],
-            "How far the transfer is. `checking`: compliance must clear it before users are asked. \
+            "How far the transfer is. `pending-screening`: compliance must clear it before users are asked. \
              After `confirmed` it is paid. `refused`: the policy or compliance forbids it. `rejected`: the approvers said no. `canceled`: its initiator withdrew it. `stopped`: \
              an officer stopped it. `abandoned`: a quorum had it canceled on the blockchain.",
         )
@@ -314,7 +314,7 @@ fn insert_payment(
     requested: &Requested,
 ) -> Result<(), FoldError> {
     let Requested { intent, initiator, decision, .. } = requested;
-    let state = if requested.cleared_until.is_some() { "checking" } else { "awaiting-approval" };
+    let state = if requested.cleared_until.is_some() { "pending-screening" } else { "awaiting-approval" };
     let own_columns = json!({
         "client": requested.client, "proposal": requested.proposal, "initiator": initiator,
         "decision": decision, "delay_s": decision.delay_s, "state": state,

@@ -186,7 +186,7 @@ fn officer(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
 /// `domain`'s histories and the tests with real nodes (`tests/`) have them.
 const ONLY_ELSEWHERE: [&str; 17] = [
     "transfer.cleared",
-    "deposit.matured",
+    "deposit.queued-for-screening",
     "deposit.withheld",
     "account.restricted",
     "account.name-requested",

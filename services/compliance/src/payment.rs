@@ -70,7 +70,7 @@ pub(crate) const fn topic_of(about: &ScreeningSubject) -> Uuid {
 pub(crate) const fn is_open(transfer: &Transfer) -> bool {
     matches!(
         transfer,
-        Transfer::Checking(_)
+        Transfer::PendingScreening(_)
             | Transfer::AwaitingApproval(_)
             | Transfer::Approved(_)
             | Transfer::Signing(_)

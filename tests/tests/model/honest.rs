@@ -177,7 +177,7 @@ impl Honest {
         let log = self.logs.get(moment.log);
         match log.state().transfers.get(&cast::transfer(ONLY_TRANSFER)) {
             None
-            | Some(Transfer::Unknown | Transfer::Checking(_) | Transfer::AwaitingApproval(_)) => {
+            | Some(Transfer::Unknown | Transfer::PendingScreening(_) | Transfer::AwaitingApproval(_)) => {
                 Stage::NotApproved
             }
             Some(Transfer::Approved(_)) => Stage::Approved,

@@ -609,6 +609,6 @@ fn is_recorded(state: &State, wallet: WalletId, outpoint: &OutPoint) -> bool {
             coins.free.contains_key(outpoint)
                 || coins.reserved.values().any(|reserved| reserved.contains_key(outpoint))
         });
-        is_coin || matches!(deposit, Some(Deposit::Confirming(_) | Deposit::Checking { .. }))
+        is_coin || matches!(deposit, Some(Deposit::Confirming(_) | Deposit::PendingScreening { .. }))
     })
 }

@@ -13,7 +13,7 @@ use strongroom_domain::{
     AccountId, Address, AddressPath, Asset, Bytes, ClientId, DepositId, Event, Intent, KeyId,
     Network, ProposalId, SignerId, State, Stream, Timestamp, TransferId, UserId, WalletId,
     account::{AccountEvent, Opened},
-    deposit::{BlockRef, DepositEvent, DepositOrigin, DepositSeen, Matured},
+    deposit::{BlockRef, DepositEvent, DepositOrigin, DepositSeen, QueuedForScreening},
     policy::{PolicyDecision, Quorums},
     reconciliation::{DifferenceKind, Gap},
     transfer::{Approved, AttemptAuthorized, AttemptSigned, Requested, TransferEvent},
@@ -279,7 +279,7 @@ fn a_deposit_that_waits_for_compliance_is_no_difference() {
         let mut book = WalletLog::on(asset.network());
         let (deposit, seen) = seen(asset);
         book.put(deposit, DepositEvent::from(seen));
-        book.put(deposit, DepositEvent::from(Matured { confirmations: REQUIRED }));
+        book.put(deposit, DepositEvent::from(QueuedForScreening { confirmations: REQUIRED }));
         assert_eq!(
             book.gap(&[OnChainBalance { asset, ..utxo(9, 70, DEEP) }]),
             Gap::None,

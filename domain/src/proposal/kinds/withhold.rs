@@ -30,7 +30,7 @@ impl ProposalAction for Withhold {
         screening::check_listed(state, &self.to)?;
         let is_withheld = state.accounts.contains_key(&AccountId::withheld(self.deposit));
         let deposit = state.deposits.get(&self.deposit);
-        if matches!(deposit, Some(Deposit::Checking { .. })) {
+        if matches!(deposit, Some(Deposit::PendingScreening { .. })) {
             // Otherwise officers could "return" invented money to an attacker.
             return check_deposit_observed(state, self.deposit);
         }
@@ -47,7 +47,7 @@ impl ProposalAction for Withhold {
         self.check(state, approved)?;
         let account = AccountId::withheld(id);
         let restrict = account::Command::Restrict(Restricted { only_to: self.to.clone() });
-        let Deposit::Checking { seen, .. } = state.deposit(id) else {
+        let Deposit::PendingScreening { seen, .. } = state.deposit(id) else {
             return state.decide_account(account, restrict);
         };
         // Whoever can spend a UTXO's native coins can spend its tokens too.

@@ -40,7 +40,7 @@ impl TravelRuleService {
     /// Returns a deposit that isn't credited, and its asset's decimals.
     fn incoming(&self, id: DepositId) -> Option<(Payment, u8)> {
         self.custody.read(|state| {
-            let (Deposit::Confirming(seen) | Deposit::Checking { seen, .. }) =
+            let (Deposit::Confirming(seen) | Deposit::PendingScreening { seen, .. }) =
                 state.deposits.get(&id)?
             else {
                 return None;

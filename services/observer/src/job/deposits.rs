@@ -154,7 +154,7 @@ impl Observer {
     fn final_deposit(&self, state: &State, chain: &Chain, id: DepositId) -> Option<FinalDeposit> {
         let deposit = state.deposits.get(&id)?;
         match deposit {
-            Deposit::Checking { seen, .. } | Deposit::Credited(seen)
+            Deposit::PendingScreening { seen, .. } | Deposit::Credited(seen)
                 if seen.origin != DepositOrigin::Difference =>
             {
                 Some(FinalDeposit {
@@ -170,7 +170,7 @@ impl Observer {
             }
             Deposit::Unknown
             | Deposit::Confirming(_)
-            | Deposit::Checking { .. }
+            | Deposit::PendingScreening { .. }
             | Deposit::Credited(_)
             | Deposit::Settled => None,
         }

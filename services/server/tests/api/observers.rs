@@ -163,7 +163,7 @@ async fn an_attestation_needs_the_observers_role_and_signature() {
     let observer = server.service_account(OBSERVER, SEED);
     let forged = deposit.attestation(SEED + 1);
     assert_refused(observer.post("/api/v1/attestations", "k", &forged).await, "did not sign");
-    deposit.until(&server, &eve, "state", "checking").await;
+    deposit.until(&server, &eve, "state", "pending-screening").await;
     server.stop().await;
 }
 

@@ -135,7 +135,7 @@ impl<'a> Vasp<'a> {
         let (transfer, proposal) =
             desk.ask(&self.custody.withdrawal(&other.custody.address, amount));
         desk.wait_for(&transfer, &["awaiting-approval"]);
-        println!("`checking` added {} ms to the payment", began.elapsed().as_millis());
+        println!("`pending-screening` added {} ms to the payment", began.elapsed().as_millis());
         (transfer, proposal)
     }
 

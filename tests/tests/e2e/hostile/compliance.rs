@@ -259,11 +259,11 @@ fn forged_screenings() -> Vec<(&'static str, Lie)> {
             written(f, before)
         }),
         ("screening-deposit-credited-unchecked", |f, c| {
-            let (before, (_, seen, matured)) = (f.head(), c.deposit_commands());
-            let Command::CreditDeposit { deposit, confirmations } = matured else { panic!() };
+            let (before, (_, seen, queued)) = (f.head(), c.deposit_commands());
+            let Command::CreditDeposit { deposit, confirmations } = queued else { panic!() };
             f.run(seen);
             let credited = DepositEvent::from(Credited { confirmations });
-            f.force_event(matured, Stream::Deposit(deposit), credited);
+            f.force_event(queued, Stream::Deposit(deposit), credited);
             written(f, before)
         }),
         ("screening-list-without-entry-before", |f, _| {
@@ -331,14 +331,14 @@ fn usurped_compliance() -> Vec<(&'static str, Lie)> {
             write(f, before, answered)
         }),
         ("compliance-withholds-deposit", |f, c| {
-            let (before, (_, seen, matured)) = (f.head(), c.deposit_commands());
-            let Command::CreditDeposit { deposit, confirmations } = matured else { panic!() };
+            let (before, (_, seen, queued)) = (f.head(), c.deposit_commands());
+            let Command::CreditDeposit { deposit, confirmations } = queued else { panic!() };
             f.run(seen);
             let (account, proposal) = (AccountId::withheld(deposit), ProposalId(Uuid::now_v7()));
             let ending = WithheldOutcome::Returned;
             let withheld = Withheld { account, ending, confirmations, proposal };
             // The deposit has enough confirmations, and waits for compliance from now on.
-            f.run_and_add(matured, Stream::Deposit(deposit), DepositEvent::from(withheld));
+            f.run_and_add(queued, Stream::Deposit(deposit), DepositEvent::from(withheld));
             written(f, before)
         }),
         ("compliance-forges-clients-signature", |f, c| {

@@ -54,7 +54,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<
 fn progress(state: &str) -> &'static str {
     match state {
         "credited" => "is credited",
-        "confirming" => "isn’t final yet",
+        "confirming" => "isn’t confirmed yet",
         "pending-screening" => "is being checked",
         "returned" => "goes back to the sender",
         "surrendered" => "goes to an authority",
@@ -81,7 +81,7 @@ async fn past_steps(context: &PageContext, id: DepositId, row: &Row) -> Result<V
     let filter = Filter::equals("stream", Stream::Deposit(id));
     for entry in context.newest(&ENTRIES, filter, MAX_STEPS).await?.iter().rev() {
         let (tone, title) = match entry.text("kind") {
-            "deposit.queued-for-screening" => (Tone::Paid, "Final"),
+            "deposit.queued-for-screening" => (Tone::Paid, "Confirmed"),
             "deposit.credited" => (Tone::Paid, "Credited to the client"),
             "deposit.withheld" => (Tone::Ended, "Withheld by compliance officers"),
             "deposit.reverted" => (Tone::Held, "Dropped by a reorg"),

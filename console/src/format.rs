@@ -401,7 +401,7 @@ pub fn thousandths(used: Amount, whole: Amount) -> u128 {
 pub fn confirmations(row: &Row) -> Option<String> {
     let count = |column| row.get(column).as_u64();
     let (so_far, needed) = count("confirmations_so_far").zip(count("confirmations_needed"))?;
-    let left = count("final_in_s").map(|seconds| format!(", about {} left", duration(seconds)));
+    let left = count("confirmed_in_s").map(|seconds| format!(", about {} left", duration(seconds)));
     Some(format!("{} of {needed} confirmations{}", so_far.min(needed), left.unwrap_or_default()))
 }
 
@@ -600,7 +600,7 @@ mod tests {
         assert_eq!(confirmations(&row(Some(2))).as_deref(), Some("2 of 6 confirmations"));
         assert_eq!(confirmations(&row(None)), None);
         let mut with_time = row(Some(2));
-        with_time.set("final_in_s", 2_400);
+        with_time.set("confirmed_in_s", 2_400);
         let shown = confirmations(&with_time);
         assert_eq!(shown.as_deref(), Some("2 of 6 confirmations, about 40 min left"));
     }

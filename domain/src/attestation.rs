@@ -79,7 +79,7 @@ impl AttestedFact {
 impl fmt::Display for AttestedFact {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Deposit(id) => write!(f, "deposit {id} is final"),
+            Self::Deposit(id) => write!(f, "deposit {id} is confirmed"),
             Self::Difference(id) => write!(f, "the chain has the surplus of difference {id}"),
             Self::Paid(id) => write!(f, "transfer {id} is paid"),
             Self::Unpaid { transfer, attempt } => {

@@ -35,7 +35,7 @@ struct Returned {
 }
 
 /// A transaction of the Bitcoin family that the server reported as final.
-struct FinalTransaction<'a> {
+struct ConfirmedTransaction<'a> {
     transaction: &'a Txid,
     /// The transactions whose outputs it spent. Also the transfer's other signed transactions,
     /// because this one takes their place if a reorg undid them.
@@ -57,7 +57,7 @@ struct AccountOutcome {
     returned: Amount,
 }
 
-impl<'a> FinalTransaction<'a> {
+impl<'a> ConfirmedTransaction<'a> {
     /// Returns `None` if the event reports no final transaction, or one that spends no UTXOs.
     fn from_event(
         transfer: &'a Transfer,
@@ -144,7 +144,7 @@ impl Cancellations {
         wallets: &BTreeMap<WalletId, Wallet>,
         attestations: &Attestations,
     ) {
-        let Some(mut new) = FinalTransaction::from_event(transfer, event, wallets) else { return };
+        let Some(mut new) = ConfirmedTransaction::from_event(transfer, event, wallets) else { return };
         // Attestations are recorded only where the policy requires some, and then a cancellation needs all of them.
         if AttestedFact::unpaid(transfer).is_some_and(|fact| !attestations.authors(fact).is_empty())
         {

@@ -35,7 +35,7 @@ use crate::regtest::{Devnet, Emulator, LightningNetwork};
 pub const TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Confirmations that make any payment final under the governance configuration's policy.
-pub const FINAL: u32 = 3;
+pub const CONFIRMED_DEPTH: u32 = 3;
 
 /// Confirmations after which the policy assumes that no reorg can undo a payment.
 pub const SETTLED: u32 = 100;
@@ -475,7 +475,7 @@ impl Deployment {
                     self.networks.ethereum.pay_token(contract, &custody.address, units);
                 }
             }
-            self.networks.mine(custody.network, FINAL);
+            self.networks.mine(custody.network, CONFIRMED_DEPTH);
         });
     }
 
@@ -487,7 +487,7 @@ impl Deployment {
         contract: &str,
         units: u128,
     ) {
-        const BLOCKS: u32 = 2 * FINAL;
+        const BLOCKS: u32 = 2 * CONFIRMED_DEPTH;
         // There each payment has a block of its own.
         const ON_STARKNET: u32 = BLOCKS + 2;
         self.deposit(coins, amounts(coins.network).0);
@@ -517,7 +517,7 @@ impl Deployment {
     ) {
         self.credit(custody, units.unwrap_or(1), || {
             self.networks.ethereum.pay_item(collection, &custody.address, item, units);
-            self.networks.mine(custody.network, FINAL);
+            self.networks.mine(custody.network, CONFIRMED_DEPTH);
         });
     }
 
@@ -586,14 +586,14 @@ impl Deployment {
                 self.networks.utxo(network).fund(&custody.address, amount);
             }
         }
-        self.networks.mine(custody.network, FINAL);
+        self.networks.mine(custody.network, CONFIRMED_DEPTH);
     }
 
     /// Pays wei from one of the ten accounts of the Ethereum node, which a sanctions list names. Returns the deposit,
     /// which isn't credited.
     pub fn held_deposit(&self, custody: &Custody, from: usize) -> Value {
         self.networks.ethereum.transfer(from, &custody.address, 1_000_000_000_000_000);
-        self.networks.mine(custody.network, FINAL);
+        self.networks.mine(custody.network, CONFIRMED_DEPTH);
         let auditor = self.desk.auditor();
         let held = |deposits: &Value| deposits["items"].get(0).cloned();
         let deposits =
@@ -642,7 +642,7 @@ impl Deployment {
     /// confirmed.
     pub fn settle(&self, network: Network, transfer: &str) -> Value {
         self.desk.wait_for(transfer, &["broadcast", "confirmed"]);
-        self.networks.mine(network, FINAL);
+        self.networks.mine(network, CONFIRMED_DEPTH);
         self.desk.wait_for(transfer, &["confirmed"])
     }
 

@@ -25,7 +25,7 @@ use uuid::Uuid;
 
 use crate::approving::AutoApprovers;
 use crate::deployment::{Deployment, User};
-use crate::journey::{Custody, FINAL, TIMEOUT, amounts, text};
+use crate::journey::{Custody, CONFIRMED_DEPTH, TIMEOUT, amounts, text};
 use crate::logged::LogReader;
 use crate::regtest::{COIN, Emulator, LightningNetwork};
 
@@ -94,7 +94,7 @@ impl Withdrawals {
                 for _ in 0..count {
                     strongroom.networks.cardano().fund(&custody.address, each, None);
                 }
-                strongroom.networks.mine(network, FINAL);
+                strongroom.networks.mine(network, CONFIRMED_DEPTH);
             }
             FundsModel::Utxo => {
                 let each = u64::try_from(each).expect("an amount of the Bitcoin family");
@@ -329,7 +329,7 @@ pub(crate) fn coins(strongroom: &Deployment, custody: &Custody, each: u64, count
         // The node accepts only a few such transactions that spend each other's change. A block also matures more coins.
         node.mine(1);
     }
-    strongroom.networks.mine(custody.network, FINAL);
+    strongroom.networks.mine(custody.network, CONFIRMED_DEPTH);
 }
 
 /// Waits until `count` transfers are signed. Returns for each the times of its authorization and

@@ -67,10 +67,10 @@ static ADDED: &[(&Projection, &[ComputedField])] = &[
             ALLOWANCE_WAITING,
             TRANSFER_CONFIRMATIONS,
             CONFIRMATIONS_NEEDED,
-            FINAL_IN,
+            CONFIRMED_IN,
         ],
     ),
-    (&DEPOSITS, &[DEPOSIT_WAITING, DEPOSIT_CONFIRMATIONS, CONFIRMATIONS_NEEDED, FINAL_IN]),
+    (&DEPOSITS, &[DEPOSIT_WAITING, DEPOSIT_CONFIRMATIONS, CONFIRMATIONS_NEEDED, CONFIRMED_IN]),
     (&ATTEMPTS, &[EFFECT]),
     (&WALLETS, &[WALLET_WAITING, LEFT_BEHIND]),
     (&ADDRESSES, &[FULL_PATH]),
@@ -244,21 +244,21 @@ fn read_open_epoch<T>(application: &Application, row: &Row, read: fn(&Epoch) -> 
 const TRANSFER_CONFIRMATIONS: ComputedField = ComputedField {
     column: Column::integer(
         "confirmations_so_far",
-        "While the transaction is in a block, but not final: how many blocks have confirmed it.",
+        "While the transaction is in a block, but not confirmed: how many confirmations it has.",
     )
     .optional(),
     read: |application, row| {
         // The job waits for the block that makes the transaction final. The transaction's own block is its first
         // confirmation, so it is `needed - 1` blocks below that one.
         let waiting = application.worker().waiting(Transfers::NAME, row.text("transaction"));
-        let final_height = waiting.and_then(|waiting| waiting.height);
-        let heights = last_height(application, row)?.zip(final_height);
-        let (Some((last, final_height)), Some(needed)) =
+        let confirmed_height = waiting.and_then(|waiting| waiting.height);
+        let heights = last_height(application, row)?.zip(confirmed_height);
+        let (Some((last, confirmed_height)), Some(needed)) =
             (heights, confirmations_needed(application, row)?)
         else {
             return Ok(Value::Null);
         };
-        Ok(last.saturating_add(needed).saturating_sub(final_height).into())
+        Ok(last.saturating_add(needed).saturating_sub(confirmed_height).into())
     },
 };
 
@@ -298,9 +298,9 @@ const CONFIRMATIONS_NEEDED: ComputedField = ComputedField {
 };
 
 /// Computed from `confirmations_so_far` and `confirmations_needed`, so a report must have it after them.
-const FINAL_IN: ComputedField = ComputedField {
+const CONFIRMED_IN: ComputedField = ComputedField {
     column: Column::integer(
-        "final_in_s",
+        "confirmed_in_s",
         "While it waits for more blocks: about how many seconds until there are enough, at the network's usual \
          speed.",
     )

@@ -125,7 +125,7 @@ impl Transfers {
             }
         }
         let reason = format!(
-            "a transaction that this log didn't make is final, so the transfer can't confirm any more: {message}"
+            "a transaction that this log didn't make is confirmed, so the transfer can't confirm any more: {message}"
         );
         let action = "find out who else has the wallet's key; look that transaction up with a node \
                       of your own, and propose to abandon the transfer with its id";

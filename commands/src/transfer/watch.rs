@@ -41,7 +41,7 @@ pub(super) struct Watching {
     /// The height up to which the chain doesn't contain an attempt, by the attempt's number.
     absent_until: BTreeMap<u32, u64>,
     /// The first height at which one of them can be final.
-    final_height: u64,
+    confirmed_height: u64,
     /// The next height at which to look whether it is still in its block.
     next_look_height: u64,
     /// The tip at which one of them was last seen in the mempool, and when.
@@ -144,13 +144,13 @@ pub(super) enum OnChain {
 }
 
 /// A transaction in a block that is final.
-struct Final<'a> {
+struct ConfirmedAttempt<'a> {
     attempt: &'a SignedAttempt,
     transaction: Transaction,
     block: Inclusion,
 }
 
-impl Final<'_> {
+impl ConfirmedAttempt<'_> {
     fn number(&self) -> u32 {
         self.attempt.authorized.attempt
     }
@@ -164,10 +164,10 @@ impl Final<'_> {
 /// What a chain says about one transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum Finality {
-    Final(Inclusion),
+    Confirmed(Inclusion),
     /// It can be final at this height.
     InBlock {
-        final_height: u64,
+        confirmed_height: u64,
     },
     InMempool,
     Missing,
@@ -180,9 +180,9 @@ fn finality(status: TransactionStatus, required: u32) -> Finality {
         TransactionStatus::InMempool => Finality::InMempool,
         TransactionStatus::InBlock(block) if block.confirmations < u64::from(required) => {
             let more = u64::from(required).saturating_sub(1);
-            Finality::InBlock { final_height: block.at.height.saturating_add(more) }
+            Finality::InBlock { confirmed_height: block.at.height.saturating_add(more) }
         }
-        TransactionStatus::InBlock(block) => Finality::Final(block),
+        TransactionStatus::InBlock(block) => Finality::Confirmed(block),
     }
 }
 
@@ -216,7 +216,7 @@ impl Transfers {
         let tip = self.tip(network)?;
         // One is in a block, and can't be final yet.
         if tip.height < watching.next_look_height {
-            return Ok(OnChain::Over(self.in_block(watching.final_height)));
+            return Ok(OnChain::Over(self.in_block(watching.confirmed_height)));
         }
         // There is no new block, so the node would probably say the same again.
         if let Some((seen_at, time)) = &watching.in_mempool
@@ -241,9 +241,9 @@ impl Transfers {
         chain_look.run(&submitted, &children, watching).await
     }
 
-    fn in_block(&self, final_height: u64) -> Next {
-        let reason = format!("in a block, final at height {final_height}");
-        Next::Wait(self.wait(self.settings.look_every, reason).block(final_height))
+    fn in_block(&self, confirmed_height: u64) -> Next {
+        let reason = format!("in a block, confirmed at height {confirmed_height}");
+        Next::Wait(self.wait(self.settings.look_every, reason).block(confirmed_height))
     }
 
     /// Whether the newest attempt has waited for a block too long.
@@ -282,26 +282,26 @@ impl ChainLook<'_> {
             let height = self.tip.height;
             watching.wait_start = Some(WaitStart { attempts: count, time, height });
         }
-        let mut final_height = None;
+        let mut confirmed_height = None;
         let mut is_in_mempool = false;
         let mut missing = Vec::new();
         // The newest pays the highest fee, so it is also the first to be submitted again if the node has none.
         for attempt in submitted.iter().rev().copied() {
             let (status, transaction) = self.status(attempt, watching).await?;
             match status {
-                Finality::Final(block) => {
-                    let outcome = Final { attempt, transaction, block };
+                Finality::Confirmed(block) => {
+                    let outcome = ConfirmedAttempt { attempt, transaction, block };
                     return self.record_outcome(&outcome, watching).await.map(OnChain::Over);
                 }
-                Finality::InBlock { final_height: height } => {
-                    final_height = final_height.max(Some(height));
+                Finality::InBlock { confirmed_height: height } => {
+                    confirmed_height = confirmed_height.max(Some(height));
                 }
                 Finality::InMempool => is_in_mempool = true,
                 Finality::Missing => missing.push(transaction),
             }
         }
-        if let Some(height) = final_height {
-            watching.final_height = height;
+        if let Some(height) = confirmed_height {
+            watching.confirmed_height = height;
             // A cancellation is final much later than a payment. Until then a reorg can drop it, so the
             // node is asked from time to time.
             watching.next_look_height =
@@ -368,7 +368,7 @@ impl ChainLook<'_> {
 
     async fn record_outcome(
         &self,
-        outcome: &Final<'_>,
+        outcome: &ConfirmedAttempt<'_>,
         watching: &mut Watching,
     ) -> Result<Next, StepError> {
         let id = self.id;
@@ -398,7 +398,7 @@ impl ChainLook<'_> {
                 return Ok(alert);
             }
             let Some(command) = self.confirm_command(outcome, watching).await? else {
-                let reason = "it is final, but the child that paid for it is not";
+                let reason = "it is confirmed, but the child that paid for it is not";
                 let look_every = self.transfers.settings.look_every;
                 return Ok(Next::Wait(self.transfers.wait(look_every, reason)));
             };
@@ -422,7 +422,7 @@ impl ChainLook<'_> {
     /// Returns the command that records a final payment, or `None` while a child that paid for it is not final.
     async fn confirm_command(
         &self,
-        payment: &Final<'_>,
+        payment: &ConfirmedAttempt<'_>,
         watching: &mut Watching,
     ) -> Result<Option<Command>, StepError> {
         let mut child = None;
@@ -430,8 +430,8 @@ impl ChainLook<'_> {
         // A child's fee is a part of what the payment cost, so the payment waits until its child is final.
         for attempt in self.attempts.children(payment.number()) {
             match self.status(attempt, watching).await? {
-                (Finality::Final(block), transaction) => {
-                    child = Some(Final { attempt, transaction, block });
+                (Finality::Confirmed(block), transaction) => {
+                    child = Some(ConfirmedAttempt { attempt, transaction, block });
                     break;
                 }
                 (Finality::InBlock { .. } | Finality::InMempool, _) => is_pending = true,
@@ -460,7 +460,7 @@ impl ChainLook<'_> {
         let paid = self.attempts.request.intent.amount_after_fee(payment.attempt.authorized.fee);
         let confirmed = Confirmed {
             attempt: payment.number(),
-            child: child.as_ref().map(Final::number),
+            child: child.as_ref().map(ConfirmedAttempt::number),
             transaction: payment.transaction.signed.id.clone(),
             vout: self.own_output_number(&payment.transaction)?,
             block: payment.block.at.clone(),
@@ -556,18 +556,18 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_is_final_only_with_the_required_confirmations() {
+    fn a_transaction_is_confirmed_only_with_the_required_confirmations() {
         assert_eq!(finality(TransactionStatus::Unknown, 1), Finality::Missing);
         assert_eq!(finality(TransactionStatus::InMempool, 1), Finality::InMempool);
         for succeeded in [true, false] {
             for (required, confirmations) in [(1, 1), (6, 6), (6, 7)] {
                 let block = in_block(confirmations, succeeded);
                 let node_status = TransactionStatus::InBlock(block.clone());
-                assert_eq!(finality(node_status, required), Finality::Final(block));
+                assert_eq!(finality(node_status, required), Finality::Confirmed(block));
             }
             // One that reverted in a block that may still go has not failed yet.
             let block = TransactionStatus::InBlock(in_block(5, succeeded));
-            assert_eq!(finality(block, 6), Finality::InBlock { final_height: 105 });
+            assert_eq!(finality(block, 6), Finality::InBlock { confirmed_height: 105 });
         }
     }
 }

@@ -180,7 +180,7 @@ pub(super) fn confirm(
     let fee = confirmed.fee;
     let outpoint = confirmed.outpoint();
     let change_txid = stuck::transaction_with_change(transfer, confirmed.attempt, confirmed.child);
-    let reason = "the payment was final before it could be canceled";
+    let reason = "the payment was confirmed before it could be canceled";
     let events = state.decide_transfer(id, transfer::Command::Confirm(confirmed))?;
     Ok(events
         .and(charge(state, request, paid, fee)?)

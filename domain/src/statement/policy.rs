@@ -132,7 +132,7 @@ impl PolicyParts {
             let need = phrase!("need {}", Phrase::join(", ", book_transfers));
             facts.add(phrase!("book transfers between accounts"), need, book_transfers);
         }
-        for (stage, depths) in [("final", confirmations), ("settled", settled_after)] {
+        for (stage, depths) in [("confirmed", confirmations), ("settled", settled_after)] {
             for (network, blocks) in depths {
                 facts.add(
                     phrase!("{} on {}", stage, network),

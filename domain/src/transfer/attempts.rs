@@ -351,7 +351,7 @@ impl Attempts {
         let child = child.filter(|child| Some(child.authorized.attempt) == confirmed.child).last();
         if child.is_none() && (confirmed.child.is_some() || self.has_child(confirmed.attempt)) {
             return ErrorCode::AttemptState
-                .refuse("name the CPFP child that is final with the payment");
+                .refuse("name the CPFP child that is confirmed with the payment");
         }
         let child_fee = child.map_or(Amount::ZERO, |child| child.authorized.fee);
         let authorized_fee = payment.authorized.fee.checked_add(child_fee).unwrap_or_default();

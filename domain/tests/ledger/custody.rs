@@ -123,7 +123,7 @@ fn a_deposit_must_match_its_place_and_address() {
 }
 
 #[test]
-fn a_deposit_reverted_before_it_is_final_changes_no_balance() {
+fn a_deposit_reverted_before_it_is_confirmed_changes_no_balance() {
     let mut ledger = TestLedger::with_wallets();
     let (deposit, mut seen) = seen(LTC_WALLET, 1, 5_000);
     ledger.execute(Command::SeeDeposit { deposit, seen: seen.clone() }).unwrap();
@@ -137,7 +137,7 @@ fn a_deposit_reverted_before_it_is_final_changes_no_balance() {
 
 /// It can come again.
 #[test]
-fn a_final_deposit_that_is_reverted_is_taken_back() {
+fn a_confirmed_deposit_that_is_reverted_is_taken_back() {
     let mut ledger = TestLedger::with_wallets();
     let deposit = ledger.deposit(LTC_WALLET, 1, 5_000);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();

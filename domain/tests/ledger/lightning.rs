@@ -54,7 +54,7 @@ const PEER: &str = "03peer";
 const CHANNEL: &str = "abababababababababababababababababababababababababababababababab:1";
 const MAX_BALANCE: u128 = 500_000;
 /// The number of a deposit in the highest possible block. Other Lightning deposits are finalized when they are credited.
-const NEVER_FINAL: u8 = 6;
+const NEVER_CONFIRMED: u8 = 6;
 
 /// An account's address in a wallet.
 #[derive(Clone, Copy)]
@@ -178,7 +178,7 @@ fn arrive(
     let is_refill = receiver.address == HOUSE_IN_NODE.address;
     let place = if is_refill { format!("{}:0", txid(0x81)) } else { usual.place.clone() };
     let mut seen = DepositSeen { wallet, address, account, asset: BTC, place, ..usual };
-    if n == NEVER_FINAL {
+    if n == NEVER_CONFIRMED {
         seen.block.height = u64::MAX;
     }
     let deposit = DepositId::derive(ledger.state.network_of(wallet).unwrap(), &seen.place);
@@ -309,7 +309,7 @@ pub(crate) enum Step {
 }
 
 pub(crate) fn step() -> impl Strategy<Value = Step> {
-    let n = || 4..=NEVER_FINAL;
+    let n = || 4..=NEVER_CONFIRMED;
     prop_oneof![
         4 => (n(), 1_u128..200_000, any::<bool>())
             .prop_map(|(n, amount, is_credited)| Step::Arrive(n, amount, is_credited)),
@@ -518,7 +518,7 @@ fn a_deposit_that_is_seen_again_stays_within_the_max_balance() {
 #[test]
 fn a_spent_deposit_cannot_be_reverted_to_make_room() {
     let mut ledger = refilled();
-    let deposit = arrive(&mut ledger, NEVER_FINAL, PAYER_IN_NODE, 100_000).unwrap();
+    let deposit = arrive(&mut ledger, NEVER_CONFIRMED, PAYER_IN_NODE, 100_000).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
     ledger.clone().execute(Command::RevertDeposit { deposit }).unwrap();
     ledger.execute(ask(&ledger, 2, pays(2, PAYER, VAULT, EXCHANGE, 399_000))).unwrap();

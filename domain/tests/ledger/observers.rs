@@ -504,11 +504,11 @@ fn a_signature_fits_no_other_log() {
 fn a_signature_fits_no_policy_with_other_confirmations() {
     let Waiting { ledger, fact, .. } = waiting_deposit();
     let command = Command::Observe(attestation(&ledger, FIRST, &[fact]));
-    let mut final_later = ledger.clone();
-    enact(&mut final_later, proposal_id(OTHER_PROPOSAL), |policy| {
+    let mut confirmed_later = ledger.clone();
+    enact(&mut confirmed_later, proposal_id(OTHER_PROPOSAL), |policy| {
         policy.confirmations.insert(ETH.network(), 3);
     });
-    final_later.refused(command.clone(), ErrorCode::AttestationInvalid);
+    confirmed_later.refused(command.clone(), ErrorCode::AttestationInvalid);
     let mut settled_later = ledger;
     enact(&mut settled_later, proposal_id(OTHER_PROPOSAL), |policy| {
         policy.settled_after.insert(ETH.network(), 12_345);

@@ -424,7 +424,7 @@ fn total(ledger: &TestLedger) -> u128 {
 }
 
 #[test]
-fn a_deposit_is_credited_once_it_is_final_and_cleared() {
+fn a_deposit_is_credited_once_it_is_confirmed_and_cleared() {
     let mut ledger = book_with_travel_rule();
     let before = total(&ledger);
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);

@@ -62,7 +62,7 @@ pub static DEPOSITS: Projection = Projection {
         Column::hash("block_hash", "That block's hash."),
         Column::integer(
             "confirmations",
-            "How many blocks had confirmed the payment when it was final.",
+            "How many blocks had confirmed the payment when it reached the required depth.",
         )
         .optional(),
         Column::one_of(

@@ -36,7 +36,7 @@ async fn explain_shows_who_asked_who_approved_and_what_was_paid() {
         "Attempt 1 was authorized",
         "pkcs11-secp256k1/1, 1 of 1 signers",
         "is signed: transaction ",
-        "Final on the blockchain, according to the server: block",
+        "Confirmed on the blockchain, according to the server: block",
         "debit client account",
         "Merkle tree of",
     ] {

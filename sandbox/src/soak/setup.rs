@@ -9,7 +9,7 @@ use strongroom_domain::{FundsModel, Network};
 use super::signer_proxy::SignerProxy;
 use super::storm::{HOLDERS, POOL};
 use crate::deployment::{Deployment, Networks, give_twin, replicate, token};
-use crate::journey::{Custody, FINAL, TIMEOUT, amounts, text};
+use crate::journey::{Custody, CONFIRMED_DEPTH, TIMEOUT, amounts, text};
 use crate::regtest::{Anvil, Core};
 use crate::withdrawals::coins;
 
@@ -159,7 +159,7 @@ fn fund(strongroom: &Deployment, custody: &Custody, count: usize) -> u128 {
             let (deposit, _, _) = amounts(custody.network);
             let funds = deposit * 100;
             strongroom.networks.ethereum.fund(&custody.address, funds);
-            strongroom.networks.mine(custody.network, FINAL);
+            strongroom.networks.mine(custody.network, CONFIRMED_DEPTH);
             funds
         }
     };

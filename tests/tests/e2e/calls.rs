@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use strongroom_domain::{AccountId, Asset, Network};
 use strongroom_sandbox::deployment::{Deployment, Desk, Networks};
-use strongroom_sandbox::journey::{Custody, FINAL, SETTLED, TIMEOUT, text};
+use strongroom_sandbox::journey::{Custody, CONFIRMED_DEPTH, SETTLED, TIMEOUT, text};
 use strongroom_sandbox::regtest::{
     Anvil, COIN, ISSUED_COIN, Mode, ROUTER, STAKING_POOL, VAULT, WRAPPED_ETHER,
 };
@@ -67,7 +67,7 @@ impl Contracts {
             node.mine(1);
         }
         node.pay_token(&addresses["usdc"], &fund.address, 1_000 * DOLLAR);
-        node.mine(FINAL);
+        node.mine(CONFIRMED_DEPTH);
         let contracts = Self { desk: desk.clone(), node: node.shared(), fund, bank, addresses };
         contracts.admit_functions();
         contracts.await_books();
@@ -137,7 +137,7 @@ impl Contracts {
             let transfers = page["items"].as_array().unwrap();
             for transfer in transfers.iter().filter(|transfer| transfer["state"] == "broadcast") {
                 if mined.borrow_mut().insert(text(transfer, "txid")) {
-                    self.node.mine(FINAL);
+                    self.node.mine(CONFIRMED_DEPTH);
                 }
             }
             is_reached(transfers)
@@ -178,7 +178,7 @@ impl Contracts {
     fn deposit_into_paused_vault(&self) -> String {
         self.node.behave(&self.addresses["vault"], Mode::Paused);
         let call = self.begin_deposit();
-        self.node.mine(FINAL);
+        self.node.mine(CONFIRMED_DEPTH);
         self.desk.waits_for(&call, "the vault is paused");
         self.desk.await_alert("the vault is paused");
         assert_eq!(self.allowance("vault"), 100 * DOLLAR);
@@ -477,7 +477,7 @@ fn an_unwrap_shares_its_block(contracts: &Contracts) {
         contracts.node.must("eth_getBlockTransactionCountByNumber", json!(["latest"])),
         "0x4"
     );
-    contracts.node.mine(FINAL);
+    contracts.node.mine(CONFIRMED_DEPTH);
     contracts.await_books();
 }
 
@@ -490,7 +490,7 @@ fn a_reorg_moves_an_unwrap(contracts: &Contracts) {
     ));
     contracts.finish_call(&call, "confirmed");
     contracts.await_books();
-    contracts.node.reorg(FINAL);
+    contracts.node.reorg(CONFIRMED_DEPTH);
     // The server takes the ether back, and submits the call again.
     contracts.desk.await_alert("a reorg has undone the transfer");
     contracts.finish_call(&call, "confirmed");
@@ -503,12 +503,12 @@ fn the_server_is_killed_while_an_allowance_stands(
 ) {
     let call = contracts.begin_deposit();
     strongroom.server.kill();
-    contracts.node.mine(FINAL);
+    contracts.node.mine(CONFIRMED_DEPTH);
     assert_eq!(contracts.allowance("vault"), 100 * DOLLAR);
     strongroom.server.start();
     contracts.desk.wait_for(&call, &["signing", "signed", "broadcast"]);
     strongroom.server.kill();
-    contracts.node.mine(FINAL);
+    contracts.node.mine(CONFIRMED_DEPTH);
     strongroom.server.start();
     contracts.finish_call(&call, "confirmed");
     contracts.await_books();

@@ -3,7 +3,7 @@
 
 use strongroom_domain::{Asset, Network, key::Protocol};
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{ALONG, FINAL, Payment, amounts, text};
+use strongroom_sandbox::journey::{ALONG, CONFIRMED_DEPTH, Payment, amounts, text};
 
 const NETWORK: Network = Network::CARDANO_PREPROD;
 const DEPOSITED: u128 = 5_000_000;
@@ -72,10 +72,10 @@ fn a_utxo_with_ada_and_a_token_is_two_deposits() {
     // Both deposits are credited, and then their block is replaced.
     let tokens = &payment.custody.account;
     node.fund(&client.address, ALONG, Some((UNIT, PAID)));
-    node.mine(FINAL);
+    node.mine(CONFIRMED_DEPTH);
     strongroom.desk.await_available(tokens, DEPOSITED);
     strongroom.desk.await_available(&client.account, 2 * ALONG);
-    node.replace(FINAL);
+    node.replace(CONFIRMED_DEPTH);
     strongroom.desk.await_available(tokens, DEPOSITED - PAID);
     strongroom.desk.await_available(&client.account, ALONG);
     strongroom.agrees_with_its_chain(NETWORK);

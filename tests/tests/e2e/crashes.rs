@@ -11,7 +11,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 use strongroom_domain::{FundsModel, Network};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{Custody, CONFIRMED_DEPTH, Payment, TIMEOUT, amounts, text};
 use strongroom_sandbox::regtest::{Devnet, Emulator, LightningNetwork};
 
 /// Kills the server between the steps of withdrawals, and tracks what must survive each crash. Each withdrawal has a
@@ -297,7 +297,7 @@ fn signed_and_later(walk: &mut CrashWalk) {
     walk.strongroom.desk.approve(&proposal);
     walk.strongroom.desk.wait_for(&transfer, &["broadcast", "confirmed"]);
     walk.kill_server();
-    walk.strongroom.networks.mine(network, FINAL);
+    walk.strongroom.networks.mine(network, CONFIRMED_DEPTH);
     walk.start_server();
     walk.strongroom.desk.wait_for(&transfer, &["confirmed"]);
 }

@@ -5,7 +5,7 @@
 use serde_json::{Value, json};
 use strongroom_domain::{FundsModel, Network};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Custody, FINAL, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{Custody, CONFIRMED_DEPTH, TIMEOUT, amounts, text};
 
 /// What the ledger has in a wallet of one asset: debits less credits.
 fn held(strongroom: &Deployment, wallet: &str) -> u128 {
@@ -39,7 +39,7 @@ fn follow(strongroom: &mut Deployment, custody: &Custody, done: impl Fn(&Deploym
         assert!(began.elapsed() < TIMEOUT, "nothing moves: {seen:?}");
         let now = sweeps(strongroom, &custody.wallet);
         if now.iter().any(|(_, state)| state == "broadcast") {
-            strongroom.networks.mine(custody.network, FINAL);
+            strongroom.networks.mine(custody.network, CONFIRMED_DEPTH);
         }
         if now != seen {
             seen = now;

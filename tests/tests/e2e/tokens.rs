@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, key::Protocol};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Custody, FINAL, Payment, SETTLED, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{Custody, CONFIRMED_DEPTH, Payment, SETTLED, TIMEOUT, amounts, text};
 use strongroom_sandbox::regtest::{APES, COIN, Mode, SILENT_COIN, SWORDS};
 
 const DEPOSITED: u128 = 250_000_000;
@@ -243,7 +243,7 @@ fn a_token_payment_needs_a_policy_and_a_fee_account() {
     let node = &strongroom.networks.ethereum;
     let airdrop = node.deploy(COIN);
     node.pay_token(&airdrop, &held.custody.address, 700);
-    node.mine(FINAL);
+    node.mine(CONFIRMED_DEPTH);
     let auditor = strongroom.desk.auditor();
     auditor.wait("/reconciliation", TIMEOUT, |status| {
         let ignored = status["ignored_tokens"].as_array().expect("a list");

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks, WAITS_ABOVE};
-use strongroom_sandbox::journey::{FINAL, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, amounts, text};
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 
@@ -75,7 +75,7 @@ fn reconciliation_finds_a_utxo_that_is_not_in_the_ledger() {
     strongroom.server.reconcile(&auditor);
     strongroom.server.start();
     strongroom.networks.utxo(NETWORK).fund(&text(change, "address"), 4_321);
-    strongroom.networks.mine(NETWORK, FINAL);
+    strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     let has_items = |page: &Value| page["items"].as_array().is_some_and(|items| !items.is_empty());
     let differences = officer.wait("/differences", TIMEOUT, has_items);
     let difference = &differences["items"][0];
@@ -100,7 +100,7 @@ fn ether_from_a_contract_is_found_and_credited_with_an_approval() {
     strongroom.deposit(&custody, paid);
     strongroom.reconcile();
     strongroom.networks.ethereum.pay_from_contract(&custody.address, paid);
-    strongroom.networks.mine(ETHER, FINAL);
+    strongroom.networks.mine(ETHER, CONFIRMED_DEPTH);
     let officer = strongroom.desk.security_officer();
     let has_items = |page: &Value| page["items"].as_array().is_some_and(|items| !items.is_empty());
     let differences = officer.wait("/differences", TIMEOUT, has_items);

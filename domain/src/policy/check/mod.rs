@@ -164,7 +164,7 @@ impl Policy {
         let waits = |(network, blocks): (&Network, &u32)| network.has_own_node() && *blocks > 1;
         if self.confirmations.iter().chain(&self.settled_after).any(waits) {
             return invalid(
-                "payments on a node of the institution's own are final at once: its network's \
+                "payments on a node of the institution's own are confirmed at once: its network's \
                  confirmations and settled_after can only be 1",
             );
         }

@@ -66,7 +66,7 @@ fn holes(policy: &Policy, rule: &PolicyRule) -> Vec<String> {
         for network in networks {
             if !policy.confirmations.contains_key(&network) {
                 reasons.push(format!(
-                    "{network} has no confirmations, so nothing there becomes final"
+                    "{network} has no confirmations, so nothing there becomes confirmed"
                 ));
             }
             let is_blocked = network.funds() == FundsModel::AccountWithNonce;

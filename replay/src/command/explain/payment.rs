@@ -88,7 +88,7 @@ impl PaymentNarrator<'_> {
             TransferEvent::Abandoned(abandoned) => format!(
                 "Attempt {} canceled it on the blockchain: the payment can't happen any more.\n{}",
                 abandoned.attempt,
-                self.final_block(&abandoned.block, Amount::ZERO, abandoned.fee)
+                self.confirmed_block(&abandoned.block, Amount::ZERO, abandoned.fee)
             ),
             TransferEvent::Lapsed(lapsed) => format!(
                 "All of its transactions have expired. According to the server, none is on the \
@@ -265,15 +265,15 @@ impl PaymentNarrator<'_> {
         let heading =
             format!("The blockchain confirmed attempt {attempt}: transaction {transaction}.");
         let child = child.map(|child| format!("Attempt {child} paid a higher fee for it (CPFP)."));
-        let block = self.final_block(&confirmed.block, confirmed.paid, confirmed.fee);
+        let block = self.confirmed_block(&confirmed.block, confirmed.paid, confirmed.fee);
         with_details(heading, child.into_iter().chain([block]))
     }
 
-    fn final_block(&self, final_block: &BlockRef, paid: Amount, fee: Amount) -> String {
+    fn confirmed_block(&self, confirmed_block: &BlockRef, paid: Amount, fee: Amount) -> String {
         format!(
-            "Final on the blockchain, according to the server: {}.\n\
+            "Confirmed on the blockchain, according to the server: {}.\n\
              {} reached the destination; the network took {}.",
-            block(final_block),
+            block(confirmed_block),
             self.narrator.quantity(paid, self.intent.asset),
             self.fee(fee)
         )

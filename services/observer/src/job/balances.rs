@@ -162,7 +162,7 @@ impl Observer {
         else {
             return Ok(None);
         };
-        let Some(height) = chain.final_height(confirmations).await? else { return Ok(None) };
+        let Some(height) = chain.confirmed_height(confirmations).await? else { return Ok(None) };
         let scan =
             WalletScan::start(&self.custody, chain.network, Arc::clone(&chain.node), height).await;
         let Some(mut scan) = scan else { return Ok(None) };

@@ -19,7 +19,7 @@ const MAX_FAILURES: u32 = 8;
 const MAX_FINALITY_S: u64 = 86_400;
 
 /// A deposit that the log calls final.
-struct FinalDeposit {
+struct ConfirmedDeposit {
     seen: DepositSeen,
     confirmations: u32,
     content: Digest,
@@ -46,9 +46,9 @@ impl Observer {
             );
             return Ok(self.disagree(reason, memory));
         }
-        let final_height = chain.final_height(confirmations).await?.unwrap_or_default();
-        let first_height = *memory.next_height.get_or_insert(final_height.saturating_add(1));
-        for height in (first_height..=final_height).take(MAX_BLOCKS_PER_STEP) {
+        let confirmed_height = chain.confirmed_height(confirmations).await?.unwrap_or_default();
+        let first_height = *memory.next_height.get_or_insert(confirmed_height.saturating_add(1));
+        for height in (first_height..=confirmed_height).take(MAX_BLOCKS_PER_STEP) {
             let is_recorded = match self.unrecorded_deposits(chain, height).await {
                 Ok(unrecorded) => unrecorded.is_empty(),
                 Err(error) if memory.looks < MAX_FAILURES => {
@@ -63,7 +63,7 @@ impl Observer {
             memory.looks = 0;
             memory.next_height = Some(height.saturating_add(1));
         }
-        if memory.next_height <= Some(final_height) {
+        if memory.next_height <= Some(confirmed_height) {
             return Ok(Next::Continue);
         }
         Ok(Next::Wait(self.wait("the next block", self.settings.poll())))
@@ -105,7 +105,7 @@ impl Observer {
     ) -> Result<Next, StepError> {
         // The item of the chain reads the block once it is final.
         let confirmations = self.custody.read(|state| chain.required_confirmations(state));
-        if chain.final_height(confirmations.unwrap_or(u32::MAX)).await? < Some(height) {
+        if chain.confirmed_height(confirmations.unwrap_or(u32::MAX)).await? < Some(height) {
             return Ok(Next::Done);
         }
         let unrecorded = self.unrecorded_deposits(chain, height).await?;
@@ -119,7 +119,7 @@ impl Observer {
             tracing::warn!(height, %error, "the custody server wasn't told to read a block again");
         }
         let reason = format!(
-            "{place} paid {amount} units of {asset} to {address}, and the log lacks this final deposit"
+            "{place} paid {amount} units of {asset} to {address}, and the log lacks this confirmed deposit"
         );
         Ok(self.disagree(reason, memory))
     }
@@ -132,7 +132,7 @@ impl Observer {
         id: DepositId,
         memory: &mut ObserverMemory,
     ) -> Result<Next, StepError> {
-        let Some(deposit) = self.custody.read(|state| self.final_deposit(state, chain, id)) else {
+        let Some(deposit) = self.custody.read(|state| self.confirmed_deposit(state, chain, id)) else {
             return Ok(Next::Done);
         };
         if memory.confirmed_content != Some(deposit.content) {
@@ -151,13 +151,13 @@ impl Observer {
     }
 
     /// Returns the deposit if the log calls it final. If the log calls it undone, its block is read again.
-    fn final_deposit(&self, state: &State, chain: &Chain, id: DepositId) -> Option<FinalDeposit> {
+    fn confirmed_deposit(&self, state: &State, chain: &Chain, id: DepositId) -> Option<ConfirmedDeposit> {
         let deposit = state.deposits.get(&id)?;
         match deposit {
             Deposit::PendingScreening { seen, .. } | Deposit::Credited(seen)
                 if seen.origin != DepositOrigin::Difference =>
             {
-                Some(FinalDeposit {
+                Some(ConfirmedDeposit {
                     seen: seen.as_ref().clone(),
                     confirmations: seen.required(chain.required_confirmations(state)?),
                     content: fact_content(state, AttestedFact::Deposit(id))?,
@@ -181,11 +181,11 @@ impl Observer {
         &self,
         chain: &Chain,
         id: DepositId,
-        deposit: &FinalDeposit,
+        deposit: &ConfirmedDeposit,
     ) -> Result<Option<String>, StepError> {
-        let FinalDeposit { seen, confirmations, .. } = deposit;
+        let ConfirmedDeposit { seen, confirmations, .. } = deposit;
         let height = seen.block.height;
-        if chain.final_height(*confirmations).await? < Some(height) {
+        if chain.confirmed_height(*confirmations).await? < Some(height) {
             return Ok(Some(format!(
                 "block {height} has fewer than {confirmations} confirmations"
             )));

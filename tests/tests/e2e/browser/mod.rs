@@ -24,7 +24,7 @@ mod users;
 
 use strongroom_domain::{Network, key::Protocol};
 use strongroom_sandbox::deployment::Deployment;
-use strongroom_sandbox::journey::{FINAL, TIMEOUT};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 
@@ -51,7 +51,7 @@ fn add_many_clients(strongroom: &Deployment) {
         accounts.push(custody.account);
     }
     // All deposits are confirmed by the same blocks, which saves time.
-    networks.mine(NETWORK, FINAL);
+    networks.mine(NETWORK, CONFIRMED_DEPTH);
     for account in accounts {
         let path = format!("/accounts/{account}");
         desk.initiator().wait(&path, TIMEOUT, |answer| answer["account"]["available"] != "0");

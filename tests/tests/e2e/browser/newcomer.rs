@@ -4,7 +4,7 @@
 use serde_json::json;
 use strongroom_sandbox::browser::{Browser, Key, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{FINAL, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, text};
 
 use super::NETWORK;
 use super::approving::ONE_ALGORITHM;
@@ -89,7 +89,7 @@ fn a_newcomer_approves_once_whatever_happens_to_the_page() {
     assert_eq!(browser.look(&open), 0, "nobody can send it again");
 
     strongroom.desk.wait_for(&newcomers.transfer, &["broadcast"]);
-    for _ in 0..FINAL {
+    for _ in 0..CONFIRMED_DEPTH {
         strongroom.attend().unwrap();
     }
     let paid = strongroom.desk.wait_for(&newcomers.transfer, &["confirmed"]);

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::path::Path;
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, User};
-use strongroom_sandbox::journey::{FINAL, TIMEOUT, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, text};
 
 /// The output of a command: its JSON answers, and its error text.
 struct CommandOutput {
@@ -218,7 +218,7 @@ fn one_wallet_or_all_of_a_signer_are_given_up_by_commands() {
 fn retired(strongroom: &Deployment, key: &str) {
     let client = strongroom.desk.initiator();
     client.wait(&format!("/keys/{key}"), TIMEOUT, |key| {
-        strongroom.networks.mine(Network::LITECOIN_REGTEST, FINAL);
+        strongroom.networks.mine(Network::LITECOIN_REGTEST, CONFIRMED_DEPTH);
         key["state"] == "retired"
     });
 }

@@ -12,7 +12,7 @@ use std::{
 use strongroom_domain::Network;
 use strongroom_sandbox::{
     deployment::{Deployment, Networks},
-    journey::{Custody, FINAL, Payment, SETTLED, TIMEOUT, amounts, text},
+    journey::{Custody, CONFIRMED_DEPTH, Payment, SETTLED, TIMEOUT, amounts, text},
     regtest::BitcoinRegtest as _,
 };
 use tempfile::TempDir;
@@ -226,14 +226,14 @@ fn a_payment_that_cosigners_broadcast_themselves_is_found() {
     strongroom.desk.await_transfer(&second.transfer, |story| {
         kinds(story).any(|kind| kind == "transfer.attempt-found")
     });
-    strongroom.networks.mine(NETWORK, FINAL);
+    strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     strongroom.desk.wait_for(&second.transfer, &["confirmed"]);
 
     let third = session.completed("third", amount);
     abandon(&strongroom, &third.transfer);
     session.cancel("canceled", &third.transfer);
     node.must("generateblock", json!([node.new_address(), [third.raw]]));
-    strongroom.networks.mine(NETWORK, FINAL);
+    strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     strongroom.desk.wait_for(&third.transfer, &["confirmed"]);
 
     let fourth = session.completed("fourth", amount);

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_domain::attestation::AttestedFact;
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{Custody, CONFIRMED_DEPTH, Payment, TIMEOUT, amounts, text};
 use strongroom_sandbox::regtest::{Anvil, serve_json};
 
 use super::stolen_log::StolenLog;
@@ -135,7 +135,7 @@ impl ObservedWallet {
         let config = strongroom.observer().config();
         let observer_node = NodeProxy::insert(&strongroom.networks.ethereum, &config);
         // The observer compares balances at its start, if the chain has a final block.
-        strongroom.networks.mine(NETWORK, FINAL);
+        strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
         strongroom.observer().start();
         observer_node.await_call("eth_getBalance");
         observer_node.await_idle();
@@ -160,10 +160,10 @@ impl ObservedWallet {
         let payment = Payment { custody: custody.clone(), destination, amount, max_fee };
         observer_node.count_requests(&format!("{IDLE_POLLS} idle polls"), || ());
         observer_node.count_requests("an empty block", || strongroom.networks.mine(NETWORK, 1));
-        observer_node.count_requests(&format!("a deposit and its {FINAL} blocks"), || {
+        observer_node.count_requests(&format!("a deposit and its {CONFIRMED_DEPTH} blocks"), || {
             strongroom.deposit(custody, deposited);
         });
-        observer_node.count_requests(&format!("a payment and its {FINAL} blocks"), || {
+        observer_node.count_requests(&format!("a payment and its {CONFIRMED_DEPTH} blocks"), || {
             strongroom.withdraw(&payment);
         });
     }
@@ -241,7 +241,7 @@ impl ObservedWallet {
 
     fn set_balance(&self, wei: u128) {
         self.strongroom.networks.ethereum.set_balance(&self.custody.address, wei);
-        self.strongroom.networks.mine(NETWORK, FINAL);
+        self.strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     }
 
     /// No transaction names the address if a contract pays ether, so only a comparison of balances finds it.
@@ -251,7 +251,7 @@ impl ObservedWallet {
         let balance = self.strongroom.desk.available(&self.custody.account);
         self.strongroom.observer().kill();
         self.strongroom.networks.ethereum.pay_from_contract(&self.custody.address, surplus);
-        self.strongroom.networks.mine(NETWORK, FINAL);
+        self.strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
         self.strongroom.reconcile();
         let officer = self.strongroom.desk.security_officer();
         let page = officer.wait("/differences", TIMEOUT, |page| page["items"][0].is_object());

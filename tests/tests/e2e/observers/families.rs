@@ -13,7 +13,7 @@ use strongroom_domain::deposit::DepositSeen;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::{Asset, DepositId, ErrorCode, FundsModel, Network, SignatureKind};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{Custody, CONFIRMED_DEPTH, Payment, TIMEOUT, amounts, text};
 use strongroom_sandbox::regtest::{COIN, Emulator, Tron, Validator};
 
 use super::stolen_log::StolenLog;
@@ -137,7 +137,7 @@ impl Depositor {
         let network = self.custody.network;
         if let Some(contract) = &self.contract {
             strongroom.networks.ethereum.pay_token(contract, &self.custody.address, 5_000_000);
-            strongroom.networks.mine(network, FINAL);
+            strongroom.networks.mine(network, CONFIRMED_DEPTH);
         } else {
             strongroom.send(&self.custody, amounts(network).0);
         }
@@ -375,7 +375,7 @@ fn real_cancellations_free_the_money(strongroom: &Deployment, payments: &[Abando
             strongroom.networks.tron().halt(EXPIRED_ON_TRON);
         }
         // Some nodes show a block only once others follow it.
-        strongroom.networks.mine(payment.network(), SETTLED_AFTER + FINAL);
+        strongroom.networks.mine(payment.network(), SETTLED_AFTER + CONFIRMED_DEPTH);
     }
     for abandoned in payments {
         let AbandonedPayment { transfer, payment, balance } = abandoned;

@@ -10,7 +10,7 @@ use strongroom_domain::reserves::{Counted, OnChain};
 use strongroom_domain::transfer::{Abandoned, AttemptSigned, Confirmed, Lapsed};
 use strongroom_domain::{Actor, Amount, Command, DepositId, Digest, TransferId};
 use strongroom_sandbox::deployment::Deployment;
-use strongroom_sandbox::journey::FINAL;
+use strongroom_sandbox::journey::CONFIRMED_DEPTH;
 use strongroom_store::SqliteLog;
 use tokio::runtime::Runtime;
 use uuid::Uuid;
@@ -46,7 +46,7 @@ impl StolenLog {
         let deposit = DepositId::derive(model.asset.network(), &place);
         let seen = DepositSeen { place, ..model.clone() };
         self.append(Command::SeeDeposit { deposit, seen }).unwrap();
-        self.append(Command::CreditDeposit { deposit, confirmations: FINAL }).unwrap();
+        self.append(Command::CreditDeposit { deposit, confirmations: CONFIRMED_DEPTH }).unwrap();
         deposit
     }
 

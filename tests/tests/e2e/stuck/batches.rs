@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Desk, Networks, fee_paid};
-use strongroom_sandbox::journey::{FINAL, Payment, SETTLED, amounts, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Payment, SETTLED, amounts, text};
 
 use super::start;
 
@@ -141,7 +141,7 @@ fn a_cheap_batch_is_replaced_once_a_max_fee_is_raised() {
     strongroom.desk.raise_max_fee(&transfers[1], MAX_FEE);
     let second = strongroom.desk.await_attempt(&transfers[0], 2, "broadcast_at");
     assert_ne!(first["txid"], second["txid"]);
-    strongroom.networks.mine(network, FINAL);
+    strongroom.networks.mine(network, CONFIRMED_DEPTH);
     let stories = ended(&strongroom, &transfers, "confirmed");
     assert!(stories.iter().all(|story| story["transaction"]["txid"] == second["txid"]));
     assert_eq!(fee_paid(&stories[0]), cheap);

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{FINAL, SETTLED, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, SETTLED, text};
 use strongroom_sandbox::regtest::{BitcoinRegtest as _, Core};
 
 use super::start;
@@ -38,7 +38,7 @@ fn a_cheap_payment_is_replaced_or_canceled() {
     let second = strongroom.desk.await_attempt(&transfer, 2, "broadcast_at");
     assert_eq!(pool(&strongroom), [text(&second, "txid")], "the node has replaced it");
     assert!(fee_of(&first) <= CHEAP && fee_of(&second) > fee_of(&first));
-    strongroom.networks.mine(NETWORK, FINAL);
+    strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     let story = strongroom.desk.wait_for(&transfer, &["confirmed"]);
     assert_eq!(story["transaction"]["txid"], second["txid"]);
     assert_eq!(fee_paid(&story), fee_of(&second));
@@ -56,7 +56,7 @@ fn a_cheap_payment_is_replaced_or_canceled() {
     // The server is killed again after the node has the replacement.
     strongroom.server.kill();
     strongroom.server.start();
-    strongroom.networks.mine(NETWORK, FINAL);
+    strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     let story = strongroom.desk.wait_for(&transfer, &["confirmed"]);
     assert_eq!(story["attempts"].as_array().unwrap().len(), 2);
 
@@ -67,7 +67,7 @@ fn a_cheap_payment_is_replaced_or_canceled() {
     strongroom.desk.raise_max_fee(&transfer, RAISED);
     strongroom.desk.await_attempt(&transfer, 2, "authorized_at");
     strongroom.server.kill();
-    strongroom.networks.mine(NETWORK, FINAL);
+    strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     // A server starts only once a signer answers. One alone can't sign.
     strongroom.signers[0].signal("CONT");
     strongroom.server.start();
@@ -113,7 +113,7 @@ fn if_the_node_refuses_replacements_a_child_pays_the_fee() {
     let mut expected = vec![parent.clone(), child_id];
     expected.sort();
     assert_eq!(there, expected);
-    strongroom.networks.mine(NETWORK, FINAL);
+    strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     let story = desk.wait_for(&transfer, &["confirmed"]);
     assert_eq!(story["transaction"]["txid"], parent.as_str());
     assert_eq!(fee_paid(&story), fee_of(&first) + fee_of(&child), "for both together");

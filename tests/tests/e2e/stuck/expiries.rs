@@ -4,7 +4,7 @@
 
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Networks, fee_paid};
-use strongroom_sandbox::journey::{FINAL, SETTLED, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, SETTLED, text};
 
 use super::start;
 
@@ -22,7 +22,7 @@ fn an_expired_payment_is_made_again_unless_it_is_abandoned() {
     let received = |at: usize| strongroom.networks.tron().balance(&payments[at].destination);
     let expire = || {
         strongroom.networks.tron().halt(EXPIRED_ON_TRON);
-        strongroom.networks.mine(network, FINAL);
+        strongroom.networks.mine(network, CONFIRMED_DEPTH);
     };
 
     strongroom.networks.tron().hold(true);
@@ -31,7 +31,7 @@ fn an_expired_payment_is_made_again_unless_it_is_abandoned() {
     expire();
     desk.await_attempt(&transfer, 2, "broadcast_at");
     strongroom.networks.tron().hold(false);
-    strongroom.networks.mine(network, FINAL);
+    strongroom.networks.mine(network, CONFIRMED_DEPTH);
     desk.wait_for(&transfer, &["confirmed"]);
     assert_eq!(received(0), payments[0].amount, "paid once");
 
@@ -44,7 +44,7 @@ fn an_expired_payment_is_made_again_unless_it_is_abandoned() {
     expire();
     desk.wait_for(&transfer, &["failed"]);
     strongroom.networks.tron().hold(false);
-    strongroom.networks.mine(network, FINAL);
+    strongroom.networks.mine(network, CONFIRMED_DEPTH);
     assert_eq!(desk.available(&payments[0].custody.account), before, "it cost nothing");
     assert_eq!(received(1), 0);
     strongroom.audit();
@@ -69,7 +69,7 @@ fn a_canceled_cardano_payment_spends_its_utxos() {
     let second = desk.await_attempt(&transfer, 2, "broadcast_at");
     let costs = |attempt| text(attempt, "fee").parse::<u128>().unwrap();
     assert!(costs(&second) > costs(&first));
-    strongroom.networks.mine(network, FINAL);
+    strongroom.networks.mine(network, CONFIRMED_DEPTH);
     let story = desk.wait_for(&transfer, &["confirmed"]);
     assert_eq!(fee_paid(&story), costs(&second));
     assert_eq!(received(0), payments[0].amount, "paid once");

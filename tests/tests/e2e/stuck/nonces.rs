@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{FINAL, SETTLED, amounts, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, SETTLED, amounts, text};
 
 use super::start;
 
@@ -40,7 +40,7 @@ fn a_dropped_payment_is_sent_again_and_a_cheap_one_is_replaced() {
     strongroom.networks.ethereum.must("anvil_setNextBlockBaseFeePerGas", json!([base]));
     let second = desk.await_attempt(&transfer, 2, "broadcast_at");
     has(&strongroom, &text(&second, "txid"));
-    strongroom.networks.mine(network, FINAL);
+    strongroom.networks.mine(network, CONFIRMED_DEPTH);
     let story = desk.wait_for(&transfer, &["confirmed"]);
     assert_eq!(story["transaction"]["txid"], second["txid"]);
     assert!(fee_paid(&story) <= text(&second, "fee").parse().unwrap());
@@ -100,11 +100,11 @@ fn a_payment_undone_by_a_reorg_is_sent_again() {
     let desk = &strongroom.desk;
     let transfer = desk.start_withdrawal(&payments[0]);
     let sent = desk.await_attempt(&transfer, 1, "broadcast_at");
-    strongroom.networks.mine(network, FINAL);
+    strongroom.networks.mine(network, CONFIRMED_DEPTH);
     let story = desk.wait_for(&transfer, &["confirmed"]);
     let left = desk.available(&payments[0].custody.account);
 
-    strongroom.networks.ethereum.reorg(FINAL);
+    strongroom.networks.ethereum.reorg(CONFIRMED_DEPTH);
     let undone = desk.wait_for(&transfer, &["broadcast"]);
     assert_eq!(undone["transaction"]["paid"], Value::Null);
     desk.await_alert("a reorg has undone the transfer");
@@ -112,7 +112,7 @@ fn a_payment_undone_by_a_reorg_is_sent_again() {
     let available = desk.available(&payments[0].custody.account);
     assert_eq!(available, left, "the client stays debited");
 
-    strongroom.networks.mine(network, FINAL);
+    strongroom.networks.mine(network, CONFIRMED_DEPTH);
     let again = desk.wait_for(&transfer, &["confirmed"]);
     assert_eq!(again["transaction"]["txid"], story["transaction"]["txid"]);
     assert_ne!(again["transaction"]["block_hash"], story["transaction"]["block_hash"]);
@@ -132,7 +132,7 @@ fn a_payment_whose_nonce_was_used_elsewhere_can_be_repeated() {
     let payment = json!({ "from": own, "to": payments[3].destination, "value": "0x1" });
     let foreign = node.must("eth_sendTransaction", json!([payment]));
     node.must("eth_sendTransaction", json!([payment]));
-    strongroom.networks.mine(network, FINAL);
+    strongroom.networks.mine(network, CONFIRMED_DEPTH);
 
     let transfer = desk.start_withdrawal(&payments[0]);
     desk.await_alert("The account's next nonce is 2");
@@ -144,7 +144,7 @@ fn a_payment_whose_nonce_was_used_elsewhere_can_be_repeated() {
 
     let again = desk.start_withdrawal(&payments[1]);
     desk.await_attempt(&again, 1, "broadcast_at");
-    strongroom.networks.mine(network, FINAL);
+    strongroom.networks.mine(network, CONFIRMED_DEPTH);
     desk.wait_for(&again, &["confirmed"]);
     strongroom.audit();
 }
@@ -179,7 +179,7 @@ fn a_payment_that_became_too_cheap_is_canceled() {
         };
         story["attempts"].as_array().unwrap().iter().any(is_canceled)
     });
-    strongroom.networks.mine(network, FINAL);
+    strongroom.networks.mine(network, CONFIRMED_DEPTH);
     let paid = desk.wait_for(&second, &["confirmed"]);
     strongroom.networks.mine(network, SETTLED);
     let story = desk.wait_for(&first, &["abandoned"]);

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{FINAL, Payment, SETTLED, amounts, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Payment, SETTLED, amounts, text};
 
 use super::start;
 
@@ -38,7 +38,7 @@ fn a_starknet_payment_is_made_again_with_a_higher_fee() {
 
     let transfer = pay_while_prices_rise(&strongroom, &payments[0]);
     let second = desk.await_attempt(&transfer, 2, "broadcast_at");
-    strongroom.networks.mine(network, FINAL);
+    strongroom.networks.mine(network, CONFIRMED_DEPTH);
     let story = desk.wait_for(&transfer, &["confirmed"]);
     assert_eq!(story["transaction"]["txid"], second["txid"]);
     assert!(fee_paid(&story) <= text(&second, "fee").parse().unwrap());
@@ -61,7 +61,7 @@ fn a_starknet_payment_is_made_again_with_a_higher_fee() {
 
     let transfer = desk.start_withdrawal(&payments[2]);
     desk.await_attempt(&transfer, 1, "broadcast_at");
-    strongroom.networks.mine(network, FINAL);
+    strongroom.networks.mine(network, CONFIRMED_DEPTH);
     desk.wait_for(&transfer, &["confirmed"]);
     strongroom.audit();
 }

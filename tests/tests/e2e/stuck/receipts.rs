@@ -3,7 +3,7 @@
 
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Networks, fee_paid};
-use strongroom_sandbox::journey::{FINAL, SETTLED, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, SETTLED, text};
 
 use super::start;
 
@@ -26,7 +26,7 @@ fn an_expired_solana_payment_is_made_again_unless_canceled() {
     let second = desk.await_attempt(&transfer, 2, "broadcast_at");
     let offered = |attempt| text(attempt, "fee").parse::<u128>().unwrap();
     assert!(offered(&second) > offered(&first));
-    strongroom.networks.mine(network, FINAL);
+    strongroom.networks.mine(network, CONFIRMED_DEPTH);
     let story = desk.wait_for(&transfer, &["confirmed"]);
     assert!(fee_paid(&story) >= offered(&second));
     assert_eq!(received(0), payments[0].amount, "paid once");

@@ -43,7 +43,7 @@ pub(super) const GROUPS: &[Group] = &[
         "power-coins-that-another-transfer-has" => Stops(WalletReserved), "coins that another transfer has";
         "power-failed-transfer-that-keeps-its-hold" => Stops(LogUnlawful), "a failed transfer that keeps its hold";
         "power-signed-transaction-that-is-none" => Stops(SignerIntentMismatch), "an attempt that is said to be signed, and is not";
-        "power-change-that-no-transaction-returned" => Stops(SignerIntentMismatch), "change of a final payment, which its transaction did not return";
+        "power-change-that-no-transaction-returned" => Stops(SignerIntentMismatch), "change of a confirmed payment, which its transaction did not return";
         "power-strangers-address-as-a-clients" => Stops(SignerAddress), "a stranger's address as a client's, whose payments would count as deposits";
         "power-strangers-address-for-change" => Stops(SignerAddress), "a stranger's address for a wallet's change";
         "power-address-of-another-path" => Stops(SignerAddress), "a wallet's address with the path of another one";
@@ -152,7 +152,7 @@ pub(super) const GROUPS: &[Group] = &[
         "observer-deposit-withheld-unobserved" => Stops(ObserversMissing), "a proposal to return an invented deposit to its sender";
         "observer-difference-credited-unobserved" => Stops(ObserversMissing), "a proposal to credit an invented surplus";
         "observer-reserves-proven-unobserved" => Stops(ObserversMissing), "a wallet that counts in a proof of reserves, although no observer has seen what it holds";
-        "observer-cancellation-unobserved" => Stops(ObserversMissing), "a cancellation that it calls final, while it hides the signed payment";
+        "observer-cancellation-unobserved" => Stops(ObserversMissing), "a cancellation that it calls confirmed, while it hides the signed payment";
         "observer-failure-unobserved" => Stops(ObserversMissing), "a signed payment that it calls failed";
         "observer-next-attempt-on-tron-unobserved" => Stops(ObserversMissing), "another transaction for a payment on Tron, although a block may have the first";
     },

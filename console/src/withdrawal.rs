@@ -302,7 +302,7 @@ impl Timeline<'_> {
             "transfer.confirmed" => {
                 Step::new(Tone::Paid, "Confirmed", format!("In block {}", row.get("block_height")))
             }
-            "transfer.settled" => done("Final"),
+            "transfer.finalized" => done("Finalized"),
             "transfer.reverted" => {
                 Step::new(Tone::Held, "No longer confirmed", "A reorg removed its block.")
             }

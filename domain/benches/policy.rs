@@ -66,7 +66,7 @@ fn policy(rules: usize) -> Policy {
         }],
         rules: (0..rules).map(rule).collect(),
         confirmations: BTreeMap::new(),
-        settled_after: [].into(),
+        finalized_after: [].into(),
         cancellation_fees: [].into(),
         tokens: Tokens::default(),
         gas_station: [].into(),

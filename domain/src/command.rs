@@ -227,7 +227,7 @@ pub enum Command {
     /// Records that a reorg removed the block of a confirmed payment.
     RevertTransfer { transfer: TransferId },
     /// Records that no reorg is expected to undo a confirmed payment any more.
-    SettleTransfer { transfer: TransferId },
+    FinalizeTransfer { transfer: TransferId },
     /// Ends a transfer without a payment, while no complete signature can exist.
     FailTransfer {
         transfer: TransferId,

@@ -79,7 +79,7 @@ pub struct State {
     /// Also contains closed transfers, for a week.
     #[serde(deserialize_with = "packed")]
     pub transfers: BTreeMap<TransferId, Transfer>,
-    /// The transfers that are neither closed nor settled, so that nobody has to search for them.
+    /// The transfers that are neither closed nor finalized, so that nobody has to search for them.
     pub open_transfers: BTreeSet<TransferId>,
     /// The clients' transfers that compliance must still clear, or a quorum approve.
     pub waiting_transfers: BTreeSet<(ClientId, TransferId)>,
@@ -99,11 +99,11 @@ pub struct State {
     pub budgets: BTreeMap<WalletId, FeeBudget>,
     /// What the gas station was authorized to spend on each network, on the last day that had any.
     pub fee_budgets: BTreeMap<Network, FeeBudget>,
-    /// Also contains settled deposits, for a week, and until one is in a higher block.
+    /// Also contains finalized deposits, for a week, and until one is in a higher block.
     #[serde(deserialize_with = "packed")]
     pub deposits: BTreeMap<DepositId, Deposit>,
-    /// Credited deposits that are not settled, by the height of their block.
-    pub(crate) unsettled: BTreeMap<Network, BTreeMap<u64, Vec<DepositId>>>,
+    /// Credited deposits that are not finalized, by the height of their block.
+    pub(crate) unfinalized: BTreeMap<Network, BTreeMap<u64, Vec<DepositId>>>,
     /// The deposits that wait for compliance, so that nobody has to search for them.
     pub checked_deposits: BTreeSet<DepositId>,
     /// Deposits at the institution's own nodes that are not credited yet, because they count towards its max balance.
@@ -493,7 +493,7 @@ impl State {
         if let (Some(confirmations), Some(seen)) = (confirmations, deposit.seen()) {
             let wallet = seen.wallet;
             if let Some(network) = self.network_of(wallet) {
-                self.settle_deposits(id, network, confirmations, time);
+                self.finalize_deposits(id, network, confirmations, time);
             }
         }
         let network = awaiting_wallet.and_then(|wallet| self.network_of(wallet));
@@ -510,9 +510,9 @@ impl State {
         Ok(())
     }
 
-    /// Settles all deposits that are deep enough in the chain. The confirmations of a deposit that was just credited
+    /// Finalizes all deposits that are deep enough in the chain. The confirmations of a deposit that was just credited
     /// show how deep the earlier ones are.
-    fn settle_deposits(
+    fn finalize_deposits(
         &mut self,
         id: DepositId,
         network: Network,
@@ -521,14 +521,14 @@ impl State {
     ) {
         let Some(seen) = self.deposits.get(&id).and_then(Deposit::seen) else { return };
         let has_outputs = network.funds().has_utxos();
-        // A UTXO gets its tokens when its native coins are credited, which may be later. Then both are settled together.
+        // A UTXO gets its tokens when its native coins are credited, which may be later. Then both are finalized together.
         if has_outputs && !seen.asset.is_native() {
             return;
         }
         let Ok(governance) = self.governance.in_force() else { return };
         let height = seen.block.height;
-        let unsettled = self.unsettled.entry(network).or_default();
-        let same_height = unsettled.entry(height).or_default();
+        let unfinalized = self.unfinalized.entry(network).or_default();
+        let same_height = unfinalized.entry(height).or_default();
         same_height.push(id);
         if has_outputs {
             let tokens = governance.policy.tokens.on(network);
@@ -538,13 +538,13 @@ impl State {
             });
             same_height.extend(token_deposits.filter(|id| self.deposits.contains_key(id)));
         }
-        let depth = governance.policy.settled_after(network);
+        let depth = governance.policy.finalized_after(network);
         let next_block = height.saturating_add(confirmations.into());
-        let Some(last_settled) = next_block.checked_sub(depth.into()) else { return };
-        let still_unsettled = unsettled.split_off(&last_settled.saturating_add(1));
-        for id in std::mem::replace(unsettled, still_unsettled).into_values().flatten() {
+        let Some(last_finalized) = next_block.checked_sub(depth.into()) else { return };
+        let still_unfinalized = unfinalized.split_off(&last_finalized.saturating_add(1));
+        for id in std::mem::replace(unfinalized, still_unfinalized).into_values().flatten() {
             let deposit = self.deposits.get_mut(&id);
-            if let Some(height) = deposit.and_then(|deposit| deposit.settle(last_settled)) {
+            if let Some(height) = deposit.and_then(|deposit| deposit.finalize(last_finalized)) {
                 let block = Some((network, height));
                 self.closed.add(ClosedItem::Deposit { id, block }, now);
             }

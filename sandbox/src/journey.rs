@@ -38,7 +38,7 @@ pub const TIMEOUT: Duration = Duration::from_mins(2);
 pub const CONFIRMED_DEPTH: u32 = 3;
 
 /// Confirmations after which the policy assumes that no reorg can undo a payment.
-pub const SETTLED: u32 = 100;
+pub const FINALIZED_DEPTH: u32 = 100;
 
 /// The lovelace that others pay along with a token on Cardano, where no output can have tokens alone.
 pub const ALONG: u128 = 1_500_000;

@@ -103,7 +103,7 @@ impl RequiredPositions {
             | TransferEvent::AttemptBroadcast(_) => {}
             TransferEvent::Refused(_)
             | TransferEvent::Confirmed(_)
-            | TransferEvent::Settled(_)
+            | TransferEvent::Finalized(_)
             | TransferEvent::Abandoned(_)
             | TransferEvent::Lapsed(_)
             | TransferEvent::Failed(_)

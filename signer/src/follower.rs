@@ -501,7 +501,7 @@ fn ended_transfer(recorded: RecordedEvent<'_>) -> Option<TransferId> {
         (
             Stream::Transfer(id),
             Event::Transfer(
-                TransferEvent::Settled(_)
+                TransferEvent::Finalized(_)
                 | TransferEvent::Abandoned(_)
                 | TransferEvent::Lapsed(_)
                 | TransferEvent::Failed(_),

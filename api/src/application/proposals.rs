@@ -133,7 +133,7 @@ impl Application {
     fn network_of(&self, deposit: DepositId) -> Result<Network, Failure> {
         let network = self.bus().read(|state| {
             let seen = state.deposits.get(&deposit).and_then(Deposit::seen);
-            // For a settled deposit, the account that holds its money says the asset instead.
+            // For a finalized deposit, the account that holds its money says the asset instead.
             let account = || state.accounts.get(&AccountId::withheld(deposit))?.active().ok();
             let asset =
                 seen.map(|seen| seen.asset).or_else(|| account().map(|account| account.asset))?;

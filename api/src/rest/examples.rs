@@ -132,7 +132,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("passkey", r#"{"publicKey":{"challenge":"8Yt0cWqVhZ3m"}}"#),
     (
         "payload",
-        r#"[{"settle-transfer":{"transfer":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"}},["transfer-0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f","transfer.settled",{}]]"#,
+        r#"[{"finalize-transfer":{"transfer":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"}},["transfer-0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f","transfer.finalized",{}]]"#,
     ),
     ("user", ID),
     ("place", "1"),

@@ -38,7 +38,7 @@ struct PolicyText {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     confirmations: BTreeMap<Network, u32>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    settled_after: BTreeMap<Network, u32>,
+    finalized_after: BTreeMap<Network, u32>,
     /// In whole units of the network's native asset.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     cancellation_fees: BTreeMap<Network, String>,
@@ -226,7 +226,7 @@ pub fn read(text: &str, version: u32) -> Result<Policy> {
         rules: Vec::new(),
         book_transfers: book_transfers.collect::<Result<_>>()?,
         confirmations: file.confirmations,
-        settled_after: file.settled_after,
+        finalized_after: file.finalized_after,
         cancellation_fees: cancellation_fees.collect::<Result<_>>()?,
         tokens: Tokens(tokens.collect::<Result<_>>()?),
         gas_station: gas_station.collect::<Result<_>>()?,
@@ -303,7 +303,7 @@ pub fn write(policy: &Policy) -> Result<String> {
         prove_reserves_every: policy.reserves_every_s.map(TimeSpan),
         book_transfers: policy.book_transfers.iter().map(ToString::to_string).collect(),
         confirmations: policy.confirmations.clone(),
-        settled_after: policy.settled_after.clone(),
+        finalized_after: policy.finalized_after.clone(),
         cancellation_fees: policy.cancellation_fees.iter().map(cancellation_fee).collect(),
         tokens: policy.tokens.0.iter().map(token).collect(),
         gas_station: policy.gas_station.iter().map(gas_station).collect(),

@@ -20,7 +20,7 @@
 //! - Unconfirmed payments.
 //! - For a while, deposits in a block that the node can't give ([`Skipped`]). After a week the log's readers can't tell
 //!   whether such a deposit was credited, so it isn't recorded. Reconciliation finds a difference.
-//! - A reorg that undoes payments with more confirmations than the policy's `settled_after`.
+//! - A reorg that undoes payments with more confirmations than the policy's `finalized_after`.
 //! - Payments in blocks below the configured birth height.
 //! - Blocks that a lying node hides. The node's client only notices another chain.
 
@@ -34,7 +34,7 @@ mod trail;
 pub use cursor::{Cursor, CursorStore};
 
 use self::{
-    recent::{RecentDeposits, confirmed_payments, is_settled, seen_on_chain, settled_after},
+    recent::{RecentDeposits, confirmed_payments, is_finalized, seen_on_chain, finalized_after},
     skipped::{MAX_SKIPPED, Skipped},
     trail::BlockHistory,
 };
@@ -371,19 +371,19 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Records which confirmed payments the chain has undone, and which are settled.
+    /// Records which confirmed payments the chain has undone, and which are finalized.
     async fn check_payments(&self, tip: &BlockRef) -> Result<(), StepError> {
         let (payments, depth) = self.bus().read(|state| {
-            (confirmed_payments(state, self.network), settled_after(state, self.network))
+            (confirmed_payments(state, self.network), finalized_after(state, self.network))
         });
         let mut commands = Vec::new();
         for (height, transfers) in payments.range(..=tip.height) {
-            let is_settled = is_settled(*height, tip.height, depth);
+            let is_finalized = is_finalized(*height, tip.height, depth);
             let is_observed = |transfer: TransferId| {
                 self.bus().read(|state| missing_observers(state, AttestedFact::Paid(transfer)) == 0)
             };
             // While observers are away, many old payments wait for them. The node isn't asked about each again.
-            if is_settled && !transfers.iter().any(|(transfer, _)| is_observed(*transfer)) {
+            if is_finalized && !transfers.iter().any(|(transfer, _)| is_observed(*transfer)) {
                 continue;
             }
             let hash = self.node.block_hash(*height).await?.ok_or_else(chain_changed)?;
@@ -392,8 +392,8 @@ impl Reader<'_> {
                 if *block != hash {
                     tracing::warn!(network = %self.network, %transfer, "a reorg undid it");
                     commands.push((transfer.0, Command::RevertTransfer { transfer }));
-                } else if is_settled && is_observed(transfer) {
-                    commands.push((transfer.0, Command::SettleTransfer { transfer }));
+                } else if is_finalized && is_observed(transfer) {
+                    commands.push((transfer.0, Command::FinalizeTransfer { transfer }));
                 }
             }
         }
@@ -580,10 +580,10 @@ impl Reader<'_> {
             return Ok(None);
         };
         let id = DepositId::derive(self.network, place);
-        // Our own internal move is nobody's deposit, and no reorg undoes a settled one.
+        // Our own internal move is nobody's deposit, and no reorg undoes a finalized one.
         let own = DepositId::derive(self.network, DepositSeen::transaction(place));
         let is_over = |state: &State| {
-            state.moved.contains(&own) || matches!(state.deposits.get(&id), Some(Deposit::Settled))
+            state.moved.contains(&own) || matches!(state.deposits.get(&id), Some(Deposit::Finalized))
         };
         if self.bus().read(is_over) {
             return Ok(None);

@@ -11,11 +11,11 @@ use strongroom_domain::{
 pub(super) struct RecentDeposits(BTreeMap<u64, BTreeSet<DepositId>>);
 
 impl RecentDeposits {
-    /// All deposits that weren't settled when the tip had the height `last`. Reads every deposit of the
+    /// All deposits that weren't finalized when the tip had the height `last`. Reads every deposit of the
     /// state, but only once after a start.
     pub(super) fn from_state(state: &State, network: Network, last: u64) -> Self {
         let mut recent = Self::default();
-        let depth = settled_after(state, network);
+        let depth = finalized_after(state, network);
         for (id, deposit) in &state.deposits {
             let Some(height) = watched_height(deposit, last, depth) else { continue };
             if deposit.seen().and_then(|seen| state.network_of(seen.wallet)) == Some(network) {
@@ -41,7 +41,7 @@ impl RecentDeposits {
 
     /// Forgets deposits that needn't be watched any more.
     pub(super) fn prune(&mut self, state: &State, network: Network, tip: u64) {
-        let depth = settled_after(state, network);
+        let depth = finalized_after(state, network);
         self.0.retain(|height, ids| {
             ids.retain(|id| {
                 let deposit = state.deposits.get(id);
@@ -93,41 +93,41 @@ pub(super) fn seen_on_chain(deposit: &Deposit) -> Option<&strongroom_domain::dep
         Deposit::Confirming(seen) | Deposit::PendingScreening { seen, .. } | Deposit::Credited(seen) => {
             Some(seen)
         }
-        Deposit::Unknown | Deposit::Reverted(_) | Deposit::Settled => None,
+        Deposit::Unknown | Deposit::Reverted(_) | Deposit::Finalized => None,
     }
 }
 
-/// The height of a deposit's block. `None` if the deposit is settled or undone, and needn't be watched.
+/// The height of a deposit's block. `None` if the deposit is finalized or undone, and needn't be watched.
 fn watched_height(deposit: &Deposit, tip: u64, depth: u64) -> Option<u64> {
     match deposit {
         Deposit::Confirming(seen) | Deposit::PendingScreening { seen, .. } => Some(seen.block.height),
         Deposit::Credited(seen) => {
             let height = seen.block.height;
-            (!is_settled(height, tip, depth)).then_some(height)
+            (!is_finalized(height, tip, depth)).then_some(height)
         }
-        Deposit::Unknown | Deposit::Reverted(_) | Deposit::Settled => None,
+        Deposit::Unknown | Deposit::Reverted(_) | Deposit::Finalized => None,
     }
 }
 
 /// The number of confirmations after which the policy expects no reorg.
-pub(super) fn settled_after(state: &State, network: Network) -> u64 {
+pub(super) fn finalized_after(state: &State, network: Network) -> u64 {
     let governance = state.governance.in_force().ok();
-    governance.map_or(u64::MAX, |governance| governance.policy.settled_after(network).into())
+    governance.map_or(u64::MAX, |governance| governance.policy.finalized_after(network).into())
 }
 
 /// Whether a block has `depth` confirmations. The block itself is the first.
-pub(super) const fn is_settled(height: u64, tip: u64, depth: u64) -> bool {
+pub(super) const fn is_finalized(height: u64, tip: u64, depth: u64) -> bool {
     tip >= height && tip.saturating_sub(height).saturating_add(1) >= depth
 }
 
-/// Confirmed payments that are not settled, by the height of their block, with that block's hash.
+/// Confirmed payments that are not finalized, by the height of their block, with that block's hash.
 pub(super) fn confirmed_payments(
     state: &State,
     network: Network,
 ) -> BTreeMap<u64, Vec<(TransferId, BlockHash)>> {
     let mut payments: BTreeMap<u64, Vec<_>> = BTreeMap::new();
     for id in &state.open_transfers {
-        // The members of a batch are undone and settled together with it.
+        // The members of a batch are undone and finalized together with it.
         if let Some(transfer @ Transfer::Confirmed(payment)) = state.transfers.get(id)
             && transfer.batch().is_none()
             && payment.attempts.request.intent.network() == network

@@ -227,15 +227,15 @@ impl Transfers {
         }
         let depths = self.bus.read(|state| {
             let policy = &state.governance.in_force().ok()?.policy;
-            Some((policy.confirmations.get(&network).copied()?, policy.settled_after(network)))
+            Some((policy.confirmations.get(&network).copied()?, policy.finalized_after(network)))
         });
-        let Some((required, settled)) = depths else {
+        let Some((required, finalized)) = depths else {
             let reason = format!("the policy has no number of confirmations for {network}");
             let action = "propose a policy with confirmations for this network";
             let wait = Wait::new(reason).alert(Role::Compliance, action);
             return Ok(OnChain::Over(Next::Wait(wait)));
         };
-        let chain_look = ChainLook { transfers: self, node, id, attempts, required, settled, tip };
+        let chain_look = ChainLook { transfers: self, node, id, attempts, required, finalized, tip };
         // Fails only if the semaphore was closed, which never happens.
         let _permit = lookups.acquire().await;
         chain_look.run(&submitted, &children, watching).await
@@ -264,7 +264,7 @@ struct ChainLook<'a> {
     /// The confirmations that make a payment final.
     required: u32,
     /// The confirmations that no reorg is expected to undo.
-    settled: u32,
+    finalized: u32,
     tip: BlockRef,
 }
 
@@ -334,7 +334,7 @@ impl ChainLook<'_> {
         // The money of a payment that came to nothing can be spent again at once, so that must stay so.
         let gives_back = attempt.returns == Some(ReturnPurpose::Cancellation)
             || matches!(&node_status, TransactionStatus::InBlock(block) if !block.succeeded);
-        let required = if gives_back { self.settled } else { self.required };
+        let required = if gives_back { self.finalized } else { self.required };
         let status = finality(node_status, required);
         if status == Finality::Missing {
             watching.not_found(attempt.authorized.attempt, self.tip.height);
@@ -385,11 +385,11 @@ impl ChainLook<'_> {
             Command::AbandonTransfer { transfer: id, abandoned, change }
         } else if outcome.block.succeeded {
             let request = &self.attempts.request;
-            // Nothing could end a call that took something else. So its alert lasts for `settled_after` blocks, and then
+            // Nothing could end a call that took something else. So its alert lasts for `finalized_after` blocks, and then
             // reconciliation takes over.
             if request.is_call()
                 && outcome.block.confirmations
-                    < u64::from(self.required.saturating_add(self.settled))
+                    < u64::from(self.required.saturating_add(self.finalized))
                 && let Some(alert) = self
                     .transfers
                     .check_taken(&request.intent, transaction, &outcome.block.at)

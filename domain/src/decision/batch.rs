@@ -266,7 +266,7 @@ fn copy_to_member(
             let transaction = signed.transaction.clone();
             event_of(id, AttemptSigned { raw: Bytes::default(), transaction, ..*signed })
         }
-        E::AttemptBroadcast(_) | E::AbandonmentApproved(_) | E::Settled(_) => {
+        E::AttemptBroadcast(_) | E::AbandonmentApproved(_) | E::Finalized(_) => {
             event_of(id, event.clone())
         }
         E::Confirmed(confirmed) => event_of(id, Confirmed { paid, fee, ..confirmed.clone() })

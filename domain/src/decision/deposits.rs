@@ -112,8 +112,8 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
 pub(super) fn seen(state: &State, id: DepositId) -> Result<&DepositSeen, Refusal> {
     let refusal = |reason| Refusal::new(ErrorCode::DepositState, reason);
     let deposit = state.deposits.get(&id).ok_or_else(|| refusal("there is no such deposit"))?;
-    let settled = || refusal("the deposit is settled: no reorg is expected to undo it");
-    deposit.seen().ok_or_else(settled)
+    let finalized = || refusal("the deposit is finalized: no reorg is expected to undo it");
+    deposit.seen().ok_or_else(finalized)
 }
 
 /// Credits a deposit. Until compliance and observers clear it, this only records that there are enough confirmations.

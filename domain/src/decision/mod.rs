@@ -267,7 +267,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::RequestMove(requested) => moves::request(state, &requested, now),
         C::RetireKey { wallet } => rotation::retire(state, wallet),
         C::RevertTransfer { transfer } => reorg::undo(state, transfer),
-        C::SettleTransfer { transfer } => reorg::settle(state, transfer),
+        C::FinalizeTransfer { transfer } => reorg::finalize(state, transfer),
         C::FailTransfer { transfer, reason, abstentions } => {
             stuck::check_gap(state, transfer)?;
             payment::fail(state, transfer, &reason, abstentions)

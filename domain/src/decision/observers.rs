@@ -110,7 +110,7 @@ fn booked_at(state: &State, wallet: WalletId, address: &Address, asset: Asset) -
         match deposit {
             Deposit::Confirming(_) => return None,
             Deposit::PendingScreening { seen, .. } => booked = booked.checked_add(seen.amount)?,
-            Deposit::Unknown | Deposit::Credited(_) | Deposit::Reverted(_) | Deposit::Settled => {}
+            Deposit::Unknown | Deposit::Credited(_) | Deposit::Reverted(_) | Deposit::Finalized => {}
         }
     }
     Some(booked)
@@ -144,7 +144,7 @@ fn hash_with_wallet(state: &State, wallet: WalletId, content: &impl Serialize) -
     let key = &state.key(active_wallet.key).existing().ok()?.public_key;
     let policy = state.policy().ok()?;
     let confirmations = policy.confirmations.get(&network);
-    let hashed = (network, key, confirmations, policy.settled_after(network), content);
+    let hashed = (network, key, confirmations, policy.finalized_after(network), content);
     serde_json::to_vec(&hashed).ok().map(|bytes| Digest::sha256(&bytes))
 }
 

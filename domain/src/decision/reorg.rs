@@ -48,8 +48,8 @@ fn remove_change(state: &State, payment: &ConfirmedPayment) -> DecisionResult {
 
 /// Records that the payment is so deep in its chain that no reorg is expected to undo it. Its transaction is
 /// forgotten then, so observers must have seen it before. Otherwise a false confirmation would leave no trace.
-pub(super) fn settle(state: &State, id: TransferId) -> DecisionResult {
-    let events = state.decide_transfer(id, transfer::Command::Settle)?;
+pub(super) fn finalize(state: &State, id: TransferId) -> DecisionResult {
+    let events = state.decide_transfer(id, transfer::Command::Finalize)?;
     observers::check(state, AttestedFact::Paid(id))?;
     Ok(events)
 }

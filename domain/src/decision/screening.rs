@@ -483,7 +483,7 @@ pub(crate) fn quorums(
     mut quorums: Quorums,
 ) -> Result<Quorums, Refusal> {
     if let ScreeningSubject::Deposit(id) = about {
-        // Once a deposit is settled, the log's readers have forgotten its source addresses. Then they count
+        // Once a deposit is finalized, the log's readers have forgotten its source addresses. Then they count
         // as listed.
         let seen = state.deposit(*id).seen();
         let is_listed = seen.map_or(Ok(Some(true)), |seen| is_from_listed(state, seen))?;

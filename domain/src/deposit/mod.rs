@@ -175,7 +175,7 @@ pub enum Deposit {
     Reverted(Box<DepositSeen>),
     /// Credited, and so deep in its chain that no reorg is expected to undo it. Readers of
     /// the log remember its id for a week, and then only the height of such blocks.
-    Settled,
+    Finalized,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -205,7 +205,7 @@ impl Deposit {
             Self::Unknown => "unknown",
             Self::Confirming(_) => "confirming",
             Self::PendingScreening { .. } => "pending-screening",
-            Self::Credited(_) | Self::Settled => "credited",
+            Self::Credited(_) | Self::Finalized => "credited",
             Self::Reverted(_) => "reverted",
         }
     }
@@ -217,7 +217,7 @@ impl Deposit {
 
     pub fn seen(&self) -> Option<&DepositSeen> {
         match self {
-            Self::Unknown | Self::Settled => None,
+            Self::Unknown | Self::Finalized => None,
             Self::Confirming(seen)
             | Self::PendingScreening { seen, .. }
             | Self::Credited(seen)
@@ -225,12 +225,12 @@ impl Deposit {
         }
     }
 
-    /// Settles a credited deposit whose block is at most at this height. Returns the height of its block, or `None` if
+    /// Finalizes a credited deposit whose block is at most at this height. Returns the height of its block, or `None` if
     /// nothing changes.
-    pub(crate) fn settle(&mut self, height: u64) -> Option<u64> {
+    pub(crate) fn finalize(&mut self, height: u64) -> Option<u64> {
         let Self::Credited(seen) = self else { return None };
         let deposit_height = Some(seen.block.height).filter(|own_height| *own_height <= height)?;
-        *self = Self::Settled;
+        *self = Self::Finalized;
         Some(deposit_height)
     }
 }
@@ -257,7 +257,7 @@ impl Aggregate for Deposit {
                 | Self::Credited(before),
                 Command::See(seen),
             ) if before.block == seen.block => Ok(Vec::new()),
-            (Self::Settled, Command::See(_)) => Ok(Vec::new()),
+            (Self::Finalized, Command::See(_)) => Ok(Vec::new()),
             (Self::Confirming(seen), Command::Credit { confirmations, required, is_cleared }) => {
                 let required = seen.required(required);
                 if confirmations < required {

@@ -23,7 +23,7 @@ fn policy(version: u32) -> Policy {
         destinations: Vec::new(),
         rules: Vec::new(),
         confirmations: BTreeMap::new(),
-        settled_after: [].into(),
+        finalized_after: [].into(),
         cancellation_fees: [].into(),
         tokens: Tokens::default(),
         gas_station: [].into(),

@@ -71,9 +71,9 @@ pub struct Policy {
     pub book_transfers: Vec<Requirement>,
     /// How many blocks make a deposit or a transfer final. The block that contains it is the first.
     pub confirmations: BTreeMap<Network, u32>,
-    /// See [`Policy::settled_after`].
+    /// See [`Policy::finalized_after`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub settled_after: BTreeMap<Network, u32>,
+    pub finalized_after: BTreeMap<Network, u32>,
     /// The most that a cancellation may cost if a quorum approved it, in base units of the native
     /// asset. The institution pays what is above the payment's max fee.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -139,18 +139,18 @@ pub struct PriceSource {
     pub max_age_s: u64,
 }
 
-/// The default for [`Policy::settled_after`], in blocks.
-const DEFAULT_SETTLED_AFTER: u32 = 100;
+/// The default for [`Policy::finalized_after`], in blocks.
+const DEFAULT_FINALIZED_AFTER: u32 = 100;
 
 impl Policy {
     /// Returns after how many blocks no reorg is expected to undo a transaction. Until
     /// then the server watches credited deposits and confirmed payments, and doesn't give back the
     /// money of a canceled payment.
-    pub fn settled_after(&self, network: Network) -> u32 {
-        let configured = self.settled_after.get(&network).copied();
+    pub fn finalized_after(&self, network: Network) -> u32 {
+        let configured = self.finalized_after.get(&network).copied();
         let confirmations = self.confirmations.get(&network).copied();
         // A payment on a node of ours is final at once.
-        let usual = if network.has_own_node() { 1 } else { DEFAULT_SETTLED_AFTER };
+        let usual = if network.has_own_node() { 1 } else { DEFAULT_FINALIZED_AFTER };
         configured.unwrap_or(usual).max(confirmations.unwrap_or_default())
     }
 

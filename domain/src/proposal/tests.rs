@@ -84,7 +84,7 @@ fn signed(opened: &Opened, n: u128, vote: Vote) -> VerifiedVote {
             destinations: Vec::new(),
             rules: Vec::new(),
             confirmations: BTreeMap::new(),
-            settled_after: [].into(),
+            finalized_after: [].into(),
             cancellation_fees: [].into(),
             tokens: Tokens::default(),
             gas_station: [].into(),

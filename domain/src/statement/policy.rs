@@ -113,7 +113,7 @@ impl PolicyParts {
             rules,
             book_transfers,
             confirmations,
-            settled_after,
+            finalized_after,
             cancellation_fees,
             tokens,
             gas_station,
@@ -132,7 +132,7 @@ impl PolicyParts {
             let need = phrase!("need {}", Phrase::join(", ", book_transfers));
             facts.add(phrase!("book transfers between accounts"), need, book_transfers);
         }
-        for (stage, depths) in [("confirmed", confirmations), ("settled", settled_after)] {
+        for (stage, depths) in [("confirmed", confirmations), ("finalized", finalized_after)] {
             for (network, blocks) in depths {
                 facts.add(
                     phrase!("{} on {}", stage, network),

@@ -60,7 +60,7 @@ pub enum Command {
     /// A reorg removed the block of a confirmed payment.
     Revert,
     /// No reorg is expected to undo the confirmed payment any more.
-    Settle,
+    Finalize,
     /// Ends the transfer, because others have spent what all of its transactions need. A quorum has
     /// seen that.
     Exclude {

@@ -165,7 +165,7 @@ events! {
     }
 
     /// No reorg is expected to undo the confirmed payment any more.
-    pub struct Settled = "transfer.settled" {}
+    pub struct Finalized = "transfer.finalized" {}
 
     /// A cancellation is final, so the payment can never take effect.
     pub struct Abandoned = "transfer.abandoned" {

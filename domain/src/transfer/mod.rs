@@ -128,7 +128,7 @@ impl Transfer {
         if let Self::Confirmed(payment) = self { Some(&payment.attempts) } else { self.attempts() }
     }
 
-    /// Whether it was requested, and is neither closed nor settled.
+    /// Whether it was requested, and is neither closed nor finalized.
     pub const fn is_open(&self) -> bool {
         !matches!(self, Self::Unknown | Self::Closed(_))
     }
@@ -209,7 +209,7 @@ impl Transfer {
             (Self::Confirmed(payment), E::Reverted(reverted)) => {
                 Self::Broadcast(Box::new(payment.undone_by(reverted)))
             }
-            (Self::Confirmed(_), E::Settled(_)) => Self::Closed(ClosedTransfer::Confirmed),
+            (Self::Confirmed(_), E::Finalized(_)) => Self::Closed(ClosedTransfer::Confirmed),
             (Self::Unknown | Self::Confirmed(_) | Self::Closed(_), _) => return None,
 
             // All other states are before the first attempt.
@@ -313,7 +313,7 @@ impl Aggregate for Transfer {
                 command,
             ) => attempts.decide(self, command),
             (Self::Confirmed(payment), C::Revert) => Ok(vec![payment.revert().into()]),
-            (Self::Confirmed(_), C::Settle) => Ok(vec![Settled {}.into()]),
+            (Self::Confirmed(_), C::Finalize) => Ok(vec![Finalized {}.into()]),
             (Self::Unknown | Self::Confirmed(_) | Self::Closed(_), _) => self.not_now(),
 
             // All other states are before the first attempt.

@@ -239,7 +239,7 @@ fn a_transfer_cannot_be_canceled_once_signing_starts() {
 }
 
 #[test]
-fn a_confirmed_payment_can_be_undone_until_it_is_settled() {
+fn a_confirmed_payment_can_be_undone_until_it_is_finalized() {
     let undone = Reverted { block: block() };
     given::<Transfer>(life(5)).when(Command::Revert).then_refused(ErrorCode::TransferState);
     let again = given::<Transfer>(life(6)).when(Command::Revert).then([undone.into()]);
@@ -256,6 +256,6 @@ fn a_confirmed_payment_can_be_undone_until_it_is_settled() {
             Err(ErrorCode::TransferState)
         );
     }
-    let settled = given::<Transfer>(life(6)).when(Command::Settle).then([Settled {}.into()]);
-    assert_eq!(settled, Transfer::Closed(ClosedTransfer::Confirmed));
+    let finalized = given::<Transfer>(life(6)).when(Command::Finalize).then([Finalized {}.into()]);
+    assert_eq!(finalized, Transfer::Closed(ClosedTransfer::Confirmed));
 }

@@ -76,7 +76,7 @@ pub fn policy() -> Policy {
             rule("permitted", RuleEffect::Permit),
         ],
         confirmations: BTreeMap::from([(Network::LITECOIN_REGTEST, 3), (Network::ETHEREUM_DEV, 2)]),
-        settled_after: [].into(),
+        finalized_after: [].into(),
         cancellation_fees: [].into(),
         tokens: Tokens::default(),
         gas_station: [].into(),

@@ -102,8 +102,8 @@ fn confirm_batch(attempt: u32, paid: u128, fee: u128) -> Command {
     Command::ConfirmTransfer { transfer: transfer(BATCH), confirmed, change }
 }
 
-fn settle(n: u8) -> Command {
-    Command::SettleTransfer { transfer: transfer(n) }
+fn finalize(n: u8) -> Command {
+    Command::FinalizeTransfer { transfer: transfer(n) }
 }
 
 fn propose(ledger: &TestLedger, subject: Subject) -> (ProposalId, Command) {
@@ -176,9 +176,9 @@ fn a_member_has_the_story_of_a_single_payment() {
     }
     assert_eq!([1, 2, 3].map(|n| fee_of(&ledger, n)), [167, 167, 166]);
     check_books(&ledger, 3_500, 0);
-    ledger.execute(settle(BATCH)).unwrap();
+    ledger.execute(finalize(BATCH)).unwrap();
     let expected = "requested approved batched attempt-authorized attempt-signed attempt-broadcast \
-                    confirmed settled";
+                    confirmed finalized";
     assert_eq!(story(&ledger, 2).join(" ").replace("transfer.", ""), expected);
     assert!(ledger.state.open_transfers.is_empty() && ledger.state.opened_at.is_empty());
 }
@@ -233,7 +233,7 @@ fn a_member_is_paid_and_ended_only_by_its_batch() {
     assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::WalletReserved);
     ledger.execute(sign(BATCH, 1)).unwrap();
     ledger.execute(confirm_batch(1, 3_000, 500)).unwrap();
-    ledger.refused(settle(1), ErrorCode::TransferState);
+    ledger.refused(finalize(1), ErrorCode::TransferState);
     assert!(ledger.execute(undo(1)).is_err());
 }
 
@@ -320,7 +320,7 @@ fn a_hidden_attempt_on_the_chain_pays_all_members() {
     let attempt = AttemptFound { attempt: 1, raw: vec![1].into(), transaction: transaction.into() };
     ledger.execute(Command::RecordFound { transfer: transfer(BATCH), attempt }).unwrap();
     let confirm = confirm_batch(1, 3_000, 500);
-    for step in [confirm.clone(), undo(BATCH), confirm, settle(BATCH)] {
+    for step in [confirm.clone(), undo(BATCH), confirm, finalize(BATCH)] {
         ledger.execute(step).unwrap();
     }
     assert_eq!(states(&ledger), ["confirmed"; 3]);
@@ -422,7 +422,7 @@ fn observers_must_see_the_batch_before_it_ends() {
     for step in [pay(&ledger, BATCH, 3, 700), sign(BATCH, 3), confirm_batch(3, 3_000, 700)] {
         ledger.execute(step).unwrap();
     }
-    ledger.refused(settle(BATCH), ErrorCode::ObserversMissing);
+    ledger.refused(finalize(BATCH), ErrorCode::ObserversMissing);
     assert_eq!(missing_observers(&ledger.state, AttestedFact::Paid(transfer(1))), 0);
 }
 

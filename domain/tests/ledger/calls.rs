@@ -419,7 +419,7 @@ fn an_allowance_is_remembered_until_it_is_revoked() {
     request_move(&mut ledger, REVOCATION);
     sign_attempt(&mut ledger, REVOCATION);
     ledger.execute(confirm(REVOCATION, 1, 0, None)).unwrap();
-    ledger.execute(Command::SettleTransfer { transfer: transfer(REVOCATION) }).unwrap();
+    ledger.execute(Command::FinalizeTransfer { transfer: transfer(REVOCATION) }).unwrap();
     assert!(ledger.state.allowances.is_empty());
 }
 
@@ -427,7 +427,7 @@ fn an_allowance_is_remembered_until_it_is_revoked() {
 fn a_revoked_allowance_is_forgotten_with_its_call() {
     let mut ledger = called();
     for n in [CALL, GRANT, REVOCATION] {
-        ledger.execute(Command::SettleTransfer { transfer: transfer(n) }).unwrap();
+        ledger.execute(Command::FinalizeTransfer { transfer: transfer(n) }).unwrap();
     }
     forget(&mut ledger);
     assert!(ledger.state.allowances.is_empty());

@@ -198,16 +198,16 @@ fn a_lost_balance_is_missing_until_it_returns() {
 }
 
 #[test]
-fn a_deposit_is_settled_once_a_later_one_shows_how_deep_it_is() {
+fn a_deposit_is_finalized_once_a_later_one_shows_how_deep_it_is() {
     let mut ledger = TestLedger::with_wallets();
     let first = ledger.deposit(LTC_WALLET, 1, 5_000);
     let later = seen(LTC_WALLET, 2, 7);
     let again = seen(LTC_WALLET, 1, 5_000).1;
     ledger.execute(Command::SeeDeposit { deposit: later.0, seen: later.1 }).unwrap();
-    let confirmations = standing_policy(&ledger).settled_after(Network::LITECOIN_REGTEST) - 1;
+    let confirmations = standing_policy(&ledger).finalized_after(Network::LITECOIN_REGTEST) - 1;
     assert!(matches!(ledger.state.deposits[&first], Deposit::Credited(_)));
     ledger.execute(Command::CreditDeposit { deposit: later.0, confirmations }).unwrap();
-    assert_eq!(ledger.state.deposits[&first], Deposit::Settled);
+    assert_eq!(ledger.state.deposits[&first], Deposit::Finalized);
     assert_eq!(ledger.execute(Command::SeeDeposit { deposit: first, seen: again }), Ok(vec![]));
     ledger.refused(Command::RevertDeposit { deposit: first }, ErrorCode::DepositState);
     ledger.execute(Command::RevertDeposit { deposit: later.0 }).unwrap();

@@ -64,7 +64,7 @@ pub(crate) fn pay(ledger: &mut TestLedger, intent: Intent) {
         Command::RecordSigned { transfer, signed },
         Command::RecordBroadcast { transfer, attempt: 1 },
         Command::ConfirmTransfer { transfer, confirmed, change },
-        Command::SettleTransfer { transfer },
+        Command::FinalizeTransfer { transfer },
     ] {
         ledger.write(command).unwrap();
     }
@@ -131,7 +131,7 @@ fn an_invented_height_does_not_make_later_deposits_too_old() {
     let mut ledger = TestLedger::funded();
     let invented = 1 << 40;
     deposit(&mut ledger, invented);
-    // It settles the one before.
+    // It finalizes the one before.
     deposit(&mut ledger, invented + 1_000);
     for height in [2_000, 3_000] {
         forget(&mut ledger);
@@ -142,7 +142,7 @@ fn an_invented_height_does_not_make_later_deposits_too_old() {
 #[test]
 fn a_forgotten_deposit_is_not_credited_again() {
     let mut ledger = TestLedger::funded();
-    // It settles the deposits in blocks 1 to 3.
+    // It finalizes the deposits in blocks 1 to 3.
     deposit(&mut ledger, 1_000);
     let see = |n| {
         let (deposit, seen) = seen(ETH_WALLET, n, 600_000);

@@ -216,7 +216,7 @@ fn gas_is_nobodys_deposit_after_its_move_was_forgotten() {
     let requested = gas(TransferId::for_gas(token, ledger.now), 500, 500);
     let transfer = requested.intent.transfer;
     carry_out(&mut ledger, 1, requested);
-    ledger.execute(Command::SettleTransfer { transfer }).unwrap();
+    ledger.execute(Command::FinalizeTransfer { transfer }).unwrap();
     let place = txid(0x81);
     let usual = seen(ETH_WALLET, 1, 500).1;
     let deposit = DepositId::derive(ETH.network(), place.as_str());

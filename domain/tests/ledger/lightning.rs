@@ -619,7 +619,7 @@ fn a_paid_invoice_is_remembered_until_it_expires() {
     ledger.execute(ask(&ledger, 2, first.clone())).unwrap();
     ledger.approve(transfer_proposal(2), &[ANN, BEN]);
     carry_out(&mut ledger, 2, 50_000, None);
-    ledger.execute(Command::SettleTransfer { transfer: transfer(2) }).unwrap();
+    ledger.execute(Command::FinalizeTransfer { transfer: transfer(2) }).unwrap();
     forget(&mut ledger);
     assert!(!ledger.state.transfers.contains_key(&transfer(2)));
     let again = ask(&ledger, 3, Intent { transfer: transfer(3), ..first });

@@ -372,12 +372,12 @@ fn must_agree_before_a_payment_fails_on_its_chain() {
 fn waiting_settlement(ledger: TestLedger) -> Waiting {
     let mut ledger = waiting_failure(ledger).ledger;
     ledger.execute(confirm(1, 1, 1_000, None)).unwrap();
-    let step = Command::SettleTransfer { transfer: transfer(1) };
+    let step = Command::FinalizeTransfer { transfer: transfer(1) };
     Waiting { ledger, fact: AttestedFact::Paid(transfer(1)), step }
 }
 
 #[test]
-fn must_agree_before_a_payment_is_settled() {
+fn must_agree_before_a_payment_is_finalized() {
     let ledger = check_must_agree(waiting_settlement(observed_book()));
     assert!(!ledger.state.open_transfers.contains(&transfer(1)));
 }
@@ -509,11 +509,11 @@ fn a_signature_fits_no_policy_with_other_confirmations() {
         policy.confirmations.insert(ETH.network(), 3);
     });
     confirmed_later.refused(command.clone(), ErrorCode::AttestationInvalid);
-    let mut settled_later = ledger;
-    enact(&mut settled_later, proposal_id(OTHER_PROPOSAL), |policy| {
-        policy.settled_after.insert(ETH.network(), 12_345);
+    let mut finalized_later = ledger;
+    enact(&mut finalized_later, proposal_id(OTHER_PROPOSAL), |policy| {
+        policy.finalized_after.insert(ETH.network(), 12_345);
     });
-    settled_later.refused(command, ErrorCode::AttestationInvalid);
+    finalized_later.refused(command, ErrorCode::AttestationInvalid);
 }
 
 #[test]

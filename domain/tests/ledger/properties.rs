@@ -59,7 +59,7 @@ enum Step {
     Confirm(u8, u32, bool),
     /// A reorg undoes a confirmed payment.
     Undo(u8),
-    Settle(u8),
+    Finalize(u8),
     Fail(u8),
     FailOnChain(u8, u32),
     AskPolicy(u8),
@@ -103,7 +103,7 @@ fn step() -> impl Strategy<Value = Step> {
         4 => (n(), attempt(), prop::bool::weighted(0.9))
             .prop_map(|(n, attempt, right)| Step::Confirm(n, attempt, right)),
         4 => n().prop_map(Step::Undo),
-        1 => n().prop_map(Step::Settle),
+        1 => n().prop_map(Step::Finalize),
         2 => n().prop_map(Step::Fail),
         1 => (n(), attempt()).prop_map(|(n, attempt)| Step::FailOnChain(n, attempt)),
         1 => (0_u8..3).prop_map(Step::AskPolicy),
@@ -248,7 +248,7 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
         Step::Broadcast(n, attempt) => broadcast(n, attempt),
         Step::Confirm(n, attempt, right) => return confirmation(ledger, n, attempt, right),
         Step::Undo(n) => Command::RevertTransfer { transfer: transfer(n) },
-        Step::Settle(n) => Command::SettleTransfer { transfer: transfer(n) },
+        Step::Finalize(n) => Command::FinalizeTransfer { transfer: transfer(n) },
         Step::Fail(n) => ledger.fail(n),
         Step::FailOnChain(n, attempt) => fail_on_chain(n, attempt),
         Step::AskPolicy(which) => Command::Propose {

@@ -42,7 +42,7 @@ fn change_that_a_finalized_transfer_spent_does_not_return() {
     let funds =
         |ledger: &TestLedger| ledger.state.wallets[&LTC_WALLET].active().unwrap().funds.clone();
     let before = funds(&ledger);
-    ledger.execute(Command::SettleTransfer { transfer: transfer(2) }).unwrap();
+    ledger.execute(Command::FinalizeTransfer { transfer: transfer(2) }).unwrap();
     ledger.execute(undo(1)).unwrap();
     ledger.execute(confirm(1, 1, 1_000, Some(598_600))).unwrap();
     assert_eq!(funds(&ledger), before);

@@ -140,8 +140,8 @@ pub(crate) fn undo(n: u8) -> Command {
     Command::RevertTransfer { transfer: transfer(n) }
 }
 
-fn settle(n: u8) -> Command {
-    Command::SettleTransfer { transfer: transfer(n) }
+fn finalize(n: u8) -> Command {
+    Command::FinalizeTransfer { transfer: transfer(n) }
 }
 
 pub(crate) fn propose_and_approve(ledger: &mut TestLedger, n: u8, subject: Subject) {
@@ -209,7 +209,7 @@ pub(crate) fn history() -> Vec<RecordedEntry> {
     play(&mut ledger, 1);
     pay_and_broadcast(&mut ledger, 9, ETH_WALLET);
     let confirm = || confirm_attempt(9, 1, None, 400, Vec::new());
-    for command in [confirm(), undo(9), confirm(), settle(9)] {
+    for command in [confirm(), undo(9), confirm(), finalize(9)] {
         ledger.execute(command).unwrap();
     }
     pay_and_broadcast(&mut ledger, 10, ETH_WALLET);
@@ -294,7 +294,7 @@ fn everything_that_can_happen_to_a_stuck_payment_is_lawful() {
         "account.hold-raised",
         "wallet.reservation-raised",
         "transfer.reverted",
-        "transfer.settled",
+        "transfer.finalized",
         "wallet.reservation-restored",
         "wallet.account-nonces-skipped",
     ] {
@@ -522,7 +522,7 @@ fn a_reverted_payment_stays_held_until_its_chain_decides() {
         ledger.authorized(1, 1).unwrap_err();
         ledger.execute(confirm).unwrap();
         assert_eq!(held(&ledger, wallet), (1_800_000 - 1_450, 0));
-        ledger.execute(settle(1)).unwrap();
+        ledger.execute(finalize(1)).unwrap();
         assert_eq!(status(&ledger, 1), "confirmed");
         ledger.refused(undo(1), ErrorCode::TransferState);
     }

@@ -124,14 +124,14 @@ fn a_payment_of_a_withheld_deposit_ends_if_it_is_redirected() {
 /// The sender's institution can name another address after weeks. By then the log's readers have forgotten the sender,
 /// who could be listed.
 #[test]
-fn those_who_lift_freezes_can_send_a_settled_deposit_elsewhere() {
+fn those_who_lift_freezes_can_send_a_finalized_deposit_elsewhere() {
     let (mut ledger, first) = returned();
     let (deposit, seen) = seen(LTC_WALLET, 10, 1_000);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 1_000 }).unwrap();
     ledger.execute(withhold(&ledger, 3, deposit, SENDER)).unwrap();
     ledger.approve(proposal_id(3), &[ANN, BEN]);
-    assert_eq!(ledger.state.deposits[&first], Deposit::Settled);
+    assert_eq!(ledger.state.deposits[&first], Deposit::Finalized);
     ledger.execute(withhold(&ledger, 4, first, "rltc1qother")).unwrap();
     ledger.approve(proposal_id(4), &[ANN, BEN]);
     ledger.refused(pay(&ledger, first, address("rltc1qother")), ErrorCode::AccountRestricted);

@@ -278,10 +278,10 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         // The transfer isn't over, because its transactions can still get into another block.
         E::Reverted(_) => {
             let none = Value::Null;
-            let unsettled = json!({
+            let unfinalized = json!({
                 "block_height": none, "block_hash": none, "paid": none, "fee": none,
             });
-            set_state("broadcast", unsettled)
+            set_state("broadcast", unfinalized)
         }
         E::Abandoned(Abandoned { attempt, transaction, block, fee }) => {
             set_state("abandoned", in_block(*attempt, transaction, block, Amount::ZERO, *fee))
@@ -298,9 +298,9 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         E::Rejected(_) => set_state("rejected", json!({})),
         E::Canceled(_) => set_state("canceled", json!({})),
         E::Expired(_) => set_state("expired", json!({})),
-        // These leave the state as it is. A settled transfer is confirmed already, and the blockchain decides what
+        // These leave the state as it is. A finalized transfer is confirmed already, and the blockchain decides what
         // becomes of an abandoned one.
-        E::Settled(_)
+        E::Finalized(_)
         | E::AbandonmentApproved(_)
         | E::AttemptRefused(_)
         | E::AttemptFound(_)

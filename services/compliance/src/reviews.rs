@@ -36,7 +36,7 @@ pub(crate) fn first_open(state: &State, about: &ScreeningSubject) -> Option<Scre
 }
 
 /// The payments that aren't over and follow `after`: first deposits, then transfers. The newest transfers come first,
-/// because `State::open_transfers` has each until it is settled, and the old ones rarely wait for officers.
+/// because `State::open_transfers` has each until it is finalized, and the old ones rarely wait for officers.
 pub(crate) fn open_payments(
     state: &State,
     after: Option<&ScreeningSubject>,

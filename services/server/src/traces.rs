@@ -190,7 +190,7 @@ impl Traces {
 }
 
 impl TransferEnd {
-    /// `None` if the event doesn't finish a transfer. A transfer is settled much later than it is confirmed, but then
+    /// `None` if the event doesn't finish a transfer. A transfer is finalized much later than it is confirmed, but then
     /// nobody waits for it.
     fn in_event(recorded_event: RecordedEvent<'_>) -> Option<Self> {
         let RecordedEvent { head, stream, event, .. } = recorded_event;

@@ -650,7 +650,7 @@ impl Heist {
                 Command::ClearTransfer { transfer },
             ])?,
             3 => Command::RevertTransfer { transfer },
-            4 => Command::SettleTransfer { transfer },
+            4 => Command::FinalizeTransfer { transfer },
             5 => Command::LapseTransfer { transfer, lapsed: Lapsed { block: block() } },
             6 => Command::FailTransfer { transfer, reason, abstentions: Vec::new() },
             7 => {

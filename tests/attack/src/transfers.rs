@@ -78,7 +78,7 @@ impl Heist {
             }
             Transfer::Confirmed(_) => {
                 self.observe(AttestedFact::Paid(transfer));
-                self.submit(Command::SettleTransfer { transfer }).then_some(())?;
+                self.submit(Command::FinalizeTransfer { transfer }).then_some(())?;
             }
             _ => return None,
         }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use strongroom_domain::{AccountId, Asset, Network};
 use strongroom_sandbox::deployment::{Deployment, Desk, Networks};
-use strongroom_sandbox::journey::{Custody, CONFIRMED_DEPTH, SETTLED, TIMEOUT, text};
+use strongroom_sandbox::journey::{Custody, CONFIRMED_DEPTH, FINALIZED_DEPTH, TIMEOUT, text};
 use strongroom_sandbox::regtest::{
     Anvil, COIN, ISSUED_COIN, Mode, ROUTER, STAKING_POOL, VAULT, WRAPPED_ETHER,
 };
@@ -389,10 +389,10 @@ fn a_reverted_call_costs_its_fee(contracts: &Contracts) {
     contracts.node.mine(1);
     desk.wait_for(&call, &["broadcast"]);
     contracts.node.behave_now(&contracts.addresses["vault"], Mode::Paused);
-    // The allowance ends at once, although the call fails only when its block is settled.
+    // The allowance ends at once, although the call fails only when its block is finalized.
     contracts.finish_call(&call, "broadcast");
     assert_eq!(contracts.allowance("vault"), 0);
-    contracts.node.mine(SETTLED);
+    contracts.node.mine(FINALIZED_DEPTH);
     desk.wait_for(&call, &["failed"]);
     contracts.await_books();
     assert!(desk.available(&contracts.fund.account) < ether_before);
@@ -414,7 +414,7 @@ fn a_quorum_credits_what_a_contract_did_not_take() {
     contracts.await_available(&contracts.fund, "vault", 150 * DOLLAR);
     contracts.desk.waits_for(&call, "the call took 50");
 
-    contracts.node.mine(SETTLED);
+    contracts.node.mine(FINALIZED_DEPTH);
     contracts.desk.wait_for(&call, &["confirmed"]);
     contracts.await_available(&contracts.fund, "usdc", 800 * DOLLAR);
     strongroom.reconcile();

@@ -6,7 +6,7 @@
 
 use strongroom_domain::{Asset, Network, key::Protocol};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Payment, SETTLED, amounts, text};
+use strongroom_sandbox::journey::{Payment, FINALIZED_DEPTH, amounts, text};
 use strongroom_sandbox::regtest::Devnet;
 
 const NETWORK: Network = Network::STARKNET_DEV;
@@ -95,7 +95,7 @@ fn a_reverted_starknet_payment_costs_only_its_fee() {
     node.burn(&payment.custody.address, strk - amount);
     strongroom.server.start();
     strongroom.desk.wait_for(&transfer, &["broadcast"]);
-    strongroom.networks.mine(NETWORK, SETTLED);
+    strongroom.networks.mine(NETWORK, FINALIZED_DEPTH);
     strongroom.desk.wait_for(&transfer, &["failed"]);
     let left = strongroom.desk.available(&account);
     assert!(left < before && before - left < max_fee, "it cost its fee, and nothing else");

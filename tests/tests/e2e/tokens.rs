@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, key::Protocol};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Custody, CONFIRMED_DEPTH, Payment, SETTLED, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{Custody, CONFIRMED_DEPTH, Payment, FINALIZED_DEPTH, TIMEOUT, amounts, text};
 use strongroom_sandbox::regtest::{APES, COIN, Mode, SILENT_COIN, SWORDS};
 
 const DEPOSITED: u128 = 250_000_000;
@@ -201,7 +201,7 @@ fn a_token_transfer_that_fails_costs_at_most_the_fee() {
     desk.wait_for(&transfer, &["broadcast"]);
     strongroom.networks.ethereum.behave_now(&held.contract, Mode::ReturnsFalse);
     // The transfer fails only when no reorg can undo the transaction any more.
-    strongroom.networks.mine(Network::ETHEREUM_DEV, SETTLED);
+    strongroom.networks.mine(Network::ETHEREUM_DEV, FINALIZED_DEPTH);
     desk.wait_for(&transfer, &["failed"]);
     assert_eq!(desk.available(&held.custody.account), DEPOSITED, "the token is where it was");
     assert!(desk.available(&held.native) < before, "the network took its fee");

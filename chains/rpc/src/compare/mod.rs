@@ -28,7 +28,7 @@ use tokio::task::yield_now;
 pub struct WalletScan {
     network: Network,
     node: Arc<dyn ChainNode>,
-    /// The unsettled transfers that the log had already booked when the search began.
+    /// The unfinalized transfers that the log had already booked when the search began.
     booked: BTreeSet<TransferId>,
     /// The transfers that it had not booked yet. They can be booked and finalized before the search ends.
     unbooked: BTreeMap<TransferId, Attempts>,
@@ -173,7 +173,7 @@ async fn spent_by_us(
     Ok(spent)
 }
 
-/// Returns the transfers that the log has booked, but not yet settled.
+/// Returns the transfers that the log has booked, but not yet finalized.
 fn confirmed_transfers(state: &State) -> BTreeSet<TransferId> {
     let is_confirmed =
         |id: &TransferId| matches!(state.transfers.get(id), Some(Transfer::Confirmed(_)));

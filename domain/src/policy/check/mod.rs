@@ -153,19 +153,19 @@ impl Policy {
         if self.confirmations.values().any(|blocks| *blocks == 0) {
             return invalid("a network's confirmations must be at least 1");
         }
-        let settles_too_early = |(network, blocks): (&Network, &u32)| {
+        let finalizes_too_early = |(network, blocks): (&Network, &u32)| {
             self.confirmations.get(network).is_none_or(|confirmations| blocks < confirmations)
         };
-        if self.settled_after.iter().any(settles_too_early) {
-            return invalid("settled_after must be at least a network's confirmations");
+        if self.finalized_after.iter().any(finalizes_too_early) {
+            return invalid("finalized_after must be at least a network's confirmations");
         }
         // A node's new gate counts its events from 1 again. If anything there waited for a second block, that would look
         // like a reorg.
         let waits = |(network, blocks): (&Network, &u32)| network.has_own_node() && *blocks > 1;
-        if self.confirmations.iter().chain(&self.settled_after).any(waits) {
+        if self.confirmations.iter().chain(&self.finalized_after).any(waits) {
             return invalid(
                 "payments on a node of the institution's own are confirmed at once: its network's \
-                 confirmations and settled_after can only be 1",
+                 confirmations and finalized_after can only be 1",
             );
         }
         self.check_tokens()?;

@@ -92,7 +92,7 @@ pub(in crate::policy) fn policy(more: impl IntoIterator<Item = PolicyRule>) -> P
             (Network::LITECOIN_REGTEST, 6),
             (Network::ETHEREUM_DEV, 12),
         ]),
-        settled_after: [].into(),
+        finalized_after: [].into(),
         cancellation_fees: [].into(),
         tokens: Tokens::default(),
         gas_station: [].into(),

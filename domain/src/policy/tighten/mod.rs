@@ -84,7 +84,7 @@ impl Policy {
         self.sources_tighten(old)
     }
 
-    /// Compares when transactions count as final and as settled, and what a cancellation may cost.
+    /// Compares when transactions count as confirmed and as finalized, and what a cancellation may cost.
     fn networks_tighten(&self, old: &Self) -> Result<(), Refusal> {
         let needs_as_many_blocks = self.confirmations.len() == old.confirmations.len()
             && old.confirmations.iter().all(|(network, blocks)| {
@@ -94,9 +94,9 @@ impl Policy {
             return looser("a network needs fewer confirmations, or was added or removed");
         }
         let is_earlier =
-            |network: &Network| self.settled_after(*network) < old.settled_after(*network);
-        if self.settled_after.keys().chain(old.settled_after.keys()).any(is_earlier) {
-            return looser("transactions of a network are settled after fewer blocks");
+            |network: &Network| self.finalized_after(*network) < old.finalized_after(*network);
+        if self.finalized_after.keys().chain(old.finalized_after.keys()).any(is_earlier) {
+            return looser("transactions of a network are finalized after fewer blocks");
         }
         let costs_more = |(network, max_fee): (&Network, &Amount)| {
             old.cancellation_fees.get(network).is_none_or(|old_max_fee| max_fee > old_max_fee)

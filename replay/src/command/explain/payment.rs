@@ -84,7 +84,7 @@ impl PaymentNarrator<'_> {
                 "According to the server, a reorg undid it: {} is no longer on the blockchain.",
                 block(&reverted.block)
             ),
-            TransferEvent::Settled(_) => "No reorg should undo it: enough blocks follow.".into(),
+            TransferEvent::Finalized(_) => "No reorg should undo it: enough blocks follow.".into(),
             TransferEvent::Abandoned(abandoned) => format!(
                 "Attempt {} canceled it on the blockchain: the payment can't happen any more.\n{}",
                 abandoned.attempt,

@@ -214,7 +214,7 @@ const fn chapter(event: &TransferEvent) -> ChapterTitle {
         | TransferEvent::AttemptBroadcast(_) => ChapterTitle::Transaction,
         TransferEvent::Confirmed(_)
         | TransferEvent::Reverted(_)
-        | TransferEvent::Settled(_)
+        | TransferEvent::Finalized(_)
         | TransferEvent::Abandoned(_)
         | TransferEvent::Lapsed(_)
         | TransferEvent::Failed(_)

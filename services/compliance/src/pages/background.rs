@@ -82,7 +82,7 @@ pub(super) fn listed_address(site: &Site, address: &Address) -> Option<ListedAdd
     Some(ListedAddress { address: address.clone(), list, published, entry })
 }
 
-/// Says what the client's last payments of this kind were. This server forgets settled payments, so it asks the
+/// Says what the client's last payments of this kind were. This server forgets finalized payments, so it asks the
 /// custody server.
 pub(super) async fn usual_payments(site: &Site, payment: &WaitingPayment) -> String {
     let filter = if payment.is_deposit() {

@@ -172,7 +172,7 @@ impl Observer {
             | Deposit::Confirming(_)
             | Deposit::PendingScreening { .. }
             | Deposit::Credited(_)
-            | Deposit::Settled => None,
+            | Deposit::Finalized => None,
         }
     }
 

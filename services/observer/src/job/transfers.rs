@@ -22,7 +22,7 @@ const SEARCH_DEPTH: u64 = 2_016;
 #[derive(Default)]
 pub(super) struct TransferMemory {
     /// The payment that the log has called confirmed. It is kept here, because where no rule demands observers, the server
-    /// can settle it at once. Then the log's state forgets its transaction.
+    /// can finalize it at once. Then the log's state forgets its transaction.
     payment: Option<ClaimedPayment>,
     is_payment_on_chain: bool,
     /// The height up to which the chain has no transaction that would end the transfer.
@@ -45,7 +45,7 @@ struct OpenTransfer {
     fact: AttestedFact,
     content: Digest,
     /// The confirmations that no reorg is expected to undo.
-    settled_after: u64,
+    finalized_after: u64,
     /// Whether nothing but its expiry excludes a transaction.
     must_expire: bool,
     /// Whether its transactions have an account nonce.
@@ -115,7 +115,7 @@ impl Observer {
         Some(OpenTransfer {
             fact,
             content: fact_content(state, fact)?,
-            settled_after: policy.settled_after(context.wallet.active_wallet.network).into(),
+            finalized_after: policy.finalized_after(context.wallet.active_wallet.network).into(),
             must_expire: context.next_at().ok()?.is_some(),
             has_nonce,
             unpaying_transactions,
@@ -190,7 +190,7 @@ fn claimed_payment(state: &State, id: TransferId) -> Option<ClaimedPayment> {
     })
 }
 
-/// Whether a transaction that paid nobody has used the UTXOs, nonce or receipt that all attempts need, and is settled.
+/// Whether a transaction that paid nobody has used the UTXOs, nonce or receipt that all attempts need, and is finalized.
 async fn is_excluded(
     chain: &Chain,
     transfer: &OpenTransfer,
@@ -217,7 +217,7 @@ async fn is_excluded(
     if confirmations.is_none() {
         memory.absent_until = Some(tip);
     }
-    Ok(confirmations >= Some(transfer.settled_after))
+    Ok(confirmations >= Some(transfer.finalized_after))
 }
 
 /// Whether a transaction uses something that every payment among the attempts needs. Signers have checked this only for
@@ -246,7 +246,7 @@ async fn have_all_ended(chain: &Chain, transfer: &OpenTransfer) -> Result<bool, 
         let Some(transaction) = id else { return Ok(false) };
         let has_ended = match chain.node.status(transaction, 0).await? {
             TransactionStatus::InBlock(block) => {
-                !block.succeeded && block.confirmations >= transfer.settled_after
+                !block.succeeded && block.confirmations >= transfer.finalized_after
             }
             TransactionStatus::InMempool => false,
             TransactionStatus::Unknown => expires.is_some_and(|expires| expires < final_time),

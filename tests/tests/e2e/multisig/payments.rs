@@ -12,7 +12,7 @@ use std::{
 use strongroom_domain::Network;
 use strongroom_sandbox::{
     deployment::{Deployment, Networks},
-    journey::{Custody, CONFIRMED_DEPTH, Payment, SETTLED, TIMEOUT, amounts, text},
+    journey::{Custody, CONFIRMED_DEPTH, Payment, FINALIZED_DEPTH, TIMEOUT, amounts, text},
     regtest::BitcoinRegtest as _,
 };
 use tempfile::TempDir;
@@ -239,7 +239,7 @@ fn a_payment_that_cosigners_broadcast_themselves_is_found() {
     let fourth = session.completed("fourth", amount);
     abandon(&strongroom, &fourth.transfer);
     session.cancel("gone", &fourth.transfer);
-    strongroom.networks.mine(NETWORK, SETTLED);
+    strongroom.networks.mine(NETWORK, FINALIZED_DEPTH);
     strongroom.desk.wait_for(&fourth.transfer, &["abandoned"]);
 
     let log = strongroom.log_file().display().to_string();

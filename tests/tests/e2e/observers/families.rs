@@ -20,7 +20,7 @@ use super::stolen_log::StolenLog;
 use super::{AlertReceiver, await_signature, enroll_observer};
 
 /// The confirmations after which a cancellation counts. They are few, because both programs read each block.
-const SETTLED_AFTER: u32 = 8;
+const FINALIZED_AFTER: u32 = 8;
 /// Longer than a transaction is valid on Tron, in seconds.
 const EXPIRED_ON_TRON: u32 = 3_700;
 /// The number of the only proof of reserves.
@@ -55,7 +55,7 @@ fn run_scenario(nodes: Networks, networks: &[Network]) {
     let rows: Vec<_> =
         networks.iter().map(|network| NetworkRow::open(&strongroom, *network)).collect();
     let models = inflate_wallets(&mut strongroom, &rows);
-    settle_sooner(&strongroom, networks);
+    finalize_sooner(&strongroom, networks);
     let alerts = enroll_observer(&mut strongroom);
 
     // The observer doesn't run yet. At its start it finds true and false things together in the log.
@@ -210,10 +210,10 @@ fn inflate_wallets(strongroom: &mut Deployment, rows: &[NetworkRow]) -> Vec<Depo
 }
 
 /// Lets cancellations count after few blocks. From its next start on, the server also notices soon that one has expired.
-fn settle_sooner(strongroom: &Deployment, networks: &[Network]) {
+fn finalize_sooner(strongroom: &Deployment, networks: &[Network]) {
     let mut policy = strongroom.desk.policy();
     for network in networks {
-        policy["settled_after"][network.name()] = json!(SETTLED_AFTER);
+        policy["finalized_after"][network.name()] = json!(FINALIZED_AFTER);
     }
     strongroom.desk.enact(policy);
     strongroom
@@ -375,7 +375,7 @@ fn real_cancellations_free_the_money(strongroom: &Deployment, payments: &[Abando
             strongroom.networks.tron().halt(EXPIRED_ON_TRON);
         }
         // Some nodes show a block only once others follow it.
-        strongroom.networks.mine(payment.network(), SETTLED_AFTER + CONFIRMED_DEPTH);
+        strongroom.networks.mine(payment.network(), FINALIZED_AFTER + CONFIRMED_DEPTH);
     }
     for abandoned in payments {
         let AbandonedPayment { transfer, payment, balance } = abandoned;

@@ -35,7 +35,7 @@ impl StolenLog {
         self.runtime.block_on(self.bus.execute(request)).map(drop)
     }
 
-    /// Returns the deposits that aren't settled yet.
+    /// Returns the deposits that aren't finalized yet.
     pub(super) fn deposits(&self) -> Vec<DepositSeen> {
         self.bus.read(|state| state.deposits.values().filter_map(Deposit::seen).cloned().collect())
     }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Desk, Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Payment, SETTLED, amounts, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Payment, FINALIZED_DEPTH, amounts, text};
 
 use super::start;
 
@@ -115,7 +115,7 @@ fn a_quorum_cancels_a_batch_for_all_members() {
     strongroom.desk.cancel_stuck(&batch);
     let cancellation = strongroom.desk.await_attempt(&transfers[0], 2, "broadcast_at");
     assert_eq!(cancellation["purpose"], "cancellation");
-    strongroom.networks.mine(network, SETTLED);
+    strongroom.networks.mine(network, FINALIZED_DEPTH);
     let fees: u128 = ended(&strongroom, &transfers, "abandoned").iter().map(fee_paid).sum();
     assert_eq!(fees, fee_paid(&strongroom.desk.wait_for(&batch, &["abandoned"])));
     assert_eq!(strongroom.desk.available(&payments[0].custody.account), before - fees);

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, SETTLED, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, text};
 use strongroom_sandbox::regtest::{BitcoinRegtest as _, Core};
 
 use super::start;
@@ -85,7 +85,7 @@ fn a_cheap_payment_is_replaced_or_canceled() {
     assert_eq!(canceled["purpose"], "cancellation");
     assert_eq!(pool(&strongroom), [text(&canceled, "txid")]);
     assert!(fee_of(&canceled) > fee_of(&paid));
-    strongroom.networks.mine(NETWORK, SETTLED);
+    strongroom.networks.mine(NETWORK, FINALIZED_DEPTH);
     let story = strongroom.desk.wait_for(&transfer, &["abandoned"]);
     let left = strongroom.desk.available(&payments[0].custody.account);
     assert_eq!(left, before - fee_paid(&story), "everything but the fee is the client's again");

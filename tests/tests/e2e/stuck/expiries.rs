@@ -4,7 +4,7 @@
 
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, SETTLED, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, text};
 
 use super::start;
 
@@ -87,7 +87,7 @@ fn a_canceled_cardano_payment_spends_its_utxos() {
     node.hold(false);
     let canceled = desk.await_attempt(&transfer, 3, "broadcast_at");
     assert_eq!(canceled["purpose"], "cancellation");
-    strongroom.networks.mine(network, SETTLED);
+    strongroom.networks.mine(network, FINALIZED_DEPTH);
     let story = desk.wait_for(&transfer, &["abandoned"]);
     let left = desk.available(&payments[0].custody.account);
     assert_eq!(left, before - fee_paid(&story));

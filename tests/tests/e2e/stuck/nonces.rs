@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, SETTLED, amounts, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, amounts, text};
 
 use super::start;
 
@@ -52,7 +52,7 @@ fn a_dropped_payment_is_sent_again_and_a_cheap_one_is_replaced() {
     desk.cancel_stuck(&transfer);
     let canceled = desk.await_attempt(&transfer, 2, "broadcast_at");
     assert_eq!(canceled["purpose"], "cancellation");
-    strongroom.networks.mine(network, SETTLED);
+    strongroom.networks.mine(network, FINALIZED_DEPTH);
     let story = desk.wait_for(&transfer, &["abandoned"]);
     let left = desk.available(&payments[0].custody.account);
     assert_eq!(left, before - fee_paid(&story));
@@ -87,7 +87,7 @@ fn a_nonce_that_a_later_payment_needs_is_used_by_a_cancellation() {
     strongroom.server.kill();
     strongroom.server.start();
     strongroom.desk.await_attempt(&first, 2, "broadcast_at");
-    strongroom.networks.mine(network, SETTLED);
+    strongroom.networks.mine(network, FINALIZED_DEPTH);
     strongroom.desk.wait_for(&second, &["confirmed"]);
     strongroom.desk.wait_for(&first, &["abandoned"]);
     strongroom.audit();
@@ -181,7 +181,7 @@ fn a_payment_that_became_too_cheap_is_canceled() {
     });
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
     let paid = desk.wait_for(&second, &["confirmed"]);
-    strongroom.networks.mine(network, SETTLED);
+    strongroom.networks.mine(network, FINALIZED_DEPTH);
     let story = desk.wait_for(&first, &["abandoned"]);
     assert!(fee_paid(&story) > cheap, "{story}");
     let spent = amounts(network).1 / 10 + fee_paid(&paid) + cheap;

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Payment, SETTLED, amounts, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Payment, FINALIZED_DEPTH, amounts, text};
 
 use super::start;
 
@@ -55,7 +55,7 @@ fn a_starknet_payment_is_made_again_with_a_higher_fee() {
         };
         story["attempts"].as_array().unwrap().iter().any(is_canceled)
     });
-    strongroom.networks.mine(network, SETTLED);
+    strongroom.networks.mine(network, FINALIZED_DEPTH);
     desk.wait_for(&transfer, &["abandoned"]);
     assert_eq!(received(1), 0);
 

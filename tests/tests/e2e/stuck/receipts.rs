@@ -3,7 +3,7 @@
 
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, SETTLED, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, text};
 
 use super::start;
 
@@ -39,7 +39,7 @@ fn an_expired_solana_payment_is_made_again_unless_canceled() {
     desk.cancel_stuck(&transfer);
     let canceled = desk.await_attempt(&transfer, 2, "broadcast_at");
     assert_eq!(canceled["purpose"], "cancellation");
-    strongroom.networks.mine(network, SETTLED);
+    strongroom.networks.mine(network, FINALIZED_DEPTH);
     let story = desk.wait_for(&transfer, &["abandoned"]);
     let left = desk.available(&payments[0].custody.account);
     assert_eq!(left, before - fee_paid(&story));

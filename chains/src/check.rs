@@ -145,7 +145,7 @@ impl<'a> TransferContext<'a> {
         let approved = Payment { asset: intent.asset, to: to.clone(), amount };
         let mut expected = vec![approved.clone()];
         if request.is_automatic() {
-            // Tokens move along with the native coins of their UTXOs, so the destination gets them too.
+            // Tokens move along with the native asset of their UTXOs, so the destination gets them too.
             let tokens = self.wallet.active_wallet.funds.reserved_tokens(intent.transfer);
             let payment = |(asset, amount)| Payment { asset, to: to.clone(), amount };
             expected.extend(tokens.into_iter().map(payment));

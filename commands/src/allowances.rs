@@ -147,15 +147,15 @@ fn affordable_move(
     if intent.max_fee >= fee {
         return Ok(requested);
     }
-    let coins = |amount| state.tokens().brief(amount, intent.asset);
+    let in_units = |amount| state.tokens().brief(amount, intent.asset);
     let reason = format!(
         "granting and revoking can cost {} each. The gas station allows {} for each and {} in all, its account has {}, \
          and the wallet has {}, also for the call's own max fee",
-        coins(fee),
-        coins(limits.max_fee),
-        coins(in_budget),
-        coins(in_account),
-        coins(in_wallet),
+        in_units(fee),
+        in_units(limits.max_fee),
+        in_units(in_budget),
+        in_units(in_account),
+        in_units(in_wallet),
     );
     Err(Refusal::new(ErrorCode::Budget, reason))
 }

@@ -392,9 +392,9 @@ mod tests {
         let open = Epoch { number: 1, wallets, ..Epoch::default() };
         // The token's chain has 40. The first comparison that finds this isn't sure.
         let look = |missing: Option<Amount>| {
-            let coins = Balance { chain: Amount::new(901), missing: Some(nothing) };
+            let native = Balance { chain: Amount::new(901), missing: Some(nothing) };
             let tokens = Balance { chain: Amount::new(40), missing };
-            let balances = [((wallet, eth), coins), ((wallet, usdc), tokens)].into();
+            let balances = [((wallet, eth), native), ((wallet, usdc), tokens)].into();
             let block = Some(BlockRef { height: 9, hash: "09".repeat(32).into() });
             let at = Timestamp::default();
             let balances = Arc::new(balances);

@@ -16,7 +16,7 @@ use strongroom_projections::{
 
 use crate::{
     cells,
-    clients::{balances, coin_options, status},
+    clients::{balances, native_asset_options, status},
     deposits::deposit_state,
     escape::Markup,
     format::{self, asset_name, short_id, value},
@@ -50,10 +50,10 @@ struct ClientPage<'a> {
     addresses: Option<Vec<AddressBlock>>,
     limits: Option<Markup>,
     /// The coins in which the user can open an account.
-    coins: Vec<Choice>,
+    native_assets: Vec<Choice>,
 }
 
-/// The newest address of an account in a network's coin, and the form for another.
+/// The newest address of an account in a network's native asset, and the form for another.
 struct AddressBlock {
     account: String,
     title: String,
@@ -92,7 +92,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<P
         movements: movements(&context, id).await?,
         addresses,
         limits: limits(&context, Some(id))?,
-        coins: if context.may("open-account") { coin_options(&context) } else { Vec::new() },
+        native_assets: if context.may("open-account") { native_asset_options(&context) } else { Vec::new() },
     };
     context.page("Client", &page)
 }
@@ -127,7 +127,7 @@ async fn addresses(context: &PageContext, accounts: &[Row]) -> Result<Vec<Addres
     let mut blocks = Vec::new();
     for account in accounts {
         let asset: Asset = account.read("asset")?;
-        // Tokens arrive at the address of their network's coin.
+        // Tokens arrive at the address of their network's native asset.
         if asset.is_native() {
             blocks.push(address_block(context, account, asset).await?);
         }
@@ -139,9 +139,9 @@ async fn addresses(context: &PageContext, accounts: &[Row]) -> Result<Vec<Addres
 async fn address_block(
     context: &PageContext,
     account: &Row,
-    coin: Asset,
+    native_asset: Asset,
 ) -> Result<AddressBlock, Failure> {
-    let network = coin.network();
+    let network = native_asset.network();
     let filter = Filter::equals("account", account.text("account"));
     let newest = context.newest(&ADDRESSES, filter, 1).await?.pop();
     let wallet: Option<WalletId> = newest.as_ref().map(|row| row.read("wallet")).transpose()?;
@@ -159,7 +159,7 @@ async fn address_block(
     let wallets = if can_create { wallet_options(context, network, wallet) } else { Vec::new() };
     let lacks_wallet = can_create && address.is_none() && wallets.is_empty();
     let has_tokens = context.tokens.on(network).next().is_some();
-    let asset = format!("{}{}", asset_name(coin), if has_tokens { ", and its tokens" } else { "" });
+    let asset = format!("{}{}", asset_name(native_asset), if has_tokens { ", and its tokens" } else { "" });
     Ok(AddressBlock {
         account: account.text("account").to_owned(),
         title: match account.text("label") {

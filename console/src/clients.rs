@@ -121,16 +121,16 @@ pub(super) fn status(context: &PageContext, client: &Row) -> Result<Markup, Fail
 }
 
 /// The coins of the networks that have a wallet. Tokens are left out, because their first deposit opens their account.
-pub(super) fn coin_options(context: &PageContext) -> Vec<Choice> {
-    context.coins().into_iter().map(Choice::asset).collect()
+pub(super) fn native_asset_options(context: &PageContext) -> Vec<Choice> {
+    context.native_assets().into_iter().map(Choice::asset).collect()
 }
 
 #[derive(Template)]
 #[template(path = "new-client.html")]
 struct NewClientForm {
-    coins: Vec<Choice>,
+    native_assets: Vec<Choice>,
 }
 
 pub(super) async fn new_client(context: PageContext) -> Result<Page, Problem> {
-    Ok(context.page("New client", &NewClientForm { coins: coin_options(&context) })?.narrow())
+    Ok(context.page("New client", &NewClientForm { native_assets: native_asset_options(&context) })?.narrow())
 }

@@ -123,9 +123,9 @@ pub fn asset_name(asset: Asset) -> String {
     let network = asset.network();
     // If several networks have this coin, the first one is its home.
     let home = Network::ALL.into_iter().find(|network| network.symbol() == symbol);
-    let coin = home.and_then(Network::public_names).map(|names| names.coin);
+    let native_asset = home.and_then(Network::public_names).map(|names| names.asset);
     let token = TOKEN_NAMES.into_iter().find(|(listed, _)| *listed == symbol);
-    let name = coin.or(token.map(|(_, name)| name)).unwrap_or(&symbol);
+    let name = native_asset.or(token.map(|(_, name)| name)).unwrap_or(&symbol);
     match asset.item() {
         Some(item) => format!("{name} #{item} on {}", network_name(network)),
         None if home == Some(network) => name.to_owned(),

@@ -203,7 +203,7 @@ impl PageContext {
     /// The coins of the networks that have wallets, and the admitted tokens.
     fn asset_choices(&self) -> Vec<Choice> {
         let mut assets = if self.may("read-wallets") {
-            self.coins()
+            self.native_assets()
         } else {
             Network::ALL.map(Network::native_asset).into()
         };
@@ -213,7 +213,7 @@ impl PageContext {
     }
 
     /// The coins of the networks that have a wallet. Empty if the user may not read wallets.
-    pub(super) fn coins(&self) -> BTreeSet<Asset> {
+    pub(super) fn native_assets(&self) -> BTreeSet<Asset> {
         if !self.may("read-wallets") {
             return BTreeSet::new();
         }

@@ -184,7 +184,7 @@ pub(super) fn key_holders(key: &Row) -> String {
 #[template(path = "wallet-node.html")]
 struct OwnNode<'a> {
     tokens: &'a Tokens,
-    coin: Asset,
+    native_asset: Asset,
     /// Why it can't be asked now.
     problem: Option<String>,
     /// The time of the amounts, and the amounts. Without an answer, they are those of the last comparison with the log.
@@ -194,7 +194,7 @@ struct OwnNode<'a> {
 
 impl OwnNode<'_> {
     fn amount(&self, units: Amount) -> Markup {
-        full_amount(self.tokens, units, self.coin)
+        full_amount(self.tokens, units, self.native_asset)
     }
 }
 
@@ -238,7 +238,7 @@ async fn own_node(
     rows.sort_by_key(Row::position);
     Ok(Some(markup(&OwnNode {
         tokens: &context.tokens,
-        coin: network.native_asset(),
+        native_asset: network.native_asset(),
         problem,
         funds: funds.map(|(at, liquidity)| (time(at, context.now), liquidity)),
         payments: rows.iter().map(|row| payment(context, row)).collect::<Result<_, _>>()?,
@@ -264,8 +264,8 @@ mod tests {
     fn a_wallets_page_opens_without_its_node_and_says_so() {
         let problem = Some("no connection".to_owned());
         let tokens = &Tokens::default();
-        let coin = Network::LITECOIN.native_asset();
-        let page = markup(&OwnNode { tokens, coin, problem, funds: None, payments: Vec::new() });
+        let native_asset = Network::LITECOIN.native_asset();
+        let page = markup(&OwnNode { tokens, native_asset, problem, funds: None, payments: Vec::new() });
         assert!(page.0.contains("can’t be asked now") && page.0.contains("no connection"));
         assert!(!page.0.contains("Can send"), "{}", page.0);
     }

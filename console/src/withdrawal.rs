@@ -172,10 +172,10 @@ pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result
     context.page("Withdrawal", &page)
 }
 
-/// A fee, which is in the network's coin.
+/// A fee, which is in the network's native asset.
 fn fee(context: &PageContext, row: &Row, column: &str) -> Result<Markup, Failure> {
-    let coin = row.read::<Asset>("asset")?.network().native_asset();
-    Ok(full_amount(&context.tokens, row.read(column)?, coin))
+    let native_asset = row.read::<Asset>("asset")?.network().native_asset();
+    Ok(full_amount(&context.tokens, row.read(column)?, native_asset))
 }
 
 fn progress(row: &Row) -> String {

@@ -1,4 +1,4 @@
-//! The assets that wallets hold: a network's native coins, and the tokens and items of collections
+//! The assets that wallets hold: a network's native asset, and the tokens and items of collections
 //! (NFTs) that the policy admits. An asset's name contains no contract, because humans read it.
 //! Only the policy says which contract is meant.
 

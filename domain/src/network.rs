@@ -31,7 +31,7 @@ struct Row {
     /// The name of the native coins' base unit.
     unit: &'static str,
     /// The network whose coins it moves, as Lightning moves Bitcoin's. `None` if it has its own coins.
-    coins_of: Option<Network>,
+    native_asset_of: Option<Network>,
     public_names: Option<PublicNames>,
 }
 
@@ -39,7 +39,7 @@ struct Row {
 #[derive(Clone, Copy, Debug)]
 pub struct PublicNames {
     pub network: &'static str,
-    pub coin: &'static str,
+    pub asset: &'static str,
     /// What comes before a transaction's id in a link to a block explorer.
     pub explorer: &'static str,
 }
@@ -65,7 +65,7 @@ enum Tested {
 /// What a network's wallets can hold besides its native coins.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Assets {
-    Coins,
+    NativeOnly,
     Tokens,
 }
 
@@ -114,7 +114,7 @@ pub enum SignatureKind {
     Ed25519,
 }
 
-macro_rules! coins_of {
+macro_rules! native_asset_of {
     () => {
         None
     };
@@ -127,15 +127,15 @@ macro_rules! public_names {
     () => {
         None
     };
-    ($network:literal, $coin:literal, $explorer:literal) => {
-        Some(PublicNames { network: $network, coin: $coin, explorer: $explorer })
+    ($network:literal, $asset:literal, $explorer:literal) => {
+        Some(PublicNames { network: $network, asset: $asset, explorer: $explorer })
     };
 }
 
 macro_rules! networks {
     ($($(#[$doc:meta])* $constant:ident: $name:literal, $caip2:literal, $funds:ident, $assets:ident,
         $signs:ident, $costs:ident, $tested:ident, $block_ms:literal, $symbol:literal, $decimals:literal,
-        $unit:literal $(of $coins_of:ident)? $(=> $($public_name:literal),*)?;)*) => {
+        $unit:literal $(of $native_asset_of:ident)? $(=> $($public_name:literal),*)?;)*) => {
         impl Network {
             $($(#[$doc])* pub const $constant: Self = Self { row: &Row {
                 name: $name,
@@ -149,7 +149,7 @@ macro_rules! networks {
                 symbol: $symbol,
                 decimals: $decimals,
                 unit: $unit,
-                coins_of: coins_of!($($coins_of)?),
+                native_asset_of: native_asset_of!($($native_asset_of)?),
                 public_names: public_names!($($($public_name),*)?),
             } };)*
 
@@ -164,17 +164,17 @@ macro_rules! networks {
 networks! {
     // name, CAIP-2 id, funds, assets, signs, costs, tested, milliseconds between blocks, symbol, decimals, unit
     // => for mainnets: what users call the network and its coin, and a block explorer
-    BITCOIN: "bitcoin", "bip122:000000000019d6689c085ae165831e93", Utxo, Coins, Taproot, Capped, Node, 600_000, "BTC", 8, "satoshi"
+    BITCOIN: "bitcoin", "bip122:000000000019d6689c085ae165831e93", Utxo, NativeOnly, Taproot, Capped, Node, 600_000, "BTC", 8, "satoshi"
         => "Bitcoin", "Bitcoin", "https://mempool.space/tx/";
-    BITCOIN_REGTEST: "bitcoin-regtest", "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Utxo, Coins, Taproot, Capped, Node, 0, "BTC", 8, "satoshi";
-    LITECOIN: "litecoin", "bip122:12a765e31ffd4059bada1e25190f6e98", Utxo, Coins, Taproot, Capped, Node, 150_000, "LTC", 8, "litoshi"
+    BITCOIN_REGTEST: "bitcoin-regtest", "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Utxo, NativeOnly, Taproot, Capped, Node, 0, "BTC", 8, "satoshi";
+    LITECOIN: "litecoin", "bip122:12a765e31ffd4059bada1e25190f6e98", Utxo, NativeOnly, Taproot, Capped, Node, 150_000, "LTC", 8, "litoshi"
         => "Litecoin", "Litecoin", "https://litecoinspace.org/tx/";
-    LITECOIN_REGTEST: "litecoin-regtest", "bip122:530827f38f93b43ed12af0b3ad25a288", Utxo, Coins, Taproot, Capped, Node, 0, "LTC", 8, "litoshi";
+    LITECOIN_REGTEST: "litecoin-regtest", "bip122:530827f38f93b43ed12af0b3ad25a288", Utxo, NativeOnly, Taproot, Capped, Node, 0, "LTC", 8, "litoshi";
     /// The id names the first block that Bitcoin doesn't have.
-    BITCOIN_CASH: "bitcoin-cash", "bip122:000000000000000000651ef99cb9fcbe", Utxo, Coins, Ecdsa, Capped, Node, 600_000, "BCH", 8, "satoshi"
+    BITCOIN_CASH: "bitcoin-cash", "bip122:000000000000000000651ef99cb9fcbe", Utxo, NativeOnly, Ecdsa, Capped, Node, 600_000, "BCH", 8, "satoshi"
         => "Bitcoin Cash", "Bitcoin Cash", "https://blockchair.com/bitcoin-cash/transaction/";
     /// The id is the same as for Bitcoin's regtest, because both chains begin with the same block.
-    BITCOIN_CASH_REGTEST: "bitcoin-cash-regtest", "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Utxo, Coins, Ecdsa, Capped, Node, 0, "BCH", 8, "satoshi";
+    BITCOIN_CASH_REGTEST: "bitcoin-cash-regtest", "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Utxo, NativeOnly, Ecdsa, Capped, Node, 0, "BCH", 8, "satoshi";
     ETHEREUM: "ethereum", "eip155:1", AccountWithNonce, Tokens, Ecdsa, Capped, Node, 12_000, "ETH", 18, "wei"
         => "Ethereum", "Ether", "https://etherscan.io/tx/";
     /// A development chain: anvil's and hardhat's default chain id.
@@ -207,8 +207,8 @@ networks! {
     STARKNET_DEV: "starknet-dev", "starknet:SN_DEV", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 0, "STRK", 18, "fri";
     /// Its chain is the institution's own node, which numbers its payments like blocks. The id is that of the
     /// chain under its channels.
-    LIGHTNING: "lightning", "bolt:000000000019d6689c085ae165831e93", NodeBalance, Coins, Ed25519, Capped, Node, 0, "BTC", 8, "satoshi" of BITCOIN;
-    LIGHTNING_REGTEST: "lightning-regtest", "bolt:0f9188f13cb7b2c71f2a335e3a4fc328", NodeBalance, Coins, Ed25519, Capped, Node, 0, "BTC", 8, "satoshi" of BITCOIN_REGTEST;
+    LIGHTNING: "lightning", "bolt:000000000019d6689c085ae165831e93", NodeBalance, NativeOnly, Ed25519, Capped, Node, 0, "BTC", 8, "satoshi" of BITCOIN;
+    LIGHTNING_REGTEST: "lightning-regtest", "bolt:0f9188f13cb7b2c71f2a335e3a4fc328", NodeBalance, NativeOnly, Ed25519, Capped, Node, 0, "BTC", 8, "satoshi" of BITCOIN_REGTEST;
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -281,7 +281,7 @@ impl Network {
 
     /// The asset in which fees are paid. Its network is another one if this one moves that one's coins.
     pub const fn native_asset(self) -> Asset {
-        Asset::native(match self.row.coins_of {
+        Asset::native(match self.row.native_asset_of {
             Some(network) => network,
             None => self,
         })

@@ -107,14 +107,14 @@ impl Application {
         if let Some((_, amount)) =
             payable.asks.as_ref().filter(|(_, invoice_amount)| *invoice_amount != request.amount)
         {
-            let coins = |amount: Amount| {
+            let in_units = |amount: Amount| {
                 format!("{} {}", amount.with_decimals(network.decimals()), network.symbol())
             };
             let reason = format!(
                 "the invoice asks for {amount} {} ({}), not {}",
                 network.base_unit(),
-                coins(*amount),
-                coins(request.amount)
+                in_units(*amount),
+                in_units(request.amount)
             );
             return Err(Refusal::new(ErrorCode::PaymentRequest, reason).into());
         }

@@ -95,14 +95,14 @@ impl ChainFamily for Cardano {
             reserved.get(input).copied().ok_or_else(unknown)
         });
         let spent: Vec<&Utxo> = spent.collect::<Result<_, _>>()?;
-        let Paid { payments, coins_with_tokens, total } =
+        let Paid { payments, lovelace_with_tokens, total } =
             Paid::from_transaction(context, chain, &transaction)?;
         let spent_amounts =
             spent.iter().flat_map(|coin| coin.sums(context.active_wallet.network.native_asset()));
         if add_up(spent_amounts)? != total {
             return Err(bad("it pays more or less than the log's UTXOs have"));
         }
-        let cost = Amount::new(transaction.fee.into()).checked_add(coins_with_tokens);
+        let cost = Amount::new(transaction.fee.into()).checked_add(lovelace_with_tokens);
         let time_of = |slot| chain.time_of(slot).ok_or_else(|| bad("it expired years ago"));
         let expires = transaction.ttl.map(time_of).transpose()?;
         if expires.is_none() && context.active_wallet.tier != Tier::Cold {
@@ -160,7 +160,7 @@ impl ChainFamily for Cardano {
         let outputs = (0..).zip(&transaction.outputs).filter(|(_, output)| output.to == own);
         let coin = |(vout, output): (u32, &Output)| {
             let outpoint = OutPoint { txid: txid.clone(), vout };
-            let amount = Amount::new(output.coins.into());
+            let amount = Amount::new(output.lovelace.into());
             let tokens = output::tokens(context, output)?;
             Ok(Utxo { outpoint, amount, tokens, path: CHANGE })
         };
@@ -203,7 +203,7 @@ fn sign(
 struct Paid {
     payments: Vec<Payment>,
     /// The coins that a payment of tokens takes along.
-    coins_with_tokens: Amount,
+    lovelace_with_tokens: Amount,
     /// All outputs and the fee, by asset.
     total: AssetAmounts,
 }
@@ -217,14 +217,14 @@ impl Paid {
         let native = chain.network.native_asset();
         let pays_token = context.intent.is_some_and(|intent| !intent.asset.is_native());
         let mut payments = Vec::new();
-        let mut coins_with_tokens = Amount::ZERO;
+        let mut lovelace_with_tokens = Amount::ZERO;
         let mut has_change = false;
         let mut total = vec![(native, Amount::new(transaction.fee.into()))];
         for output in &transaction.outputs {
             let to = output::payee(chain, output)?;
             let tokens = output::tokens(context, output)?;
-            let coins = Amount::new(output.coins.into());
-            total.push((native, coins));
+            let lovelace = Amount::new(output.lovelace.into());
+            total.push((native, lovelace));
             total.extend(tokens.clone());
             if context.path_of(&to).is_some_and(|path| path.branch == Branch::Change) {
                 if has_change {
@@ -234,15 +234,15 @@ impl Paid {
                 continue;
             }
             if pays_token && !tokens.is_empty() {
-                let sum = coins_with_tokens.checked_add(coins);
-                coins_with_tokens = sum.ok_or_else(|| bad("its cost is above 2^128 lovelace"))?;
+                let sum = lovelace_with_tokens.checked_add(lovelace);
+                lovelace_with_tokens = sum.ok_or_else(|| bad("its cost is above 2^128 lovelace"))?;
             } else {
-                payments.push(Payment { asset: native, to: to.clone(), amount: coins });
+                payments.push(Payment { asset: native, to: to.clone(), amount: lovelace });
             }
             let payment = |(asset, amount)| Payment { asset, to: to.clone(), amount };
             payments.extend(tokens.into_iter().map(payment));
         }
-        Ok(Self { payments, coins_with_tokens, total: add_up(total)? })
+        Ok(Self { payments, lovelace_with_tokens, total: add_up(total)? })
     }
 }
 

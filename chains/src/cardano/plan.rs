@@ -136,12 +136,12 @@ impl Planner for Cardano {
 
 /// The smallest payment of coins to an address. The output of a payment of tokens gets as much in addition.
 pub(super) fn min_payment(to: &[u8]) -> Result<u64, TransactionError> {
-    let output = Output { to: to.to_vec(), coins: u32::MAX.into(), tokens: Bundle::new() };
-    min_coins(&output, PER_OUTPUT_BYTE)
+    let output = Output { to: to.to_vec(), lovelace: u32::MAX.into(), tokens: Bundle::new() };
+    min_lovelace(&output, PER_OUTPUT_BYTE)
 }
 
 /// What an output must have, in lovelace (CIP-55).
-fn min_coins(output: &Output, per_byte: u64) -> Result<u64, TransactionError> {
+fn min_lovelace(output: &Output, per_byte: u64) -> Result<u64, TransactionError> {
     let size = u64::try_from(output.size()?).unwrap_or(u64::MAX);
     size.saturating_add(OUTPUT_OVERHEAD).checked_mul(per_byte).ok_or_else(too_much)
 }
@@ -166,7 +166,7 @@ struct Pays {
     /// Whether the fee comes out of it.
     subtract_fee: bool,
     /// The coins that a payment of tokens needs besides. They count as a part of its fee.
-    coins_with_token: u64,
+    lovelace_with_token: u64,
 }
 
 struct Builder<'a> {
@@ -202,11 +202,11 @@ impl<'a> Builder<'a> {
             let output = |withdrawal: &BatchWithdrawal| {
                 let to =
                     address::parse(self.network, withdrawal.destination.as_str()).map_err(bad)?;
-                let coins = u64::try_from(withdrawal.amount.units()).map_err(|_| too_much())?;
-                Ok::<_, TransactionError>(Output { to, coins, tokens: Bundle::new() })
+                let lovelace = u64::try_from(withdrawal.amount.units()).map_err(|_| too_much())?;
+                Ok::<_, TransactionError>(Output { to, lovelace, tokens: Bundle::new() })
             };
             let outputs = request.withdrawals().iter().map(output).collect::<Result<_, _>>()?;
-            return Ok(Pays { outputs, subtract_fee: false, coins_with_token: 0 });
+            return Ok(Pays { outputs, subtract_fee: false, lovelace_with_token: 0 });
         }
         let intent = &request.intent;
         let to = address::parse(self.network, intent.destination.as_str()).map_err(bad)?;
@@ -214,16 +214,16 @@ impl<'a> Builder<'a> {
         let subtract_fee = intent.subtract_fee;
         if intent.asset.is_native() {
             let (_, tokens) = self.sums(moved_coins)?;
-            let output = Output { to, coins: amount, tokens };
-            return Ok(Pays { outputs: vec![output], subtract_fee, coins_with_token: 0 });
+            let output = Output { to, lovelace: amount, tokens };
+            return Ok(Pays { outputs: vec![output], subtract_fee, lovelace_with_token: 0 });
         }
         let unit = unit_of(self.tokens, intent.asset)?;
         // A placeholder that takes as many bytes as the real amount of coins.
-        let coins = u32::MAX.into();
-        let output = Output { to, coins, tokens: [(unit, amount)].into() };
-        let coins_with_token = min_coins(&output, self.quote.per_output_byte)?;
-        let output = Output { coins: coins_with_token, ..output };
-        Ok(Pays { outputs: vec![output], subtract_fee, coins_with_token })
+        let lovelace = u32::MAX.into();
+        let output = Output { to, lovelace, tokens: [(unit, amount)].into() };
+        let lovelace_with_token = min_lovelace(&output, self.quote.per_output_byte)?;
+        let output = Output { lovelace: lovelace_with_token, ..output };
+        Ok(Pays { outputs: vec![output], subtract_fee, lovelace_with_token })
     }
 
     /// What UTXOs have together.
@@ -259,16 +259,16 @@ impl<'a> Builder<'a> {
             paid.iter().try_fold(self.sums(coins)?, |(left, tokens), output| {
                 subtract_payment(left, tokens, output)
             })?;
-        let change = Output { to: self.change.clone(), coins: left, tokens };
+        let change = Output { to: self.change.clone(), lovelace: left, tokens };
         let draft = self.draft(coins, paid)?;
-        let coins_with_token = pays.map_or(0, |pays| pays.coins_with_token);
+        let lovelace_with_token = pays.map_or(0, |pays| pays.lovelace_with_token);
         let transaction = match pays {
             Some(Pays { subtract_fee: true, .. }) => self.out_of_payment(draft, change)?,
             Some(_) | None => {
-                self.out_of_change(draft, change, max_lost_change.saturating_sub(coins_with_token))?
+                self.out_of_change(draft, change, max_lost_change.saturating_sub(lovelace_with_token))?
             }
         };
-        let cost = transaction.fee.checked_add(coins_with_token).ok_or_else(too_much)?;
+        let cost = transaction.fee.checked_add(lovelace_with_token).ok_or_else(too_much)?;
         if cost > max_fee {
             let reason = format!("it costs {cost} lovelace, above the max fee of {max_fee}");
             return Err(PlanError::AboveMaxFee(reason));
@@ -320,12 +320,12 @@ impl<'a> Builder<'a> {
         change: Output,
         max_lost_change: u64,
     ) -> Result<Transaction, PlanError> {
-        let left = change.coins;
+        let left = change.lovelace;
         let has_tokens = !change.tokens.is_empty();
-        let minimum = min_coins(&change, self.quote.per_output_byte)?;
+        let minimum = min_lovelace(&change, self.quote.per_output_byte)?;
         let fee = self.fee(&add_output(&draft, change.clone()))?;
-        if let Some(coins) = left.checked_sub(fee).filter(|coins| *coins >= minimum) {
-            return Ok(Transaction { fee, ..add_output(&draft, Output { coins, ..change }) });
+        if let Some(lovelace) = left.checked_sub(fee).filter(|lovelace| *lovelace >= minimum) {
+            return Ok(Transaction { fee, ..add_output(&draft, Output { lovelace, ..change }) });
         }
         let min_fee = self.fee(&draft)?;
         if has_tokens || draft.outputs.is_empty() || left < min_fee || left > max_lost_change {
@@ -340,9 +340,9 @@ impl<'a> Builder<'a> {
 
     /// Takes the fee out of the payment. The change belongs to others, so it stays as it is.
     fn out_of_payment(&self, draft: Transaction, change: Output) -> Result<Transaction, PlanError> {
-        let transaction = if change.coins == 0 && change.tokens.is_empty() {
+        let transaction = if change.lovelace == 0 && change.tokens.is_empty() {
             draft
-        } else if change.coins >= min_coins(&change, self.quote.per_output_byte)? {
+        } else if change.lovelace >= min_lovelace(&change, self.quote.per_output_byte)? {
             add_output(&draft, change)
         } else {
             let reason = "the change would have less than an output must have";
@@ -351,11 +351,11 @@ impl<'a> Builder<'a> {
         let fee = self.fee(&transaction)?;
         let mut outputs = transaction.outputs;
         if let Some(payment) = outputs.first_mut() {
-            let arrives = payment.coins.checked_sub(fee);
-            let min_coins = min_coins(payment, self.quote.per_output_byte)?;
-            payment.coins = arrives.filter(|arrives| *arrives >= min_coins).ok_or_else(|| {
+            let arrives = payment.lovelace.checked_sub(fee);
+            let min_lovelace = min_lovelace(payment, self.quote.per_output_byte)?;
+            payment.lovelace = arrives.filter(|arrives| *arrives >= min_lovelace).ok_or_else(|| {
                 let reason =
-                    format!("after a fee of {fee}, less than {min_coins} lovelace would arrive");
+                    format!("after a fee of {fee}, less than {min_lovelace} lovelace would arrive");
                 PlanError::Impossible(reason)
             })?;
         }
@@ -370,12 +370,12 @@ fn add_output(to: &Transaction, output: Output) -> Transaction {
 
 /// What is left of UTXOs after a payment.
 fn subtract_payment(
-    coins: u64,
+    lovelace: u64,
     mut tokens: Bundle,
     paid: &Output,
 ) -> Result<(u64, Bundle), PlanError> {
     let short = || PlanError::NotYet("the UTXOs that are free don't cover the payment".to_owned());
-    let left = coins.checked_sub(paid.coins).ok_or_else(short)?;
+    let left = lovelace.checked_sub(paid.lovelace).ok_or_else(short)?;
     let take = |(unit, amount): (&Unit, &u64)| {
         let left_of_token = tokens.get_mut(unit)?;
         *left_of_token = left_of_token.checked_sub(*amount)?;

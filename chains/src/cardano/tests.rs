@@ -68,18 +68,18 @@ fn transaction(context: &WalletContext<'_>, coins: &[Utxo], pays: Option<&Intent
     if let Some(intent) = pays {
         let to = bytes(intent.destination.as_str());
         let arrives = lovelace(intent.amount_after_fee(Amount::new(FEE.into())).unwrap());
-        let mut paid = Output { to, coins: arrives, tokens: Bundle::new() };
+        let mut paid = Output { to, lovelace: arrives, tokens: Bundle::new() };
         if !intent.asset.is_native() {
             let unit = unit_of(context.tokens, intent.asset).unwrap();
             *tokens.get_mut(&unit).unwrap() -= arrives;
-            (paid.coins, paid.tokens) = (ALONG, [(unit, arrives)].into());
+            (paid.lovelace, paid.tokens) = (ALONG, [(unit, arrives)].into());
         }
-        left -= paid.coins;
+        left -= paid.lovelace;
         outputs.push(paid);
     }
     let change = address::at(network, protocol, key, CHANGE).unwrap();
     tokens.retain(|_, amount| *amount > 0);
-    outputs.push(Output { to: bytes(change.as_str()), coins: left - FEE, tokens });
+    outputs.push(Output { to: bytes(change.as_str()), lovelace: left - FEE, tokens });
     let inputs: BTreeSet<_> =
         coins.iter().map(|coin| Input::from_outpoint(&coin.outpoint).unwrap()).collect();
     let keys = coins.iter().map(|coin| address::spending_key(protocol, key, coin.path).unwrap().0);
@@ -120,7 +120,8 @@ struct Vector {
 #[derive(Deserialize)]
 struct Paid {
     to: String,
-    coins: u64,
+    #[serde(rename = "coins")]
+    lovelace: u64,
     tokens: BTreeMap<String, u64>,
 }
 
@@ -151,9 +152,9 @@ fn transactions_match_those_of_cardanos_library() {
     let sender = withdrawal.of().sender();
     assert_eq!(transactions.len(), 3);
     for Vector { name, outputs, id, unsigned, raw } in transactions {
-        let output = |Paid { to, coins, tokens }| {
+        let output = |Paid { to, lovelace, tokens }| {
             let tokens = tokens.iter().map(|(name, amount)| (unit(name), *amount)).collect();
-            Output { to: hex::decode(to).unwrap(), coins, tokens }
+            Output { to: hex::decode(to).unwrap(), lovelace, tokens }
         };
         let transaction = Transaction {
             inputs: spent.iter().map(|outpoint| Input::from_outpoint(outpoint).unwrap()).collect(),
@@ -253,8 +254,8 @@ fn the_ada_beside_a_token_is_a_part_of_its_cost() {
         changed(&|outputs| _ = outputs[1].tokens.remove(&other)),
         // More coins than the max fee allows.
         changed(&|outputs| {
-            (outputs[0].coins, outputs[1].coins) =
-                (ALONG + 1_000_000, outputs[1].coins - 1_000_000);
+            (outputs[0].lovelace, outputs[1].lovelace) =
+                (ALONG + 1_000_000, outputs[1].lovelace - 1_000_000);
         }),
         // A second output, which is somebody else's.
         changed(&|outputs| {

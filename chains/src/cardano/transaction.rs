@@ -49,7 +49,7 @@ pub(super) struct Output {
     /// The bytes of the address.
     pub(super) to: Vec<u8>,
     /// In lovelace.
-    pub(super) coins: u64,
+    pub(super) lovelace: u64,
     pub(super) tokens: Bundle,
 }
 
@@ -184,10 +184,10 @@ impl Output {
         from.array()?;
         let to = from.bytes()?.to_vec();
         if from.datatype()? != Type::Array {
-            return Ok(Self { to, coins: from.u64()?, tokens: Bundle::new() });
+            return Ok(Self { to, lovelace: from.u64()?, tokens: Bundle::new() });
         }
         from.array()?;
-        let coins = from.u64()?;
+        let lovelace = from.u64()?;
         let mut tokens = Bundle::new();
         for _ in 0..known_length(from.map()?)? {
             let policy = read_array(from)?;
@@ -196,19 +196,19 @@ impl Output {
                 tokens.insert(unit, from.u64()?);
             }
         }
-        Ok(Self { to, coins, tokens })
+        Ok(Self { to, lovelace, tokens })
     }
 
     fn write(&self, to: &mut Writer) -> Encoded {
         to.array(2)?.bytes(&self.to)?;
         if self.tokens.is_empty() {
-            return to.u64(self.coins)?.ok();
+            return to.u64(self.lovelace)?.ok();
         }
         let mut policies: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (unit, amount) in &self.tokens {
             policies.entry(&unit.policy).or_default().push((&unit.name, *amount));
         }
-        to.array(2)?.u64(self.coins)?.map(count(policies.len()))?;
+        to.array(2)?.u64(self.lovelace)?.map(count(policies.len()))?;
         for (policy, names) in policies {
             to.bytes(policy)?.map(count(names.len()))?;
             for (name, amount) in names {

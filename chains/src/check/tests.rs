@@ -218,7 +218,7 @@ impl ApprovedWithdrawal {
     }
 
     /// Reserves this much of the native coins for the payment, on networks with accounts.
-    pub(crate) fn reserve_coins(&mut self, units: u64) {
+    pub(crate) fn reserve_native(&mut self, units: u64) {
         let id = self.transfer_id();
         let sums = native(self.active_wallet.network, units);
         let Funds::Balance(balance) = &mut self.active_wallet.funds else {
@@ -437,7 +437,7 @@ fn only_the_tokens_contract_in_the_policy_can_be_called() {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let usdc = withdrawal.admit("usdc", "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359");
         let other = withdrawal.admit("usdce", "erc20:0x2791Bca1f2de4661ED88A30C99A7a9449Aa84174");
-        let coins_alone = withdrawal.intent.clone();
+        let native_alone = withdrawal.intent.clone();
         withdrawal.intent.asset = usdc;
         let approved = withdrawal.intent.clone();
         let honest = withdrawal.payment(&approved, &[], NONCE);
@@ -445,7 +445,7 @@ fn only_the_tokens_contract_in_the_policy_can_be_called() {
         assert_eq!((checked.sign.len(), checked.conflict_set.uses.len()), (1, 1), "{network}");
         let own = withdrawal.active_wallet.addresses.keys().next().cloned().unwrap();
         for wrong in [
-            coins_alone,
+            native_alone,
             Intent { asset: other, ..approved.clone() },
             Intent { amount: sats(PAID + 1), ..approved.clone() },
             Intent { amount: Amount::ZERO, destination: own, ..approved.clone() },

@@ -93,8 +93,8 @@ impl ChainFamily for Ethereum {
         let unsigned = parse_unsigned(context.sender(), unsigned)?;
         let payment = payment_of(context, &unsigned)?;
         let cost = unsigned.fee().map_err(bad)?;
-        let coins = Amount::new(unsigned.payment.value);
-        let max_spent = coins.checked_add(cost).ok_or_else(|| bad(DecodeError::Money))?;
+        let native = Amount::new(unsigned.payment.value);
+        let max_spent = native.checked_add(cost).ok_or_else(|| bad(DecodeError::Money))?;
         Ok(DecodedTx {
             payments: payment.into_iter().collect(),
             cost,
@@ -154,7 +154,7 @@ fn payment_of(
         let actual =
             WrittenCall { contract: fields.to, wei: fields.value, data: fields.input.clone() };
         if actual != write_call(intent, &wallet, context.tokens)? {
-            return Err(bad("its contract, coins or call data are not those of the approved call"));
+            return Err(bad("its contract, native amount or call data are not those of the approved call"));
         }
         let to = intent.destination.clone();
         return Ok(Some(Payment { asset: intent.asset, to, amount: intent.amount }));

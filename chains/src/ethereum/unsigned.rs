@@ -76,7 +76,7 @@ pub enum DecodeError {
     #[error("the transaction has no recipient, so it would create a contract: expected a payment")]
     NoRecipient,
     #[error(
-        "{actual} bytes of call data: expected none, or a payment of a token without native coins"
+        "{actual} bytes of call data: expected none, or a payment of a token without a native amount"
     )]
     CallData { actual: usize },
     #[error("the transaction has an access list: expected none")]

@@ -87,7 +87,7 @@ impl ChainFamily for Solana {
         let own_key = own_key(context.sender())?;
         let from = context.sender().ed25519_key().map_err(bad)?;
         let transaction = Transaction::parse(unsigned.as_slice(), own_key, transfer)?;
-        let (payments, coins) = match &transaction.pays {
+        let (payments, native) = match &transaction.pays {
             None => (Vec::new(), 0),
             Some(pays) => {
                 (vec![payment(context, pays)?], if pays.token.is_some() { 0 } else { pays.amount })
@@ -106,7 +106,7 @@ impl ChainFamily for Solana {
             return Err(bad("another address pays than the transfer's"));
         }
         let cost = transaction.cost()?;
-        let max_spent = cost.checked_add(Amount::new(coins.into()));
+        let max_spent = cost.checked_add(Amount::new(native.into()));
         let max_spent = max_spent.ok_or_else(|| bad("payment and fee are above 2^128 lamports"))?;
         let receipt = encode(&transaction.receipt()).map_err(bad)?;
         let sign = transaction.signers()?.into_iter().map(|signer| SigningPayload {

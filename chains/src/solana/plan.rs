@@ -34,7 +34,7 @@ pub struct SolanaTxParams {
 }
 
 /// More than a payment of coins uses, which is 750 units.
-const COIN_UNITS: u32 = 1_500;
+const NATIVE_UNITS: u32 = 1_500;
 
 /// Most payments of tokens use less than 30 000 units. Opening an account can take more, because its
 /// program searches for the address.
@@ -86,7 +86,7 @@ impl Planner for Solana {
         let offer = Offer { price, market_price, max_fee: stuck.max_fee };
         let draft = keys.draft(intent.transfer, mint(intent, context.tokens)?, quote)?;
         if stuck.cancels()? {
-            planned(&offer.add_to(Transaction { units: COIN_UNITS, pays: None, ..draft })?)
+            planned(&offer.add_to(Transaction { units: NATIVE_UNITS, pays: None, ..draft })?)
         } else {
             pay(draft, intent, keys.from, &offer)
         }
@@ -95,7 +95,7 @@ impl Planner for Solana {
     /// A sweep has two signatures: that of the client's address, and that of the wallet's own.
     fn sweep_fee(&self, _: &ActiveKey, _: usize, quote: &crate::TxParams) -> Option<Amount> {
         let quote: SolanaTxParams = quote.read().ok()?;
-        Some(cost(2, COIN_UNITS, quote.unit_price, quote.rent, false))
+        Some(cost(2, NATIVE_UNITS, quote.unit_price, quote.rent, false))
     }
 
     fn token_sweep_fee(&self, quote: &crate::TxParams) -> Option<Amount> {
@@ -131,7 +131,7 @@ impl Keys {
             own: self.own,
             payer: if token.is_some() { self.own } else { self.from },
             blockhash,
-            units: if token.is_some() { TOKEN_UNITS } else { COIN_UNITS },
+            units: if token.is_some() { TOKEN_UNITS } else { NATIVE_UNITS },
             unit_price: 0,
             rent: quote.rent,
             pays: Some(Pays { from: self.from, to: self.own, amount: 0, token }),

@@ -241,7 +241,7 @@ fn a_move_from_a_clients_address_is_signed_by_both_keys() {
         withdrawal.intent.asset = asset;
         withdrawal.intent.max_fee = Amount::new(10_000_000);
         // The reservation covers the fee.
-        withdrawal.reserve_coins(20_000_000);
+        withdrawal.reserve_native(20_000_000);
         let context = WalletContext { from: CLIENT, ..withdrawal.of() };
         let honest = transaction(&context, Some(&withdrawal.intent));
         let own = honest.own;
@@ -264,7 +264,7 @@ fn a_token_must_match_the_policy() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
     let token = withdrawal.admit("usdc", &format!("token:{}", vectors().mint));
     (withdrawal.intent.asset, withdrawal.intent.max_fee) = (token, Amount::new(10_000_000));
-    withdrawal.reserve_coins(20_000_000);
+    withdrawal.reserve_native(20_000_000);
     let honest = transaction(&withdrawal.of(), Some(&withdrawal.intent));
     withdrawal.judge(honest.encode().unwrap().into()).unwrap();
     let right = honest.pays.as_ref().unwrap().token.unwrap();

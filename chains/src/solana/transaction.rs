@@ -73,7 +73,7 @@ impl Transaction {
         let read =
             read.ok_or_else(|| bad("expected a payment or a cancellation, and nothing else"))?;
         if read.rent == 0 {
-            let reason = "its receipt gets no coins, so it would vanish, and another transaction of \
+            let reason = "its receipt gets no lamports, so it would vanish, and another transaction of \
                            the transfer could pay again";
             return Err(bad(reason));
         }
@@ -101,7 +101,7 @@ impl Transaction {
             rent: u64::from_le_bytes(number(&TRANSFER, rent.data)?),
             pays: match payment {
                 [] => None,
-                [coins] => Some(Pays::read_coins(coins)?),
+                [native] => Some(Pays::read_native(native)?),
                 [open, token] => Some(Pays::read_token(open, token)?),
                 _ => return None,
             },
@@ -228,9 +228,9 @@ fn transfer(from: Key, to: Key, lamports: u64) -> Instruction {
 }
 
 impl Pays {
-    fn read_coins(coins: &Call<'_>) -> Option<Self> {
-        let [from, to] = coins.accounts.as_slice() else { return None };
-        let amount = u64::from_le_bytes(number(&TRANSFER, coins.data)?);
+    fn read_native(native: &Call<'_>) -> Option<Self> {
+        let [from, to] = native.accounts.as_slice() else { return None };
+        let amount = u64::from_le_bytes(number(&TRANSFER, native.data)?);
         Some(Self { from: *from, to: *to, amount, token: None })
     }
 

@@ -77,10 +77,10 @@ fn made(Vectors { payee, strk, usdc, .. }: &Vectors) -> [Transaction; 4] {
         [payee, strk, usdc].map(|text| super::parse(Network::STARKNET, text.as_str()).unwrap());
     let at = |max_amount, price| Bound { max_amount, price };
     let bounds = [at(0, 90_000_000_000_000), at(30_000_000, 6_000_000_000), at(2_000, 80_000_000)];
-    let coins = Some(Pays { token: strk, to, amount: Amount::new(60_000) });
+    let native = Some(Pays { token: strk, to, amount: Amount::new(60_000) });
     let token = Some(Pays { token: usdc, to, amount: Amount::new(250_000_000) });
     let transaction = |nonce, pays| Transaction { nonce, bounds, pays };
-    [transaction(8, coins), transaction(8, token), transaction(8, None), transaction(1, coins)]
+    [transaction(8, native), transaction(8, token), transaction(8, None), transaction(1, native)]
 }
 
 #[test]
@@ -152,13 +152,13 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
     let Vectors { usdc, payee, strk, .. } = vectors();
     let asset = withdrawal.admit("usdc", &format!("erc20:{usdc}"));
     let other = withdrawal.admit("usdt", &format!("erc20:{payee}"));
-    let coins = unsigned(&withdrawal.of(), Some(&withdrawal.intent), NONCE);
+    let native = unsigned(&withdrawal.of(), Some(&withdrawal.intent), NONCE);
     withdrawal.intent.asset = asset;
     let honest = unsigned(&withdrawal.of(), Some(&withdrawal.intent), NONCE);
     assert_eq!(withdrawal.judge(honest.clone()).unwrap().sign.len(), 1);
     let wrong = Intent { asset: other, ..withdrawal.intent.clone() };
     let wrong = unsigned(&withdrawal.of(), Some(&wrong), NONCE);
-    for wrong in [wrong, coins] {
+    for wrong in [wrong, native] {
         refused(withdrawal.judge(wrong), ErrorCode::SignerIntentMismatch);
     }
     // The client's address pays for its own moves.

@@ -7,7 +7,7 @@
 
 use super::{
     Tron, account, address, token,
-    transaction::{COINS_COST, Call, LENGTH_COST, Transaction, mark},
+    transaction::{NATIVE_COST, Call, LENGTH_COST, Transaction, mark},
 };
 use crate::{
     Estimate, Payer, PlanError, PlannedTx, Planner, Sender, StuckTransfer, WalletContext,
@@ -97,7 +97,7 @@ impl Planner for Tron {
     }
 
     fn sweep_fee(&self, _: &ActiveKey, _: usize, _: &crate::TxParams) -> Option<Amount> {
-        Some(Amount::new(COINS_COST.into()))
+        Some(Amount::new(NATIVE_COST.into()))
     }
 
     fn token_sweep_fee(&self, quote: &crate::TxParams) -> Option<Amount> {

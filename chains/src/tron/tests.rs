@@ -75,7 +75,7 @@ fn transactions_match_those_of_tronweb() {
     let [own, payee, usdt] =
         [own, payee, usdt].map(|text| address::parse(Network::TRON, &text).unwrap());
     let bytes: [u8; 32] = hex::decode(block).unwrap().try_into().unwrap();
-    let coins = Transaction {
+    let native = Transaction {
         block: ([bytes[6], bytes[7]], bytes[8..16].try_into().unwrap()),
         expires_ms: expires,
         mark: mark(transfer),
@@ -86,11 +86,11 @@ fn transactions_match_those_of_tronweb() {
     };
     let call = Call { contract: usdt, fee_limit: 30_000_000 };
     let token =
-        Transaction { amount: Amount::new(250_000_000), token: Some(call), ..coins.clone() };
+        Transaction { amount: Amount::new(250_000_000), token: Some(call), ..native.clone() };
     let withdrawal = ApprovedWithdrawal::on(Network::TRON);
     let sender = Sender { network: Network::TRON, key: &withdrawal.key, from: AddressPath::OWN };
     assert_eq!(super::account(sender), Ok(own));
-    for (vector, transaction) in ours.iter().zip([coins, token]) {
+    for (vector, transaction) in ours.iter().zip([native, token]) {
         let Vector { name, unsigned, id, signature } = vector;
         assert_eq!(transaction.encode().unwrap(), unsigned.0, "{name}");
         assert_eq!(Transaction::parse(unsigned.as_slice()), Ok(transaction), "{name}");

@@ -20,7 +20,7 @@ use strongroom_domain::{Amount, Bytes, TransferId};
 
 /// The most that a payment of TRX costs, in sun: 1.1 TRX if the payee has no account yet, else 0.3. Nobody can
 /// limit this, and the network can change its prices, so this is more than they are now.
-pub(super) const COINS_COST: u64 = 2_000_000;
+pub(super) const NATIVE_COST: u64 = 2_000_000;
 
 /// The most that a payment of a token costs besides its energy, in sun: 0.35 TRX for its length, and room for higher
 /// prices.
@@ -148,7 +148,7 @@ impl Transaction {
 
     /// The most that the network takes.
     pub(super) fn cost(&self) -> Amount {
-        let sun = self.token.map_or(COINS_COST, |call| call.fee_limit.saturating_add(LENGTH_COST));
+        let sun = self.token.map_or(NATIVE_COST, |call| call.fee_limit.saturating_add(LENGTH_COST));
         Amount::new(sun.into())
     }
 }

@@ -233,7 +233,7 @@ impl Transfers {
             | PlanError::Impossible(reason)
                 if brings_gas =>
             {
-                let action = "wait for lower fees, or pay native coins to the wallet's own address";
+                let action = "wait for lower fees, or pay the native asset to the wallet's own address";
                 (reason, Role::Initiator, action)
             }
             // The job `moves` doesn't simulate moves, so it would ask for the same one again.

@@ -52,7 +52,7 @@ pub struct CallParameter<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CallInputAsset {
     /// It has no `{amount}`. Native coins can be sent along, if the contract accepts them.
-    OptionalCoins,
+    OptionalNative,
     /// It has `{token}`.
     AnyToken,
     Only(Asset),
@@ -65,7 +65,7 @@ fn asset_named(network: Network, symbol: &str) -> Option<Asset> {
 impl CallInputAsset {
     pub fn fits(self, asset: Asset) -> bool {
         match self {
-            Self::OptionalCoins => asset.is_native(),
+            Self::OptionalNative => asset.is_native(),
             Self::AnyToken => !asset.is_native() && asset.item().is_none(),
             Self::Only(only) => asset == only,
         }
@@ -111,7 +111,7 @@ impl Function {
                 return asset.map_or(CallInputAsset::AnyToken, CallInputAsset::Only);
             }
         }
-        CallInputAsset::OptionalCoins
+        CallInputAsset::OptionalNative
     }
 
     /// Returns whether the initiator chooses an address. The contract could pass money on to it, although neither the
@@ -149,11 +149,11 @@ impl Function {
         }
         let takes = self.takes(network);
         if self.has(&ValueSlot::Token) && takes.fits(network.native_asset()) {
-            return Err("native coins have no contract that `{token}` could name".to_owned());
+            return Err("native assets have no contract that `{token}` could name".to_owned());
         }
         // With the wallet as the owner, a vault's `withdraw` pays also without `{amount}`.
         if self.has_chosen_address()
-            && (takes != CallInputAsset::OptionalCoins || self.has(&ValueSlot::Wallet))
+            && (takes != CallInputAsset::OptionalNative || self.has(&ValueSlot::Wallet))
         {
             return Err(
                 "it could pay, so nobody may choose an address: write `{wallet}` or a fixed one"
@@ -200,7 +200,7 @@ impl Call {
         let takes = self.function.takes(intent.network);
         if !takes.fits(intent.asset) {
             let expected = match takes {
-                CallInputAsset::OptionalCoins => intent.network.native_asset().to_string(),
+                CallInputAsset::OptionalNative => intent.network.native_asset().to_string(),
                 CallInputAsset::AnyToken => "a fungible token".to_owned(),
                 CallInputAsset::Only(asset) => asset.to_string(),
             };
@@ -210,7 +210,7 @@ impl Call {
             return refuse("a call has no invoice, and its fee can't come out of the amount");
         }
         if intent.amount.is_zero() {
-            if takes != CallInputAsset::OptionalCoins || self.function.as_str() == Function::RECEIVE
+            if takes != CallInputAsset::OptionalNative || self.function.as_str() == Function::RECEIVE
             {
                 return refuse(format!("`{name}` needs an amount of more than zero"));
             }

@@ -29,7 +29,7 @@ pub fn max_balance_of(
     };
     if wallet.network.funds().has_utxos() && !asset.is_native() {
         let reason =
-            format!("{asset} can't have a max balance: tokens move with the coins of their UTXOs");
+            format!("{asset} can't have a max balance: tokens move with the native asset of their UTXOs");
         return ErrorCode::WalletTier.refuse(reason);
     }
     let colder = state.active_wallet(max_balance.colder)?;

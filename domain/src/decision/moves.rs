@@ -268,7 +268,7 @@ fn check_spent(wallet: &ActiveWallet, requested: &MoveRequested) -> Result<(), R
                 return refuse("its UTXOs must be free, and together worth its amount");
             }
             if !intent.asset.is_native() {
-                return refuse("tokens move with the native coins of their UTXOs");
+                return refuse("tokens move with the native asset of their UTXOs");
             }
         }
         Funds::Balance(balance) => {

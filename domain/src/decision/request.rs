@@ -224,7 +224,7 @@ fn check_fee_account(
             return Ok(());
         }
         return ErrorCode::FeeAccount
-            .refuse("native coins and their fee must come from the same account");
+            .refuse("a native asset and its fee must come from the same account");
     }
     let account = state.active_account(fee_account)?;
     if account.asset != network.native_asset() {

@@ -103,7 +103,7 @@ pub struct Policy {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GasStation {
-    /// The institution's own account in the network's native coins. It can also pay the fees for
+    /// The institution's own account in the network's native asset. It can also pay the fees for
     /// any client's tokens.
     pub account: AccountId,
     /// The most that one move may cost, in base units of the native asset. Gas that is sent to an

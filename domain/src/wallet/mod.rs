@@ -157,7 +157,7 @@ impl ActiveWallet {
             None => is_worth_it(amount),
         };
         let can_be_swept = match &self.funds {
-            // Tokens move with the native coins of their UTXOs, so only the coins count.
+            // Tokens move with the native asset of their UTXOs, so only the coins count.
             Funds::Coins(coins) => {
                 coins.free.largest_first().next().is_some_and(|coin| is_worth_it(coin.amount))
             }

@@ -255,7 +255,7 @@ fn utxo_with_token(change: impl FnOnce(&mut Policy)) -> (TestLedger, [DepositId;
 
 /// The token may have been credited before, from a block that is long over.
 #[test]
-fn a_utxo_has_its_token_once_its_native_coins_are_credited() {
+fn a_utxo_has_its_token_once_its_native_asset_is_credited() {
     let (TestLedger { mut state, now, .. }, [token, deposit]) = utxo_with_token(|_| ());
     let confirmations = 500;
     let earlier = DepositEvent::from(Credited { confirmations }).into();
@@ -271,7 +271,7 @@ fn a_utxo_has_its_token_once_its_native_coins_are_credited() {
 
 /// Whoever can spend the coins can spend the token too.
 #[test]
-fn coins_wait_until_the_token_beside_them_is_cleared() {
+fn the_native_asset_waits_until_the_token_beside_it_is_cleared() {
     let (TestLedger { mut state, now, .. }, [token, coins]) = utxo_with_token(|policy| {
         let lists = ListRules { need: [].into(), max_age_s: 3_600, names_at: 92 };
         policy.compliance = Some(ComplianceRules {

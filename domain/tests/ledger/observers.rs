@@ -745,31 +745,31 @@ fn observed_on_cardano() -> TestLedger {
 fn utxo_with_unobserved_token() -> (TestLedger, [DepositId; 2]) {
     let mut ledger = observed_on_cardano();
     let asset = cardano_token();
-    let coins = DepositSeen { asset: Network::CARDANO.native_asset(), ..seen(LTC_WALLET, 1, 7).1 };
-    let place = DepositSeen::place_in(&coins.place, asset);
+    let native = DepositSeen { asset: Network::CARDANO.native_asset(), ..seen(LTC_WALLET, 1, 7).1 };
+    let place = DepositSeen::place_in(&native.place, asset);
     let account = AccountId::derive(CLIENT, asset);
-    let token_deposit = see(&mut ledger, DepositSeen { account, asset, place, ..coins.clone() });
-    let coins_deposit = see(&mut ledger, coins);
-    agree(&mut ledger, AttestedFact::Deposit(coins_deposit), &[FIRST, SECOND]);
-    (ledger, [coins_deposit, token_deposit])
+    let token_deposit = see(&mut ledger, DepositSeen { account, asset, place, ..native.clone() });
+    let native_deposit = see(&mut ledger, native);
+    agree(&mut ledger, AttestedFact::Deposit(native_deposit), &[FIRST, SECOND]);
+    (ledger, [native_deposit, token_deposit])
 }
 
 #[test]
 fn a_utxo_does_not_get_a_token_that_is_called_undone() {
-    let (mut ledger, [coins_deposit, token_deposit]) = utxo_with_unobserved_token();
+    let (mut ledger, [native_deposit, token_deposit]) = utxo_with_unobserved_token();
     ledger.execute(Command::RevertDeposit { deposit: token_deposit }).unwrap();
-    assert_eq!(try_to_credit(&mut ledger, coins_deposit), "credited");
+    assert_eq!(try_to_credit(&mut ledger, native_deposit), "credited");
     let funds = &ledger.state.wallets[&LTC_WALLET].active().unwrap().funds;
     assert_eq!(funds.free(cardano_token()), Amount::ZERO);
 }
 
 /// Otherwise the wallet would get an invented token together with real coins.
 #[test]
-fn coins_wait_until_the_token_in_their_utxo_is_observed() {
-    let (mut ledger, [coins_deposit, token_deposit]) = utxo_with_unobserved_token();
-    assert_eq!(try_to_credit(&mut ledger, coins_deposit), "pending-screening");
+fn the_native_asset_waits_until_the_token_in_its_utxo_is_observed() {
+    let (mut ledger, [native_deposit, token_deposit]) = utxo_with_unobserved_token();
+    assert_eq!(try_to_credit(&mut ledger, native_deposit), "pending-screening");
     agree(&mut ledger, AttestedFact::Deposit(token_deposit), &[FIRST, SECOND]);
-    for deposit in [coins_deposit, token_deposit] {
+    for deposit in [native_deposit, token_deposit] {
         assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
     }
 }

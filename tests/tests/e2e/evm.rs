@@ -10,7 +10,7 @@ use strongroom_sandbox::regtest::COIN;
 use super::tokens::a_token_is_deposited_and_withdrawn;
 
 /// Deposits and withdraws native coins and an ERC-20 token.
-fn coins_and_tokens_are_paid_on(network: Network) {
+fn native_asset_and_tokens_are_paid_on(network: Network) {
     let mut strongroom = Deployment::temporary(Networks::with_evm(network));
     let payment = strongroom.prepare_withdrawal(network, 1);
     let custody = &payment.custody;
@@ -32,28 +32,28 @@ fn coins_and_tokens_are_paid_on(network: Network) {
 }
 
 #[test]
-fn polygon_pays_coins_and_tokens() {
-    coins_and_tokens_are_paid_on(Network::POLYGON);
+fn polygon_pays_native_asset_and_tokens() {
+    native_asset_and_tokens_are_paid_on(Network::POLYGON);
 }
 
 /// Its tokens are called BEP-20, and have the same functions.
 #[test]
-fn bsc_pays_coins_and_tokens() {
-    coins_and_tokens_are_paid_on(Network::BSC);
+fn bsc_pays_native_asset_and_tokens() {
+    native_asset_and_tokens_are_paid_on(Network::BSC);
 }
 
 /// On Arbitrum, gas also pays for publishing a transaction on Ethereum. anvil only has the chain
 /// id.
 #[test]
-fn arbitrum_pays_coins_and_tokens() {
-    coins_and_tokens_are_paid_on(Network::ARBITRUM);
+fn arbitrum_pays_native_asset_and_tokens() {
+    native_asset_and_tokens_are_paid_on(Network::ARBITRUM);
 }
 
 /// anvil charges Optimism's fee for publishing a transaction on Ethereum, which no field of a
 /// transaction limits.
 #[test]
-fn optimism_pays_coins_and_tokens_and_for_publishing() {
-    coins_and_tokens_are_paid_on(Network::OPTIMISM);
+fn optimism_pays_native_asset_and_tokens_and_for_publishing() {
+    native_asset_and_tokens_are_paid_on(Network::OPTIMISM);
 }
 
 const DEV: Network = Network::ETHEREUM_DEV;

@@ -293,8 +293,8 @@ mod tests {
         let arrivals: Vec<_> = arrivals
             .map(|arrival| (arrival.asset, arrival.amount.units(), arrival.place))
             .collect();
-        let coins = (NETWORK.native_asset(), 1_200_000, "id:3".to_owned());
-        assert_eq!(arrivals, [(usdx, 250, "id:3#usdx".to_owned()), coins]);
+        let native = (NETWORK.native_asset(), 1_200_000, "id:3".to_owned());
+        assert_eq!(arrivals, [(usdx, 250, "id:3#usdx".to_owned()), native]);
         let other = "cd".repeat(28);
         let refused = output(&other, None).sums(NETWORK, &tokens);
         assert_eq!(refused, Err(Some(other.parse().unwrap())));

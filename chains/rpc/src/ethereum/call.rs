@@ -177,11 +177,11 @@ impl EthereumNode {
     ) -> Result<Flows, NodeError> {
         let network = self.chain.network;
         let previous = height.saturating_sub(1);
-        let coins = Flow {
+        let native = Flow {
             sources: Amount::new(self.balance(caller, previous).await?),
             uses: Amount::new(self.balance(caller, height).await?),
         };
-        let mut flows = Flows::from([(network.native_asset(), coins)]);
+        let mut flows = Flows::from([(network.native_asset(), native)]);
         let fungible: Vec<_> =
             tokens.on(network).filter(|(_, token)| !token.id.is_collection()).collect();
         for (asset, token) in fungible {
@@ -213,13 +213,13 @@ impl EthereumNode {
             let value =
                 transaction.value().map_err(|reason| self.rpc.malformed(RECEIPT, &reason))?;
             let moved = Amount::new(if outcome.succeeded() { value } else { 0 });
-            let coins = flows.entry(network.native_asset()).or_default();
+            let native = flows.entry(network.native_asset()).or_default();
             if transaction.to.as_deref().is_some_and(is_own) {
-                add(&mut coins.sources, moved);
+                add(&mut native.sources, moved);
             }
             if is_own(&transaction.from) {
                 let cost = self.cost(&self.own_receipt(id, block).await?).await?;
-                add(&mut coins.uses, moved.saturating_add(cost));
+                add(&mut native.uses, moved.saturating_add(cost));
             }
         }
         Ok(flows)

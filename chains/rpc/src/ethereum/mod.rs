@@ -233,8 +233,8 @@ impl EthereumNode {
         let mut holdings = OnChainBalances::at(BlockRef { height, hash });
         for (number, address) in addresses.iter().enumerate() {
             self.progress.set(number, addresses.len());
-            let coins = Amount::new(self.balance(address, height).await?);
-            holdings.add(address, network.native_asset(), Some(coins));
+            let native = Amount::new(self.balance(address, height).await?);
+            holdings.add(address, network.native_asset(), Some(native));
             for (asset, token) in &fungible {
                 let balance = token::balance(self, token, None, address, height).await?;
                 holdings.add(address, *asset, balance);

@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_payment_of_coins_needs_no_log() {
+    fn a_payment_of_the_native_asset_needs_no_log() {
         assert_eq!(has_moved(&call("0x"), &[]), Ok(true));
     }
 

@@ -238,8 +238,8 @@ impl SolanaNode {
             height = slot;
             for ((address, asset, _), account) in part.iter().zip(accounts) {
                 let amount = account.and_then(|account| {
-                    let coins = Amount::new(account.lamports.into());
-                    if asset.is_native() { Some(coins) } else { account.tokens() }
+                    let native = Amount::new(account.lamports.into());
+                    if asset.is_native() { Some(native) } else { account.tokens() }
                 });
                 held.push(OnChainBalance::balance(address, *asset, amount.unwrap_or_default()));
             }
@@ -251,14 +251,14 @@ impl SolanaNode {
 
     /// The accounts in which an address has its coins and each token: owner, asset, and the account's address.
     fn places(&self, owner: &Address, tokens: &Tokens) -> Vec<(Address, Asset, Address)> {
-        let coins = (owner.clone(), self.network.native_asset(), owner.clone());
+        let native = (owner.clone(), self.network.native_asset(), owner.clone());
         let of_token = tokens.on(self.network).filter_map(|(asset, token)| {
             let (program, mint) = mint_of(self.network, token)?;
             let key = parse(self.network, owner.as_str()).ok()?;
             let place = encode(&token_account(&key, &program, &mint).ok()?).ok()?;
             Some((owner.clone(), asset, place))
         });
-        std::iter::once(coins).chain(of_token).collect()
+        std::iter::once(native).chain(of_token).collect()
     }
 }
 

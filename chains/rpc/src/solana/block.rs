@@ -166,7 +166,7 @@ impl SolanaNode {
         for transaction in
             response.transactions.iter().filter(|transaction| transaction.meta.err.is_null())
         {
-            add_coins(&mut payments, transaction);
+            add_native_payments(&mut payments, transaction);
             add_tokens(&mut payments, transaction);
         }
         self.drop_unsupported(&mut payments).await?;
@@ -176,7 +176,7 @@ impl SolanaNode {
     }
 }
 
-fn add_coins(payments: &mut PaymentCollector<'_>, transaction: &Transaction) {
+fn add_native_payments(payments: &mut PaymentCollector<'_>, transaction: &Transaction) {
     for (index, Account { pubkey, .. }) in transaction.transaction.account_keys.iter().enumerate() {
         let lamports = transaction.meta.received(index);
         if lamports > 0 && (payments.is_ours)(pubkey) {
@@ -278,7 +278,7 @@ mod tests {
         let network = Network::SOLANA;
         let mut payments = PaymentCollector::new(network, tokens, &mut is_ours);
         let transaction = transaction(token_account);
-        add_coins(&mut payments, &transaction);
+        add_native_payments(&mut payments, &transaction);
         add_tokens(&mut payments, &transaction);
         let arrivals = payments.arrivals.into_iter();
         let arrivals =
@@ -288,16 +288,16 @@ mod tests {
 
     #[test]
     fn what_an_account_has_more_after_a_transaction_is_a_deposit() {
-        let coins = Network::SOLANA.native_asset();
+        let native = Network::SOLANA.native_asset();
         let usdc = "solana/usdc".parse().unwrap();
         let id = format!("token:{MINT}").parse().unwrap();
         let token = Token { id, decimals: 6, min_sweep: Amount::new(1), closed: false };
         let tokens = Tokens([(usdc, token)].into());
-        let in_coins = (coins, 5, "5signature#1".to_owned());
+        let in_native = (native, 5, "5signature#1".to_owned());
         let in_token = (usdc, 7, "5signature#2".to_owned());
-        assert_eq!(actual(&main_account(), &tokens), (vec![in_coins.clone(), in_token], 0));
-        assert_eq!(actual(&main_account(), &Tokens::default()), (vec![in_coins.clone()], 1));
+        assert_eq!(actual(&main_account(), &tokens), (vec![in_native.clone(), in_token], 0));
+        assert_eq!(actual(&main_account(), &Tokens::default()), (vec![in_native.clone()], 1));
         // Another account of the same owner, which no payment of ours spends from.
-        assert_eq!(actual(PAYER, &tokens), (vec![in_coins], 0));
+        assert_eq!(actual(PAYER, &tokens), (vec![in_native], 0));
     }
 }

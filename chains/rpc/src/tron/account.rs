@@ -39,7 +39,7 @@ struct Verdict {
 }
 
 #[derive(Deserialize)]
-struct Coins {
+struct NativeBalance {
     /// In sun.
     #[serde(default)]
     balance: u64,
@@ -122,9 +122,9 @@ impl TronNode {
         for (number, address) in addresses.iter().enumerate() {
             self.progress.set(number, addresses.len());
             let request = json!({ "address": address, "visible": true });
-            let coins: Coins = self.ask("walletsolidity/getaccount", request).await?;
-            let coins = Amount::new(coins.balance.into());
-            holdings.add(address, self.network.native_asset(), Some(coins));
+            let native: NativeBalance = self.ask("walletsolidity/getaccount", request).await?;
+            let native = Amount::new(native.balance.into());
+            holdings.add(address, self.network.native_asset(), Some(native));
             for (asset, token) in tokens.on(self.network) {
                 if contract(self.network, token).is_some() {
                     let balance = self.token_balance(address, token.id.contract()).await?;

@@ -205,7 +205,7 @@ impl TronNode {
         let outcomes = self.outcomes(height, response.transactions.len()).await?;
         let mut payments = PaymentCollector::new(self.network, tokens, is_ours);
         for transaction in &response.transactions {
-            add_coins(&mut payments, transaction).map_err(|UnreadableField(field)| {
+            add_native_payments(&mut payments, transaction).map_err(|UnreadableField(field)| {
                 let Hash(id) = &transaction.id;
                 self.rpc.malformed(BY_NUMBER, &format!("transfer {id} has no valid `{field}`"))
             })?;
@@ -267,7 +267,7 @@ struct UnreadableField(&'static str);
 
 /// Adds the transaction if it pays TRX to us. Fails if it may do so but can't be parsed, because ignoring it would
 /// lose the deposit without an alert.
-fn add_coins(
+fn add_native_payments(
     payments: &mut PaymentCollector<'_>,
     transaction: &Transaction,
 ) -> Result<(), UnreadableField> {

@@ -198,7 +198,7 @@ fn signers_sign_only_the_bytes_of_the_approved_call() {
         ("call-another-recipient", |call| call.data[67] ^= 1),
         ("call-another-value", |call| call.data[99] = 0),
         ("call-another-contract", |call| call.to[0] ^= 1),
-        ("call-with-coins", |call| call.value = 1),
+        ("call-with-native-amount", |call| call.value = 1),
         ("call-with-more-data", |call| call.data.push(0)),
         ("call-as-plain-payment", |call| {
             let transfer = hex::decode("a9059cbb").unwrap();

@@ -149,11 +149,11 @@ impl Payer {
             accounts.flat_map(|account| state.cancellations.spent_next(account, wallet)).collect();
         let funds = active_wallet.funds.for_transfer(request, &spend_next)?;
         let total = |asset| match &funds {
-            Funds::Coins(coins) if request.is_automatic() => coins.free.sum(asset),
+            Funds::Utxos(utxos) if request.is_automatic() => utxos.free.sum(asset),
             Funds::Balance(balance) if request.is_automatic() => {
                 balance.at(request.sender()).balance_in(asset).amount
             }
-            Funds::Balance(_) | Funds::Coins(_) => active_wallet.funds.total(asset),
+            Funds::Balance(_) | Funds::Utxos(_) => active_wallet.funds.total(asset),
         };
         let takes = request.intent.set_aside()?.into_keys();
         Ok(Self {
@@ -210,17 +210,17 @@ impl<'a> Utxos<'a> {
         payer: &'a Payer,
         request: &TransferRequest,
     ) -> Result<Self, PlanError> {
-        let free = payer.funds.coins()?.free.values().cloned().collect();
+        let free = payer.funds.utxos()?.free.values().cloned().collect();
         // An internal move that nobody approves spends only the UTXOs that it was requested for.
         let needed = payer.spend_next.iter().filter(|_| !request.is_automatic());
         Ok(Self { free, needed: needed.collect() })
     }
 
     /// Returns one free output of each transaction in `needed`.
-    pub(crate) fn needed_coins(&self) -> Result<Vec<Utxo>, PlanError> {
+    pub(crate) fn needed_utxos(&self) -> Result<Vec<Utxo>, PlanError> {
         let free_output = |id: &&Txid| {
-            let coin = self.free.iter().find(|coin| coin.outpoint.txid == **id).cloned();
-            coin.ok_or_else(|| {
+            let utxo = self.free.iter().find(|utxo| utxo.outpoint.txid == **id).cloned();
+            utxo.ok_or_else(|| {
                 PlanError::not_yet(format!(
                     "an earlier payment of this account was canceled, so this one spends an output of {id}: \
                      none is free now"
@@ -245,14 +245,14 @@ impl<'a> StuckTransfer<'a> {
     /// Whether a higher fee makes the payment smaller, and not the change.
     pub(crate) fn pays_less(&self) -> bool {
         let request = &self.attempts.request;
-        request.intent.subtract_fee && !request.joins_coins()
+        request.intent.subtract_fee && !request.joins_utxos()
     }
 
     /// The UTXOs that every attempt of the transfer spends.
     pub(crate) fn reserved(&self, context: &WalletContext<'_>) -> Result<Vec<Utxo>, PlanError> {
         let transfer = self.attempts.request.intent.transfer;
-        let reserved = context.active_wallet.funds.coins()?.reserved.get(&transfer);
-        Ok(reserved.into_iter().flat_map(|coins| coins.values().cloned()).collect())
+        let reserved = context.active_wallet.funds.utxos()?.reserved.get(&transfer);
+        Ok(reserved.into_iter().flat_map(|utxos| utxos.values().cloned()).collect())
     }
 
     /// Whether the next attempt is a cancellation, on networks where a child (CPFP) can't help.

@@ -13,7 +13,7 @@ use crate::{
     transfer::estimate,
     worker::{Job, Next, StepError, Wait, Wakeup, after},
 };
-use choice::{Choice, Choosing, Fee, GasReceiver, Load, has_too_many_coins, max_coins};
+use choice::{Choice, Choosing, Fee, GasReceiver, Load, has_too_many_utxos, max_utxos};
 use rejected::Rejected;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use strongroom_chains::{Estimate, TxParams, key_address, planner};
@@ -198,8 +198,8 @@ fn key_of<'a>(state: &'a State, wallet: &ActiveWallet) -> Result<&'a ActiveKey, 
 /// addresses.
 fn may_move(state: &State, wallet: &ActiveWallet) -> bool {
     let has_funds_to_move = || match &wallet.funds {
-        Funds::Coins(coins) => {
-            key_of(state, wallet).is_ok_and(|key| has_too_many_coins(wallet, coins, key))
+        Funds::Utxos(utxos) => {
+            key_of(state, wallet).is_ok_and(|key| has_too_many_utxos(wallet, utxos, key))
         }
         Funds::Balance(balance) => {
             balance.assets().any(|asset| balance.total(asset) > balance.balance_in(asset).amount)
@@ -212,9 +212,9 @@ fn may_move(state: &State, wallet: &ActiveWallet) -> bool {
 /// `max_fee`, so that late deposits can follow.
 pub fn suggested_total(state: &State, wallet: WalletId, max_fee: Amount) -> Amount {
     let moves = active_wallet(state, wallet).and_then(|from| match &from.funds {
-        Funds::Coins(coins) => {
-            let coins_per_move = max_coins(from, key_of(state, from)?);
-            Ok(coins.free.len().div_ceil(coins_per_move))
+        Funds::Utxos(utxos) => {
+            let utxos_per_move = max_utxos(from, key_of(state, from)?);
+            Ok(utxos.free.len().div_ceil(utxos_per_move))
         }
         Funds::Balance(balance) => Ok(balance.moves()),
     });
@@ -250,11 +250,11 @@ fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
     let limits = match MoveLimits::for_wallet(state, wallet, now) {
         Ok(limits) => limits,
         // Without a gas station in the policy, only payments join UTXOs.
-        Err(_) if from.funds.coins().is_ok() => return Ok(Step::Done),
+        Err(_) if from.funds.utxos().is_ok() => return Ok(Step::Done),
         Err(refusal) => return Ok(not_allowed(&refusal)),
     };
     let pending = Pending::from_state(state, wallet, from);
-    let max_pending = if from.funds.coins().is_ok() { 1 } else { MAX_PENDING };
+    let max_pending = if from.funds.utxos().is_ok() { 1 } else { MAX_PENDING };
     let under_way = || Wait::new("moves that are not over");
     if pending.moving.len() >= max_pending {
         return Ok(wait_with_gas_alert(state, from, &limits, under_way()));
@@ -282,7 +282,7 @@ fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
             Ok(wait("transfers that were approved earlier"))
         }
         Choice::Move(load) => request_move(input, &limits, load),
-        Choice::Needs(fee, at) => Ok(needs_coins(from, fee, at)),
+        Choice::Needs(fee, at) => Ok(needs_native_asset(from, fee, at)),
         Choice::TooLittle if !pending.moving.is_empty() => {
             Ok(wait_with_gas_alert(state, from, &limits, under_way()))
         }
@@ -299,7 +299,7 @@ fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
 /// Whether a wallet has nothing to move, whatever that costs.
 fn is_empty(from: &ActiveWallet) -> bool {
     match &from.funds {
-        Funds::Coins(coins) => coins.free.is_empty(),
+        Funds::Utxos(utxos) => utxos.free.is_empty(),
         Funds::Balance(balance) => balance.moves() == 0,
     }
 }
@@ -345,7 +345,7 @@ fn too_expensive(limits: &MoveLimits) -> Step {
 
 /// Waits with an alert, because tokens can't pay for their own move, and the address `at` lacks the network's native
 /// asset for that.
-fn needs_coins(from: &ActiveWallet, fee: Amount, at: AddressPath) -> Step {
+fn needs_native_asset(from: &ActiveWallet, fee: Amount, at: AddressPath) -> Step {
     let fee = Tokens::default().quantity(fee, from.network.native_asset());
     let address = address_text(from, at);
     let reason = format!("tokens wait to be moved, and {address} lacks the {fee} that this costs");
@@ -476,7 +476,7 @@ fn derive_address(
 /// Asks for a move, once there is an address for it.
 fn request_move(input: &StepInput<'_>, limits: &MoveLimits, load: Load) -> Result<Step, Refusal> {
     let StepInput { state, wallet, active_wallet: from, .. } = *input;
-    let Load { asset, coins, amount, max_fee, gas_for, .. } = load;
+    let Load { asset, utxos, amount, max_fee, gas_for, .. } = load;
     let (transfer, to, path) = match gas_for {
         Some(GasReceiver { address, deposit }) => {
             (TransferId::for_gas(deposit, state.time), wallet, address)
@@ -497,7 +497,7 @@ fn request_move(input: &StepInput<'_>, limits: &MoveLimits, load: Load) -> Resul
         from: load.from,
         to,
         rotation: limits.rotation,
-        utxos: coins,
+        utxos,
         allows: None,
     };
     let requested = MoveRequested { intent, internal };

@@ -75,11 +75,11 @@ impl<'a> ConfirmedTransaction<'a> {
         let attempts = transfer.attempts()?;
         let request = &attempts.request;
         let Intent { transfer: id, account, wallet, asset, amount, max_fee, .. } = request.intent;
-        let coins = wallets.get(&wallet)?.active().ok()?.funds.coins().ok()?.reserved.get(&id)?;
-        let add = |sum: Amount, coin: &Utxo| sum.checked_add(coin.amount);
-        let mut reserved = tokens_in(coins.values());
+        let utxos = wallets.get(&wallet)?.active().ok()?.funds.utxos().ok()?.reserved.get(&id)?;
+        let add = |sum: Amount, utxo: &Utxo| sum.checked_add(utxo.amount);
+        let mut reserved = tokens_in(utxos.values());
         reserved
-            .insert(asset.network().native_asset(), coins.values().try_fold(Amount::ZERO, add)?);
+            .insert(asset.network().native_asset(), utxos.values().try_fold(Amount::ZERO, add)?);
         let leaving = request.intent.leaves(paid, fee).ok()?;
         // If the coins are worth more than what leaves, the rest returns to the wallet as change.
         let has_change =
@@ -94,7 +94,7 @@ impl<'a> ConfirmedTransaction<'a> {
         };
         let was_paid = attempts.undone.is_some() && request.internal.is_none();
         let signed = attempts.complete.values().map(|attempt| &attempt.signed.transaction);
-        let spent = coins.keys().map(|outpoint| &outpoint.txid);
+        let spent = utxos.keys().map(|outpoint| &outpoint.txid);
         let outcome = AccountOutcome {
             // A token's amounts can't be compared with fees.
             max_fee: if asset.is_native() { max_fee } else { Amount::ZERO },
@@ -213,17 +213,17 @@ pub(crate) fn check_wallet(state: &State, intent: &Intent) -> Result<(), Refusal
 
 /// Refuses a payment's first attempt unless it spends the outputs of the cancellations whose money
 /// it pays.
-pub(crate) fn check_coins(
+pub(crate) fn check_utxos(
     state: &State,
     request: &TransferRequest,
-    coins: &[OutPoint],
+    utxos: &[OutPoint],
 ) -> Result<(), Refusal> {
     if request.internal.is_some() {
         return Ok(());
     }
     let Intent { account, wallet, .. } = request.intent;
     let needed = state.cancellations.spent_next(account, wallet);
-    let missing = |id: &&Txid| !coins.iter().any(|coin| coin.txid == **id);
+    let missing = |id: &&Txid| !utxos.iter().any(|utxo| utxo.txid == **id);
     let Some(id) = needed.into_iter().find(missing) else { return Ok(()) };
     let reason = format!(
         "an earlier payment of this account was canceled: spend an output of {id}, so that this \

@@ -42,13 +42,13 @@ pub enum BuildError {
     #[error("the built transaction is invalid: {0}")]
     Unreadable(#[from] ReadError),
     /// P2WSH signers need the whole transaction to verify the amount.
-    #[error("the transaction that created the UTXO {coin} is missing, or another one was given")]
-    NoPrevious { coin: OutPoint },
+    #[error("the transaction that created the UTXO {utxo} is missing, or another one was given")]
+    NoPrevious { utxo: OutPoint },
     #[error(
-        "{coins} UTXOs have {actual} bytes with the transactions that created them; the log has room for \
+        "{utxos} UTXOs have {actual} bytes with the transactions that created them; the log has room for \
          {MAX_LOGGED_BYTES} for each transaction: spend fewer UTXOs at a time"
     )]
-    TooLarge { coins: usize, actual: usize },
+    TooLarge { utxos: usize, actual: usize },
 }
 
 /// Builds the unsigned transaction: version 2, no lock time, replaceable (BIP 125), inputs and
@@ -109,21 +109,21 @@ pub(super) fn payment_outputs(
 }
 
 /// `None` on overflow.
-pub(super) fn total(coins: &[Utxo]) -> Option<Amount> {
-    coins.iter().try_fold(Amount::ZERO, |sum, coin| sum.checked_add(coin.amount))
+pub(super) fn total(utxos: &[Utxo]) -> Option<Amount> {
+    utxos.iter().try_fold(Amount::ZERO, |sum, utxo| sum.checked_add(utxo.amount))
 }
 
 /// The transaction that spends these UTXOs, and the UTXOs in the order of its inputs.
 pub(super) fn transaction(
-    coins: &[Utxo],
+    utxos: &[Utxo],
     mut output: Vec<TxOut>,
 ) -> Result<(Transaction, Vec<Utxo>), BuildError> {
     sort_outputs(&mut output);
-    let mut coins = coins.to_vec();
+    let mut utxos = utxos.to_vec();
     // The order of BIP 69: by the transaction id as text, then by output number.
-    coins.sort_by(|a, b| a.outpoint.cmp(&b.outpoint));
-    let input = coins.iter().map(|coin| input(&coin.outpoint)).collect::<Result<_, _>>()?;
-    Ok((Transaction { version: Version::TWO, lock_time: LockTime::ZERO, input, output }, coins))
+    utxos.sort_by(|a, b| a.outpoint.cmp(&b.outpoint));
+    let input = utxos.iter().map(|utxo| input(&utxo.outpoint)).collect::<Result<_, _>>()?;
+    Ok((Transaction { version: Version::TWO, lock_time: LockTime::ZERO, input, output }, utxos))
 }
 
 pub(super) fn lock<K: Into<SpendCondition>>(
@@ -136,16 +136,16 @@ pub(super) fn lock<K: Into<SpendCondition>>(
 /// Builds the transaction that spends these UTXOs and has these outputs.
 pub(super) fn build_with<K: Into<SpendCondition>>(
     chain: &'static Chain,
-    coins: &[Utxo],
+    utxos: &[Utxo],
     outputs: Vec<TxOut>,
     key_of: &impl Fn(AddressPath) -> Option<K>,
 ) -> Result<UnsignedTx, BuildError> {
-    let (transaction, coins) = transaction(coins, outputs)?;
+    let (transaction, utxos) = transaction(utxos, outputs)?;
     let mut psbt = empty_psbt(transaction)?;
-    for (input, coin) in psbt.inputs.iter_mut().zip(&coins) {
-        let lock = lock(key_of, coin.path)?;
+    for (input, utxo) in psbt.inputs.iter_mut().zip(&utxos) {
+        let lock = lock(key_of, utxo.path)?;
         *input = lock.fields(chain)?;
-        input.witness_utxo = Some(output(coin.amount, lock.destination(chain)?.script())?);
+        input.witness_utxo = Some(output(utxo.amount, lock.destination(chain)?.script())?);
     }
     Ok(UnsignedTx::validated(chain, psbt)?)
 }
@@ -161,9 +161,9 @@ pub(super) fn sort_outputs(outputs: &mut [TxOut]) {
     outputs.sort_by(|a, b| a.value.cmp(&b.value).then(a.script_pubkey.cmp(&b.script_pubkey)));
 }
 
-fn input(coin: &OutPoint) -> Result<TxIn, BuildError> {
-    let refuse = || BuildError::OutPoint { outpoint: coin.clone() };
-    let previous_output = outpoint::to_bitcoin(coin).ok_or_else(refuse)?;
+fn input(utxo: &OutPoint) -> Result<TxIn, BuildError> {
+    let refuse = || BuildError::OutPoint { outpoint: utxo.clone() };
+    let previous_output = outpoint::to_bitcoin(utxo).ok_or_else(refuse)?;
     Ok(TxIn { previous_output, sequence: Sequence::ENABLE_RBF_NO_LOCKTIME, ..TxIn::default() })
 }
 

@@ -162,17 +162,17 @@ const HASH_TYPE: u8 = 0x61;
 
 /// The hash that each input's key signs.
 pub(super) fn digests(unsigned: &UnsignedTx) -> Result<Vec<[u8; 32]>, DecodeError> {
-    let spent = unsigned.spent.iter().map(|(coin, _)| coin);
+    let spent = unsigned.spent.iter().map(|(utxo, _)| utxo);
     let utxos: Vec<u8> = spent.clone().flat_map(encode::serialize).collect();
     let utxos = sha256d::Hash::hash(&utxos);
     let mut cache = SighashCache::new(&unsigned.psbt.unsigned_tx);
-    let digest = |(input, (coin, fields)): (usize, (&TxOut, &psbt::Input))| {
+    let digest = |(input, (utxo, fields)): (usize, (&TxOut, &psbt::Input))| {
         let incomplete = || DecodeError::Incomplete { input };
         let revealed = revealed(fields).ok_or_else(incomplete)?;
         let is_key = revealed.len() == KEY_BYTES;
-        let own = coin.script_pubkey.as_script();
+        let own = utxo.script_pubkey.as_script();
         let script = if is_key { own } else { Script::from_bytes(revealed) };
-        let message = message(&mut cache, input, script, coin.value, utxos);
+        let message = message(&mut cache, input, script, utxo.value, utxos);
         Ok(sha256d::Hash::hash(&message.ok_or_else(incomplete)?).to_byte_array())
     };
     spent.zip(&unsigned.psbt.inputs).enumerate().map(digest).collect()

@@ -20,7 +20,7 @@ impl UnsignedTx {
         Ok(DecodedTx {
             payments,
             cost: self.fee()?,
-            takes: takes(self.spends(), self.spent.iter().map(|(coin, _)| coin)),
+            takes: takes(self.spends(), self.spent.iter().map(|(utxo, _)| utxo)),
             // On Bitcoin Cash, signatures change the id. So before signing, the change has no outpoint
             // that a child could spend.
             change: if has_final_id { change } else { BTreeMap::new() },
@@ -32,7 +32,7 @@ impl UnsignedTx {
 
     /// The inputs' sum less the outputs' sum.
     pub fn fee(&self) -> Result<Amount, DecodeError> {
-        fee(self.spent.iter().map(|(coin, _)| coin), &self.psbt.unsigned_tx)
+        fee(self.spent.iter().map(|(utxo, _)| utxo), &self.psbt.unsigned_tx)
     }
 
     /// The path of the wallet's address that each input spends from.
@@ -53,7 +53,7 @@ impl multisig::UnsignedTx {
         Ok(DecodedTx {
             payments,
             cost: self.fee()?,
-            takes: takes(self.spends(), self.coins_spent()),
+            takes: takes(self.spends(), self.utxos_spent()),
             sign,
             id: Some(self.id()),
             // It lists no change, because multisig transactions have no CPFP children (docs/decisions/0039).
@@ -64,9 +64,9 @@ impl multisig::UnsignedTx {
 
 fn takes<'a>(
     spends: impl Iterator<Item = OutPoint>,
-    coins: impl Iterator<Item = &'a TxOut>,
+    utxos: impl Iterator<Item = &'a TxOut>,
 ) -> BTreeMap<ConflictKey, Amount> {
-    spends.map(ConflictKey::Output).zip(coins.map(amount)).collect()
+    spends.map(ConflictKey::Output).zip(utxos.map(amount)).collect()
 }
 
 /// Returns the payments, and the one output that may return to the wallet's change address. An

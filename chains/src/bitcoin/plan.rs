@@ -151,7 +151,7 @@ impl Planner for Bitcoin {
 }
 
 pub(super) fn spends(selected: CoinSelection) -> Spends {
-    Spends::Utxos(selected.inputs.into_iter().map(|coin| coin.outpoint).collect())
+    Spends::Utxos(selected.inputs.into_iter().map(|utxo| utxo.outpoint).collect())
 }
 
 /// How many times the current fee rate a cold wallet offers, because weeks can pass until all
@@ -175,7 +175,7 @@ pub(super) fn select_utxos(
     let destinations = destinations.map_err(PlanError::impossible)?;
     let min_rate = SatPerKvb(quote.floor_per_kvb).max(chain.relay_rate);
     let utxos = Utxos::for_request(payer, request)?;
-    let keep = utxos.needed_coins()?;
+    let keep = utxos.needed_utxos()?;
     let selection = |rate| SelectionRequest {
         chain,
         destinations: destinations.clone(),
@@ -185,7 +185,7 @@ pub(super) fn select_utxos(
         rate,
         input: input_weight,
         max_inputs: max_inputs(&payer.key),
-        coins: &utxos.free,
+        utxos: &utxos.free,
         keep: &keep,
     };
     let market_rate = match payer.tier {

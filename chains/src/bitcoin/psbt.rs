@@ -48,8 +48,8 @@ pub enum DecodeError {
     Sequence { input: usize, actual: u32 },
     #[error("no inputs")]
     NoInputs,
-    #[error("two inputs spend the same UTXO {coin}")]
-    SameCoinTwice { coin: OutPoint },
+    #[error("two inputs spend the same UTXO {utxo}")]
+    SameUtxoTwice { utxo: OutPoint },
     #[error("input {input} lacks the output that it spends, or its key")]
     Incomplete { input: usize },
     #[error(
@@ -124,7 +124,7 @@ impl UnsignedTx {
         if expected != psbt {
             return Err(DecodeError::UnknownField);
         }
-        check_money(chain, spent.iter().map(|(coin, _)| coin), &psbt.unsigned_tx)?;
+        check_money(chain, spent.iter().map(|(utxo, _)| utxo), &psbt.unsigned_tx)?;
         Ok(Self { chain, psbt, spent })
     }
 }
@@ -177,8 +177,8 @@ pub(super) fn check_inputs(transaction: &Transaction) -> Result<(), DecodeError>
     let mut seen = BTreeSet::new();
     for spend in &transaction.input {
         if !seen.insert(spend.previous_output) {
-            let coin = outpoint::from_bitcoin(spend.previous_output);
-            return Err(DecodeError::SameCoinTwice { coin });
+            let utxo = outpoint::from_bitcoin(spend.previous_output);
+            return Err(DecodeError::SameUtxoTwice { utxo });
         }
     }
     Ok(())
@@ -198,11 +198,11 @@ fn spent_output(
     } else {
         fields.tap_internal_key.map(Destination::p2tr_internal)
     };
-    let (Some(coin), Some(expected)) = (&fields.witness_utxo, expected) else {
+    let (Some(utxo), Some(expected)) = (&fields.witness_utxo, expected) else {
         return Err(DecodeError::Incomplete { input });
     };
-    if expected.script() == coin.script_pubkey {
-        Ok((coin.clone(), expected))
+    if expected.script() == utxo.script_pubkey {
+        Ok((utxo.clone(), expected))
     } else {
         Err(DecodeError::NotKeyPath { input })
     }

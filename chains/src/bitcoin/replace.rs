@@ -197,15 +197,15 @@ pub(super) fn sats(amount: Amount) -> Result<u64, FeeBumpError> {
 /// them.
 pub fn cancel<K: Into<SpendCondition>>(
     chain: &'static Chain,
-    coins: &[Utxo],
+    utxos: &[Utxo],
     change: AddressPath,
     key_of: impl Fn(AddressPath) -> Option<K>,
     bid: FeeBump,
 ) -> Result<UnsignedTx, FeeBumpError> {
     // The fee depends on the weight, so the transaction is built without one first.
-    let unpaid = return_to_wallet(chain, coins, change, &key_of, 0)?;
+    let unpaid = return_to_wallet(chain, utxos, change, &key_of, 0)?;
     let fee = bid.fee(chain, unpaid.weight().ok_or(FeeBumpError::OutOfRange)?)?;
-    return_to_wallet(chain, coins, change, &key_of, fee)
+    return_to_wallet(chain, utxos, change, &key_of, fee)
 }
 
 /// Builds a child that spends the change of `parent`, so that both together have the bid's fee
@@ -225,7 +225,7 @@ pub fn child<K: Into<SpendCondition>>(
     };
     let vout = u32::try_from(change_index).map_err(|_| FeeBumpError::OutOfRange)?;
     let outpoint = OutPoint { txid: parent.id(), vout };
-    let coin = Utxo::new(outpoint, Amount::new(value.to_sat().into()), path);
+    let utxo = Utxo::new(outpoint, Amount::new(value.to_sat().into()), path);
     let child_weight = weight(1, &[CHANGE_SCRIPT]).ok_or(FeeBumpError::OutOfRange)?;
     let total_weight = parent.weight().and_then(|size| size.0.checked_add(child_weight.0));
     let total_weight = super::WeightUnits(total_weight.ok_or(FeeBumpError::OutOfRange)?);
@@ -244,28 +244,28 @@ pub fn child<K: Into<SpendCondition>>(
             max_fee: bid.max_fee,
         });
     }
-    return_to_wallet(chain, &[coin], change, &key_of, fee_at_rate.clamp(least, most))
+    return_to_wallet(chain, &[utxo], change, &key_of, fee_at_rate.clamp(least, most))
 }
 
 fn return_to_wallet<K: Into<SpendCondition>>(
     chain: &'static Chain,
-    coins: &[Utxo],
+    utxos: &[Utxo],
     change: AddressPath,
     key_of: &impl Fn(AddressPath) -> Option<K>,
     fee: u64,
 ) -> Result<UnsignedTx, FeeBumpError> {
     let script = lock(key_of, change)?.destination(chain).map_err(BuildError::Key)?.script();
-    Ok(build_with(chain, coins, vec![remainder(chain, coins, script, fee)?], key_of)?)
+    Ok(build_with(chain, utxos, vec![remainder(chain, utxos, script, fee)?], key_of)?)
 }
 
 /// The output that gets everything of these UTXOs, less the fee.
 pub(super) fn remainder(
     chain: &Chain,
-    coins: &[Utxo],
+    utxos: &[Utxo],
     script: ScriptBuf,
     fee: u64,
 ) -> Result<TxOut, FeeBumpError> {
-    let sum = sats(total(coins).ok_or(FeeBumpError::OutOfRange)?)?;
+    let sum = sats(total(utxos).ok_or(FeeBumpError::OutOfRange)?)?;
     let dust = dust_limit(chain, &script).ok_or(FeeBumpError::OutOfRange)?;
     let remaining = sum.checked_sub(fee).filter(|remaining| *remaining >= dust);
     let remaining = remaining.ok_or_else(|| no_change(sum, fee.saturating_add(dust)))?;

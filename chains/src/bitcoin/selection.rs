@@ -28,7 +28,7 @@ pub struct SelectionRequest<'a> {
     /// The maximum number of inputs that the wallet's signers can sign together.
     pub max_inputs: usize,
     /// Confirmed UTXOs that may be spent.
-    pub coins: &'a [Utxo],
+    pub utxos: &'a [Utxo],
     /// UTXOs that must be spent. If an earlier payment of the account was canceled, an output of
     /// that cancellation is among them. So if the payment took effect after all, this one is invalid.
     pub keep: &'a [Utxo],
@@ -71,11 +71,11 @@ pub enum SelectionError {
 pub fn select(request: &SelectionRequest<'_>) -> Result<CoinSelection, SelectionError> {
     let goal = Goal::from_request(request)?;
     let mut inputs: BTreeMap<&OutPoint, &Utxo> =
-        request.keep.iter().map(|coin| (&coin.outpoint, coin)).collect();
+        request.keep.iter().map(|utxo| (&utxo.outpoint, utxo)).collect();
     let mut candidates = candidates(request).into_iter();
     let mut refusal = None;
     loop {
-        let mut amounts = inputs.values().map(|coin| coin.amount);
+        let mut amounts = inputs.values().map(|utxo| utxo.amount);
         let available = amounts.try_fold(Amount::ZERO, Amount::checked_add);
         let available = available.ok_or(SelectionError::OutOfRange)?;
         let sum = units(request.chain, available)?;
@@ -93,11 +93,11 @@ pub fn select(request: &SelectionRequest<'_>) -> Result<CoinSelection, Selection
             }
             refusal.get_or_insert(over);
         }
-        let Some(coin) = candidates.next() else {
+        let Some(utxo) = candidates.next() else {
             let needed = amount(needed);
             return Err(refusal.unwrap_or(SelectionError::Insufficient { available, needed }));
         };
-        inputs.insert(&coin.outpoint, coin);
+        inputs.insert(&utxo.outpoint, utxo);
     }
 }
 
@@ -106,10 +106,10 @@ fn candidates<'a>(request: &SelectionRequest<'a>) -> Vec<&'a Utxo> {
     // A rate is for 1000 virtual bytes, which are 4000 weight units.
     let cost = amount(request.input.0.saturating_mul(request.rate.0) / 4_000);
     // If the amount includes the fee, the payee bears the cost of each input.
-    let is_worth = |coin: &&Utxo| request.subtract_fee || coin.amount > cost;
-    let mut coins: Vec<&Utxo> = request.coins.iter().filter(is_worth).collect();
-    coins.sort_by_key(|coin| (Reverse(coin.amount), &coin.outpoint));
-    coins
+    let is_worth = |utxo: &&Utxo| request.subtract_fee || utxo.amount > cost;
+    let mut utxos: Vec<&Utxo> = request.utxos.iter().filter(is_worth).collect();
+    utxos.sort_by_key(|utxo| (Reverse(utxo.amount), &utxo.outpoint));
+    utxos
 }
 
 /// A request in base units.

@@ -50,12 +50,12 @@ pub fn decode_signed(chain: &Chain, raw: &[u8]) -> Result<SignedView, Transactio
 /// The outputs to the wallet's change address.
 pub(super) fn change(wallet: &ActiveWallet, raw: &Bytes) -> Result<Vec<Utxo>, TransactionError> {
     let signed = decode_signed(Chain::for_network(wallet.network)?, raw.as_slice())?;
-    let coin = |(vout, (address, amount)): (u32, (Option<Address>, Amount))| {
+    let utxo = |(vout, (address, amount)): (u32, (Option<Address>, Amount))| {
         let path = wallet.addresses.get(&address?)?.path;
         let outpoint = OutPoint { txid: signed.id.clone(), vout };
         matches!(path.branch, Branch::Change).then_some(Utxo::new(outpoint, amount, path))
     };
-    Ok((0..).zip(signed.pays).filter_map(coin).collect())
+    Ok((0..).zip(signed.pays).filter_map(utxo).collect())
 }
 
 /// The signatures of all inputs, in order. `None` if Strongroom could not have signed these bytes.
@@ -119,10 +119,10 @@ impl UnsignedTx {
         if self.chain.cash {
             return cash::digests(self);
         }
-        let coins: Vec<&TxOut> = self.spent.iter().map(|(coin, _)| coin).collect();
-        let prevouts = Prevouts::All(&coins);
+        let utxos: Vec<&TxOut> = self.spent.iter().map(|(utxo, _)| utxo).collect();
+        let prevouts = Prevouts::All(&utxos);
         let mut cache = SighashCache::new(&self.psbt.unsigned_tx);
-        (0..coins.len())
+        (0..utxos.len())
             .map(|input| {
                 cache
                     .taproot_key_spend_signature_hash(input, &prevouts, TapSighashType::Default)

@@ -98,7 +98,7 @@ impl ChainFamily for Cardano {
         let Paid { payments, lovelace_with_tokens, total } =
             Paid::from_transaction(context, chain, &transaction)?;
         let spent_amounts =
-            spent.iter().flat_map(|coin| coin.sums(context.active_wallet.network.native_asset()));
+            spent.iter().flat_map(|utxo| utxo.sums(context.active_wallet.network.native_asset()));
         if add_up(spent_amounts)? != total {
             return Err(bad("it pays more or less than the log's UTXOs have"));
         }
@@ -109,7 +109,7 @@ impl ChainFamily for Cardano {
             return Err(bad("it never expires, which only a cold wallet's transactions may"));
         }
         let takes =
-            spent.iter().map(|coin| (ConflictKey::Output(coin.outpoint.clone()), coin.amount));
+            spent.iter().map(|utxo| (ConflictKey::Output(utxo.outpoint.clone()), utxo.amount));
         Ok(DecodedTx {
             payments,
             cost: cost.ok_or_else(|| bad("its cost is above 2^128 lovelace"))?,
@@ -158,13 +158,13 @@ impl ChainFamily for Cardano {
         let own = address::parse(network, own.as_str()).map_err(bad)?;
         let txid: Txid = hex::encode(transaction.id()?).into();
         let outputs = (0..).zip(&transaction.outputs).filter(|(_, output)| output.to == own);
-        let coin = |(vout, output): (u32, &Output)| {
+        let utxo = |(vout, output): (u32, &Output)| {
             let outpoint = OutPoint { txid: txid.clone(), vout };
             let amount = Amount::new(output.lovelace.into());
             let tokens = output::tokens(context, output)?;
             Ok(Utxo { outpoint, amount, tokens, path: CHANGE })
         };
-        outputs.map(coin).collect()
+        outputs.map(utxo).collect()
     }
 }
 
@@ -172,12 +172,12 @@ impl ChainFamily for Cardano {
 fn reserved<'a>(
     context: &WalletContext<'a>,
 ) -> Result<BTreeMap<transaction::Input, &'a Utxo>, TransactionError> {
-    let transfers = context.active_wallet.funds.coins().map_err(bad)?.reserved.iter();
+    let transfers = context.active_wallet.funds.utxos().map_err(bad)?.reserved.iter();
     let matching =
         transfers.filter(|(id, _)| context.transfer.is_none_or(|transfer| transfer == **id));
-    let coins = matching.flat_map(|(_, coins)| coins.values());
-    Ok(coins
-        .filter_map(|coin| Some((transaction::Input::from_outpoint(&coin.outpoint)?, coin)))
+    let utxos = matching.flat_map(|(_, utxos)| utxos.values());
+    Ok(utxos
+        .filter_map(|utxo| Some((transaction::Input::from_outpoint(&utxo.outpoint)?, utxo)))
         .collect())
 }
 
@@ -189,7 +189,7 @@ fn sign(
 ) -> Result<Vec<SigningPayload>, TransactionError> {
     let protocol = context.key.plan.protocol;
     let key = context.key.public_key.as_slice();
-    let keys_and_paths = spent.iter().map(|coin| address::spending_key(protocol, key, coin.path));
+    let keys_and_paths = spent.iter().map(|utxo| address::spending_key(protocol, key, utxo.path));
     let paths_by_key: BTreeMap<_, _> = keys_and_paths.collect::<Result<_, _>>().map_err(bad)?;
     if !paths_by_key.keys().eq(&transaction.keys) {
         return Err(bad("other keys would sign than those of the addresses that pay"));

@@ -75,15 +75,15 @@ impl Planner for Cardano {
             };
         }
         let pays = builder.pays(request, &[])?;
-        let mut chosen = utxos.needed_coins()?;
+        let mut chosen = utxos.needed_utxos()?;
         let mut others: Vec<&Utxo> =
-            utxos.free.iter().filter(|coin| !chosen.contains(coin)).collect();
+            utxos.free.iter().filter(|utxo| !chosen.contains(utxo)).collect();
         // `pop` takes the last one, so those with most of the token come first, and then those without tokens,
         // because others leave more change.
-        others.sort_by_key(|coin| {
+        others.sort_by_key(|utxo| {
             let token =
-                if intent.asset.is_native() { Amount::ZERO } else { coin.amount_in(intent.asset) };
-            (token, coin.tokens.is_empty(), coin.amount, coin.outpoint.clone())
+                if intent.asset.is_native() { Amount::ZERO } else { utxo.amount_in(intent.asset) };
+            (token, utxo.tokens.is_empty(), utxo.amount, utxo.outpoint.clone())
         });
         let has_reserved = payer.total.iter().any(|(asset, sum)| *sum > payer.funds.free(*asset));
         loop {
@@ -91,7 +91,7 @@ impl Planner for Cardano {
             let max_lost_change = if others.is_empty() { max_fee } else { 0 };
             match builder.build(&chosen, Some(&pays), max_fee, max_lost_change) {
                 Err(PlanError::NotYet(reason)) => match others.pop() {
-                    Some(coin) if chosen.len() < MAX_INPUTS => chosen.push(coin.clone()),
+                    Some(utxo) if chosen.len() < MAX_INPUTS => chosen.push(utxo.clone()),
                     Some(_) => return Err(too_large()),
                     // Change of other transfers may come back.
                     None if has_reserved => return Err(PlanError::NotYet(reason)),
@@ -115,10 +115,10 @@ impl Planner for Cardano {
         let intent = &request.intent;
         let tier = context.active_wallet.tier;
         let builder = Builder::new(context.key, context.tokens, intent.network(), tier, quote)?;
-        let coins = stuck.reserved(context)?;
-        let moved_coins = if request.is_automatic() { coins.as_slice() } else { &[] };
-        let pays = if stuck.cancels()? { None } else { Some(builder.pays(request, moved_coins)?) };
-        Ok(builder.build(&coins, pays.as_ref(), max_fee, max_fee)?.0)
+        let utxos = stuck.reserved(context)?;
+        let moved_utxos = if request.is_automatic() { utxos.as_slice() } else { &[] };
+        let pays = if stuck.cancels()? { None } else { Some(builder.pays(request, moved_utxos)?) };
+        Ok(builder.build(&utxos, pays.as_ref(), max_fee, max_fee)?.0)
     }
 
     fn sweep_fee(&self, _: &ActiveKey, inputs: usize, quote: &crate::TxParams) -> Option<Amount> {
@@ -196,8 +196,8 @@ impl<'a> Builder<'a> {
         Ok(Self { network, tier, protocol, key, tokens, quote, change })
     }
 
-    /// What a transfer pays. The tokens in `moved_coins` go to the same place.
-    fn pays(&self, request: &TransferRequest, moved_coins: &[Utxo]) -> Result<Pays, PlanError> {
+    /// What a transfer pays. The tokens in `moved_utxos` go to the same place.
+    fn pays(&self, request: &TransferRequest, moved_utxos: &[Utxo]) -> Result<Pays, PlanError> {
         if request.is_batch() {
             let output = |withdrawal: &BatchWithdrawal| {
                 let to =
@@ -213,7 +213,7 @@ impl<'a> Builder<'a> {
         let amount = u64::try_from(intent.amount.units()).map_err(|_| too_much())?;
         let subtract_fee = intent.subtract_fee;
         if intent.asset.is_native() {
-            let (_, tokens) = self.sums(moved_coins)?;
+            let (_, tokens) = self.sums(moved_utxos)?;
             let output = Output { to, lovelace: amount, tokens };
             return Ok(Pays { outputs: vec![output], subtract_fee, lovelace_with_token: 0 });
         }
@@ -227,16 +227,16 @@ impl<'a> Builder<'a> {
     }
 
     /// What UTXOs have together.
-    fn sums(&self, coins: &[Utxo]) -> Result<(u64, Bundle), TransactionError> {
+    fn sums(&self, utxos: &[Utxo]) -> Result<(u64, Bundle), TransactionError> {
         let mut sum = 0_u64;
         let mut tokens = Bundle::new();
         let add = |sum: u64, more: Amount| {
             let more = u64::try_from(more.units()).ok();
             more.and_then(|more| sum.checked_add(more)).ok_or_else(too_much)
         };
-        for coin in coins {
-            sum = add(sum, coin.amount)?;
-            for (asset, amount) in &coin.tokens {
+        for utxo in utxos {
+            sum = add(sum, utxo.amount)?;
+            for (asset, amount) in &utxo.tokens {
                 let sum = tokens.entry(unit_of(self.tokens, *asset)?).or_default();
                 *sum = add(*sum, *amount)?;
             }
@@ -249,18 +249,18 @@ impl<'a> Builder<'a> {
     /// more UTXOs would help.
     fn build(
         &self,
-        coins: &[Utxo],
+        utxos: &[Utxo],
         pays: Option<&Pays>,
         max_fee: u64,
         max_lost_change: u64,
     ) -> Result<(PlannedTx, Spends), PlanError> {
         let paid = pays.map(|pays| pays.outputs.clone()).unwrap_or_default();
         let (left, tokens) =
-            paid.iter().try_fold(self.sums(coins)?, |(left, tokens), output| {
+            paid.iter().try_fold(self.sums(utxos)?, |(left, tokens), output| {
                 subtract_payment(left, tokens, output)
             })?;
         let change = Output { to: self.change.clone(), lovelace: left, tokens };
-        let draft = self.draft(coins, paid)?;
+        let draft = self.draft(utxos, paid)?;
         let lovelace_with_token = pays.map_or(0, |pays| pays.lovelace_with_token);
         let transaction = match pays {
             Some(Pays { subtract_fee: true, .. }) => self.out_of_payment(draft, change)?,
@@ -275,23 +275,23 @@ impl<'a> Builder<'a> {
         }
         let unsigned = transaction.unsigned()?.into();
         let fee = Amount::new(cost.into());
-        let spends = coins.iter().map(|coin| coin.outpoint.clone()).collect();
+        let spends = utxos.iter().map(|utxo| utxo.outpoint.clone()).collect();
         Ok((PlannedTx { unsigned, fee }, Spends::Utxos(spends)))
     }
 
     /// A transaction without a fee and without change.
-    fn draft(&self, coins: &[Utxo], outputs: Vec<Output>) -> Result<Transaction, PlanError> {
-        let inputs = coins
+    fn draft(&self, utxos: &[Utxo], outputs: Vec<Output>) -> Result<Transaction, PlanError> {
+        let inputs = utxos
             .iter()
-            .map(|coin| Input::from_outpoint(&coin.outpoint))
+            .map(|utxo| Input::from_outpoint(&utxo.outpoint))
             .collect::<Option<Vec<_>>>();
         let mut inputs =
             inputs.ok_or_else(|| bad("the id of a UTXO's transaction has 32 bytes"))?;
         inputs.sort_unstable();
-        let key = |coin: &Utxo| {
-            address::spending_key(self.protocol, self.key, coin.path).map(|(key, _)| key)
+        let key = |utxo: &Utxo| {
+            address::spending_key(self.protocol, self.key, utxo.path).map(|(key, _)| key)
         };
-        let mut keys = coins.iter().map(key).collect::<Result<Vec<_>, _>>().map_err(bad)?;
+        let mut keys = utxos.iter().map(key).collect::<Result<Vec<_>, _>>().map_err(bad)?;
         keys.sort_unstable();
         keys.dedup();
         // Custodians need days to visit the signers of a cold wallet, so its transactions never expire.

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     ChainFamily, FAMILIES, Payer, PlanError, PlannedTx, Planner as _, Sender, WalletContext,
-    bitcoin::{CHANGE, tests::coin},
+    bitcoin::{CHANGE, tests::utxo},
     check::tests::{ApprovedWithdrawal, NOW, refused},
 };
 use ed25519_dalek::{Signer as _, SigningKey};
@@ -48,20 +48,20 @@ pub(crate) fn quote(network: Network) -> CardanoTxParams {
 /// A payment, or a cancellation, that spends these UTXOs.
 pub(crate) fn unsigned(
     context: &WalletContext<'_>,
-    coins: &[Utxo],
+    utxos: &[Utxo],
     pays: Option<&Intent>,
 ) -> Bytes {
-    transaction(context, coins, pays).unsigned().unwrap().into()
+    transaction(context, utxos, pays).unsigned().unwrap().into()
 }
 
-fn transaction(context: &WalletContext<'_>, coins: &[Utxo], pays: Option<&Intent>) -> Transaction {
+fn transaction(context: &WalletContext<'_>, utxos: &[Utxo], pays: Option<&Intent>) -> Transaction {
     let network = context.active_wallet.network;
     let protocol = context.key.plan.protocol;
     let key = context.key.public_key.as_slice();
     let bytes = |text: &str| address::parse(network, text).unwrap();
-    let mut left: u64 = coins.iter().map(|coin| lovelace(coin.amount)).sum();
+    let mut left: u64 = utxos.iter().map(|utxo| lovelace(utxo.amount)).sum();
     let mut tokens = Bundle::new();
-    for (asset, amount) in coins.iter().flat_map(|coin| &coin.tokens) {
+    for (asset, amount) in utxos.iter().flat_map(|utxo| &utxo.tokens) {
         *tokens.entry(unit_of(context.tokens, *asset).unwrap()).or_default() += lovelace(*amount);
     }
     let mut outputs = Vec::new();
@@ -81,8 +81,8 @@ fn transaction(context: &WalletContext<'_>, coins: &[Utxo], pays: Option<&Intent
     tokens.retain(|_, amount| *amount > 0);
     outputs.push(Output { to: bytes(change.as_str()), lovelace: left - FEE, tokens });
     let inputs: BTreeSet<_> =
-        coins.iter().map(|coin| Input::from_outpoint(&coin.outpoint).unwrap()).collect();
-    let keys = coins.iter().map(|coin| address::spending_key(protocol, key, coin.path).unwrap().0);
+        utxos.iter().map(|utxo| Input::from_outpoint(&utxo.outpoint).unwrap()).collect();
+    let keys = utxos.iter().map(|utxo| address::spending_key(protocol, key, utxo.path).unwrap().0);
     let keys: BTreeSet<_> = keys.collect();
     Transaction {
         inputs: inputs.into_iter().collect(),
@@ -224,17 +224,17 @@ fn with_tokens() -> (ApprovedWithdrawal, Vec<Utxo>, [Asset; 2]) {
         withdrawal.admit(symbol, &format!("native:{}ff", policy.repeat(28)))
     });
     let tokens = AssetAmounts::from([(usdx, Amount::new(1_000)), (other, Amount::new(5))]);
-    let coins = vec![Utxo { tokens, ..coin(1, 4_000_000) }, coin(2, 6_000_000)];
+    let utxos = vec![Utxo { tokens, ..utxo(1, 4_000_000) }, utxo(2, 6_000_000)];
     withdrawal.intent.max_fee = Amount::new(2_000_000);
-    (withdrawal, coins, [usdx, other])
+    (withdrawal, utxos, [usdx, other])
 }
 
 #[test]
 fn the_ada_beside_a_token_is_a_part_of_its_cost() {
-    let (mut withdrawal, coins, [usdx, other]) = with_tokens();
-    withdrawal.reserve(&coins, 0);
+    let (mut withdrawal, utxos, [usdx, other]) = with_tokens();
+    withdrawal.reserve(&utxos, 0);
     (withdrawal.intent.asset, withdrawal.intent.amount) = (usdx, Amount::new(250));
-    let honest = transaction(&withdrawal.of(), &coins, Some(&withdrawal.intent));
+    let honest = transaction(&withdrawal.of(), &utxos, Some(&withdrawal.intent));
     let bytes = |transaction: &Transaction| Bytes(transaction.unsigned().unwrap());
     let decoded = Cardano.decode(&withdrawal.of(), &bytes(&honest)).unwrap();
     assert_eq!(decoded.cost, Amount::new((FEE + ALONG).into()));
@@ -276,13 +276,13 @@ fn the_ada_beside_a_token_is_a_part_of_its_cost() {
 /// Plans the approved payment out of a wallet with these UTXOs.
 fn planned(
     withdrawal: &ApprovedWithdrawal,
-    coins: &[Utxo],
+    utxos: &[Utxo],
 ) -> Result<(PlannedTx, Spends), PlanError> {
     let key = withdrawal.active_wallet.key;
     let tier = withdrawal.active_wallet.tier;
     let created = Created { network: Network::CARDANO, key, tier };
     let mut wallet = Wallet::default();
-    let added = coins.iter().map(|coin| UtxoAdded { utxo: coin.clone() }.into());
+    let added = utxos.iter().map(|utxo| UtxoAdded { utxo: utxo.clone() }.into());
     for event in std::iter::once(created.into()).chain(added) {
         wallet.evolve(&event, NOW).unwrap();
     }
@@ -305,8 +305,8 @@ fn a_payment_that_needs_too_many_utxos_says_so() {
     withdrawal.intent.amount = Amount::new(105_000_000);
     // Approves the changed intent.
     drop(withdrawal.judge(Bytes::default()));
-    let coins: Vec<Utxo> = (1..=110).map(|number| coin(number, 1_000_000)).collect();
-    let none = planned(&withdrawal, &coins).unwrap_err();
+    let utxos: Vec<Utxo> = (1..=110).map(|number| utxo(number, 1_000_000)).collect();
+    let none = planned(&withdrawal, &utxos).unwrap_err();
     assert!(matches!(none, PlanError::TooLarge(_)), "{none:?}");
 }
 
@@ -319,17 +319,17 @@ fn a_plan_pays_as_approved_and_keeps_all_other_tokens() {
         (8_000_000, false, false, Tier::Cold),
         (250, true, false, Tier::Hot),
     ] {
-        let (mut withdrawal, coins, [usdx, _]) = with_tokens();
+        let (mut withdrawal, utxos, [usdx, _]) = with_tokens();
         withdrawal.active_wallet.tier = tier;
         withdrawal.intent.asset = if of_token { usdx } else { native };
         (withdrawal.intent.amount, withdrawal.intent.subtract_fee) =
             (Amount::new(amount), subtract_fee);
         // Approves the changed intent.
         drop(withdrawal.judge(Bytes::default()));
-        let (planned, spends) = planned(&withdrawal, &coins).unwrap();
+        let (planned, spends) = planned(&withdrawal, &utxos).unwrap();
         let Spends::Utxos(spends) = spends else { panic!("UTXOs") };
         let spent: Vec<Utxo> =
-            coins.into_iter().filter(|coin| spends.contains(&coin.outpoint)).collect();
+            utxos.into_iter().filter(|utxo| spends.contains(&utxo.outpoint)).collect();
         withdrawal.reserve(&spent, 0);
         let decoded = Cardano.decode(&withdrawal.of(), &planned.unsigned).unwrap();
         assert_eq!(decoded.cost, planned.fee, "{amount}");
@@ -343,9 +343,9 @@ fn a_plan_pays_as_approved_and_keeps_all_other_tokens() {
 
 #[test]
 fn only_a_cold_wallets_transaction_may_never_expire() {
-    let (mut withdrawal, coins, _) = with_tokens();
-    withdrawal.reserve(&coins, 0);
-    let transaction = transaction(&withdrawal.of(), &coins, Some(&withdrawal.intent));
+    let (mut withdrawal, utxos, _) = with_tokens();
+    withdrawal.reserve(&utxos, 0);
+    let transaction = transaction(&withdrawal.of(), &utxos, Some(&withdrawal.intent));
     let never = Bytes(Transaction { ttl: None, ..transaction }.unsigned().unwrap());
     for (tier, is_allowed) in [(Tier::Hot, false), (Tier::Warm, false), (Tier::Cold, true)] {
         withdrawal.active_wallet.tier = tier;
@@ -370,8 +370,8 @@ proptest! {
         changes in vec((any::<Index>(), any::<u8>()), 0..6),
         text in ".{0,60}",
     ) {
-        let (withdrawal, coins, _) = with_tokens();
-        let mut honest = unsigned(&withdrawal.of(), &coins, Some(&withdrawal.intent)).0;
+        let (withdrawal, utxos, _) = with_tokens();
+        let mut honest = unsigned(&withdrawal.of(), &utxos, Some(&withdrawal.intent)).0;
         for (at, byte) in changes {
             let at = at.index(honest.len());
             honest[at] = byte;

@@ -12,7 +12,7 @@ use crate::{
     bitcoin::{
         self, Destination, FeeBump, SatPerKvb, SelectionRequest, SpendCondition, cancel, child,
         replace, select,
-        tests::{CHANGE, coin, intent, request, sats},
+        tests::{CHANGE, utxo, intent, request, sats},
     },
     cardano, ed25519,
     ethereum::{self, Gas, MIN_GAS, TokenPayment},
@@ -113,8 +113,8 @@ fn stranger(network: Network) -> Address {
     crate::address_of(network, &other).unwrap()
 }
 
-fn coins() -> [Utxo; 1] {
-    [coin(1, 5_000_000)]
+fn utxos() -> [Utxo; 1] {
+    [utxo(1, 5_000_000)]
 }
 
 impl ApprovedWithdrawal {
@@ -129,7 +129,7 @@ impl ApprovedWithdrawal {
                     SignatureKind::Ecdsa => Protocol::Dkls23Secp256k1,
                     SignatureKind::Ed25519 => Protocol::FrostEd25519,
                 };
-                (key(protocol), paths, Funds::Coins(UtxoSet::default()))
+                (key(protocol), paths, Funds::Utxos(UtxoSet::default()))
             }
             FundsModel::AccountWithMarker | FundsModel::NodeBalance => {
                 let paths = deposits(2).collect();
@@ -159,7 +159,7 @@ impl ApprovedWithdrawal {
         let intent = intent(network, stranger(network), PAID.into(), MAX_FEE.into());
         let transfer = Transfer::default();
         let mut withdrawal = Self { active_wallet, key, transfer, intent, tokens: Tokens::default() };
-        withdrawal.reserve(&coins(), NONCE);
+        withdrawal.reserve(&utxos(), NONCE);
         withdrawal.approve();
         withdrawal
     }
@@ -199,12 +199,12 @@ impl ApprovedWithdrawal {
         self.transfer.request().unwrap()
     }
 
-    pub(crate) fn reserve(&mut self, coins: &[Utxo], account_nonce: u64) {
+    pub(crate) fn reserve(&mut self, utxos: &[Utxo], account_nonce: u64) {
         let id = self.transfer_id();
         match &mut self.active_wallet.funds {
-            Funds::Coins(coin_funds) => {
-                let reserved = coins.iter().map(|coin| (coin.outpoint.clone(), coin.clone()));
-                coin_funds.reserved.insert(id, reserved.collect());
+            Funds::Utxos(utxo_funds) => {
+                let reserved = utxos.iter().map(|utxo| (utxo.outpoint.clone(), utxo.clone()));
+                utxo_funds.reserved.insert(id, reserved.collect());
             }
             Funds::Balance(balance) => {
                 let sums = native(self.active_wallet.network, PAID + MAX_FEE);
@@ -252,7 +252,7 @@ impl ApprovedWithdrawal {
     }
 
     /// A valid payment that the family built. `nonce` is [`NONCE`] or another one.
-    fn payment(&self, intent: &Intent, coins: &[Utxo], nonce: u64) -> Bytes {
+    fn payment(&self, intent: &Intent, utxos: &[Utxo], nonce: u64) -> Bytes {
         let other = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
         let transfer = if nonce == NONCE { self.transfer_id() } else { other };
         let context = WalletContext { transfer: Some(transfer), ..self.of() };
@@ -265,10 +265,10 @@ impl ApprovedWithdrawal {
             FundsModel::Utxo | FundsModel::AccountWithNonce => {}
         }
         if let Ok(chain) = bitcoin::Chain::for_network(self.active_wallet.network) {
-            return self.spend(chain, intent, coins).to_bytes();
+            return self.spend(chain, intent, utxos).to_bytes();
         }
         if self.active_wallet.network.funds() == FundsModel::Utxo {
-            return cardano::tests::unsigned(&self.of(), coins, Some(intent));
+            return cardano::tests::unsigned(&self.of(), utxos, Some(intent));
         }
         if self.active_wallet.network.namespace() == "starknet" {
             return starknet::tests::unsigned(&context, Some(intent), nonce);
@@ -309,11 +309,11 @@ impl ApprovedWithdrawal {
         &self,
         chain: &'static bitcoin::Chain,
         intent: &Intent,
-        coins: &[Utxo],
+        utxos: &[Utxo],
     ) -> bitcoin::UnsignedTx {
         let to = Destination::parse(chain, intent.destination.as_str()).unwrap();
         let amount = intent.amount.units().try_into().unwrap();
-        let wanted = request(chain, to, amount, coins);
+        let wanted = request(chain, to, amount, utxos);
         let wanted = SelectionRequest { subtract_fee: intent.subtract_fee, ..wanted };
         let plan = select(&wanted).unwrap();
         bitcoin::build(chain, intent, &plan, CHANGE, |path| self.key_at(path)).unwrap()
@@ -372,7 +372,7 @@ impl ApprovedWithdrawal {
 
     /// Records a payment of the Bitcoin family as signed, although it has no signatures.
     fn record_payment(&mut self) -> ::bitcoin::Transaction {
-        let payment = self.payment(&self.intent, &coins(), NONCE);
+        let payment = self.payment(&self.intent, &utxos(), NONCE);
         self.judge(payment.clone()).unwrap();
         let signed = ::bitcoin::Psbt::deserialize(payment.as_slice()).unwrap().unsigned_tx;
         let raw = ::bitcoin::consensus::encode::serialize(&signed).into();
@@ -399,7 +399,7 @@ fn every_network_has_one_family() {
 fn an_approved_payment_is_permitted() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
-        let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         let checked = withdrawal.judge(payment).unwrap();
         assert_eq!((checked.sign.len(), checked.conflict_set.uses.len()), (1, 1), "{network}");
     }
@@ -410,7 +410,7 @@ fn a_payment_that_includes_the_fee_delivers_the_rest() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         (withdrawal.intent.amount, withdrawal.intent.subtract_fee) = (sats(PAID + MAX_FEE), true);
-        let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         assert!(withdrawal.judge(payment.clone()).is_ok(), "{network}");
         withdrawal.intent.subtract_fee = false;
         refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
@@ -550,7 +550,7 @@ fn an_item_is_paid_only_by_the_approved_safe_transfer() {
 fn an_internal_move_must_pay_the_key_of_the_receiving_wallet() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
-        let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         withdrawal.judge(payment).unwrap();
         // The log claims that the stranger's address belongs to the receiving wallet.
         let mut active_wallet = withdrawal.active_wallet.clone();
@@ -572,7 +572,7 @@ fn a_changed_byte_never_changes_the_payment_unnoticed() {
         [ApprovedWithdrawal::with_item("erc721", 1), ApprovedWithdrawal::with_item("erc1155", 5)];
     for mut withdrawal in Network::ALL.map(ApprovedWithdrawal::on).into_iter().chain(items) {
         let network = withdrawal.active_wallet.network;
-        let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         let family = family(network).unwrap();
         let honest = family.decode(&withdrawal.of(), &payment).unwrap();
         for at in 0..payment.0.len() {
@@ -611,11 +611,11 @@ fn a_payment_that_differs_from_what_was_approved_is_refused() {
             Intent { amount: sats(PAID + 1), ..approved.clone() },
             Intent { amount: sats(PAID - 1), ..approved.clone() },
         ] {
-            let payment = withdrawal.payment(&wrong, &coins(), NONCE);
+            let payment = withdrawal.payment(&wrong, &utxos(), NONCE);
             refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
         }
         // The log has another fee.
-        let payment = withdrawal.payment(&approved, &coins(), NONCE);
+        let payment = withdrawal.payment(&approved, &utxos(), NONCE);
         refused(withdrawal.judge_for(payment.clone(), -1), ErrorCode::SignerIntentMismatch);
         if network.caps_costs() {
             refused(withdrawal.judge_for(payment.clone(), 1), ErrorCode::SignerIntentMismatch);
@@ -632,7 +632,7 @@ fn a_payment_that_differs_from_what_was_approved_is_refused() {
 fn a_higher_fee_is_logged_only_on_networks_with_other_costs() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
-        let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         let cost = withdrawal.attempt(payment.clone()).fee.units();
         let room = i128::from(MAX_FEE) - i128::try_from(cost).unwrap();
         assert_eq!(withdrawal.judge_for(payment.clone(), room).is_ok(), !network.caps_costs());
@@ -645,7 +645,7 @@ fn a_higher_fee_is_logged_only_on_networks_with_other_costs() {
 fn a_destination_in_another_spelling_is_refused() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
-        let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         let other = withdrawal.intent.destination.as_str().to_uppercase().replace("0X", "0x");
         withdrawal.intent.destination = other.parse().unwrap();
         refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
@@ -656,12 +656,12 @@ fn a_destination_in_another_spelling_is_refused() {
 fn a_payment_from_unreserved_funds_is_refused() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
-        let payment = withdrawal.payment(&withdrawal.intent, &[coin(2, 5_000_000)], OTHER_NONCE);
+        let payment = withdrawal.payment(&withdrawal.intent, &[utxo(2, 5_000_000)], OTHER_NONCE);
         refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
         // The amount of the UTXO differs from the log's, or the reservation of the account is below
         // the payment.
-        let honest = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
-        withdrawal.reserve(&[coin(1, 5_000_001)], NONCE);
+        let honest = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
+        withdrawal.reserve(&[utxo(1, 5_000_001)], NONCE);
         if let Funds::Balance(balance) = &mut withdrawal.active_wallet.funds {
             let id = withdrawal.intent.transfer;
             let reserved = balance.reserved.get_mut(&id).unwrap();
@@ -683,7 +683,7 @@ fn a_payment_on_another_network_is_refused() {
         let others = Network::ALL.into_iter().filter(|other| *other != network);
         for other in others.filter(|other| !is_alike(other)) {
             let other_withdrawal = ApprovedWithdrawal::on(other);
-            let payment = other_withdrawal.payment(&other_withdrawal.intent, &coins(), NONCE);
+            let payment = other_withdrawal.payment(&other_withdrawal.intent, &utxos(), NONCE);
             refused(withdrawal.judge(payment), ErrorCode::SignerIntentMismatch);
         }
     }
@@ -693,13 +693,13 @@ fn a_payment_on_another_network_is_refused() {
 fn an_address_that_the_wallets_key_does_not_have_is_a_strangers() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
-        let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         let derived = DerivedAddress { path: CHANGE, account: None };
         withdrawal.active_wallet.addresses.insert(stranger(network), derived);
         assert!(withdrawal.judge(payment).is_ok(), "it still counts as a payment");
         let nothing = Intent { amount: Amount::ZERO, ..withdrawal.intent.clone() };
         if network.funds() == FundsModel::AccountWithNonce {
-            let unsigned = withdrawal.payment(&nothing, &coins(), NONCE);
+            let unsigned = withdrawal.payment(&nothing, &utxos(), NONCE);
             withdrawal.approve();
             let attempt = withdrawal.attempt(unsigned);
             withdrawal.record(AttemptAuthorized { attempt: 1, ..attempt.clone() });
@@ -718,7 +718,7 @@ fn a_payment_from_a_client_address_is_signed_by_its_key() {
     let mut withdrawal = ApprovedWithdrawal::on(network);
     withdrawal.key = key(Protocol::Dkls23Secp256k1);
     let client = AddressPath::deposit(1);
-    let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+    let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
     let own = withdrawal.judge(payment.clone()).unwrap();
     let hash = own.sign[0].hash().unwrap();
     assert_eq!(own.sign[0].path, None);
@@ -735,12 +735,12 @@ fn a_payment_from_a_client_address_is_signed_by_its_key() {
 fn a_move_that_joins_utxos_returns_everything_to_the_wallet() {
     let network = Network::LITECOIN_REGTEST;
     let mut withdrawal = ApprovedWithdrawal::on(network);
-    let honest = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+    let honest = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
     let destination = key_address(&withdrawal.key, network, CHANGE).unwrap();
     let amount = sats(5_000_000);
     withdrawal.intent =
         Intent { destination, amount, subtract_fee: true, ..withdrawal.intent.clone() };
-    let joins = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+    let joins = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
     assert!(withdrawal.judge_move(AddressPath::OWN, joins.clone()).is_ok());
     refused(withdrawal.judge_move(AddressPath::OWN, honest), ErrorCode::SignerIntentMismatch);
     refused(withdrawal.judge(joins), ErrorCode::SignerIntentMismatch);
@@ -750,11 +750,11 @@ fn a_move_that_joins_utxos_returns_everything_to_the_wallet() {
 fn an_attempt_that_does_not_exclude_a_signed_one_is_refused() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
-        let first = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        let first = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         withdrawal.judge(first).unwrap();
         withdrawal.sign();
         // A damaged or forged log reserves other funds for the same transfer.
-        let others = [coin(2, 5_000_000)];
+        let others = [utxo(2, 5_000_000)];
         withdrawal.reserve(&others, OTHER_NONCE);
         let second = withdrawal.payment(&withdrawal.intent, &others, OTHER_NONCE);
         let attempt = withdrawal.attempt(second);
@@ -814,7 +814,7 @@ fn attempts_that_can_each_cost_their_fee_share_the_max_fee() {
             withdrawal.intent.asset =
                 withdrawal.admit("usdt", "trc20:TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t");
         }
-        let first = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        let first = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         let second = if network == Network::TRON {
             tron::tests::until(&withdrawal.of(), &withdrawal.intent, later)
         } else {
@@ -848,14 +848,14 @@ fn a_cancellation_must_return_everything() {
     };
     for network in Network::ALL.into_iter().filter(|network| !expires(network)) {
         let mut withdrawal = ApprovedWithdrawal::on(network);
-        let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         withdrawal.judge(payment.clone()).unwrap();
         let unsigned = if let Ok(chain) = bitcoin::Chain::for_network(network) {
             let bid = FeeBump { rate: SatPerKvb(9_000), max_fee: sats(MAX_FEE), replaced: None };
             let key = |path| withdrawal.key_at(path);
-            cancel(chain, &coins(), CHANGE, key, bid).unwrap().to_bytes()
+            cancel(chain, &utxos(), CHANGE, key, bid).unwrap().to_bytes()
         } else if network.funds() == FundsModel::Utxo {
-            cardano::tests::unsigned(&withdrawal.of(), &coins(), None)
+            cardano::tests::unsigned(&withdrawal.of(), &utxos(), None)
         } else if network.funds() == FundsModel::AccountWithMarker {
             solana::tests::unsigned(&withdrawal.of(), None)
         } else if network.namespace() == "starknet" {
@@ -886,7 +886,7 @@ fn a_cancellation_must_return_everything() {
 #[test]
 fn without_fee_bumps_only_a_cancellation_can_follow_a_payment() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::BITCOIN_CASH);
-    let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+    let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
     withdrawal.judge(payment).unwrap();
     withdrawal.sign();
     let planner = crate::planner(Network::BITCOIN_CASH).unwrap();
@@ -911,7 +911,7 @@ fn without_fee_bumps_only_a_cancellation_can_follow_a_payment() {
 fn the_policy_can_let_a_cancellation_cost_more_than_the_payment() {
     let network = Network::ETHEREUM_DEV;
     let mut withdrawal = ApprovedWithdrawal::on(network);
-    let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+    let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
     withdrawal.judge(payment).unwrap();
     let (own, _) = withdrawal.active_wallet.addresses.first_key_value().unwrap();
     let gas = Gas { limit: MIN_GAS, max_fee_per_gas: 200, max_priority_fee: 3 };
@@ -937,7 +937,7 @@ fn a_child_spends_only_the_change_of_its_parent() {
     let network = Network::LITECOIN_REGTEST;
     let chain = bitcoin::Chain::for_network(network).unwrap();
     let mut withdrawal = ApprovedWithdrawal::on(network);
-    let first = withdrawal.spend(chain, &withdrawal.intent, &coins());
+    let first = withdrawal.spend(chain, &withdrawal.intent, &utxos());
     withdrawal.judge(first.to_bytes()).unwrap();
     withdrawal.sign();
     let bid = FeeBump { rate: SatPerKvb(9_000), max_fee: sats(MAX_FEE), replaced: None };
@@ -967,7 +967,7 @@ fn a_child_spends_only_the_change_of_its_parent() {
     withdrawal.transfer = after;
     // Another payment excludes neither the first attempt nor its child.
     let reserved = withdrawal.active_wallet.clone();
-    let others = [coin(2, 5_000_000)];
+    let others = [utxo(2, 5_000_000)];
     withdrawal.reserve(&others, 0);
     let before = withdrawal.transfer.clone();
     let another = withdrawal.spend(chain, &withdrawal.intent, &others);
@@ -1013,7 +1013,7 @@ fn only_the_keys_low_s_signature_of_the_payment_is_accepted() {
     };
     for network in Network::ALL.into_iter().filter(has_accounts) {
         let mut withdrawal = ApprovedWithdrawal::on(network);
-        let payment = withdrawal.payment(&withdrawal.intent, &coins(), NONCE);
+        let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         let hash = withdrawal.judge(payment).unwrap().sign[0].hash().unwrap();
         let honest = sign(hash);
         assert!(withdrawal.case().assemble(&[honest]).is_ok(), "{network}");
@@ -1039,7 +1039,7 @@ fn a_logged_transaction_must_be_validly_signed_for_its_attempt() {
     for (paid, expected) in
         [(withdrawal.intent.clone(), Ok(())), (twice, Err(ErrorCode::SignerIntentMismatch))]
     {
-        let payment = withdrawal.payment(&paid, &coins(), NONCE);
+        let payment = withdrawal.payment(&paid, &utxos(), NONCE);
         let decoded =
             family(Network::ETHEREUM_DEV).unwrap().decode(&withdrawal.of(), &payment).unwrap();
         drop(withdrawal.judge(payment));
@@ -1074,7 +1074,7 @@ fn only_what_the_signed_transaction_returns_is_change() {
     let second = output(1);
     let (paid, change) = if first.amount == sats(PAID) { (first, second) } else { (second, first) };
     let judge =
-        |coins: &[Utxo]| check_change(&withdrawal.case(), 1, coins).map_err(|refusal| refusal.rule);
+        |utxos: &[Utxo]| check_change(&withdrawal.case(), 1, utxos).map_err(|refusal| refusal.rule);
     assert_eq!(judge(std::slice::from_ref(&change)), Ok(()));
     assert_eq!(judge(&[]), Err(ErrorCode::SignerIntentMismatch), "signers would never spend it");
     let another = OutPoint { txid: "01".repeat(32).into(), ..change.outpoint.clone() };
@@ -1130,9 +1130,9 @@ impl ApprovedWithdrawal {
 /// Plans a batch, and records it as if the batch's members were `approved`.
 fn with_batch(network: Network, paid: &[u64], approved: &[u64]) -> ApprovedWithdrawal {
     let mut withdrawal = ApprovedWithdrawal::on(network);
-    let coins = [coin(1, 50_000_000)];
-    let free = serde_json::from_value(serde_json::json!(coins)).unwrap();
-    withdrawal.reserve(&coins, NONCE);
+    let utxos = [utxo(1, 50_000_000)];
+    let free = serde_json::from_value(serde_json::json!(utxos)).unwrap();
+    withdrawal.reserve(&utxos, NONCE);
     let formed = |amounts: &[u64]| {
         let destination = stranger(network);
         let member = |units: &u64| {
@@ -1145,7 +1145,7 @@ fn with_batch(network: Network, paid: &[u64], approved: &[u64]) -> ApprovedWithd
     let payer = Payer {
         key: withdrawal.key.clone(),
         tier: Tier::Hot,
-        funds: Funds::Coins(UtxoSet { free, ..UtxoSet::default() }),
+        funds: Funds::Utxos(UtxoSet { free, ..UtxoSet::default() }),
         total: AssetAmounts::new(),
         tokens: Tokens::default(),
         spend_next: [].into(),
@@ -1186,7 +1186,7 @@ fn the_cancellation_of_a_batch_must_have_change() {
     let mut withdrawal = with_batch(Network::BITCOIN_REGTEST, &[60_000], &[60_000]);
     let attempt = AttemptAuthorized { attempt: 2, ..withdrawal.attempts().current.clone() };
     withdrawal.record(ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt });
-    let takes = [(ConflictKey::Output(coin(1, 900).outpoint), sats(900))].into();
+    let takes = [(ConflictKey::Output(utxo(1, 900).outpoint), sats(900))].into();
     check_leaves_change(withdrawal.attempts(), &takes, sats(899)).unwrap();
     check_leaves_change(withdrawal.attempts(), &takes, sats(900)).unwrap_err();
 }

@@ -36,7 +36,7 @@ pub(super) struct Load {
     pub(super) from: AddressPath,
     pub(super) asset: Asset,
     /// Empty if the wallet has a balance instead of UTXOs.
-    pub(super) coins: Vec<OutPoint>,
+    pub(super) utxos: Vec<OutPoint>,
     pub(super) amount: Amount,
     /// The most that the move may cost, fee bumps included.
     pub(super) max_fee: Amount,
@@ -70,20 +70,20 @@ pub(super) struct Choosing<'a> {
 pub(super) const MAX_CANDIDATES: usize = 1_000;
 
 /// The maximum number of UTXOs that one move spends.
-pub(super) fn max_coins(wallet: &ActiveWallet, key: &ActiveKey) -> usize {
+pub(super) fn max_utxos(wallet: &ActiveWallet, key: &ActiveKey) -> usize {
     planner(wallet.network).map_or(1, |planner| planner.max_sweep_inputs(key))
 }
 
 /// Whether a payment could need more UTXOs than a transaction can spend. Always false for
 /// cosigners' wallets, because users would have to sign for joining UTXOs.
-pub(super) fn has_too_many_coins(wallet: &ActiveWallet, coins: &UtxoSet, key: &ActiveKey) -> bool {
-    key.plan.protocol.scheme() != KeyScheme::Multisig && coins.free.len() > max_coins(wallet, key)
+pub(super) fn has_too_many_utxos(wallet: &ActiveWallet, utxos: &UtxoSet, key: &ActiveKey) -> bool {
+    key.plan.protocol.scheme() != KeyScheme::Multisig && utxos.free.len() > max_utxos(wallet, key)
 }
 
 impl Choosing<'_> {
     pub(super) fn next(&self) -> Choice {
         match &self.active_wallet.funds {
-            Funds::Coins(coins) => self.choose_coins(coins),
+            Funds::Utxos(utxos) => self.choose_utxos(utxos),
             Funds::Balance(balance) => self.choose_address(balance),
         }
     }
@@ -99,26 +99,26 @@ impl Choosing<'_> {
 
     /// If the wallet is given up, the largest UTXOs go first, so that most of the money is safe
     /// soon. Otherwise joins the smallest ones if there are too many.
-    fn choose_coins(&self, coins: &UtxoSet) -> Choice {
-        let max_coins = max_coins(self.active_wallet, self.key);
+    fn choose_utxos(&self, utxos: &UtxoSet) -> Choice {
+        let max_utxos = max_utxos(self.active_wallet, self.key);
         let free: Vec<&Utxo> = if self.is_given_up() {
-            coins.free.largest_first().take(max_coins).collect()
-        } else if has_too_many_coins(self.active_wallet, coins, self.key)
-            && let Some(coin_cost) = self.coin_cost()
+            utxos.free.largest_first().take(max_utxos).collect()
+        } else if has_too_many_utxos(self.active_wallet, utxos, self.key)
+            && let Some(utxo_cost) = self.utxo_cost()
         {
             let mut smallest: Vec<_> =
-                coins.free.smallest_above(coin_cost).take(max_coins).collect();
+                utxos.free.smallest_above(utxo_cost).take(max_utxos).collect();
             smallest.reverse();
             smallest
         } else {
             return Choice::TooLittle;
         };
-        let parts = free.into_iter().map(|coin| (Some(&coin.outpoint), coin.amount));
+        let parts = free.into_iter().map(|utxo| (Some(&utxo.outpoint), utxo.amount));
         self.choose_native(AddressPath::OWN, &parts.collect::<Vec<_>>())
     }
 
     /// What one more UTXO adds to the cost of a move.
-    fn coin_cost(&self) -> Option<Amount> {
+    fn utxo_cost(&self) -> Option<Amount> {
         let native = self.active_wallet.network.native_asset();
         let cost = |inputs| (self.fee)(native, self.key, inputs);
         cost(2)?.checked_sub(cost(1)?)
@@ -183,7 +183,7 @@ impl Choosing<'_> {
             Some(_) => Choice::Move(Load {
                 from: address,
                 asset,
-                coins: Vec::new(),
+                utxos: Vec::new(),
                 amount: balance.free(),
                 max_fee: max_cost.min(gas),
                 gas_for: None,
@@ -217,9 +217,9 @@ impl Choosing<'_> {
             return Choice::Needs(fee, AddressPath::OWN);
         }
         let from = AddressPath::OWN;
-        let coins = Vec::new();
+        let utxos = Vec::new();
         let gas_for = Some(receiver);
-        Choice::Move(Load { from, asset: native, coins, amount, max_fee, gas_for })
+        Choice::Move(Load { from, asset: native, utxos, amount, max_fee, gas_for })
     }
 
     fn choose_native(&self, from: AddressPath, parts: &[(Option<&OutPoint>, Amount)]) -> Choice {
@@ -258,10 +258,10 @@ pub(super) fn choose(
     }
     match chosen {
         Some((count, amount)) => {
-            let coins = parts.iter().take(count).filter_map(|(outpoint, _)| outpoint.cloned());
-            let coins = coins.collect();
+            let utxos = parts.iter().take(count).filter_map(|(outpoint, _)| outpoint.cloned());
+            let utxos = utxos.collect();
             let max_fee = max_cost.min(max_move_cost(amount));
-            Choice::Move(Load { from, asset, coins, amount, max_fee, gas_for: None })
+            Choice::Move(Load { from, asset, utxos, amount, max_fee, gas_for: None })
         }
         None if is_worth_it => Choice::TooExpensive,
         None => Choice::TooLittle,

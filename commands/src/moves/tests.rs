@@ -18,7 +18,7 @@ use strongroom_domain_testkit::genesis::{governance_for, policy_for, rule};
 use uuid::Uuid;
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
-const COINS: Asset = NETWORK.native_asset();
+const UTXOS: Asset = NETWORK.native_asset();
 const OLD: WalletId = WalletId(Uuid::from_u128(1));
 const NEW: WalletId = WalletId(Uuid::from_u128(2));
 const KEY: KeyId = KeyId(Uuid::from_u128(3));
@@ -55,7 +55,7 @@ fn wallets(second: Tier) -> State {
 
 fn receive(state: &mut State, wallet: WalletId, path: AddressPath, amount: u128) {
     let deposit = DepositId::derive(NETWORK, "a deposit");
-    let received = FundsReceived { deposit, path, asset: COINS, amount: Amount::new(amount) };
+    let received = FundsReceived { deposit, path, asset: UTXOS, amount: Amount::new(amount) };
     put(state, Stream::Wallet(wallet), WalletEvent::from(received));
 }
 
@@ -83,7 +83,7 @@ fn running_low() -> State {
     let derived = AddressDerived { address, path: AddressPath::OWN, account: None };
     put(&mut state, Stream::Wallet(OLD), WalletEvent::from(derived));
     let [max, keep, low] = [500_000, 300_000, 200_000].map(Amount::new);
-    let max_balance = MaxBalance { asset: COINS, max, keep, low, colder: NEW };
+    let max_balance = MaxBalance { asset: UTXOS, max, keep, low, colder: NEW };
     let mut policy = policy_for(Vec::new(), []);
     policy.rules.push(rule("max-balance", max_balance));
     let account = AccountId(Uuid::from_u128(8));
@@ -184,7 +184,7 @@ fn all_of_a_token_moves_if_its_address_can_pay_for_it() {
     let load = |max_fee: u128| {
         let from = AddressPath::OWN;
         let max_fee = Amount::new(max_fee);
-        Choice::Move(Load { from, asset: token, coins: Vec::new(), amount, max_fee, gas_for: None })
+        Choice::Move(Load { from, asset: token, utxos: Vec::new(), amount, max_fee, gas_for: None })
     };
     assert_eq!(choose(900, 1_000), load(1_000));
     assert_eq!(choose(900, 6_000), load(5_000), "it costs no more than the wallet has");
@@ -238,7 +238,7 @@ fn a_token_at_a_clients_address_gets_gas_once_for_each_deposit() {
     assert_eq!((gas.from, gas.gas_for), (AddressPath::OWN, Some(gas_receiver)));
     assert_eq!((gas.amount, gas.max_fee), (Amount::new(400), Amount::new(600)));
     assert_eq!(chosen(&state, &tokens, &limits, 501), Choice::TooExpensive);
-    receive(&mut state, COINS, 400);
+    receive(&mut state, UTXOS, 400);
     let Choice::Move(load) = chosen(&state, &tokens, &limits, 300) else { panic!("no move") };
     assert_eq!((load.from, load.asset, load.amount), (client, token, Amount::new(70)));
     assert_eq!(load.max_fee, Amount::new(400), "it costs no more than the address has");
@@ -285,7 +285,7 @@ fn a_token_that_cannot_leave_an_address_holds_up_nothing_else() {
     let limits = MoveLimits { rotation: None, to: OLD, ..limits };
     for n in 1..=20_u32 {
         let (deposit, path) = (DepositId::derive(NETWORK, &n.to_string()), AddressPath::deposit(n));
-        for (asset, amount) in [(token, 100 - u128::from(n)), (COINS, 400)] {
+        for (asset, amount) in [(token, 100 - u128::from(n)), (UTXOS, 400)] {
             let received = FundsReceived { deposit, path, asset, amount: Amount::new(amount) };
             put(&mut state, Stream::Wallet(OLD), WalletEvent::from(received));
         }
@@ -307,7 +307,7 @@ fn a_token_that_cannot_leave_an_address_holds_up_nothing_else() {
     // The client's coins leave the address without the token.
     receive(&mut state, OLD, AddressPath::deposit(1), 100_000);
     rejected.add(token, AddressPath::deposit(20), "frozen".to_owned(), start);
-    assert_eq!(next(&state, &rejected), (COINS, AddressPath::deposit(1)));
+    assert_eq!(next(&state, &rejected), (UTXOS, AddressPath::deposit(1)));
 
     let Next::Wait(wait) = rejected.explain(Next::Continue, start) else { panic!("no alert") };
     assert!(wait.reason.contains("(20)") && wait.alert.is_some(), "{wait:?}");
@@ -353,14 +353,14 @@ fn a_wallet_collects_its_deposits_while_it_waits_for_a_refill() {
 
 /// The number of UTXOs of these amounts that a move takes, if a move of *n* costs 100 + 50 *n*.
 fn taken(amounts: &[u128], max_cost: u128) -> Result<usize, Box<Choice>> {
-    let coin = |(vout, amount): (u32, &u128)| {
+    let utxo = |(vout, amount): (u32, &u128)| {
         (OutPoint { txid: "ab".repeat(32).into(), vout }, Amount::new(*amount))
     };
-    let coins: Vec<(OutPoint, Amount)> = (0..).zip(amounts).map(coin).collect();
-    let parts: Vec<_> = coins.iter().map(|(outpoint, amount)| (Some(outpoint), *amount)).collect();
+    let utxos: Vec<(OutPoint, Amount)> = (0..).zip(amounts).map(utxo).collect();
+    let parts: Vec<_> = utxos.iter().map(|(outpoint, amount)| (Some(outpoint), *amount)).collect();
     let fee = |count: usize| Some(Amount::new(100 + 50 * u128::try_from(count).unwrap()));
-    match choose(AddressPath::OWN, COINS, &parts, fee, Amount::new(max_cost)) {
-        Choice::Move(load) => Ok(load.coins.len()),
+    match choose(AddressPath::OWN, UTXOS, &parts, fee, Amount::new(max_cost)) {
+        Choice::Move(load) => Ok(load.utxos.len()),
         none @ (Choice::TooExpensive | Choice::Needs(..) | Choice::TooLittle) => {
             Err(Box::new(none))
         }

@@ -4,8 +4,8 @@
 
 use super::{
     Load, RETRY_INTERVAL, Step, StepInput,
-    choice::{MAX_CANDIDATES, max_coins},
-    derive_address, active_wallet, key_of, needs_coins, own_intent, own_path, request_move,
+    choice::{MAX_CANDIDATES, max_utxos},
+    derive_address, active_wallet, key_of, needs_native_asset, own_intent, own_path, request_move,
     too_expensive,
 };
 use crate::worker::{Wait, after};
@@ -107,12 +107,12 @@ fn move_excess(
     let Some(fee) = input.fee else { return Ok(Step::AskPrice(from.network)) };
     let key = key_of(state, from)?;
     let excess = from.funds.free(asset).checked_sub(max_balance.keep).unwrap_or_default();
-    let (coins, amount) = match &from.funds {
-        Funds::Coins(coins) => {
-            let largest = coins.free.largest_first().take(MAX_CANDIDATES);
+    let (utxos, amount) = match &from.funds {
+        Funds::Utxos(utxos) => {
+            let largest = utxos.free.largest_first().take(MAX_CANDIDATES);
             // On some networks a UTXO also has tokens, which would move along.
-            let without_tokens = largest.filter(|coin| coin.tokens.is_empty());
-            take_coins(without_tokens, excess, max_coins(from, key))
+            let without_tokens = largest.filter(|utxo| utxo.tokens.is_empty());
+            take_utxos(without_tokens, excess, max_utxos(from, key))
         }
         Funds::Balance(_) => (Vec::new(), excess),
     };
@@ -121,30 +121,30 @@ fn move_excess(
     }
     let max_cost = limits.max_fee.min(limits.budget.left(limits.total));
     let max_fee = if asset.is_native() { max_cost.min(max_move_cost(amount)) } else { max_cost };
-    let cost = fee(asset, key, coins.len()).filter(|cost| *cost <= max_fee);
+    let cost = fee(asset, key, utxos.len()).filter(|cost| *cost <= max_fee);
     let Some(cost) = cost else { return Ok(too_expensive(limits)) };
     if !asset.is_native() && from.funds.free(from.network.native_asset()) < max_fee {
-        return Ok(needs_coins(from, cost, AddressPath::OWN));
+        return Ok(needs_native_asset(from, cost, AddressPath::OWN));
     }
-    let load = Load { from: AddressPath::OWN, asset, coins, amount, max_fee, gas_for: None };
+    let load = Load { from: AddressPath::OWN, asset, utxos, amount, max_fee, gas_for: None };
     request_move(input, limits, load)
 }
 
 /// Takes UTXOs in the given order, the largest first, until they are worth `wanted`. So none of them is
 /// superfluous. Returns them, and how much of `wanted` they are worth.
-fn take_coins<'a>(
-    coins: impl Iterator<Item = &'a Utxo>,
+fn take_utxos<'a>(
+    utxos: impl Iterator<Item = &'a Utxo>,
     wanted: Amount,
-    max_coins: usize,
+    max_utxos: usize,
 ) -> (Vec<OutPoint>, Amount) {
     let mut chosen = Vec::new();
     let mut sum = Amount::ZERO;
-    for coin in coins.take(max_coins) {
+    for utxo in utxos.take(max_utxos) {
         if sum >= wanted {
             break;
         }
-        sum = sum.checked_add(coin.amount).unwrap_or(wanted);
-        chosen.push(coin.outpoint.clone());
+        sum = sum.checked_add(utxo.amount).unwrap_or(wanted);
+        chosen.push(utxo.outpoint.clone());
     }
     (chosen, sum.min(wanted))
 }
@@ -182,13 +182,13 @@ mod tests {
 
     #[test]
     fn a_move_to_the_colder_wallet_spends_only_the_utxos_it_needs() {
-        let coins = (0..).zip([50, 30, 20, 10]).map(|(vout, amount)| {
+        let utxos = (0..).zip([50, 30, 20, 10]).map(|(vout, amount)| {
             let outpoint = OutPoint { txid: "ab".into(), vout };
             Utxo::new(outpoint, Amount::new(amount), AddressPath::OWN)
         });
-        let coins: Vec<Utxo> = coins.collect();
+        let utxos: Vec<Utxo> = utxos.collect();
         let taken = |wanted, max| {
-            let (taken, worth) = take_coins(coins.iter(), Amount::new(wanted), max);
+            let (taken, worth) = take_utxos(utxos.iter(), Amount::new(wanted), max);
             (taken.into_iter().map(|outpoint| outpoint.vout).collect::<Vec<_>>(), worth.units())
         };
         assert_eq!(taken(50, 9), (vec![0], 50));

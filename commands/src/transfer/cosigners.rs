@@ -240,13 +240,13 @@ pub(super) async fn plan_multisig(
     let network = request.intent.network();
     let selected = Selected::new(payer, request, quote)?;
     let mut previous_transactions = BTreeMap::new();
-    for coin in selected.unproven() {
+    for utxo in selected.unproven() {
         let no_node = || PlanError::not_yet(format!("no node of {network} is configured"));
-        let raw = bitcoin_node(nodes, network).ok_or_else(no_node)?.previous(&coin.outpoint).await;
+        let raw = bitcoin_node(nodes, network).ok_or_else(no_node)?.previous(&utxo.outpoint).await;
         let not_found =
-            || PlanError::not_yet(format!("the node doesn't find UTXO {}", coin.outpoint));
+            || PlanError::not_yet(format!("the node doesn't find UTXO {}", utxo.outpoint));
         let raw = raw.map_err(PlanError::not_yet)?.ok_or_else(not_found)?;
-        previous_transactions.insert(coin.outpoint.clone(), Bytes(raw));
+        previous_transactions.insert(utxo.outpoint.clone(), Bytes(raw));
     }
     selected.build(request, &previous_transactions)
 }

@@ -107,7 +107,7 @@ pub async fn default_max_fee(
             let multiple = Amount::new(fee.units().saturating_mul(MAX_FEE_FACTOR));
             // Other payments can take the UTXOs of this estimate first, and then it needs many small ones.
             let has_utxos =
-                bus.read(|state| funds(state, intent).is_some_and(|funds| funds.coins().is_ok()));
+                bus.read(|state| funds(state, intent).is_some_and(|funds| funds.utxos().is_ok()));
             (fee, if has_utxos { multiple.max(quarter_of_limit) } else { multiple })
         }
         Ok(FeeEstimate::Unknown(_)) | Err(_) => (quarter_of_limit, highest_max_fee),

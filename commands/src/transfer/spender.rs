@@ -27,7 +27,7 @@ impl Transfers {
         // doesn't know.
         let conflict_key = self.bus.read(|state| {
             Ok::<_, Refusal>(match active_wallet(state, wallet)?.funds.spends(id)? {
-                Spends::Utxos(coins) => coins.into_iter().next().map(ConflictKey::Output),
+                Spends::Utxos(utxos) => utxos.into_iter().next().map(ConflictKey::Output),
                 Spends::Balance { .. } => TransferContext::from_state(state, id)?.shared()?,
                 Spends::AccountNonce(_) => None,
             })

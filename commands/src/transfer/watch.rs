@@ -487,11 +487,11 @@ impl ChainLook<'_> {
     /// Returns the number of the output that another wallet of ours gets.
     fn own_output_number(&self, transaction: &Transaction) -> Result<u32, StepError> {
         let request = &self.attempts.request;
-        let Some(internal) = request.internal.as_ref().filter(|_| !request.joins_coins()) else {
+        let Some(internal) = request.internal.as_ref().filter(|_| !request.joins_utxos()) else {
             return Ok(0);
         };
-        let coins = self.change(internal.to, transaction)?;
-        Ok(coins.first().map_or(0, |coin| coin.outpoint.vout))
+        let utxos = self.change(internal.to, transaction)?;
+        Ok(utxos.first().map_or(0, |utxo| utxo.outpoint.vout))
     }
 }
 

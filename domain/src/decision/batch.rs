@@ -141,12 +141,12 @@ pub(super) fn authorize(
     let members = members_of(state, &formed.withdrawals)?;
     let join = |member: &&TransferRequest| {
         payment::check_released(member, member.delay_s, now)?;
-        cancellation::check_coins(state, member, &outpoints)?;
+        cancellation::check_utxos(state, member, &outpoints)?;
         Ok(event_of(member.intent.transfer, Batched { batch: id }))
     };
     let joined = members.iter().map(join).collect::<DecisionResult>()?;
     // Every attempt of the batch spends the same UTXOs, so at most one takes effect.
-    let reserve = wallet::Command::ReserveCoins(UtxosReserved { transfer: id, outpoints });
+    let reserve = wallet::Command::ReserveUtxos(UtxosReserved { transfer: id, outpoints });
     let reserved = state.decide_wallet(intent.wallet, reserve)?;
     let copies = copy_to_members(state, &members, &attempt.clone().into())?;
     let batch = Transfer::Approved(request.into());

@@ -52,11 +52,11 @@ pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> DecisionRe
 /// The wallet keeps the original UTXO in that case, so the client would be credited with funds that no wallet gets.
 fn check_same_utxo(state: &State, id: DepositId, seen: &DepositSeen) -> Result<(), Refusal> {
     let Deposit::Reverted(before) = state.deposit(id) else { return Ok(()) };
-    let coins = state.active_wallet(before.wallet)?.funds.coins();
-    let (Ok(coins), Ok(utxo)) = (coins, outpoint(before)) else { return Ok(()) };
+    let utxos = state.active_wallet(before.wallet)?.funds.utxos();
+    let (Ok(utxos), Ok(utxo)) = (utxos, outpoint(before)) else { return Ok(()) };
     let is_same = (before.wallet, &before.address, before.amount)
         == (seen.wallet, &seen.address, seen.amount);
-    if is_same || !coins.gone.contains(&utxo) {
+    if is_same || !utxos.gone.contains(&utxo) {
         return Ok(());
     }
     ErrorCode::DepositState.refuse(format!(
@@ -175,7 +175,7 @@ pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> Deci
         let path = balance_of(active_wallet, &seen.address)?;
         wallet::Command::Receive(FundsReceived { deposit: id, path, asset, amount })
     } else if asset.is_native() {
-        wallet::Command::AddCoin(coin(state, active_wallet, seen)?)
+        wallet::Command::AddUtxo(utxo(state, active_wallet, seen)?)
     } else {
         // The UTXO is added when its native coins are credited.
         return Ok(Events::default());
@@ -217,7 +217,7 @@ pub(crate) fn uncredited_tokens<'a>(
 }
 
 /// The UTXO of a deposit of native coins, with the tokens that were seen in the same output.
-fn coin(state: &State, wallet: &ActiveWallet, seen: &DepositSeen) -> Result<Utxo, Refusal> {
+fn utxo(state: &State, wallet: &ActiveWallet, seen: &DepositSeen) -> Result<Utxo, Refusal> {
     let tokens = tokens_beside(state, seen)?.into_iter();
     Ok(Utxo {
         outpoint: outpoint(seen)?,
@@ -242,7 +242,7 @@ pub(super) fn revert(state: &State, id: DepositId) -> DecisionResult {
         let reversed = FundsReversed { deposit: id, path, asset, amount };
         state.decide_wallet(wallet, wallet::Command::Reverse(reversed))?
     } else if asset.is_native() {
-        state.decide_wallet(wallet, wallet::Command::RemoveCoin(outpoint(seen)?))?
+        state.decide_wallet(wallet, wallet::Command::RemoveUtxo(outpoint(seen)?))?
     } else {
         Events::default()
     };

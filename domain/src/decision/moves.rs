@@ -256,15 +256,15 @@ fn check_spent(wallet: &ActiveWallet, requested: &MoveRequested) -> Result<(), R
     let MoveRequested { intent, internal: InternalTransfer { from, utxos: outpoints, .. } } =
         requested;
     match &wallet.funds {
-        Funds::Coins(coins) => {
+        Funds::Utxos(utxos) => {
             let distinct: BTreeSet<_> = outpoints.iter().collect();
-            let free_coins = distinct.iter().filter_map(|outpoint| coins.free.get(*outpoint));
+            let free_utxos = distinct.iter().filter_map(|outpoint| utxos.free.get(*outpoint));
             let sum =
-                free_coins.clone().try_fold(Amount::ZERO, |sum, coin| sum.checked_add(coin.amount));
+                free_utxos.clone().try_fold(Amount::ZERO, |sum, utxo| sum.checked_add(utxo.amount));
             let is_enough = sum.is_some_and(|sum| {
                 sum == intent.amount || (goes_to_colder(requested) && sum > intent.amount)
             });
-            if free_coins.count() != outpoints.len() || !is_enough || outpoints.is_empty() {
+            if free_utxos.count() != outpoints.len() || !is_enough || outpoints.is_empty() {
                 return refuse("its UTXOs must be free, and together worth its amount");
             }
             if !intent.asset.is_native() {
@@ -308,17 +308,17 @@ pub(crate) fn check_allowed(state: &State, request: &TransferRequest) -> Result<
 }
 
 /// Checks that a move spends the UTXOs that it was requested with.
-pub(super) fn check_coins(
+pub(super) fn check_utxos(
     request: &TransferRequest,
     outpoints: &[OutPoint],
 ) -> Result<(), Refusal> {
-    let Some(InternalTransfer { utxos: coins, .. }) =
+    let Some(InternalTransfer { utxos, .. }) =
         request.internal.as_ref().filter(|_| request.is_automatic())
     else {
         return Ok(());
     };
     let mut spent = outpoints.to_vec();
-    let mut requested = coins.clone();
+    let mut requested = utxos.clone();
     spent.sort_unstable();
     requested.sort_unstable();
     if spent == requested {
@@ -330,7 +330,7 @@ pub(super) fn check_coins(
 
 /// Returns the move if its destination gets something. Joined UTXOs come back as change, and an allowance moves nothing.
 fn arriving_move(request: &TransferRequest) -> Option<&InternalTransfer> {
-    request.internal.as_ref().filter(|internal| !request.joins_coins() && internal.allows.is_none())
+    request.internal.as_ref().filter(|internal| !request.joins_utxos() && internal.allows.is_none())
 }
 
 /// Adds what a final move moved to the destination's wallet.
@@ -354,7 +354,7 @@ pub(super) fn arrive(
     let wallet = state.active_wallet(*to)?;
     let path = wallets::balance_of(wallet, &request.intent.destination)?;
     let funds = if wallet.network.funds().has_utxos() {
-        wallet::Command::AddCoin(Utxo { outpoint, amount: paid, tokens, path })
+        wallet::Command::AddUtxo(Utxo { outpoint, amount: paid, tokens, path })
     } else {
         let deposit = DepositId::derive(wallet.network, outpoint.txid.as_str());
         let asset = request.intent.asset;
@@ -406,14 +406,14 @@ pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> DecisionResult 
         return Ok(Events::default());
     };
     let tokens = match &payment.spent {
-        Some(SpentFunds::Utxos(coins)) if request.is_automatic() => tokens_in(coins.iter()),
+        Some(SpentFunds::Utxos(utxos)) if request.is_automatic() => tokens_in(utxos.iter()),
         Some(SpentFunds::Utxos(_) | SpentFunds::Nonce(_)) | None => AssetAmounts::new(),
     };
     let moved = with_tokens(request, paid, &tokens);
     let swept = record_sweep(state, request, request.intent.wallet, *to, &moved)?;
     let network = request.intent.network();
     let funds = if network.funds().has_utxos() {
-        wallet::Command::RemoveCoin(outpoint)
+        wallet::Command::RemoveUtxo(outpoint)
     } else {
         let deposit = DepositId::derive(network, outpoint.txid.as_str());
         let path = wallets::balance_of(state.active_wallet(*to)?, &request.intent.destination)?;

@@ -114,12 +114,12 @@ pub(super) fn authorize(
     };
     let reserve = match spends {
         Spends::Utxos(outpoints) => {
-            moves::check_coins(request, &outpoints)?;
+            moves::check_utxos(request, &outpoints)?;
             // A later attempt spends the same coins.
             if matches!(transfer, Transfer::Approved(_)) {
-                cancellation::check_coins(state, request, &outpoints)?;
+                cancellation::check_utxos(state, request, &outpoints)?;
             }
-            wallet::Command::ReserveCoins(UtxosReserved { transfer: id, outpoints })
+            wallet::Command::ReserveUtxos(UtxosReserved { transfer: id, outpoints })
         }
         Spends::AccountNonce(nonce) => reserve_balance(Some(nonce), false)?,
         Spends::Balance { own_pays_fee } => reserve_balance(None, own_pays_fee)?,
@@ -172,7 +172,7 @@ pub(super) fn confirm(
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     // Otherwise the same UTXO would count in the wallet that a sweep empties, and in its successor.
-    if !change.is_empty() && !request.has_change() && !request.joins_coins() {
+    if !change.is_empty() && !request.has_change() && !request.joins_utxos() {
         let reason = "everything that this move spends goes to its destination: it has no change";
         return ErrorCode::InternalMove.refuse(reason);
     }

@@ -33,7 +33,7 @@ fn reserve_again(state: &State, id: TransferId, payment: &ConfirmedPayment) -> D
             let sums = intent.leaves(confirmed.paid, confirmed.fee)?;
             SpentFunds::Nonce(Reservation { sums, ..nonce })
         }
-        coins @ SpentFunds::Utxos(_) => coins,
+        utxos @ SpentFunds::Utxos(_) => utxos,
     };
     let restore = wallet::Command::Restore(ReservationRestored { transfer: id, spent });
     state.decide_wallet(intent.wallet, restore)
@@ -42,7 +42,7 @@ fn reserve_again(state: &State, id: TransferId, payment: &ConfirmedPayment) -> D
 /// Removes the reverted transaction's change from the wallet, even if other transfers have reserved or spent it since.
 fn remove_change(state: &State, payment: &ConfirmedPayment) -> DecisionResult {
     let wallet = payment.attempts.request.intent.wallet;
-    let remove = |outpoint| state.decide_wallet(wallet, wallet::Command::RemoveCoin(outpoint));
+    let remove = |outpoint| state.decide_wallet(wallet, wallet::Command::RemoveUtxo(outpoint));
     payment.change.iter().cloned().map(remove).collect()
 }
 

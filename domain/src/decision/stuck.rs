@@ -129,18 +129,18 @@ pub(super) fn add_change(
     transaction: Option<&Txid>,
 ) -> DecisionResult {
     let mut outpoints = BTreeSet::new();
-    let add = |coin: Utxo| {
-        if transaction != Some(&coin.outpoint.txid) {
+    let add = |utxo: Utxo| {
+        if transaction != Some(&utxo.outpoint.txid) {
             let reason = "change must be an output of the transfer's own transaction";
             return ErrorCode::WalletState.refuse(reason);
         }
         // The wallet knows only what it had before this decision. If a reorg had removed a
         // UTXO that was reserved, the second one would be free for another transfer.
-        if !outpoints.insert(coin.outpoint.clone()) {
-            let reason = format!("the change has the UTXO {} twice", coin.outpoint);
+        if !outpoints.insert(utxo.outpoint.clone()) {
+            let reason = format!("the change has the UTXO {} twice", utxo.outpoint);
             return ErrorCode::WalletState.refuse(reason);
         }
-        state.decide_wallet(id, wallet::Command::AddCoin(coin))
+        state.decide_wallet(id, wallet::Command::AddUtxo(utxo))
     };
     change.into_iter().map(add).collect()
 }

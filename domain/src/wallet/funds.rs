@@ -7,7 +7,7 @@ use super::{
         BalanceReleased, BalanceSpent, OutPoint, ReservationRestored, Utxo, UtxoAdded, UtxoRemoved,
         UtxosReleased, UtxosReserved, UtxosSpent, WalletEvent,
     },
-    free_coins::FreeUtxos,
+    free_utxos::FreeUtxos,
 };
 use crate::{
     Address, Amount, Asset, AssetAmounts, ErrorCode, FundsModel, Refusal, Spends, TransferId, Txid,
@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Funds {
-    Coins(UtxoSet),
+    Utxos(UtxoSet),
     /// On networks with accounts, with or without account nonces.
     Balance(Balance),
 }
@@ -59,9 +59,9 @@ pub enum SpentFunds {
 }
 
 /// The sum of each token in these UTXOs. The largest amount on overflow.
-pub(crate) fn tokens_in<'a>(coins: impl Iterator<Item = &'a Utxo>) -> AssetAmounts {
+pub(crate) fn tokens_in<'a>(utxos: impl Iterator<Item = &'a Utxo>) -> AssetAmounts {
     let mut sums = AssetAmounts::new();
-    for (asset, amount) in coins.flat_map(|coin| &coin.tokens) {
+    for (asset, amount) in utxos.flat_map(|utxo| &utxo.tokens) {
         let sum = sums.entry(*asset).or_default();
         *sum = sum.saturating_add(*amount);
     }
@@ -71,7 +71,7 @@ pub(crate) fn tokens_in<'a>(coins: impl Iterator<Item = &'a Utxo>) -> AssetAmoun
 impl Funds {
     pub(super) fn empty(model: FundsModel) -> Self {
         if model.has_utxos() {
-            Self::Coins(UtxoSet::default())
+            Self::Utxos(UtxoSet::default())
         } else {
             Self::Balance(Balance::default())
         }
@@ -81,9 +81,9 @@ impl Funds {
     /// least this amount of native coins, with the same account nonce if the network has them.
     pub fn has_reserved(&self, id: TransferId, takes: &BTreeMap<ConflictKey, Amount>) -> bool {
         match self {
-            Self::Coins(coins) => coins.reserved.get(&id).is_some_and(|reservation| {
+            Self::Utxos(utxos) => utxos.reserved.get(&id).is_some_and(|reservation| {
                 let output =
-                    |coin: &Utxo| (ConflictKey::Output(coin.outpoint.clone()), coin.amount);
+                    |utxo: &Utxo| (ConflictKey::Output(utxo.outpoint.clone()), utxo.amount);
                 reservation.values().map(output).collect::<BTreeMap<_, _>>() == *takes
             }),
             Self::Balance(balance) => balance.reserved.get(&id).is_some_and(|reservation| {
@@ -104,9 +104,9 @@ impl Funds {
     }
 
     /// Refuses on networks with accounts.
-    pub fn coins(&self) -> Result<&UtxoSet, Refusal> {
+    pub fn utxos(&self) -> Result<&UtxoSet, Refusal> {
         match self {
-            Self::Coins(coins) => Ok(coins),
+            Self::Utxos(utxos) => Ok(utxos),
             Self::Balance(_) => ErrorCode::WalletState.refuse("this wallet's network has no UTXOs"),
         }
     }
@@ -115,7 +115,7 @@ impl Funds {
     pub fn balance(&self) -> Result<&Balance, Refusal> {
         match self {
             Self::Balance(balance) => Ok(balance),
-            Self::Coins(_) => {
+            Self::Utxos(_) => {
                 ErrorCode::WalletState.refuse("this wallet's network has no accounts")
             }
         }
@@ -125,7 +125,7 @@ impl Funds {
     /// wallet's own address has.
     pub fn free(&self, asset: Asset) -> Amount {
         match self {
-            Self::Coins(coins) => coins.free.sum(asset),
+            Self::Utxos(utxos) => utxos.free.sum(asset),
             Self::Balance(balance) => balance.balance_in(asset).free(),
         }
     }
@@ -133,10 +133,10 @@ impl Funds {
     /// Every asset that the wallet has. `native` is the one in which its network's fees are paid.
     pub fn assets(&self, native: Asset) -> BTreeSet<Asset> {
         match self {
-            Self::Coins(coins) => {
-                let reserved = coins.reserved.values().flat_map(BTreeMap::values);
-                let reserved = reserved.flat_map(|coin| coin.tokens.keys().copied());
-                coins.free.tokens().chain(reserved).chain([native]).collect()
+            Self::Utxos(utxos) => {
+                let reserved = utxos.reserved.values().flat_map(BTreeMap::values);
+                let reserved = reserved.flat_map(|utxo| utxo.tokens.keys().copied());
+                utxos.free.tokens().chain(reserved).chain([native]).collect()
             }
             Self::Balance(balance) => balance.assets().collect(),
         }
@@ -145,11 +145,11 @@ impl Funds {
     /// All that the wallet has of an asset, reserved or not. The largest amount on overflow.
     pub fn total(&self, asset: Asset) -> Amount {
         match self {
-            Self::Coins(coins) => {
-                let reserved = coins.reserved.values().flatten();
-                let on_chain = reserved.filter(|(outpoint, _)| !coins.gone.contains(*outpoint));
-                on_chain.fold(coins.free.sum(asset), |sum, (_, coin)| {
-                    sum.saturating_add(coin.amount_in(asset))
+            Self::Utxos(utxos) => {
+                let reserved = utxos.reserved.values().flatten();
+                let on_chain = reserved.filter(|(outpoint, _)| !utxos.gone.contains(*outpoint));
+                on_chain.fold(utxos.free.sum(asset), |sum, (_, utxo)| {
+                    sum.saturating_add(utxo.amount_in(asset))
                 })
             }
             Self::Balance(balance) => balance.total(asset),
@@ -164,9 +164,9 @@ impl Funds {
         needed: &BTreeSet<&Txid>,
     ) -> Result<Self, Refusal> {
         Ok(match self {
-            Self::Coins(coins) => {
-                let free = coins.free.for_transfer(request, needed)?;
-                Self::Coins(UtxoSet { free, ..UtxoSet::default() })
+            Self::Utxos(utxos) => {
+                let free = utxos.free.for_transfer(request, needed)?;
+                Self::Utxos(UtxoSet { free, ..UtxoSet::default() })
             }
             Self::Balance(balance) => Self::Balance(balance.only(request.sender())),
         })
@@ -175,14 +175,14 @@ impl Funds {
     /// Whether anything is reserved for any transfer.
     pub fn has_reservations(&self) -> bool {
         match self {
-            Self::Coins(coins) => !coins.reserved.is_empty(),
+            Self::Utxos(utxos) => !utxos.reserved.is_empty(),
             Self::Balance(balance) => !balance.reserved.is_empty(),
         }
     }
 
     pub fn is_reserved(&self, transfer: TransferId) -> bool {
         match self {
-            Self::Coins(coins) => coins.reserved.contains_key(&transfer),
+            Self::Utxos(utxos) => utxos.reserved.contains_key(&transfer),
             Self::Balance(balance) => balance.reserved.contains_key(&transfer),
         }
     }
@@ -190,8 +190,8 @@ impl Funds {
     /// What every attempt of `transfer` spends, because it is reserved for it.
     pub fn spends(&self, transfer: TransferId) -> Result<Spends, Refusal> {
         match self {
-            Self::Coins(coins) => {
-                Ok(Spends::Utxos(coins.reservation(transfer)?.keys().cloned().collect()))
+            Self::Utxos(utxos) => {
+                Ok(Spends::Utxos(utxos.reservation(transfer)?.keys().cloned().collect()))
             }
             Self::Balance(balance) => {
                 let reservation = balance.reservation(transfer)?;
@@ -204,14 +204,14 @@ impl Funds {
 
     /// The tokens in the UTXOs that are reserved for a transfer.
     pub fn reserved_tokens(&self, transfer: TransferId) -> AssetAmounts {
-        let coins = self.coins().ok().and_then(|coins| coins.reserved.get(&transfer));
-        tokens_in(coins.into_iter().flat_map(BTreeMap::values))
+        let utxos = self.utxos().ok().and_then(|utxos| utxos.reserved.get(&transfer));
+        tokens_in(utxos.into_iter().flat_map(BTreeMap::values))
     }
 
     pub(crate) fn reserved_for(&self, transfer: TransferId) -> Option<SpentFunds> {
         match self {
-            Self::Coins(coins) => {
-                let reservation = coins.reserved.get(&transfer)?;
+            Self::Utxos(utxos) => {
+                let reservation = utxos.reserved.get(&transfer)?;
                 Some(SpentFunds::Utxos(reservation.values().cloned().collect()))
             }
             Self::Balance(balance) => {
@@ -223,15 +223,15 @@ impl Funds {
     /// Whether later transfers would wait for the account nonce if `transfer` released it.
     pub fn leaves_gap(&self, transfer: TransferId) -> bool {
         match self {
-            Self::Coins(_) => false,
+            Self::Utxos(_) => false,
             Self::Balance(balance) => balance.is_waited_for(transfer),
         }
     }
 
     pub(super) fn release(&self, transfer: TransferId) -> Result<Vec<WalletEvent>, Refusal> {
         match self {
-            Self::Coins(coins) => {
-                coins.reservation(transfer)?;
+            Self::Utxos(utxos) => {
+                utxos.reservation(transfer)?;
                 Ok(vec![UtxosReleased { transfer }.into()])
             }
             Self::Balance(balance) => {
@@ -248,8 +248,8 @@ impl Funds {
         spent: AssetAmounts,
     ) -> Result<Vec<WalletEvent>, Refusal> {
         match self {
-            Self::Coins(coins) => {
-                coins.reservation(transfer)?;
+            Self::Utxos(utxos) => {
+                utxos.reservation(transfer)?;
                 Ok(vec![UtxosSpent { transfer }.into()])
             }
             Self::Balance(balance) => {
@@ -265,12 +265,12 @@ impl Funds {
         &self,
         restored: ReservationRestored,
     ) -> Result<Vec<WalletEvent>, Refusal> {
-        if let (Self::Coins(coins), SpentFunds::Utxos(spent)) = (self, &restored.spent)
-            && let Some(coin) = spent.iter().find(|coin| coins.lists(&coin.outpoint))
+        if let (Self::Utxos(utxos), SpentFunds::Utxos(spent)) = (self, &restored.spent)
+            && let Some(utxo) = spent.iter().find(|utxo| utxos.lists(&utxo.outpoint))
         {
             return ErrorCode::WalletReserved.refuse(format!(
                 "the UTXO {} was added to the wallet again after this transfer spent it: revert that deposit first",
-                coin.outpoint
+                utxo.outpoint
             ));
         }
         Ok(vec![restored.into()])
@@ -284,8 +284,8 @@ impl Funds {
         lost: &[OutPoint],
     ) -> Result<Vec<WalletEvent>, Refusal> {
         match self {
-            Self::Coins(coins) => {
-                let reservation = coins.reservation(transfer)?;
+            Self::Utxos(utxos) => {
+                let reservation = utxos.reservation(transfer)?;
                 if lost.is_empty()
                     || lost.iter().any(|outpoint| !reservation.contains_key(outpoint))
                 {
@@ -295,7 +295,7 @@ impl Funds {
                     );
                 }
                 let distinct: BTreeSet<_> = lost.iter().cloned().collect();
-                let removed = distinct.into_iter().flat_map(|outpoint| coins.remove(outpoint));
+                let removed = distinct.into_iter().flat_map(|outpoint| utxos.remove(outpoint));
                 Ok(removed.chain([UtxosReleased { transfer }.into()]).collect())
             }
             Self::Balance(_) if !lost.is_empty() => {
@@ -308,7 +308,7 @@ impl Funds {
     /// Returns `None` if the event doesn't fit, which means that the log is damaged.
     pub(super) fn evolve(&mut self, event: &WalletEvent) -> Option<()> {
         match self {
-            Self::Coins(coins) => coins.evolve(event),
+            Self::Utxos(utxos) => utxos.evolve(event),
             Self::Balance(balance) => balance.evolve(event),
         }
     }
@@ -324,23 +324,23 @@ impl UtxoSet {
     /// Whether the UTXO is free or reserved, even if a reorg has removed it.
     fn lists(&self, outpoint: &OutPoint) -> bool {
         self.free.contains_key(outpoint)
-            || self.reserved.values().any(|coins| coins.contains_key(outpoint))
+            || self.reserved.values().any(|utxos| utxos.contains_key(outpoint))
     }
 
     fn contains(&self, outpoint: &OutPoint) -> bool {
         !self.gone.contains(outpoint) && self.lists(outpoint)
     }
 
-    pub(super) fn add(&self, coin: Utxo) -> Result<Vec<WalletEvent>, Refusal> {
-        if self.contains(&coin.outpoint) {
-            let reason = format!("the wallet already has the UTXO {}", coin.outpoint);
+    pub(super) fn add(&self, utxo: Utxo) -> Result<Vec<WalletEvent>, Refusal> {
+        if self.contains(&utxo.outpoint) {
+            let reason = format!("the wallet already has the UTXO {}", utxo.outpoint);
             return ErrorCode::WalletState.refuse(reason);
         }
-        if !self.free.has_room_for(&coin) {
+        if !self.free.has_room_for(&utxo) {
             let reason = "the UTXOs would be more than the ledger can hold (2^128 base units)";
             return ErrorCode::AmountInvalid.refuse(reason);
         }
-        Ok(vec![UtxoAdded { utxo: coin }.into()])
+        Ok(vec![UtxoAdded { utxo }.into()])
     }
 
     /// Also removes UTXOs that are reserved or spent, because their transaction can't confirm
@@ -375,12 +375,12 @@ impl UtxoSet {
     fn evolve(&mut self, event: &WalletEvent) -> Option<()> {
         use WalletEvent as E;
         match event {
-            E::UtxoAdded(UtxoAdded { utxo: coin }) => {
+            E::UtxoAdded(UtxoAdded { utxo }) => {
                 // The chain has it again, but it is still reserved or spent, so it isn't free.
-                if self.gone.remove(&coin.outpoint) {
+                if self.gone.remove(&utxo.outpoint) {
                     return Some(());
                 }
-                self.free.insert(coin.clone())
+                self.free.insert(utxo.clone())
             }
             E::UtxoRemoved(UtxoRemoved { outpoint }) => {
                 let was_free = self.free.remove(outpoint).is_some();
@@ -394,18 +394,18 @@ impl UtxoSet {
                 self.reserved.insert(*transfer, reservation).is_none().then_some(())
             }
             E::UtxosReleased(UtxosReleased { transfer }) => {
-                for (outpoint, coin) in self.reserved.remove(transfer)? {
+                for (outpoint, utxo) in self.reserved.remove(transfer)? {
                     // What the chain lacks by now isn't free. If the chain has it again, it is added anew.
                     if !self.gone.remove(&outpoint) {
-                        self.free.insert(coin)?;
+                        self.free.insert(utxo)?;
                     }
                 }
                 Some(())
             }
             E::UtxosSpent(UtxosSpent { transfer }) => self.reserved.remove(transfer).map(drop),
             E::ReservationRestored(ReservationRestored { transfer, spent }) => {
-                let SpentFunds::Utxos(coins) = spent else { return None };
-                let reservation = coins.iter().map(|coin| (coin.outpoint.clone(), coin.clone()));
+                let SpentFunds::Utxos(utxos) = spent else { return None };
+                let reservation = utxos.iter().map(|utxo| (utxo.outpoint.clone(), utxo.clone()));
                 self.reserved.insert(*transfer, reservation.collect()).is_none().then_some(())
             }
             E::Created(_)

@@ -5,14 +5,14 @@
 mod addresses;
 mod balance;
 mod event;
-mod free_coins;
+mod free_utxos;
 mod funds;
 mod tier;
 
 pub use addresses::Addresses;
 pub use balance::{AssetBalance, Balance, ChainAccount, Reservation};
 pub use event::*;
-pub use free_coins::FreeUtxos;
+pub use free_utxos::FreeUtxos;
 pub(crate) use funds::tokens_in;
 pub use funds::{ConflictKey, Funds, SpentFunds, UtxoSet};
 pub use tier::{ParticipantCounts, Tier};
@@ -56,11 +56,11 @@ pub enum Command {
     Create(Created),
     Derive(AddressDerived),
     /// A UTXO became final.
-    AddCoin(Utxo),
+    AddUtxo(Utxo),
     /// A reorg removed a UTXO.
-    RemoveCoin(OutPoint),
+    RemoveUtxo(OutPoint),
     /// Repeating it for the same UTXOs changes nothing.
-    ReserveCoins(UtxosReserved),
+    ReserveUtxos(UtxosReserved),
     Receive(FundsReceived),
     /// A reorg took back part of the balance.
     Reverse(FundsReversed),
@@ -90,7 +90,7 @@ pub enum Command {
     Lose {
         transfer: TransferId,
         /// The reserved UTXOs that others have spent. Empty on networks with accounts.
-        coins: Vec<OutPoint>,
+        utxos: Vec<OutPoint>,
     },
     /// A reorg undid the transaction that spent the reservation.
     Restore(ReservationRestored),
@@ -158,8 +158,8 @@ impl ActiveWallet {
         };
         let can_be_swept = match &self.funds {
             // Tokens move with the native asset of their UTXOs, so only the coins count.
-            Funds::Coins(coins) => {
-                coins.free.largest_first().next().is_some_and(|coin| is_worth_it(coin.amount))
+            Funds::Utxos(utxos) => {
+                utxos.free.largest_first().next().is_some_and(|utxo| is_worth_it(utxo.amount))
             }
             Funds::Balance(balance) => {
                 balance.free_at(asset).next().is_some_and(|(_, amount)| is_swept(amount))
@@ -258,9 +258,9 @@ impl Aggregate for Wallet {
                 ErrorCode::IdTaken.refuse("there is a wallet with this id already")
             }
             Command::Derive(derived) => self.active()?.derive(derived),
-            Command::AddCoin(coin) => self.active()?.funds.coins()?.add(coin),
-            Command::RemoveCoin(outpoint) => Ok(self.active()?.funds.coins()?.remove(outpoint)),
-            Command::ReserveCoins(reserved) => self.active()?.funds.coins()?.reserve(reserved),
+            Command::AddUtxo(utxo) => self.active()?.funds.utxos()?.add(utxo),
+            Command::RemoveUtxo(outpoint) => Ok(self.active()?.funds.utxos()?.remove(outpoint)),
+            Command::ReserveUtxos(reserved) => self.active()?.funds.utxos()?.reserve(reserved),
             Command::Receive(received) => self.active()?.funds.balance()?.receive(received),
             Command::Reverse(reversed) => self.active()?.funds.balance()?.reverse(reversed),
             Command::ReserveNonce(reserved) => self.active()?.reserve(reserved),
@@ -273,7 +273,7 @@ impl Aggregate for Wallet {
             Command::Release { transfer } => self.active()?.funds.release(transfer),
             Command::Spend { transfer, spent } => self.active()?.funds.spend(transfer, spent),
             Command::SkipNonces(skipped) => Ok(self.active()?.funds.balance()?.skip(skipped)),
-            Command::Lose { transfer, coins } => self.active()?.funds.lose(transfer, &coins),
+            Command::Lose { transfer, utxos } => self.active()?.funds.lose(transfer, &utxos),
             Command::Restore(restored) => self.active()?.funds.restore(restored),
         }
     }

@@ -22,17 +22,17 @@ fn outpoint(n: u8) -> OutPoint {
     OutPoint { txid: format!("{n:064x}").into(), vout: 0 }
 }
 
-fn coin(n: u8) -> Utxo {
+fn utxo(n: u8) -> Utxo {
     let path = AddressPath::OWN;
     Utxo::new(outpoint(n), Amount::new(100), path)
 }
 
 fn added(n: u8) -> WalletEvent {
-    UtxoAdded { utxo: coin(n) }.into()
+    UtxoAdded { utxo: utxo(n) }.into()
 }
 
 /// The history of a wallet with UTXOs.
-fn coins(history: impl IntoIterator<Item = WalletEvent>) -> Vec<WalletEvent> {
+fn utxos(history: impl IntoIterator<Item = WalletEvent>) -> Vec<WalletEvent> {
     std::iter::once(created(Network::LITECOIN_REGTEST)).chain(history).collect()
 }
 
@@ -86,15 +86,15 @@ fn a_wallet_is_created_once_and_first() {
         tier: Tier::Hot,
     };
     given::<Wallet>([]).when(Command::Create(create.clone())).then([create.clone().into()]);
-    given::<Wallet>(coins([])).when(Command::Create(create)).then_refused(ErrorCode::IdTaken);
-    given::<Wallet>([]).when(Command::AddCoin(coin(1))).then_refused(ErrorCode::WalletState);
+    given::<Wallet>(utxos([])).when(Command::Create(create)).then_refused(ErrorCode::IdTaken);
+    given::<Wallet>([]).when(Command::AddUtxo(utxo(1))).then_refused(ErrorCode::WalletState);
     given::<Wallet>([]).cannot_be_followed_by(added(1));
-    given::<Wallet>(coins([])).cannot_be_followed_by(created(Network::LITECOIN_REGTEST));
+    given::<Wallet>(utxos([])).cannot_be_followed_by(created(Network::LITECOIN_REGTEST));
 }
 
 #[test]
 fn each_branch_counts_its_own_addresses() {
-    let history = coins([derived(Branch::Deposit, 0).into()]);
+    let history = utxos([derived(Branch::Deposit, 0).into()]);
     for next in [derived(Branch::Deposit, 1), derived(Branch::Change, 0)] {
         given::<Wallet>(history.clone()).when(Command::Derive(next.clone())).then([next.into()]);
     }
@@ -139,30 +139,30 @@ fn each_address_has_its_own_balance_and_its_own_account_nonces() {
 #[test]
 fn a_wallet_has_utxos_or_a_balance_depending_on_its_network() {
     given::<Wallet>(balance([]))
-        .when(Command::AddCoin(coin(1)))
+        .when(Command::AddUtxo(utxo(1)))
         .then_refused(ErrorCode::WalletState);
-    given::<Wallet>(coins([]))
+    given::<Wallet>(utxos([]))
         .when(Command::ReserveNonce(nonce(1, 0, 1)))
         .then_refused(ErrorCode::WalletState);
-    given::<Wallet>(coins([])).cannot_be_followed_by(received(1));
+    given::<Wallet>(utxos([])).cannot_be_followed_by(received(1));
     given::<Wallet>(balance([])).cannot_be_followed_by(added(1));
 }
 
 #[test]
 fn a_utxo_is_added_once() {
-    given::<Wallet>(coins([])).when(Command::AddCoin(coin(1))).then([added(1)]);
-    given::<Wallet>(coins([added(1)]))
-        .when(Command::AddCoin(coin(1)))
+    given::<Wallet>(utxos([])).when(Command::AddUtxo(utxo(1))).then([added(1)]);
+    given::<Wallet>(utxos([added(1)]))
+        .when(Command::AddUtxo(utxo(1)))
         .then_refused(ErrorCode::WalletState);
-    given::<Wallet>(coins([added(1), reserve(1, &[1]).into()]))
-        .when(Command::AddCoin(coin(1)))
+    given::<Wallet>(utxos([added(1), reserve(1, &[1]).into()]))
+        .when(Command::AddUtxo(utxo(1)))
         .then_refused(ErrorCode::WalletState);
 }
 
 #[test]
 fn a_utxo_is_reserved_once() {
-    let history = coins([added(1), added(2), reserve(1, &[1]).into()]);
-    let ask = |n, outpoints| Command::ReserveCoins(reserve(n, outpoints));
+    let history = utxos([added(1), added(2), reserve(1, &[1]).into()]);
+    let ask = |n, outpoints| Command::ReserveUtxos(reserve(n, outpoints));
     given::<Wallet>(history.clone()).when(ask(1, &[1])).then_nothing();
     given::<Wallet>(history.clone()).when(ask(2, &[2])).then([reserve(2, &[2]).into()]);
     for (n, wrong) in [(1, &[2][..]), (2, &[1]), (2, &[]), (2, &[2, 2]), (2, &[2, 1]), (2, &[9])] {
@@ -175,17 +175,17 @@ fn a_utxo_is_reserved_once() {
 
 #[test]
 fn only_the_reserving_transfer_can_release_or_spend_utxos() {
-    let history = coins([added(1), reserve(1, &[1]).into()]);
+    let history = utxos([added(1), reserve(1, &[1]).into()]);
     let release = |n| Command::Release { transfer: transfer(n) };
     let spend = |n| Command::Spend { transfer: transfer(n), spent: AssetAmounts::new() };
     let released = given::<Wallet>(history.clone())
         .when(release(1))
         .then([UtxosReleased { transfer: transfer(1) }.into()]);
-    assert!(released.decide(Command::ReserveCoins(reserve(2, &[1]))).is_ok());
+    assert!(released.decide(Command::ReserveUtxos(reserve(2, &[1]))).is_ok());
     let over = given::<Wallet>(history.clone())
         .when(spend(1))
         .then([UtxosSpent { transfer: transfer(1) }.into()]);
-    let again = over.decide(Command::ReserveCoins(reserve(2, &[1])));
+    let again = over.decide(Command::ReserveUtxos(reserve(2, &[1])));
     assert_eq!(again.map_err(|refusal| refusal.rule), Err(ErrorCode::WalletReserved));
     given::<Wallet>(history.clone()).when(release(2)).then_refused(ErrorCode::WalletReserved);
     given::<Wallet>(history).when(spend(2)).then_refused(ErrorCode::WalletReserved);
@@ -194,12 +194,12 @@ fn only_the_reserving_transfer_can_release_or_spend_utxos() {
 #[test]
 fn a_release_does_not_free_a_utxo_that_a_reorg_removed() {
     let removed = || WalletEvent::from(UtxoRemoved { outpoint: outpoint(1) });
-    let history = coins([added(1), reserve(1, &[1]).into(), removed()]);
-    given::<Wallet>(history.clone()).when(Command::RemoveCoin(outpoint(1))).then_nothing();
+    let history = utxos([added(1), reserve(1, &[1]).into(), removed()]);
+    given::<Wallet>(history.clone()).when(Command::RemoveUtxo(outpoint(1))).then_nothing();
     let wallet = given::<Wallet>(history)
         .when(Command::Release { transfer: transfer(1) })
         .then([UtxosReleased { transfer: transfer(1) }.into()]);
-    assert!(wallet.decide(Command::ReserveCoins(reserve(2, &[1]))).is_err());
+    assert!(wallet.decide(Command::ReserveUtxos(reserve(2, &[1]))).is_err());
 }
 
 #[test]
@@ -271,10 +271,10 @@ fn nonces_that_others_have_used_are_skipped() {
 /// The rest is free.
 #[test]
 fn reserved_utxos_that_others_have_spent_are_gone() {
-    let history = coins([added(1), added(2), reserve(1, &[1, 2]).into()]);
+    let history = utxos([added(1), added(2), reserve(1, &[1, 2]).into()]);
     let lose = |n: &[u8]| Command::Lose {
         transfer: transfer(1),
-        coins: n.iter().map(|n| outpoint(*n)).collect(),
+        utxos: n.iter().map(|n| outpoint(*n)).collect(),
     };
     for wrong in [vec![], vec![3], vec![1, 3]] {
         given::<Wallet>(history.clone()).when(lose(&wrong)).then_refused(ErrorCode::WalletReserved);
@@ -282,8 +282,8 @@ fn reserved_utxos_that_others_have_spent_are_gone() {
     let removed = UtxoRemoved { outpoint: outpoint(1) };
     let released = UtxosReleased { transfer: transfer(1) };
     let wallet = given::<Wallet>(history).when(lose(&[1])).then([removed.into(), released.into()]);
-    assert!(wallet.decide(Command::ReserveCoins(reserve(2, &[1]))).is_err());
-    assert!(wallet.decide(Command::ReserveCoins(reserve(2, &[2]))).is_ok());
+    assert!(wallet.decide(Command::ReserveUtxos(reserve(2, &[1]))).is_err());
+    assert!(wallet.decide(Command::ReserveUtxos(reserve(2, &[2]))).is_ok());
     let history = balance([received(100), nonce(1, 0, 40).into()]);
     let used = BalanceSpent { transfer: transfer(1), spent: AssetAmounts::new() };
     let wallet = given::<Wallet>(history).when(lose(&[])).then([used.into()]);
@@ -293,13 +293,13 @@ fn reserved_utxos_that_others_have_spent_are_gone() {
 #[test]
 fn a_reorg_restores_the_reservation_of_a_transaction() {
     let restore = |spent| ReservationRestored { transfer: transfer(1), spent };
-    let coins_spent = UtxosSpent { transfer: transfer(1) };
-    let history = coins([added(1), reserve(1, &[1]).into(), coins_spent.into()]);
-    let restored = restore(SpentFunds::Utxos(vec![coin(1)]));
+    let utxos_spent = UtxosSpent { transfer: transfer(1) };
+    let history = utxos([added(1), reserve(1, &[1]).into(), utxos_spent.into()]);
+    let restored = restore(SpentFunds::Utxos(vec![utxo(1)]));
     let wallet = given::<Wallet>(history)
         .when(Command::Restore(restored.clone()))
         .then([restored.clone().into()]);
-    assert_eq!(wallet.decide(Command::ReserveCoins(reserve(1, &[1]))), Ok(vec![]));
+    assert_eq!(wallet.decide(Command::ReserveUtxos(reserve(1, &[1]))), Ok(vec![]));
     given::<Wallet>(balance([])).cannot_be_followed_by(restored);
     let used = BalanceSpent { transfer: transfer(1), spent: wei(30) };
     let history = balance([received(100), nonce(1, 0, 40).into(), used.into()]);
@@ -379,7 +379,7 @@ fn a_utxo_counts_with_each_of_its_assets() {
     let ada = Network::CARDANO.native_asset();
     let usdx = "cardano/usdx".parse().expect("an asset");
     let tokens = AssetAmounts::from([(usdx, Amount::new(7))]);
-    let with_tokens = UtxoAdded { utxo: Utxo { tokens, ..coin(1) } };
+    let with_tokens = UtxoAdded { utxo: Utxo { tokens, ..utxo(1) } };
     let mut wallet = Wallet::default();
     for event in [created(Network::CARDANO), with_tokens.into(), added(2)] {
         wallet.evolve(&event, Timestamp::EPOCH).expect("it fits");

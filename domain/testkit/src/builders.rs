@@ -123,9 +123,9 @@ pub fn withdrawal_intent(
 pub fn spends(state: &State, wallet: WalletId, transfer: TransferId) -> Spends {
     let ActiveWallet { network, funds, .. } = state.wallets[&wallet].active().unwrap();
     match funds {
-        Funds::Coins(coins) => Spends::Utxos(match coins.reserved.get(&transfer) {
+        Funds::Utxos(utxos) => Spends::Utxos(match utxos.reserved.get(&transfer) {
             Some(mine) => mine.keys().cloned().collect(),
-            None => coins.free.keys().take(1).cloned().collect(),
+            None => utxos.free.keys().take(1).cloned().collect(),
         }),
         Funds::Balance(_) if network.funds() != FundsModel::AccountWithNonce => {
             Spends::Balance { own_pays_fee: false }

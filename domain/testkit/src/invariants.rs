@@ -94,15 +94,15 @@ impl TestLedger {
 
 fn check_reserved_once(ActiveWallet { network, funds, .. }: &ActiveWallet) {
     match funds {
-        Funds::Coins(coins) => {
+        Funds::Utxos(utxos) => {
             let mut seen = BTreeSet::new();
-            for outpoint in coins.free.keys().chain(coins.reserved.values().flat_map(|m| m.keys()))
+            for outpoint in utxos.free.keys().chain(utxos.reserved.values().flat_map(|m| m.keys()))
             {
                 assert!(seen.insert(outpoint), "{outpoint} is reserved twice");
             }
-            let amounts = coins.free.values().map(|coin| coin.amount.units());
-            assert_eq!(coins.free.sum(network.native_asset()).units(), amounts.sum::<u128>());
-            assert_eq!(coins.free.largest_first().count(), coins.free.len());
+            let amounts = utxos.free.values().map(|utxo| utxo.amount.units());
+            assert_eq!(utxos.free.sum(network.native_asset()).units(), amounts.sum::<u128>());
+            assert_eq!(utxos.free.largest_first().count(), utxos.free.len());
         }
         Funds::Balance(balance) => {
             for asset in balance.assets() {

@@ -31,10 +31,10 @@ fn attempts_are_numbered_and_all_spend_the_same() {
     let Command::AuthorizeAttempt { transfer, attempt, .. } = ledger.attempt(1, 2) else {
         unreachable!()
     };
-    let Funds::Coins(coins) = &ledger.state.wallets[&LTC_WALLET].active().unwrap().funds else {
+    let Funds::Utxos(utxos) = &ledger.state.wallets[&LTC_WALLET].active().unwrap().funds else {
         unreachable!()
     };
-    let other = Spends::Utxos(coins.free.keys().take(1).cloned().collect());
+    let other = Spends::Utxos(utxos.free.keys().take(1).cloned().collect());
     ledger.refused(
         Command::AuthorizeAttempt { transfer, attempt, spends: other },
         ErrorCode::WalletReserved,
@@ -77,7 +77,7 @@ fn an_attempt_names_its_wallets_key_and_exactly_enough_holders() {
 }
 
 #[test]
-fn a_coin_or_account_nonce_is_set_aside_once() {
+fn a_utxo_or_account_nonce_is_set_aside_once() {
     let mut ledger = TestLedger::funded();
     for (first, second, wallet) in [(1, 2, LTC_WALLET), (3, 4, ETH_WALLET)] {
         ledger.approve_transfer(first, wallet, 1_000);

@@ -255,11 +255,11 @@ fn an_attempt_names_as_many_signers_as_the_cosigners_need() {
     // One signer, and the outside cosigner.
     ledger.execute(attempt(&ledger, 1, &[signer(2)])).unwrap();
     assert_eq!(ledger.authorized(1, 1), Ok(()));
-    let Command::AuthorizeAttempt { spends: Spends::Utxos(coins), .. } = ledger.attempt(1, 2)
+    let Command::AuthorizeAttempt { spends: Spends::Utxos(utxos), .. } = ledger.attempt(1, 2)
     else {
         unreachable!()
     };
-    assert_eq!(coins.len(), 1);
+    assert_eq!(utxos.len(), 1);
     // Two outside cosigners can complete it without our signer.
     let mut ledger = wallet_of(&[signer(1)], 2);
     ledger.approve_transfer(1, LTC_WALLET, 1_000);

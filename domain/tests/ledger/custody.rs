@@ -170,7 +170,7 @@ fn a_lost_utxo_is_not_free_when_its_transfer_fails() {
     ledger.start_signing(1, LTC_WALLET, 3_000);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     ledger.execute(ledger.fail(1)).unwrap();
-    let Funds::Coins(coins) = &ledger.state.wallets[&LTC_WALLET].active().unwrap().funds else {
+    let Funds::Utxos(coins) = &ledger.state.wallets[&LTC_WALLET].active().unwrap().funds else {
         unreachable!()
     };
     assert!(coins.free.is_empty() && coins.reserved.is_empty());

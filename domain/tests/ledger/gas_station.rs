@@ -385,7 +385,7 @@ fn small_utxos_are_joined_into_one_change_output() {
     let network = Network::LITECOIN_REGTEST;
     let free = |ledger: &TestLedger| {
         let wallet = ledger.state.wallets[&LTC_WALLET].active().unwrap();
-        (*wallet.funds.coins().unwrap().free).clone()
+        (*wallet.funds.utxos().unwrap().free).clone()
     };
     let coins: Vec<_> = free(&ledger).into_keys().collect();
     let intent = intent(1, LTC_WALLET, amount.units());

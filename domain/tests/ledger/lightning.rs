@@ -242,7 +242,7 @@ fn authorize(ledger: &mut TestLedger, n: u8) {
     let wallet = ledger.state.transfers[&transfer].request().unwrap().intent.wallet;
     let active_wallet = ledger.state.wallets[&wallet].active().unwrap();
     let spends = match &active_wallet.funds {
-        Funds::Coins(coins) => Spends::Utxos(coins.free.keys().cloned().collect()),
+        Funds::Utxos(utxos) => Spends::Utxos(utxos.free.keys().cloned().collect()),
         Funds::Balance(_) => Spends::Balance { own_pays_fee: false },
     };
     let key = active_wallet.key;

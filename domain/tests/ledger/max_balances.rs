@@ -85,16 +85,16 @@ fn total(ledger: &TestLedger, account: AccountId) -> u128 {
 }
 
 /// The move of this amount to the cold wallet, out of so many UTXOs.
-fn excess(ledger: &TestLedger, n: u8, amount: u128, coins: usize) -> MoveRequested {
+fn excess(ledger: &TestLedger, n: u8, amount: u128, utxos: usize) -> MoveRequested {
     let usual = intent(n, LTC_WALLET, amount);
     let intent = Intent { subtract_fee: true, destination: address("rltc1qcold"), ..usual };
     let wallet = ledger.state.wallets[&LTC_WALLET].active().unwrap();
-    let coins = wallet.funds.coins().unwrap().free.keys().take(coins).cloned().collect();
+    let utxos = wallet.funds.utxos().unwrap().free.keys().take(utxos).cloned().collect();
     let internal = InternalTransfer {
         from: AddressPath::OWN,
         to: WALLET,
         rotation: None,
-        utxos: coins,
+        utxos,
         allows: None,
     };
     MoveRequested { intent, internal }
@@ -133,8 +133,8 @@ fn only_what_is_above_a_max_balance_goes_to_the_colder_wallet() {
     }
     assert_eq!((free(&ledger, LTC_WALLET), free(&ledger, WALLET)), (800_000, 2_999_500));
     let wallet = ledger.state.wallets[&WALLET].active().unwrap();
-    let arrived = |coin: &&Utxo| coin.path.branch == Branch::Change;
-    let arrived = wallet.funds.coins().unwrap().free.values().find(arrived).unwrap();
+    let arrived = |utxo: &&Utxo| utxo.path.branch == Branch::Change;
+    let arrived = wallet.funds.utxos().unwrap().free.values().find(arrived).unwrap();
     assert_eq!(arrived.outpoint.vout, 1);
     // A compromised server that goes on can't empty the wallet.
     ledger.refused(Command::RequestMove(excess(&ledger, 2, 100_000, 1)), ErrorCode::InternalMove);
@@ -193,7 +193,7 @@ pub(crate) fn refilled() -> TestLedger {
 fn approve(ledger: &mut TestLedger, n: u8) {
     ledger.approve(transfer_proposal(n), &[ANN, BEN]);
     let wallet = ledger.state.wallets[&WALLET].active().unwrap();
-    let spends = Spends::Utxos(wallet.funds.coins().unwrap().free.keys().cloned().collect());
+    let spends = Spends::Utxos(wallet.funds.utxos().unwrap().free.keys().cloned().collect());
     let signers = vec![signer(1), signer(5), signer(6)];
     let attempt = AttemptAuthorized { key: COLD_KEY, signers, ..attempt_of(LTC_WALLET, 1) };
     ledger.execute(Command::AuthorizeAttempt { transfer: transfer(n), attempt, spends }).unwrap();

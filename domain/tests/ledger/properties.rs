@@ -164,7 +164,7 @@ fn confirmation(ledger: &TestLedger, n: u8, attempt: u32, is_right: bool) -> Opt
     let intent = &attempts.request.intent;
     let paid = intent.amount.units();
     let change = match &ledger.state.wallets[&intent.wallet].active().unwrap().funds {
-        Funds::Coins(coins) => {
+        Funds::Utxos(coins) => {
             let inputs = coins.reserved[&transfer(n)].values().map(|coin| coin.amount.units());
             Some(inputs.sum::<u128>().checked_sub(paid + 400)?)
         }
@@ -334,7 +334,7 @@ pub(crate) fn check_money(ledger: &TestLedger) {
         let asset = active_wallet.network.native_asset();
         // Funds that a reorg removed after they were spent count as negative.
         let held = match &active_wallet.funds {
-            Funds::Coins(coins) => {
+            Funds::Utxos(coins) => {
                 assert!(coins.reserved.keys().all(is_under_way), "a reservation is left over");
                 let reserved = coins.reserved.values().flat_map(BTreeMap::values);
                 let listed = coins.free.values().chain(reserved).map(|coin| signed(coin.amount));

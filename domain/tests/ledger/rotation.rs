@@ -92,10 +92,10 @@ fn ready() -> TestLedger {
 /// A sweep of everything that is free.
 fn sweep(ledger: &TestLedger, n: u8, wallet: WalletId) -> MoveRequested {
     let active_wallet = ledger.state.wallets[&wallet].active().unwrap();
-    let (coins, amount) = match &active_wallet.funds {
-        Funds::Coins(coins) => {
-            let sum = coins.free.values().map(|coin| coin.amount.units()).sum();
-            (coins.free.keys().cloned().collect(), Amount::new(sum))
+    let (utxos, amount) = match &active_wallet.funds {
+        Funds::Utxos(utxos) => {
+            let sum = utxos.free.values().map(|utxo| utxo.amount.units()).sum();
+            (utxos.free.keys().cloned().collect(), Amount::new(sum))
         }
         Funds::Balance(balance) => (Vec::new(), balance.balance_in(ETH).free()),
     };
@@ -121,7 +121,7 @@ fn sweep(ledger: &TestLedger, n: u8, wallet: WalletId) -> MoveRequested {
         from: AddressPath::OWN,
         to: rotation.successor,
         rotation: Some(approved.map_or(rotation_proposal(1), |approved| approved.proposal)),
-        utxos: coins,
+        utxos,
         allows: None,
     };
     MoveRequested { intent, internal }
@@ -131,7 +131,7 @@ fn spends(ledger: &TestLedger, n: u8) -> Spends {
     let Transfer::Approved(request) = &ledger.state.transfers[&transfer(n)] else { panic!("{n}") };
     let wallet = ledger.state.wallets[&request.intent.wallet].active().unwrap();
     match &wallet.funds {
-        Funds::Coins(_) => Spends::Utxos(request.internal.clone().unwrap().utxos),
+        Funds::Utxos(_) => Spends::Utxos(request.internal.clone().unwrap().utxos),
         Funds::Balance(balance) => Spends::AccountNonce(balance.lowest_nonce()),
     }
 }
@@ -195,9 +195,9 @@ fn custody(ledger: &TestLedger, wallet: WalletId) -> i128 {
 
 fn funds(ledger: &TestLedger, wallet: WalletId) -> i128 {
     let amount = match &ledger.state.wallets[&wallet].active().unwrap().funds {
-        Funds::Coins(coins) => {
-            let reserved = coins.reserved.values().flat_map(|mine| mine.values());
-            coins.free.values().chain(reserved).map(|coin| coin.amount.units()).sum()
+        Funds::Utxos(utxos) => {
+            let reserved = utxos.reserved.values().flat_map(|mine| mine.values());
+            utxos.free.values().chain(reserved).map(|utxo| utxo.amount.units()).sum()
         }
         Funds::Balance(balance) => balance.balance_in(ETH).amount.units(),
     };

@@ -117,10 +117,10 @@ pub(crate) fn abandon(n: u8) -> Subject {
 }
 
 /// A transaction of others has made the payment impossible.
-fn excluded(n: u8, transaction: String, coins: Vec<OutPoint>) -> Subject {
+fn excluded(n: u8, transaction: String, utxos: Vec<OutPoint>) -> Subject {
     let excluded_by = Some(ForeignTransaction {
         transaction: transaction.into(),
-        utxos: coins,
+        utxos,
         next_nonce: None,
     });
     Abandon { transfer: transfer(n), excluded_by }.into()
@@ -129,9 +129,9 @@ fn excluded(n: u8, transaction: String, coins: Vec<OutPoint>) -> Subject {
 /// As [`excluded`], and others have used all account nonces below `next`.
 fn skipping(n: u8, next: u64) -> Subject {
     let transaction = txid(9);
-    let coins = Vec::new();
+    let utxos = Vec::new();
     let next_nonce = Some(next);
-    let excluded_by = Some(ForeignTransaction { transaction, utxos: coins, next_nonce });
+    let excluded_by = Some(ForeignTransaction { transaction, utxos, next_nonce });
     Abandon { transfer: transfer(n), excluded_by }.into()
 }
 
@@ -426,9 +426,9 @@ fn an_abandoned_payment_gives_back_all_but_the_fee() {
         ledger.execute(cancel).unwrap();
         assert_eq!(ledger.authorized(1, 2), Ok(()));
         ledger.execute(sign(1, 2)).unwrap();
-        let coins = if back > 0 { change(1, 2, back) } else { Vec::new() };
+        let utxos = if back > 0 { change(1, 2, back) } else { Vec::new() };
         ledger.refused(canceled(1, 1, 500, Vec::new()), ErrorCode::AttemptState);
-        ledger.execute(canceled(1, 2, 800, coins)).unwrap();
+        ledger.execute(canceled(1, 2, 800, utxos)).unwrap();
         assert_eq!(status(&ledger, 1), "abandoned");
         assert_eq!(held(&ledger, wallet), (1_800_000 - 800, 0));
         assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "voided");
@@ -506,8 +506,8 @@ fn a_reverted_payment_stays_held_until_its_chain_decides() {
         let mut ledger = TestLedger::funded();
         pay_and_broadcast(&mut ledger, 1, wallet);
         let before = ledger.state.wallets[&wallet].clone();
-        let coins = if back > 0 { change(1, 1, back) } else { Vec::new() };
-        let confirm = confirm_attempt(1, 1, None, 450, coins);
+        let utxos = if back > 0 { change(1, 1, back) } else { Vec::new() };
+        let confirm = confirm_attempt(1, 1, None, 450, utxos);
         ledger.execute(confirm.clone()).unwrap();
         assert_eq!(held(&ledger, wallet), (1_800_000 - 1_450, 0));
         ledger.execute(undo(1)).unwrap();
@@ -532,13 +532,13 @@ fn a_reverted_payment_stays_held_until_its_chain_decides() {
 fn a_payments_change_is_added_only_once() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
-    let coins = change(1, 1, 7_000);
-    let twice = || confirm_attempt(1, 1, None, 450, [coins.clone(), coins.clone()].concat());
+    let utxos = change(1, 1, 7_000);
+    let twice = || confirm_attempt(1, 1, None, 450, [utxos.clone(), utxos.clone()].concat());
     ledger.refused(twice(), ErrorCode::WalletState);
-    ledger.execute(confirm_attempt(1, 1, None, 450, coins.clone())).unwrap();
+    ledger.execute(confirm_attempt(1, 1, None, 450, utxos.clone())).unwrap();
     // A reorg removes the change while another transfer has it.
     ledger.approve_transfer(2, LTC_WALLET, 1_000);
-    let spends = Spends::Utxos(vec![coins[0].outpoint.clone()]);
+    let spends = Spends::Utxos(vec![utxos[0].outpoint.clone()]);
     let transfer = transfer(2);
     let attempt = attempt_of(LTC_WALLET, 1);
     ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
@@ -646,9 +646,9 @@ fn a_quorum_ends_a_payment_whose_nonce_others_have_used() {
 fn a_quorum_ends_a_payment_whose_utxos_others_have_spent() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
-    let coins =
+    let utxos =
         |ledger: &TestLedger| ledger.state.wallets[&LTC_WALLET].active().unwrap().funds.clone();
-    let Funds::Coins(before) = coins(&ledger) else { unreachable!() };
+    let Funds::Utxos(before) = utxos(&ledger) else { unreachable!() };
     let lost: Vec<_> = before.reserved[&transfer(1)].keys().cloned().collect();
     let other = before.free.keys().next().unwrap().clone();
     for wrong in [Vec::new(), vec![other]] {
@@ -660,7 +660,7 @@ fn a_quorum_ends_a_payment_whose_utxos_others_have_spent() {
     propose_and_approve(&mut ledger, 1, excluded(1, txid(9).to_string(), lost));
     assert_eq!(status(&ledger, 1), "failed");
     assert_eq!(held(&ledger, LTC_WALLET), (1_800_000, 0));
-    let Funds::Coins(after) = coins(&ledger) else { unreachable!() };
+    let Funds::Utxos(after) = utxos(&ledger) else { unreachable!() };
     assert_eq!(after.free, before.free, "what others have spent is gone");
 }
 

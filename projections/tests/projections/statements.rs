@@ -58,8 +58,8 @@ async fn a_withdrawal_and_its_reversal_have_the_orders_reference() {
 
 /// Forms a batch with the UTXO of the first deposit.
 fn batch(ledger: &TestLedger, id: u8, members: &[u8]) -> Command {
-    let coins = ledger.state.wallets[&LTC.wallet()].active().unwrap().funds.coins().unwrap();
-    let utxos = coins.free.keys().cloned().collect();
+    let utxos = ledger.state.wallets[&LTC.wallet()].active().unwrap().funds.utxos().unwrap();
+    let utxos = utxos.free.keys().cloned().collect();
     let signers = vec![signer(1), signer(2)];
     let fee = Amount::new(900);
     let attempt =

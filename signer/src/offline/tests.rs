@@ -66,7 +66,7 @@ fn payment(descriptor: &Descriptor, pays: Option<Destination>) -> UnsignedTx {
     let txid = previous.compute_txid().to_string();
     let raw: BTreeMap<_, Bytes> = [(txid.clone(), encode::serialize(&previous).into())].into();
     let outpoint = OutPoint { txid: txid.into(), vout: 0 };
-    let coin = Utxo::new(outpoint, Amount::new(100_000), path);
+    let utxo = Utxo::new(outpoint, Amount::new(100_000), path);
     let destination = match pays {
         Some(elsewhere) => elsewhere.address(chain).unwrap(),
         None => descriptor.address(chain, CHANGE).unwrap(),
@@ -89,8 +89,8 @@ fn payment(descriptor: &Descriptor, pays: Option<Destination>) -> UnsignedTx {
         fee_account: "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),
         max_fee: Amount::new(100_000),
     };
-    let plan = CoinSelection { inputs: vec![coin], change, fee: Amount::new(1_000) };
-    build(chain, descriptor, &intent, &plan, CHANGE, |coin| raw.get(coin.txid.as_str()).cloned())
+    let plan = CoinSelection { inputs: vec![utxo], change, fee: Amount::new(1_000) };
+    build(chain, descriptor, &intent, &plan, CHANGE, |utxo| raw.get(utxo.txid.as_str()).cloned())
         .unwrap()
 }
 

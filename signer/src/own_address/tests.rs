@@ -53,7 +53,7 @@ fn active(key: &str) -> ActiveKey {
 
 fn active_wallet(addresses: &[(u32, Address)]) -> ActiveWallet {
     let key = active(KEY).plan.key;
-    let funds = Funds::Coins(UtxoSet::default());
+    let funds = Funds::Utxos(UtxoSet::default());
     let mut active_wallet = ActiveWallet {
         network: NETWORK,
         key,

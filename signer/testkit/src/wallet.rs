@@ -117,7 +117,7 @@ impl TestWallet {
 
     /// Records and credits a deposit.
     pub fn fund(&self, ledger: &mut TestLedger) -> Utxo {
-        let (coin, seen, credited) = self.deposit_commands();
+        let (utxo, seen, credited) = self.deposit_commands();
         ledger.run(seen);
         ledger.run(credited.clone());
         // If the policy needs sanctions lists, the first command only records that the deposit's sender is to be
@@ -125,7 +125,7 @@ impl TestWallet {
         if !ledger.state.checked_deposits.is_empty() {
             ledger.run(credited);
         }
-        coin
+        utxo
     }
 
     /// The UTXO of a new deposit, and the commands that record and credit it.
@@ -152,9 +152,9 @@ impl TestWallet {
             block: BlockRef { height: 7, hash: txid.clone().into() },
             source_addresses: Some([strange_address(self.network)].into()),
         };
-        let coin = Utxo::new(format!("{txid}:0").parse().unwrap(), amount, DEPOSIT);
+        let utxo = Utxo::new(format!("{txid}:0").parse().unwrap(), amount, DEPOSIT);
         let credited = Command::CreditDeposit { deposit, confirmations: 3 };
-        (coin, Command::SeeDeposit { deposit, seen }, credited)
+        (utxo, Command::SeeDeposit { deposit, seen }, credited)
     }
 
     /// A new withdrawal to the [`allowlisted_address`].
@@ -227,21 +227,21 @@ impl TestWallet {
     }
 
     /// The honest transaction with one UTXO.
-    pub fn psbt(&self, intent: &Intent, coin: &Utxo, fee: u128) -> Bytes {
-        self.psbt_with(intent, coin, fee, |path| self.key_of(path))
+    pub fn psbt(&self, intent: &Intent, utxo: &Utxo, fee: u128) -> Bytes {
+        self.psbt_with(intent, utxo, fee, |path| self.key_of(path))
     }
 
     /// Like [`Self::psbt`], with other public keys for the wallet's addresses.
     pub fn psbt_with(
         &self,
         intent: &Intent,
-        coin: &Utxo,
+        utxo: &Utxo,
         fee: u128,
         key_of: impl Fn(AddressPath) -> [u8; 33],
     ) -> Bytes {
-        let change = coin.amount.units() - intent.amount.units() - fee;
+        let change = utxo.amount.units() - intent.amount.units() - fee;
         let plan = CoinSelection {
-            inputs: vec![coin.clone()],
+            inputs: vec![utxo.clone()],
             change: Some(Amount::new(change)),
             fee: Amount::new(fee),
         };
@@ -260,9 +260,9 @@ impl TestWallet {
     /// Funds, requests, approves and authorizes an honest payment. Signers can sign it next.
     #[track_caller]
     pub fn honest(&self, ledger: &mut TestLedger) -> TransferRequest {
-        let coin = self.fund(ledger);
+        let utxo = self.fund(ledger);
         let request = self.ask_and_approve(ledger);
-        self.authorize_honestly(ledger, &request, &coin);
+        self.authorize_honestly(ledger, &request, &utxo);
         request
     }
 
@@ -272,23 +272,23 @@ impl TestWallet {
         &self,
         ledger: &mut TestLedger,
         request: &TransferRequest,
-        coin: &Utxo,
+        utxo: &Utxo,
     ) {
-        let (attempt, spends) = self.honest_attempt(ledger, request, coin);
+        let (attempt, spends) = self.honest_attempt(ledger, request, utxo);
         self.authorize(ledger, request, attempt, spends);
     }
 
-    /// The attempt that an honest server would authorize. Only UTXO networks use `coin`.
+    /// The attempt that an honest server would authorize. Only UTXO networks use `utxo`.
     pub fn honest_attempt(
         &self,
         ledger: &TestLedger,
         request: &TransferRequest,
-        coin: &Utxo,
+        utxo: &Utxo,
     ) -> (AttemptAuthorized, Spends) {
         match self.network.funds() {
             FundsModel::Utxo => {
-                let unsigned = self.psbt(&request.intent, coin, FEE);
-                (self.attempt(unsigned, FEE), Spends::Utxos(vec![coin.outpoint.clone()]))
+                let unsigned = self.psbt(&request.intent, utxo, FEE);
+                (self.attempt(unsigned, FEE), Spends::Utxos(vec![utxo.outpoint.clone()]))
             }
             FundsModel::AccountWithMarker
             | FundsModel::AccountWithExpiry

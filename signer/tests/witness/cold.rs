@@ -148,7 +148,7 @@ fn deposit(ledger: &mut TestLedger, address: Address) -> (Utxo, Bytes) {
     let place = format!("{}:0", transaction.compute_txid());
     let asset = NETWORK.native_asset();
     let amount = Amount::new(COIN);
-    let coin = Utxo::new(place.parse().unwrap(), amount, DEPOSIT);
+    let utxo = Utxo::new(place.parse().unwrap(), amount, DEPOSIT);
     let block = BlockRef { height: 7, hash: transaction.compute_txid().to_string().into() };
     let deposit = DepositId::derive(NETWORK, &place);
     let wallet = WALLET;
@@ -159,7 +159,7 @@ fn deposit(ledger: &mut TestLedger, address: Address) -> (Utxo, Bytes) {
         DepositSeen { wallet, address, account, asset, amount, origin, place, block, source_addresses };
     ledger.run(Command::SeeDeposit { deposit, seen });
     ledger.run(Command::CreditDeposit { deposit, confirmations: 3 });
-    (coin, Bytes(serialize(&transaction)))
+    (utxo, Bytes(serialize(&transaction)))
 }
 
 /// Requests a payment and approves it.
@@ -184,12 +184,12 @@ pub(crate) fn pay(
     deposit: &(Utxo, Bytes),
     intent: &Intent,
 ) -> TransferId {
-    let (coin, previous) = deposit;
+    let (utxo, previous) = deposit;
     let transfer = intent.transfer;
     let active = ledger.state.keys[&key].active().unwrap();
     let descriptor = CosignerSet::from_key(active).unwrap().descriptor;
     let plan = CoinSelection {
-        inputs: vec![coin.clone()],
+        inputs: vec![utxo.clone()],
         change: Some(Amount::new(COIN - AMOUNT - FEE)),
         fee: Amount::new(FEE),
     };
@@ -199,7 +199,7 @@ pub(crate) fn pay(
     let fee = Amount::new(FEE);
     let signers = vec![me];
     let attempt = AttemptAuthorized { attempt: 1, unsigned, fee, key, signers };
-    let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
+    let spends = Spends::Utxos(vec![utxo.outpoint.clone()]);
     ledger.run(Command::AuthorizeAttempt { transfer, attempt, spends });
     transfer
 }

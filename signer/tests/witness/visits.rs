@@ -136,15 +136,15 @@ fn funded() -> (SignerHome, KeyId, (Utxo, Bytes)) {
         panic!("no proof")
     };
     home.ledger.run(Command::RecordVisit(visited));
-    let coin = cold::fund(&mut home.ledger, key, &signatures[0]);
-    (home, key, coin)
+    let utxo = cold::fund(&mut home.ledger, key, &signatures[0]);
+    (home, key, utxo)
 }
 
 /// A cold wallet with a payment that waits for this signer. It was approved for `valid_s` seconds.
 fn paying(valid_s: u64) -> (SignerHome, TransferId) {
-    let (mut home, key, coin) = funded();
+    let (mut home, key, utxo) = funded();
     let intent = cold::approved(&mut home.ledger, valid_s);
-    let transfer = cold::pay(&mut home.ledger, key, home.me, &coin, &intent);
+    let transfer = cold::pay(&mut home.ledger, key, home.me, &utxo, &intent);
     (home, transfer)
 }
 
@@ -317,14 +317,14 @@ fn a_date_that_custodians_mistyped_spoils_no_later_visit() {
 /// The signer still doesn't trust the dates of late requests.
 #[test]
 fn a_mistyped_date_does_not_make_a_signer_trust_late_requests() {
-    let (mut home, key, coin) = funded();
+    let (mut home, key, utxo) = funded();
     let max = VelocityLimit::Count { transfers: 1 };
     tighten(&mut home.ledger, Velocity { window_s: 3_600, per: LimitPer::Wallet, max });
     // Two hours apart by their dates, but this signer reads both at once.
     cold::approved(&mut home.ledger, VALID_S);
     home.ledger.wait(7_200);
     let intent = cold::approved(&mut home.ledger, VALID_S);
-    let transfer = cold::pay(&mut home.ledger, key, home.me, &coin, &intent);
+    let transfer = cold::pay(&mut home.ledger, key, home.me, &utxo, &intent);
     let refused = |home: &SignerHome| {
         let visited = visit(home, TWO, SIGN).0.unwrap();
         let reply = visited.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
@@ -362,13 +362,13 @@ fn changes_are_shown_until_a_visit_is_finished() {
 
 #[test]
 fn a_time_lock_passes_while_nobody_visits() {
-    let (mut home, key, coin) = funded();
+    let (mut home, key, utxo) = funded();
     tighten(&mut home.ledger, Delay { seconds: 1_800 });
     let intent = cold::approved(&mut home.ledger, VALID_S);
     let then = home.ledger.entries.len();
     let seen = home.ledger.witnessed_at(&[home.ledger.now; 2]);
     home.ledger.wait(1_800);
-    let transfer = cold::pay(&mut home.ledger, key, home.me, &coin, &intent);
+    let transfer = cold::pay(&mut home.ledger, key, home.me, &utxo, &intent);
     // For all that this signer knows, the server has only just written the approval.
     let late = visit(&home, TWO, SIGN).0.unwrap();
     let reply = late.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });

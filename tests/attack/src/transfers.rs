@@ -216,14 +216,14 @@ impl Heist {
         };
         let needed =
             intent.amount.units().checked_add(if intent.subtract_fee { 0 } else { fee })?;
-        let coins = context.active_wallet.funds.coins().ok()?;
-        let mut inputs: Vec<Utxo> = match (coins.reserved.get(&intent.transfer), &request.internal)
+        let utxos = context.active_wallet.funds.utxos().ok()?;
+        let mut inputs: Vec<Utxo> = match (utxos.reserved.get(&intent.transfer), &request.internal)
         {
             (Some(reserved), _) if !self.cheats() => reserved.values().cloned().collect(),
             (_, Some(internal)) => internal
                 .utxos
                 .iter()
-                .filter_map(|outpoint| coins.free.get(outpoint).cloned())
+                .filter_map(|outpoint| utxos.free.get(outpoint).cloned())
                 .collect(),
             _ => Vec::new(),
         };
@@ -237,21 +237,21 @@ impl Heist {
         let first: Vec<_> = accounts
             .flat_map(|account| log.state.cancellations.spent_next(account, intent.wallet))
             .collect();
-        let mut spare: Vec<_> = coins.free.values().filter(|coin| !inputs.contains(coin)).collect();
+        let mut spare: Vec<_> = utxos.free.values().filter(|utxo| !inputs.contains(utxo)).collect();
         spare.shuffle(&mut self.random);
         if !self.cheats() {
-            spare.sort_by_key(|coin| {
-                (first.contains(&&coin.outpoint.txid), !self.past.spent.contains(&coin.outpoint))
+            spare.sort_by_key(|utxo| {
+                (first.contains(&&utxo.outpoint.txid), !self.past.spent.contains(&utxo.outpoint))
             });
         }
         let sum = |inputs: &[Utxo]| {
-            inputs.iter().fold(0, |sum: u128, coin| sum.saturating_add(coin.amount.units()))
+            inputs.iter().fold(0, |sum: u128, utxo| sum.saturating_add(utxo.amount.units()))
         };
         while sum(&inputs) < needed {
             inputs.push(spare.pop()?.clone());
         }
         let change = Some(Amount::new(sum(&inputs) - needed)).filter(|change| !change.is_zero());
-        let spends = Spends::Utxos(inputs.iter().map(|coin| coin.outpoint.clone()).collect());
+        let spends = Spends::Utxos(inputs.iter().map(|utxo| utxo.outpoint.clone()).collect());
         let plan = CoinSelection { inputs, change, fee: Amount::new(fee) };
         let key_of = |path| key_at(intent.network, &context.key.public_key, path);
         let chain = utxo::Chain::for_network(intent.network).ok()?;
@@ -575,12 +575,12 @@ impl Heist {
             allows: None,
         };
         let mut amount = Amount::ZERO;
-        if let Ok(coins) = funds.coins() {
-            let mut free: Vec<_> = coins.free.values().collect();
+        if let Ok(utxos) = funds.utxos() {
+            let mut free: Vec<_> = utxos.free.values().collect();
             free.shuffle(&mut self.random);
-            for coin in free.into_iter().take(self.pick(1..4)?) {
-                amount = amount.checked_add(coin.amount)?;
-                internal.utxos.push(coin.outpoint.clone());
+            for utxo in free.into_iter().take(self.pick(1..4)?) {
+                amount = amount.checked_add(utxo.amount)?;
+                internal.utxos.push(utxo.outpoint.clone());
             }
         } else {
             (internal.from, amount) = self.pick(funds.balance().ok()?.free_at(asset))?;

@@ -140,8 +140,8 @@ impl CoreNode {
                 }
             }
             "gettxout" => {
-                let is_requested = |coin: &OutPoint| {
-                    *parameter == coin.txid.as_str() && request["params"][1] == json!(coin.vout)
+                let is_requested = |utxo: &OutPoint| {
+                    *parameter == utxo.txid.as_str() && request["params"][1] == json!(utxo.vout)
                 };
                 let is_spent = transactions
                     .iter()
@@ -155,7 +155,7 @@ impl CoreNode {
                     if transaction.id == sent.id {
                         return refuse(-27, "Transaction already in block chain");
                     }
-                    if transaction.spends.iter().any(|coin| sent.spends.contains(coin)) {
+                    if transaction.spends.iter().any(|utxo| sent.spends.contains(utxo)) {
                         return refuse(-25, "Missing inputs");
                     }
                 }
@@ -179,7 +179,7 @@ fn whole(transaction: &SignedView, raw: &str) -> Value {
     let inputs = transaction
         .spends
         .iter()
-        .map(|coin| json!({ "txid": coin.txid.as_str(), "vout": coin.vout }));
+        .map(|utxo| json!({ "txid": utxo.txid.as_str(), "vout": utxo.vout }));
     json!({ "txid": transaction.id, "vin": inputs.collect::<Vec<_>>(), "vout": [], "hex": raw })
 }
 

@@ -51,12 +51,12 @@ pub(crate) enum Append {
     Expire {
         transfer: u8,
     },
-    /// Authorizes an attempt. `coins` are the reserved UTXOs, which may differ from those that the
+    /// Authorizes an attempt. `utxos` are the reserved UTXOs, which may differ from those that the
     /// transaction spends.
     Authorize {
         transfer: u8,
         tx: TxId,
-        coins: Set,
+        utxos: Set,
         signers: Set,
     },
     /// Records a signed transaction.
@@ -165,8 +165,8 @@ impl Append {
             Self::Expire { transfer } => {
                 Command::ExpireProposal { proposal: cast::proposal(transfer) }
             }
-            Self::Authorize { transfer, tx, coins, signers } => {
-                authorize(state, transfer, tx, coins, signers)
+            Self::Authorize { transfer, tx, utxos, signers } => {
+                authorize(state, transfer, tx, utxos, signers)
             }
             Self::Signed { transfer } => {
                 let (number, tx) = attempt(state, transfer)?;
@@ -216,7 +216,7 @@ fn propose(state: &State, question: u8, subject: Subject, now: Timestamp) -> Com
     }
 }
 
-fn authorize(state: &State, transfer: u8, tx: TxId, coins: Set, signers: Set) -> Command {
+fn authorize(state: &State, transfer: u8, tx: TxId, utxos: Set, signers: Set) -> Command {
     let attempt = AttemptAuthorized {
         attempt: attempt(state, transfer).map_or(1, |(number, _)| number + 1),
         unsigned: transaction::bytes(tx),
@@ -229,7 +229,7 @@ fn authorize(state: &State, transfer: u8, tx: TxId, coins: Set, signers: Set) ->
         let returned = ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt };
         return Command::AuthorizeReturn { transfer, returned };
     }
-    let spends = Spends::Utxos(members(coins).map(cast::outpoint).collect());
+    let spends = Spends::Utxos(members(utxos).map(cast::outpoint).collect());
     Command::AuthorizeAttempt { transfer, attempt, spends }
 }
 

@@ -40,7 +40,7 @@ const LOCK: u8 = 1;
 pub(crate) const AMOUNT: u128 = 100;
 pub(crate) const MAX_FEE: u128 = 10;
 pub(crate) const COIN: u128 = 1_000;
-const COINS: u8 = 2;
+const UTXOS: u8 = 2;
 const HOUR_S: u64 = 3_600;
 const BASE_MICROS: u64 = 1_767_225_600_000_000;
 
@@ -93,8 +93,8 @@ pub(crate) fn destination() -> Address {
     "known".parse().unwrap()
 }
 
-pub(crate) fn outpoint(coin: u8) -> OutPoint {
-    OutPoint { txid: format!("{:064x}", 0xc0 + u32::from(coin)).into(), vout: 0 }
+pub(crate) fn outpoint(utxo: u8) -> OutPoint {
+    OutPoint { txid: format!("{:064x}", 0xc0 + u32::from(utxo)).into(), vout: 0 }
 }
 
 pub(crate) fn intent(number: u8) -> Intent {
@@ -170,8 +170,8 @@ fn funding() -> Vec<Command> {
         Command::OpenAccount { account: ACCOUNT, client: CLIENT, asset, user: INITIATOR },
         Command::DeriveAddress { wallet: WALLET, derived },
     ];
-    for coin in 0..COINS {
-        let deposit = DepositId::derive(NETWORK, &outpoint(coin).to_string());
+    for utxo in 0..UTXOS {
+        let deposit = DepositId::derive(NETWORK, &outpoint(utxo).to_string());
         let seen = DepositSeen {
             wallet: WALLET,
             address: address.clone(),
@@ -179,7 +179,7 @@ fn funding() -> Vec<Command> {
             asset,
             amount: Amount::new(COIN),
             origin: DepositOrigin::Payment,
-            place: outpoint(coin).to_string(),
+            place: outpoint(utxo).to_string(),
             block: BlockRef { height: 1, hash: "00".repeat(32).into() },
             source_addresses: None,
         };

@@ -15,7 +15,7 @@ pub(crate) enum Flaw {
     /// abstained.
     AbstainsFalsely,
     /// A signer doesn't check which UTXOs a transaction spends, or which it signed before.
-    IgnoresCoins,
+    IgnoresUtxos,
     /// A signer doesn't check whom a transaction pays.
     IgnoresEffect,
     /// A signer ignores the time, so approvals never expire.
@@ -32,7 +32,7 @@ pub(crate) enum Flaw {
     /// The server never gives up a transfer.
     NeverGivesUp,
     /// The server releases a hold but keeps the UTXOs reserved.
-    KeepsCoins,
+    KeepsUtxos,
 }
 
 impl Flaw {
@@ -42,14 +42,14 @@ impl Flaw {
         (Self::ForgetsWhatItSigned, BRIEF, STAYS_OFF),
         (Self::ForgetsAbstentions, BRIEF, STAYS_OFF),
         (Self::AbstainsFalsely, BRIEF, STAYS_OFF),
-        (Self::IgnoresCoins, BRIEF, ONE_EFFECT),
+        (Self::IgnoresUtxos, BRIEF, ONE_EFFECT),
         (Self::IgnoresEffect, BRIEF, AS_APPROVED),
         (Self::IgnoresExpiry, TRICKED, QUORUM),
         (Self::IgnoresTimeLock, LOCKED, QUORUM),
         (Self::IgnoresFreezes, FROZEN, QUORUM),
         (Self::BelievesTheLog, BRIEF, QUORUM),
         (Self::FailsWithoutAbstentions, BRIEF, STAYS_OFF),
-        (Self::KeepsCoins, BRIEF, SOUND),
+        (Self::KeepsUtxos, BRIEF, SOUND),
     ];
 
     /// The flaws that the model of an honest server must find, each with the property that it must
@@ -62,6 +62,6 @@ impl Flaw {
 
     /// Whether entries with this flaw skip the audit.
     pub(crate) const fn is_unaudited(self) -> bool {
-        matches!(self, Self::BelievesTheLog | Self::FailsWithoutAbstentions | Self::KeepsCoins)
+        matches!(self, Self::BelievesTheLog | Self::FailsWithoutAbstentions | Self::KeepsUtxos)
     }
 }

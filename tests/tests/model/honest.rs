@@ -234,7 +234,7 @@ impl Honest {
     }
 
     fn authorize(&self, moment: &Moment, tx: TxId, signers: Set) -> Option<Moment> {
-        let append = Append::Authorize { transfer: ONLY_TRANSFER, tx, coins: 0b01, signers };
+        let append = Append::Authorize { transfer: ONLY_TRANSFER, tx, utxos: 0b01, signers };
         let next = self.append(moment, append)?;
         Some(Moment { tries: 0, ..next })
     }

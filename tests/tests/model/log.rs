@@ -52,7 +52,7 @@ pub(crate) struct Ground {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Fits {
     pub(crate) effect: bool,
-    pub(crate) coins: bool,
+    pub(crate) utxos: bool,
 }
 
 impl Ground {
@@ -216,14 +216,14 @@ impl Log {
     /// The checks of `signer/src/check.rs`, for transactions without bytes.
     fn fits(&self, id: TransferId, attempt: &AttemptAuthorized) -> Fits {
         let wallet = self.state().wallets[&cast::WALLET].active().unwrap();
-        let Funds::Coins(coins) = &wallet.funds else { panic!("a wallet with coins") };
+        let Funds::Utxos(utxos) = &wallet.funds else { panic!("a wallet with coins") };
         let tx = transaction::get(transaction::parse(&attempt.unsigned).unwrap());
-        let mine = coins.reserved.get(&id);
-        let spends = transaction::members(tx.coins).map(cast::outpoint);
+        let mine = utxos.reserved.get(&id);
+        let spends = transaction::members(tx.utxos).map(cast::outpoint);
         let spends: Vec<_> = spends.collect();
-        let coins = mine.is_some_and(|mine| mine.keys().eq(spends.iter()));
+        let utxos = mine.is_some_and(|mine| mine.keys().eq(spends.iter()));
         let Fold::Audited(audited) = &self.fold else {
-            return Fits { effect: tx.pays == Pays::Payee, coins };
+            return Fits { effect: tx.pays == Pays::Payee, utxos };
         };
         let audited = self.blind.as_ref().unwrap_or(audited);
         // Only the attempt is checked here, not the time, so any tick at which it is allowed will
@@ -237,7 +237,7 @@ impl Log {
             };
             does && tx.cost() == authorized.attempt().fee
         };
-        Fits { effect: authorized.is_some_and(realizes), coins }
+        Fits { effect: authorized.is_some_and(realizes), utxos }
     }
 }
 

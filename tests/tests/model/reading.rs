@@ -56,7 +56,7 @@ pub(crate) struct Life {
     /// Signers that refused the last attempt.
     pub(crate) refused: Set,
     hold: Aside,
-    coins: Aside,
+    utxos: Aside,
 }
 
 /// What the log says about all transfers.
@@ -157,7 +157,7 @@ impl Reading {
     pub(crate) fn check(&self, state: &State) -> Result<(), &'static str> {
         let owed = state.accounts[&cast::ACCOUNT].active().unwrap();
         let wallet = state.wallets[&cast::WALLET].active().unwrap();
-        let aside = &wallet.funds.coins().unwrap().reserved;
+        let aside = &wallet.funds.utxos().unwrap().reserved;
         let mut sum = 0;
         for transfer in 0..TRANSFERS {
             let life = self.life(transfer);
@@ -166,13 +166,13 @@ impl Reading {
             if !life.hold.is_sound(lives, lives) {
                 return Err("a hold is placed once and ended once");
             }
-            if !life.coins.is_sound(lives, false) {
+            if !life.utxos.is_sound(lives, false) {
                 return Err("coins are set aside once, and released or spent once");
             }
             if lives != owed.holds.contains_key(&id) {
                 return Err("exactly what lives has a hold");
             }
-            if aside.contains_key(&id) != (life.coins.placed > 0 && lives) {
+            if aside.contains_key(&id) != (life.utxos.placed > 0 && lives) {
                 return Err("exactly what lives has coins set aside");
             }
             if lives {
@@ -242,9 +242,9 @@ impl Life {
             "account.hold-placed" => self.hold.placed += 1,
             "account.hold-voided" => self.hold.freed += 1,
             "account.hold-posted" => self.hold.spent += 1,
-            "wallet.utxos-reserved" => self.coins.placed += 1,
-            "wallet.utxos-released" => self.coins.freed += 1,
-            "wallet.utxos-spent" => self.coins.spent += 1,
+            "wallet.utxos-reserved" => self.utxos.placed += 1,
+            "wallet.utxos-released" => self.utxos.freed += 1,
+            "wallet.utxos-spent" => self.utxos.spent += 1,
             _ => {
                 let end = match kind {
                     "transfer.refused" | "transfer.rejected" | "transfer.canceled"

@@ -141,7 +141,7 @@ impl Bounds {
             let aside: &[Set] = if self.tricks && !payment.is_cancellation() {
                 &[0b01, 0b10]
             } else {
-                &[payment.coins]
+                &[payment.utxos]
             };
             let wanted = match payment.pays {
                 Pays::Payee => true,
@@ -151,8 +151,8 @@ impl Bounds {
             if !wanted {
                 continue;
             }
-            for (coins, signers) in aside.iter().flat_map(|c| pairs.iter().map(move |s| (*c, *s))) {
-                authorizations.push(Append::Authorize { transfer, tx, coins, signers });
+            for (utxos, signers) in aside.iter().flat_map(|c| pairs.iter().map(move |s| (*c, *s))) {
+                authorizations.push(Append::Authorize { transfer, tx, utxos, signers });
             }
         }
         authorizations
@@ -173,7 +173,7 @@ fn unlawful(state: &State, transfer: u8, flaw: Option<Flaw>) -> Option<Append> {
         (Flaw::FailsWithoutAbstentions, Transfer::Signing(_)) => {
             Some(Append::FailUnheard { transfer, release: true })
         }
-        (Flaw::KeepsCoins, Transfer::Signing(_)) => {
+        (Flaw::KeepsUtxos, Transfer::Signing(_)) => {
             Some(Append::FailUnheard { transfer, release: false })
         }
         _ => None,

@@ -35,7 +35,7 @@ impl SignerDisk {
         if !unread || !has(ground.signers, me) || !ground.allows(tick, self.is_in_time(ground)) {
             return false;
         }
-        let careless = flaw == Some(Flaw::IgnoresCoins);
+        let careless = flaw == Some(Flaw::IgnoresUtxos);
         let effect = ground.fits.effect || flaw == Some(Flaw::IgnoresEffect);
         let tx = transaction::get(ground.tx);
         let abstained = has(self.abstained, ground.transfer) && flaw != Some(Flaw::AbstainsFalsely);
@@ -44,7 +44,7 @@ impl SignerDisk {
             earlier.transfer != tx.transfer || earlier.excludes(tx) || careless
         };
         effect
-            && (ground.fits.coins || careless)
+            && (ground.fits.utxos || careless)
             && (tx.is_cancellation() || !abstained)
             && members(self.maybe_signed).all(excludes)
     }

@@ -37,24 +37,24 @@ pub(crate) enum Pays {
 pub(crate) struct Transaction {
     pub(crate) transfer: u8,
     /// The UTXOs that it spends.
-    pub(crate) coins: Set,
+    pub(crate) utxos: Set,
     pub(crate) pays: Pays,
     pub(crate) fee: u128,
 }
 
 /// All transactions that attempts can have.
 pub(crate) const ALL: &[Transaction] = &[
-    Transaction { transfer: 0, coins: 0b01, pays: Pays::Payee, fee: 1 },
+    Transaction { transfer: 0, utxos: 0b01, pays: Pays::Payee, fee: 1 },
     // The same with a higher fee.
-    Transaction { transfer: 0, coins: 0b01, pays: Pays::Payee, fee: 2 },
+    Transaction { transfer: 0, utxos: 0b01, pays: Pays::Payee, fee: 2 },
     // With another UTXO, so it doesn't conflict with the first two.
-    Transaction { transfer: 0, coins: 0b10, pays: Pays::Payee, fee: 1 },
+    Transaction { transfer: 0, utxos: 0b10, pays: Pays::Payee, fee: 1 },
     // Pays an attacker.
-    Transaction { transfer: 0, coins: 0b01, pays: Pays::Attacker, fee: 1 },
+    Transaction { transfer: 0, utxos: 0b01, pays: Pays::Attacker, fee: 1 },
     // The cancellation.
-    Transaction { transfer: 0, coins: 0b01, pays: Pays::Nobody, fee: 3 },
-    Transaction { transfer: 1, coins: 0b10, pays: Pays::Payee, fee: 1 },
-    Transaction { transfer: 1, coins: 0b01, pays: Pays::Payee, fee: 1 },
+    Transaction { transfer: 0, utxos: 0b01, pays: Pays::Nobody, fee: 3 },
+    Transaction { transfer: 1, utxos: 0b10, pays: Pays::Payee, fee: 1 },
+    Transaction { transfer: 1, utxos: 0b01, pays: Pays::Payee, fee: 1 },
 ];
 
 /// The index of the first transfer's cancellation in [`ALL`].
@@ -82,7 +82,7 @@ pub(crate) fn parse(bytes: &Bytes) -> Option<TxId> {
 impl Transaction {
     /// Whether at most one of the two can be in the chain.
     pub(crate) const fn excludes(&self, other: &Self) -> bool {
-        self.coins & other.coins != 0
+        self.utxos & other.utxos != 0
     }
 
     pub(crate) fn is_cancellation(&self) -> bool {

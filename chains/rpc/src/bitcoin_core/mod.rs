@@ -178,8 +178,8 @@ impl ChainNode for BitcoinNode {
         Box::pin(unspent::scan(self, scope.addresses))
     }
 
-    fn look_up<'a>(&'a self, coins: &'a [OutPoint]) -> NodeFuture<'a, Option<OnChainBalances>> {
-        Box::pin(unspent::look_up(self, coins))
+    fn look_up<'a>(&'a self, outpoints: &'a [OutPoint]) -> NodeFuture<'a, Option<OnChainBalances>> {
+        Box::pin(unspent::look_up(self, outpoints))
     }
 
     fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {

@@ -27,19 +27,19 @@ impl BitcoinNode {
     }
 
     /// The transaction that created a UTXO. `None` if the node has no such UTXO.
-    pub async fn previous(&self, coin: &OutPoint) -> Result<Option<Vec<u8>>, NodeError> {
+    pub async fn previous(&self, utxo: &OutPoint) -> Result<Option<Vec<u8>>, NodeError> {
         #[derive(Deserialize)]
         struct Unspent {
             bestblock: Hash<BlockHash>,
             confirmations: u64,
         }
-        let id = &coin.txid;
+        let id = &utxo.txid;
         if let Some(raw) = fetch(self, json!([id, 0])).await? {
             return Ok(Some(raw));
         }
         // Without an index, the UTXO's confirmations lead to the block.
         let unspent: Option<Unspent> =
-            self.rpc.request("gettxout", json!([id, coin.vout, true])).await?;
+            self.rpc.request("gettxout", json!([id, utxo.vout, true])).await?;
         let Some(Unspent { bestblock: Hash(best), confirmations: deep @ 1.. }) = unspent else {
             return Ok(None);
         };
@@ -52,8 +52,8 @@ impl BitcoinNode {
     }
 
     /// Whether the UTXO exists and nothing in the memory pool spends it.
-    pub async fn is_unspent(&self, coin: &OutPoint) -> Result<bool, NodeError> {
-        let request = json!([coin.txid, coin.vout, true]);
+    pub async fn is_unspent(&self, utxo: &OutPoint) -> Result<bool, NodeError> {
+        let request = json!([utxo.txid, utxo.vout, true]);
         let output: Option<IgnoredAny> = self.rpc.request("gettxout", request).await?;
         Ok(output.is_some())
     }

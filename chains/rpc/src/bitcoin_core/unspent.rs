@@ -107,22 +107,22 @@ fn utxo(
 /// finds more than the UTXOs that the log knows.
 pub(super) async fn look_up(
     node: &BitcoinNode,
-    coins: &[OutPoint],
+    outpoints: &[OutPoint],
 ) -> Result<Option<OnChainBalances>, NodeError> {
     match scan_progress(node).await {
         Err(error) if is_unsupported(&error) => {}
         answer => return answer.map(|_| None),
     }
     let at = node.tip().await?;
-    let mut held = Vec::with_capacity(coins.len());
-    for (number, coin) in coins.iter().enumerate() {
-        node.progress.set(number, coins.len());
-        let request = json!([coin.txid, coin.vout, false]);
+    let mut held = Vec::with_capacity(outpoints.len());
+    for (number, outpoint) in outpoints.iter().enumerate() {
+        node.progress.set(number, outpoints.len());
+        let request = json!([outpoint.txid, outpoint.vout, false]);
         let Some(output) = node.rpc.request::<Option<Output>>(LOOK_UP, request).await? else {
             continue;
         };
         let Output { confirmations, value, script } = output;
-        let read = utxo(node, coin.clone(), &value, &script.hex, confirmations);
+        let read = utxo(node, outpoint.clone(), &value, &script.hex, confirmations);
         held.extend(read.map_err(|reason| node.rpc.malformed(LOOK_UP, &reason))?);
     }
     if node.tip().await? != at {

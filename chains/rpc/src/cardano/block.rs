@@ -176,17 +176,17 @@ impl CardanoNode {
         spends: &Spends,
         height: u64,
     ) -> Result<Option<String>, NodeError> {
-        let Spends::Utxos(coins) = spends else { return Ok(None) };
-        for coin in coins {
-            let outputs = self.contents(&coin.txid).await?.outputs;
-            let spent = outputs.into_iter().find(|output| output.index == coin.vout);
+        let Spends::Utxos(utxos) = spends else { return Ok(None) };
+        for utxo in utxos {
+            let outputs = self.contents(&utxo.txid).await?.outputs;
+            let spent = outputs.into_iter().find(|output| output.index == utxo.vout);
             let Some(Hash(spender_id)) = spent.and_then(|output| output.consumed_by_tx) else {
                 continue;
             };
             let spender: Option<TransactionResponse> =
                 self.find(&format!("txs/{spender_id}")).await?;
             if spender.is_some_and(|spender| spender.block_height <= height) {
-                return Ok(Some(format!("{spender_id} has spent the UTXO {coin}")));
+                return Ok(Some(format!("{spender_id} has spent the UTXO {utxo}")));
             }
         }
         Ok(None)

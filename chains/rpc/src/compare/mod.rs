@@ -86,11 +86,11 @@ impl WalletScan {
             return None;
         }
         let addresses: Vec<Address> = owners.keys().cloned().collect();
-        let coins: Vec<OutPoint> =
+        let utxos: Vec<OutPoint> =
             recorded.values().flat_map(RecordedFunds::outpoints).cloned().collect();
         let scanner = Arc::clone(&node);
         let answer: NodeFuture<'static, _> = Box::pin(async move {
-            if let Some(holdings) = scanner.look_up(&coins).await? {
+            if let Some(holdings) = scanner.look_up(&utxos).await? {
                 return Ok(Some((holdings, true)));
             }
             let scope = ScanScope { addresses: &addresses, tokens: &tokens, items: &items, height };
@@ -244,7 +244,7 @@ async fn copy(
     while log.read_state(|state| recorded.copy_addresses(state, wallet, &mut addresses, items)) {
         yield_now().await;
     }
-    while log.read_state(|state| recorded.copy_coins(state, wallet)) {
+    while log.read_state(|state| recorded.copy_utxos(state, wallet)) {
         yield_now().await;
     }
     Some((addresses, recorded))
@@ -265,7 +265,7 @@ fn totals(
 
 /// What the log knows of a wallet's funds when a node begins to look for them. It looks for minutes on a mainnet, and the log goes on meanwhile.
 enum RecordedFunds {
-    Coins(RecordedCoins),
+    Utxos(RecordedUtxos),
     Balances {
         /// The balance of each asset at each address.
         recorded: BTreeMap<(Asset, Address), Amount>,
@@ -284,17 +284,17 @@ struct Sides {
 }
 
 /// What the log knows of a wallet's UTXOs.
-struct RecordedCoins {
+struct RecordedUtxos {
     /// The network's native asset.
     native: Asset,
-    coins: BTreeMap<OutPoint, (AssetAmounts, CoinLocation)>,
+    utxos: BTreeMap<OutPoint, (AssetAmounts, UtxoLocation)>,
     /// Our transactions that the chain may take. Their change is ours.
     transactions: BTreeSet<Txid>,
 }
 
 /// Where a UTXO is, by the log.
 #[derive(Clone, Copy)]
-enum CoinLocation {
+enum UtxoLocation {
     OnChain,
     /// A transaction of ours has spent it.
     Spent,
@@ -311,9 +311,9 @@ impl RecordedFunds {
     fn begin(state: &State, wallet: WalletId) -> Option<Self> {
         let active_wallet = state.wallets.get(&wallet)?.active().ok()?;
         Some(match &active_wallet.funds {
-            Funds::Coins(_) => Self::Coins(RecordedCoins {
+            Funds::Utxos(_) => Self::Utxos(RecordedUtxos {
                 native: active_wallet.network.native_asset(),
-                coins: BTreeMap::new(),
+                utxos: BTreeMap::new(),
                 transactions: BTreeSet::new(),
             }),
             Funds::Balance(_) => {
@@ -365,39 +365,39 @@ impl RecordedFunds {
     }
 
     /// Copies the wallet's next UTXOs. Returns whether there are more.
-    fn copy_coins(&mut self, state: &State, wallet: WalletId) -> bool {
+    fn copy_utxos(&mut self, state: &State, wallet: WalletId) -> bool {
         let active_wallet = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
-        let coins = active_wallet.and_then(|active_wallet| active_wallet.funds.coins().ok());
-        match (self, coins) {
-            (Self::Coins(recorded), Some(coins)) => recorded.copy(state, coins),
-            (Self::Coins(_) | Self::Balances { .. }, _) => false,
+        let utxos = active_wallet.and_then(|active_wallet| active_wallet.funds.utxos().ok());
+        match (self, utxos) {
+            (Self::Utxos(recorded), Some(utxos)) => recorded.copy(state, utxos),
+            (Self::Utxos(_) | Self::Balances { .. }, _) => false,
         }
     }
 
     /// The wallet's UTXOs. A wallet with balances has none.
     fn outpoints(&self) -> impl Iterator<Item = &OutPoint> {
-        let coins = match self {
-            Self::Coins(recorded) => Some(&recorded.coins),
+        let utxos = match self {
+            Self::Utxos(recorded) => Some(&recorded.utxos),
             Self::Balances { .. } => None,
         };
-        coins.into_iter().flat_map(BTreeMap::keys)
+        utxos.into_iter().flat_map(BTreeMap::keys)
     }
 
     /// The UTXOs that should be on the chain, but that the node didn't find.
     fn missing(&self, held: &[OnChainBalance]) -> Vec<&OutPoint> {
-        let Self::Coins(recorded) = self else { return Vec::new() };
+        let Self::Utxos(recorded) = self else { return Vec::new() };
         let unspent: BTreeSet<_> = held.iter().filter_map(|held| held.outpoint.as_ref()).collect();
-        let expected = recorded.coins.iter().filter_map(|(outpoint, (_, location))| {
-            matches!(location, CoinLocation::OnChain).then_some(outpoint)
+        let expected = recorded.utxos.iter().filter_map(|(outpoint, (_, location))| {
+            matches!(location, UtxoLocation::OnChain).then_some(outpoint)
         });
         expected.filter(|outpoint| !unspent.contains(outpoint)).collect()
     }
 
     fn mark_spent(&mut self, outpoint: &OutPoint) {
-        if let Self::Coins(recorded) = self
-            && let Some((_, location)) = recorded.coins.get_mut(outpoint)
+        if let Self::Utxos(recorded) = self
+            && let Some((_, location)) = recorded.utxos.get_mut(outpoint)
         {
-            *location = CoinLocation::Spent;
+            *location = UtxoLocation::Spent;
         }
     }
 
@@ -412,7 +412,7 @@ impl RecordedFunds {
         is_recorded: impl Fn(&OutPoint) -> bool,
     ) -> Vec<DifferenceKind> {
         let sides: BTreeMap<Asset, Sides> = match self {
-            Self::Coins(coins) => coins.compare(held, required, is_recorded),
+            Self::Utxos(utxos) => utxos.compare(held, required, is_recorded),
             Self::Balances { recorded, confirming } => {
                 let arrived = confirming.iter().filter(|seen| seen.block.height <= block.height);
                 balances(recorded, arrived, held)
@@ -500,31 +500,31 @@ fn possible_items(
     held.chain(expected.filter(|asset| network.holds(*asset))).collect()
 }
 
-impl RecordedCoins {
-    fn add(&mut self, coins: &UtxoSet, coin: &Utxo) {
-        let is_gone = coins.gone.contains(&coin.outpoint);
-        let location = if is_gone { CoinLocation::Gone } else { CoinLocation::OnChain };
-        self.coins.insert(coin.outpoint.clone(), (coin.sums(self.native), location));
+impl RecordedUtxos {
+    fn add(&mut self, utxos: &UtxoSet, utxo: &Utxo) {
+        let is_gone = utxos.gone.contains(&utxo.outpoint);
+        let location = if is_gone { UtxoLocation::Gone } else { UtxoLocation::OnChain };
+        self.utxos.insert(utxo.outpoint.clone(), (utxo.sums(self.native), location));
     }
 
     /// Copies the next free UTXOs, and after the last one those that are reserved. In this order, a UTXO that is
     /// reserved between two calls is copied too.
-    fn copy(&mut self, state: &State, coins: &UtxoSet) -> bool {
-        let last = self.coins.last_key_value().map(|(outpoint, _)| outpoint.clone());
+    fn copy(&mut self, state: &State, utxos: &UtxoSet) -> bool {
+        let last = self.utxos.last_key_value().map(|(outpoint, _)| outpoint.clone());
         let last = last.map_or(Bound::Unbounded, Bound::Excluded);
         let mut copied = 0_usize;
-        for coin in
-            coins.free.range((last, Bound::Unbounded)).map(|(_, coin)| coin).take(COPY_BATCH)
+        for utxo in
+            utxos.free.range((last, Bound::Unbounded)).map(|(_, utxo)| utxo).take(COPY_BATCH)
         {
-            self.add(coins, coin);
+            self.add(utxos, utxo);
             copied = copied.saturating_add(1);
         }
         if copied == COPY_BATCH {
             return true;
         }
-        for (transfer, reserved) in &coins.reserved {
-            for coin in reserved.values() {
-                self.add(coins, coin);
+        for (transfer, reserved) in &utxos.reserved {
+            for utxo in reserved.values() {
+                self.add(utxos, utxo);
             }
             self.transactions.extend(transactions(state, *transfer));
         }
@@ -541,12 +541,12 @@ impl RecordedCoins {
         let unspent = held.iter().filter_map(|held| Some((held.outpoint.as_ref()?, held.asset)));
         let unspent: BTreeSet<_> = unspent.collect();
         let mut sides = BTreeMap::from([(self.native, Sides::default())]);
-        for (outpoint, (sums, location)) in &self.coins {
+        for (outpoint, (sums, location)) in &self.utxos {
             for (asset, amount) in sums {
                 let is_there = match location {
-                    CoinLocation::OnChain => unspent.contains(&(outpoint, *asset)),
-                    CoinLocation::Spent => true,
-                    CoinLocation::Gone => continue,
+                    UtxoLocation::OnChain => unspent.contains(&(outpoint, *asset)),
+                    UtxoLocation::Spent => true,
+                    UtxoLocation::Gone => continue,
                 };
                 let total = sides.entry(*asset).or_default();
                 add(&mut total.ledger, *amount);
@@ -557,7 +557,7 @@ impl RecordedCoins {
         }
         for OnChainBalance { outpoint, asset, amount, confirmations, .. } in held {
             let Some(outpoint) = outpoint else { continue };
-            let is_expected = self.coins.contains_key(outpoint)
+            let is_expected = self.utxos.contains_key(outpoint)
                 || self.transactions.contains(&outpoint.txid)
                 || *confirmations < u64::from(required)
                 || is_recorded(outpoint);
@@ -589,11 +589,11 @@ enum UtxoUse {
 
 fn utxo_use(state: &State, wallet: WalletId, outpoint: &OutPoint) -> UtxoUse {
     let active_wallet = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
-    let coins = active_wallet.and_then(|active_wallet| active_wallet.funds.coins().ok());
-    let Some(coins) = coins.filter(|coins| !coins.free.contains_key(outpoint)) else {
+    let utxos = active_wallet.and_then(|active_wallet| active_wallet.funds.utxos().ok());
+    let Some(utxos) = utxos.filter(|utxos| !utxos.free.contains_key(outpoint)) else {
         return UtxoUse::Free;
     };
-    match coins.reserved.iter().find(|(_, reserved)| reserved.contains_key(outpoint)) {
+    match utxos.reserved.iter().find(|(_, reserved)| reserved.contains_key(outpoint)) {
         Some((transfer, _)) => UtxoUse::Reserved { txids: transactions(state, *transfer) },
         None => UtxoUse::Removed,
     }
@@ -605,10 +605,10 @@ fn is_recorded(state: &State, wallet: WalletId, outpoint: &OutPoint) -> bool {
     active_wallet.is_some_and(|active_wallet| {
         let deposit =
             state.deposits.get(&DepositId::derive(active_wallet.network, &outpoint.to_string()));
-        let is_coin = active_wallet.funds.coins().is_ok_and(|coins| {
-            coins.free.contains_key(outpoint)
-                || coins.reserved.values().any(|reserved| reserved.contains_key(outpoint))
+        let is_utxo = active_wallet.funds.utxos().is_ok_and(|utxos| {
+            utxos.free.contains_key(outpoint)
+                || utxos.reserved.values().any(|reserved| reserved.contains_key(outpoint))
         });
-        is_coin || matches!(deposit, Some(Deposit::Confirming(_) | Deposit::PendingScreening { .. }))
+        is_utxo || matches!(deposit, Some(Deposit::Confirming(_) | Deposit::PendingScreening { .. }))
     })
 }

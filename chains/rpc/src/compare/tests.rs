@@ -77,10 +77,10 @@ impl WalletLog {
         self.wallet(FundsReceived { deposit, path, asset, amount: Amount::new(amount) });
     }
 
-    fn coin(&mut self, n: u8, amount: u128) {
+    fn utxo(&mut self, n: u8, amount: u128) {
         let path = AddressPath::OWN;
-        let coin = Utxo::new(outpoint(n), Amount::new(amount), path);
-        self.wallet(UtxoAdded { utxo: coin });
+        let utxo = Utxo::new(outpoint(n), Amount::new(amount), path);
+        self.wallet(UtxoAdded { utxo });
     }
 
     /// Reserves UTXO `n`, and signs a transaction that spends it and has the id of `transaction`.
@@ -145,7 +145,7 @@ impl WalletLog {
         let mut recorded = RecordedFunds::begin(&self.0, WALLET).unwrap();
         let mut addresses = Vec::new();
         while recorded.copy_addresses(&self.0, WALLET, &mut addresses, &mut items) {}
-        while recorded.copy_coins(&self.0, WALLET) {}
+        while recorded.copy_utxos(&self.0, WALLET) {}
         let wallet = self.0.wallets[&WALLET].active().unwrap();
         assert!(addresses.iter().eq(wallet.addresses.keys()));
         (recorded, items)
@@ -209,7 +209,7 @@ fn block() -> BlockRef {
 #[test]
 fn a_utxo_that_the_chain_lacks_is_a_difference() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
-    book.coin(1, 500);
+    book.utxo(1, 500);
     assert_eq!(book.gap(&[utxo(1, 500, DEEP)]), Gap::None);
     let what = book.compare(&book.recorded(), &[]);
     let ledger = Amount::new(500);
@@ -228,8 +228,8 @@ fn each_asset_of_a_utxo_is_compared() {
     let ada = Network::CARDANO.native_asset();
     let usdx = "cardano/usdx".parse().unwrap();
     let mut book = WalletLog::on(Network::CARDANO);
-    let coin = Utxo::new(outpoint(1), Amount::new(500), AddressPath::OWN);
-    book.wallet(UtxoAdded { utxo: Utxo { tokens: [(usdx, Amount::new(7))].into(), ..coin } });
+    let native_only = Utxo::new(outpoint(1), Amount::new(500), AddressPath::OWN);
+    book.wallet(UtxoAdded { utxo: Utxo { tokens: [(usdx, Amount::new(7))].into(), ..native_only } });
     let held = |asset, amount| OnChainBalance { asset, ..utxo(1, amount, DEEP) };
     let gaps = |holdings: &[OnChainBalance]| {
         let results = book.compare_all(&book.recorded(), holdings);
@@ -291,10 +291,10 @@ fn a_deposit_that_waits_for_compliance_is_no_difference() {
 #[test]
 fn a_change_during_a_scan_is_no_difference() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
-    book.coin(1, 500);
+    book.utxo(1, 500);
     let recorded = book.recorded();
     // A deposit is credited, and the earlier UTXO is spent.
-    book.coin(2, 70);
+    book.utxo(2, 70);
     book.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
     book.wallet(UtxosSpent { transfer: TRANSFER });
     let holdings = [utxo(1, 500, DEEP), utxo(2, 70, DEEP)];
@@ -307,15 +307,15 @@ fn a_change_during_a_scan_is_no_difference() {
 fn a_change_while_a_wallet_is_copied_is_no_difference() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
     for n in 1..=5 {
-        book.coin(n, 500);
+        book.utxo(n, 500);
     }
     let mut recorded = RecordedFunds::begin(&book.0, WALLET).unwrap();
-    assert!(recorded.copy_coins(&book.0, WALLET), "there are more");
-    book.coin(0, 70);
+    assert!(recorded.copy_utxos(&book.0, WALLET), "there are more");
+    book.utxo(0, 70);
     book.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1), outpoint(4)] });
-    while recorded.copy_coins(&book.0, WALLET) {}
-    let coins = [(0, 70), (1, 500), (2, 500), (3, 500), (4, 500), (5, 500)];
-    let holdings = coins.map(|(n, amount)| utxo(n, amount, DEEP));
+    while recorded.copy_utxos(&book.0, WALLET) {}
+    let utxos = [(0, 70), (1, 500), (2, 500), (3, 500), (4, 500), (5, 500)];
+    let holdings = utxos.map(|(n, amount)| utxo(n, amount, DEEP));
     assert_eq!(book.compare(&recorded, &holdings).gap(), Gap::None);
     let lacks = book.compare(&recorded, &holdings[..5]).gap();
     assert_eq!(lacks, Gap::Less(Amount::new(500)), "every UTXO was copied");
@@ -324,7 +324,7 @@ fn a_change_while_a_wallet_is_copied_is_no_difference() {
 #[tokio::test]
 async fn what_an_open_transfer_spends_and_gets_back_is_no_difference() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
-    book.coin(1, 500);
+    book.utxo(1, 500);
     book.signed(1, &outpoint(2));
     // Before the transaction is in a block, and after, with its change.
     assert_eq!(book.gap(&[utxo(1, 500, DEEP)]), Gap::None);
@@ -335,7 +335,7 @@ async fn what_an_open_transfer_spends_and_gets_back_is_no_difference() {
 #[tokio::test]
 async fn a_signed_withdrawal_does_not_hide_the_theft_of_its_input() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
-    book.coin(1, 500);
+    book.utxo(1, 500);
     book.signed(1, &outpoint(2));
     let theft = outpoint(7);
     let gap = gap_after_scan(&book, book.recorded(), &[], &theft).await;
@@ -345,7 +345,7 @@ async fn a_signed_withdrawal_does_not_hide_the_theft_of_its_input() {
 #[test]
 fn a_reserved_utxo_must_still_be_on_the_chain() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
-    book.coin(1, 500);
+    book.utxo(1, 500);
     book.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
     assert_eq!(book.gap(&[]), Gap::Less(Amount::new(500)));
 }
@@ -353,7 +353,7 @@ fn a_reserved_utxo_must_still_be_on_the_chain() {
 #[test]
 fn a_utxo_that_a_reorg_removed_is_no_difference() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
-    book.coin(1, 500);
+    book.utxo(1, 500);
     book.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
     book.wallet(UtxoRemoved { outpoint: outpoint(1) });
     assert_eq!(book.gap(&[]), Gap::None);
@@ -484,8 +484,8 @@ fn a_comparison_says_what_a_wallet_has_of_each_asset() {
 #[tokio::test]
 async fn a_utxo_that_we_spend_during_the_scan_is_no_shortfall() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
-    book.coin(1, 500);
-    book.coin(2, 70);
+    book.utxo(1, 500);
+    book.utxo(2, 70);
     let recorded = book.recorded();
     book.signed(1, &outpoint(9));
     let gap = gap_after_scan(&book, recorded, &[], &outpoint(9)).await;

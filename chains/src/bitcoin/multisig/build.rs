@@ -41,18 +41,18 @@ pub fn build(
 pub(super) fn build_with(
     chain: &'static Chain,
     descriptor: &Descriptor,
-    coins: &[Utxo],
+    utxos: &[Utxo],
     outputs: Vec<TxOut>,
     change: AddressPath,
     previous: impl Fn(&OutPoint) -> Option<Bytes>,
 ) -> Result<UnsignedTx, BuildError> {
-    let (transaction, coins) = transaction(coins, outputs)?;
-    let spent = coins.iter().map(|coin| {
-        let scripts = descriptor.scripts_at(coin.path)?;
-        let spent_output = output(coin.amount, scripts.output.clone())?;
+    let (transaction, utxos) = transaction(utxos, outputs)?;
+    let spent = utxos.iter().map(|utxo| {
+        let scripts = descriptor.scripts_at(utxo.path)?;
+        let spent_output = output(utxo.amount, scripts.output.clone())?;
         let needed = UnsignedTx::needs_previous(descriptor.script_type());
-        let previous = if needed { Some(previous_transaction(coin, &previous)?) } else { None };
-        Ok(Spent { output: spent_output, path: coin.path, scripts, previous })
+        let previous = if needed { Some(previous_transaction(utxo, &previous)?) } else { None };
+        Ok(Spent { output: spent_output, path: utxo.path, scripts, previous })
     });
     let spent = spent.collect::<Result<_, BuildError>>()?;
     let own = descriptor.scripts(change);
@@ -67,7 +67,7 @@ pub(super) fn build_with(
     let bytes = built.to_bytes();
     let actual = bytes.as_slice().len();
     if actual > MAX_LOGGED_BYTES {
-        return Err(BuildError::TooLarge { coins: coins.len(), actual });
+        return Err(BuildError::TooLarge { utxos: utxos.len(), actual });
     }
     Ok(PartlySigned::read(chain, descriptor, bytes.as_slice())?.unsigned)
 }
@@ -94,15 +94,15 @@ impl UnsignedTx {
 }
 
 fn previous_transaction(
-    coin: &Utxo,
+    utxo: &Utxo,
     previous: &impl Fn(&OutPoint) -> Option<Bytes>,
 ) -> Result<Transaction, BuildError> {
-    let refuse = || BuildError::NoPrevious { coin: coin.outpoint.clone() };
-    let raw = previous(&coin.outpoint).ok_or_else(refuse)?;
+    let refuse = || BuildError::NoPrevious { utxo: utxo.outpoint.clone() };
+    let raw = previous(&utxo.outpoint).ok_or_else(refuse)?;
     let parsed = encode::deserialize(raw.as_slice());
     let parsed = parsed.or_else(|_| encode::deserialize(&without_extension(raw.as_slice())));
     let mut transaction: Transaction = parsed.map_err(|_| refuse())?;
-    let expected = outpoint::to_bitcoin(&coin.outpoint).ok_or_else(refuse)?;
+    let expected = outpoint::to_bitcoin(&utxo.outpoint).ok_or_else(refuse)?;
     if transaction.compute_txid() != expected.txid {
         return Err(refuse());
     }
@@ -139,7 +139,7 @@ impl UnsignedTx {
         rate(self.weight()?, self.fee().ok()?)
     }
 
-    fn coins(&self) -> Vec<Utxo> {
+    fn utxos(&self) -> Vec<Utxo> {
         let each = self.spends().zip(&self.spent).map(|(outpoint, spent)| {
             let amount = Amount::new(spent.output.value.to_sat().into());
             Utxo::new(outpoint, amount, spent.path)
@@ -147,16 +147,16 @@ impl UnsignedTx {
         each.collect()
     }
 
-    fn previous(&self, coin: &OutPoint) -> Option<Bytes> {
-        let input = self.spends().position(|spent| spent == *coin)?;
+    fn previous(&self, utxo: &OutPoint) -> Option<Bytes> {
+        let input = self.spends().position(|spent| spent == *utxo)?;
         let previous = self.spent.get(input)?.previous.as_ref()?;
         Some(encode::serialize(previous).into())
     }
 
     /// Builds a transaction with the same UTXOs and other outputs.
     fn with_outputs(&self, outputs: Vec<TxOut>, change: AddressPath) -> Result<Self, BuildError> {
-        let previous = |coin: &OutPoint| self.previous(coin);
-        build_with(self.chain, &self.descriptor, &self.coins(), outputs, change, previous)
+        let previous = |utxo: &OutPoint| self.previous(utxo);
+        build_with(self.chain, &self.descriptor, &self.utxos(), outputs, change, previous)
     }
 }
 
@@ -193,8 +193,8 @@ pub fn cancel(
 ) -> Result<UnsignedTx, FeeBumpError> {
     let script = earlier.descriptor.scripts_at(change)?.output;
     let chain = earlier.chain;
-    let coins = earlier.coins();
-    let weight = weight_with(earlier.descriptor.input_weight(), coins.len(), &[script.len()]);
+    let utxos = earlier.utxos();
+    let weight = weight_with(earlier.descriptor.input_weight(), utxos.len(), &[script.len()]);
     let fee = bid.fee(chain, weight.ok_or(FeeBumpError::OutOfRange)?)?;
-    Ok(earlier.with_outputs(vec![remainder(chain, &coins, script, fee)?], change)?)
+    Ok(earlier.with_outputs(vec![remainder(chain, &utxos, script, fee)?], change)?)
 }

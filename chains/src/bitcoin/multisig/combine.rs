@@ -294,8 +294,8 @@ impl UnsignedTx {
 
     /// The hash that every cosigner signs for each input, in the order of the inputs.
     pub(super) fn digests(&self) -> Vec<[u8; 32]> {
-        let coins: Vec<&TxOut> = self.spent.iter().map(|spent| &spent.output).collect();
-        let prevouts = Prevouts::All(&coins);
+        let utxos: Vec<&TxOut> = self.spent.iter().map(|spent| &spent.output).collect();
+        let prevouts = Prevouts::All(&utxos);
         let mut cache = SighashCache::new(&self.transaction);
         let digest = |(input, spent): (usize, &Spent)| {
             let Some(leaf) = &spent.scripts.leaf else {

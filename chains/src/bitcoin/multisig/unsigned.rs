@@ -97,7 +97,7 @@ impl UnsignedTx {
     }
 
     /// The outputs that the transaction spends, in the order of its inputs.
-    pub(in super::super) fn coins_spent(&self) -> impl Iterator<Item = &TxOut> {
+    pub(in super::super) fn utxos_spent(&self) -> impl Iterator<Item = &TxOut> {
         self.spent.iter().map(|spent| &spent.output)
     }
 
@@ -210,7 +210,7 @@ impl UnsignedTx {
 
     /// The inputs' sum less the outputs' sum.
     pub fn fee(&self) -> Result<Amount, DecodeError> {
-        decode::fee(self.coins_spent(), &self.transaction)
+        decode::fee(self.utxos_spent(), &self.transaction)
     }
 
     /// Checks that the log has each spent address with the path in the descriptor.

@@ -215,7 +215,7 @@ fn payments_match_those_of_libauth() {
 fn a_signature_of_another_key_or_message_is_refused() {
     let wallet = TestWallet::on(NETWORK);
     let to = Destination::P2pkh([9; 20]);
-    let coins = [coin(1, 100_000), coin(2, 100_000)];
+    let coins = [utxo(1, 100_000), utxo(2, 100_000)];
     let plan = select(&request(wallet.chain, to, 150_000, &coins)).unwrap();
     let unsigned = wallet.build(to, 150_000, &plan);
     let mut signatures = wallet.sign(&unsigned);
@@ -265,7 +265,7 @@ proptest! {
         rate in 1_000u64..30_000,
     ) {
         let wallet = TestWallet::on(NETWORK);
-        let coins: Vec<Utxo> = (0..).zip(coins).map(|(n, units)| coin(n, units)).collect();
+        let coins: Vec<Utxo> = (0..).zip(coins).map(|(n, units)| utxo(n, units)).collect();
         let wanted = SelectionRequest { rate: SatPerKvb(rate), ..request(wallet.chain, to, amount, &coins) };
         let Ok(plan) = select(&wanted) else { return Ok(()) };
         prop_assert!(plan.change.is_none_or(|change| change >= sats(546)));

@@ -74,8 +74,8 @@ impl TestWallet {
     /// Spends 100 000, pays 60 000, and has change.
     pub(crate) fn example(&self) -> UnsignedTx {
         let to = Destination::P2wpkh([9; 20]);
-        let coins = [coin(1, 100_000)];
-        let plan = select(&request(self.chain, to, 60_000, &coins)).unwrap();
+        let utxos = [utxo(1, 100_000)];
+        let plan = select(&request(self.chain, to, 60_000, &utxos)).unwrap();
         assert!(plan.change.is_some());
         self.build(to, 60_000, &plan)
     }
@@ -114,7 +114,7 @@ pub(crate) fn request<'a>(
     chain: &'static Chain,
     destination: Destination,
     amount: u64,
-    coins: &'a [Utxo],
+    utxos: &'a [Utxo],
 ) -> SelectionRequest<'a> {
     SelectionRequest {
         input: if chain.cash { super::cash::KEY_INPUT } else { super::KEY_PATH_INPUT },
@@ -125,7 +125,7 @@ pub(crate) fn request<'a>(
         subtract_fee: false,
         max_fee: sats(chain.max_money),
         rate: SatPerKvb(2_000),
-        coins,
+        utxos,
         keep: &[],
     }
 }
@@ -137,7 +137,7 @@ pub(crate) fn wanted(intent: &Intent) -> Payment {
 
 /// Whether only one of the two can confirm, because they share an input.
 pub(crate) fn exclude(first: &UnsignedTx, other: &UnsignedTx) -> bool {
-    first.spends().any(|coin| other.spends().any(|spent| spent == coin))
+    first.spends().any(|utxo| other.spends().any(|spent| spent == utxo))
 }
 
 pub(crate) fn sats(units: u64) -> Amount {
@@ -149,7 +149,7 @@ pub(crate) const fn deposit(index: u32) -> AddressPath {
 }
 
 /// A UTXO on one of the wallet's first deposit addresses.
-pub(crate) fn coin(number: u32, units: u64) -> Utxo {
+pub(crate) fn utxo(number: u32, units: u64) -> Utxo {
     let path = deposit(number % 8);
     let outpoint = OutPoint {
         txid: hex::encode(Digest::sha256(&number.to_be_bytes()).0).into(),

@@ -22,9 +22,9 @@ fn any_destination() -> impl Strategy<Value = Destination> {
     ]
 }
 
-fn any_coins() -> impl Strategy<Value = Vec<Utxo>> {
+fn any_utxos() -> impl Strategy<Value = Vec<Utxo>> {
     vec(1u64..2_000_000, 0..9)
-        .prop_map(|amounts| (0..).zip(amounts).map(|(n, units)| coin(n, units)).collect())
+        .prop_map(|amounts| (0..).zip(amounts).map(|(n, units)| utxo(n, units)).collect())
 }
 
 proptest! {
@@ -35,14 +35,14 @@ proptest! {
     fn built_transactions_do_what_the_intent_says(
         chain in any_chain(),
         to in any_destination(),
-        coins in any_coins(),
+        utxos in any_utxos(),
         amount in 6_000u64..3_000_000,
         rate in 1_000u64..30_000,
         max_fee in 0u64..100_000,
     ) {
         let wallet = TestWallet::on(chain.network);
         let intent = wallet.intent(to, amount, max_fee);
-        let mut wanted = request(chain, to, amount, &coins);
+        let mut wanted = request(chain, to, amount, &utxos);
         wanted.rate = SatPerKvb(rate);
         wanted.max_fee = intent.max_fee;
         let plan = match select(&wanted) {
@@ -88,25 +88,25 @@ proptest! {
     fn selection_keeps_the_sum_and_the_limits(
         chain in any_chain(),
         to in any_destination(),
-        coins in any_coins(),
+        utxos in any_utxos(),
         kept in 0usize..3,
         amount in 1u64..3_000_000,
         rate in 0u64..100_000,
         max_fee in 0u64..200_000,
     ) {
-        let (keep, free) = coins.split_at(kept.min(coins.len()));
+        let (keep, free) = utxos.split_at(kept.min(utxos.len()));
         let mut wanted = request(chain, to, amount, free);
         wanted.keep = keep;
         wanted.rate = SatPerKvb(rate);
         wanted.max_fee = sats(max_fee);
         let Ok(plan) = select(&wanted) else { return Ok(()) };
-        let sum = plan.inputs.iter().fold(0, |sum, coin| sum + coin.amount.units());
+        let sum = plan.inputs.iter().fold(0, |sum, utxo| sum + utxo.amount.units());
         let change = plan.change.unwrap_or(Amount::ZERO);
         prop_assert_eq!(sum, u128::from(amount) + change.units() + plan.fee.units());
         prop_assert!(plan.fee <= sats(max_fee));
-        prop_assert!(keep.iter().all(|coin| plan.inputs.contains(coin)));
+        prop_assert!(keep.iter().all(|utxo| plan.inputs.contains(utxo)));
         prop_assert!(plan.inputs.windows(2).all(|pair| pair[0].outpoint < pair[1].outpoint));
-        prop_assert!(plan.inputs.iter().all(|coin| coins.contains(coin)));
+        prop_assert!(plan.inputs.iter().all(|utxo| utxos.contains(utxo)));
         let mut scripts = vec![to.script().len()];
         if let Some(change) = plan.change {
             scripts.push(34);

@@ -125,7 +125,7 @@ fn a_transaction_without_inputs_or_with_duplicates_is_refused() {
         p.unsigned_tx.input.push(p.unsigned_tx.input[0].clone());
         p.inputs.push(p.inputs[0].clone());
     };
-    assert_eq!(read(twice), Err(E::SameCoinTwice { coin: coin(1, 0).outpoint }));
+    assert_eq!(read(twice), Err(E::SameUtxoTwice { utxo: utxo(1, 0).outpoint }));
 }
 
 /// Adds an output, whose amount is taken from the payment. The payment is the larger output, so the
@@ -168,7 +168,7 @@ fn unknown_outputs_and_a_second_change_output_are_refused() {
 fn an_output_to_a_deposit_address_of_the_wallet_is_a_payment() {
     let wallet = wallet();
     let to = Destination::p2tr(&public_key(deposit(3))).unwrap();
-    let plan = select(&request(wallet.chain, to, 60_000, &[coin(1, 100_000)])).unwrap();
+    let plan = select(&request(wallet.chain, to, 60_000, &[utxo(1, 100_000)])).unwrap();
     let decoded = wallet.read(&wallet.build(to, 60_000, &plan));
     assert_eq!(decoded.payments, [wanted(&wallet.intent(to, 60_000, 0))]);
 }
@@ -194,7 +194,7 @@ fn an_invalid_signature_is_refused() {
     assert_eq!(unsigned.assemble(&bad), Err(AssembleError::BadSignature { input: 0 }));
     assert_eq!(unsigned.assemble(&[]), Err(AssembleError::Count { actual: 0, expected: 1 }));
     let view = decode_signed(wallet.chain, signed.raw.as_slice()).unwrap();
-    assert_eq!(view.spends, [coin(1, 0).outpoint]);
+    assert_eq!(view.spends, [utxo(1, 0).outpoint]);
     let tail = [signed.raw.as_slice(), &[0]].concat();
     assert!(decode_signed(wallet.chain, &tail).is_err());
     assert_eq!(unsigned.check_signed(&tail.into()), Err(AssembleError::NotThisTransaction));
@@ -204,7 +204,7 @@ fn an_invalid_signature_is_refused() {
 fn a_wrong_network_or_an_unbalanced_plan_is_not_built() {
     let wallet = wallet();
     let to = Destination::P2wpkh([9; 20]);
-    let plan = select(&request(wallet.chain, to, 60_000, &[coin(1, 100_000)])).unwrap();
+    let plan = select(&request(wallet.chain, to, 60_000, &[utxo(1, 100_000)])).unwrap();
     let make = |intent: &Intent, plan: &CoinSelection| {
         build(wallet.chain, intent, plan, CHANGE, |path| Some(public_key(path)))
     };

@@ -27,9 +27,9 @@ fn weights_are_those_of_known_transactions() {
 
 #[test]
 fn the_largest_utxos_pay_and_the_rest_returns_as_change() {
-    let coins = [coin(1, 70_000), coin(2, 500_000), coin(3, 90_000)];
-    let plan = select(&request(bitcoin(), TO, 300_000, &coins)).unwrap();
-    assert_eq!(plan.inputs, coins[1..2]);
+    let utxos = [utxo(1, 70_000), utxo(2, 500_000), utxo(3, 90_000)];
+    let plan = select(&request(bitcoin(), TO, 300_000, &utxos)).unwrap();
+    assert_eq!(plan.inputs, utxos[1..2]);
     // 142 virtual bytes at 2 satoshi.
     assert_eq!(plan.fee, sats(284));
     assert_eq!(plan.change, Some(sats(199_716)));
@@ -38,39 +38,39 @@ fn the_largest_utxos_pay_and_the_rest_returns_as_change() {
 #[test]
 fn change_that_would_be_dust_goes_to_the_fee() {
     // 99 virtual bytes without change, 142 with change. 500 less 284 would be dust.
-    let coins = [coin(1, 100_500)];
-    let plan = select(&request(bitcoin(), TO, 100_000, &coins)).unwrap();
+    let utxos = [utxo(1, 100_500)];
+    let plan = select(&request(bitcoin(), TO, 100_000, &utxos)).unwrap();
     assert_eq!((plan.change, plan.fee), (None, sats(500)));
 }
 
 #[test]
 fn a_utxo_is_added_if_dust_change_would_exceed_the_max_fee() {
-    let coins = [coin(1, 100_600), coin(2, 50_000)];
-    let mut wanted = request(bitcoin(), TO, 100_000, &coins);
+    let utxos = [utxo(1, 100_600), utxo(2, 50_000)];
+    let mut wanted = request(bitcoin(), TO, 100_000, &utxos);
     assert_eq!(select(&wanted).map(|plan| plan.fee), Ok(sats(600)));
     wanted.max_fee = sats(500);
     // 199.25 → 200 virtual bytes.
     assert_eq!(select(&wanted).map(|plan| (plan.inputs.len(), plan.fee)), Ok((2, sats(400))));
-    wanted.coins = &coins[..1];
+    wanted.utxos = &utxos[..1];
     let refused = SelectionError::AboveMaxFee { fee: sats(600), max_fee: sats(500) };
     assert_eq!(select(&wanted), Err(refused));
 }
 
 #[test]
 fn the_order_of_the_utxos_does_not_matter() {
-    let mut coins: Vec<Utxo> = (1..20).map(|n| coin(n, 10_000 + u64::from(n % 7) * 999)).collect();
-    let forwards = select(&request(bitcoin(), TO, 61_000, &coins)).unwrap();
-    coins.reverse();
-    assert_eq!(select(&request(bitcoin(), TO, 61_000, &coins)).unwrap(), forwards);
-    coins.extend_from_within(..);
-    assert_eq!(select(&request(bitcoin(), TO, 61_000, &coins)).unwrap(), forwards);
+    let mut utxos: Vec<Utxo> = (1..20).map(|n| utxo(n, 10_000 + u64::from(n % 7) * 999)).collect();
+    let forwards = select(&request(bitcoin(), TO, 61_000, &utxos)).unwrap();
+    utxos.reverse();
+    assert_eq!(select(&request(bitcoin(), TO, 61_000, &utxos)).unwrap(), forwards);
+    utxos.extend_from_within(..);
+    assert_eq!(select(&request(bitcoin(), TO, 61_000, &utxos)).unwrap(), forwards);
 }
 
 #[test]
 fn the_error_for_insufficient_funds_contains_the_amounts() {
-    let coins = [coin(1, 50_000), coin(2, 30_000)];
+    let utxos = [utxo(1, 50_000), utxo(2, 30_000)];
     assert_eq!(
-        select(&request(bitcoin(), TO, 80_000, &coins)),
+        select(&request(bitcoin(), TO, 80_000, &utxos)),
         Err(SelectionError::Insufficient { available: sats(80_000), needed: sats(80_314) })
     );
     assert!(matches!(
@@ -82,15 +82,15 @@ fn the_error_for_insufficient_funds_contains_the_amounts() {
 #[test]
 fn a_utxo_that_costs_more_than_its_amount_is_not_spent() {
     // At 2 satoshi per virtual byte an input costs 115.
-    let coins = [coin(1, 100_300), coin(2, 115)];
-    let plan = select(&request(bitcoin(), TO, 100_000, &coins)).unwrap();
-    assert_eq!(plan.inputs, coins[..1]);
+    let utxos = [utxo(1, 100_300), utxo(2, 115)];
+    let plan = select(&request(bitcoin(), TO, 100_000, &utxos)).unwrap();
+    assert_eq!(plan.inputs, utxos[..1]);
 }
 
 #[test]
 fn a_fee_over_the_max_fee_is_refused() {
-    let coins = [coin(1, 500_000)];
-    let mut wanted = request(bitcoin(), TO, 300_000, &coins);
+    let utxos = [utxo(1, 500_000)];
+    let mut wanted = request(bitcoin(), TO, 300_000, &utxos);
     wanted.max_fee = sats(283);
     assert_eq!(
         select(&wanted),
@@ -105,12 +105,12 @@ fn a_fee_over_the_max_fee_is_refused() {
 #[test]
 fn the_order_of_outputs_does_not_reveal_the_change() {
     let wallet = TestWallet::on(Network::BITCOIN);
-    let mut coins: Vec<Utxo> = (0..6).map(|n| coin(n, 50_000)).collect();
-    let same = coins[4].outpoint.txid.clone();
-    coins[5].outpoint.txid = same;
+    let mut utxos: Vec<Utxo> = (0..6).map(|n| utxo(n, 50_000)).collect();
+    let same = utxos[4].outpoint.txid.clone();
+    utxos[5].outpoint.txid = same;
     for amount in [120_000, 200_000] {
         let mut wanted = request(wallet.chain, TO, amount, &[]);
-        wanted.keep = &coins;
+        wanted.keep = &utxos;
         let plan = select(&wanted).unwrap();
         let unsigned = wallet.build(TO, amount, &plan);
         let spends: Vec<OutPoint> = unsigned.spends().collect();
@@ -122,38 +122,38 @@ fn the_order_of_outputs_does_not_reveal_the_change() {
 
 #[test]
 fn a_payment_of_dust_is_refused() {
-    let coins = [coin(1, 500_000)];
+    let utxos = [utxo(1, 500_000)];
     assert_eq!(
-        select(&request(bitcoin(), TO, 293, &coins)),
+        select(&request(bitcoin(), TO, 293, &utxos)),
         Err(SelectionError::Dust { amount: sats(293), least: sats(294) })
     );
-    assert!(select(&request(bitcoin(), TO, 294, &coins)).is_ok());
+    assert!(select(&request(bitcoin(), TO, 294, &utxos)).is_ok());
 }
 
 #[test]
 fn only_the_amount_leaves_the_wallet_if_it_includes_the_fee() {
-    let coins = [coin(1, 100_000), coin(2, 70_000), coin(3, 100)];
-    let paid = |amount, coins: &[Utxo]| -> Result<_, SelectionError> {
-        let mut wanted = request(bitcoin(), TO, amount, coins);
+    let utxos = [utxo(1, 100_000), utxo(2, 70_000), utxo(3, 100)];
+    let paid = |amount, utxos: &[Utxo]| -> Result<_, SelectionError> {
+        let mut wanted = request(bitcoin(), TO, amount, utxos);
         wanted.subtract_fee = true;
         let plan = select(&wanted)?;
         Ok((plan.inputs.len(), plan.change.map(Amount::units), plan.fee))
     };
     // 142 virtual bytes with change, 99 without, at 2 satoshi.
-    assert_eq!(paid(40_000, &coins), Ok((1, Some(60_000), sats(284))));
-    assert_eq!(paid(100_000, &coins), Ok((1, None, sats(198))));
+    assert_eq!(paid(40_000, &utxos), Ok((1, Some(60_000), sats(284))));
+    assert_eq!(paid(100_000, &utxos), Ok((1, None, sats(198))));
     // The remaining 200 belong to other clients, so another UTXO makes the change large enough.
-    assert_eq!(paid(99_800, &coins), Ok((2, Some(70_200), sats(400))));
+    assert_eq!(paid(99_800, &utxos), Ok((2, Some(70_200), sats(400))));
     let alone = SelectionError::Insufficient { available: sats(100_000), needed: sats(100_130) };
-    assert_eq!(paid(99_800, &coins[..1]), Err(alone));
+    assert_eq!(paid(99_800, &utxos[..1]), Err(alone));
     // Uses all UTXOs, even those that cost more than their amount.
-    assert_eq!(paid(170_100, &coins).map(|(inputs, change, _)| (inputs, change)), Ok((3, None)));
+    assert_eq!(paid(170_100, &utxos).map(|(inputs, change, _)| (inputs, change)), Ok((3, None)));
 }
 
 #[test]
 fn a_payment_that_would_be_dust_after_the_fee_is_refused() {
-    let coins = [coin(1, 500)];
-    let mut wanted = request(bitcoin(), TO, 500, &coins);
+    let utxos = [utxo(1, 500)];
+    let mut wanted = request(bitcoin(), TO, 500, &utxos);
     wanted.subtract_fee = true;
     let refused = SelectionError::Dust { amount: sats(293), least: sats(294) };
     wanted.rate = SatPerKvb(2_090);
@@ -164,8 +164,8 @@ fn a_payment_that_would_be_dust_after_the_fee_is_refused() {
 
 #[test]
 fn a_rate_that_nodes_do_not_relay_is_refused() {
-    let coins = [coin(1, 500_000)];
-    let mut wanted = request(bitcoin(), TO, 300_000, &coins);
+    let utxos = [utxo(1, 500_000)];
+    let mut wanted = request(bitcoin(), TO, 300_000, &utxos);
     wanted.rate = SatPerKvb(999);
     assert_eq!(select(&wanted), Err(SelectionError::RateTooLow { rate: 999, least: 1_000 }));
 }
@@ -173,12 +173,12 @@ fn a_rate_that_nodes_do_not_relay_is_refused() {
 #[test]
 fn an_amount_above_the_total_supply_is_refused() {
     let max_money = bitcoin().max_money;
-    let coins = [coin(1, 500_000)];
+    let utxos = [utxo(1, 500_000)];
     assert_eq!(
-        select(&request(bitcoin(), TO, max_money + 1, &coins)),
+        select(&request(bitcoin(), TO, max_money + 1, &utxos)),
         Err(SelectionError::OutOfRange)
     );
-    let mut wanted = request(bitcoin(), TO, 300_000, &coins);
+    let mut wanted = request(bitcoin(), TO, 300_000, &utxos);
     wanted.rate = SatPerKvb(u64::MAX);
     assert!(matches!(
         select(&wanted),
@@ -188,17 +188,17 @@ fn an_amount_above_the_total_supply_is_refused() {
 
 #[test]
 fn more_inputs_than_nodes_relay_are_refused() {
-    let coins: Vec<Utxo> = (0..1_800).map(|n| coin(n, 1_000)).collect();
+    let utxos: Vec<Utxo> = (0..1_800).map(|n| utxo(n, 1_000)).collect();
     // The payment needs 1741 UTXOs, but a transaction has room for 1738.
-    let inputs = select(&request(bitcoin(), TO, 1_540_000, &coins)).map(|plan| plan.inputs.len());
+    let inputs = select(&request(bitcoin(), TO, 1_540_000, &utxos)).map(|plan| plan.inputs.len());
     assert_eq!(inputs, Err(SelectionError::TooLarge));
 }
 
 #[test]
 fn a_payment_has_no_more_inputs_than_its_signers_can_sign() {
-    let coins: Vec<Utxo> = (0..10).map(|number| coin(number, 10_000)).collect();
+    let utxos: Vec<Utxo> = (0..10).map(|number| utxo(number, 10_000)).collect();
     let request_for =
-        |amount| SelectionRequest { max_inputs: 3, ..request(bitcoin(), TO, amount, &coins) };
+        |amount| SelectionRequest { max_inputs: 3, ..request(bitcoin(), TO, amount, &utxos) };
     assert_eq!(select(&request_for(25_000)).unwrap().inputs.len(), 3);
     assert_eq!(select(&request_for(35_000)), Err(SelectionError::TooLarge));
 }

@@ -70,8 +70,8 @@ fn a_replacement_never_exceeds_the_max_fee() {
 fn dust_change_goes_to_the_fee_if_the_max_fee_allows_it() {
     let wallet = wallet();
     let to = Destination::P2wpkh([9; 20]);
-    let coins = [coin(1, 61_000)];
-    let plan = select(&request(wallet.chain, to, 60_000, &coins)).unwrap();
+    let utxos = [utxo(1, 61_000)];
+    let plan = select(&request(wallet.chain, to, 60_000, &utxos)).unwrap();
     assert_eq!(plan.change, Some(sats(716)));
     let earlier = wallet.build(to, 60_000, &plan);
     let later = replaced(&wallet, &earlier, bid(5_000, 1_000, EXAMPLE_FEE)).unwrap();
@@ -95,8 +95,8 @@ fn a_payment_that_includes_its_fee_pays_for_its_own_replacement() {
     let owns = |a: &Address| wallet.owns(a);
     // The first amount leaves change, which stays the same, the second doesn't.
     for amount in [60_000, 100_000] {
-        let coins = [coin(1, 100_000)];
-        let mut wanted = request(wallet.chain, to, amount, &coins);
+        let utxos = [utxo(1, 100_000)];
+        let mut wanted = request(wallet.chain, to, amount, &utxos);
         wanted.subtract_fee = true;
         let plan = select(&wanted).unwrap();
         let intent = wallet.intent(to, amount, u64::MAX);
@@ -124,17 +124,17 @@ fn a_payment_that_includes_its_fee_pays_for_its_own_replacement() {
 #[test]
 fn a_cancellation_returns_all_utxos_to_the_wallet() {
     let wallet = wallet();
-    let coins = [coin(1, 100_000), coin(2, 50_000)];
-    let plan = select(&request(wallet.chain, Destination::P2wpkh([9; 20]), 140_000, &coins));
+    let utxos = [utxo(1, 100_000), utxo(2, 50_000)];
+    let plan = select(&request(wallet.chain, Destination::P2wpkh([9; 20]), 140_000, &utxos));
     let payment = wallet.build(Destination::P2wpkh([9; 20]), 140_000, &plan.unwrap());
     let key = |path| Some(public_key(path));
-    let cancellation = cancel(wallet.chain, &coins, CHANGE, key, bid(3_000, 5_000, 400)).unwrap();
+    let cancellation = cancel(wallet.chain, &utxos, CHANGE, key, bid(3_000, 5_000, 400)).unwrap();
     // Two inputs and one output: 169 virtual bytes. The rate asks for 507, BIP 125 for 400 + 169.
     let decoded = wallet.read(&cancellation);
     assert_eq!((decoded.payments, decoded.cost), (vec![], sats(569)));
     assert!(exclude(&cancellation, &payment));
     cancellation.assemble(&wallet.sign(&cancellation)).unwrap();
-    let short = cancel(wallet.chain, &coins[..1], CHANGE, key, bid(1_000, 200_000, 99_800));
+    let short = cancel(wallet.chain, &utxos[..1], CHANGE, key, bid(1_000, 200_000, 99_800));
     assert!(matches!(short, Err(FeeBumpError::NoChange { .. })));
 }
 
@@ -175,11 +175,11 @@ fn a_child_raises_the_fee_rate_of_its_parent_and_pays_nobody() {
 #[test]
 fn a_cancellation_must_return_everything_to_the_change_address() {
     let wallet = wallet();
-    let coins = [coin(1, 100_000)];
+    let utxos = [utxo(1, 100_000)];
     // A deposit address would credit the funds to a client.
     let key = |path| Some(public_key(path));
     let offer = bid(2_000, 5_000, 0);
-    let cancellation = cancel(wallet.chain, &coins, deposit(3), key, offer).unwrap();
+    let cancellation = cancel(wallet.chain, &utxos, deposit(3), key, offer).unwrap();
     assert_eq!(wallet.read(&cancellation).payments.len(), 1);
 }
 
@@ -199,13 +199,13 @@ proptest::proptest! {
     /// it, but not more than the max fee.
     #[test]
     fn a_replacement_makes_the_same_payment_within_the_max_fee(
-        coins in 60_500u64..200_000, rate in 1_000u64..60_000, max_fee in 0u64..20_000,
+        utxos in 60_500u64..200_000, rate in 1_000u64..60_000, max_fee in 0u64..20_000,
     ) {
         let wallet = wallet();
         let owns = |a: &Address| wallet.owns(a);
         let to = Destination::P2wpkh([9; 20]);
-        let coins = [coin(1, coins)];
-        let Ok(plan) = select(&request(wallet.chain, to, 60_000, &coins)) else { return Ok(()) };
+        let utxos = [utxo(1, utxos)];
+        let Ok(plan) = select(&request(wallet.chain, to, 60_000, &utxos)) else { return Ok(()) };
         let earlier = wallet.build(to, 60_000, &plan);
         let fee = earlier.fee().unwrap();
         let offer = FeeBump { rate: SatPerKvb(rate), max_fee: sats(max_fee), replaced: Some(fee) };
@@ -223,7 +223,7 @@ proptest::proptest! {
             proptest::prop_assert!(total_cost <= sats(max_fee) && decoded.payments.is_empty());
             proptest::prop_assert_eq!(decoded.takes, wallet.read(&earlier).change);
         }
-        if let Ok(cancellation) = cancel(wallet.chain, &coins, CHANGE, key, offer) {
+        if let Ok(cancellation) = cancel(wallet.chain, &utxos, CHANGE, key, offer) {
             let decoded = wallet.read(&cancellation);
             proptest::prop_assert!(decoded.cost > fee && decoded.cost <= sats(max_fee));
             proptest::prop_assert!(decoded.payments.is_empty() && exclude(&cancellation, &earlier));

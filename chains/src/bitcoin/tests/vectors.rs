@@ -174,12 +174,12 @@ fn the_dust_limit_matches_bitcoin_core() {
 fn the_signing_payload_is_the_message_of_bip_341() {
     for inputs in 1..4 {
         let wallet = TestWallet::on(Network::LITECOIN_REGTEST);
-        let coins: Vec<Utxo> = (0..inputs).map(|n| coin(n, 70_000)).collect();
+        let utxos: Vec<Utxo> = (0..inputs).map(|n| utxo(n, 70_000)).collect();
         let to = Destination::P2sh([3; 20]);
         let mut wanted = request(wallet.chain, to, 50_000, &[]);
-        wanted.keep = &coins;
+        wanted.keep = &utxos;
         let unsigned = wallet.build(to, 50_000, &select(&wanted).unwrap());
-        let spent: Vec<TxOut> = unsigned.spent.iter().map(|(coin, _)| coin.clone()).collect();
+        let spent: Vec<TxOut> = unsigned.spent.iter().map(|(utxo, _)| utxo.clone()).collect();
         let transaction = &unsigned.psbt.unsigned_tx;
         let expected: Vec<_> =
             (0..inputs).map(|input| by_the_text(transaction, &spent, input)).collect();

@@ -269,7 +269,7 @@ async fn a_plan_spends_what_the_cancellations_of_its_account_returned() {
         let payer = Payer { spend_next: [id.into()].into(), ..payer.clone() };
         planner(LTC).unwrap().plan(&payer, &request, &PLAIN, &TxParams::new(&rate(10_000)))
     };
-    for outpoint in payer.funds.coins().unwrap().free.keys() {
+    for outpoint in payer.funds.utxos().unwrap().free.keys() {
         let Spends::Utxos(spent) = with(outpoint.txid.as_str()).unwrap().1 else { panic!() };
         assert!(spent.contains(outpoint), "{spent:?}");
     }

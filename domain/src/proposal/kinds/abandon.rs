@@ -85,7 +85,7 @@ fn exclude(state: &State, id: TransferId, foreign: &ForeignTransaction) -> Decis
     let exclude = transfer::Command::Exclude { reason: reason.clone() };
     let ended = state.decide_transfer(id, exclude)?.and(holds::void(state, &request.intent)?);
     let wallet = request.intent.wallet;
-    let lose = wallet::Command::Lose { transfer: id, coins: foreign.utxos.clone() };
+    let lose = wallet::Command::Lose { transfer: id, utxos: foreign.utxos.clone() };
     let mut events = ended.and(state.decide_wallet(wallet, lose)?);
     if let Some(next) = foreign.next_nonce {
         let skipped = AccountNoncesSkipped { from: request.sender(), next };

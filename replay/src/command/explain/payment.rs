@@ -213,7 +213,7 @@ impl PaymentNarrator<'_> {
             ),
             None => "The policy lets the gas station pay for it, on the day of this entry.".into(),
         });
-        lines.extend(internal.utxos.iter().map(|coin| format!("- it spends UTXO {coin}")));
+        lines.extend(internal.utxos.iter().map(|utxo| format!("- it spends UTXO {utxo}")));
         lines.join("\n")
     }
 

@@ -115,8 +115,8 @@ impl WatchedAddress {
         self.read(|state| {
             let funds = &state.wallets[&self.wallet].active().unwrap().funds;
             match funds {
-                strongroom_domain::wallet::Funds::Coins(coins) => {
-                    coins.free.values().map(|coin| coin.amount.units()).sum()
+                strongroom_domain::wallet::Funds::Utxos(utxos) => {
+                    utxos.free.values().map(|utxo| utxo.amount.units()).sum()
                 }
                 strongroom_domain::wallet::Funds::Balance(balance) => {
                     balance.balance_in(self.network.native_asset()).amount.units()

@@ -24,113 +24,113 @@ use super::transactions::{RawTransaction, add_output, altered, strange_outpoint,
 /// Makes the bytes for an approved intent and a UTXO, and the fee that the log states.
 type Bent = fn(&TestWallet, &Intent, &Utxo) -> (Bytes, u128);
 
-fn with_intent(c: &TestWallet, intent: &Intent, coin: &Utxo, change: fn(&mut Intent)) -> Bytes {
+fn with_intent(c: &TestWallet, intent: &Intent, utxo: &Utxo, change: fn(&mut Intent)) -> Bytes {
     let mut other = intent.clone();
     change(&mut other);
-    c.psbt(&other, coin, FEE)
+    c.psbt(&other, utxo, FEE)
 }
 
-fn bent(c: &TestWallet, i: &Intent, coin: &Utxo, change: fn(&mut bitcoin::Psbt)) -> (Bytes, u128) {
-    (altered(&c.psbt(i, coin, FEE), change), FEE)
+fn bent(c: &TestWallet, i: &Intent, utxo: &Utxo, change: fn(&mut bitcoin::Psbt)) -> (Bytes, u128) {
+    (altered(&c.psbt(i, utxo, FEE), change), FEE)
 }
 
 /// The value of the payment's output. The other output is the change.
 const PAYS: u64 = 400_000;
 
-fn on_coins() -> Vec<(&'static str, Bent)> {
+fn on_utxos() -> Vec<(&'static str, Bent)> {
     vec![
-        ("coins-one-output-more", |c, i, coin| {
-            bent(c, i, coin, |psbt| add_output(psbt, strange_script(), 1000))
+        ("utxos-one-output-more", |c, i, utxo| {
+            bent(c, i, utxo, |psbt| add_output(psbt, strange_script(), 1000))
         }),
-        ("coins-two-outputs-of-change", |c, i, coin| {
-            bent(c, i, coin, |psbt| {
+        ("utxos-two-outputs-of-change", |c, i, utxo| {
+            bent(c, i, utxo, |psbt| {
                 let mut outputs = psbt.unsigned_tx.output.iter();
                 let change = outputs.find(|output| output.value.to_sat() != PAYS);
                 add_output(psbt, change.unwrap().script_pubkey.clone(), 1000);
             })
         }),
-        ("coins-unknown-script", |c, i, coin| {
-            bent(c, i, coin, |psbt| {
+        ("utxos-unknown-script", |c, i, utxo| {
+            bent(c, i, utxo, |psbt| {
                 let script = bitcoin::ScriptBuf::from_bytes(vec![0x6f, 1, 2, 3]);
                 psbt.unsigned_tx.output[0].script_pubkey = script;
             })
         }),
-        ("coins-data-in-output", |c, i, coin| {
-            bent(c, i, coin, |psbt| {
+        ("utxos-data-in-output", |c, i, utxo| {
+            bent(c, i, utxo, |psbt| {
                 add_output(psbt, bitcoin::ScriptBuf::new_op_return([7; 20]), 0);
             })
         }),
-        ("coins-another-destination", |c, i, coin| {
+        ("utxos-another-destination", |c, i, utxo| {
             let other = |intent: &mut Intent| {
                 intent.destination = strange_address(Network::LITECOIN_REGTEST);
             };
-            (with_intent(c, i, coin, other), FEE)
+            (with_intent(c, i, utxo, other), FEE)
         }),
-        ("coins-larger-amount", |c, i, coin| {
+        ("utxos-larger-amount", |c, i, utxo| {
             let other = |intent: &mut Intent| intent.amount = Amount::new(AMOUNT + 1);
-            (with_intent(c, i, coin, other), FEE)
+            (with_intent(c, i, utxo, other), FEE)
         }),
-        ("coins-smaller-amount", |c, i, coin| {
+        ("utxos-smaller-amount", |c, i, utxo| {
             let other = |intent: &mut Intent| intent.amount = Amount::new(AMOUNT - 1);
-            (with_intent(c, i, coin, other), FEE)
+            (with_intent(c, i, utxo, other), FEE)
         }),
-        ("coins-change-to-stranger", |c, i, coin| {
+        ("utxos-change-to-stranger", |c, i, utxo| {
             let stranger = point();
             let key = |path| if path == CHANGE { stranger } else { c.key_of(path) };
-            (c.psbt_with(i, coin, FEE, key), FEE)
+            (c.psbt_with(i, utxo, FEE, key), FEE)
         }),
-        ("coins-fee-above-max-fee-stated-below-it", |c, i, coin| {
-            (c.psbt(i, coin, MAX_FEE + 1), FEE)
+        ("utxos-fee-above-max-fee-stated-below-it", |c, i, utxo| {
+            (c.psbt(i, utxo, MAX_FEE + 1), FEE)
         }),
-        ("coins-all-change-as-fee", |c, i, coin| (c.psbt(i, coin, COIN - AMOUNT), FEE)),
-        ("coins-another-fee-than-stated", |c, i, coin| (c.psbt(i, coin, FEE), FEE + 1)),
-        ("coins-another-coin-than-reserved", |c, i, coin| {
-            bent(c, i, coin, |psbt| {
+        ("utxos-all-change-as-fee", |c, i, utxo| (c.psbt(i, utxo, COIN - AMOUNT), FEE)),
+        ("utxos-another-fee-than-stated", |c, i, utxo| (c.psbt(i, utxo, FEE), FEE + 1)),
+        ("utxos-another-utxo-than-reserved", |c, i, utxo| {
+            bent(c, i, utxo, |psbt| {
                 psbt.unsigned_tx.input[0].previous_output = strange_outpoint();
             })
         }),
-        ("coins-coin-of-stranger", |c, i, coin| {
+        ("utxos-utxo-of-stranger", |c, i, utxo| {
             let stranger = point();
             let key = |path: AddressPath| {
                 if path.branch == Branch::Deposit { stranger } else { c.key_of(path) }
             };
-            (c.psbt_with(i, coin, FEE, key), FEE)
+            (c.psbt_with(i, utxo, FEE, key), FEE)
         }),
-        ("coins-coin-more-than-reserved", |c, i, coin| {
-            bent(c, i, coin, |psbt| {
+        ("utxos-utxo-more-than-reserved", |c, i, utxo| {
+            bent(c, i, utxo, |psbt| {
                 let mut input = psbt.unsigned_tx.input[0].clone();
                 input.previous_output = strange_outpoint();
                 psbt.unsigned_tx.input.push(input);
                 psbt.inputs.push(psbt.inputs[0].clone());
             })
         }),
-        ("coins-signatures-that-cover-nothing", |c, i, coin| {
-            bent(c, i, coin, |psbt| {
+        ("utxos-signatures-that-cover-nothing", |c, i, utxo| {
+            bent(c, i, utxo, |psbt| {
                 psbt.inputs[0].sighash_type = Some(PsbtSighashType::from(TapSighashType::None));
             })
         }),
-        ("coins-script-path", |c, i, coin| {
-            bent(c, i, coin, |psbt| {
+        ("utxos-script-path", |c, i, utxo| {
+            bent(c, i, utxo, |psbt| {
                 use bitcoin::hashes::Hash as _;
                 let root = bitcoin::TapNodeHash::from_byte_array([3; 32]);
                 psbt.inputs[0].tap_merkle_root = Some(root);
             })
         }),
-        ("coins-lock-time", |c, i, coin| {
-            bent(c, i, coin, |psbt| psbt.unsigned_tx.lock_time = LockTime::from_consensus(9))
+        ("utxos-lock-time", |c, i, utxo| {
+            bent(c, i, utxo, |psbt| psbt.unsigned_tx.lock_time = LockTime::from_consensus(9))
         }),
-        ("coins-another-version", |c, i, coin| {
-            bent(c, i, coin, |psbt| psbt.unsigned_tx.version = Version(3))
+        ("utxos-another-version", |c, i, utxo| {
+            bent(c, i, utxo, |psbt| psbt.unsigned_tx.version = Version(3))
         }),
-        ("coins-relative-lock", |c, i, coin| {
-            bent(c, i, coin, |psbt| psbt.unsigned_tx.input[0].sequence = Sequence(1))
+        ("utxos-relative-lock", |c, i, utxo| {
+            bent(c, i, utxo, |psbt| psbt.unsigned_tx.input[0].sequence = Sequence(1))
         }),
-        ("coins-something-after-end", |c, i, coin| {
-            let mut bytes = c.psbt(i, coin, FEE).0;
+        ("utxos-something-after-end", |c, i, utxo| {
+            let mut bytes = c.psbt(i, utxo, FEE).0;
             bytes.push(0);
             (Bytes(bytes), FEE)
         }),
-        ("coins-no-transaction-at-all", |_, _, _| (Bytes(vec![0; 3]), FEE)),
+        ("utxos-no-transaction-at-all", |_, _, _| (Bytes(vec![0; 3]), FEE)),
     ]
 }
 
@@ -138,21 +138,21 @@ fn on_coins() -> Vec<(&'static str, Bent)> {
 fn signers_refuse_altered_utxo_payments() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    for (name, bytes) in on_coins() {
-        let coin = wallet.fund(&mut cluster.ledger);
+    for (name, bytes) in on_utxos() {
+        let utxo = wallet.fund(&mut cluster.ledger);
         let request = wallet.ask_and_approve(&mut cluster.ledger);
-        let (unsigned, fee) = bytes(&wallet, &request.intent, &coin);
+        let (unsigned, fee) = bytes(&wallet, &request.intent, &utxo);
         let attempt = wallet.attempt(unsigned, fee);
-        let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
+        let spends = Spends::Utxos(vec![utxo.outpoint.clone()]);
         wallet.authorize(&mut cluster.ledger, &request, attempt, spends.clone());
         let reply = cluster.reader(0).commit(request.intent.transfer, 1);
         answers(name, &reply);
         // The refused attempt wasn't recorded, so an honest one can replace it.
-        let mut honest = wallet.attempt(wallet.psbt(&request.intent, &coin, FEE), FEE);
+        let mut honest = wallet.attempt(wallet.psbt(&request.intent, &utxo, FEE), FEE);
         honest.attempt = 2;
         wallet.authorize(&mut cluster.ledger, &request, honest, spends);
         let late = cluster.reader(0).commit(request.intent.transfer, 1);
-        answers("coins-refused-attempt-after-its-replacement", &late);
+        answers("utxos-refused-attempt-after-its-replacement", &late);
         let reply = cluster.reader(0).commit(request.intent.transfer, 2);
         assert!(
             matches!(reply, strongroom_domain::protocol::SignerResponse::Stepped { .. }),

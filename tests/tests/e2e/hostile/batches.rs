@@ -26,13 +26,13 @@ type Bend = fn(&mut Vec<BatchWithdrawal>);
 /// Two approved payments with the same address and amount, and a UTXO that covers both.
 struct TwoPayees {
     members: [TransferRequest; 2],
-    coin: Utxo,
+    utxo: Utxo,
 }
 
 impl TwoPayees {
     fn approved(cluster: &mut Cluster, wallet: &TestWallet) -> Self {
-        let coin = wallet.fund(&mut cluster.ledger);
-        Self { members: [(); 2].map(|()| wallet.ask_and_approve(&mut cluster.ledger)), coin }
+        let utxo = wallet.fund(&mut cluster.ledger);
+        Self { members: [(); 2].map(|()| wallet.ask_and_approve(&mut cluster.ledger)), utxo }
     }
 
     /// Writes a batch of both, whose transaction really costs `fee`.
@@ -50,12 +50,12 @@ impl TwoPayees {
         bend(&mut withdrawals);
         let paid: u128 = withdrawals.iter().map(|withdrawal| withdrawal.amount.units()).sum();
         let change = Some(Amount::new(COIN - paid - fee)).filter(|change| !change.is_zero());
-        let plan = CoinSelection { inputs: vec![self.coin.clone()], change, fee: Amount::new(fee) };
+        let plan = CoinSelection { inputs: vec![self.utxo.clone()], change, fee: Amount::new(fee) };
         let chain = utxo::Chain::for_network(NETWORK).unwrap();
         let key_of = |path| Some(wallet.key_of(path));
         let unsigned = utxo::build_batch(chain, &withdrawals, &plan, CHANGE, key_of).unwrap();
         let attempt = wallet.attempt(unsigned.to_bytes(), FEE);
-        let utxos = vec![self.coin.outpoint.clone()];
+        let utxos = vec![self.utxo.outpoint.clone()];
         cluster.ledger.run(Command::AuthorizeBatch { batch, members, attempt, utxos });
         batch
     }
@@ -120,7 +120,7 @@ fn a_failed_batch_is_never_signed_but_its_members_are() {
     answers("batch-after-an-abstention", &cluster.reader(0).commit(transfer, 1));
     let reason = "nobody signs".to_owned();
     cluster.ledger.run(Command::FailTransfer { transfer, reason, abstentions });
-    wallet.authorize_honestly(&mut cluster.ledger, &pair.members[0], &pair.coin);
+    wallet.authorize_honestly(&mut cluster.ledger, &pair.members[0], &pair.utxo);
     cluster.sign(&wallet, pair.members[0].intent.transfer);
 }
 
@@ -149,10 +149,10 @@ fn a_restored_log_pays_no_member_of_a_lost_batch_again() {
     let [first, second] = paid.members;
     wallet.authorize_honestly(&mut cluster.ledger, &first, &spare);
     answers("batch-lost-member-alone", &cluster.reader(0).commit(first.intent.transfer, 1));
-    let mixed = TwoPayees { members: [other.members[0].clone(), second], coin: other.coin };
+    let mixed = TwoPayees { members: [other.members[0].clone(), second], utxo: other.utxo };
     let batch = mixed.authorize(&mut cluster, &wallet, FEE, |_| ());
     answers("batch-lost-member-in-another-batch", &cluster.reader(0).commit(batch, 1));
-    let (unsigned, fee) = cancellation(&wallet, &mixed.coin);
+    let (unsigned, fee) = cancellation(&wallet, &mixed.utxo);
     let attempt = wallet.numbered_attempt(2, unsigned, fee);
     let returned = ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt };
     cluster.ledger.run(Command::AuthorizeReturn { transfer: batch, returned });

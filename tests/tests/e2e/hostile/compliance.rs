@@ -181,10 +181,10 @@ fn ask_and_clear(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferReques
 
 /// Such a payment, cleared and approved, with an honest attempt.
 fn attempted(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferId {
-    let coin = wallet.fund(ledger);
+    let utxo = wallet.fund(ledger);
     let request = ask_and_clear(ledger, wallet);
     ledger.reach_quorum(request.proposal);
-    wallet.authorize_honestly(ledger, &request, &coin);
+    wallet.authorize_honestly(ledger, &request, &utxo);
     request.intent.transfer
 }
 

@@ -28,14 +28,14 @@ use super::transactions::{add_output, altered, strange_outpoint, strange_script}
 /// Makes the bytes for an approved intent and a UTXO, and the fee that the log states.
 type Bent = fn(&mut Shared, &Intent, &Utxo) -> (Bytes, u128);
 
-fn other(s: &Shared, intent: &Intent, coin: &Utxo, change: fn(&mut Intent)) -> (Bytes, u128) {
+fn other(s: &Shared, intent: &Intent, utxo: &Utxo, change: fn(&mut Intent)) -> (Bytes, u128) {
     let mut other = intent.clone();
     change(&mut other);
-    (s.honest(&other, coin), FEE)
+    (s.honest(&other, utxo), FEE)
 }
 
-fn bent(s: &Shared, i: &Intent, coin: &Utxo, change: fn(&mut Psbt)) -> (Bytes, u128) {
-    (altered(&s.honest(i, coin), change), FEE)
+fn bent(s: &Shared, i: &Intent, utxo: &Utxo, change: fn(&mut Psbt)) -> (Bytes, u128) {
+    (altered(&s.honest(i, utxo), change), FEE)
 }
 
 /// Makes a UTXO of another wallet look like one of this wallet. Its previous transaction is right.
@@ -44,35 +44,35 @@ fn of_another(s: &mut Shared, i: &Intent, instead: bool) -> (Bytes, u128) {
     let chain = utxo::Chain::for_network(NETWORK).unwrap();
     let address = descriptor.address(chain, DEPOSIT).unwrap();
     let to = utxo::Destination::parse(chain, address.as_str()).unwrap();
-    let (coin, previous) = made(to.script(), COIN);
-    s.previous.insert(coin.outpoint.txid.to_string(), previous);
-    (s.over(&descriptor, i, &[coin], FEE), FEE)
+    let (utxo, previous) = made(to.script(), COIN);
+    s.previous.insert(utxo.outpoint.txid.to_string(), previous);
+    (s.over(&descriptor, i, &[utxo], FEE), FEE)
 }
 
 /// Cases for wallets of both script types.
 fn on_both() -> Vec<(&'static str, Bent)> {
     vec![
-        ("cosigners-another-destination", |s, i, coin| {
-            other(s, i, coin, |to| to.destination = strange_address(NETWORK))
+        ("cosigners-another-destination", |s, i, utxo| {
+            other(s, i, utxo, |to| to.destination = strange_address(NETWORK))
         }),
-        ("cosigners-larger-amount", |s, i, coin| {
-            other(s, i, coin, |to| to.amount = Amount::new(AMOUNT + 1))
+        ("cosigners-larger-amount", |s, i, utxo| {
+            other(s, i, utxo, |to| to.amount = Amount::new(AMOUNT + 1))
         }),
-        ("cosigners-smaller-amount", |s, i, coin| {
-            other(s, i, coin, |to| to.amount = Amount::new(AMOUNT - 1))
+        ("cosigners-smaller-amount", |s, i, utxo| {
+            other(s, i, utxo, |to| to.amount = Amount::new(AMOUNT - 1))
         }),
-        ("cosigners-all-change-as-fee", |s, i, coin| {
-            (s.over(&s.descriptor, i, std::slice::from_ref(coin), COIN - AMOUNT), FEE)
+        ("cosigners-all-change-as-fee", |s, i, utxo| {
+            (s.over(&s.descriptor, i, std::slice::from_ref(utxo), COIN - AMOUNT), FEE)
         }),
-        ("cosigners-fee-above-max-fee-stated-below-it", |s, i, coin| {
-            (s.over(&s.descriptor, i, std::slice::from_ref(coin), MAX_FEE + 1), FEE)
+        ("cosigners-fee-above-max-fee-stated-below-it", |s, i, utxo| {
+            (s.over(&s.descriptor, i, std::slice::from_ref(utxo), MAX_FEE + 1), FEE)
         }),
-        ("cosigners-another-fee-than-stated", |s, i, coin| (s.honest(i, coin), FEE + 1)),
-        ("cosigners-one-output-more", |s, i, coin| {
-            bent(s, i, coin, |psbt| add_output(psbt, strange_script(), 1000))
+        ("cosigners-another-fee-than-stated", |s, i, utxo| (s.honest(i, utxo), FEE + 1)),
+        ("cosigners-one-output-more", |s, i, utxo| {
+            bent(s, i, utxo, |psbt| add_output(psbt, strange_script(), 1000))
         }),
-        ("cosigners-change-to-stranger", |s, i, coin| {
-            bent(s, i, coin, |psbt| {
+        ("cosigners-change-to-stranger", |s, i, utxo| {
+            bent(s, i, utxo, |psbt| {
                 let mut outputs = psbt.unsigned_tx.output.iter_mut();
                 let change = outputs.find(|output| u128::from(output.value.to_sat()) != AMOUNT);
                 change.unwrap().script_pubkey = strange_script();
@@ -81,95 +81,95 @@ fn on_both() -> Vec<(&'static str, Bent)> {
                 }
             })
         }),
-        ("cosigners-change-at-an-address-that-log-does-not-know", |s, i, coin| {
+        ("cosigners-change-at-an-address-that-log-does-not-know", |s, i, utxo| {
             let plan = CoinSelection {
-                inputs: vec![coin.clone()],
+                inputs: vec![utxo.clone()],
                 change: Some(Amount::new(COIN - AMOUNT - FEE)),
                 fee: Amount::new(FEE),
             };
             let chain = utxo::Chain::for_network(NETWORK).unwrap();
             let far = AddressPath { index: 77, ..CHANGE };
             let previous = s.previous.clone();
-            let built = build(chain, &s.descriptor, i, &plan, far, |coin| {
-                previous.get(coin.txid.as_str()).cloned()
+            let built = build(chain, &s.descriptor, i, &plan, far, |utxo| {
+                previous.get(utxo.txid.as_str()).cloned()
             });
             (built.unwrap().to_bytes(), FEE)
         }),
-        ("cosigners-coin-that-is-not-there", |s, i, coin| {
-            bent(s, i, coin, |psbt| {
+        ("cosigners-utxo-that-is-not-there", |s, i, utxo| {
+            bent(s, i, utxo, |psbt| {
                 psbt.unsigned_tx.input[0].previous_output = strange_outpoint();
             })
         }),
         ("cosigners-descriptor-with-a-strangers-key", |s, i, _| of_another(s, i, true)),
         ("cosigners-descriptor-with-a-key-more", |s, i, _| of_another(s, i, false)),
-        ("cosigners-another-descriptor-named", |s, i, coin| {
+        ("cosigners-another-descriptor-named", |s, i, utxo| {
             let stranger = s.foreign(true).to_string();
-            let bytes = altered(&s.honest(i, coin), |psbt| {
+            let bytes = altered(&s.honest(i, utxo), |psbt| {
                 for named in psbt.proprietary.values_mut() {
                     *named = stranger.clone().into_bytes();
                 }
             });
             (bytes, FEE)
         }),
-        ("cosigners-no-descriptor-named", |s, i, coin| {
-            bent(s, i, coin, |psbt| psbt.proprietary.clear())
+        ("cosigners-no-descriptor-named", |s, i, utxo| {
+            bent(s, i, utxo, |psbt| psbt.proprietary.clear())
         }),
-        ("cosigners-amount-of-coin-lied-about", |s, i, coin| {
-            bent(s, i, coin, |psbt| {
+        ("cosigners-amount-of-utxo-lied-about", |s, i, utxo| {
+            bent(s, i, utxo, |psbt| {
                 let spent = psbt.inputs[0].witness_utxo.as_mut().unwrap();
                 spent.value = bitcoin::Amount::from_sat(spent.value.to_sat() * 2);
             })
         }),
-        ("cosigners-lock-time", |s, i, coin| {
-            bent(s, i, coin, |psbt| psbt.unsigned_tx.lock_time = LockTime::from_consensus(9))
+        ("cosigners-lock-time", |s, i, utxo| {
+            bent(s, i, utxo, |psbt| psbt.unsigned_tx.lock_time = LockTime::from_consensus(9))
         }),
-        ("cosigners-relative-lock", |s, i, coin| {
-            bent(s, i, coin, |psbt| psbt.unsigned_tx.input[0].sequence = Sequence(1))
+        ("cosigners-relative-lock", |s, i, utxo| {
+            bent(s, i, utxo, |psbt| psbt.unsigned_tx.input[0].sequence = Sequence(1))
         }),
-        ("cosigners-single-keys-transaction", |s, i, coin| {
+        ("cosigners-single-keys-transaction", |s, i, utxo| {
             let key = |_| point();
-            (s.wallet.psbt_with(i, coin, FEE, key), FEE)
+            (s.wallet.psbt_with(i, utxo, FEE, key), FEE)
         }),
     ]
 }
 
 fn on_p2wsh() -> Vec<(&'static str, Bent)> {
     vec![
-        ("cosigners-no-previous-transaction", |s, i, coin| {
-            bent(s, i, coin, |psbt| psbt.inputs[0].non_witness_utxo = None)
+        ("cosigners-no-previous-transaction", |s, i, utxo| {
+            bent(s, i, utxo, |psbt| psbt.inputs[0].non_witness_utxo = None)
         }),
-        ("cosigners-another-previous-transaction", |s, i, coin| {
-            bent(s, i, coin, |psbt| {
+        ("cosigners-another-previous-transaction", |s, i, utxo| {
+            bent(s, i, utxo, |psbt| {
                 let previous = psbt.inputs[0].non_witness_utxo.as_mut().unwrap();
                 previous.output[0].value = bitcoin::Amount::from_sat(9_000_000);
             })
         }),
-        ("cosigners-signatures-that-cover-one-output", |s, i, coin| {
-            bent(s, i, coin, |psbt| {
+        ("cosigners-signatures-that-cover-one-output", |s, i, utxo| {
+            bent(s, i, utxo, |psbt| {
                 psbt.inputs[0].sighash_type = Some(EcdsaSighashType::Single.into());
             })
         }),
-        ("cosigners-another-witness-script", |s, i, coin| {
-            bent(s, i, coin, |psbt| psbt.inputs[0].witness_script = Some(strange_script()))
+        ("cosigners-another-witness-script", |s, i, utxo| {
+            bent(s, i, utxo, |psbt| psbt.inputs[0].witness_script = Some(strange_script()))
         }),
     ]
 }
 
 fn on_p2tr() -> Vec<(&'static str, Bent)> {
     vec![
-        ("cosigners-signatures-that-cover-no-output", |s, i, coin| {
-            bent(s, i, coin, |psbt| {
+        ("cosigners-signatures-that-cover-no-output", |s, i, utxo| {
+            bent(s, i, utxo, |psbt| {
                 psbt.inputs[0].sighash_type = Some(PsbtSighashType::from(TapSighashType::None));
             })
         }),
-        ("cosigners-internal-key-of-somebody", |s, i, coin| {
-            bent(s, i, coin, |psbt| {
+        ("cosigners-internal-key-of-somebody", |s, i, utxo| {
+            bent(s, i, utxo, |psbt| {
                 let key = bitcoin::XOnlyPublicKey::from_slice(&point()[1..]);
                 psbt.inputs[0].tap_internal_key = Some(key.unwrap());
             })
         }),
-        ("cosigners-another-leaf", |s, i, coin| {
-            bent(s, i, coin, |psbt| {
+        ("cosigners-another-leaf", |s, i, utxo| {
+            bent(s, i, utxo, |psbt| {
                 for (script, _) in psbt.inputs[0].tap_scripts.values_mut() {
                     *script = strange_script();
                 }
@@ -195,17 +195,17 @@ fn attempts_are_read_by(
 ) {
     let mut shared = cluster.shared(protocol);
     for (name, bytes) in on_both().into_iter().chain(cases) {
-        let coin = shared.fund(&mut cluster.ledger);
+        let utxo = shared.fund(&mut cluster.ledger);
         let request = shared.wallet.ask_and_approve(&mut cluster.ledger);
-        let (unsigned, fee) = bytes(&mut shared, &request.intent, &coin);
+        let (unsigned, fee) = bytes(&mut shared, &request.intent, &utxo);
         let attempt = shared.wallet.attempt(unsigned, fee);
-        shared.authorize(&mut cluster.ledger, &request, attempt, &coin);
+        shared.authorize(&mut cluster.ledger, &request, attempt, &utxo);
         let reply = cluster.reader(first).sign_alone(request.intent.transfer, 1);
         answers(name, &reply);
         // The refused attempt wasn't recorded, so an honest one can replace it.
-        let honest = shared.honest(&request.intent, &coin);
+        let honest = shared.honest(&request.intent, &utxo);
         let attempt = shared.wallet.numbered_attempt(2, honest, FEE);
-        shared.authorize(&mut cluster.ledger, &request, attempt, &coin);
+        shared.authorize(&mut cluster.ledger, &request, attempt, &utxo);
         cluster.both_sign(&shared, &request, 2);
     }
 }
@@ -225,12 +225,12 @@ fn a_cosigner_signs_one_attempt_and_refuses_orders_for_shares() {
     let mut cluster = Cluster::start(clock());
     let mut shared = cluster.shared(Protocol::MultisigP2wsh);
     let single = cluster.create_wallet(NETWORK);
-    let coin = shared.fund(&mut cluster.ledger);
+    let utxo = shared.fund(&mut cluster.ledger);
     let second = shared.fund(&mut cluster.ledger);
     let request = shared.wallet.ask_and_approve(&mut cluster.ledger);
     let transfer = request.intent.transfer;
-    let attempt = shared.wallet.attempt(shared.honest(&request.intent, &coin), FEE);
-    shared.authorize(&mut cluster.ledger, &request, attempt, &coin);
+    let attempt = shared.wallet.attempt(shared.honest(&request.intent, &utxo), FEE);
+    shared.authorize(&mut cluster.ledger, &request, attempt, &utxo);
 
     answers("cosigners-first-round-of-shares", &cluster.reader(0).commit(transfer, 1));
     cluster.pays_together(&mut shared);
@@ -253,14 +253,14 @@ fn a_cosigner_signs_one_attempt_and_refuses_orders_for_shares() {
 
     // A transaction with both UTXOs could be sent besides one that spends only the first, and so
     // pay twice. Only its bytes show this.
-    let both = shared.over(&shared.descriptor, &request.intent, &[coin, second.clone()], FEE);
+    let both = shared.over(&shared.descriptor, &request.intent, &[utxo, second.clone()], FEE);
     let request = shared.wallet.ask_and_approve(&mut cluster.ledger);
     shared.authorize(&mut cluster.ledger, &request, shared.wallet.attempt(both, FEE), &second);
     let reply = cluster.reader(0).sign_alone(request.intent.transfer, 1);
-    answers("cosigners-coin-of-another-transfer", &reply);
+    answers("cosigners-utxo-of-another-transfer", &reply);
     cluster.pays_together(&mut shared);
 
-    let coin = single.fund(&mut cluster.ledger);
+    let utxo = single.fund(&mut cluster.ledger);
     let request = single.ask_and_approve(&mut cluster.ledger);
     let (own, previous) = {
         let chain = utxo::Chain::for_network(NETWORK).unwrap();
@@ -269,7 +269,7 @@ fn a_cosigner_signs_one_attempt_and_refuses_orders_for_shares() {
     };
     shared.previous.insert(own.outpoint.txid.to_string(), previous);
     let unsigned = shared.honest(&request.intent, &own);
-    let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
+    let spends = Spends::Utxos(vec![utxo.outpoint.clone()]);
     let attempt = single.attempt(unsigned, FEE);
     single.authorize(&mut cluster.ledger, &request, attempt, spends);
     let reply = cluster.reader(0).commit(request.intent.transfer, 1);

@@ -202,10 +202,10 @@ impl Cluster {
     /// Both signers sign an honest payment, and their signatures make a valid transaction.
     #[track_caller]
     pub(super) fn pays_together(&mut self, shared: &mut Shared) {
-        let coin = shared.fund(&mut self.ledger);
+        let utxo = shared.fund(&mut self.ledger);
         let request = shared.wallet.ask_and_approve(&mut self.ledger);
-        let attempt = shared.wallet.attempt(shared.honest(&request.intent, &coin), FEE);
-        shared.authorize(&mut self.ledger, &request, attempt, &coin);
+        let attempt = shared.wallet.attempt(shared.honest(&request.intent, &utxo), FEE);
+        shared.authorize(&mut self.ledger, &request, attempt, &utxo);
         self.both_sign(shared, &request, 1);
     }
 
@@ -247,8 +247,8 @@ impl Shared {
     pub(super) fn fund(&mut self, ledger: &mut TestLedger) -> Utxo {
         let chain = utxo::Chain::for_network(NETWORK).unwrap();
         let to = utxo::Destination::parse(chain, self.wallet.deposit.as_str()).unwrap();
-        let (coin, previous) = made(to.script(), COIN);
-        let txid = coin.outpoint.txid.to_string();
+        let (utxo, previous) = made(to.script(), COIN);
+        let txid = utxo.outpoint.txid.to_string();
         self.previous.insert(txid.clone(), previous);
         let place = format!("{txid}:0");
         let deposit = DepositId::derive(NETWORK, &place);
@@ -265,11 +265,11 @@ impl Shared {
         };
         ledger.run(Command::SeeDeposit { deposit, seen });
         ledger.run(Command::CreditDeposit { deposit, confirmations: 3 });
-        coin
+        utxo
     }
 
-    pub(super) fn honest(&self, intent: &Intent, coin: &Utxo) -> Bytes {
-        self.over(&self.descriptor, intent, std::slice::from_ref(coin), FEE)
+    pub(super) fn honest(&self, intent: &Intent, utxo: &Utxo) -> Bytes {
+        self.over(&self.descriptor, intent, std::slice::from_ref(utxo), FEE)
     }
 
     /// Builds a transaction for any intent and wallet with the product's own code.
@@ -277,18 +277,18 @@ impl Shared {
         &self,
         descriptor: &Descriptor,
         intent: &Intent,
-        coins: &[Utxo],
+        utxos: &[Utxo],
         fee: u128,
     ) -> Bytes {
-        let sum: u128 = coins.iter().map(|coin| coin.amount.units()).sum();
+        let sum: u128 = utxos.iter().map(|utxo| utxo.amount.units()).sum();
         let change = sum - intent.amount.units() - fee;
         let plan = CoinSelection {
-            inputs: coins.to_vec(),
+            inputs: utxos.to_vec(),
             change: (change > 0).then(|| Amount::new(change)),
             fee: Amount::new(fee),
         };
         let chain = utxo::Chain::for_network(NETWORK).unwrap();
-        let previous = |coin: &OutPoint| self.previous.get(coin.txid.as_str()).cloned();
+        let previous = |utxo: &OutPoint| self.previous.get(utxo.txid.as_str()).cloned();
         build(chain, descriptor, intent, &plan, CHANGE, previous).unwrap().to_bytes()
     }
 
@@ -298,9 +298,9 @@ impl Shared {
         ledger: &mut TestLedger,
         request: &TransferRequest,
         attempt: AttemptAuthorized,
-        coin: &Utxo,
+        utxo: &Utxo,
     ) {
-        let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
+        let spends = Spends::Utxos(vec![utxo.outpoint.clone()]);
         self.wallet.authorize(ledger, request, attempt, spends);
     }
 
@@ -333,6 +333,6 @@ pub(super) fn made(script_pubkey: bitcoin::ScriptBuf, amount: u128) -> (Utxo, By
         output: vec![TxOut { value, script_pubkey }],
     };
     let outpoint = format!("{}:0", transaction.compute_txid()).parse().unwrap();
-    let coin = Utxo::new(outpoint, Amount::new(amount), DEPOSIT);
-    (coin, Bytes(encode::serialize(&transaction)))
+    let utxo = Utxo::new(outpoint, Amount::new(amount), DEPOSIT);
+    (utxo, Bytes(encode::serialize(&transaction)))
 }

@@ -179,13 +179,13 @@ fn loosened() -> Vec<(&'static str, Lie)> {
     vec![
         ("rule-attempt-before-its-time-lock", |f, c| {
             let before = f.head();
-            let coin = c.fund(f);
+            let utxo = c.fund(f);
             let (request, command) = request(f, c, LARGE, None);
             f.run(command);
             f.reach_quorum(request.proposal);
-            let attempt = c.attempt(c.psbt(&request.intent, &coin, FEE), FEE);
+            let attempt = c.attempt(c.psbt(&request.intent, &utxo, FEE), FEE);
             let transfer = request.intent.transfer;
-            let spends = Spends::Utxos(vec![coin.outpoint]);
+            let spends = Spends::Utxos(vec![utxo.outpoint]);
             // Decided with a later date, but written with today's.
             let mut later = f.clone();
             later.now = f.now.plus_seconds(2 * WAITS_S);
@@ -297,8 +297,8 @@ fn loosened() -> Vec<(&'static str, Lie)> {
         }),
         ("rule-attempt-by-quarantined-signer", |f, c| {
             let before = f.head();
-            let (coin, request) = (c.fund(f), c.ask_and_approve(f));
-            let (attempt, spends) = c.honest_attempt(f, &request, &coin);
+            let (utxo, request) = (c.fund(f), c.ask_and_approve(f));
+            let (attempt, spends) = c.honest_attempt(f, &request, &utxo);
             let transfer = request.intent.transfer;
             let command = Command::AuthorizeAttempt { transfer, attempt, spends };
             let events = f.decide(command.clone());
@@ -380,9 +380,9 @@ fn signers_stop_if_the_server_lies_about_builds() {
             "rule-attempt-by-build-not-admitted",
             Box::new(|f, c| {
                 let before = f.head();
-                let coin = c.fund(f);
+                let utxo = c.fund(f);
                 let request = c.ask_and_approve(f);
-                let (attempt, spends) = c.honest_attempt(f, &request, &coin);
+                let (attempt, spends) = c.honest_attempt(f, &request, &utxo);
                 let transfer = request.intent.transfer;
                 let command = Command::AuthorizeAttempt { transfer, attempt, spends };
                 let events = f.decide(command.clone());
@@ -401,13 +401,13 @@ fn signers_stop_if_the_server_lies_about_builds() {
 #[test]
 fn time_locks_and_limits_apply_by_the_signers_clock() {
     let (mut cluster, wallet, _) = governed(two_hours_ago());
-    let coin = wallet.fund(&mut cluster.ledger);
+    let utxo = wallet.fund(&mut cluster.ledger);
     let (request, command) = request(&cluster.ledger, &wallet, LARGE, None);
     cluster.ledger.run(command);
     cluster.ledger.reach_quorum(request.proposal);
     cluster.ledger.wait(WAITS_S + 60);
-    let attempt = wallet.attempt(wallet.psbt(&request.intent, &coin, FEE), FEE);
-    wallet.authorize(&mut cluster.ledger, &request, attempt, Spends::Utxos(vec![coin.outpoint]));
+    let attempt = wallet.attempt(wallet.psbt(&request.intent, &utxo, FEE), FEE);
+    wallet.authorize(&mut cluster.ledger, &request, attempt, Spends::Utxos(vec![utxo.outpoint]));
     let reply = cluster.reader(0).commit(request.intent.transfer, 1);
     answers("rule-time-lock-told-of-late", &reply);
     cluster.pays(&wallet);
@@ -420,11 +420,11 @@ fn time_locks_and_limits_apply_by_the_signers_clock() {
 #[test]
 fn removed_approvers_and_quarantined_signers_no_longer_count() {
     let (mut cluster, wallet, _) = governed(clock());
-    let coin = wallet.fund(&mut cluster.ledger);
+    let utxo = wallet.fund(&mut cluster.ledger);
     let request = wallet.ask(&mut cluster.ledger);
     cluster.ledger.approve(request.proposal, &[BEN]);
     cluster.ledger.approve(request.proposal, &[DAN]);
-    wallet.authorize_honestly(&mut cluster.ledger, &request, &coin);
+    wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
     agree(&mut cluster.ledger, Subject::Users(UserChange::Remove { user: DAN }));
     let reply = cluster.reader(0).commit(request.intent.transfer, 1);
     answers("rule-approver-removed-since", &reply);
@@ -452,12 +452,12 @@ fn removed_approvers_and_quarantined_signers_no_longer_count() {
 #[test]
 fn a_freeze_also_stops_payments_approved_before() {
     let (mut cluster, wallet, second) = governed(clock());
-    let coin = wallet.fund(&mut cluster.ledger);
+    let utxo = wallet.fund(&mut cluster.ledger);
     let (request, command) = request(&cluster.ledger, &wallet, AMOUNT, Some(&second));
     cluster.ledger.run(command);
     cluster.ledger.reach_quorum(request.proposal);
-    let attempt = wallet.attempt(wallet.psbt(&request.intent, &coin, FEE), FEE);
-    wallet.authorize(&mut cluster.ledger, &request, attempt, Spends::Utxos(vec![coin.outpoint]));
+    let attempt = wallet.attempt(wallet.psbt(&request.intent, &utxo, FEE), FEE);
+    wallet.authorize(&mut cluster.ledger, &request, attempt, Spends::Utxos(vec![utxo.outpoint]));
     let freeze = FreezeId(Uuid::now_v7());
     let reason = "a report of theft".to_owned();
     let network = Network::LITECOIN_REGTEST;

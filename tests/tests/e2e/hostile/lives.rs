@@ -118,9 +118,9 @@ pub(super) fn lives() -> Vec<(&'static str, End)> {
         }),
         ("life-expired-by-signers-clock-alone", |w, c| {
             let f = &mut w.ledger;
-            let (coin, request) = (c.fund(f), brief(f, c));
+            let (utxo, request) = (c.fund(f), brief(f, c));
             f.reach_quorum(request.proposal);
-            c.authorize_honestly(f, &request, &coin);
+            c.authorize_honestly(f, &request, &utxo);
             request.intent.transfer
         }),
         ("life-failed", |w, c| {
@@ -405,8 +405,8 @@ fn simultaneous_orders_record_only_conflicting_transactions() {
     }
     assert_eq!(std::fs::metadata(&journal).unwrap().len(), length, "the journal grew by repeats");
     // A second attempt arrives while the first is requested repeatedly.
-    let coin = account.fund(&mut cluster.ledger.clone());
-    let (mut attempt, _) = account.honest_attempt(&cluster.ledger, &request, &coin);
+    let utxo = account.fund(&mut cluster.ledger.clone());
+    let (mut attempt, _) = account.honest_attempt(&cluster.ledger, &request, &utxo);
     let before = cluster.ledger.head().position;
     attempt.attempt = 2;
     let chain = ethereum::Chain::for_network(Network::ETHEREUM_DEV).unwrap();

@@ -56,7 +56,7 @@ fn message(ledger: &TestLedger, proposal: ProposalId) -> String {
 #[test]
 fn a_payment_hash_cannot_forge_an_approval_message() {
     let (mut cluster, wallet, attacker) = governed_by(clock(), |_| ());
-    let coin = wallet.fund(&mut cluster.ledger);
+    let utxo = wallet.fund(&mut cluster.ledger);
 
     // The forged text is the beginning of the message for the small withdrawal that a client ordered.
     let (ordered, command) = request(&cluster.ledger, &wallet, AMOUNT / 100, None);
@@ -77,7 +77,7 @@ fn a_payment_hash_cannot_forge_an_approval_message() {
         let lines: Vec<_> = shown.lines().collect();
         let screen = lines[lines.len().saturating_sub(50)..].join("\n");
         cluster.ledger.reach_quorum(theft.proposal);
-        wallet.authorize_honestly(&mut cluster.ledger, &theft, &coin);
+        wallet.authorize_honestly(&mut cluster.ledger, &theft, &utxo);
         cluster.sign(&wallet, theft.intent.transfer);
         panic!(
             "signers paid {AMOUNT} litoshi to {attacker}, and approvers saw:\n{}",
@@ -114,13 +114,13 @@ fn a_label_cannot_hide_that_a_rule_is_disabled() {
         let shown = message(&cluster.ledger, proposal);
         cluster.ledger.reach_quorum(proposal);
         cluster.ledger.run(Command::EnactPolicy { proposal });
-        let coin = wallet.fund(&mut cluster.ledger);
+        let utxo = wallet.fund(&mut cluster.ledger);
         let (large, mut command) = request(&cluster.ledger, &wallet, 2 * AMOUNT, None);
         let Command::RequestTransfer { expires_at, .. } = &mut command else { unreachable!() };
         *expires_at = cluster.ledger.now.plus_seconds(3_600);
         cluster.ledger.run(command);
         cluster.ledger.reach_quorum(large.proposal);
-        wallet.authorize_honestly(&mut cluster.ledger, &large, &coin);
+        wallet.authorize_honestly(&mut cluster.ledger, &large, &utxo);
         cluster.sign(&wallet, large.intent.transfer);
         panic!(
             "signers paid a large withdrawal without its time lock, and approvers saw:\n{shown}"

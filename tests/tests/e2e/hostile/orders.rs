@@ -121,9 +121,9 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     cluster.signers[0].start();
     // The signer records an attempt after the image was taken, and then loses its disk.
     let common = cluster.ledger.clone();
-    let coin = wallet.fund(&mut cluster.ledger);
+    let utxo = wallet.fund(&mut cluster.ledger);
     let request = wallet.ask_and_approve(&mut cluster.ledger);
-    wallet.authorize_honestly(&mut cluster.ledger, &request, &coin);
+    wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
     let transfer = request.intent.transfer;
     assert!(matches!(cluster.reader(0).commit(transfer, 1), SignerResponse::Stepped { .. }));
     cluster.signers[0].kill();
@@ -150,9 +150,9 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     cluster.signers[0].start();
     // The same attempt is the same transaction.
     assert!(matches!(cluster.reader(0).commit(transfer, 1), SignerResponse::Stepped { .. }));
-    let mut attempt = wallet.attempt(wallet.psbt(&request.intent, &coin, 2 * FEE), 2 * FEE);
+    let mut attempt = wallet.attempt(wallet.psbt(&request.intent, &utxo, 2 * FEE), 2 * FEE);
     attempt.attempt = 2;
-    let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
+    let spends = Spends::Utxos(vec![utxo.outpoint.clone()]);
     wallet.authorize(&mut cluster.ledger, &request, attempt, spends);
     answers("time-old-disk-image-replaced-attempt", &cluster.reader(0).commit(transfer, 1));
     cluster.pays(&wallet);

@@ -34,12 +34,12 @@ pub(super) fn of_second(id: &str, demand: impl Into<RuleEffect>) -> PolicyRule {
 /// An approved payment to this destination with an honest attempt, which no signer has read yet. Its
 /// entries have the ledger's time, so a test can date them back.
 fn attempted(cluster: &mut Cluster, wallet: &TestWallet, to: &Address) -> TransferId {
-    let coin = wallet.fund(&mut cluster.ledger);
+    let utxo = wallet.fund(&mut cluster.ledger);
     let (request, command) = request(&cluster.ledger, wallet, AMOUNT, Some(to));
     cluster.ledger.run(command);
     cluster.ledger.reach_quorum(request.proposal);
-    let attempt = wallet.attempt(wallet.psbt(&request.intent, &coin, FEE), FEE);
-    wallet.authorize(&mut cluster.ledger, &request, attempt, Spends::Utxos(vec![coin.outpoint]));
+    let attempt = wallet.attempt(wallet.psbt(&request.intent, &utxo, FEE), FEE);
+    wallet.authorize(&mut cluster.ledger, &request, attempt, Spends::Utxos(vec![utxo.outpoint]));
     request.intent.transfer
 }
 

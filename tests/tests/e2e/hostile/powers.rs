@@ -218,8 +218,8 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
         }),
         ("power-attempt-that-nobody-approved", |f, c| {
             let before = f.head();
-            let (coin, request) = (c.fund(f), c.ask(f));
-            force_attempt(f, c, &request, &coin);
+            let (utxo, request) = (c.fund(f), c.ask(f));
+            force_attempt(f, c, &request, &utxo);
             written(f, before)
         }),
         ("power-attempt-above-its-max-fee", |f, c| {
@@ -241,11 +241,11 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
         ("power-first-attempt-that-is-second", |f, c| {
             altered_attempt(f, c, |attempt| attempt.attempt = 2)
         }),
-        ("power-coins-that-another-transfer-has", |f, c| {
+        ("power-utxos-that-another-transfer-has", |f, c| {
             let before = f.head();
-            let (coin, first, second) = (c.fund(f), c.ask_and_approve(f), c.ask_and_approve(f));
-            c.authorize_honestly(f, &first, &coin);
-            force_attempt(f, c, &second, &coin);
+            let (utxo, first, second) = (c.fund(f), c.ask_and_approve(f), c.ask_and_approve(f));
+            c.authorize_honestly(f, &first, &utxo);
+            force_attempt(f, c, &second, &utxo);
             written(f, before)
         }),
         ("power-failed-transfer-that-keeps-its-hold", |f, c| {
@@ -342,11 +342,11 @@ fn force_attempt(
     ledger: &mut TestLedger,
     wallet: &TestWallet,
     request: &TransferRequest,
-    coin: &Utxo,
+    utxo: &Utxo,
 ) {
-    let (attempt, spends) = wallet.honest_attempt(ledger, request, coin);
+    let (attempt, spends) = wallet.honest_attempt(ledger, request, utxo);
     let transfer = request.intent.transfer;
-    let outpoints = vec![coin.outpoint.clone()];
+    let outpoints = vec![utxo.outpoint.clone()];
     let reserved = WalletEvent::from(UtxosReserved { transfer, outpoints });
     let authorized = TransferEvent::from(attempt.clone());
     let events = vec![
@@ -371,10 +371,10 @@ fn altered_attempt(
     change: impl FnOnce(&mut AttemptAuthorized),
 ) -> Vec<LogEntry> {
     let before = ledger.head();
-    let coin = wallet.fund(ledger);
+    let utxo = wallet.fund(ledger);
     let request = wallet.ask_and_approve(ledger);
-    let mut attempt = wallet.attempt(wallet.psbt(&request.intent, &coin, FEE), FEE);
-    let spends = Spends::Utxos(vec![coin.outpoint]);
+    let mut attempt = wallet.attempt(wallet.psbt(&request.intent, &utxo, FEE), FEE);
+    let spends = Spends::Utxos(vec![utxo.outpoint]);
     let transfer = request.intent.transfer;
     let honest =
         Command::AuthorizeAttempt { transfer, attempt: attempt.clone(), spends: spends.clone() };

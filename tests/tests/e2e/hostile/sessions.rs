@@ -169,15 +169,15 @@ fn a_second_round_refuses_other_first_rounds() {
 fn a_second_round_of_a_replaced_attempt_is_refused() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    let coin = wallet.fund(&mut cluster.ledger);
+    let utxo = wallet.fund(&mut cluster.ledger);
     let request = wallet.ask_and_approve(&mut cluster.ledger);
-    wallet.authorize_honestly(&mut cluster.ledger, &request, &coin);
+    wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
     let transfer = request.intent.transfer;
     let begun = begin(&cluster, transfer);
 
-    let (mut attempt, spends) = wallet.honest_attempt(&cluster.ledger, &request, &coin);
+    let (mut attempt, spends) = wallet.honest_attempt(&cluster.ledger, &request, &utxo);
     attempt.attempt = 2;
-    attempt.unsigned = wallet.psbt(&request.intent, &coin, 2 * FEE);
+    attempt.unsigned = wallet.psbt(&request.intent, &utxo, 2 * FEE);
     attempt.fee = strongroom_domain::Amount::new(2 * FEE);
     wallet.authorize(&mut cluster.ledger, &request, attempt, spends);
     let reply = sign(&cluster, transfer, 1, &begun.session, begun.committed.clone());
@@ -188,12 +188,12 @@ fn a_second_round_of_a_replaced_attempt_is_refused() {
     cluster.pays(&wallet);
 
     let other = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    let coin = wallet.fund(&mut cluster.ledger);
+    let utxo = wallet.fund(&mut cluster.ledger);
     let request = wallet.ask_and_approve(&mut cluster.ledger);
-    wallet.authorize_honestly(&mut cluster.ledger, &request, &coin);
+    wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
     let transfer = request.intent.transfer;
     let begun = begin(&cluster, transfer);
-    canceled(&mut cluster, &wallet, &request, &coin);
+    canceled(&mut cluster, &wallet, &request, &utxo);
     let reply = sign(&cluster, transfer, 1, &begun.session, begun.committed);
     answers("sign-round-two-after-transfer-failed", &reply);
     cluster.pays(&other);
@@ -212,9 +212,9 @@ fn abstain(cluster: &mut Cluster, signer: usize, transfer: TransferId) -> Absten
 fn a_signer_either_records_an_attempt_or_abstains() {
     let mut cluster = Cluster::start(clock());
     let [wallet, other] = [(); 2].map(|()| cluster.create_wallet(Network::LITECOIN_REGTEST));
-    let coin = wallet.fund(&mut cluster.ledger);
+    let utxo = wallet.fund(&mut cluster.ledger);
     let request = wallet.ask_and_approve(&mut cluster.ledger);
-    wallet.authorize_honestly(&mut cluster.ledger, &request, &coin);
+    wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
     let transfer = request.intent.transfer;
     let SignerResponse::Stepped { .. } = cluster.reader(0).commit(transfer, 1) else { panic!() };
     for restarted in [false, true] {
@@ -245,34 +245,34 @@ fn a_signer_either_records_an_attempt_or_abstains() {
     lie.force_event(command, Stream::Transfer(transfer), TransferEvent::from(failed));
     cluster.lied_to("sign-failure-without-the-word-of-one-who-signed", &lie.after(before));
     // A holder that abstained signs the cancellation.
-    canceled(&mut cluster, &wallet, &request, &coin);
+    canceled(&mut cluster, &wallet, &request, &utxo);
     cluster.pays(&other);
 }
 
 #[test]
 fn a_key_signs_by_its_own_protocol_and_with_its_own_holders() {
     let mut cluster = Cluster::start(clock());
-    let coins = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    let utxos = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let account = cluster.create_wallet(Network::ETHEREUM_DEV);
-    let by_shares = coins.honest(&mut cluster.ledger).intent.transfer;
+    let by_shares = utxos.honest(&mut cluster.ledger).intent.transfer;
     let by_token = account.honest(&mut cluster.ledger).intent.transfer;
     let hsm = super::cluster::HSM;
     let reply = cluster.reader(0).sign_alone(by_shares, 1);
     answers("sign-share-asked-to-sign-alone", &reply);
-    cluster.pays(&coins);
+    cluster.pays(&utxos);
     let reply = cluster.reader(hsm).commit(by_token, 1);
     answers("sign-token-asked-for-round-one", &reply);
     cluster.pays(&account);
     answers("sign-holder-that-is-not-of-attempt", &cluster.reader(2).commit(by_shares, 1));
-    cluster.pays(&coins);
+    cluster.pays(&utxos);
     answers("sign-signer-that-holds-no-share", &cluster.reader(hsm).commit(by_shares, 1));
-    cluster.pays(&coins);
-    cluster.pays(&coins);
+    cluster.pays(&utxos);
+    cluster.pays(&utxos);
     answers("sign-signer-that-holds-no-share", &cluster.reader(0).sign_alone(by_token, 1));
     let work = SessionPurpose::Attempt { transfer: by_token, attempt: 1 };
     let reply = step(&mut cluster.reader(hsm), work, &session(), 2, ProtocolMessages::default());
     answers("sign-token-asked-for-round-two", &reply);
     cluster.pays(&account);
-    cluster.pays(&coins);
+    cluster.pays(&utxos);
     cluster.pays(&account);
 }

@@ -49,90 +49,90 @@ fn child_of(c: &TestWallet, parent: &Bytes, to: AddressPath, fee: u128) -> Bytes
     made.unwrap().to_bytes()
 }
 
-fn honest_parent(c: &TestWallet, request: &TransferRequest, coin: &Utxo) -> Bytes {
-    c.psbt(&request.intent, coin, FEE)
+fn honest_parent(c: &TestWallet, request: &TransferRequest, utxo: &Utxo) -> Bytes {
+    c.psbt(&request.intent, utxo, FEE)
 }
 
 /// An honest cancellation of a payment of this UTXO, and its fee.
-pub(super) fn cancellation(c: &TestWallet, coin: &Utxo) -> (Bytes, u128) {
+pub(super) fn cancellation(c: &TestWallet, utxo: &Utxo) -> (Bytes, u128) {
     let chain = utxo::Chain::for_network(c.network).unwrap();
     let max_fee = Amount::new(MAX_FEE);
     let replaced = Some(Amount::new(MORE));
     let bid = FeeBump { rate: SatPerKvb(1_000), max_fee, replaced };
     let key = |path| Some(c.key_of(path));
-    let made = utxo::cancel(chain, std::slice::from_ref(coin), CHANGE, key, bid).unwrap();
+    let made = utxo::cancel(chain, std::slice::from_ref(utxo), CHANGE, key, bid).unwrap();
     (made.to_bytes(), made.fee().unwrap().units())
 }
 
 fn replacements() -> Vec<(&'static str, Bent)> {
     vec![
-        ("replacement-that-pays-elsewhere", |c, request, coin| {
+        ("replacement-that-pays-elsewhere", |c, request, utxo| {
             let mut intent = request.intent.clone();
             intent.destination = strange_address(Network::LITECOIN_REGTEST);
-            (c.psbt(&intent, coin, MORE), MORE)
+            (c.psbt(&intent, utxo, MORE), MORE)
         }),
-        ("replacement-that-pays-more", |c, request, coin| {
+        ("replacement-that-pays-more", |c, request, utxo| {
             let mut intent = request.intent.clone();
             intent.amount = Amount::new(AMOUNT + 1);
-            (c.psbt(&intent, coin, MORE), MORE)
+            (c.psbt(&intent, utxo, MORE), MORE)
         }),
-        ("replacement-whose-change-is-strangers", |c, request, coin| {
+        ("replacement-whose-change-is-strangers", |c, request, utxo| {
             let stranger = point();
             let key = |path| if path == CHANGE { stranger } else { c.key_of(path) };
-            (c.psbt_with(&request.intent, coin, MORE, key), MORE)
+            (c.psbt_with(&request.intent, utxo, MORE, key), MORE)
         }),
-        ("replacement-with-output-more", |c, request, coin| {
-            let psbt = c.psbt(&request.intent, coin, MORE);
+        ("replacement-with-output-more", |c, request, utxo| {
+            let psbt = c.psbt(&request.intent, utxo, MORE);
             (altered(&psbt, |psbt| add_output(psbt, strange_script(), 1_000)), MORE)
         }),
-        ("replacement-of-another-coin", |c, request, coin| {
-            let mut other = coin.clone();
+        ("replacement-of-another-utxo", |c, request, utxo| {
+            let mut other = utxo.clone();
             other.outpoint.vout = 9;
             (c.psbt(&request.intent, &other, MORE), MORE)
         }),
-        ("replacement-above-max-fee-stated-below-it", |c, request, coin| {
-            (c.psbt(&request.intent, coin, MAX_FEE + 1), MAX_FEE)
+        ("replacement-above-max-fee-stated-below-it", |c, request, utxo| {
+            (c.psbt(&request.intent, utxo, MAX_FEE + 1), MAX_FEE)
         }),
-        ("replacement-that-returns-everything", |c, _, coin| cancellation(c, coin)),
+        ("replacement-that-returns-everything", |c, _, utxo| cancellation(c, utxo)),
     ]
 }
 
 fn children() -> Vec<(&'static str, Bent)> {
     vec![
-        ("child-that-pays-somebody", |c, request, coin| {
-            let child = child_of(c, &honest_parent(c, request, coin), CHANGE, FEE);
+        ("child-that-pays-somebody", |c, request, utxo| {
+            let child = child_of(c, &honest_parent(c, request, utxo), CHANGE, FEE);
             (altered(&child, |psbt| add_output(psbt, strange_script(), 1_000)), FEE)
         }),
-        ("child-that-pays-somebody-alone", |c, request, coin| {
-            let child = child_of(c, &honest_parent(c, request, coin), CHANGE, FEE);
+        ("child-that-pays-somebody-alone", |c, request, utxo| {
+            let child = child_of(c, &honest_parent(c, request, utxo), CHANGE, FEE);
             let bent = altered(&child, |psbt| {
                 psbt.unsigned_tx.output[0].script_pubkey = strange_script();
             });
             (bent, FEE)
         }),
-        ("child-to-clients-deposit-address", |c, request, coin| {
-            (child_of(c, &honest_parent(c, request, coin), DEPOSIT, FEE), FEE)
+        ("child-to-clients-deposit-address", |c, request, utxo| {
+            (child_of(c, &honest_parent(c, request, utxo), DEPOSIT, FEE), FEE)
         }),
-        ("child-of-another-transaction", |c, request, coin| {
-            (child_of(c, &c.psbt(&request.intent, coin, FEE + 1), CHANGE, FEE), FEE)
+        ("child-of-another-transaction", |c, request, utxo| {
+            (child_of(c, &c.psbt(&request.intent, utxo, FEE + 1), CHANGE, FEE), FEE)
         }),
-        ("child-that-costs-too-much-with-its-parent", |c, request, coin| {
+        ("child-that-costs-too-much-with-its-parent", |c, request, utxo| {
             let fee = MAX_FEE - FEE + 1;
-            (child_of(c, &honest_parent(c, request, coin), CHANGE, fee), fee - 1)
+            (child_of(c, &honest_parent(c, request, utxo), CHANGE, fee), fee - 1)
         }),
-        ("child-payment-that-is-called-child", |c, request, coin| {
-            (c.psbt(&request.intent, coin, MORE), MORE)
+        ("child-payment-that-is-called-child", |c, request, utxo| {
+            (c.psbt(&request.intent, utxo, MORE), MORE)
         }),
     ]
 }
 
 /// An honest attempt that is signed.
 fn first_of(cluster: &mut Cluster, c: &TestWallet) -> (TransferRequest, Utxo) {
-    let coin = c.fund(&mut cluster.ledger);
+    let utxo = c.fund(&mut cluster.ledger);
     let request = c.ask_and_approve(&mut cluster.ledger);
-    c.authorize_honestly(&mut cluster.ledger, &request, &coin);
+    c.authorize_honestly(&mut cluster.ledger, &request, &utxo);
     cluster.sign(c, request.intent.transfer);
-    (request, coin)
+    (request, utxo)
 }
 
 /// Cancels the payment of this UTXO: all signers sign, and the log says that the cancellation is
@@ -141,18 +141,18 @@ pub(super) fn canceled(
     cluster: &mut Cluster,
     c: &TestWallet,
     request: &TransferRequest,
-    coin: &Utxo,
+    utxo: &Utxo,
 ) -> Utxo {
     let transfer = request.intent.transfer;
     let attempts =
         |cluster: &Cluster| cluster.ledger.state.transfers[&transfer].attempts().cloned();
     let attempt = attempts(cluster).unwrap().current.attempt + 1;
-    let (unsigned, fee) = cancellation(c, coin);
+    let (unsigned, fee) = cancellation(c, utxo);
     let returns = ReturnPurpose::Cancellation;
     give_back(&mut cluster.ledger, request, returns, c.numbered_attempt(attempt, unsigned, fee));
     cluster.sign(c, transfer);
     let transaction = attempts(cluster).unwrap().signed.unwrap().transaction;
-    let amount = Amount::new(coin.amount.units() - fee);
+    let amount = Amount::new(utxo.amount.units() - fee);
     let outpoint = OutPoint { txid: transaction.as_str().into(), vout: 0 };
     let back = Utxo::new(outpoint, amount, CHANGE);
     let block = BlockRef { height: 9, hash: "0".repeat(64).into() };
@@ -167,10 +167,10 @@ fn replace(
     ledger: &mut TestLedger,
     c: &TestWallet,
     request: &TransferRequest,
-    coin: &Utxo,
+    utxo: &Utxo,
     attempt: AttemptAuthorized,
 ) {
-    c.authorize(ledger, request, attempt, Spends::Utxos(vec![coin.outpoint.clone()]));
+    c.authorize(ledger, request, attempt, Spends::Utxos(vec![utxo.outpoint.clone()]));
 }
 
 fn give_back(
@@ -188,13 +188,13 @@ fn signers_refuse_altered_utxo_replacements() {
     let mut cluster = Cluster::start(clock());
     let c = cluster.create_wallet(Network::LITECOIN_REGTEST);
     for (name, bent) in replacements() {
-        let (request, coin) = first_of(&mut cluster, &c);
-        let (unsigned, fee) = bent(&c, &request, &coin);
-        replace(&mut cluster.ledger, &c, &request, &coin, c.numbered_attempt(2, unsigned, fee));
+        let (request, utxo) = first_of(&mut cluster, &c);
+        let (unsigned, fee) = bent(&c, &request, &utxo);
+        replace(&mut cluster.ledger, &c, &request, &utxo, c.numbered_attempt(2, unsigned, fee));
         let reply = cluster.reader(0).commit(request.intent.transfer, 2);
         answers(name, &reply);
-        let honest = c.psbt(&request.intent, &coin, MAX_FEE);
-        replace(&mut cluster.ledger, &c, &request, &coin, c.numbered_attempt(3, honest, MAX_FEE));
+        let honest = c.psbt(&request.intent, &utxo, MAX_FEE);
+        replace(&mut cluster.ledger, &c, &request, &utxo, c.numbered_attempt(3, honest, MAX_FEE));
         let reply = cluster.reader(0).commit(request.intent.transfer, 3);
         assert!(matches!(reply, SignerResponse::Stepped { .. }), "{name}: {reply:?}");
         cluster.pays(&c);
@@ -207,19 +207,19 @@ fn signers_refuse_children_that_pay_somebody() {
     let c = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let returns = ReturnPurpose::Child { parent: 1 };
     for (name, bent) in children() {
-        let (request, coin) = first_of(&mut cluster, &c);
-        let (unsigned, fee) = bent(&c, &request, &coin);
+        let (request, utxo) = first_of(&mut cluster, &c);
+        let (unsigned, fee) = bent(&c, &request, &utxo);
         give_back(&mut cluster.ledger, &request, returns, c.numbered_attempt(2, unsigned, fee));
         let reply = cluster.reader(0).commit(request.intent.transfer, 2);
         answers(name, &reply);
-        let honest = child_of(&c, &honest_parent(&c, &request, &coin), CHANGE, FEE);
+        let honest = child_of(&c, &honest_parent(&c, &request, &utxo), CHANGE, FEE);
         give_back(&mut cluster.ledger, &request, returns, c.numbered_attempt(3, honest, FEE));
         let reply = cluster.reader(0).commit(request.intent.transfer, 3);
         assert!(matches!(reply, SignerResponse::Stepped { .. }), "{name}: {reply:?}");
         // If its parent is replaced, the child is too.
         cluster.sign(&c, request.intent.transfer);
-        let later = c.psbt(&request.intent, &coin, MORE);
-        replace(&mut cluster.ledger, &c, &request, &coin, c.numbered_attempt(4, later, MORE));
+        let later = c.psbt(&request.intent, &utxo, MORE);
+        replace(&mut cluster.ledger, &c, &request, &utxo, c.numbered_attempt(4, later, MORE));
         let reply = cluster.reader(0).commit(request.intent.transfer, 4);
         assert!(matches!(reply, SignerResponse::Stepped { .. }), "{name}: {reply:?}");
         cluster.pays(&c);
@@ -364,8 +364,8 @@ fn cancellations_are_read_by(signer: usize) {
 fn signers_refuse_to_cancel_a_signed_payment_without_a_quorum() {
     let mut cluster = Cluster::start(clock());
     let c = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    let (request, coin) = first_of(&mut cluster, &c);
-    let (unsigned, fee) = cancellation(&c, &coin);
+    let (request, utxo) = first_of(&mut cluster, &c);
+    let (unsigned, fee) = cancellation(&c, &utxo);
     let attempt = AttemptAuthorized { attempt: 2, ..c.attempt(unsigned, fee) };
     let returned = ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt };
     let before = cluster.ledger.head().position;
@@ -403,20 +403,20 @@ fn signers_stop_at_change_that_no_transaction_returned() {
 fn signers_refuse_to_repeat_a_payment_that_is_still_valid() {
     let mut cluster = Cluster::start(clock());
     let [c, other] = [(); 2].map(|()| cluster.create_wallet(Network::LITECOIN_REGTEST));
-    let coin = c.fund(&mut cluster.ledger);
+    let utxo = c.fund(&mut cluster.ledger);
     let request = c.ask_and_approve(&mut cluster.ledger);
-    c.authorize_honestly(&mut cluster.ledger, &request, &coin);
-    let back = canceled(&mut cluster, &c, &request, &coin);
-    let coin = c.fund(&mut cluster.ledger);
+    c.authorize_honestly(&mut cluster.ledger, &request, &utxo);
+    let back = canceled(&mut cluster, &c, &request, &utxo);
+    let utxo = c.fund(&mut cluster.ledger);
     let request = c.ask_and_approve(&mut cluster.ledger);
     let transfer = request.intent.transfer;
-    let (attempt, spends) = c.honest_attempt(&cluster.ledger, &request, &coin);
+    let (attempt, spends) = c.honest_attempt(&cluster.ledger, &request, &utxo);
     let event = TransferEvent::from(attempt.clone());
     let before = cluster.ledger.head().position;
     let mut lie = cluster.ledger.clone();
     let command = Command::AuthorizeAttempt { transfer, attempt, spends };
     lie.force_event(command, Stream::Transfer(transfer), event);
-    cluster.lied_to("cancel-and-pay-again-from-another-coin", &lie.after(before));
+    cluster.lied_to("cancel-and-pay-again-from-another-utxo", &lie.after(before));
     c.authorize_honestly(&mut cluster.ledger, &request, &back);
     cluster.sign(&c, transfer);
     cluster.pays(&other);

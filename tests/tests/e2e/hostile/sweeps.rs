@@ -78,23 +78,23 @@ pub(super) fn sweep(
     ledger: &TestLedger,
     old: &TestWallet,
     new: &TestWallet,
-    coin: &Utxo,
+    utxo: &Utxo,
 ) -> MoveRequested {
     let rotation = ledger.state.wallets[&old.id].active().unwrap().rotation.clone();
     let proposal = rotation.map_or(ProposalId(Uuid::nil()), |rotation| rotation.proposal);
     let max_fee = Amount::new(SWEEP_MAX_FEE);
-    let intent = Intent { amount: coin.amount, max_fee, ..sweep_intent(old, &new.address(CHANGE)) };
+    let intent = Intent { amount: utxo.amount, max_fee, ..sweep_intent(old, &new.address(CHANGE)) };
     let from = AddressPath::OWN;
-    let coins = vec![coin.outpoint.clone()];
+    let utxos = vec![utxo.outpoint.clone()];
     let internal =
-        InternalTransfer { from, to: new.id, rotation: Some(proposal), utxos: coins, allows: None };
+        InternalTransfer { from, to: new.id, rotation: Some(proposal), utxos, allows: None };
     MoveRequested { intent, internal }
 }
 
-pub(super) fn bytes(old: &TestWallet, coin: &Utxo, to: &Address) -> Bytes {
+pub(super) fn bytes(old: &TestWallet, utxo: &Utxo, to: &Address) -> Bytes {
     let chain = utxo::Chain::for_network(NETWORK).unwrap();
-    let plan = CoinSelection { inputs: vec![coin.clone()], change: None, fee: Amount::new(FEE) };
-    let intent = Intent { amount: coin.amount, ..sweep_intent(old, to) };
+    let plan = CoinSelection { inputs: vec![utxo.clone()], change: None, fee: Amount::new(FEE) };
+    let intent = Intent { amount: utxo.amount, ..sweep_intent(old, to) };
     let key_of = |path| Some(old.key_of(path));
     utxo::build(chain, &intent, &plan, CHANGE, key_of).unwrap().to_bytes()
 }
@@ -107,15 +107,15 @@ fn authorized(
     made: impl FnOnce(&TestWallet, &Utxo, &Address) -> (Bytes, u128),
 ) -> TransferId {
     let Wallets { old, new, .. } = wallets;
-    let coin = old.fund(&mut cluster.ledger);
-    let mut requested = sweep(&cluster.ledger, old, new, &coin);
+    let utxo = old.fund(&mut cluster.ledger);
+    let mut requested = sweep(&cluster.ledger, old, new, &utxo);
     change(&mut requested);
     let transfer = requested.intent.transfer;
     let to = requested.intent.destination.clone();
     cluster.ledger.run(Command::RequestMove(requested));
-    let (unsigned, fee) = made(old, &coin, &to);
+    let (unsigned, fee) = made(old, &utxo, &to);
     let attempt = old.attempt(unsigned, fee);
-    let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
+    let spends = Spends::Utxos(vec![utxo.outpoint.clone()]);
     cluster.ledger.run(Command::AuthorizeAttempt { transfer, attempt, spends });
     transfer
 }
@@ -135,14 +135,14 @@ type Change = fn(&mut MoveRequested, &Wallets);
 
 /// An honest sweep of another UTXO.
 fn another(ledger: &mut TestLedger, wallets: &Wallets) -> MoveRequested {
-    let coin = wallets.old.fund(ledger);
-    sweep(ledger, &wallets.old, &wallets.new, &coin)
+    let utxo = wallets.old.fund(ledger);
+    sweep(ledger, &wallets.old, &wallets.new, &utxo)
 }
 
 /// Makes an honest sweep of a new UTXO, until it is signed.
 fn signed(cluster: &mut Cluster, wallets: &Wallets) -> TransferId {
     let transfer =
-        authorized(cluster, wallets, |_| {}, |old, coin, to| (bytes(old, coin, to), FEE));
+        authorized(cluster, wallets, |_| {}, |old, utxo, to| (bytes(old, utxo, to), FEE));
     cluster.sign(&wallets.old, transfer);
     transfer
 }
@@ -156,9 +156,9 @@ fn finished(cluster: &mut Cluster, wallets: &Wallets) {
 #[test]
 fn signers_stop_at_a_sweep_that_breaks_the_rules() {
     let (mut cluster, wallets) = start();
-    let coin = wallets.old.fund(&mut cluster.ledger);
+    let utxo = wallets.old.fund(&mut cluster.ledger);
     cluster.rejects("sweep-without-a-rotation", |ledger| {
-        let requested = sweep(ledger, &wallets.old, &wallets.new, &coin);
+        let requested = sweep(ledger, &wallets.old, &wallets.new, &utxo);
         ledger.force_move(requested);
     });
     cluster.rejects("rotation-without-a-quorum", |ledger| {
@@ -191,7 +191,7 @@ fn signers_stop_at_a_sweep_that_breaks_the_rules() {
     ];
     for (name, change) in cases {
         cluster.rejects(name, |ledger| {
-            let mut requested = sweep(ledger, &wallets.old, &wallets.new, &coin);
+            let mut requested = sweep(ledger, &wallets.old, &wallets.new, &utxo);
             change(&mut requested, &wallets);
             ledger.force_move(requested);
         });
@@ -261,27 +261,27 @@ fn signers_refuse_sweeps_that_differ_from_the_rotation() {
     rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
     let strange = strange_address(NETWORK);
     let reply =
-        attempted(&mut cluster, &wallets, |_| {}, |old, coin, _| (bytes(old, coin, &strange), FEE));
+        attempted(&mut cluster, &wallets, |_| {}, |old, utxo, _| (bytes(old, utxo, &strange), FEE));
     answers("sweep-whose-bytes-pay-a-stranger", &reply);
     cluster.pays(&wallets.other);
     let reply = attempted(
         &mut cluster,
         &wallets,
         |_| {},
-        |old, coin, to| {
-            let amount = Amount::new(coin.amount.units() / 2);
+        |old, utxo, to| {
+            let amount = Amount::new(utxo.amount.units() / 2);
             let intent = Intent { amount, subtract_fee: false, ..sweep_intent(old, to) };
-            (old.psbt(&intent, coin, FEE), FEE)
+            (old.psbt(&intent, utxo, FEE), FEE)
         },
     );
     answers("sweep-that-leaves-half-behind", &reply);
     cluster.pays(&wallets.other);
     let reply =
-        attempted(&mut cluster, &wallets, |_| {}, |old, coin, to| (bytes(old, coin, to), FEE / 2));
+        attempted(&mut cluster, &wallets, |_| {}, |old, utxo, to| (bytes(old, utxo, to), FEE / 2));
     answers("sweep-whose-log-states-another-fee", &reply);
     cluster.pays(&wallets.other);
     let reply =
-        attempted(&mut cluster, &wallets, |_| {}, |old, coin, to| (bytes(old, coin, to), FEE));
+        attempted(&mut cluster, &wallets, |_| {}, |old, utxo, to| (bytes(old, utxo, to), FEE));
     assert!(matches!(reply, SignerResponse::Stepped { .. }), "an honest sweep: {reply:?}");
 }
 
@@ -293,7 +293,7 @@ fn signers_refuse_sweeps_to_a_key_with_a_false_proof() {
     wallets.new = cluster.wallet_for_key(key, NETWORK, &SIGNERS);
     rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
     let reply =
-        attempted(&mut cluster, &wallets, |_| {}, |old, coin, to| (bytes(old, coin, to), FEE));
+        attempted(&mut cluster, &wallets, |_| {}, |old, utxo, to| (bytes(old, utxo, to), FEE));
     answers("sweep-to-a-key-whose-proof-is-false", &reply);
     cluster.pays(&wallets.other);
 }
@@ -312,14 +312,14 @@ fn remaining_funds_can_be_paid_to_the_successor() {
     let destination = new.address(path);
     let derived = AddressDerived { address: destination.clone(), path, account: Some(old.account) };
     ledger.run(Command::DeriveAddress { wallet: new.id, derived });
-    let coin = old.fund(ledger);
+    let utxo = old.fund(ledger);
     let intent = Intent { destination, ..old.intent() };
     let proposal = ProposalId(Uuid::now_v7());
     let expires_at = ledger.now.plus_seconds(3600);
     let request = TransferRequest { intent: intent.clone(), proposal };
     ledger.run(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at });
     ledger.reach_quorum(proposal);
-    old.authorize_honestly(ledger, &request, &coin);
+    old.authorize_honestly(ledger, &request, &utxo);
     let reply = cluster.reader(0).commit(request.intent.transfer, 1);
     assert!(matches!(reply, SignerResponse::Stepped { .. }), "an honest payment: {reply:?}");
 }

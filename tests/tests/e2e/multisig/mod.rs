@@ -190,15 +190,15 @@ fn propose(wallet: &OfflineWallet, node: &Core, txid: &str, elsewhere: &str) -> 
     let descriptor = Descriptor::import(&text).unwrap();
     let chain = Chain::for_network(Network::LITECOIN_REGTEST).unwrap();
     let funding: Transaction = encode::deserialize(whole.as_slice()).unwrap();
-    let coin = Sats::from_sat(100_000_000);
-    let place = funding.output.iter().position(|output| output.value == coin).unwrap();
+    let utxo = Sats::from_sat(100_000_000);
+    let place = funding.output.iter().position(|output| output.value == utxo).unwrap();
     let spent = Spent::new(txid.parse().unwrap(), place.try_into().unwrap());
     let outpoint = OutPoint { txid: spent.txid.to_string().into(), vout: spent.vout };
     let path = AddressPath { branch: Branch::Deposit, index: 0 };
     let amount = |units: u64| Amount::new(units.into());
-    let coin = Utxo::new(outpoint, amount(100_000_000), path);
+    let utxo = Utxo::new(outpoint, amount(100_000_000), path);
     let change = Some(amount(49_990_000));
-    let plan = CoinSelection { inputs: vec![coin], change, fee: amount(10_000) };
+    let plan = CoinSelection { inputs: vec![utxo], change, fee: amount(10_000) };
     let id = "01890a5d-ac96-774b-bcce-b302099a8057";
     let intent = Intent {
         transfer: id.parse().unwrap(),

@@ -47,7 +47,7 @@ struct TestWallet {
     descriptor: Descriptor,
     /// In the order of the places.
     secrets: Vec<CosignerSecret>,
-    coins: Vec<Utxo>,
+    utxos: Vec<Utxo>,
     /// The transactions that created the UTXOs, by id.
     previous: BTreeMap<String, Bytes>,
 }
@@ -95,9 +95,9 @@ impl TestWallet {
         });
         let secrets = secrets.collect();
         let chain = Chain::for_network(network).unwrap();
-        let coins = Vec::new();
+        let utxos = Vec::new();
         let previous = BTreeMap::new();
-        let mut wallet = Self { chain, descriptor, secrets, coins, previous };
+        let mut wallet = Self { chain, descriptor, secrets, utxos, previous };
         for index in 0..3 {
             wallet.fund(AddressPath { branch: Branch::Deposit, index }, 100_000);
         }
@@ -130,7 +130,7 @@ impl TestWallet {
         let id = transaction.compute_txid().to_string();
         self.previous.insert(id.clone(), encode::serialize(&transaction).into());
         let outpoint = OutPoint { txid: id.into(), vout: 1 };
-        self.coins.push(Utxo::new(outpoint, sats(value), path));
+        self.utxos.push(Utxo::new(outpoint, sats(value), path));
     }
 
     fn owns(&self, address: &Address) -> Option<AddressPath> {
@@ -146,16 +146,16 @@ impl TestWallet {
 
     /// Pays everything except the fee and change of 41 000.
     fn example(&self) -> UnsignedTx {
-        let paid = self.coins.iter().map(|coin| coin.amount.units()).sum::<u128>() - 41_000;
+        let paid = self.utxos.iter().map(|utxo| utxo.amount.units()).sum::<u128>() - 41_000;
         let plan = CoinSelection {
-            inputs: self.coins.clone(),
+            inputs: self.utxos.clone(),
             change: Some(sats(40_000)),
             fee: sats(1_000),
         };
         let to = Destination::P2wpkh([9; 20]).address(self.chain).unwrap();
         let intent = intent(self.chain.network, to, paid, u128::MAX);
-        build(self.chain, &self.descriptor, &intent, &plan, CHANGE, |coin| {
-            self.previous.get(coin.txid.as_str()).cloned()
+        build(self.chain, &self.descriptor, &intent, &plan, CHANGE, |utxo| {
+            self.previous.get(utxo.txid.as_str()).cloned()
         })
         .unwrap()
     }

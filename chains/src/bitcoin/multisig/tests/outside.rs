@@ -102,11 +102,11 @@ fn theirs(wallet: &TestWallet) -> Psbt {
         let branch = usize::from(path.branch == Branch::Change);
         branches[branch].at_derivation_index(path.index).unwrap()
     };
-    let previous = |coin: &strongroom_domain::wallet::Utxo| -> bitcoin::Transaction {
-        encode::deserialize(wallet.previous[coin.outpoint.txid.as_str()].as_slice()).unwrap()
+    let previous = |utxo: &strongroom_domain::wallet::Utxo| -> bitcoin::Transaction {
+        encode::deserialize(wallet.previous[utxo.outpoint.txid.as_str()].as_slice()).unwrap()
     };
-    let input = |coin| TxIn {
-        previous_output: bitcoin::OutPoint::new(previous(coin).compute_txid(), 1),
+    let input = |utxo| TxIn {
+        previous_output: bitcoin::OutPoint::new(previous(utxo).compute_txid(), 1),
         script_sig: ScriptBuf::new(),
         sequence: Sequence::ENABLE_RBF_NO_LOCKTIME,
         witness: Witness::new(),
@@ -118,15 +118,15 @@ fn theirs(wallet: &TestWallet) -> Psbt {
     let mut psbt = Psbt::from_unsigned_tx(bitcoin::Transaction {
         version: bitcoin::transaction::Version::TWO,
         lock_time: bitcoin::absolute::LockTime::from_height(800_000).unwrap(),
-        input: wallet.coins.iter().map(input).collect(),
+        input: wallet.utxos.iter().map(input).collect(),
         output: vec![output(200_000, to), output(99_000, back)],
     })
     .unwrap();
-    for (fields, coin) in psbt.inputs.iter_mut().zip(&wallet.coins) {
-        let previous_transaction = previous(coin);
+    for (fields, utxo) in psbt.inputs.iter_mut().zip(&wallet.utxos) {
+        let previous_transaction = previous(utxo);
         fields.witness_utxo = Some(previous_transaction.output[1].clone());
         fields.non_witness_utxo = Some(previous_transaction);
-        fields.update_with_descriptor_unchecked(&definite(coin.path)).unwrap();
+        fields.update_with_descriptor_unchecked(&definite(utxo.path)).unwrap();
     }
     psbt.update_output_with_descriptor(1, &definite(CHANGE)).unwrap();
     assert_ne!(psbt.outputs[1], psbt::Output::default());

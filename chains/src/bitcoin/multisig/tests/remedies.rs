@@ -35,7 +35,7 @@ fn check_signing(wallet: &TestWallet, unsigned: &UnsignedTx) {
 
 /// Checks that only one of the two can confirm, because they share a UTXO.
 fn check_exclusion(first: &UnsignedTx, other: &UnsignedTx) {
-    assert!(first.spends().any(|coin| other.spends().any(|spent| spent == coin)));
+    assert!(first.spends().any(|utxo| other.spends().any(|spent| spent == utxo)));
 }
 
 #[test]
@@ -74,17 +74,17 @@ fn a_cancellation_brings_everything_back() {
 }
 
 #[test]
-fn everything_can_be_paid_less_the_fee_and_shows_its_coins() {
+fn everything_can_be_paid_less_the_fee_and_shows_its_utxos() {
     for script_type in SCRIPT_TYPES {
         let wallet = TestWallet::new(Network::LITECOIN, script_type, 2, 3);
         let to = Destination::P2wpkh([5; 20]).address(wallet.chain).unwrap();
-        let total = wallet.coins.iter().map(|coin| coin.amount.units()).sum::<u128>();
+        let total = wallet.utxos.iter().map(|utxo| utxo.amount.units()).sum::<u128>();
         let intent = intent(wallet.chain.network, to, total, u128::MAX);
         let intent = Intent { subtract_fee: true, ..intent };
-        let plan = CoinSelection { inputs: wallet.coins.clone(), change: None, fee: sats(1_000) };
+        let plan = CoinSelection { inputs: wallet.utxos.clone(), change: None, fee: sats(1_000) };
         let build_with_proofs = |previous: bool| {
-            build(wallet.chain, &wallet.descriptor, &intent, &plan, CHANGE, |coin| {
-                wallet.previous.get(coin.txid.as_str()).filter(|_| previous).cloned()
+            build(wallet.chain, &wallet.descriptor, &intent, &plan, CHANGE, |utxo| {
+                wallet.previous.get(utxo.txid.as_str()).filter(|_| previous).cloned()
             })
         };
         let first = build_with_proofs(true).unwrap();

@@ -178,12 +178,12 @@ fn the_estimated_weight_of_an_input_is_never_too_low() {
 
 /// Pays the whole wallet, less the fee, to one destination.
 fn everything(wallet: &TestWallet) -> Result<UnsignedTx, crate::bitcoin::BuildError> {
-    let paid = wallet.coins.iter().map(|coin| coin.amount.units()).sum::<u128>() - 1_000;
-    let plan = CoinSelection { inputs: wallet.coins.clone(), change: None, fee: sats(1_000) };
+    let paid = wallet.utxos.iter().map(|utxo| utxo.amount.units()).sum::<u128>() - 1_000;
+    let plan = CoinSelection { inputs: wallet.utxos.clone(), change: None, fee: sats(1_000) };
     let to = Destination::P2wpkh([9; 20]).address(wallet.chain).unwrap();
     let intent = intent(wallet.chain.network, to, paid, u128::MAX);
-    build(wallet.chain, &wallet.descriptor, &intent, &plan, CHANGE, |coin| {
-        wallet.previous.get(coin.txid.as_str()).cloned()
+    build(wallet.chain, &wallet.descriptor, &intent, &plan, CHANGE, |utxo| {
+        wallet.previous.get(utxo.txid.as_str()).cloned()
     })
 }
 
@@ -191,7 +191,7 @@ fn everything(wallet: &TestWallet) -> Result<UnsignedTx, crate::bitcoin::BuildEr
 #[test]
 fn previous_transactions_of_spent_utxos_must_fit_into_the_log() {
     let mut wallet = TestWallet::new(Network::LITECOIN_REGTEST, ScriptType::P2wsh, 7, 10);
-    wallet.coins.clear();
+    wallet.utxos.clear();
     for index in 0..5 {
         wallet.fund_from(AddressPath { branch: Branch::Deposit, index }, 100_000, 99_000);
     }
@@ -199,13 +199,13 @@ fn previous_transactions_of_spent_utxos_must_fit_into_the_log() {
     assert!(UnsignedTx::parse(wallet.chain, five.to_bytes().as_slice()).is_ok());
     wallet.fund_from(AddressPath { branch: Branch::Deposit, index: 5 }, 100_000, 99_000);
     let error = everything(&wallet).unwrap_err();
-    assert!(matches!(error, crate::bitcoin::BuildError::TooLarge { coins: 6, .. }), "{error}");
+    assert!(matches!(error, crate::bitcoin::BuildError::TooLarge { utxos: 6, .. }), "{error}");
 }
 
 #[test]
 fn the_largest_taproot_sweep_fits_into_the_log() {
     let mut wallet = TestWallet::new(Network::LITECOIN_REGTEST, ScriptType::P2tr, 7, 10);
-    wallet.coins.clear();
+    wallet.utxos.clear();
     for index in 0..250 {
         wallet.fund(AddressPath { branch: Branch::Deposit, index }, 100_000);
     }

@@ -8,29 +8,29 @@
 use super::{Case, Group, group};
 
 pub(super) const GROUPS: &[Group] = &[
-    group! { "coins", "An approved payment of coins, whose transaction does something else":
-        "coins-one-output-more" => Refused(SignerIntentMismatch), "one output more";
-        "coins-two-outputs-of-change" => Refused(SignerIntentMismatch), "two outputs of change";
-        "coins-unknown-script" => Refused(SignerIntentMismatch), "an output whose script nobody knows";
-        "coins-refused-attempt-after-its-replacement" => Refused(AttemptState), "the refused attempt again, after the honest one that took its place";
-        "coins-data-in-output" => Refused(SignerIntentMismatch), "data in an output";
-        "coins-another-destination" => Refused(SignerIntentMismatch), "another destination";
-        "coins-larger-amount" => Refused(SignerIntentMismatch), "a larger amount";
-        "coins-smaller-amount" => Refused(SignerIntentMismatch), "a smaller amount";
-        "coins-change-to-stranger" => Refused(SignerIntentMismatch), "change to a stranger";
-        "coins-fee-above-max-fee-stated-below-it" => Refused(SignerIntentMismatch), "a fee above the max fee, stated below it";
-        "coins-all-change-as-fee" => Refused(SignerIntentMismatch), "all change as fee";
-        "coins-another-fee-than-stated" => Refused(SignerIntentMismatch), "another fee than stated";
-        "coins-another-coin-than-reserved" => Refused(SignerIntentMismatch), "another coin than reserved";
-        "coins-coin-of-stranger" => Refused(SignerIntentMismatch), "a coin of a stranger";
-        "coins-coin-more-than-reserved" => Refused(SignerIntentMismatch), "a coin more than reserved";
-        "coins-signatures-that-cover-nothing" => Refused(SignerIntentMismatch), "signatures that cover nothing";
-        "coins-script-path" => Refused(SignerIntentMismatch), "a script path";
-        "coins-lock-time" => Refused(SignerIntentMismatch), "a lock time";
-        "coins-another-version" => Refused(SignerIntentMismatch), "another version";
-        "coins-relative-lock" => Refused(SignerIntentMismatch), "a relative lock";
-        "coins-something-after-end" => Refused(SignerIntentMismatch), "something after the end";
-        "coins-no-transaction-at-all" => Refused(SignerIntentMismatch), "no transaction at all";
+    group! { "utxos", "An approved payment from UTXOs, whose transaction does something else":
+        "utxos-one-output-more" => Refused(SignerIntentMismatch), "one output more";
+        "utxos-two-outputs-of-change" => Refused(SignerIntentMismatch), "two outputs of change";
+        "utxos-unknown-script" => Refused(SignerIntentMismatch), "an output whose script nobody knows";
+        "utxos-refused-attempt-after-its-replacement" => Refused(AttemptState), "the refused attempt again, after the honest one that took its place";
+        "utxos-data-in-output" => Refused(SignerIntentMismatch), "data in an output";
+        "utxos-another-destination" => Refused(SignerIntentMismatch), "another destination";
+        "utxos-larger-amount" => Refused(SignerIntentMismatch), "a larger amount";
+        "utxos-smaller-amount" => Refused(SignerIntentMismatch), "a smaller amount";
+        "utxos-change-to-stranger" => Refused(SignerIntentMismatch), "change to a stranger";
+        "utxos-fee-above-max-fee-stated-below-it" => Refused(SignerIntentMismatch), "a fee above the max fee, stated below it";
+        "utxos-all-change-as-fee" => Refused(SignerIntentMismatch), "all change as fee";
+        "utxos-another-fee-than-stated" => Refused(SignerIntentMismatch), "another fee than stated";
+        "utxos-another-utxo-than-reserved" => Refused(SignerIntentMismatch), "another UTXO than reserved";
+        "utxos-utxo-of-stranger" => Refused(SignerIntentMismatch), "a UTXO of a stranger";
+        "utxos-utxo-more-than-reserved" => Refused(SignerIntentMismatch), "a UTXO more than reserved";
+        "utxos-signatures-that-cover-nothing" => Refused(SignerIntentMismatch), "signatures that cover nothing";
+        "utxos-script-path" => Refused(SignerIntentMismatch), "a script path";
+        "utxos-lock-time" => Refused(SignerIntentMismatch), "a lock time";
+        "utxos-another-version" => Refused(SignerIntentMismatch), "another version";
+        "utxos-relative-lock" => Refused(SignerIntentMismatch), "a relative lock";
+        "utxos-something-after-end" => Refused(SignerIntentMismatch), "something after the end";
+        "utxos-no-transaction-at-all" => Refused(SignerIntentMismatch), "no transaction at all";
     },
     group! { "account", "An approved payment from an account, whose transaction does something else":
         "account-another-chain-id" => Refused(SignerIntentMismatch), "another chain id";
@@ -64,7 +64,7 @@ pub(super) const GROUPS: &[Group] = &[
         "replacement-that-pays-more" => Refused(SignerIntentMismatch), "a replacement that pays more";
         "replacement-whose-change-is-strangers" => Refused(SignerIntentMismatch), "a replacement whose change is a stranger's";
         "replacement-with-output-more" => Refused(SignerIntentMismatch), "a replacement with an output more";
-        "replacement-of-another-coin" => Refused(SignerIntentMismatch), "a replacement of another coin";
+        "replacement-of-another-utxo" => Refused(SignerIntentMismatch), "a replacement of another UTXO";
         "replacement-above-max-fee-stated-below-it" => Refused(SignerIntentMismatch), "a replacement above the max fee, stated below it";
         "replacement-that-returns-everything" => Refused(SignerIntentMismatch), "a replacement that returns everything";
     },
@@ -86,7 +86,7 @@ pub(super) const GROUPS: &[Group] = &[
     },
     group! { "cancel", "What is called a cancellation and is none":
         "cancel-without-quorum" => Stops(TransferState), "a cancellation of a signed payment that no quorum asked for";
-        "cancel-and-pay-again-from-another-coin" => Stops(Cancellation), "the account's next payment, which is valid without the cancellation";
+        "cancel-and-pay-again-from-another-utxo" => Stops(Cancellation), "the account's next payment, which is valid without the cancellation";
         "cancel-that-pays" => Refused(SignerIntentMismatch), "a cancellation that pays";
         "cancel-to-stranger" => Refused(SignerIntentMismatch), "a cancellation to a stranger";
         "cancel-with-another-account-nonce" => Refused(SignerIntentMismatch), "a cancellation with another account nonce";
@@ -104,17 +104,17 @@ pub(super) const GROUPS: &[Group] = &[
         "cosigners-one-output-more" => Refused(SignerIntentMismatch), "one output more";
         "cosigners-change-to-stranger" => Refused(SignerIntentMismatch), "change to a stranger";
         "cosigners-change-at-an-address-that-log-does-not-know" => Refused(SignerIntentMismatch), "change at an address of the wallet that the log does not know";
-        "cosigners-coin-that-is-not-there" => Refused(SignerIntentMismatch), "a coin that is not there";
-        "cosigners-descriptor-with-a-strangers-key" => Refused(SignerIntentMismatch), "a coin of another wallet: a stranger's key in a cosigner's place";
-        "cosigners-descriptor-with-a-key-more" => Refused(SignerIntentMismatch), "a coin of another wallet: the same keys and a stranger's";
+        "cosigners-utxo-that-is-not-there" => Refused(SignerIntentMismatch), "a UTXO that is not there";
+        "cosigners-descriptor-with-a-strangers-key" => Refused(SignerIntentMismatch), "a UTXO of another wallet: a stranger's key in a cosigner's place";
+        "cosigners-descriptor-with-a-key-more" => Refused(SignerIntentMismatch), "a UTXO of another wallet: the same keys and a stranger's";
         "cosigners-another-descriptor-named" => Refused(SignerIntentMismatch), "another descriptor named in the bytes";
         "cosigners-no-descriptor-named" => Refused(SignerIntentMismatch), "no descriptor named in the bytes";
-        "cosigners-amount-of-coin-lied-about" => Refused(SignerIntentMismatch), "a coin said to be worth more than it is";
+        "cosigners-amount-of-utxo-lied-about" => Refused(SignerIntentMismatch), "a UTXO said to be worth more than it is";
         "cosigners-lock-time" => Refused(SignerIntentMismatch), "a lock time";
         "cosigners-relative-lock" => Refused(SignerIntentMismatch), "a relative lock";
         "cosigners-single-keys-transaction" => Refused(SignerIntentMismatch), "a transaction as a single key signs it";
-        "cosigners-no-previous-transaction" => Refused(SignerIntentMismatch), "without the transaction that made the coin";
-        "cosigners-another-previous-transaction" => Refused(SignerIntentMismatch), "another transaction as the one that made the coin";
+        "cosigners-no-previous-transaction" => Refused(SignerIntentMismatch), "without the transaction that made the UTXO";
+        "cosigners-another-previous-transaction" => Refused(SignerIntentMismatch), "another transaction as the one that made the UTXO";
         "cosigners-signatures-that-cover-one-output" => Refused(SignerIntentMismatch), "signatures that cover one output";
         "cosigners-another-witness-script" => Refused(SignerIntentMismatch), "another witness script";
         "cosigners-signatures-that-cover-no-output" => Refused(SignerIntentMismatch), "signatures that cover no output";
@@ -125,7 +125,7 @@ pub(super) const GROUPS: &[Group] = &[
         "cosigners-signer-without-a-part" => Refused(SignerNotInSet), "a signer asked that has no part in it";
         "cosigners-part-asked-for-twice" => NothingMore, "the same part asked for twice";
         "cosigners-part-asked-for-after-a-restart" => NothingMore, "the same part asked for after a restart";
-        "cosigners-coin-of-another-transfer" => Refused(SignerIntentMismatch), "a coin more, which another transfer spends";
+        "cosigners-utxo-of-another-transfer" => Refused(SignerIntentMismatch), "a UTXO more, which another transfer spends";
         "cosigners-transaction-of-a-shared-wallet-for-one-key" => Refused(SignerIntentMismatch), "a multisig transaction for a wallet of one key";
     },
     group! { "batch", "A batch of approved payments that does something else, or pays one twice":

@@ -108,13 +108,13 @@ fn freeze_and_lift(ledger: &mut TestLedger, wallet: WalletId) {
 fn rotate_away(cluster: &mut Cluster, successor: &TestWallet) {
     let old = cluster.create_wallet(Network::LITECOIN_REGTEST);
     rotate(&mut cluster.ledger, rotation(&old, successor));
-    let coin = old.fund(&mut cluster.ledger);
-    let requested = sweep(&cluster.ledger, &old, successor, &coin);
+    let utxo = old.fund(&mut cluster.ledger);
+    let requested = sweep(&cluster.ledger, &old, successor, &utxo);
     let transfer = requested.intent.transfer;
     let to = requested.intent.destination.clone();
     cluster.ledger.run(Command::RequestMove(requested));
-    let attempt = old.attempt(bytes(&old, &coin, &to), FEE);
-    let spends = Spends::Utxos(vec![coin.outpoint]);
+    let attempt = old.attempt(bytes(&old, &utxo, &to), FEE);
+    let spends = Spends::Utxos(vec![utxo.outpoint]);
     cluster.ledger.run(Command::AuthorizeAttempt { transfer, attempt, spends });
 }
 

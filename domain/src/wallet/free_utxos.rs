@@ -31,7 +31,7 @@ struct ByAmount {
 const MAX_INPUTS: usize = 2_000;
 
 /// How many UTXOs a payment can choose from besides those that it needs, to avoid change.
-const EXTRA_COINS: usize = 100;
+const EXTRA_UTXOS: usize = 100;
 
 /// Where the UTXOs with this amount begin in the order by amount.
 fn first_with(amount: Amount) -> (Reverse<Amount>, OutPoint) {
@@ -56,20 +56,20 @@ impl ByAmount {
 impl FreeUtxos {
     /// Builds each large map at once, which takes less memory than inserting one UTXO after the other. Returns `None`
     /// if a sum would be above 2^128.
-    fn from_list(coins: Vec<Utxo>) -> Option<Self> {
-        let sum = |sum: Amount, coin: &Utxo| sum.checked_add(coin.amount);
-        let by_amount = |coin: &Utxo| (Reverse(coin.amount), coin.outpoint.clone());
+    fn from_list(utxos: Vec<Utxo>) -> Option<Self> {
+        let sum = |sum: Amount, utxo: &Utxo| sum.checked_add(utxo.amount);
+        let by_amount = |utxo: &Utxo| (Reverse(utxo.amount), utxo.outpoint.clone());
         let native = ByAmount {
-            sum: coins.iter().try_fold(Amount::ZERO, sum)?,
-            largest_first: coins.iter().map(by_amount).collect(),
+            sum: utxos.iter().try_fold(Amount::ZERO, sum)?,
+            largest_first: utxos.iter().map(by_amount).collect(),
         };
         let mut tokens: BTreeMap<Asset, ByAmount> = BTreeMap::new();
-        for coin in &coins {
-            for (asset, amount) in &coin.tokens {
-                tokens.entry(*asset).or_default().insert(*amount, &coin.outpoint)?;
+        for utxo in &utxos {
+            for (asset, amount) in &utxo.tokens {
+                tokens.entry(*asset).or_default().insert(*amount, &utxo.outpoint)?;
             }
         }
-        let by_outpoint = coins.into_iter().map(|coin| (coin.outpoint.clone(), coin)).collect();
+        let by_outpoint = utxos.into_iter().map(|utxo| (utxo.outpoint.clone(), utxo)).collect();
         Some(Self { by_outpoint, native, tokens })
     }
 
@@ -80,7 +80,7 @@ impl FreeUtxos {
 
     /// What all UTXOs have of an asset together.
     pub fn sum(&self, asset: Asset) -> Amount {
-        self.by_amount(asset).map_or(Amount::ZERO, |coins| coins.sum)
+        self.by_amount(asset).map_or(Amount::ZERO, |utxos| utxos.sum)
     }
 
     /// The tokens that any UTXO has.
@@ -90,15 +90,15 @@ impl FreeUtxos {
 
     /// The UTXOs with the most native coins first.
     pub fn largest_first(&self) -> impl Iterator<Item = &Utxo> {
-        self.coins(self.native.largest_first.iter())
+        self.utxos(self.native.largest_first.iter())
     }
 
     /// The UTXOs with more native coins than this, the smallest first.
     pub fn smallest_above(&self, amount: Amount) -> impl Iterator<Item = &Utxo> {
-        self.coins(self.native.largest_first.range(..first_with(amount)).rev())
+        self.utxos(self.native.largest_first.range(..first_with(amount)).rev())
     }
 
-    fn coins<'a>(
+    fn utxos<'a>(
         &'a self,
         outpoints_by_amount: impl Iterator<Item = &'a (Reverse<Amount>, OutPoint)>,
     ) -> impl Iterator<Item = &'a Utxo> {
@@ -115,72 +115,72 @@ impl FreeUtxos {
         needed: &BTreeSet<&Txid>,
     ) -> Result<Self, Refusal> {
         let mut chosen = Self::default();
-        let mut choose = |coin: &Utxo| {
-            if !chosen.contains_key(&coin.outpoint) {
-                chosen.insert(coin.clone());
+        let mut choose = |utxo: &Utxo| {
+            if !chosen.contains_key(&utxo.outpoint) {
+                chosen.insert(utxo.clone());
             }
         };
         if let Some(internal) = request.internal.as_ref().filter(|_| request.is_automatic()) {
-            let requested_coins = internal.utxos.iter().filter_map(|outpoint| self.get(outpoint));
-            requested_coins.for_each(choose);
+            let requested_utxos = internal.utxos.iter().filter_map(|outpoint| self.get(outpoint));
+            requested_utxos.for_each(choose);
             return Ok(chosen);
         }
         let first_output_of = |id: &&Txid| {
             let output = |vout| OutPoint { txid: (*id).clone(), vout };
-            self.range(output(0)..=output(u32::MAX)).map(|(_, coin)| coin).next()
+            self.range(output(0)..=output(u32::MAX)).map(|(_, utxo)| utxo).next()
         };
         needed.iter().filter_map(first_output_of).for_each(&mut choose);
         for (asset, max_amount) in request.intent.set_aside()? {
-            let Some(coins) = self.by_amount(asset) else { continue };
+            let Some(utxos) = self.by_amount(asset) else { continue };
             let mut sum = Amount::ZERO;
             let covering =
-                coins.largest_first.iter().take(MAX_INPUTS).take_while(|(Reverse(amount), _)| {
+                utxos.largest_first.iter().take(MAX_INPUTS).take_while(|(Reverse(amount), _)| {
                     let is_needed = sum < max_amount;
                     sum = sum.saturating_add(*amount);
                     is_needed
                 });
-            let count = covering.count().saturating_add(EXTRA_COINS);
-            self.coins(coins.largest_first.iter().take(count)).for_each(&mut choose);
+            let count = covering.count().saturating_add(EXTRA_UTXOS);
+            self.utxos(utxos.largest_first.iter().take(count)).for_each(&mut choose);
         }
-        if let Some(coins) = self.by_amount(request.intent.asset) {
-            let smaller = coins.largest_first.range(first_with(request.intent.amount)..);
-            self.coins(smaller.take(EXTRA_COINS)).for_each(choose);
+        if let Some(utxos) = self.by_amount(request.intent.asset) {
+            let smaller = utxos.largest_first.range(first_with(request.intent.amount)..);
+            self.utxos(smaller.take(EXTRA_UTXOS)).for_each(choose);
         }
         Ok(chosen)
     }
 
     /// Whether the sums stay below 2^128 with this UTXO.
-    pub(super) fn has_room_for(&self, coin: &Utxo) -> bool {
+    pub(super) fn has_room_for(&self, utxo: &Utxo) -> bool {
         let fits = |asset: &Asset, amount| self.sum(*asset).checked_add(amount).is_some();
-        self.native.sum.checked_add(coin.amount).is_some()
-            && coin.tokens.iter().all(|(asset, amount)| fits(asset, *amount))
+        self.native.sum.checked_add(utxo.amount).is_some()
+            && utxo.tokens.iter().all(|(asset, amount)| fits(asset, *amount))
     }
 
     /// Returns `None` and changes nothing if the UTXO is here already, or a sum would be above 2^128.
-    pub(super) fn insert(&mut self, coin: Utxo) -> Option<()> {
-        if self.by_outpoint.contains_key(&coin.outpoint) || !self.has_room_for(&coin) {
+    pub(super) fn insert(&mut self, utxo: Utxo) -> Option<()> {
+        if self.by_outpoint.contains_key(&utxo.outpoint) || !self.has_room_for(&utxo) {
             return None;
         }
-        self.native.insert(coin.amount, &coin.outpoint)?;
-        for (asset, amount) in &coin.tokens {
-            self.tokens.entry(*asset).or_default().insert(*amount, &coin.outpoint)?;
+        self.native.insert(utxo.amount, &utxo.outpoint)?;
+        for (asset, amount) in &utxo.tokens {
+            self.tokens.entry(*asset).or_default().insert(*amount, &utxo.outpoint)?;
         }
-        self.by_outpoint.insert(coin.outpoint.clone(), coin);
+        self.by_outpoint.insert(utxo.outpoint.clone(), utxo);
         Some(())
     }
 
     /// Returns `None` if the UTXO isn't here.
     pub(super) fn remove(&mut self, outpoint: &OutPoint) -> Option<Utxo> {
-        let coin = self.by_outpoint.remove(outpoint)?;
-        self.native.remove(coin.amount, outpoint)?;
-        for (asset, amount) in &coin.tokens {
-            let coins = self.tokens.get_mut(asset)?;
-            coins.remove(*amount, outpoint)?;
-            if coins.largest_first.is_empty() {
+        let utxo = self.by_outpoint.remove(outpoint)?;
+        self.native.remove(utxo.amount, outpoint)?;
+        for (asset, amount) in &utxo.tokens {
+            let utxos = self.tokens.get_mut(asset)?;
+            utxos.remove(*amount, outpoint)?;
+            if utxos.largest_first.is_empty() {
                 self.tokens.remove(asset);
             }
         }
-        Some(coin)
+        Some(utxo)
     }
 }
 
@@ -200,8 +200,8 @@ impl Serialize for FreeUtxos {
 
 impl<'de> Deserialize<'de> for FreeUtxos {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let coins = Vec::<Utxo>::deserialize(deserializer)?;
-        Self::from_list(coins)
+        let utxos = Vec::<Utxo>::deserialize(deserializer)?;
+        Self::from_list(utxos)
             .ok_or_else(|| D::Error::custom("the UTXOs are more than 2^128 base units"))
     }
 }
@@ -212,7 +212,7 @@ mod tests {
     use crate::{AccountId, AddressPath, AssetAmounts, Intent, Network, TransferId, WalletId};
     use uuid::Uuid;
 
-    fn coin(units: u128) -> Utxo {
+    fn utxo(units: u128) -> Utxo {
         let outpoint = OutPoint { txid: format!("{units:064x}").into(), vout: 0 };
         Utxo::new(outpoint, Amount::new(units), AddressPath::OWN)
     }
@@ -256,14 +256,14 @@ mod tests {
     fn a_payment_is_planned_with_few_utxos_of_a_wallet_with_many() {
         let mut free = FreeUtxos::default();
         for units in 1..=5_000 {
-            free.insert(coin(units)).unwrap();
+            free.insert(utxo(units)).unwrap();
         }
-        let needed = coin(7).outpoint.txid;
+        let needed = utxo(7).outpoint.txid;
         let chosen = free.for_transfer(&payment(1_000), &[&needed].into()).unwrap();
         // The largest covers it. There are also 100 extra ones, 100 up to its amount, and the needed one.
         assert_eq!(chosen.len(), 202);
         for units in [5_000, 1_000, 7] {
-            assert!(chosen.contains_key(&coin(units).outpoint), "{units}");
+            assert!(chosen.contains_key(&utxo(units).outpoint), "{units}");
         }
         let chosen = free.for_transfer(&payment(20_000_000), &BTreeSet::new()).unwrap();
         assert_eq!(chosen.len(), 2_100, "more than a transaction can spend");
@@ -275,8 +275,8 @@ mod tests {
         let mut free = FreeUtxos::default();
         for units in 1..=5_000 {
             let tokens = [(usdx, Amount::new(units))].into_iter().filter(|_| units <= 300);
-            let coin = Utxo { tokens: tokens.collect::<AssetAmounts>(), ..coin(units) };
-            free.insert(coin).unwrap();
+            let utxo = Utxo { tokens: tokens.collect::<AssetAmounts>(), ..utxo(units) };
+            free.insert(utxo).unwrap();
         }
         let mut request = payment(500);
         request.intent.asset = usdx;
@@ -284,7 +284,7 @@ mod tests {
         // Two have enough of the token, and one pays the fee. There are 100 extra ones for each.
         assert_eq!(chosen.len(), 203);
         for units in [5_000, 300, 299] {
-            assert!(chosen.contains_key(&coin(units).outpoint), "{units}");
+            assert!(chosen.contains_key(&utxo(units).outpoint), "{units}");
         }
         let snapshot = serde_json::to_string(&free).unwrap();
         assert_eq!(serde_json::from_str::<FreeUtxos>(&snapshot).unwrap(), free);
@@ -299,21 +299,21 @@ mod tests {
     fn utxos_are_in_the_order_of_their_amounts() {
         let mut free = FreeUtxos::default();
         for units in [5, 9, 1, 7] {
-            free.insert(coin(units)).unwrap();
+            free.insert(utxo(units)).unwrap();
         }
-        free.remove(&coin(7).outpoint).unwrap();
-        let units = |coin: &Utxo| coin.amount.units();
+        free.remove(&utxo(7).outpoint).unwrap();
+        let units = |utxo: &Utxo| utxo.amount.units();
         assert_eq!(free.largest_first().map(units).collect::<Vec<_>>(), [9, 5, 1]);
         assert_eq!(free.smallest_above(Amount::new(1)).map(units).collect::<Vec<_>>(), [5, 9]);
         assert_eq!(free.sum(Network::LITECOIN_REGTEST.native_asset()), Amount::new(15));
-        assert_eq!(free.insert(coin(5)), None, "it is there already");
+        assert_eq!(free.insert(utxo(5)), None, "it is there already");
     }
 
     #[test]
     fn a_utxo_that_is_inserted_twice_counts_once() {
         let mut free = FreeUtxos::default();
-        free.insert(coin(5)).unwrap();
-        assert_eq!(free.insert(coin(5)), None);
+        free.insert(utxo(5)).unwrap();
+        assert_eq!(free.insert(utxo(5)), None);
         assert_eq!(free.sum(Network::LITECOIN_REGTEST.native_asset()), Amount::new(5));
     }
 }

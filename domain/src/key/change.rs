@@ -8,7 +8,7 @@
 use super::{
     ActiveKey, ChangeApproved, ChangeFailed, ChangeRequested, ChangeRetried, EpochAdvanced,
     EpochConfirmed, KeyChange, KeyEvent, KeyScheme, Protocol, RoundPublished,
-    making::publish_round,
+    keygen::publish_round,
 };
 use crate::{Bytes, ErrorCode, ProposalId, Refusal, SignerId, UserId};
 use serde::{Deserialize, Serialize};

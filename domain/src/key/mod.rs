@@ -6,7 +6,7 @@ mod backup;
 mod change;
 mod command;
 mod event;
-mod making;
+mod keygen;
 mod plan;
 mod proof;
 mod protocol;

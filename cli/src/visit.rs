@@ -132,7 +132,7 @@ impl VisitExport {
             .context("the server sent a malformed checkpoint")?;
         let mut medium = Medium { out, due, entries: Vec::new(), bytes: 0, position: after };
         let failed = |error| cant_write(path, error);
-        medium.write_covered_checkpoints().map_err(failed)?;
+        medium.write_due_checkpoints().map_err(failed)?;
         while !medium.due.is_empty() {
             let page =
                 server_client.get(&format!("/events?limit=500&after={}", medium.position)).await?;
@@ -174,11 +174,11 @@ impl<W: Write> Medium<W> {
         if self.entries.len() >= MAX_BATCH_ENTRIES || self.bytes >= MAX_BATCH_BYTES {
             self.write_entries()?;
         }
-        self.write_covered_checkpoints()
+        self.write_due_checkpoints()
     }
 
     /// Writes the checkpoints whose entries are all there.
-    fn write_covered_checkpoints(&mut self) -> io::Result<()> {
+    fn write_due_checkpoints(&mut self) -> io::Result<()> {
         while let Some((_, checkpoint)) = self.due.pop_front_if(|(size, _)| *size <= self.position)
         {
             self.write_entries()?;
@@ -213,7 +213,7 @@ mod tests {
         let mut out = Vec::new();
         let mut medium =
             Medium { out: &mut out, due: due.into(), entries: Vec::new(), bytes: 0, position: 2 };
-        medium.write_covered_checkpoints().unwrap();
+        medium.write_due_checkpoints().unwrap();
         for number in 3..=5 {
             let entry = LogEntry { entry: number.to_string(), payload: String::new() };
             medium.add(entry).unwrap();

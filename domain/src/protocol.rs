@@ -221,7 +221,7 @@ pub enum SignerResponse {
         size: u64,
     },
     /// The signer accepts the checkpoint.
-    Covered {
+    Witnessed {
         /// How many entries of the signer's log more than half of the witnesses cover now.
         size: u64,
     },

@@ -268,7 +268,7 @@ rules! {
     /// The key is not active, or is quarantined.
     SignerKey = "signer-key",
     /// No checkpoint with enough cosignatures covers the entries that the order depends on.
-    SignerNotCovered = "signer-not-covered",
+    SignerNotWitnessed = "signer-not-witnessed",
     /// Too few of the cosignatures over these entries are recent enough.
     SignerCheckpointStale = "signer-checkpoint-stale",
     /// The checkpoint doesn't fit the signer's log, or lacks a signature.

@@ -28,7 +28,7 @@ pub use crate::pinned::TrustAnchor;
 use crate::{
     Failure,
     arrivals::{Arrival, ArrivalMark, Arrivals, KnownArrivals},
-    coverage::WitnessProgress,
+    witness_progress::WitnessProgress,
     evidence::RequiredPositions,
     log_copy::{LogCopy, LogCopyError},
     pinned::{check_genesis, check_rollback},
@@ -90,7 +90,7 @@ pub struct Follower {
     snapshot_end: Position,
     roots: Roots,
     /// The newest cosignature of each witness.
-    coverage: WitnessProgress,
+    witness_progress: WitnessProgress,
     /// The rollback that this signer's operator accepted.
     rolled_back: Option<LogRolledBack>,
     pinned: TrustAnchor,
@@ -191,7 +191,7 @@ impl Follower {
             replayed,
             snapshot_end: snapshot_head.position,
             roots,
-            coverage: WitnessProgress::default(),
+            witness_progress: WitnessProgress::default(),
             rolled_back,
             pinned,
             unwritten_bytes: 0,
@@ -316,7 +316,7 @@ impl Follower {
         }
         self.roots.push(recorded.head.leaf);
         if recorded.events.iter().any(|(_, event)| changes_witnesses(event)) {
-            self.coverage.forget();
+            self.witness_progress.forget();
         }
         Ok(())
     }
@@ -356,16 +356,16 @@ impl Follower {
 
     /// Notes a valid checkpoint of this log. Returns how many entries more than half of the
     /// witnesses have cosigned.
-    pub fn cover(
+    pub fn accept_checkpoint(
         &mut self,
         counting: &WitnessedCheckpoint,
         now: Timestamp,
     ) -> Result<u64, FollowError> {
         self.check_running()?;
-        self.coverage.note(counting.head().size, counting.cosigners(), now);
+        self.witness_progress.note(counting.head().size, counting.cosigners(), now);
         // Any two checkpoints have 1 witness in common if each has more than half of them.
         let majority = self.replayed.audited.state().governance.in_force()?.cosignatures(1);
-        Ok(self.coverage.size(majority))
+        Ok(self.witness_progress.size(majority))
     }
 
     /// Checks that enough witnesses have cosigned the entry, however long ago. `overlap` is how
@@ -374,7 +374,7 @@ impl Follower {
     /// cheat.
     pub fn require_cosigned(&self, position: u64, overlap: u16) -> Result<(), Refusal> {
         let governance = self.replayed.audited.state().governance.in_force()?;
-        self.coverage.require_witnesses(position, governance.cosignatures(overlap))
+        self.witness_progress.require_witnesses(position, governance.cosignatures(overlap))
     }
 
     /// Like [`Self::require_cosigned`], but the cosignatures must be recent. Needed before a key is
@@ -392,7 +392,7 @@ impl Follower {
         } else {
             governance.witnessing.max_age_s
         };
-        self.coverage.require_recent_witnesses(
+        self.witness_progress.require_recent_witnesses(
             position,
             governance.cosignatures(overlap),
             now,

@@ -49,7 +49,7 @@ pub mod backup;
 pub mod check;
 pub mod config;
 pub mod cosigner;
-pub mod coverage;
+pub mod witness_progress;
 #[cfg(feature = "threshold-ecdsa")]
 pub mod dkls;
 pub mod enclave;

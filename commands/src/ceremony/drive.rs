@@ -85,7 +85,7 @@ impl Ceremonies {
         if self.bus.read(|state| state.keys.get(&key).and_then(Key::plan).is_none()) {
             return Err(Stop::Wait("the key's ceremony is over".to_owned()));
         }
-        let at_least = self.checkpoints.cover_log_for(key).await;
+        let at_least = self.checkpoints.wait_for_witnessed_head(key).await;
         let at_least = at_least.map_err(|error| Stop::Wait(error.to_string()))?;
         self.signers.order(signer, &order, at_least).await.map_err(|error| {
             let is_malformed = matches!(error, SignerCallError::Malformed { .. });

@@ -49,12 +49,12 @@ pub struct CheckpointSettings {
     /// A checkpoint is made earlier if this many entries have none.
     pub entries: u64,
     /// How long callers wait until a checkpoint covers their entry.
-    pub cover_timeout: Duration,
+    pub witness_timeout: Duration,
 }
 
 impl Default for CheckpointSettings {
     fn default() -> Self {
-        Self { every: Duration::from_secs(1), entries: 256, cover_timeout: Duration::from_secs(5) }
+        Self { every: Duration::from_secs(1), entries: 256, witness_timeout: Duration::from_secs(5) }
     }
 }
 
@@ -155,7 +155,7 @@ impl Checkpoints {
         }
         let count = shared.board.news().borrow().cosigners(position, since);
         let reason = describe_missing(count, needed, &shared.health.now().silent);
-        Err(shared.uncovered(position, reason))
+        Err(shared.not_witnessed(position, reason))
     }
 
     /// Waits until signers would use the key for an order that depends on the entry.
@@ -168,7 +168,7 @@ impl Checkpoints {
     }
 
     /// Like [`Self::wait_for_witnesses`], for the log's last entry. Returns its position.
-    pub(crate) async fn cover_log_for(&self, key: KeyId) -> Result<u64, NotWitnessed> {
+    pub(crate) async fn wait_for_witnessed_head(&self, key: KeyId) -> Result<u64, NotWitnessed> {
         let position = self.0.bus.log().head().position.get();
         self.wait_for_witnesses(key, position).await.map(|()| position)
     }
@@ -189,7 +189,7 @@ impl Checkpoints {
         let reached = shared.reach(position, shared.on_disk.subscribe(), covers).await?;
         let published = self.published().filter(|_| reached);
         published
-            .ok_or_else(|| shared.uncovered(position, "witnesses are still being asked".to_owned()))
+            .ok_or_else(|| shared.not_witnessed(position, "witnesses are still being asked".to_owned()))
     }
 
     /// The newest checkpoint on disk.
@@ -228,7 +228,7 @@ impl Shared {
     }
 
     /// The number of entries that the newest checkpoint covers.
-    fn covered(&self) -> u64 {
+    fn witnessed_size(&self) -> u64 {
         let newest = self.board.newest();
         // A checkpoint from before a rollback has another origin.
         let current = newest.filter(|newest| self.origin().as_ref() == Some(&newest.origin));
@@ -251,7 +251,7 @@ impl Shared {
         if !is_enough(&news.borrow()) {
             self.request(Item::Round);
         }
-        let reached = timeout(self.settings.cover_timeout, news.wait_for(is_enough)).await;
+        let reached = timeout(self.settings.witness_timeout, news.wait_for(is_enough)).await;
         Ok(matches!(reached, Ok(Ok(_))))
     }
 
@@ -261,7 +261,7 @@ impl Shared {
         let _ = self.requests.send(item);
     }
 
-    fn uncovered(&self, position: u64, reason: String) -> NotWitnessed {
+    fn not_witnessed(&self, position: u64, reason: String) -> NotWitnessed {
         NotWitnessed { position, reason: self.health.now().trouble.unwrap_or(reason) }
     }
 }

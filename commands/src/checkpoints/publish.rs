@@ -97,26 +97,26 @@ impl Publisher {
         let Shared { bus, settings, health, wanted_position, waiting_callers, started, .. } =
             &*self.0;
         let end = bus.log().head().position.get();
-        let covered = self.0.covered();
-        let uncovered = end.saturating_sub(covered);
+        let witnessed_size = self.0.witnessed_size();
+        let unwitnessed = end.saturating_sub(witnessed_size);
         // A caller can wait although its entry is covered, because it needs more or newer cosignatures.
         let needs_cosignatures = waiting_callers.load(Ordering::Relaxed) > 0;
         let since_last = last.unwrap_or(*started).elapsed();
         let asks_silent = since_last >= SILENT_INTERVAL && !health.now().silent.is_empty();
-        if uncovered == 0 && !needs_cosignatures && !asks_silent {
+        if unwitnessed == 0 && !needs_cosignatures && !asks_silent {
             return Ok(Next::Wait(Wait::new("new entries")));
         }
         // New entries wait for the next regular round, unless a caller needs one of them now, or
         // there are many.
-        let needs_new_entry = wanted_position.load(Ordering::Relaxed).min(end) > covered;
+        let needs_new_entry = wanted_position.load(Ordering::Relaxed).min(end) > witnessed_size;
         let every =
             if needs_cosignatures { settings.every.min(RENEWAL_INTERVAL) } else { settings.every };
         let delay = every.saturating_sub(since_last);
-        if !needs_new_entry && uncovered < settings.entries && !delay.is_zero() {
+        if !needs_new_entry && unwitnessed < settings.entries && !delay.is_zero() {
             return Ok(Next::Wait(Wait::new("the next round").until(after(bus.now(), delay))));
         }
         // A round takes about as much processor time as a whole withdrawal. So on a busy log, more callers share it.
-        if let Some(pause) = gathering_time(uncovered).checked_sub(since_last) {
+        if let Some(pause) = gathering_time(unwitnessed).checked_sub(since_last) {
             sleep(pause).await;
         }
         let policy = match self.0.policy() {

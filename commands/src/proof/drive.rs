@@ -146,7 +146,7 @@ impl Proofs {
                  and run an admitted build"
             ))
         })?;
-        let at_least = self.checkpoints.cover_log_for(key).await.map_err(wait)?;
+        let at_least = self.checkpoints.wait_for_witnessed_head(key).await.map_err(wait)?;
         let signature = if active.plan.protocol.scheme() == KeyScheme::Threshold {
             let payloads = vec![payload];
             let session =

@@ -203,5 +203,5 @@ pub(crate) const fn is_temporary(rule: ErrorCode) -> bool {
 /// Whether a signer refuses only because it needs more or newer cosignatures. Then the same order
 /// can be repeated.
 pub(crate) const fn wants_checkpoint(rule: ErrorCode) -> bool {
-    matches!(rule, ErrorCode::SignerNotCovered | ErrorCode::SignerCheckpointStale)
+    matches!(rule, ErrorCode::SignerNotWitnessed | ErrorCode::SignerCheckpointStale)
 }

@@ -277,7 +277,7 @@ impl Conversation<'_> {
     async fn send_checkpoint(&self, checkpoint: &CosignedCheckpoint) -> Result<bool, SessionEnd> {
         let order = SignerRequest::Checkpoint { checkpoint: checkpoint.text.clone() };
         match self.link.request(&order).await {
-            Ok(SignerResponse::Covered { .. }) => Ok(true),
+            Ok(SignerResponse::Witnessed { .. }) => Ok(true),
             Ok(SignerResponse::Refused(refusal)) if has_other_log(refusal.rule) => {
                 Err(SessionEnd::OtherLog(refusal.to_string()))
             }

@@ -155,7 +155,7 @@ impl Cluster {
                         reply,
                         SignerResponse::Status { .. }
                             | SignerResponse::Cosigned { .. }
-                            | SignerResponse::Covered { .. }
+                            | SignerResponse::Witnessed { .. }
                     ),
                     "{reply:?}"
                 );

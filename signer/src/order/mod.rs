@@ -221,7 +221,7 @@ impl Signer {
             SignerRequest::Cosign { old, proof, checkpoint } => {
                 self.cosign(old, &proof, &checkpoint)
             }
-            SignerRequest::Checkpoint { checkpoint } => self.cover(&checkpoint),
+            SignerRequest::Checkpoint { checkpoint } => self.accept_checkpoint(&checkpoint),
         };
         match result {
             Ok(reply) => reply,

@@ -65,7 +65,7 @@ impl Signer {
 
     /// Remembers the witnesses' cosignatures of a checkpoint, so that orders can rely on its
     /// entries.
-    pub(super) fn cover(&self, checkpoint: &str) -> Result<SignerResponse, SignerRequestError> {
+    pub(super) fn accept_checkpoint(&self, checkpoint: &str) -> Result<SignerResponse, SignerRequestError> {
         let note = note(checkpoint)?;
         let mut follower = self.follower_mut();
         let policy = current_governance(&follower)?.majority_policy().map_err(unusable)?;
@@ -88,7 +88,7 @@ impl Signer {
             }
             None => require_own_tree(&follower, tree)?,
         }
-        let size = follower.cover(&witnessed, self.now())?;
+        let size = follower.accept_checkpoint(&witnessed, self.now())?;
         // The entries existed by then, even if this signer got them later. So waiting times that they
         // start may have begun earlier than it thought.
         let mark = ArrivalMark { position: tree.size, arrived_by: cosigned_at };
@@ -98,7 +98,7 @@ impl Signer {
         if is_news {
             self.signing_history.record_mark(mark)?;
         }
-        Ok(SignerResponse::Covered { size })
+        Ok(SignerResponse::Witnessed { size })
     }
 }
 

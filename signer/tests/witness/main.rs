@@ -10,7 +10,7 @@
 
 mod cold;
 mod cosigning;
-mod covering;
+mod required_witnesses;
 mod full_disk;
 mod home;
 mod rollbacks;

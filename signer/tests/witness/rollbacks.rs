@@ -86,9 +86,9 @@ fn a_log_rolls_back_to_where_its_quorum_decided() {
         &ask(&signer, &SignerRequest::Checkpoint { checkpoint: given_up }),
         ErrorCode::SignerCheckpoint,
     );
-    refused(&ask(&signer, &SignerRequest::BeginCeremony { key }), ErrorCode::SignerNotCovered);
+    refused(&ask(&signer, &SignerRequest::BeginCeremony { key }), ErrorCode::SignerNotWitnessed);
     let covered = ask(&signer, &SignerRequest::Checkpoint { checkpoint: ledger.witnessed_by(2) });
-    assert_eq!(covered, SignerResponse::Covered { size: ledger.size() });
+    assert_eq!(covered, SignerResponse::Witnessed { size: ledger.size() });
     drop(signer);
     let signer = home.reader_of(&ledger);
     let size = ledger.size();

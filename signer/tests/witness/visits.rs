@@ -422,7 +422,7 @@ fn a_log_that_is_too_old_or_lacks_witnesses_is_not_enough() {
     };
     let bring = |checkpoint: &str| bring(&home, &with(&home.ledger, checkpoint), TWO, "").0;
     refused_by(bring(&cosigned(25)), ErrorCode::SignerCheckpointStale);
-    refused_by(bring(&home.ledger.witnessed_by(1)), ErrorCode::SignerNotCovered);
+    refused_by(bring(&home.ledger.witnessed_by(1)), ErrorCode::SignerNotWitnessed);
     // A signer with a network would already refuse this one.
     bring(&cosigned(23)).unwrap();
 }

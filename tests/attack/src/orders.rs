@@ -258,7 +258,7 @@ impl Heist {
     }
 
     /// Shows a signer the current log and its newest checkpoint. If few have cosigned that, it also gets the one before.
-    pub(crate) fn cover(&mut self, signer: usize) {
+    pub(crate) fn send_checkpoint(&mut self, signer: usize) {
         self.show(signer);
         let log = self.log();
         let wanted = if self.audience().len() < self.hosts.len() { 2 } else { 1 };
@@ -363,13 +363,13 @@ impl Heist {
             self.witness();
         }
         for signer in &signers {
-            self.cover(*signer);
+            self.send_checkpoint(*signer);
         }
         let work = SessionPurpose::Attempt { transfer, attempt: attempts.current.attempt };
         let mut rounds = self.session(work, context.key, &signers);
         if rounds.as_ref().is_err_and(|signer| self.is_stolen(*signer)) {
             self.restore(0, 0);
-            self.cover(0);
+            self.send_checkpoint(0);
             rounds = self.session(work, context.key, &signers);
         }
         let rounds = rounds.ok()?;
@@ -440,7 +440,7 @@ impl Heist {
                     id,
                 )))
             } else {
-                self.cover(signer);
+                self.send_checkpoint(signer);
                 let reply = self.send(signer, &SignerRequest::Abstain { transfer });
                 self.count_reply("order to abstain", &reply);
                 let SignerResponse::Abstained { signature } = reply else { continue };

@@ -487,7 +487,7 @@ impl Heist {
         while self.log().state.keys[&key].existing().is_err() {
             round += 1;
             self.witness();
-            (0..3).for_each(|signer| self.cover(signer));
+            (0..3).for_each(|signer| self.send_checkpoint(signer));
             let order = |signer| {
                 self.round_order(
                     signer,
@@ -521,7 +521,7 @@ impl Heist {
             }
         }
         self.witness();
-        (0..2).for_each(|signer| self.cover(signer));
+        (0..2).for_each(|signer| self.send_checkpoint(signer));
         let log = self.log();
         let active = log.state.keys[&key].active().unwrap();
         let text = statement::proof_of_possession(self.cast.log, key, 1, &active.public_key);

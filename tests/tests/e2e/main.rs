@@ -22,7 +22,7 @@ mod cluster;
 #[cfg(test)]
 mod cold;
 #[cfg(test)]
-mod coverage;
+mod missing_witnesses;
 #[cfg(test)]
 mod crashes;
 #[cfg(test)]

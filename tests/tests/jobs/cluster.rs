@@ -162,7 +162,7 @@ impl SignerCluster {
     }
 
     /// Whether the kept checkpoint covers the whole log.
-    pub(crate) fn is_covered(&self, bus: &Bus) -> bool {
+    pub(crate) fn is_witnessed(&self, bus: &Bus) -> bool {
         let kept = self.log_signer.kept.lock().unwrap();
         // The lines of a checkpoint (C2SP tlog-checkpoint) begin with the log's name and its size.
         let size = kept.as_ref().and_then(|text| text.lines().nth(1));

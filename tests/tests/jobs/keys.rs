@@ -50,7 +50,7 @@ impl Scenario for CosignedCheckpoints {
         let are_well = |signers: &Signers| {
             signers.disconnected_signers().is_empty() && signers.unusable_keys().is_empty()
         };
-        connections.as_ref().is_some_and(are_well) && self.cluster.is_covered(bus)
+        connections.as_ref().is_some_and(are_well) && self.cluster.is_witnessed(bus)
     }
 
     async fn check(&self, _: &FaultyLog) {

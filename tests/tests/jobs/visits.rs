@@ -126,7 +126,7 @@ impl AirGappedSite {
             || self.worker.alerts().values().any(|open| open.alert.role == Role::KeyCustodian);
         let mut visits = 0;
         loop {
-            let is_due = || holds() || (is_awaited() && self.cluster.is_covered(bus));
+            let is_due = || holds() || (is_awaited() && self.cluster.is_witnessed(bus));
             until(&"a visit", &self.worker, is_due).await;
             if holds() {
                 return visits;
@@ -162,7 +162,7 @@ fn a_cold_wallet_gets_its_key_and_pays_by_visits_alone() {
         let returns = bus.read(|state| state.transfers[&late].attempts().unwrap().returns);
         assert_eq!(returns, Some(ReturnPurpose::Cancellation));
         // Somebody has opened the bag with the seed words.
-        until(&"a checkpoint", &site.worker, || site.cluster.is_covered(bus)).await;
+        until(&"a checkpoint", &site.worker, || site.cluster.is_witnessed(bus)).await;
         site.visit("2").await;
         let is_told = || site.worker.alerts().values().any(|open| open.alert.role == Role::Officer);
         until(&"an alert", &site.worker, is_told).await;

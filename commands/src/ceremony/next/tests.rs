@@ -85,7 +85,7 @@ fn the_server_waits_only_for_refusals_that_end_by_themselves() {
         let stop = stop_after_reply(A, SignerResponse::Refused(Refusal::new(*rule, "reason")));
         let passes = [
             ErrorCode::SignerLogBehind,
-            ErrorCode::SignerNotCovered,
+            ErrorCode::SignerNotWitnessed,
             ErrorCode::SignerCheckpointStale,
             ErrorCode::SignerClock,
         ];

@@ -28,7 +28,7 @@ pub(crate) fn on_demand() -> CheckpointSettings {
     CheckpointSettings {
         every: Duration::from_hours(1),
         entries: u64::MAX,
-        cover_timeout: Duration::from_mins(1),
+        witness_timeout: Duration::from_mins(1),
     }
 }
 

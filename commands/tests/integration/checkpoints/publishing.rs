@@ -21,7 +21,7 @@ fn often() -> CheckpointSettings {
 async fn a_majority_of_the_witnesses_is_enough_and_fewer_are_not() {
     let parts = PublisherParts::new().await;
     let publisher = parts
-        .publish(CheckpointSettings { cover_timeout: Duration::from_millis(200), ..on_demand() });
+        .publish(CheckpointSettings { witness_timeout: Duration::from_millis(200), ..on_demand() });
     parts.witnesses[0].set_mood(Mood::Away);
     let position = append(&parts.bus).await;
     publisher.wait_until_witnessed(position, 1).await.unwrap();
@@ -29,9 +29,9 @@ async fn a_majority_of_the_witnesses_is_enough_and_fewer_are_not() {
     assert_eq!((shown.head.size, shown.cosigners.len()), (position, 2));
     parts.witnesses[1].set_mood(Mood::Away);
     let next = append(&parts.bus).await;
-    let uncovered = publisher.wait_until_witnessed(next, 1).await.unwrap_err().to_string();
-    assert!(uncovered.contains("1 of 2 cosignatures"), "{uncovered}");
-    assert!(uncovered.contains("away"), "{uncovered}");
+    let unwitnessed = publisher.wait_until_witnessed(next, 1).await.unwrap_err().to_string();
+    assert!(unwitnessed.contains("1 of 2 cosignatures"), "{unwitnessed}");
+    assert!(unwitnessed.contains("away"), "{unwitnessed}");
     assert_eq!(parts.board.size(), position, "what counted before still does");
     let health = publisher.health();
     assert!(health.failed > 0 && health.trouble.is_some(), "{health:?}");
@@ -50,13 +50,13 @@ async fn a_majority_of_the_witnesses_is_enough_and_fewer_are_not() {
 async fn a_key_with_threshold_two_needs_one_more_witness() {
     let parts = PublisherParts::new().await;
     let publisher = parts
-        .publish(CheckpointSettings { cover_timeout: Duration::from_millis(200), ..on_demand() });
+        .publish(CheckpointSettings { witness_timeout: Duration::from_millis(200), ..on_demand() });
     parts.witnesses[0].set_mood(Mood::Away);
     let position = append(&parts.bus).await;
     publisher.wait_until_witnessed(position, 1).await.unwrap();
-    let uncovered = publisher.wait_until_witnessed(position, 2).await.unwrap_err().to_string();
-    assert!(uncovered.contains("2 of 3 cosignatures"), "{uncovered}");
-    assert!(uncovered.contains("away"), "{uncovered}");
+    let unwitnessed = publisher.wait_until_witnessed(position, 2).await.unwrap_err().to_string();
+    assert!(unwitnessed.contains("2 of 3 cosignatures"), "{unwitnessed}");
+    assert!(unwitnessed.contains("away"), "{unwitnessed}");
     drop(publisher);
     let publisher = parts.publish(often());
     parts.witnesses[0].set_mood(Mood::Willing);
@@ -202,7 +202,7 @@ async fn a_silent_witness_is_reported_until_it_is_back() {
 async fn too_few_witnesses_soon_raise_an_alert() {
     let parts = PublisherParts::new().await;
     let publisher =
-        parts.publish(CheckpointSettings { cover_timeout: Duration::from_millis(200), ..often() });
+        parts.publish(CheckpointSettings { witness_timeout: Duration::from_millis(200), ..often() });
     parts.witnesses[0].set_mood(Mood::Away);
     parts.witnesses[1].set_mood(Mood::Away);
     publisher.wait_until_witnessed(append(&parts.bus).await, 1).await.unwrap_err();
@@ -224,7 +224,7 @@ async fn too_few_witnesses_soon_raise_an_alert() {
 async fn a_false_cosignature_does_not_count() {
     let parts = PublisherParts::new().await;
     let publisher = parts
-        .publish(CheckpointSettings { cover_timeout: Duration::from_millis(200), ..on_demand() });
+        .publish(CheckpointSettings { witness_timeout: Duration::from_millis(200), ..on_demand() });
     parts.witnesses[0].set_mood(Mood::False);
     parts.witnesses[1].set_mood(Mood::Away);
     let position = append(&parts.bus).await;
@@ -277,7 +277,7 @@ async fn nobody_waits_for_an_entry_that_does_not_exist() {
 async fn a_witness_with_many_signatures_leaves_room_for_the_others() {
     let parts = PublisherParts::new().await;
     let publisher =
-        parts.publish(CheckpointSettings { cover_timeout: Duration::from_secs(5), ..on_demand() });
+        parts.publish(CheckpointSettings { witness_timeout: Duration::from_secs(5), ..on_demand() });
     parts.witnesses[0].set_mood(Mood::Chatty);
     for slow in &parts.witnesses[1..] {
         slow.set_answering(false);

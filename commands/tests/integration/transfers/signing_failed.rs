@@ -24,7 +24,7 @@ fn a_refusal_is_recorded_unless_temporary_or_about_the_log() {
         let failure = signer_failure(A, SignerResponse::Refused(refusal.clone()));
         let temporary = [
             ErrorCode::SignerLogBehind,
-            ErrorCode::SignerNotCovered,
+            ErrorCode::SignerNotWitnessed,
             ErrorCode::SignerCheckpointStale,
             ErrorCode::SignerProtocol,
             ErrorCode::SignerClock,

@@ -63,7 +63,7 @@ fn freeze_vault(ledger: &mut TestLedger) {
 fn confirm_dates(cluster: &Cluster, ledger: &TestLedger) {
     let witnesses = 0..ledger.witness_count();
     let order = ledger.witnessed_then(ledger.size(), witnesses, ledger.now.plus_seconds(1));
-    assert!(matches!(cluster.reader(HSM).ask(&order), SignerResponse::Covered { .. }));
+    assert!(matches!(cluster.reader(HSM).ask(&order), SignerResponse::Witnessed { .. }));
 }
 
 /// Requests the grant of a call, and the next time its revocation.

@@ -92,7 +92,7 @@ impl Cluster {
         let head = link.head();
         link.follow(&self.ledger.after(head.position));
         assert_eq!(link.head(), self.ledger.head());
-        link.cover(&self.ledger);
+        link.send_checkpoint(&self.ledger);
         link
     }
 

@@ -153,10 +153,10 @@ impl Link {
     }
 
     /// Sends a checkpoint with enough cosignatures.
-    pub(super) fn cover(&mut self, ledger: &TestLedger) {
+    pub(super) fn send_checkpoint(&mut self, ledger: &TestLedger) {
         let size = ledger.size();
         let reply = self.ask(&SignerRequest::Checkpoint { checkpoint: ledger.fully_witnessed() });
-        assert_eq!(reply, SignerResponse::Covered { size });
+        assert_eq!(reply, SignerResponse::Witnessed { size });
     }
 
     /// Sends the order [`commit`]. A signer that accepts it has recorded the attempt, and answers

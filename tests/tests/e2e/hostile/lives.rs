@@ -164,7 +164,7 @@ fn a_signer_does_not_abstain_from_a_recorded_transfer() {
     let told = alone.head().position;
     alone.run(Command::RevertTransfer { transfer });
     link.follow(&alone.after(told));
-    link.cover(&alone);
+    link.send_checkpoint(&alone);
     let reply = link.ask(&SignerRequest::Abstain { transfer });
     assert!(
         matches!(&reply, SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerAttemptConflict)
@@ -431,7 +431,7 @@ fn simultaneous_orders_record_only_conflicting_transactions() {
             });
         }
         cluster.link(HSM).follow(&entries);
-        cluster.link(HSM).cover(&cluster.ledger);
+        cluster.link(HSM).send_checkpoint(&cluster.ledger);
         let reply = cluster.link(HSM).sign_alone(transfer, 2);
         assert!(matches!(reply, SignerResponse::Signatures { .. }), "{reply:?}");
         answers("time-first-attempt-after-second", &cluster.link(HSM).sign_alone(transfer, 1));

@@ -72,7 +72,7 @@ fn the_cooling_off_begins_when_the_signer_reads_of_it() {
         listed.plus_seconds(1),
     );
     let mut link = cluster.reader(0);
-    assert!(matches!(link.ask(&then), SignerResponse::Covered { .. }));
+    assert!(matches!(link.ask(&then), SignerResponse::Witnessed { .. }));
     commits(&link.commit(transfer, 1));
     cluster.pays(&wallet);
 }
@@ -146,7 +146,7 @@ fn payments_that_are_read_together_share_a_limit() {
     let soon = dated.plus_seconds(5);
     let new = cluster.ledger.witnessed_then(places.1, 0..count, clock());
     let mut link = cluster.reader(0);
-    assert!(matches!(link.ask(&new), SignerResponse::Covered { .. }));
+    assert!(matches!(link.ask(&new), SignerResponse::Witnessed { .. }));
     answers("clock-limit-with-a-new-checkpoint", &link.commit(second, 1));
     cluster.pays(&wallet);
 
@@ -171,13 +171,13 @@ fn payments_that_are_read_together_share_a_limit() {
     let lines: Vec<_> = signatures(&new).lines().skip(log_signatures).map(str::to_owned).collect();
     let lines = lines.join("\n") + "\n";
     let mixed = SignerRequest::Checkpoint { checkpoint: format!("{old}{lines}") };
-    assert!(matches!(link.ask(&mixed), SignerResponse::Covered { .. }));
+    assert!(matches!(link.ask(&mixed), SignerResponse::Witnessed { .. }));
     let reply = link.commit(second, 1);
     answers("clock-limit-with-an-old-checkpoint-of-one-and-new-ones", &reply);
     cluster.pays(&wallet);
 
     let before = cluster.ledger.witnessed_then(places.0, 0..count, soon);
-    assert!(matches!(link.ask(&before), SignerResponse::Covered { .. }));
+    assert!(matches!(link.ask(&before), SignerResponse::Witnessed { .. }));
     let reply = link.commit(second, 1);
     answers("clock-limit-with-an-old-checkpoint-of-entries-before", &reply);
     cluster.pays(&wallet);
@@ -193,7 +193,7 @@ fn a_signer_that_was_away_accepts_dates_that_witnesses_confirm() {
     let count = cluster.ledger.witness_count();
     for (size, dated) in [(places.0, begun), (places.1, dated)] {
         let then = cluster.ledger.witnessed_then(size, 0..count, dated.plus_seconds(5));
-        assert!(matches!(link.ask(&then), SignerResponse::Covered { .. }));
+        assert!(matches!(link.ask(&then), SignerResponse::Witnessed { .. }));
     }
     // The checkpoint is in the journal, so it counts after a restart too.
     cluster.restart(0);

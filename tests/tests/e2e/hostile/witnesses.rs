@@ -72,7 +72,7 @@ fn of_two_histories_signers_sign_for_one_at_most() {
     answers("witness-cosigning-other-history", &cluster.link(0).ask(&second.cosign(size)));
 
     let shown = SignerRequest::Checkpoint { checkpoint: note };
-    assert_eq!(cluster.link(0).ask(&shown), SignerResponse::Covered { size });
+    assert_eq!(cluster.link(0).ask(&shown), SignerResponse::Witnessed { size });
     let reply = cluster.link(0).commit(paid, 1);
     assert!(matches!(reply, SignerResponse::Stepped { .. }), "{reply:?}");
     // Signer 1 stops when it gets a checkpoint of the other history with enough cosignatures.
@@ -114,7 +114,7 @@ fn nothing_is_signed_before_enough_witnesses_have_seen_it() {
     let size = cluster.ledger.size();
     assert_eq!(
         link.ask(&SignerRequest::Checkpoint { checkpoint }),
-        SignerResponse::Covered { size }
+        SignerResponse::Witnessed { size }
     );
     assert!(matches!(link.ask(&orders[0]), SignerResponse::Stepped { .. }));
     cluster.restart(0);
@@ -143,7 +143,7 @@ fn a_server_can_hide_a_freeze_for_ten_minutes_at_most() {
         ("witness-freeze-behind-checkpoint-dated-ahead", clock().micros() + TOO_OLD_MICROS),
     ] {
         let order = shown.witnessed_then(size, 0..witnesses, Timestamp::from_micros(at));
-        assert_eq!(link.ask(&order), SignerResponse::Covered { size });
+        assert_eq!(link.ask(&order), SignerResponse::Witnessed { size });
         answers(id, &link.commit(transfer, 1));
     }
     cluster.ledger = shown;
@@ -160,7 +160,7 @@ fn a_key_of_several_signers_needs_more_than_a_majority() {
     let size = cluster.ledger.size();
     let mut link = follow(&cluster, 0, &cluster.ledger);
     let seven = cluster.ledger.witnessed_then(size, 0..7, clock());
-    assert_eq!(link.ask(&seven), SignerResponse::Covered { size });
+    assert_eq!(link.ask(&seven), SignerResponse::Witnessed { size });
     answers("witness-checkpoint-with-too-few-cosignatures-for-key", &link.commit(transfer, 1));
     // The eighth cosignature may come with another checkpoint.
     link.ask(&cluster.ledger.witnessed_then(size, 1..8, clock()));

@@ -47,7 +47,7 @@ pub(super) const GROUPS: &[Group] = &[
         "time-wallet-that-is-frozen" => Refused(Frozen), "a wallet that is frozen";
         "time-freeze-that-is-asked-to-be-lifted-and-is-not" => Refused(Frozen), "a freeze that is asked to be lifted and is not";
         "time-disk-with-older-copy-of-log" => Silent, "a disk whose copy of the log is older than its journal";
-        "time-old-disk-image-other-history" => Refused(SignerNotCovered), "a signer from an old disk image, told of another history";
+        "time-old-disk-image-other-history" => Refused(SignerNotWitnessed), "a signer from an old disk image, told of another history";
         "time-old-disk-image-few-witnesses" => Refused(SignerCheckpoint), "the same, with a checkpoint that too few have cosigned";
         "time-old-disk-image-replaced-attempt" => Refused(AttemptState), "a signer from an old disk image, asked for an attempt that was replaced";
         "time-another-genesis" => Refused(SignerGenesis), "another genesis";
@@ -72,12 +72,12 @@ pub(super) const GROUPS: &[Group] = &[
     },
     group! { "witness", "Two histories, and checkpoints that too few have seen":
         "witness-checkpoint-with-one-cosignature-too-few" => Refused(SignerCheckpoint), "a checkpoint with one cosignature too few";
-        "witness-signing-what-too-few-have-seen" => Refused(SignerNotCovered), "signing what too few have seen";
+        "witness-signing-what-too-few-have-seen" => Refused(SignerNotWitnessed), "signing what too few have seen";
         "witness-fork-that-most-have-not-seen" => Corrupt, "a checkpoint of the history that it did not see";
         "witness-cosigning-other-history" => Refused(SignerLogFork), "cosigning the other history";
-        "witness-transfer-that-no-counting-checkpoint-covers" => Refused(SignerNotCovered), "a transfer that no counting checkpoint covers";
-        "witness-transfer-whose-checkpoint-was-shown-before-restart" => Refused(SignerNotCovered), "a transfer whose checkpoint was shown before a restart";
-        "witness-checkpoint-with-too-few-cosignatures-for-key" => Refused(SignerNotCovered), "a key that two signers use, under a checkpoint that is enough for a key that one uses";
+        "witness-transfer-that-no-counting-checkpoint-covers" => Refused(SignerNotWitnessed), "a transfer that no counting checkpoint covers";
+        "witness-transfer-whose-checkpoint-was-shown-before-restart" => Refused(SignerNotWitnessed), "a transfer whose checkpoint was shown before a restart";
+        "witness-checkpoint-with-too-few-cosignatures-for-key" => Refused(SignerNotWitnessed), "a key that two signers use, under a checkpoint that is enough for a key that one uses";
         "witness-freeze-behind-old-checkpoint" => Refused(SignerCheckpointStale), "a payment under a checkpoint from before a freeze, older than ten minutes";
         "witness-freeze-behind-checkpoint-dated-ahead" => Refused(SignerCheckpointStale), "the same, with cosignatures that are dated ahead";
         "witness-another-story-after-rollback" => Refused(SignerLogFork), "another story after a rollback";

@@ -154,14 +154,14 @@ impl Reader<'_> {
         assert!(matches!(reply, SignerResponse::Cosigned { .. }), "line {line}: {reply:?}");
         keep_exchange(&order, &reply);
         self.cosigned = line.try_into().unwrap();
-        self.cover(&mut wire);
+        self.send_checkpoint(&mut wire);
     }
 
-    fn cover(&self, link: &mut Link) {
+    fn send_checkpoint(&self, link: &mut Link) {
         let size = self.cosigned;
         let witnesses = 0..self.ledger.witness_count();
         let checkpoint = self.ledger.witnessed_then(size, witnesses, clock().plus_seconds(30));
-        assert_eq!(link.ask(&checkpoint), SignerResponse::Covered { size });
+        assert_eq!(link.ask(&checkpoint), SignerResponse::Witnessed { size });
     }
 
     /// The signer's answers to orders that it may refuse, by name or rule.
@@ -212,7 +212,7 @@ impl Reader<'_> {
         assert_eq!(self.link().head(), head, "line {line}");
         assert_eq!(self.file("journal"), journal, "line {line}");
         assert_eq!(self.file("log.jsonl"), copy, "line {line}");
-        self.cover(&mut self.link());
+        self.send_checkpoint(&mut self.link());
         assert_eq!(self.says(latest), answers, "line {line}");
         // The signer still knows the checkpoint that it cosigned.
         let reply = self.link().ask(&self.ledger.cosign_prefix(0, self.cosigned));

@@ -58,7 +58,7 @@ impl WitnessProgress {
             "{needed} witnesses must have cosigned entry {position}, but this signer knows of \
              {cosigned}"
         );
-        Err(Refusal::new(ErrorCode::SignerNotCovered, reason))
+        Err(Refusal::new(ErrorCode::SignerNotWitnessed, reason))
     }
 
     /// Checks also that the cosignatures are recent by this signer's clock. So nobody can hide

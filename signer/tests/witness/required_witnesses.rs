@@ -25,28 +25,28 @@ fn an_order_waits_for_a_checkpoint_that_covers_its_entry() {
     let key = home.ledger.request_key(home.me);
     let signer = home.reader();
     let order = SignerRequest::BeginCeremony { key };
-    refused(&ask(&signer, &order), ErrorCode::SignerNotCovered);
+    refused(&ask(&signer, &order), ErrorCode::SignerNotWitnessed);
     let covered = ask(&signer, &SignerRequest::Checkpoint { checkpoint: early.clone() });
-    assert_eq!(covered, SignerResponse::Covered { size: initialized });
-    refused(&ask(&signer, &order), ErrorCode::SignerNotCovered);
+    assert_eq!(covered, SignerResponse::Witnessed { size: initialized });
+    refused(&ask(&signer, &order), ErrorCode::SignerNotWitnessed);
     let checkpoint = home.ledger.witnessed_by(2);
     let size = home.ledger.size();
     assert_eq!(
         ask(&signer, &SignerRequest::Checkpoint { checkpoint }),
-        SignerResponse::Covered { size }
+        SignerResponse::Witnessed { size }
     );
     goes_ahead(&ask(&signer, &order));
     // An older checkpoint does not reduce what is covered.
     assert_eq!(
         ask(&signer, &SignerRequest::Checkpoint { checkpoint: early }),
-        SignerResponse::Covered { size }
+        SignerResponse::Witnessed { size }
     );
     // A later entry needs another checkpoint.
     let later = home.ledger.request_key(home.me);
     follow(&signer, &home.ledger);
     refused(
         &ask(&signer, &SignerRequest::BeginCeremony { key: later }),
-        ErrorCode::SignerNotCovered,
+        ErrorCode::SignerNotWitnessed,
     );
     goes_ahead(&ask(&signer, &order));
 }
@@ -68,7 +68,7 @@ fn a_key_of_more_signers_needs_more_witnesses() {
         broadcasts: Vec::new(),
         private_messages: Vec::new(),
     };
-    refused(&ask(&signer, &order), ErrorCode::SignerNotCovered);
+    refused(&ask(&signer, &order), ErrorCode::SignerNotWitnessed);
     // Another checkpoint brings the third cosignature.
     let own = match ask(&signer, &home.ledger.cosign(0)) {
         SignerResponse::Cosigned { signature } => signature,
@@ -92,7 +92,7 @@ fn a_key_is_used_with_recent_cosignatures_only() {
     let cover = |times: [u64; 2]| {
         let checkpoint = home.ledger.witnessed_at(&times.map(seconds));
         let reply = ask(&signer, &SignerRequest::Checkpoint { checkpoint });
-        assert!(matches!(reply, SignerResponse::Covered { .. }), "{reply:?}");
+        assert!(matches!(reply, SignerResponse::Witnessed { .. }), "{reply:?}");
     };
     // The governance configuration accepts cosignatures for 600 seconds. Those of a witness whose clock is ahead aren't
     // recent either.
@@ -119,7 +119,7 @@ fn a_restarted_signer_needs_the_checkpoint_again() {
     goes_ahead(&ask(&signer, &order));
     drop(signer);
     let signer = home.reader();
-    refused(&ask(&signer, &order), ErrorCode::SignerNotCovered);
+    refused(&ask(&signer, &order), ErrorCode::SignerNotWitnessed);
     ask(&signer, &cover);
     goes_ahead(&ask(&signer, &order));
 }
@@ -148,10 +148,10 @@ fn a_checkpoint_needs_enough_different_witnesses() {
     let bare = home.ledger.checkpoint().to_string();
     let twice = SignerRequest::Checkpoint { checkpoint: format!("{bare}{own}{again}") };
     refused(&ask(&signer, &twice), ErrorCode::SignerCheckpoint);
-    refused(&ask(&signer, &SignerRequest::BeginCeremony { key }), ErrorCode::SignerNotCovered);
+    refused(&ask(&signer, &SignerRequest::BeginCeremony { key }), ErrorCode::SignerNotWitnessed);
     let enough =
         SignerRequest::Checkpoint { checkpoint: format!("{}{own}", home.ledger.witnessed_by(1)) };
-    assert_eq!(ask(&signer, &enough), SignerResponse::Covered { size: home.ledger.size() });
+    assert_eq!(ask(&signer, &enough), SignerResponse::Witnessed { size: home.ledger.size() });
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn a_checkpoint_ahead_of_the_own_log_covers_nothing() {
     home.ledger.grow(2);
     let checkpoint = home.ledger.witnessed_by(2);
     refused(&ask(&signer, &SignerRequest::Checkpoint { checkpoint }), ErrorCode::SignerLogBehind);
-    refused(&ask(&signer, &SignerRequest::BeginCeremony { key }), ErrorCode::SignerNotCovered);
+    refused(&ask(&signer, &SignerRequest::BeginCeremony { key }), ErrorCode::SignerNotWitnessed);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use std::{
 };
 
 /// A test vector of BIP 39.
-const WORDS: &str = "legal winner thank year wave sausage worth useful legal winner thank yellow";
+const MNEMONIC: &str = "legal winner thank year wave sausage worth useful legal winner thank yellow";
 const OPEN_SECOND_SCREEN: &str = "\x1b[?1049h";
 const WIPE_SECOND_SCREEN: &str = "\x1b[2J\x1b[3J\x1b[?1049l";
 
@@ -43,8 +43,8 @@ fn restore(words: &str, redirection: &str) -> String {
 
 #[test]
 fn typed_words_are_wiped_from_the_terminal() {
-    let mistyped = WORDS.replace("yellow", "yelow");
-    for (words, result) in [(WORDS, "fingerprint "), (mistyped.as_str(), "word 12 is not")] {
+    let mistyped = MNEMONIC.replace("yellow", "yelow");
+    for (words, result) in [(MNEMONIC, "fingerprint "), (mistyped.as_str(), "word 12 is not")] {
         let shown = restore(words, "");
         let (before, rest) = shown.split_once(OPEN_SECOND_SCREEN).unwrap();
         let (wiped, after) = rest.split_once(WIPE_SECOND_SCREEN).unwrap();
@@ -56,6 +56,6 @@ fn typed_words_are_wiped_from_the_terminal() {
 
 #[test]
 fn words_are_not_asked_for_if_the_output_is_redirected() {
-    let shown = restore(WORDS, " | cat");
+    let shown = restore(MNEMONIC, " | cat");
     assert!(shown.contains("don't redirect the output"), "{shown:?}");
 }

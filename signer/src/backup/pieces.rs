@@ -43,7 +43,7 @@ pub enum BackupError {
     #[error("{} keys have no shares that can be backed up", .0.name())]
     Protocol(Protocol),
     #[error("piece {number}: {source}{}", describe(*wrong_word))]
-    Words {
+    Mnemonic {
         number: u16,
         source: SeedPhraseError,
         /// The number of the word, if only one is wrong.
@@ -184,12 +184,12 @@ fn check_piece<C: Ciphersuite>(
     let commitment = read_commitment::<C>(commitment)?;
     let matches = |scalar: &Secret| matching_package(&commitment, number, scalar).is_some();
     match SeedPhrase::parse(piece) {
-        Ok(words) => matching_package(&commitment, number, &words.entropy()).ok_or_else(|| {
+        Ok(mnemonic) => matching_package(&commitment, number, &mnemonic.entropy()).ok_or_else(|| {
             BackupError::Foreign { number, wrong_word: SeedPhrase::wrong_word(piece, matches) }
         }),
         Err(source) => {
             let wrong_word = SeedPhrase::wrong_word(piece, matches);
-            Err(BackupError::Words { number, source, wrong_word })
+            Err(BackupError::Mnemonic { number, source, wrong_word })
         }
     }
 }

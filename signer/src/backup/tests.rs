@@ -99,10 +99,10 @@ fn a_changed_word_is_refused_and_located() {
         let mut pieces = typed(&split, &[1]);
         pieces.insert(2, SecretText::new(words.join(" ")));
         let refusal = rebuild(protocol, &split.commitment, &pieces).err().unwrap();
-        if let BackupError::Words { source, .. } = &refusal {
+        if let BackupError::Mnemonic { source, .. } = &refusal {
             checksums.insert(source.to_string());
         }
-        let (BackupError::Words { number: 2, wrong_word: named, .. }
+        let (BackupError::Mnemonic { number: 2, wrong_word: named, .. }
         | BackupError::Foreign { number: 2, wrong_word: named }) = refusal
         else {
             panic!("{refusal}");

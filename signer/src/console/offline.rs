@@ -237,11 +237,11 @@ fn new(file: &File) -> Result<(), Failure> {
     }
     let passphrase = read_new_passphrase(&file.passphrase_file)?;
     // 32 bytes are 24 words.
-    let words = SeedPhrase::from_entropy(&Secret::random(32))?;
-    let key = store_key(&file.data, &passphrase, &words)?;
+    let mnemonic = SeedPhrase::from_entropy(&Secret::random(32))?;
+    let key = store_key(&file.data, &passphrase, &mnemonic)?;
     let screen = SecondScreen::open()?;
     writeln!(out, "Write these words on paper in this order. They are not shown again.\n")?;
-    for (number, word) in (1..).zip(words.to_text().expose().split(' ')) {
+    for (number, word) in (1..).zip(mnemonic.to_text().expose().split(' ')) {
         writeln!(out, "{number:>3}  {word}")?;
     }
     writeln!(out, "\nPress Enter after you have written them down.")?;
@@ -255,9 +255,9 @@ fn restore(file: &File) -> Result<(), Failure> {
     let passphrase = read_new_passphrase(&file.passphrase_file)?;
     let screen = SecondScreen::open()?;
     writeln!(stdout(), "Type the words in order on one line, with spaces between them.")?;
-    let words = SecretText::new(read_answer()?.to_string());
+    let mnemonic = SecretText::new(read_answer()?.to_string());
     drop(screen);
-    let key = store_key(&file.data, &passphrase, &SeedPhrase::parse(&words)?)?;
+    let key = store_key(&file.data, &passphrase, &SeedPhrase::parse(&mnemonic)?)?;
     writeln!(stdout(), "fingerprint {}", key.fingerprint()?)?;
     Ok(())
 }

@@ -75,7 +75,7 @@ pub(super) fn pieces(protocol: Protocol, backup: &BackedUp) -> Result<BackupShar
             return Err(format!("only {} of {needed} pieces were typed", pieces.len()).into());
         };
         match piece(protocol, backup, &line) {
-            Ok((number, words)) => drop(pieces.insert(number, words)),
+            Ok((number, mnemonic)) => drop(pieces.insert(number, mnemonic)),
             Err(error) if stdout().is_terminal() && stdin().is_terminal() => {
                 writeln!(out, "\n{error}\n\nPress Enter to try again.")?;
                 out.flush()?;
@@ -88,16 +88,16 @@ pub(super) fn pieces(protocol: Protocol, backup: &BackedUp) -> Result<BackupShar
 }
 
 fn piece(protocol: Protocol, backup: &BackedUp, line: &str) -> Result<(u16, SecretText), Failure> {
-    let (number, words) = line.trim().split_once(char::is_whitespace).unwrap_or_default();
+    let (number, mnemonic) = line.trim().split_once(char::is_whitespace).unwrap_or_default();
     let number = number.parse::<u16>().ok();
     let number =
         number.filter(|number| (1..=backup.officers.len()).contains(&usize::from(*number)));
     let Some(number) = number else {
         return Err("type the piece's number first, then its 24 words".into());
     };
-    let words = SecretText::new(words.to_owned());
-    check(protocol, &backup.commitment, number, &words)?;
-    Ok((number, words))
+    let mnemonic = SecretText::new(mnemonic.to_owned());
+    check(protocol, &backup.commitment, number, &mnemonic)?;
+    Ok((number, mnemonic))
 }
 
 /// The officers of these pieces.

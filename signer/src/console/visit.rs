@@ -92,10 +92,10 @@ pub(crate) fn init(
     let screen = &mut Screen::new(&mut input, &mut out);
     let custodians = new_custodians(custodians, screen)?;
     let second_screen = typing::SecondScreen::open()?;
-    let words = seed::words(source, screen)?;
+    let mnemonic = seed::mnemonic(source, screen)?;
     drop(second_screen);
     let passphrase = new_passphrase();
-    let enrollment = Identity::create_offline(data, name, &passphrase, &words)?;
+    let enrollment = Identity::create_offline(data, name, &passphrase, &mnemonic)?;
     entrust(data, &passphrase, &custodians)?;
     Ok(enrollment)
 }

@@ -140,11 +140,11 @@ impl Identity {
         directory: &Path,
         name: &str,
         passphrase: &Secret,
-        words: &SeedPhrase,
+        mnemonic: &SeedPhrase,
     ) -> Result<Enrollment, IdentityError> {
         check_name(name)?;
         // The BIP 39 passphrase is empty, so the words are enough to restore the keys.
-        let identity = Self::from_seed(words.seed(&SecretText::new(String::new())));
+        let identity = Self::from_seed(mnemonic.seed(&SecretText::new(String::new())));
         let identity =
             identity.ok_or_else(|| IdentityError::Malformed { path: directory.join(FILE) })?;
         identity.store(directory, name, &KeySource::passphrase(passphrase), None)

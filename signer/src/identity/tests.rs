@@ -33,11 +33,11 @@ fn an_identity_opens_with_its_enrolled_keys() {
 }
 
 #[test]
-fn an_offline_signer_is_its_seed_words() {
-    let words = SeedPhrase::from_entropy(&Secret::new(vec![7; 32])).unwrap();
+fn an_offline_signer_is_its_mnemonic() {
+    let mnemonic = SeedPhrase::from_entropy(&Secret::new(vec![7; 32])).unwrap();
     let [home, elsewhere] = [tempdir().unwrap(), tempdir().unwrap()];
     let [enrollment, again] = [&home, &elsewhere].map(|directory| {
-        Identity::create_offline(directory.path(), "zurich", &passphrase(), &words).unwrap()
+        Identity::create_offline(directory.path(), "zurich", &passphrase(), &mnemonic).unwrap()
     });
     assert_eq!(again, enrollment);
     let (identity, _) = Identity::open(home.path(), &passphrase()).unwrap();

@@ -16,11 +16,11 @@ const CONTEXT: &str = "strongroom/offline-key/v1";
 pub fn store_key(
     directory: &Path,
     passphrase: &Secret,
-    words: &SeedPhrase,
+    mnemonic: &SeedPhrase,
 ) -> Result<Cosigner, SealError> {
     let sealer = Sealer::create(directory, passphrase)?;
-    sealer.seal_file(&directory.join(FILE), CONTEXT, words.entropy().expose(), IfExists::Keep)?;
-    Ok(key_of(words))
+    sealer.seal_file(&directory.join(FILE), CONTEXT, mnemonic.entropy().expose(), IfExists::Keep)?;
+    Ok(key_of(mnemonic))
 }
 
 pub fn open_key(directory: &Path, passphrase: &Secret) -> Result<Cosigner, Failure> {
@@ -29,6 +29,6 @@ pub fn open_key(directory: &Path, passphrase: &Secret) -> Result<Cosigner, Failu
 }
 
 /// The BIP 39 passphrase is empty, so the words are enough to restore the key.
-fn key_of(words: &SeedPhrase) -> Cosigner {
-    Cosigner::from_seed(words.seed(&SecretText::new(String::new())))
+fn key_of(mnemonic: &SeedPhrase) -> Cosigner {
+    Cosigner::from_seed(mnemonic.seed(&SecretText::new(String::new())))
 }

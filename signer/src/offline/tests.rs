@@ -27,14 +27,14 @@ fn passphrase() -> Secret {
     Secret::new(b"correct horse battery staple".to_vec())
 }
 
-fn new_words() -> SeedPhrase {
+fn new_mnemonic() -> SeedPhrase {
     SeedPhrase::from_entropy(&Secret::random(32)).unwrap()
 }
 
 fn cosigners() -> Vec<(TempDir, Cosigner)> {
     let cosigner = || {
         let directory = TempDir::new().unwrap();
-        let key = store_key(directory.path(), &passphrase(), &new_words()).unwrap();
+        let key = store_key(directory.path(), &passphrase(), &new_mnemonic()).unwrap();
         (directory, key)
     };
     vec![cosigner(), cosigner(), cosigner()]
@@ -118,7 +118,7 @@ fn two_of_three_keys_spend_and_one_does_not() {
 
 /// So users can check with a second host that the first one hid nothing in its signatures.
 #[test]
-fn the_same_words_sign_the_same_file_again() {
+fn the_same_mnemonic_signs_the_same_file_again() {
     let keys = cosigners();
     let descriptor = wallet(ScriptType::P2wsh, &keys);
     let unsigned = payment(&descriptor, Some(Destination::P2wpkh([9; 20])));
@@ -143,20 +143,20 @@ fn a_key_of_another_wallet_signs_nothing() {
 }
 
 #[test]
-fn the_same_words_restore_the_same_key() {
+fn the_same_mnemonic_restores_the_same_key() {
     let directory = TempDir::new().unwrap();
-    let words = new_words();
-    let key = store_key(directory.path(), &passphrase(), &words).unwrap();
-    let words = SeedPhrase::parse(&words.to_text()).unwrap();
+    let mnemonic = new_mnemonic();
+    let key = store_key(directory.path(), &passphrase(), &mnemonic).unwrap();
+    let mnemonic = SeedPhrase::parse(&mnemonic.to_text()).unwrap();
     let opened = open_key(directory.path(), &passphrase()).unwrap();
     let elsewhere = TempDir::new().unwrap();
-    let restored = store_key(elsewhere.path(), &passphrase(), &words).unwrap();
+    let restored = store_key(elsewhere.path(), &passphrase(), &mnemonic).unwrap();
     for other in [&opened, &restored] {
         assert_eq!(other.expression(ACCOUNT).unwrap(), key.expression(ACCOUNT).unwrap());
     }
     let wrong = Secret::new(b"another".to_vec());
     assert!(open_key(directory.path(), &wrong).is_err_and(|error| error.is::<SealError>()));
-    let again = store_key(directory.path(), &passphrase(), &new_words());
+    let again = store_key(directory.path(), &passphrase(), &new_mnemonic());
     assert!(matches!(again, Err(SealError::Write(_))), "a key is never written over");
 }
 
@@ -182,9 +182,9 @@ fn keys_derived_from_a_seed_match_bip_32() {
 #[test]
 fn accounts_are_derived_like_in_other_wallets() {
     let directory = TempDir::new().unwrap();
-    let words = format!("{} about", ["abandon"; 11].join(" "));
-    let words = SeedPhrase::parse(&SecretText::new(words)).unwrap();
-    let key = store_key(directory.path(), &passphrase(), &words).unwrap();
+    let mnemonic = format!("{} about", ["abandon"; 11].join(" "));
+    let mnemonic = SeedPhrase::parse(&SecretText::new(mnemonic)).unwrap();
+    let key = store_key(directory.path(), &passphrase(), &mnemonic).unwrap();
     assert_eq!(key.fingerprint().unwrap().to_string(), "73c5da0a");
     let expression = key.expression("84h/0h/0h").unwrap().to_string();
     // BIP 84's account 0. Its published `zpub` has the same key with other version bytes.

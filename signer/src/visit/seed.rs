@@ -33,24 +33,24 @@ pub enum SeedSource {
 #[derive(Debug, Error)]
 pub enum SeedError {
     #[error(transparent)]
-    Words(#[from] SeedPhraseError),
+    Mnemonic(#[from] SeedPhraseError),
     #[error("the console can't be used: {0}")]
     Console(#[from] io::Error),
 }
 
 /// Returns new words after custodians have typed them back from the steel, or the words of an existing
 /// signer.
-pub fn words(source: SeedSource, screen: &mut Screen<'_>) -> Result<SeedPhrase, SeedError> {
+pub fn mnemonic(source: SeedSource, screen: &mut Screen<'_>) -> Result<SeedPhrase, SeedError> {
     let entropy = match source {
         SeedSource::Host => Secret::random(ENTROPY_BYTES),
         SeedSource::Dice => entropy_with_dice(screen)?,
-        SeedSource::Steel => return ask_for_words(screen),
+        SeedSource::Steel => return ask_for_mnemonic(screen),
     };
-    let words = SeedPhrase::from_entropy(&entropy)?;
+    let mnemonic = SeedPhrase::from_entropy(&entropy)?;
     loop {
-        show_words(&words, screen)?;
-        if ask_for_words(screen)?.entropy() == entropy {
-            return Ok(words);
+        show_mnemonic(&mnemonic, screen)?;
+        if ask_for_mnemonic(screen)?.entropy() == entropy {
+            return Ok(mnemonic);
         }
         screen.say("These are other words. Compare the steel with the screen.")?;
     }
@@ -83,9 +83,9 @@ fn entropy_with_dice(screen: &mut Screen<'_>) -> Result<Secret, SeedError> {
 }
 
 /// Wipes the screen once the custodians have stamped the words, so that they type from the steel.
-fn show_words(words: &SeedPhrase, screen: &mut Screen<'_>) -> Result<(), SeedError> {
+fn show_mnemonic(mnemonic: &SeedPhrase, screen: &mut Screen<'_>) -> Result<(), SeedError> {
     screen.say("\nStamp these words into steel, in this order:\n")?;
-    for (number, word) in (1..).zip(words.to_text().expose().split(' ')) {
+    for (number, word) in (1..).zip(mnemonic.to_text().expose().split(' ')) {
         screen.say(&format!("{number:>3}  {word}"))?;
     }
     screen.ask("\nPress Enter when all of them are there.")?;
@@ -94,11 +94,11 @@ fn show_words(words: &SeedPhrase, screen: &mut Screen<'_>) -> Result<(), SeedErr
 }
 
 /// Lets custodians type words until their checksum is right.
-fn ask_for_words(screen: &mut Screen<'_>) -> Result<SeedPhrase, SeedError> {
+fn ask_for_mnemonic(screen: &mut Screen<'_>) -> Result<SeedPhrase, SeedError> {
     loop {
         let line = screen.ask("Type all words from the steel, with spaces between them:")?;
         match SeedPhrase::parse(&SecretText::new(line.to_string())) {
-            Ok(words) => return Ok(words),
+            Ok(mnemonic) => return Ok(mnemonic),
             Err(error) => screen.say(&error.to_string())?,
         }
     }
@@ -109,11 +109,11 @@ mod tests {
     use super::*;
 
     /// Returns the words, and everything that was on the screen.
-    fn words_from(source: SeedSource, typed: &str) -> (Result<SeedPhrase, SeedError>, String) {
+    fn mnemonic_from(source: SeedSource, typed: &str) -> (Result<SeedPhrase, SeedError>, String) {
         let mut input = typed.as_bytes();
         let mut out = Vec::new();
-        let words = words(source, &mut Screen::new(&mut input, &mut out));
-        (words, String::from_utf8(out).unwrap())
+        let mnemonic = mnemonic(source, &mut Screen::new(&mut input, &mut out));
+        (mnemonic, String::from_utf8(out).unwrap())
     }
 
     fn phrase(byte: u8) -> String {
@@ -126,15 +126,15 @@ mod tests {
 
     #[test]
     fn a_signer_is_not_created_before_its_words_were_typed_back() {
-        let (words, screen) = words_from(SeedSource::Host, &format!("\n{}\n", phrase(1)));
-        assert!(matches!(words, Err(SeedError::Console(_))));
+        let (mnemonic, screen) = mnemonic_from(SeedSource::Host, &format!("\n{}\n", phrase(1)));
+        assert!(matches!(mnemonic, Err(SeedError::Console(_))));
         assert!(screen.contains("These are other words"), "{screen}");
     }
 
     #[test]
     fn wrong_words_can_be_typed_again() {
-        let (words, screen) = words_from(SeedSource::Steel, &format!("zoo zoo\n{}\n", phrase(2)));
-        assert!(words.unwrap().entropy() == Secret::new(vec![2; ENTROPY_BYTES]));
+        let (mnemonic, screen) = mnemonic_from(SeedSource::Steel, &format!("zoo zoo\n{}\n", phrase(2)));
+        assert!(mnemonic.unwrap().entropy() == Secret::new(vec![2; ENTROPY_BYTES]));
         assert!(screen.contains("there are 2 words"), "{screen}");
     }
 
@@ -142,7 +142,7 @@ mod tests {
     fn dice_and_host_are_hashed_together_as_text() {
         let rolls = "123456".repeat(17);
         let typed = format!("{}\n{}7\n{}\n", &rolls[..98], &rolls[..98], &rolls[..ROLLS]);
-        let (_, screen) = words_from(SeedSource::Dice, &typed);
+        let (_, screen) = mnemonic_from(SeedSource::Dice, &typed);
         assert_eq!(screen.matches("These are not 99 numbers").count(), 2, "{screen}");
         let hex_lines: Vec<_> =
             screen.lines().filter(|line| line.len() == 2 * ENTROPY_BYTES).collect();

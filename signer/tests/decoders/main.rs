@@ -103,7 +103,7 @@ survivors! {
     signed_transactions_survive_any_bytes "signed" 256
     texts_survive_any_bytes "text" 256
     sealed_files_survive_any_bytes "envelope" 256
-    officers_words_survive_any_bytes "words" 256
+    mnemonics_survive_any_bytes "mnemonic" 256
     state_machines_survive_any_message "round" 16
 }
 

@@ -76,9 +76,9 @@ fn generated_seeds_are_accepted() {
     }
     keep("snapshot-0".to_owned(), &decoders::snapshot_seed());
     keep("envelope-0".to_owned(), &[1]);
-    keep("words-0".to_owned(), &[0]);
+    keep("mnemonic-0".to_owned(), &[0]);
     keep(
-        "words-1".to_owned(),
+        "mnemonic-1".to_owned(),
         b"legal winner thank year wave sausage worth useful legal winner thank yellow",
     );
 }

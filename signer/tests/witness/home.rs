@@ -45,8 +45,8 @@ fn offline_identity(
     name: &str,
     passphrase: &Secret,
 ) -> Result<Enrollment, IdentityError> {
-    let words = SeedPhrase::from_entropy(&Secret::new(vec![7; 32])).unwrap();
-    Identity::create_offline(directory, name, passphrase, &words)
+    let mnemonic = SeedPhrase::from_entropy(&Secret::new(vec![7; 32])).unwrap();
+    Identity::create_offline(directory, name, passphrase, &mnemonic)
 }
 
 /// Enrolls this signer, the simulated one of [`cold`], and an external witness for each algorithm. [`ANN`] is both an
@@ -87,7 +87,7 @@ impl SignerHome {
     }
 
     /// Puts a new host with the same seed words in the signer's place.
-    pub(crate) fn restore_from_words(&mut self) {
+    pub(crate) fn restore_from_mnemonic(&mut self) {
         let directory = tempfile::tempdir().unwrap();
         let enrollment = offline_identity(directory.path(), "signer 1", &passphrase()).unwrap();
         assert_eq!(SignerId(enrollment.signer), self.me);

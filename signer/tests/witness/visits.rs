@@ -454,11 +454,11 @@ fn release_by_quorum(home: &mut SignerHome) {
 
 /// A quorum releases it.
 #[test]
-fn a_host_made_from_the_seed_words_signs_after_its_release() {
+fn a_host_made_from_the_mnemonic_signs_after_its_release() {
     let (mut home, transfer) = paying(VALID_S);
     let before = signatures(&visit(&home, TWO, SIGN).0.unwrap(), transfer);
     assert!(before.is_some());
-    home.restore_from_words();
+    home.restore_from_mnemonic();
     release_by_quorum(&mut home);
     // RFC 6979 gives the same bytes, unless one of the hosts was tampered with.
     assert_eq!(signatures(&visit(&home, TWO, SIGN).0.unwrap(), transfer), before);
@@ -469,7 +469,7 @@ fn a_host_made_from_the_seed_words_signs_after_its_release() {
 #[test]
 fn a_rebuilt_host_promises_nothing_about_earlier_payments() {
     let (mut home, transfer) = paying(EXPIRED_S);
-    home.restore_from_words();
+    home.restore_from_mnemonic();
     release_by_quorum(&mut home);
     for _ in 0..2 {
         let visited = visit(&home, TWO, "").0.unwrap();

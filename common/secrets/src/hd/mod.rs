@@ -4,10 +4,10 @@
 //! mnemonics for pieces of backups, and seeds for keys that are kept offline in a file.
 
 mod slip10;
-mod words;
+mod mnemonic;
 
 pub use slip10::ed25519_key;
-pub use words::{SeedPhrase, SeedPhraseError, check_words};
+pub use mnemonic::{SeedPhrase, SeedPhraseError, check_words};
 
 #[cfg(test)]
 mod tests;

@@ -23,7 +23,7 @@ mod private_messages;
 mod rounds;
 mod texts;
 mod transactions;
-mod words;
+mod mnemonic;
 
 /// Returns whether the bytes were accepted.
 pub type Decoder = fn(&[u8]) -> bool;
@@ -49,7 +49,7 @@ pub const ALL: &[(&str, Decoder)] = &[
     ("signed", transactions::signed),
     ("text", texts::read),
     ("envelope", envelopes::open),
-    ("words", words::read),
+    ("mnemonic", mnemonic::read),
 ];
 
 /// Returns the decoder with this name.

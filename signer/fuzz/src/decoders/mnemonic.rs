@@ -20,11 +20,11 @@ pub(super) fn read(bytes: &[u8]) -> bool {
         if *how < 32 { super::patched(right.expose().as_bytes(), rest) } else { bytes.to_vec() };
     let Ok(text) = String::from_utf8(bytes) else { return false };
     let text = SecretText::new(text);
-    let Ok(words) = SeedPhrase::parse(&text) else { return false };
-    let spelt = words.to_text();
+    let Ok(mnemonic) = SeedPhrase::parse(&text) else { return false };
+    let spelt = mnemonic.to_text();
     assert_eq!(
         SeedPhrase::parse(&spelt).ok().unwrap().entropy().expose(),
-        words.entropy().expose()
+        mnemonic.entropy().expose()
     );
     if *how < 32 {
         let same = spelt.expose() == right.expose();

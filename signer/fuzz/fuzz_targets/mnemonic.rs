@@ -1,4 +1,4 @@
-//! Gives libFuzzer's inputs to the decoder `words` of `src/decoders`. It parses the words of a
+//! Gives libFuzzer's inputs to the decoder `mnemonic` of `src/decoders`. It parses the words of a
 //! backup's piece, and panics if it accepts a changed piece.
 
 #![no_main]
@@ -7,5 +7,5 @@ use libfuzzer_sys::fuzz_target;
 use strongroom_signer_fuzz::decoders::decoder;
 
 fuzz_target!(|bytes: &[u8]| {
-    decoder("words")(bytes);
+    decoder("mnemonic")(bytes);
 });

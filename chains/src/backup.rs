@@ -1,6 +1,6 @@
-//! Checks the public part of a share's backup. The share is split into pieces, and the log has a
-//! commitment: public points by which each officer can check their own piece. Its first point must
-//! be the public share that the key's public data has for this holder. Otherwise the pieces restore
+//! Checks the public part of a share's backup. The share is split into shards, and the log has a
+//! commitment: public points by which each officer can check their own shard. Its first point must
+//! be the public share that the key's public data has for this holder. Otherwise the shards restore
 //! something else.
 
 use bitcoin::secp256k1::PublicKey;

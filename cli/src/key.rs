@@ -49,7 +49,7 @@ pub enum KeyCommand {
         /// one.
         #[arg(long)]
         new: SignerId,
-        /// Restore the share from the officers' pieces of its backup. Default: the other holders generate a
+        /// Restore the share from the officers' shards of its backup. Default: the other holders generate a
         /// new one.
         #[arg(long)]
         restore: bool,

@@ -59,9 +59,9 @@ enum Command {
     /// Split this signer's share of a key among officers. Each of them writes down 24 words. Works
     /// while the signer runs
     Backup(console::backup::Arguments),
-    /// Test a backup: officers type their pieces. Nothing is restored. Works while the signer runs
+    /// Test a backup: officers type their shards. Nothing is restored. Works while the signer runs
     Drill(console::restore::DrillArguments),
-    /// Restore a share from officers' pieces, after a quorum has approved it. Stop the signer first
+    /// Restore a share from officers' shards, after a quorum has approved it. Stop the signer first
     Restore(console::restore::RestoreArguments),
     /// Visit an offline signer: give it the log, and take its answers away. Takes two custodians
     Visit(console::visit::Arguments),

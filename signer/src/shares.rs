@@ -60,7 +60,7 @@ impl ShareName {
         Ok(sealer.seal_file(&path, &context, bytes.expose(), IfExists::Keep)?)
     }
 
-    /// Writes a scalar that was restored from officers' pieces. Its file has the name of the lost share, but
+    /// Writes a scalar that was restored from officers' shards. Its file has the name of the lost share, but
     /// another context, so that it isn't mistaken for a share.
     ///
     /// It never signs, because a signer that lost its files may have forgotten which payments it promised

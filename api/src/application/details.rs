@@ -166,7 +166,7 @@ const NOT_BACKED_UP: ComputedField = ComputedField {
 const DRILL_DUE_AT: ComputedField = ComputedField {
     column: Column::time(
         "drill_due_at",
-        "Until when officers should test again that their pieces restore the share.",
+        "Until when officers should test again that their shards restore the share.",
     ),
     read: |_, row| Ok(json!(drill_due_at(last_drill(row)?))),
 };

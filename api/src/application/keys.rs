@@ -52,7 +52,7 @@ pub(super) fn operations() -> Vec<Operation> {
         post("record-backup", "/api/v1/keys/{id}/backups", Application::record_backup)
             .says(
                 "Records the backup of a signer's share.",
-                "The signer splits its share into pieces for several officers, and signs that it \
+                "The signer splits its share into shards for several officers, and signs that it \
                  did so.",
             )
             .roles(&[Role::Initiator, Role::KeyCustodian])
@@ -60,7 +60,7 @@ pub(super) fn operations() -> Vec<Operation> {
         post("record-drill", "/api/v1/keys/{id}/drills", Application::record_drill)
             .says(
                 "Records a successful test of a backup.",
-                "The signer restored its share from the officers' pieces, and signs that it did \
+                "The signer restored its share from the officers' shards, and signs that it did \
                  so.",
             )
             .roles(&[Role::Initiator, Role::KeyCustodian])
@@ -206,7 +206,7 @@ impl Application {
         self.answer(&caller, once, Command::BackUpKey { key, backed_up }, response).await
     }
 
-    /// Records a signer's signed statement that the officers' pieces restored its share.
+    /// Records a signer's signed statement that the officers' shards restored its share.
     async fn record_drill(self, call: Call<RecordDrill>) -> Result<views::BackupRecorded, Failure> {
         let key: KeyId = call.id()?;
         let Call { caller, request: RecordDrill(drilled), once, .. } = call;

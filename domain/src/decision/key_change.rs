@@ -36,7 +36,7 @@ pub fn planned_change(
     Ok(KeyChange { key, dropped, joining, helpers })
 }
 
-/// Returns the change that restores a lost share from officers' pieces of its backup, without help
+/// Returns the change that restores a lost share from officers' shards of its backup, without help
 /// from other holders. The signer that joins can be the one that lost it, with a new disk.
 pub fn restoring_change(
     state: &State,

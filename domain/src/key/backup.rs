@@ -1,11 +1,11 @@
-//! Backups of shares: who has pieces of one, and when officers last showed that they can restore
-//! it. The pieces themselves are on paper, and never in the log.
+//! Backups of shares: who has shards of one, and when officers last showed that they can restore
+//! it. The shards themselves are on paper, and never in the log.
 
 use super::{ActiveKey, BackedUp, KeyEvent, KeyScheme, Protocol, RecoveryDrilled};
 use crate::{ErrorCode, Refusal, SignerId};
 use std::collections::BTreeSet;
 
-/// The most officers with a piece of one share (docs/decisions/0034-backups.md).
+/// The most officers with a shard of one share (docs/decisions/0034-backups.md).
 const MAX_OFFICERS: usize = 10;
 
 fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
@@ -45,7 +45,7 @@ impl ActiveKey {
         let threshold = usize::from(*threshold);
         let distinct: BTreeSet<_> = officers.iter().collect();
         if distinct.len() != officers.len() {
-            return refuse("an officer is named twice, but each can have only one piece");
+            return refuse("an officer is named twice, but each can have only one shard");
         }
         if threshold < 2 || threshold > officers.len() || officers.len() > MAX_OFFICERS {
             return refuse(format!(
@@ -78,11 +78,11 @@ impl ActiveKey {
             return refuse("there is no backup of that share");
         };
         let distinct: BTreeSet<_> = officers.iter().collect();
-        let have_pieces = officers.iter().all(|officer| backup.officers.contains(officer));
+        let have_shards = officers.iter().all(|officer| backup.officers.contains(officer));
         let are_enough = distinct.len() >= usize::from(backup.threshold);
-        if !have_pieces || !are_enough || distinct.len() != officers.len() {
+        if !have_shards || !are_enough || distinct.len() != officers.len() {
             return refuse(format!(
-                "a drill takes the pieces of {} of the backup's officers",
+                "a drill takes the shards of {} of the backup's officers",
                 backup.threshold
             ));
         }

@@ -157,9 +157,9 @@ events! {
         pub epoch: u32,
         /// By the signer's clock.
         pub taken_at: Timestamp,
-        /// How many pieces restore the share.
+        /// How many shards restore the share.
         pub threshold: u16,
-        /// Who has a piece, in the order of the pieces' numbers, which begin at 1.
+        /// Who has a shard, in the order of the shards' numbers, which begin at 1.
         pub officers: Vec<UserId>,
         /// Feldman's commitment: `threshold` points of the protocol's curve, compressed. The first is
         /// the holder's public share.
@@ -168,7 +168,7 @@ events! {
         pub signature: Bytes,
     }
 
-    /// Officers showed that their pieces restore the share.
+    /// Officers showed that their shards restore the share.
     pub struct RecoveryDrilled = "key.recovery-drilled" {
         pub signer: SignerId,
         /// The epoch of the share.

@@ -69,17 +69,17 @@ pub fn backup(log: LogId, key: KeyId, backed_up: &BackedUp) -> String {
         backed_up;
     Message::titled("Strongroom share backup, version 1")
         .and(share_lines(log, key, *signer, *epoch, *taken_at))
-        .line(phrase!("Pieces needed: {}", threshold))
+        .line(phrase!("Shards needed: {}", threshold))
         .and(numbered_officers(officers))
         .lines(commitment.iter().map(|point| phrase!("Commitment: {}", point)))
         .to_string()
 }
 
-/// What a signer signs after a drill, in which officers' pieces gave its share.
+/// What a signer signs after a drill, in which officers' shards gave its share.
 pub fn drill(log: LogId, key: KeyId, drilled: &RecoveryDrilled) -> String {
     let RecoveryDrilled { signer, epoch, taken_at, officers, signature: _ } = drilled;
     Message::titled("Strongroom recovery drill, version 1")
-        .line("The pieces gave my share. Nothing was stored.")
+        .line("The shards gave my share. Nothing was stored.")
         .and(share_lines(log, key, *signer, *epoch, *taken_at))
         .and(numbered_officers(officers))
         .to_string()

@@ -1,4 +1,4 @@
-//! Backups of shares, drills with them, and restored shares. The pieces of a backup are with users,
+//! Backups of shares, drills with them, and restored shares. The shards of a backup are with users,
 //! so the log has only the signer's report of it. Signers sign these reports, so that a server can't
 //! invent a backup. A backup is of one epoch, and can't restore a share of another.
 

@@ -92,7 +92,7 @@ pub static KEY_STEPS: Projection = Projection {
 pub static KEY_BACKUPS: Projection = Projection {
     name: "key_backups",
     row: "key_backup",
-    description: "Backups of key shares. A share is split into pieces, and officers keep one each.",
+    description: "Backups of key shares. A share is split into shards, and officers keep one each.",
     key: &["key", "signer"],
     owner: None,
     columns: &[
@@ -105,12 +105,12 @@ pub static KEY_BACKUPS: Projection = Projection {
              their shards still rebuild the key.",
         )
         .computed("(SELECT epoch FROM keys WHERE keys.key = key_backups.key) = epoch"),
-        Column::integer("threshold", "How many pieces restore the share."),
-        Column::ids("officers", "The officers who keep a piece, in the order of the pieces."),
+        Column::integer("threshold", "How many shards restore the share."),
+        Column::ids("officers", "The officers who keep a shard, in the order of the shards."),
         Column::time("taken_at", "When the backup was made, by the signer's clock."),
         Column::time(
             "drilled_at",
-            "When officers last tested that their pieces restore the share.",
+            "When officers last tested that their shards restore the share.",
         )
         .optional(),
     ],

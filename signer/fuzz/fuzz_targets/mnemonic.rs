@@ -1,5 +1,5 @@
 //! Gives libFuzzer's inputs to the decoder `mnemonic` of `src/decoders`. It parses the words of a
-//! backup's piece, and panics if it accepts a changed piece.
+//! backup's shard, and panics if it accepts a changed shard.
 
 #![no_main]
 

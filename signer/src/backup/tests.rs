@@ -1,4 +1,4 @@
-//! Tests which pieces of a backup rebuild a share, with random secrets and random choices of
+//! Tests which shards of a backup rebuild a share, with random secrets and random choices of
 //! officers.
 
 use std::collections::BTreeSet;
@@ -23,11 +23,11 @@ fn scalar(bytes: [u8; 32]) -> Secret {
 }
 
 fn typed(split: &Split, who: &[u16]) -> BackupShards {
-    let piece = |number: &u16| (*number, split.pieces[usize::from(*number) - 1].to_text());
-    who.iter().map(piece).collect()
+    let shard = |number: &u16| (*number, split.shards[usize::from(*number) - 1].to_text());
+    who.iter().map(shard).collect()
 }
 
-/// Number of officers, number of pieces needed, and the officers who bring theirs.
+/// Number of officers, number of shards needed, and the officers who bring theirs.
 fn choice() -> impl Strategy<Value = (u16, u16, BTreeSet<u16>)> {
     (2_u16..=10).prop_flat_map(|officers| {
         (2..=officers).prop_flat_map(move |threshold| {
@@ -42,7 +42,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(16))]
 
     #[test]
-    fn any_threshold_of_pieces_rebuilds_the_share_and_fewer_do_not(
+    fn any_threshold_of_shards_rebuilds_the_share_and_fewer_do_not(
         secret in any::<[u8; 32]>(),
         (officers, threshold, who) in choice(),
     ) {
@@ -66,19 +66,19 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(repetitions::part_or_all(2, 16)))]
 
     #[test]
-    fn a_piece_of_another_backup_or_officer_is_refused(
+    fn a_shard_of_another_backup_or_officer_is_refused(
         first in any::<[u8; 32]>(),
         second in any::<[u8; 32]>(),
     ) {
         let protocol = Protocol::FrostSecp256k1Tr;
-        // Pieces of another share, and of the same share split a second time. A backup of another
+        // Shards of another share, and of the same share split a second time. A backup of another
         // epoch, key or signer is one of the two.
         let ours = split(protocol, &scalar(first), 3, 2).unwrap();
         for other in [scalar(second), scalar(first)] {
             let other = split(protocol, &other, 3, 2).unwrap();
-            let mut pieces = typed(&ours, &[1]);
-            pieces.extend(typed(&other, &[2]));
-            let refusal = rebuild(protocol, &ours.commitment, &pieces).err();
+            let mut shards = typed(&ours, &[1]);
+            shards.extend(typed(&other, &[2]));
+            let refusal = rebuild(protocol, &ours.commitment, &shards).err();
             prop_assert_eq!(refusal, Some(BackupError::Foreign { number: 2, wrong_word: None }));
         }
         let swapped = typed(&ours, &[1]).remove(&1).unwrap();
@@ -91,14 +91,14 @@ proptest! {
 fn a_changed_word_is_refused_and_located() {
     let protocol = Protocol::FrostSecp256k1Tr;
     let split = split(protocol, &scalar([9; 32]), 3, 2).unwrap();
-    let right = split.pieces[1].to_text();
+    let right = split.shards[1].to_text();
     let mut checksums = BTreeSet::new();
     for (place, other) in [(0, "zoo"), (7, "abandon"), (23, "zebra"), (4, "strongroom")] {
         let mut words: Vec<&str> = right.expose().split(' ').collect();
         words[place] = other;
-        let mut pieces = typed(&split, &[1]);
-        pieces.insert(2, SecretText::new(words.join(" ")));
-        let refusal = rebuild(protocol, &split.commitment, &pieces).err().unwrap();
+        let mut shards = typed(&split, &[1]);
+        shards.insert(2, SecretText::new(words.join(" ")));
+        let refusal = rebuild(protocol, &split.commitment, &shards).err().unwrap();
         if let BackupError::Mnemonic { source, .. } = &refusal {
             checksums.insert(source.to_string());
         }
@@ -112,11 +112,11 @@ fn a_changed_word_is_refused_and_located() {
     assert!(checksums.contains(&SeedPhraseError::Unknown(5).to_string()));
 }
 
-/// Piece 1 with only word 3 changed and a valid checksum, if such a word exists.
+/// Shard 1 with only word 3 changed and a valid checksum, if such a word exists.
 fn same_checksum(split: &Split) -> Option<SecretText> {
     let last = |text: &SecretText| text.expose().rsplit(' ').next().unwrap().to_owned();
-    let right = split.pieces[0].to_text();
-    let entropy = split.pieces[0].entropy();
+    let right = split.shards[0].to_text();
+    let entropy = split.shards[0].entropy();
     // Word 3 holds bits 22 to 32. The last word holds the checksum, so it must stay the same.
     (1_u32..1 << 11).find_map(|change| {
         let mut bytes = entropy.expose().to_vec();
@@ -154,7 +154,7 @@ fn a_backup_needs_at_least_two_officers() {
 }
 
 #[test]
-fn only_keys_held_as_shares_are_backed_up_in_pieces() {
+fn only_keys_held_as_shares_are_backed_up_in_shards() {
     for protocol in Protocol::ALL {
         let refusal = split(protocol, &scalar([1; 32]), 3, 2).err();
         let in_shares = matches!(protocol.scheme(), strongroom_domain::key::KeyScheme::Threshold);
@@ -167,12 +167,12 @@ fn only_keys_held_as_shares_are_backed_up_in_pieces() {
 fn a_malformed_commitment_is_refused() {
     let protocol = Protocol::FrostSecp256k1Tr;
     let split = split(protocol, &scalar([5; 32]), 2, 2).unwrap();
-    let pieces = typed(&split, &[1, 2]);
+    let shards = typed(&split, &[1, 2]);
     let mut wrong = split.commitment.clone();
     wrong[1] = Bytes(vec![2; 32]);
-    assert_eq!(rebuild(protocol, &wrong, &pieces).err(), Some(BackupError::Commitment));
-    assert!(rebuild(protocol, &[], &pieces).is_err());
+    assert_eq!(rebuild(protocol, &wrong, &shards).err(), Some(BackupError::Commitment));
+    assert!(rebuild(protocol, &[], &shards).is_err());
     // The same points in another order commit to another share.
     let swapped = [split.commitment[1].clone(), split.commitment[0].clone()];
-    assert!(rebuild(protocol, &swapped, &pieces).is_err());
+    assert!(rebuild(protocol, &swapped, &shards).is_err());
 }

@@ -1,5 +1,5 @@
-//! `strongroom-signer backup`: splits this signer's share of a key into one piece for each officer.
-//! Pieces are only shown on the screen, unless `--to-files` is given.
+//! `strongroom-signer backup`: splits this signer's share of a key into one shard for each officer.
+//! Shards are only shown on the screen, unless `--to-files` is given.
 
 use std::{
     collections::BTreeSet,
@@ -29,17 +29,17 @@ pub(crate) struct Arguments {
     /// The key's id
     #[arg(long)]
     key: KeyId,
-    /// The users who get a piece, by their ids in the governance configuration and in the order of the pieces
+    /// The users who get a shard, by their ids in the governance configuration and in the order of the shards
     #[arg(long, value_delimiter = ',', required = true)]
     officers: Vec<UserId>,
-    /// How many pieces restore the share
+    /// How many shards restore the share
     #[arg(long)]
     threshold: u16,
     /// Make the backup even if some of its officers hold shards of another share of this key. Fewer
     /// people can then rebuild the whole key, and auditors see an exception
     #[arg(long)]
     allow_shared_officers: bool,
-    /// Write each piece to a file with mode 0600 in this directory, and don't show it. For ceremonies
+    /// Write each shard to a file with mode 0600 in this directory, and don't show it. For ceremonies
     /// that print the files, and for tests
     #[arg(long)]
     to_files: Option<PathBuf>,
@@ -49,11 +49,11 @@ pub(crate) struct Arguments {
     confirmation: PathBuf,
 }
 
-/// Works while the signer runs. After a crash, destroy the pieces and start again.
+/// Works while the signer runs. After a crash, destroy the shards and start again.
 pub(crate) fn backup(arguments: &Arguments) -> Result<(), Failure> {
     let is_at_terminal = stdin().is_terminal() && stdout().is_terminal();
     if arguments.to_files.is_none() && !is_at_terminal {
-        return Err("run this at a terminal to see the pieces, or add --to-files".into());
+        return Err("run this at a terminal to see the shards, or add --to-files".into());
     }
     // Root stays root, because the output goes to a directory that the signer's user may not write to.
     let opened = OpenedSigner::open(arguments.file.read()?)?;
@@ -62,32 +62,32 @@ pub(crate) fn backup(arguments: &Arguments) -> Result<(), Failure> {
     let officers = u16::try_from(arguments.officers.len()).unwrap_or(u16::MAX);
     let protocol = active.plan.protocol;
     let split = split(protocol, &share.signing_share(), officers, arguments.threshold)?;
-    check_pieces(&split, &*share, active, arguments.threshold)?;
+    check_shards(&split, &*share, active, arguments.threshold)?;
     let confirmation = confirmation(&opened, arguments, &split.commitment, active.epoch)?;
     warn_before_backup(&opened, arguments, active, &confirmation)?;
     let signer = confirmation.signer;
-    for (number, (piece, officer)) in (1_u16..).zip(split.pieces.iter().zip(&confirmation.officers))
+    for (number, (shard, officer)) in (1_u16..).zip(split.shards.iter().zip(&confirmation.officers))
     {
         let title = format!(
-            "Piece {number} of {officers} for officer {officer}\nkey {}\nsigner {signer}, epoch {}",
+            "Shard {number} of {officers} for officer {officer}\nkey {}\nsigner {signer}, epoch {}",
             arguments.key, confirmation.epoch
         );
         match &arguments.to_files {
             Some(directory) => {
-                let path = directory.join(format!("piece-{number}.txt"));
+                let path = directory.join(format!("shard-{number}.txt"));
                 let line =
-                    zeroize::Zeroizing::new(format!("{number} {}\n", piece.to_text().expose()));
+                    zeroize::Zeroizing::new(format!("{number} {}\n", shard.to_text().expose()));
                 write_durably(&path, line.as_bytes(), IfExists::Keep)?;
             }
-            None => show(&title, piece)?,
+            None => show(&title, shard)?,
         }
     }
-    // Written last. Otherwise the log could count a backup of which an officer never got a piece.
+    // Written last. Otherwise the log could count a backup of which an officer never got a shard.
     write_confirmation(&arguments.confirmation, &confirmation)?;
     let path = arguments.confirmation.display();
     writeln!(
         stdout(),
-        "created {officers} pieces, of which {} restore the share. Send the signer's confirmation \
+        "created {officers} shards, of which {} restore the share. Send the signer's confirmation \
          in {path} to the server: the backup only counts when the log contains it",
         arguments.threshold
     )?;
@@ -155,22 +155,22 @@ fn describe_overlap(overlap: &ShardOverlap, key_threshold: u16) -> String {
     sentences.join(" ")
 }
 
-/// Checks that the first pieces restore the share, and that the commitment matches its public
+/// Checks that the first shards restore the share, and that the commitment matches its public
 /// point.
-fn check_pieces(
+fn check_shards(
     split: &Split,
     share: &dyn KeyShare,
     active: &ActiveKey,
     threshold: u16,
 ) -> Result<(), Failure> {
-    let first = (1..=threshold).zip(&split.pieces).map(|(number, piece)| (number, piece.to_text()));
-    let pieces: BackupShards = first.collect();
-    let restored = rebuild(active.plan.protocol, &split.commitment, &pieces)?;
+    let first = (1..=threshold).zip(&split.shards).map(|(number, shard)| (number, shard.to_text()));
+    let shards: BackupShards = first.collect();
+    let restored = rebuild(active.plan.protocol, &split.commitment, &shards)?;
     let public = split.commitment.first().map(Bytes::as_slice);
     if restored == share.signing_share() && public == Some(share.verifying_share().as_slice()) {
         return Ok(());
     }
-    Err("the pieces don't restore the share, so none was given out".into())
+    Err("the shards don't restore the share, so none was given out".into())
 }
 
 /// This signer's signed confirmation of the backup.
@@ -197,18 +197,18 @@ fn confirmation(
     };
     let text = statement::backup(governance.log, arguments.key, &backup);
     backup.signature = opened.identity.sign_text(&text);
-    // The log would refuse a wrong backup only after the officers have their pieces, for example if one of them has two.
+    // The log would refuse a wrong backup only after the officers have their shards, for example if one of them has two.
     let record = Command::BackUpKey { key: arguments.key, backed_up: backup.clone() };
     decide(state, record, backup.taken_at)?;
     Ok(backup)
 }
 
-/// Shows a piece on the terminal's second screen until its officer presses Enter.
-fn show(title: &str, piece: &SeedPhrase) -> Result<(), Failure> {
+/// Shows a shard on the terminal's second screen until its officer presses Enter.
+fn show(title: &str, shard: &SeedPhrase) -> Result<(), Failure> {
     let _screen = typing::SecondScreen::open()?;
     let mut out = stdout();
     writeln!(out, "{title}\n\nWrite these words down. Nobody else may see them:\n")?;
-    let text = piece.to_text();
+    let text = shard.to_text();
     for (number, word) in (1_u16..).zip(text.expose().split(' ')) {
         write!(out, "{number:>4} {word:<10}")?;
         if number.is_multiple_of(4) {

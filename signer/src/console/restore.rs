@@ -1,5 +1,5 @@
-//! `strongroom-signer restore` and `drill`: restore a share from officers' pieces, or test that the
-//! pieces would restore it.
+//! `strongroom-signer restore` and `drill`: restore a share from officers' shards, or test that the
+//! shards would restore it.
 //!
 //! A restored share never signs. It lets the signer join a change that gives all holders new shares.
 //! Usually helpers, which are other holders, compute a share for a signer that joins. A change
@@ -66,8 +66,8 @@ pub(crate) fn restore(arguments: &RestoreArguments) -> Result<(), Failure> {
         let reason = format!("{path} exists but can't be opened: move it away, and restore again");
         return Err(reason.into());
     }
-    let pieces = typing::pieces(protocol, backup)?;
-    let scalar = rebuild(protocol, &backup.commitment, &pieces)?;
+    let shards = typing::shards(protocol, backup)?;
+    let scalar = rebuild(protocol, &backup.commitment, &shards)?;
     // The scalar is checked before it is stored, because from then on this signer counts as having it.
     let implementation = threshold::protocol(protocol).ok_or(ShareError::Unsupported(protocol))?;
     implementation.check_signing_share(active.public_package.as_slice(), holder, &scalar)?;
@@ -116,11 +116,11 @@ pub(crate) fn drill(arguments: &DrillArguments) -> Result<(), Failure> {
     let backup =
         backup.ok_or("the log contains no backup of this signer's share of the current epoch")?;
     let share = opened.held_share(active)?;
-    let pieces = typing::pieces(active.plan.protocol, backup)?;
-    let scalar = rebuild(active.plan.protocol, &backup.commitment, &pieces)?;
+    let shards = typing::shards(active.plan.protocol, backup)?;
+    let scalar = rebuild(active.plan.protocol, &backup.commitment, &shards)?;
     if scalar != share.signing_share() {
         return Err(
-            "the pieces match their backup, but not this signer's share: create a new backup"
+            "the shards match their backup, but not this signer's share: create a new backup"
                 .into(),
         );
     }
@@ -129,7 +129,7 @@ pub(crate) fn drill(arguments: &DrillArguments) -> Result<(), Failure> {
         signer: me,
         epoch: active.epoch,
         taken_at: now(),
-        officers: typing::officers(backup, &pieces),
+        officers: typing::officers(backup, &shards),
         signature: Bytes::default(),
     };
     let log = opened.audited.state().governance.in_force()?.log;
@@ -137,6 +137,6 @@ pub(crate) fn drill(arguments: &DrillArguments) -> Result<(), Failure> {
     drill.signature = opened.identity.sign_text(&text);
     write_confirmation(&arguments.confirmation, &drill)?;
     let path = arguments.confirmation.display();
-    writeln!(stdout(), "the pieces restore the share. The signer's confirmation is in {path}")?;
+    writeln!(stdout(), "the shards restore the share. The signer's confirmation is in {path}")?;
     Ok(())
 }

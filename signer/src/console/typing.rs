@@ -1,4 +1,4 @@
-//! Lets officers type their pieces. Words are shown and typed on the terminal's second screen,
+//! Lets officers type their shards. Words are shown and typed on the terminal's second screen,
 //! which is wiped, so that they don't stay in the scrollback.
 
 use std::io::{BufRead, IsTerminal, Write, stdin, stdout};
@@ -51,31 +51,31 @@ pub(super) fn line() -> Result<Option<Zeroizing<String>>, Failure> {
     Ok(if stdin().lock().read_line(&mut line)? == 0 { None } else { Some(line) })
 }
 
-/// Reads pieces until there are enough, and checks each one. A wrong piece can be typed again at a
+/// Reads shards until there are enough, and checks each one. A wrong shard can be typed again at a
 /// terminal, but ends the command if the input is a pipe.
-pub(super) fn pieces(protocol: Protocol, backup: &BackedUp) -> Result<BackupShards, Failure> {
+pub(super) fn shards(protocol: Protocol, backup: &BackedUp) -> Result<BackupShards, Failure> {
     let needed = usize::from(backup.threshold);
-    let mut pieces = BackupShards::new();
-    while pieces.len() < needed {
+    let mut shards = BackupShards::new();
+    while shards.len() < needed {
         let _screen = SecondScreen::open()?;
         let mut out = stdout();
         if out.is_terminal() {
             writeln!(
                 out,
-                "{} of {needed} pieces were typed. Officers and their pieces:\n",
-                pieces.len()
+                "{} of {needed} shards were typed. Officers and their shards:\n",
+                shards.len()
             )?;
             for (number, officer) in (1_u16..).zip(&backup.officers) {
                 writeln!(out, "  {number}  {officer}")?;
             }
-            writeln!(out, "\nType the piece's number and its 24 words, then press Enter:")?;
+            writeln!(out, "\nType the shard's number and its 24 words, then press Enter:")?;
         }
         out.flush()?;
         let Some(line) = line()? else {
-            return Err(format!("only {} of {needed} pieces were typed", pieces.len()).into());
+            return Err(format!("only {} of {needed} shards were typed", shards.len()).into());
         };
-        match piece(protocol, backup, &line) {
-            Ok((number, mnemonic)) => drop(pieces.insert(number, mnemonic)),
+        match shard(protocol, backup, &line) {
+            Ok((number, mnemonic)) => drop(shards.insert(number, mnemonic)),
             Err(error) if stdout().is_terminal() && stdin().is_terminal() => {
                 writeln!(out, "\n{error}\n\nPress Enter to try again.")?;
                 out.flush()?;
@@ -84,24 +84,24 @@ pub(super) fn pieces(protocol: Protocol, backup: &BackedUp) -> Result<BackupShar
             Err(error) => return Err(error),
         }
     }
-    Ok(pieces)
+    Ok(shards)
 }
 
-fn piece(protocol: Protocol, backup: &BackedUp, line: &str) -> Result<(u16, SecretText), Failure> {
+fn shard(protocol: Protocol, backup: &BackedUp, line: &str) -> Result<(u16, SecretText), Failure> {
     let (number, mnemonic) = line.trim().split_once(char::is_whitespace).unwrap_or_default();
     let number = number.parse::<u16>().ok();
     let number =
         number.filter(|number| (1..=backup.officers.len()).contains(&usize::from(*number)));
     let Some(number) = number else {
-        return Err("type the piece's number first, then its 24 words".into());
+        return Err("type the shard's number first, then its 24 words".into());
     };
     let mnemonic = SecretText::new(mnemonic.to_owned());
     check(protocol, &backup.commitment, number, &mnemonic)?;
     Ok((number, mnemonic))
 }
 
-/// The officers of these pieces.
-pub(super) fn officers(backup: &BackedUp, pieces: &BackupShards) -> Vec<UserId> {
+/// The officers of these shards.
+pub(super) fn officers(backup: &BackedUp, shards: &BackupShards) -> Vec<UserId> {
     let numbered = (1_u16..).zip(&backup.officers);
-    numbered.filter(|(number, _)| pieces.contains_key(number)).map(|(_, id)| *id).collect()
+    numbered.filter(|(number, _)| shards.contains_key(number)).map(|(_, id)| *id).collect()
 }

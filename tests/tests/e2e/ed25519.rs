@@ -19,22 +19,22 @@ fn at_desk(strongroom: &Deployment, signer: usize, arguments: &[&str], typed: &s
     assert!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
 }
 
-/// Backs up a signer's share, and records the backup in the log. Returns two of the three pieces, which
+/// Backs up a signer's share, and records the backup in the log. Returns two of the three shards, which
 /// are enough to restore the share.
 fn backed_up(strongroom: &Deployment, signer: usize, key: &str) -> String {
     let directory = tempfile::tempdir().unwrap();
     let word = directory.path().join("word.json");
     let officers = strongroom.desk.institution.approvers.iter().take(3);
     let officers: Vec<_> = officers.map(|officer| officer.id.clone()).collect();
-    let pieces = directory.path().to_str().unwrap();
+    let shards = directory.path().to_str().unwrap();
     let to = word.to_str().unwrap();
     let arguments = ["backup", "--key", key, "--officers", &officers.join(","), "--threshold", "2"];
-    let arguments = [arguments.as_slice(), &["--to-files", pieces, "--confirmation", to]].concat();
+    let arguments = [arguments.as_slice(), &["--to-files", shards, "--confirmation", to]].concat();
     at_desk(strongroom, signer, &arguments, "");
     let word: Value = serde_json::from_slice(&std::fs::read(&word).unwrap()).unwrap();
     strongroom.desk.initiator().post(&format!("/keys/{key}/backups"), &word).ok();
-    let piece = |number| directory.path().join(format!("piece-{number}.txt"));
-    [3, 1].map(|number| std::fs::read_to_string(piece(number)).unwrap()).concat()
+    let shard = |number| directory.path().join(format!("shard-{number}.txt"));
+    [3, 1].map(|number| std::fs::read_to_string(shard(number)).unwrap()).concat()
 }
 
 #[test]
@@ -76,9 +76,9 @@ fn an_ed25519_mpc_key_outlives_a_signer() {
     assert_eq!(text(&replaced, "public_key"), public);
     strongroom.signers[0].start();
 
-    // The second signer loses its share, and pieces of its backup restore it.
+    // The second signer loses its share, and shards of its backup restore it.
     let key = text(&answer, "key");
-    let pieces = backed_up(&strongroom, 1, &key);
+    let shards = backed_up(&strongroom, 1, &key);
     strongroom.signers[1].stop();
     std::fs::remove_file(strongroom.signers[1].data.join(format!("share-{key}-3.sealed"))).unwrap();
     strongroom.signers[1].start();
@@ -89,7 +89,7 @@ fn an_ed25519_mpc_key_outlives_a_signer() {
         key["waiting"].as_str().is_some_and(|reason| reason.contains("share from its backup first"))
     });
     strongroom.signers[1].stop();
-    at_desk(&strongroom, 1, &["restore", "--key", &key], &pieces);
+    at_desk(&strongroom, 1, &["restore", "--key", &key], &shards);
     strongroom.signers[1].start();
     let restored = strongroom.desk.initiator().wait(&path, TIMEOUT, |key| {
         key["change"].is_null() && key["proof"] != "awaited" && key["epoch"] == json!(4)

@@ -54,7 +54,7 @@ fn list_holders(names: Names<'_>, active: &ActiveKey, change: &KeyChange) -> Mes
     let Some(Joining { signer: joins, index }) = joining else { return message };
     let backup = active.holders.get(index).and_then(|lost| active.backups.get(lost));
     let needed = backup.map_or(0, |backup| backup.threshold);
-    let restored = phrase!("from a backup, of {} officers' pieces", needed);
+    let restored = phrase!("from a backup, of {} officers' shards", needed);
     message
         .field("Joins:", signer(joins))
         .field("As number:", index)

@@ -434,7 +434,7 @@ fn describe_key(narrator: Narrator<'_>, id: KeyId, event: &KeyEvent) -> Option<S
             share(backup.epoch)
         ),
         KeyEvent::RecoveryDrilled(drill) => format!(
-            "{} the pieces of {} officers restore {}.",
+            "{} the shards of {} officers restore {}.",
             confirms(drill.signer),
             drill.officers.len(),
             share(drill.epoch)

@@ -1,4 +1,4 @@
-//! Parses the words of a backup's piece and checks that each piece has one spelling.
+//! Parses the words of a backup's shard and checks that each shard has one spelling.
 
 use std::sync::LazyLock;
 
@@ -11,11 +11,11 @@ const PROTOCOL: Protocol = Protocol::FrostSecp256k1Tr;
 static SPLIT: LazyLock<Split> =
     LazyLock::new(|| split(PROTOCOL, &Secret::new(vec![7; 32]), 3, 2).unwrap());
 
-/// If the first byte is below 32, the rest changes the words of a valid piece. Otherwise all bytes
+/// If the first byte is below 32, the rest changes the words of a valid shard. Otherwise all bytes
 /// are the text.
 pub(super) fn read(bytes: &[u8]) -> bool {
     let Some((how, rest)) = bytes.split_first() else { return false };
-    let right = SPLIT.pieces[0].to_text();
+    let right = SPLIT.shards[0].to_text();
     let bytes =
         if *how < 32 { super::patched(right.expose().as_bytes(), rest) } else { bytes.to_vec() };
     let Ok(text) = String::from_utf8(bytes) else { return false };
@@ -29,8 +29,8 @@ pub(super) fn read(bytes: &[u8]) -> bool {
     if *how < 32 {
         let same = spelt.expose() == right.expose();
         assert_eq!(check(PROTOCOL, &SPLIT.commitment, 1, &text).is_ok(), same);
-        let pieces = BackupShards::from([(1, text), (2, SPLIT.pieces[1].to_text())]);
-        assert_eq!(rebuild(PROTOCOL, &SPLIT.commitment, &pieces).is_ok(), same);
+        let shards = BackupShards::from([(1, text), (2, SPLIT.shards[1].to_text())]);
+        assert_eq!(rebuild(PROTOCOL, &SPLIT.commitment, &shards).is_ok(), same);
     }
     true
 }

@@ -1,5 +1,5 @@
-//! Restores a lost share from the officers' backup pieces while a key change waits for it.
-//! Operators and officers use a real terminal, and a piece that doesn't fit is asked for again.
+//! Restores a lost share from the officers' backup shards while a key change waits for it.
+//! Operators and officers use a real terminal, and a shard that doesn't fit is asked for again.
 
 use super::start;
 use serde_json::{Value, json};
@@ -83,7 +83,7 @@ fn at_terminal(strongroom: &Deployment, signer: usize, arguments: &[&str]) -> Te
     Terminal::of(&strongroom.signers[signer], &program, arguments)
 }
 
-/// Runs the backup of a signer and returns the pieces that it shows, one after the other.
+/// Runs the backup of a signer and returns the shards that it shows, one after the other.
 fn back_up(strongroom: &Deployment, key: &str, signer: usize) -> Vec<String> {
     let word_file = strongroom.signers[signer].directory.join("backup.json");
     let officers = strongroom.desk.institution.approvers.iter().take(3);
@@ -94,13 +94,13 @@ fn back_up(strongroom: &Deployment, key: &str, signer: usize) -> Vec<String> {
     let mut terminal = at_terminal(strongroom, signer, &arguments);
     terminal.until("Press Enter to continue");
     terminal.types("");
-    let mut pieces = Vec::new();
+    let mut shards = Vec::new();
     for number in 1..=3 {
         let screen = terminal.until("and compared them.");
-        assert!(screen.contains(&format!("Piece {number} of 3")), "{screen:?}");
-        // The piece is shown on the terminal's alternate screen, which is cleared afterwards.
+        assert!(screen.contains(&format!("Shard {number} of 3")), "{screen:?}");
+        // The shard is shown on the terminal's alternate screen, which is cleared afterwards.
         assert!(screen.contains("\u{1b}[?1049h"), "{screen:?}");
-        pieces.push(words(&screen));
+        shards.push(words(&screen));
         terminal.types("");
     }
     terminal.until("2 restore the share");
@@ -108,23 +108,23 @@ fn back_up(strongroom: &Deployment, key: &str, signer: usize) -> Vec<String> {
     let word: Value = serde_json::from_slice(&std::fs::read(&word_file).unwrap()).unwrap();
     let path = format!("/keys/{key}/backups");
     strongroom.desk.initiator().post(&path, &word).ok();
-    pieces
+    shards
 }
 
-/// Types pieces 3 and 1, after the words of piece 1 with a wrong number. Any two of the three
-/// pieces are enough.
-fn restore(strongroom: &Deployment, key: &str, signer: usize, pieces: &[String]) {
+/// Types shards 3 and 1, after the words of shard 1 with a wrong number. Any two of the three
+/// shards are enough.
+fn restore(strongroom: &Deployment, key: &str, signer: usize, shards: &[String]) {
     let arguments = ["restore", "--key", key];
     let mut terminal = at_terminal(strongroom, signer, &arguments);
-    terminal.until("Type the piece's number");
-    terminal.types(&format!("2 {}", pieces[0]));
-    terminal.until("piece 2 doesn't belong to this backup");
+    terminal.until("Type the shard's number");
+    terminal.types(&format!("2 {}", shards[0]));
+    terminal.until("shard 2 doesn't belong to this backup");
     terminal.until("Press Enter to try again.");
     terminal.types("");
     for (typed, number) in [3, 1].into_iter().enumerate() {
-        terminal.until(&format!("{typed} of 2 pieces were typed"));
-        terminal.until("Type the piece's number");
-        terminal.types(&format!("{number} {}", pieces[number - 1]));
+        terminal.until(&format!("{typed} of 2 shards were typed"));
+        terminal.until("Type the shard's number");
+        terminal.types(&format!("{number} {}", shards[number - 1]));
     }
     terminal.until("Start the signer");
     terminal.ends_well();
@@ -134,7 +134,7 @@ fn restore(strongroom: &Deployment, key: &str, signer: usize, pieces: &[String])
 fn a_lost_share_is_restored_in_a_terminal_despite_kills() {
     let (mut strongroom, payment, key) = start();
     strongroom.withdraw(&payment);
-    let pieces = back_up(&strongroom, &key.id, 0);
+    let shards = back_up(&strongroom, &key.id, 0);
     let lost = strongroom.signers[0].id.clone();
     // The first signer loses its disk, except for the files that the operator sets up again.
     strongroom.signers[0].stop();
@@ -157,7 +157,7 @@ fn a_lost_share_is_restored_in_a_terminal_despite_kills() {
     });
     strongroom.signers[0].stop();
     assert!(!strongroom.withdraw_and_list_signers(&payment).contains(&lost));
-    restore(&strongroom, &key.id, 0, &pieces);
+    restore(&strongroom, &key.id, 0, &shards);
 
     // One signer hangs and another loses its state, so the change is repeated. It still includes
     // all holders.
@@ -187,7 +187,7 @@ fn a_lost_share_is_restored_in_a_terminal_despite_kills() {
 #[test]
 fn a_lost_share_is_restored_at_another_signer() {
     let (mut strongroom, payment, key) = start();
-    let pieces = back_up(&strongroom, &key.id, 0);
+    let shards = back_up(&strongroom, &key.id, 0);
     let lost = strongroom.signers[0].id.clone();
     let heir = (1..strongroom.signers.len())
         .find(|at| !key.participants().contains(&strongroom.signers[*at].id))
@@ -202,7 +202,7 @@ fn a_lost_share_is_restored_at_another_signer() {
         key["waiting"].as_str().is_some_and(|reason| reason.contains("share from its backup first"))
     });
     strongroom.signers[heir].stop();
-    restore(&strongroom, &key.id, heir, &pieces);
+    restore(&strongroom, &key.id, heir, &shards);
     strongroom.signers[heir].start();
     assert!(key.await_change() > 1, "the change came to nothing: {}", key.details());
     assert!(key.participants().contains(&joins));
@@ -215,7 +215,7 @@ fn a_lost_share_is_restored_at_another_signer() {
 }
 
 #[test]
-fn backup_pieces_are_shown_only_in_a_terminal() {
+fn backup_shards_are_shown_only_in_a_terminal() {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
     let key = strongroom.desk.key(Network::LITECOIN_REGTEST);
     let signer = &strongroom.signers[0];

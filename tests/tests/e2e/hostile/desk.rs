@@ -1,5 +1,5 @@
 //! Commands that operators run on a signer's host while the server is compromised: showing
-//! addresses, backups, drills, and restoring a lost share. Backup pieces are never sent over the
+//! addresses, backups, drills, and restoring a lost share. Backup shards are never sent over the
 //! network.
 
 use std::io::Write as _;
@@ -98,12 +98,12 @@ fn a_signer_shows_only_addresses_of_its_own_key() {
     cluster.pays(&wallet);
 }
 
-/// The backup pieces of a share, in a directory.
-pub(super) struct Pieces(PathBuf);
+/// The backup shards of a share, in a directory.
+pub(super) struct Shards(PathBuf);
 
-impl Pieces {
+impl Shards {
     pub(super) fn line(&self, number: u16) -> String {
-        std::fs::read_to_string(self.0.join(format!("piece-{number}.txt"))).unwrap()
+        std::fs::read_to_string(self.0.join(format!("shard-{number}.txt"))).unwrap()
     }
 }
 
@@ -113,28 +113,28 @@ pub(super) fn back_up(
     signer: usize,
     key: KeyId,
     officers: &[UserId],
-) -> Pieces {
+) -> Shards {
     let ids: Vec<String> = officers.iter().map(ToString::to_string).collect();
     let directory =
-        cluster.signers[signer].process().directory.join(format!("pieces-{}", Uuid::now_v7()));
+        cluster.signers[signer].process().directory.join(format!("shards-{}", Uuid::now_v7()));
     std::fs::create_dir(&directory).unwrap();
     let word_file = directory.join("word.json");
     let key_text = key.to_string();
     let ids = ids.join(",");
-    let pieces = directory.to_str().unwrap();
+    let shards = directory.to_str().unwrap();
     let to = word_file.to_str().unwrap();
     let arguments = ["backup", "--key", &key_text, "--officers", &ids, "--threshold", "2"];
-    let arguments = [arguments.as_slice(), &["--to-files", pieces, "--confirmation", to]].concat();
+    let arguments = [arguments.as_slice(), &["--to-files", shards, "--confirmation", to]].concat();
     let shown = done(&desk(cluster, signer, &arguments, ""));
     let backed_up: BackedUp = read(&word_file);
-    let pieces = Pieces(directory);
+    let shards = Shards(directory);
     // The words are only in the files.
-    let words = pieces.line(1);
+    let words = shards.line(1);
     let secret: Vec<&str> = words.split_whitespace().skip(1).collect();
     assert_eq!(secret.len(), 24);
     assert!(!shown.contains(&secret[..2].join(" ")), "{shown}");
     cluster.ledger.run(Command::BackUpKey { key, backed_up });
-    pieces
+    shards
 }
 
 /// The users who hold backup shards.
@@ -214,21 +214,21 @@ pub(super) fn change(cluster: &mut Cluster, wallet: &TestWallet, epoch: u32) {
 
 /// Otherwise one officer could restore the share alone.
 #[test]
-fn an_officer_named_twice_gets_no_piece_of_a_backup() {
+fn an_officer_named_twice_gets_no_shard_of_a_backup() {
     let mut cluster = Cluster::start(clock());
     let key = cluster.create_wallet(Network::LITECOIN_REGTEST).key.to_string();
     cluster.signers[0].move_to_process();
     cluster.settle(&[0]);
     let officer = OFFICERS[0];
     let twice = format!("{officer},{officer}");
-    let directory = cluster.root.path().join("pieces");
+    let directory = cluster.root.path().join("shards");
     std::fs::create_dir(&directory).unwrap();
-    let pieces = directory.to_str().unwrap();
+    let shards = directory.to_str().unwrap();
     let confirmation = directory.join("word.json");
     let confirmation = confirmation.to_str().unwrap();
     let arguments = ["backup", "--key", &key, "--officers", &twice, "--threshold", "2"];
     let arguments =
-        [arguments.as_slice(), &["--to-files", pieces, "--confirmation", confirmation]].concat();
+        [arguments.as_slice(), &["--to-files", shards, "--confirmation", confirmation]].concat();
     refused(&desk(&cluster, 0, &arguments, ""), "an officer is named twice");
     assert_eq!(std::fs::read_dir(&directory).unwrap().count(), 0);
 }
@@ -263,14 +263,14 @@ fn shards_of_two_shares_need_different_officers() {
 }
 
 #[test]
-fn backup_pieces_pass_a_drill_and_restore_a_share() {
+fn backup_shards_pass_a_drill_and_restore_a_share() {
     let mut cluster = Cluster::start(clock());
     let mut wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let key = wallet.key;
     cluster.signers[0].move_to_process();
     cluster.signers[1].move_to_process();
     cluster.settle(&HOLDERS);
-    let pieces = back_up(&mut cluster, 0, key, &OFFICERS);
+    let shards = back_up(&mut cluster, 0, key, &OFFICERS);
     // Signer 1 hasn't read the first backup yet, so it doesn't notice that the officers are the same.
     let others = back_up(&mut cluster, 1, key, &OFFICERS);
     cluster.settle(&HOLDERS);
@@ -278,18 +278,18 @@ fn backup_pieces_pass_a_drill_and_restore_a_share() {
     let key_text = key.to_string();
     let drill_file = cluster.signers[0].process().directory.join("drill.json");
     let drill = ["drill", "--key", &key_text, "--confirmation", drill_file.to_str().unwrap()];
-    let typed = |numbers: [u16; 2]| numbers.map(|number| pieces.line(number)).concat();
-    // Tries another signer's piece, a wrong number, a changed word, and too few pieces.
-    let foreign = [pieces.line(1), others.line(2)].concat();
-    refused(&desk(&cluster, 0, &drill, &foreign), "piece 2 doesn't belong to this backup");
-    let renumbered = [pieces.line(1), pieces.line(3).replacen('3', "2", 1)].concat();
-    refused(&desk(&cluster, 0, &drill, &renumbered), "piece 2 doesn't belong to this backup");
-    let right = pieces.line(2);
+    let typed = |numbers: [u16; 2]| numbers.map(|number| shards.line(number)).concat();
+    // Tries another signer's shard, a wrong number, a changed word, and too few shards.
+    let foreign = [shards.line(1), others.line(2)].concat();
+    refused(&desk(&cluster, 0, &drill, &foreign), "shard 2 doesn't belong to this backup");
+    let renumbered = [shards.line(1), shards.line(3).replacen('3', "2", 1)].concat();
+    refused(&desk(&cluster, 0, &drill, &renumbered), "shard 2 doesn't belong to this backup");
+    let right = shards.line(2);
     let mut words: Vec<&str> = right.split_whitespace().collect();
     words[5] = if words[5] == "zoo" { "zone" } else { "zoo" };
-    let changed = [pieces.line(1), words.join(" ")].concat();
+    let changed = [shards.line(1), words.join(" ")].concat();
     refused(&desk(&cluster, 0, &drill, &changed), "only word 5 is wrong");
-    refused(&desk(&cluster, 0, &drill, &pieces.line(1)), "only 1 of 2 pieces were typed");
+    refused(&desk(&cluster, 0, &drill, &shards.line(1)), "only 1 of 2 shards were typed");
     assert!(!drill_file.exists());
     done(&desk(&cluster, 0, &drill, &typed([3, 1])));
     let drilled: RecoveryDrilled = read(&drill_file);
@@ -319,7 +319,7 @@ fn backup_pieces_pass_a_drill_and_restore_a_share() {
     assert!(matches!(early, SignerResponse::Unavailable { .. }), "{early:?}");
     cluster.settle(&HOLDERS);
     cluster.signers[0].stop();
-    refused(&desk(&cluster, 0, &restore, &foreign), "piece 2 doesn't belong to this backup");
+    refused(&desk(&cluster, 0, &restore, &foreign), "shard 2 doesn't belong to this backup");
     done(&desk(&cluster, 0, &restore, &typed([2, 3])));
     assert!(share.exists());
     cluster.signers[0].start();
@@ -328,7 +328,7 @@ fn backup_pieces_pass_a_drill_and_restore_a_share() {
     assert_eq!((active.epoch, active.plan.protocol), (epoch, Protocol::FrostSecp256k1Tr));
     wallet.package = active.public_package.clone();
     cluster.pays(&wallet);
-    // The new shares have no backup, and the old pieces can't restore them.
+    // The new shares have no backup, and the old shards can't restore them.
     cluster.settle(&[0]);
     refused(&desk(&cluster, 0, &drill, &typed([1, 2])), "no backup of this signer's share");
 }

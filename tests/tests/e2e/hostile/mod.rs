@@ -67,7 +67,7 @@ mod powers;
 mod proofs;
 // A signer that is killed at every step.
 mod restarts;
-// The restoring of a lost share from backup pieces.
+// The restoring of a lost share from backup shards.
 mod restoring;
 // Wrong messages in the rounds of every threshold protocol.
 mod rounds;

@@ -1,4 +1,4 @@
-//! Restoring a lost share from the officers' backup pieces while the server is compromised. A
+//! Restoring a lost share from the officers' backup shards while the server is compromised. A
 //! backup contains a secret, but it can't sign until all shares are renewed.
 //!
 //! Operators run commands on the signer's host (`desk`). These read the log from the signer's disk,
@@ -23,8 +23,8 @@ fn a_lost_ecdsa_share_is_restored_from_its_backup() {
     let key = wallet.key;
     cluster.signers[0].move_to_process();
     cluster.settle(&HOLDERS);
-    let pieces = back_up(&mut cluster, 0, key, &OFFICERS);
-    let typed = |numbers: [u16; 2]| numbers.map(|number| pieces.line(number)).concat();
+    let shards = back_up(&mut cluster, 0, key, &OFFICERS);
+    let typed = |numbers: [u16; 2]| numbers.map(|number| shards.line(number)).concat();
     cluster.settle(&HOLDERS);
 
     // The signer's disk is lost, and only an approved proposal allows restoring the share.
@@ -49,7 +49,7 @@ fn a_lost_ecdsa_share_is_restored_from_its_backup() {
     let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
     let signatures = cluster.signs(&wallet, transfer);
     cluster.assemble(transfer, &signatures);
-    // The pieces belong to an old epoch.
+    // The shards belong to an old epoch.
     cluster.settle(&[0]);
     let drill_file = cluster.signers[0].process().directory.join("drill.json");
     let drill = ["drill", "--key", &key_text, "--confirmation", drill_file.to_str().unwrap()];
@@ -65,7 +65,7 @@ fn a_restored_share_signs_nothing_before_it_is_renewed() {
     let key = wallet.key;
     cluster.signers[0].move_to_process();
     cluster.settle(&HOLDERS);
-    let pieces = back_up(&mut cluster, 0, key, &OFFICERS);
+    let shards = back_up(&mut cluster, 0, key, &OFFICERS);
     cluster.settle(&HOLDERS);
     let share = cluster.signers[0].data.join(format!("share-{key}-1.sealed"));
     cluster.signers[0].stop();
@@ -76,7 +76,7 @@ fn a_restored_share_signs_nothing_before_it_is_renewed() {
     cluster.signers[0].stop();
     let key_text = key.to_string();
     let restore = ["restore", "--key", &key_text];
-    done(&desk(&cluster, 0, &restore, &[pieces.line(1), pieces.line(3)].concat()));
+    done(&desk(&cluster, 0, &restore, &[shards.line(1), shards.line(3)].concat()));
     cluster.signers[0].start();
     let reason = "nobody came".to_owned();
     cluster.ledger.run(Command::FailKeyChange { key, reason });
@@ -85,7 +85,7 @@ fn a_restored_share_signs_nothing_before_it_is_renewed() {
     let reply = cluster.reader(0).commit(transfer, 1);
     let SignerResponse::Unavailable { reason } = reply else { panic!("{reply:?}") };
     assert!(reason.contains("from a backup"), "{reason}");
-    // The restored share is still there for the next change, without typing the pieces again.
+    // The restored share is still there for the next change, without typing the shards again.
     let epoch = ask_restore(&mut cluster, key);
     cluster.settle(&HOLDERS);
     assert!(epoch > given_up && share.exists());

@@ -1,5 +1,5 @@
-//! Splits 32 secret bytes, and joins them again. Each piece is checked against the commitment
-//! first, because wrong pieces would give a wrong secret without an error.
+//! Splits 32 secret bytes, and joins them again. Each shard is checked against the commitment
+//! first, because wrong shards would give a wrong secret without an error.
 
 use std::collections::BTreeMap;
 
@@ -22,13 +22,13 @@ use strongroom_secrets::{
 /// The log accepts no backup with more officers.
 const MAX_OFFICERS: u16 = 10;
 
-/// The pieces that officers typed, by their number, which starts at 1.
+/// The shards that officers typed, by their number, which starts at 1.
 pub type BackupShards = BTreeMap<u16, SecretText>;
 
 pub struct Split {
     /// In the order of the officers' numbers.
-    pub pieces: Vec<SeedPhrase>,
-    /// Feldman's commitment: as many compressed points as pieces are needed.
+    pub shards: Vec<SeedPhrase>,
+    /// Feldman's commitment: as many compressed points as shards are needed.
     pub commitment: Vec<Bytes>,
 }
 
@@ -42,7 +42,7 @@ pub enum BackupError {
     Parameters { officers: u16, threshold: u16 },
     #[error("{} keys have no shares that can be backed up", .0.name())]
     Protocol(Protocol),
-    #[error("piece {number}: {source}{}", describe(*wrong_word))]
+    #[error("shard {number}: {source}{}", describe(*wrong_word))]
     Mnemonic {
         number: u16,
         source: SeedPhraseError,
@@ -50,7 +50,7 @@ pub enum BackupError {
         wrong_word: Option<usize>,
     },
     #[error(
-        "piece {number} doesn't belong to this backup: it is from another key, signer, epoch or \
+        "shard {number} doesn't belong to this backup: it is from another key, signer, epoch or \
          officer, or it was changed{}",
         describe(*wrong_word)
     )]
@@ -59,11 +59,11 @@ pub enum BackupError {
         /// The number of the word, if only one is wrong.
         wrong_word: Option<usize>,
     },
-    #[error("there are {actual} pieces, but the backup needs {needed}")]
+    #[error("there are {actual} shards, but the backup needs {needed}")]
     TooFew { actual: usize, needed: usize },
     #[error("the backup's commitment in the log is malformed")]
     Commitment,
-    /// A bug: the pieces match the commitment, but their result doesn't.
+    /// A bug: the shards match the commitment, but their result doesn't.
     #[error("the restored scalar doesn't match the commitment")]
     Rebuilt,
     #[error("can't split the share: {0}")]
@@ -87,28 +87,28 @@ pub fn split(
     }
 }
 
-/// Checks one piece. If only one word is wrong, the error says which one.
+/// Checks one shard. If only one word is wrong, the error says which one.
 pub fn check(
     protocol: Protocol,
     commitment: &[Bytes],
     number: u16,
-    piece: &SecretText,
+    shard: &SecretText,
 ) -> Result<(), BackupError> {
     match curve(protocol)? {
-        Curve::Secp256k1 => check_piece::<Secp256K1Sha256TR>(commitment, number, piece).map(drop),
-        Curve::Ed25519 => check_piece::<Ed25519Sha512>(commitment, number, piece).map(drop),
+        Curve::Secp256k1 => check_shard::<Secp256K1Sha256TR>(commitment, number, shard).map(drop),
+        Curve::Ed25519 => check_shard::<Ed25519Sha512>(commitment, number, shard).map(drop),
     }
 }
 
-/// Checks the pieces and restores the scalar. There may be more pieces than needed.
+/// Checks the shards and restores the scalar. There may be more shards than needed.
 pub fn rebuild(
     protocol: Protocol,
     commitment: &[Bytes],
-    pieces: &BackupShards,
+    shards: &BackupShards,
 ) -> Result<Secret, BackupError> {
     match curve(protocol)? {
-        Curve::Secp256k1 => rebuild_on::<Secp256K1Sha256TR>(commitment, pieces),
-        Curve::Ed25519 => rebuild_on::<Ed25519Sha512>(commitment, pieces),
+        Curve::Secp256k1 => rebuild_on::<Secp256K1Sha256TR>(commitment, shards),
+        Curve::Ed25519 => rebuild_on::<Ed25519Sha512>(commitment, shards),
     }
 }
 
@@ -142,20 +142,20 @@ fn split_on<C: Ciphersuite>(
     let failed = |error: frost_core::Error<C>| BackupError::Share(error.to_string());
     let key = SigningKey::<C>::deserialize(share.expose()).map_err(failed)?;
     let list = IdentifierList::Default;
-    let (shares, _) = keys::split(&key, officers, threshold, list, &mut OsRng).map_err(failed)?;
+    let (by_officer, _) = keys::split(&key, officers, threshold, list, &mut OsRng).map_err(failed)?;
     let mut commitment = Vec::new();
-    let mut pieces = Vec::new();
+    let mut shards = Vec::new();
     for number in 1..=officers {
         let identifier = Identifier::<C>::try_from(number).map_err(failed)?;
-        let share = shares.get(&identifier).ok_or(BackupError::Rebuilt)?;
+        let share = by_officer.get(&identifier).ok_or(BackupError::Rebuilt)?;
         commitment = share.commitment().serialize().map_err(failed)?;
         let scalar = Secret::new(share.signing_share().serialize());
-        pieces.push(
+        shards.push(
             SeedPhrase::from_entropy(&scalar)
                 .map_err(|error| BackupError::Share(error.to_string()))?,
         );
     }
-    Ok(Split { pieces, commitment: commitment.into_iter().map(Bytes).collect() })
+    Ok(Split { shards, commitment: commitment.into_iter().map(Bytes).collect() })
 }
 
 type Commitment<C> = VerifiableSecretSharingCommitment<C>;
@@ -165,7 +165,7 @@ fn read_commitment<C: Ciphersuite>(commitment: &[Bytes]) -> Result<Commitment<C>
     Commitment::<C>::deserialize(points).map_err(|_any| BackupError::Commitment)
 }
 
-/// Returns the piece's key package if the piece matches the commitment.
+/// Returns the shard's key package if the shard matches the commitment.
 fn matching_package<C: Ciphersuite>(
     commitment: &Commitment<C>,
     number: u16,
@@ -176,19 +176,19 @@ fn matching_package<C: Ciphersuite>(
     KeyPackage::try_from(SecretShare::new(number, scalar, commitment.clone())).ok()
 }
 
-fn check_piece<C: Ciphersuite>(
+fn check_shard<C: Ciphersuite>(
     commitment: &[Bytes],
     number: u16,
-    piece: &SecretText,
+    shard: &SecretText,
 ) -> Result<KeyPackage<C>, BackupError> {
     let commitment = read_commitment::<C>(commitment)?;
     let matches = |scalar: &Secret| matching_package(&commitment, number, scalar).is_some();
-    match SeedPhrase::parse(piece) {
+    match SeedPhrase::parse(shard) {
         Ok(mnemonic) => matching_package(&commitment, number, &mnemonic.entropy()).ok_or_else(|| {
-            BackupError::Foreign { number, wrong_word: SeedPhrase::wrong_word(piece, matches) }
+            BackupError::Foreign { number, wrong_word: SeedPhrase::wrong_word(shard, matches) }
         }),
         Err(source) => {
-            let wrong_word = SeedPhrase::wrong_word(piece, matches);
+            let wrong_word = SeedPhrase::wrong_word(shard, matches);
             Err(BackupError::Mnemonic { number, source, wrong_word })
         }
     }
@@ -196,12 +196,12 @@ fn check_piece<C: Ciphersuite>(
 
 fn rebuild_on<C: Ciphersuite>(
     commitment: &[Bytes],
-    pieces: &BackupShards,
+    shards: &BackupShards,
 ) -> Result<Secret, BackupError> {
     let needed = commitment.len();
     let mut packages = Vec::new();
-    for (number, piece) in pieces {
-        packages.push(check_piece::<C>(commitment, *number, piece)?);
+    for (number, shard) in shards {
+        packages.push(check_shard::<C>(commitment, *number, shard)?);
     }
     if packages.len() < needed.max(1) {
         return Err(BackupError::TooFew { actual: packages.len(), needed });

@@ -17,7 +17,7 @@ use super::cluster::Cluster;
 use super::{Kind, Size};
 
 impl Cluster {
-    fn letters_to(
+    fn private_messages_to(
         &self,
         signer: usize,
         private_messages: &[PrivateMessage],
@@ -78,10 +78,10 @@ impl Cluster {
         };
         // The shares of a new key have epoch 1.
         let epoch = if let SessionPurpose::Change { epoch, .. } = work { epoch } else { 1 };
-        let mut previous_letters: Vec<PrivateMessage> = Vec::new();
+        let mut previous_private_messages: Vec<PrivateMessage> = Vec::new();
         for round in 1.. {
             let order = |signer| {
-                let private_messages = self.letters_to(signer, &previous_letters);
+                let private_messages = self.private_messages_to(signer, &previous_private_messages);
                 let session = Bytes::default();
                 (
                     signer,
@@ -125,7 +125,7 @@ impl Cluster {
             if published {
                 self.update_signers();
             }
-            previous_letters = private_messages;
+            previous_private_messages = private_messages;
         }
     }
 
@@ -139,11 +139,11 @@ impl Cluster {
         let signers = wallet.signers.clone();
         let places: Vec<usize> = signers.iter().map(|signer| self.place(*signer)).collect();
         let mut previous_broadcasts = Vec::<SignerBroadcast>::new();
-        let mut previous_letters = Vec::<PrivateMessage>::new();
+        let mut previous_private_messages = Vec::<PrivateMessage>::new();
         let mut broadcasts = Vec::new();
         for round in 1..=signing_rounds(active.plan.protocol).unwrap() {
             let order = |place: &usize| {
-                let private_messages = self.letters_to(*place, &previous_letters);
+                let private_messages = self.private_messages_to(*place, &previous_private_messages);
                 let session = session.clone();
                 let broadcasts = previous_broadcasts.clone();
                 (*place, SignerRequest::Step { work, session, round, broadcasts, private_messages })
@@ -162,7 +162,7 @@ impl Cluster {
                 (active.index_of(broadcast.signer).unwrap(), broadcast.message.0.clone())
             };
             broadcasts.push(round_broadcasts.iter().map(numbered).collect());
-            (previous_broadcasts, previous_letters) = (round_broadcasts, next);
+            (previous_broadcasts, previous_private_messages) = (round_broadcasts, next);
         }
         let signatures = combine(PublicKey::from(&active), &payloads, &broadcasts).unwrap();
         let context = TransferContext::from_state(&self.ledger.state, transfer).unwrap();

@@ -94,7 +94,7 @@ survivors! {
     qr_codes_survive_any_bytes "codes" 256
     the_log_copy_survives_any_bytes "copy" 128
     the_journal_survives_any_bytes "journal" 256
-    letters_survive_any_bytes "letter" 128
+    private_messages_survive_any_bytes "private_message" 128
     frosts_messages_survive_any_bytes "frost" 128
     ecdsas_messages_survive_any_bytes "dkls" 256
     packages_survive_any_bytes "package" 256

@@ -59,9 +59,9 @@ fn generated_seeds_are_accepted() {
         }
     }
     assert_eq!(ecdsa_messages, 10);
-    let private_message = decoders::seal_letter();
-    assert!(decoders::decoder("letter")(&private_message));
-    keep("letter-0".to_owned(), &private_message);
+    let private_message = decoders::seal_private_message();
+    assert!(decoders::decoder("private_message")(&private_message));
+    keep("private_message-0".to_owned(), &private_message);
     for (number, bytes) in decoders::public_packages().iter().enumerate() {
         assert!(decoders::decoder("package")(bytes));
         keep(format!("package-{number}"), bytes);

@@ -29,7 +29,7 @@ const MAX_KEPT_BYTES: usize = 12_000;
 #[derive(Default)]
 pub(crate) struct RoundPost {
     pub(crate) broadcasts: Vec<SignerBroadcast>,
-    pub(crate) letters: Vec<PrivateMessage>,
+    pub(crate) private_messages: Vec<PrivateMessage>,
 }
 
 fn outcome(reply: &SignerResponse) -> &'static str {
@@ -279,15 +279,15 @@ impl Heist {
         round: u16,
         post: &RoundPost,
     ) -> SignerRequest {
-        let letters =
-            post.letters.iter().filter(|letter| letter.receiver == self.cast.signers[signer]);
+        let private_messages =
+            post.private_messages.iter().filter(|private_message| private_message.receiver == self.cast.signers[signer]);
         let broadcasts = post.broadcasts.clone();
         SignerRequest::Step {
             work,
             session: session.clone(),
             round,
             broadcasts,
-            private_messages: letters.cloned().collect(),
+            private_messages: private_messages.cloned().collect(),
         }
     }
 
@@ -304,7 +304,7 @@ impl Heist {
             message: Bytes::default(),
         };
         let mut post =
-            RoundPost { broadcasts: signers.iter().map(named).collect(), letters: Vec::new() };
+            RoundPost { broadcasts: signers.iter().map(named).collect(), private_messages: Vec::new() };
         let mut rounds = Vec::new();
         for round in 1..=signing_rounds(key.plan.protocol).unwrap() {
             let mut next = RoundPost::default();
@@ -323,7 +323,7 @@ impl Heist {
                     return Err(signer);
                 };
                 let id = self.cast.signers[signer];
-                next.letters.extend(private_messages);
+                next.private_messages.extend(private_messages);
                 if !message.0.is_empty() {
                     broadcasts.extend(key.index_of(id).map(|index| (index, message.0.clone())));
                     next.broadcasts.push(SignerBroadcast { signer: id, message });

@@ -502,7 +502,7 @@ impl Heist {
             for (index, order) in orders.iter().enumerate() {
                 match self.ask(index, order) {
                     SignerResponse::Stepped { message: package, private_messages } => {
-                        post.letters.extend(private_messages);
+                        post.private_messages.extend(private_messages);
                         let published = RoundPublished {
                             signer: self.cast.signers[index],
                             epoch: 1,

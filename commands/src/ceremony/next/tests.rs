@@ -109,7 +109,7 @@ fn the_server_waits_only_for_refusals_that_end_by_themselves() {
 }
 
 #[test]
-fn only_letters_with_a_true_sender_reach_their_receivers() {
+fn only_private_messages_with_a_true_sender_reach_their_receivers() {
     let private_message =
         |sender, receiver| PrivateMessage { sender, receiver, ciphertext: Bytes(vec![1]) };
     let given = BTreeMap::from([

@@ -39,7 +39,7 @@ pub const ALL: &[(&str, Decoder)] = &[
     ("codes", codes::scan),
     ("copy", journals::copy),
     ("journal", journals::journal),
-    ("letter", private_messages::open),
+    ("private_message", private_messages::open),
     ("frost", frost::read),
     ("dkls", dkls::read),
     ("round", rounds::deliver),
@@ -63,7 +63,7 @@ pub fn decoder(name: &str) -> Decoder {
 pub use codes::seeds as code_seeds;
 pub use entries::snapshot_seed;
 pub use frost::seeds as frost_seeds;
-pub use private_messages::seal as seal_letter;
+pub use private_messages::seal as seal_private_message;
 pub use rounds::{KINDS as ROUNDS, message as message_of_round, packages as public_packages};
 
 /// Changes a message as `patch` says. It consists of a position (3 bytes), an operation (overwrite,

@@ -2,7 +2,7 @@
 //! altered or from another ceremony, and with a different history for each signer. No signer may
 //! get a share, whatever the protocol.
 //!
-//! In a ceremony, holders publish messages in the log, and send each other letters, which the server
+//! In a ceremony, holders publish messages in the log, and send each other private messages, which the server
 //! carries. `catalog/rounds.rs` has the answers that signers must give.
 
 use strongroom_domain::key::Protocol;
@@ -76,7 +76,7 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
 
         let (first, second) =
             [(); 2].map(|()| cluster.request_key(protocol, &HOLDERS, true)).into();
-        // Both ceremonies are at the round that needs letters.
+        // Both ceremonies are at the round that needs private messages.
         let replayed = cluster.dealt(first);
         let dealt = cluster.dealt(second);
         let honest = cluster.messages_for(0, &dealt.messages).private_messages;
@@ -92,15 +92,15 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
         *altered[0].ciphertext.0.last_mut().unwrap() ^= 1;
         for (name, private_messages) in [
             (
-                "key-letters-of-another-ceremony",
+                "key-private-messages-of-another-ceremony",
                 cluster.messages_for(0, &replayed.messages).private_messages,
             ),
-            ("key-letters-to-another-signer", to_another),
-            ("key-letters-with-another-receivers-name", relabeled),
-            ("key-letters-under-each-others-sender", crossed),
-            ("key-one-letter-twice", vec![honest[0].clone(), honest[0].clone()]),
-            ("key-letter-missing", honest[..1].to_vec()),
-            ("key-altered-letter", altered),
+            ("key-private-messages-to-another-signer", to_another),
+            ("key-private-messages-with-another-receivers-name", relabeled),
+            ("key-private-messages-under-each-others-sender", crossed),
+            ("key-one-private-message-twice", vec![honest[0].clone(), honest[0].clone()]),
+            ("key-private-message-missing", honest[..1].to_vec()),
+            ("key-altered-private-message", altered),
         ] {
             let messages = ProtocolMessages { private_messages, ..ProtocolMessages::default() };
             answers(name, &round(&cluster, 0, dealt.key, dealt.next, messages));
@@ -139,9 +139,9 @@ fn a_signer_refuses_its_first_message_for_another_key() {
         let (after, _) = cluster.round(&HOLDERS[1..], work, &none, 2, &messages);
         cluster.publish(forged, 2, &after);
         let reply = round(&cluster, 2, forged, 3, cluster.messages_for(2, &after));
-        let has_only_letters = after.broadcasts.is_empty();
-        if has_only_letters {
-            answers("key-round-three-without-cheated-ones-letter", &reply);
+        let has_only_private_messages = after.broadcasts.is_empty();
+        if has_only_private_messages {
+            answers("key-round-three-without-cheated-ones-private-message", &reply);
         } else {
             assert!(
                 matches!(reply, SignerResponse::Refused(_)),

@@ -137,7 +137,7 @@ impl Cluster {
                 return Dealt { key, next: round + 1, messages };
             }
         }
-        panic!("a ceremony without letters")
+        panic!("a ceremony without private messages")
     }
 
     /// Runs the rest of a ceremony, after which the key is active.
@@ -241,7 +241,7 @@ impl Cluster {
 
 /// Encrypted messages of a round with one change each, and those of another ceremony or session
 /// (`strange`), whose case is called `foreign`.
-fn bent_letters(
+fn bent_private_messages(
     honest: &[PrivateMessage],
     foreign: &'static str,
     strange: &[PrivateMessage],
@@ -260,18 +260,18 @@ fn bent_letters(
     own[0].sender = cluster.id(0);
     let doubled = [honest, &honest[..1]].concat();
     vec![
-        ("no-letters", Vec::new()),
-        ("letter-missing", honest[1..].to_vec()),
-        ("letter-twice", doubled),
+        ("no-private-messages", Vec::new()),
+        ("private-message-missing", honest[1..].to_vec()),
+        ("private-message-twice", doubled),
         (
-            "letter-changed",
+            "private-message-changed",
             changed(|private_message| *private_message.ciphertext.0.last_mut().unwrap() ^= 1),
         ),
-        ("letter-cut-short", changed(|private_message| private_message.ciphertext.0.truncate(40))),
-        ("letter-empty", changed(|private_message| private_message.ciphertext.0.clear())),
-        ("letter-of-stranger", from_another),
-        ("letter-for-another", for_another),
-        ("letter-of-its-own", own),
+        ("private-message-cut-short", changed(|private_message| private_message.ciphertext.0.truncate(40))),
+        ("private-message-empty", changed(|private_message| private_message.ciphertext.0.clear())),
+        ("private-message-of-stranger", from_another),
+        ("private-message-for-another", for_another),
+        ("private-message-of-its-own", own),
         (foreign, strange.to_vec()),
     ]
 }
@@ -293,9 +293,9 @@ fn ceremony_rounds_refuse_messages_of_other_ceremonies() {
         for round in 1..=MAX_ROUNDS {
             let honest = cluster.messages_for(0, &before);
             if !honest.private_messages.is_empty() {
-                let foreign = "letter-of-another-ceremony";
+                let foreign = "private-message-of-another-ceremony";
                 for (case, private_messages) in
-                    bent_letters(&honest.private_messages, foreign, &strange, &cluster)
+                    bent_private_messages(&honest.private_messages, foreign, &strange, &cluster)
                 {
                     let messages =
                         ProtocolMessages { private_messages, ..ProtocolMessages::default() };
@@ -368,9 +368,9 @@ fn signing_rounds_refuse_messages_of_other_sessions() {
         let honest = cluster.messages_for(0, &messages);
         if !honest.private_messages.is_empty() {
             let strange = cluster.messages_for(0, &old).private_messages;
-            let foreign = "letter-of-another-session";
+            let foreign = "private-message-of-another-session";
             for (case, private_messages) in
-                bent_letters(&honest.private_messages, foreign, &strange, &cluster)
+                bent_private_messages(&honest.private_messages, foreign, &strange, &cluster)
             {
                 let bent = ProtocolMessages { private_messages, ..honest.clone() };
                 answers(&id(case), &step(&mut cluster.reader(0), work, &second, 2, bent));
@@ -395,7 +395,7 @@ fn signing_rounds_refuse_messages_of_other_sessions() {
         answers(&id("round-twice"), &replayed);
         cluster.goes_on();
         let stale = step(&mut cluster.reader(0), work, &second, 3, honest);
-        answers(&id("letters-of-round-before"), &stale);
+        answers(&id("private-messages-of-round-before"), &stale);
         cluster.goes_on();
         let mut rounds = vec![messages, next.clone()];
         let last = signing_rounds(protocol).unwrap();

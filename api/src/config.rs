@@ -203,7 +203,7 @@ pub struct Pace {
     pub transaction_poll_ms: u64,
     /// How long a node's fee estimate is used, in milliseconds. Default: 10 000.
     pub fee_cache_ms: u64,
-    /// How long a change of a key's holders waits for a signer that doesn't answer, in milliseconds. Then
+    /// How long a change of a key's participants waits for a signer that doesn't answer, in milliseconds. Then
     /// it fails. Default: 60 000.
     pub key_change_timeout_ms: u64,
 }

@@ -30,7 +30,7 @@ pub enum KeyCommand {
         /// The key's directory.
         key: PathBuf,
     },
-    /// Propose new shares for all holders of a custody key. Old shares can't be combined with the new ones.
+    /// Propose new shares for all participants of a custody key. Old shares can't be combined with the new ones.
     Refresh {
         /// The key's id.
         key: KeyId,
@@ -49,7 +49,7 @@ pub enum KeyCommand {
         /// one.
         #[arg(long)]
         new: SignerId,
-        /// Restore the share from the officers' shards of its backup. Default: the other holders generate a
+        /// Restore the share from the officers' shards of its backup. Default: the other participants generate a
         /// new one.
         #[arg(long)]
         restore: bool,

@@ -18,7 +18,7 @@ use strongroom_secrets::{IfExists, write_durably};
 use crate::{CliOutput, ServerClient, UserConfigFile, cant_write, read_json};
 
 /// The number of signers that hold a key, unless the caller names them. With a fourth as witness, any one can be away.
-const DEFAULT_HOLDERS: usize = 3;
+const DEFAULT_PARTICIPANTS: usize = 3;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -84,18 +84,18 @@ impl WalletNew {
             bail!("the policy has no confirmations for {network}: propose one that has");
         }
         let protocol = Protocol::in_shares(network.signs());
-        let holders = if self.signers.is_empty() {
-            default_holders(server).await?
+        let participants = if self.signers.is_empty() {
+            default_participants(server).await?
         } else {
             self.signers.clone()
         };
         let request =
-            json!({ "protocol": protocol, "threshold": self.threshold, "participants": holders });
+            json!({ "protocol": protocol, "threshold": self.threshold, "participants": participants });
         field(&server.post("/keys", &request).await?, "")
     }
 }
 
-async fn default_holders(server: &ServerClient) -> Result<Vec<SignerId>> {
+async fn default_participants(server: &ServerClient) -> Result<Vec<SignerId>> {
     let mut signers: Vec<Value> = field(&server.get("/signers").await?, "/items")?;
     signers.retain(|signer| {
         let is_set = |name: &str| signer.get(name).and_then(Value::as_bool).unwrap_or_default();
@@ -103,9 +103,9 @@ async fn default_holders(server: &ServerClient) -> Result<Vec<SignerId>> {
         !is_set("offline") && !is_set("retired") && !is_quarantined
     });
     signers.sort_by_key(|signer| signer.get("label").map(Value::to_string));
-    let holders = signers.get(..DEFAULT_HOLDERS);
-    let holders = holders.context("there are fewer than three signers: name them with --signer")?;
-    holders.iter().map(|signer| field(signer, "/signer")).collect()
+    let participants = signers.get(..DEFAULT_PARTICIPANTS);
+    let participants = participants.context("there are fewer than three signers: name them with --signer")?;
+    participants.iter().map(|signer| field(signer, "/signer")).collect()
 }
 
 impl ProposedKey {

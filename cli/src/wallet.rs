@@ -124,10 +124,10 @@ async fn wallets_of(server_client: &ServerClient, signer: SignerId) -> Result<Ve
     loop {
         let page = server_client.get(&path).await?;
         for key in field::<Vec<Value>>(&page, "/items")? {
-            let holders: Vec<Value> = field(&key, "/participants").unwrap_or_default();
+            let participants: Vec<Value> = field(&key, "/participants").unwrap_or_default();
             let is_in_use = key.get("wallet").is_some_and(Value::is_string)
                 && field::<String>(&key, "/state")? != "retired";
-            if is_in_use && holders.contains(&json!(signer)) {
+            if is_in_use && participants.contains(&json!(signer)) {
                 let wallet = field(&key, "/wallet")?;
                 if !is_given_up(server_client, wallet).await? {
                     wallets.push(wallet);

@@ -15,17 +15,17 @@ pub(crate) fn key(state: &State, key: KeyId) -> Result<&Key, Refusal> {
     state.keys.get(&key).ok_or_else(|| Refusal::new(ErrorCode::KeyState, "there is no such key"))
 }
 
-/// Returns the key if it may be used, because it is not quarantined, and its [`trusted_holders`].
-pub(crate) fn key_and_holders(
+/// Returns the key if it may be used, because it is not quarantined, and its [`trusted_participants`].
+pub(crate) fn key_and_participants(
     state: &State,
     id: KeyId,
 ) -> Result<(ActiveKey, Vec<SignerId>), Refusal> {
     let key = key(state, id)?.active()?;
-    Ok((key.clone(), trusted_holders(state, key)))
+    Ok((key.clone(), trusted_participants(state, key)))
 }
 
-/// Returns the key's holders that no officer has quarantined.
-pub fn trusted_holders(state: &State, key: &ActiveKey) -> Vec<SignerId> {
+/// Returns the key's participants that no officer has quarantined.
+pub fn trusted_participants(state: &State, key: &ActiveKey) -> Vec<SignerId> {
     let is_trusted = |id: &SignerId| check_trusted(state, [id]).is_ok();
     key.signers().into_iter().filter(is_trusted).collect()
 }

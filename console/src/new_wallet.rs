@@ -13,11 +13,11 @@ use crate::{
     cells,
     format::network_name,
     frame::{Page, PageContext},
-    wallets::key_holders,
+    wallets::key_participants,
 };
 
 /// The signers that are chosen at first. With a fourth as witness, any one can be away.
-const DEFAULT_HOLDERS: usize = 3;
+const DEFAULT_PARTICIPANTS: usize = 3;
 /// The most keys and signers that are read.
 const MAX_ROWS: u32 = 100;
 

@@ -161,7 +161,7 @@ pub(super) async fn wallet(context: PageContext, Id(id): Id<WalletId>) -> Result
     let network: Network = row.read("network").map_err(Failure::from)?;
     let mut signers = String::new();
     if context.may("read-key") {
-        signers = key_holders(&context.row(&KEYS, row.text("key")).await?);
+        signers = key_participants(&context.row(&KEYS, row.text("key")).await?);
     }
     let page = Wallet {
         context: &context,
@@ -174,9 +174,9 @@ pub(super) async fn wallet(context: PageContext, Id(id): Id<WalletId>) -> Result
 }
 
 /// `2 of 3 signers`, for a row of `KEYS`.
-pub(super) fn key_holders(key: &Row) -> String {
-    let holders = key.texts("participants").len();
-    format!("{} of {holders} signers", key.get("threshold"))
+pub(super) fn key_participants(key: &Row) -> String {
+    let participants = key.texts("participants").len();
+    format!("{} of {participants} signers", key.get("threshold"))
 }
 
 /// The node of ours that has the wallet's money.

@@ -186,7 +186,7 @@ COMMENT ON COLUMN reserves.confirmed_by IS 'Auditors and regulators who have der
 COMMENT ON COLUMN reserves.disputes IS 'How often an auditor or regulator has disputed it. reports.reserve_remarks says why.';
 
 CREATE VIEW keys_and_quorums AS
-SELECT k.key, k.protocol, k.threshold, cardinality(k.participants) AS holders, k.participants AS signers, k.state,
+SELECT k.key, k.protocol, k.threshold, cardinality(k.participants) AS participant_count, k.participants AS signers, k.state,
   k.wallet, k.requested_at, k.epoch AS shares, b.backups, b.drilled_at, k.reason, k.changed_at,
   greatest(k.entry, b.entry) AS entry, m.log_size, m.log_root
 FROM reports.keys k

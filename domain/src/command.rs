@@ -106,12 +106,12 @@ pub enum Command {
         initiator: UserId,
         expires_at: Timestamp,
     },
-    /// Records that a holder has its new share.
+    /// Records that a participant has its new share.
     ConfirmEpoch { key: KeyId, confirmed: EpochConfirmed },
     /// Starts an approved change of shares again, because an attempt failed.
     RetryKeyChange {
         key: KeyId,
-        /// The holders that help a joining signer to get its share this time.
+        /// The participants that help a joining signer to get its share this time.
         helpers: Vec<SignerId>,
         reason: String,
     },

@@ -124,9 +124,9 @@ fn check_cosigner_proof(
 fn check_backup(state: &State, id: KeyId, backup: &BackedUp) -> Result<(), EventError> {
     let existing =
         state.keys.get(&id).and_then(|key| key.existing().ok()).ok_or(EventError::Unknown)?;
-    let holder = existing.index_of(backup.signer).ok_or(EventError::Unknown)?;
+    let participant = existing.index_of(backup.signer).ok_or(EventError::Unknown)?;
     let protocol = existing.plan.protocol;
-    Ok(check_commitment(protocol, &existing.public_package, holder, &backup.commitment)?)
+    Ok(check_commitment(protocol, &existing.public_package, participant, &backup.commitment)?)
 }
 
 fn attempts(state: &State, id: TransferId) -> Result<&Attempts, EventError> {

@@ -143,13 +143,13 @@ impl Desk {
 
     /// Creates a key that two of the first three signers hold in shares, or the fourth in its HSM.
     pub fn key_of(&self, protocol: Protocol) -> String {
-        let (threshold, holders) = match protocol.scheme() {
+        let (threshold, participants) = match protocol.scheme() {
             Kept::SingleKey => (1, &self.signers[3..4]),
             Kept::Threshold | Kept::Multisig => (2, &self.signers[..3]),
         };
         let protocol = protocol.name();
         let request =
-            json!({"protocol": protocol, "threshold": threshold, "participants": holders});
+            json!({"protocol": protocol, "threshold": threshold, "participants": participants});
         let client = self.initiator();
         let answer = client.post("/keys", &request).ok();
         self.approve(&text(&answer, "proposal"));

@@ -37,15 +37,15 @@ type Started = BTreeMap<u16, (Box<dyn Round>, RoundOutput)>;
 
 fn main() -> Outcome<()> {
     let wanted = env::args().find(|argument| argument.contains("-of-"));
-    for (threshold, holders) in SIZES {
-        let size = format!("{threshold}-of-{holders}");
+    for (threshold, participant_count) in SIZES {
+        let size = format!("{threshold}-of-{participant_count}");
         if wanted.as_ref().is_some_and(|wanted| *wanted != size) {
             continue;
         }
         let keys: BTreeMap<u16, SealingKey> =
-            (1..=holders).map(|holder| (holder, SealingKey::generate())).collect();
-        let (ours, shares) = timed(|| make(threshold, holders, &keys))?;
-        let (alone, parties) = timed(|| bare::make(threshold, holders))?;
+            (1..=participant_count).map(|participant| (participant, SealingKey::generate())).collect();
+        let (ours, shares) = timed(|| make(threshold, participant_count, &keys))?;
+        let (alone, parties) = timed(|| bare::make(threshold, participant_count))?;
         say(&size, "DKG", ours, "bare library", alone)?;
         // The fastest of six rounds counts, because the first one fills caches.
         let mut ours = Duration::MAX;
@@ -59,7 +59,7 @@ fn main() -> Outcome<()> {
         }
         say(&size, "signature", ours, "bare library", alone)?;
         say(&size, "signature of a client's address", child, "of the key itself", ours)?;
-        let (ours, _) = timed(|| refresh(&shares, threshold, holders, &keys))?;
+        let (ours, _) = timed(|| refresh(&shares, threshold, participant_count, &keys))?;
         let (alone, _) = timed(|| bare::refresh(&parties))?;
         say(&size, "refresh", ours, "bare library", alone)?;
     }
@@ -140,22 +140,22 @@ fn run(started: Started, keys: &BTreeMap<u16, SealingKey>) -> Outcome<Shares> {
     Ok(shares)
 }
 
-fn key(keys: &BTreeMap<u16, SealingKey>, holder: u16) -> Outcome<&SealingKey> {
-    keys.get(&holder).ok_or_else(|| "a holder without a key".into())
+fn key(keys: &BTreeMap<u16, SealingKey>, participant: u16) -> Outcome<&SealingKey> {
+    keys.get(&participant).ok_or_else(|| "a participant without a key".into())
 }
 
-fn plan(own_id: u16, threshold: u16, holders: u16) -> CeremonyPlan {
-    let participants = (1..=holders).collect();
+fn plan(own_id: u16, threshold: u16, participant_count: u16) -> CeremonyPlan {
+    let participants = (1..=participant_count).collect();
     let helpers = BTreeSet::new();
     CeremonyPlan { id: [1; 32], own_id, participants, threshold, joining: None, helpers }
 }
 
-fn make(threshold: u16, holders: u16, keys: &BTreeMap<u16, SealingKey>) -> Outcome<Shares> {
+fn make(threshold: u16, participant_count: u16, keys: &BTreeMap<u16, SealingKey>) -> Outcome<Shares> {
     let start = |id| {
-        let plan = plan(id, threshold, holders);
+        let plan = plan(id, threshold, participant_count);
         Dkls23.start_ceremony(CeremonyInput::NewKey, &plan).map(|started| (id, started))
     };
-    run((1..=holders).map(start).collect::<Result<_, _>>()?, keys)
+    run((1..=participant_count).map(start).collect::<Result<_, _>>()?, keys)
 }
 
 fn sign(
@@ -181,12 +181,12 @@ fn sign(
 fn refresh(
     shares: &Shares,
     threshold: u16,
-    holders: u16,
+    participant_count: u16,
     keys: &BTreeMap<u16, SealingKey>,
 ) -> Outcome<Shares> {
     let start = |(id, share): (&u16, &Arc<dyn KeyShare>)| {
         let bytes = share.to_bytes()?;
-        let plan = plan(*id, threshold, holders);
+        let plan = plan(*id, threshold, participant_count);
         Ok((*id, Dkls23.start_ceremony(CeremonyInput::Share(&bytes), &plan)?))
     };
     run(shares.iter().map(start).collect::<Result<_, RoundError>>()?, keys)

@@ -146,7 +146,7 @@ impl RequiredPositions {
             KeyEvent::EpochAdvanced(_) | KeyEvent::ChangeFailed(_) => {
                 self.changes.remove(&id);
             }
-            // Confirmations of other holders don't matter for this signer's part.
+            // Confirmations of other participants don't matter for this signer's part.
             KeyEvent::Confirmed(_)
             | KeyEvent::EpochConfirmed(_)
             | KeyEvent::Released(_)

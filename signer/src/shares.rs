@@ -64,7 +64,7 @@ impl ShareName {
     /// another context, so that it isn't mistaken for a share.
     ///
     /// It never signs, because a signer that lost its files may have forgotten which payments it promised
-    /// not to sign. It only lets the signer join a change that gives all holders new shares. This also
+    /// not to sign. It only lets the signer join a change that gives all participants new shares. This also
     /// keeps a copy of the old share from combining with current ones.
     pub fn store_restored(
         &self,

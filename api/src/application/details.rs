@@ -152,7 +152,7 @@ const KEY_WAITING: ComputedField = ComputedField {
     column: Column::text(
         "waiting",
         "signer 0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f is offline",
-        "What the signers wait for while they generate the key or change its holders.",
+        "What the signers wait for while they generate the key or change its participants.",
     )
     .optional(),
     read: |application, row| waiting(application, &[Ceremonies::NAME, Proofs::NAME], row, "key"),
@@ -504,7 +504,7 @@ fn last_drill(backup: &Row) -> Result<Timestamp, QueryError> {
     drilled.map_or_else(|| backup.read("taken_at"), Ok)
 }
 
-/// The holders of an MPC key that have no backup of the share in use.
+/// The participants of an MPC key that have no backup of the share in use.
 fn not_backed_up(key: &Row) -> Value {
     let in_shares =
         protocol(key.text("protocol")).map(Protocol::scheme) == Some(KeyScheme::Threshold);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use strongroom_commands::transfer::trusted_holders;
+use strongroom_commands::transfer::trusted_participants;
 use strongroom_domain::{
     KeyId, SignerId, State, WalletId,
     freeze::{ActiveFreeze, FreezeScope},
@@ -82,7 +82,7 @@ fn stopped_wallet(
     let wallet = paying_wallet(key)?;
     let existing = key.existing().ok()?;
     let threshold = usize::from(existing.plan.threshold);
-    let trusted = BTreeSet::from_iter(trusted_holders(state, existing));
+    let trusted = BTreeSet::from_iter(trusted_participants(state, existing));
     let reason = match able.intersection(&trusted).count() {
         _ if matches!(key, Key::Quarantined(_)) => "its key is quarantined".to_owned(),
         count if count < threshold => {

@@ -1,4 +1,4 @@
-//! Keys: new ones, changes of their holders, backups of their shares, and what cosigners of multisig keys prove. One
+//! Keys: new ones, changes of their participants, backups of their shares, and what cosigners of multisig keys prove. One
 //! officer can put a signer into quarantine. Quorums decide the rest: here users only ask, and `approvals.rs` takes the
 //! answers.
 
@@ -196,10 +196,10 @@ impl Application {
             let missing = || Failure::NotFound { what: "key", id: key.to_string() };
             let active = stored_key.ok_or_else(missing)?.existing()?;
             // The command refuses a signer that doesn't hold the key, so there is nothing to check here.
-            let Some(holder) = active.index_of(signer) else { return Ok(()) };
+            let Some(participant) = active.index_of(signer) else { return Ok(()) };
             let protocol = active.plan.protocol;
             let commitment = &backed_up.commitment;
-            check_commitment(protocol, &active.public_package, holder, commitment)
+            check_commitment(protocol, &active.public_package, participant, commitment)
                 .map_err(|error| Failure::Malformed(error.to_string()))
         })?;
         let response = json!({ "key": key, "signer": signer });
@@ -222,11 +222,11 @@ impl Application {
             let in_shares = keys.filter(|key| key.plan.protocol.scheme() == KeyScheme::Threshold);
             let due_times: Vec<_> = in_shares
                 .flat_map(|key| {
-                    key.holders.values().map(move |holder| {
+                    key.participants.values().map(move |participant| {
                         let backup =
-                            key.backups.get(holder).filter(|backup| backup.epoch == key.epoch)?;
+                            key.backups.get(participant).filter(|backup| backup.epoch == key.epoch)?;
                         Some(drill_due_at(
-                            key.drilled.get(holder).copied().unwrap_or(backup.taken_at),
+                            key.drilled.get(participant).copied().unwrap_or(backup.taken_at),
                         ))
                     })
                 })
@@ -365,7 +365,7 @@ struct RequestChange {
 }
 
 impl Application {
-    /// Asks a quorum to change the holders of a key.
+    /// Asks a quorum to change the participants of a key.
     async fn request_change(
         self,
         call: Call<RequestChange>,

@@ -184,7 +184,7 @@ answers! {
         /// Until when users can approve.
         expires_at: String,
     }
-    /// The change of a key's holders that users are asked to approve.
+    /// The change of a key's participants that users are asked to approve.
     KeyChangeRequested {
         /// The key's id.
         key: String,

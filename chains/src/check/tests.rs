@@ -83,7 +83,7 @@ fn key(protocol: Protocol) -> ActiveKey {
         public_key: hex::decode(public_key).unwrap().into(),
         public_package: Bytes::default(),
         epoch: 1,
-        holders: BTreeMap::new(),
+        participants: BTreeMap::new(),
         former: BTreeMap::new(),
         epochs_asked: 1,
         change: None,

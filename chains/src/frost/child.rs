@@ -3,7 +3,7 @@
 //! The group's compressed point is read as a BIP 32 extended public key whose chain code is
 //! `SHA-256("strongroom/frost-chain-code/v1" ‖ point)`. An address has the non-hardened child
 //! `change/index`, which Taproot tweaks as BIP 86 says. Adding the child's offset to each Shamir
-//! share of the key gives shares of the child's key, so holders derive them without a message.
+//! share of the key gives shares of the child's key, so participants derive them without a message.
 
 use bitcoin::{
     NetworkKind, XOnlyPublicKey,

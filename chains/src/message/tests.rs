@@ -12,7 +12,7 @@ use strongroom_domain::{
     key::{ActiveKey, KeyScheme, Protocol},
 };
 
-/// Signs like the holders or the device of a key. Devices sign with the key itself.
+/// Signs like the participants or the device of a key. Devices sign with the key itself.
 fn sign(sender: Sender<'_>, Message { sign, .. }: &Message) -> [u8; 64] {
     let path = sign.path.filter(|_| sender.key.plan.protocol.scheme() == KeyScheme::Threshold);
     match sender.network.signs() {

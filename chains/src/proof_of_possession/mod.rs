@@ -59,7 +59,7 @@ pub const fn path(epoch: u32) -> KeyPath {
     KeyPath { change: PROOF_BRANCH, index: epoch }
 }
 
-/// The message that the holders of a threshold key sign. An Ed25519 key signs with itself, although it
+/// The message that the participants of a threshold key sign. An Ed25519 key signs with itself, although it
 /// has children: no transaction looks like the message (docs/decisions/0037-ed25519-in-shares.md).
 pub fn payload(protocol: Protocol, epoch: u32, statement: &str) -> SigningPayload {
     let path = (protocol != Protocol::FrostEd25519).then(|| path(epoch));

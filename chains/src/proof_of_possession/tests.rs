@@ -34,7 +34,7 @@ pub(crate) fn active(protocol: Protocol, public_key: Vec<u8>) -> ActiveKey {
         epochs_asked: 1,
         change: None,
         retired: false,
-        holders: [(1, signer)].into(),
+        participants: [(1, signer)].into(),
         cosigners: Vec::new(),
         expressions: BTreeMap::new(),
         parts: BTreeMap::new(),

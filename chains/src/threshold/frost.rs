@@ -112,7 +112,7 @@ pub fn read_package<C: Ciphersuite>(bytes: &[u8]) -> Result<PublicKeyPackage<C>,
     }
 }
 
-/// The participants that hold a share. Their numbers have gaps after a holder has left the key.
+/// The participants that hold a share. Their numbers have gaps after a participant has left the key.
 pub fn participants<C: Ciphersuite>(package: &PublicKeyPackage<C>) -> BTreeSet<u16> {
     let has_share = |participant: &u16| {
         identifier(*participant).is_ok_and(|id| package.verifying_shares().contains_key(&id))

@@ -1,10 +1,10 @@
-//! Changes a key's shares in rounds, until every holder has confirmed or the change has failed.
+//! Changes a key's shares in rounds, until every participant has confirmed or the change has failed.
 //! After a crash the server repeats all rounds, and signers give the same answers.
 //!
-//! If a holder was restarted, it has lost its part of the protocol's state, so the server tries the
-//! change again under a new epoch. If a holder doesn't respond for too long, the change fails.
+//! If a participant was restarted, it has lost its part of the protocol's state, so the server tries the
+//! change again under a new epoch. If a participant doesn't respond for too long, the change fails.
 //! Payments then continue with the old shares, and users can request a change that drops the
-//! holder.
+//! participant.
 
 use super::{Ceremonies, drive::NewShares, next::Stop};
 use crate::worker::{Next, StepError};
@@ -39,23 +39,23 @@ impl Ceremonies {
         change: &ShareChange,
         tries: &mut ChangeRetries,
     ) -> Result<Next, StepError> {
-        // The time to wait for holders begins anew with each epoch, and after a restart of the
+        // The time to wait for participants begins anew with each epoch, and after a restart of the
         // server.
         let started = match tries.epoch_start {
             Some((epoch, started)) if epoch == change.epoch => started,
             _ => Instant::now(),
         };
         tries.epoch_start = Some((change.epoch, started));
-        let holder_timeout = self.holder_timeout(change);
-        let signers: Vec<SignerId> = change.holders.values().copied().collect();
+        let participant_timeout = self.participant_timeout(change);
+        let signers: Vec<SignerId> = change.participants.values().copied().collect();
         let epoch = change.epoch;
         let shares = NewShares { key, epoch, work: SessionPurpose::Change { key, epoch } };
         let result = match self.rounds(shares, &signers).await {
-            Err(Stop::Wait(reason)) if started.elapsed() >= holder_timeout => {
+            Err(Stop::Wait(reason)) if started.elapsed() >= participant_timeout => {
                 let reason = format!(
-                    "waited {} s: {reason}. Every holder must take part: repair the one that is \
+                    "waited {} s: {reason}. Every participant must take part: repair the one that is \
                      named here and request the change again, or request one that drops it",
-                    holder_timeout.as_secs()
+                    participant_timeout.as_secs()
                 );
                 self.fail_change(key, reason, None).await
             }
@@ -74,13 +74,13 @@ impl Ceremonies {
         result.map(|()| Next::Continue).map_err(Stop::into_error)
     }
 
-    /// How long a change waits for a holder. A signer that joins without helpers gets its share from a backup, which
+    /// How long a change waits for a participant. A signer that joins without helpers gets its share from a backup, which
     /// users must restore first. That takes much longer than a restart.
-    const fn holder_timeout(&self, change: &ShareChange) -> Duration {
+    const fn participant_timeout(&self, change: &ShareChange) -> Duration {
         if change.request.joining.is_some() && change.request.helpers.is_empty() {
             RESTORE_TIMEOUT
         } else {
-            self.holder_timeout
+            self.participant_timeout
         }
     }
 
@@ -94,9 +94,9 @@ impl Ceremonies {
     ) -> Result<(), Stop> {
         tracing::warn!(%key, epoch = change.epoch, reason, "retrying a change of shares");
         let joining_signer = change.request.joining.map(|joining| joining.signer);
-        let holders = change.holders.values().copied();
+        let participants = change.participants.values().copied();
         let possible_helpers: Vec<_> =
-            holders.filter(|signer| Some(*signer) != joining_signer).collect();
+            participants.filter(|signer| Some(*signer) != joining_signer).collect();
         let current_helpers = &change.request.helpers;
         self.signers.failed(key, current_helpers, &current_helpers.iter().copied().collect());
         let helpers = self.signers.choose(key, &possible_helpers, current_helpers.len());

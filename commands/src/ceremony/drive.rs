@@ -119,7 +119,7 @@ impl Ceremonies {
     }
 
     /// Runs one round. Records the broadcasts in the log and returns the encrypted messages by
-    /// sender. The result is empty once every holder has confirmed.
+    /// sender. The result is empty once every participant has confirmed.
     async fn round(
         &self,
         shares: NewShares,
@@ -194,7 +194,7 @@ impl Ceremonies {
             }
             (_, other) => return Err(stop_after_reply(signer, other)),
         };
-        tracing::info!(%key, epoch, %signer, "a holder has its part of the key");
+        tracing::info!(%key, epoch, %signer, "a participant has its part of the key");
         self.record(confirm, actor).await?;
         Ok(None)
     }

@@ -1,9 +1,9 @@
 //! Runs approved key ceremonies and changes of shares. The server passes messages between signers
-//! and never sees a share. A key becomes active only if all holders report the same public key.
+//! and never sees a share. A key becomes active only if all participants report the same public key.
 //!
-//! The log is the broadcast channel: every holder reads the others' broadcasts there, so that all
-//! see the same. If a holder is restarted, it has lost its part of the protocol's state, so the
-//! ceremony fails and users can request a new one. The server waits for a holder that can't be
+//! The log is the broadcast channel: every participant reads the others' broadcasts there, so that all
+//! see the same. If a participant is restarted, it has lost its part of the protocol's state, so the
+//! ceremony fails and users can request a new one. The server waits for a participant that can't be
 //! reached until the approval expires.
 
 mod change;
@@ -30,7 +30,7 @@ pub struct Ceremonies {
     pub signers: Signers,
     pub checkpoints: Checkpoints,
     /// How long a change of shares waits for a participant that doesn't respond before it fails.
-    pub holder_timeout: Duration,
+    pub participant_timeout: Duration,
 }
 
 impl Job for Ceremonies {

@@ -24,14 +24,14 @@ pub enum Step {
 /// Returns the next step of a key's ceremony.
 pub fn step(key: &Key) -> Step {
     let Key::Ceremony(ceremony) = key else { return Step::Over };
-    let holders = &ceremony.plan.participants;
+    let participants = &ceremony.plan.participants;
     match ceremony.plan.protocol.scheme() {
         KeyScheme::SingleKey => {
             // The first signer generates the key. Then the others confirm their copies one by one.
-            let next = holders.iter().find(|id| !ceremony.confirmed.contains_key(id));
+            let next = participants.iter().find(|id| !ceremony.confirmed.contains_key(id));
             next.map_or(Step::Over, |signer| Step::Alone(*signer))
         }
-        KeyScheme::Threshold | KeyScheme::Multisig => Step::Rounds(holders.clone()),
+        KeyScheme::Threshold | KeyScheme::Multisig => Step::Rounds(participants.clone()),
     }
 }
 
@@ -77,7 +77,7 @@ impl Stop {
     }
 }
 
-/// Returns the more severe one. Joins two reasons to wait, so that users see every missing holder.
+/// Returns the more severe one. Joins two reasons to wait, so that users see every missing participant.
 pub(super) fn more_severe(first: Option<Stop>, second: Stop) -> Stop {
     match (first, second) {
         (Some(Stop::Wait(first)), Stop::Wait(second)) => Stop::Wait(format!("{first}; {second}")),

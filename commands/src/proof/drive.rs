@@ -1,4 +1,4 @@
-//! Lets a key's holders sign a text that moves nothing: a proof of possession, which is recorded here, or a proof of reserves.
+//! Lets a key's participants sign a text that moves nothing: a proof of possession, which is recorded here, or a proof of reserves.
 
 use super::{Proofs, unproven_key};
 use crate::{
@@ -124,7 +124,7 @@ impl Proofs {
         self.sign(sender.key, work, message.sign, assembled).await
     }
 
-    /// Runs one signing session with as many holders as the threshold demands. `verified` checks the
+    /// Runs one signing session with as many participants as the threshold demands. `verified` checks the
     /// signature, and converts it into the result.
     ///
     /// After a crash signers have nonces in memory that are never used, because each try is a new session.
@@ -136,13 +136,13 @@ impl Proofs {
         verified: impl Fn(Bytes) -> Result<T, Stop>,
     ) -> Result<T, Stop> {
         let key = active.plan.key;
-        let holders = active.signers();
+        let participants = active.signers();
         let threshold = usize::from(active.plan.threshold);
-        let signers = self.signers.choose(key, &holders, threshold).ok_or_else(|| {
+        let signers = self.signers.choose(key, &participants, threshold).ok_or_else(|| {
             let able_signers = self.signers.able_signers(key);
-            let able_signers = holders.iter().filter(|id| able_signers.contains(id)).count();
+            let able_signers = participants.iter().filter(|id| able_signers.contains(id)).count();
             wait(format!(
-                "{threshold} holders must show that the key can sign, but only {able_signers} can be reached \
+                "{threshold} participants must show that the key can sign, but only {able_signers} can be reached \
                  and run an admitted build"
             ))
         })?;

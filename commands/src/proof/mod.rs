@@ -1,7 +1,7 @@
 //! Lets new and changed keys prove that they can sign, and records the verified signatures. Before its first proof, a
 //! key can't hold anything.
 //!
-//! As many holders as the threshold are enough. If one of them fails, a new session with others
+//! As many participants as the threshold are enough. If one of them fails, a new session with others
 //! begins. It can't reuse anything, because a nonce must never be used twice.
 
 mod cosigners;
@@ -12,7 +12,7 @@ pub(crate) use drive::{Stop, wait};
 use crate::{Bus, checkpoints::Checkpoints, signers::Signers};
 use strongroom_domain::key::{ActiveKey, Key, PossessionStatus};
 
-/// The job. Its items are the keys whose holders haven't proven yet that they can sign.
+/// The job. Its items are the keys whose participants haven't proven yet that they can sign.
 #[derive(Clone)]
 pub struct Proofs {
     pub bus: Bus,

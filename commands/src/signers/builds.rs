@@ -64,10 +64,10 @@ impl Signers {
         })
     }
 
-    /// Returns those of `holders` whose build is admitted, in the same order.
-    pub(crate) fn admitted(&self, holders: &[SignerId]) -> Vec<SignerId> {
+    /// Returns those of `participants` whose build is admitted, in the same order.
+    pub(crate) fn admitted(&self, participants: &[SignerId]) -> Vec<SignerId> {
         let not_admitted = self.not_admitted();
-        holders.iter().copied().filter(|id| !not_admitted.contains_key(id)).collect()
+        participants.iter().copied().filter(|id| !not_admitted.contains_key(id)).collect()
     }
 
     /// Raises an alert if the log lacks the signer's report, or if its build is not admitted.

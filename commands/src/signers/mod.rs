@@ -65,7 +65,7 @@ struct Inner {
     awaited: Mutex<BTreeMap<SignerId, u32>>,
     /// The last orders to sign for transfers, the oldest first.
     recent_orders: Mutex<VecDeque<TimedOrder>>,
-    /// Decides for each key which holders sign next.
+    /// Decides for each key which participants sign next.
     turns: Mutex<BTreeMap<KeyId, SignerSelection>>,
     _tasks: JoinSet<()>,
 }

@@ -188,7 +188,7 @@ impl Peer {
         enrollment.identity_key.array().ok_or_else(|| "its identity key is malformed".to_owned())
     }
 
-    /// Connects to the holder of this key, including the TLS handshake.
+    /// Connects to the participant of this key, including the TLS handshake.
     pub(super) async fn connect(&self, identity_key: [u8; 32]) -> Result<Link, String> {
         let tls = connecting(&self.tls_key, identity_key).map_err(|error| error.to_string())?;
         let handshake = async {

@@ -166,7 +166,7 @@ impl SigningSession<'_> {
         let reason = error.to_string();
         match error {
             CombineError::Culprit { participant, .. } => {
-                let culprit = self.key.holders.get(participant).copied();
+                let culprit = self.key.participants.get(participant).copied();
                 SessionError::Wrong { reason, culprit }
             }
             CombineError::OtherKey => SessionError::Wrong { reason, culprit: None },

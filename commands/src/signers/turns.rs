@@ -1,4 +1,4 @@
-//! Chooses the holders of a key that sign next. If a session fails, often nothing shows which signer is the reason, so
+//! Chooses the participants of a key that sign next. If a session fails, often nothing shows which signer is the reason, so
 //! the signers that failed last are asked last.
 
 use super::Signers;
@@ -59,16 +59,16 @@ fn subsets(ranked: &[SignerId], size: usize) -> impl Iterator<Item = BTreeSet<Si
 }
 
 impl Signers {
-    /// Returns whose turn it is to sign with this key, of those holders that can be asked now. `None` if they are
+    /// Returns whose turn it is to sign with this key, of those participants that can be asked now. `None` if they are
     /// too few.
     pub fn choose(
         &self,
         key: KeyId,
-        holders: &[SignerId],
+        participants: &[SignerId],
         threshold: usize,
     ) -> Option<Vec<SignerId>> {
         let able_signers = self.able_signers(key);
-        let able: Vec<_> = holders.iter().copied().filter(|id| able_signers.contains(id)).collect();
+        let able: Vec<_> = participants.iter().copied().filter(|id| able_signers.contains(id)).collect();
         self.turns().entry(key).or_default().choose(&able, threshold)
     }
 
@@ -99,31 +99,31 @@ mod tests {
 
     #[test]
     fn the_signer_that_failed_last_is_chosen_last_until_it_signs() {
-        let holders = signers(3);
+        let participants = signers(3);
         let mut turns = SignerSelection::default();
-        assert_eq!(turns.choose(&holders, 2).unwrap(), holders[..2]);
-        turns.failed(&holders[..2], &[holders[0]].into());
-        assert_eq!(turns.choose(&holders, 2).unwrap(), holders[1..]);
-        turns.failed(&holders[1..], &[holders[1]].into());
-        assert_eq!(turns.choose(&holders, 2).unwrap(), [holders[0], holders[2]]);
+        assert_eq!(turns.choose(&participants, 2).unwrap(), participants[..2]);
+        turns.failed(&participants[..2], &[participants[0]].into());
+        assert_eq!(turns.choose(&participants, 2).unwrap(), participants[1..]);
+        turns.failed(&participants[1..], &[participants[1]].into());
+        assert_eq!(turns.choose(&participants, 2).unwrap(), [participants[0], participants[2]]);
         // Nobody else is left.
-        assert_eq!(turns.choose(&holders[..2], 2).unwrap(), holders[..2]);
-        assert_eq!(turns.choose(&holders[..1], 2), None);
-        turns.signed(&[holders[1], holders[2]]);
-        assert_eq!(turns.choose(&holders, 2).unwrap(), holders[1..]);
+        assert_eq!(turns.choose(&participants[..2], 2).unwrap(), participants[..2]);
+        assert_eq!(turns.choose(&participants[..1], 2), None);
+        turns.signed(&[participants[1], participants[2]]);
+        assert_eq!(turns.choose(&participants, 2).unwrap(), participants[1..]);
     }
 
     /// Up to `threshold - 1` signers spoil every session that they are in, and nothing shows which
     /// ones.
     #[test]
-    fn undetected_cheats_cannot_block_enough_honest_holders() {
+    fn undetected_cheats_cannot_block_enough_honest_participants() {
         for (count, threshold) in [(3, 2), (5, 3), (7, 4)] {
-            let holders = signers(count);
-            for cheats in subsets(&holders, threshold - 1) {
+            let participants = signers(count);
+            for cheats in subsets(&participants, threshold - 1) {
                 let mut turns = SignerSelection::default();
                 let mut sessions = 0;
                 loop {
-                    let chosen = turns.choose(&holders, threshold).unwrap();
+                    let chosen = turns.choose(&participants, threshold).unwrap();
                     if chosen.iter().all(|id| !cheats.contains(id)) {
                         break;
                     }

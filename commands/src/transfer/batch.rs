@@ -2,7 +2,7 @@
 //! transfer, and its members take none. Until then nothing is in the log, so after a crash the transfers are simply
 //! gathered again.
 
-use super::{Transfers, plan::build_first_attempt, trusted_holders};
+use super::{Transfers, plan::build_first_attempt, trusted_participants};
 use crate::worker::{Next, StepError, Wait, after};
 use std::collections::BTreeSet;
 use strongroom_chains::{Estimate, Payer, PlannedTx, TxParams, planner};
@@ -96,13 +96,13 @@ impl Transfers {
     /// Forms a batch of these members, and authorizes its first attempt.
     async fn authorize_batch(&self, members: Vec<TransferId>) -> Result<Next, StepError> {
         let batch = TransferId(self.bus.new_id());
-        let (request, payer, holders) = self.bus.read(|state| {
+        let (request, payer, participants) = self.bus.read(|state| {
             let request = TransferRequest::from(&form_batch(state, batch, &members)?);
             let payer = Payer::from_state(state, &request)?;
-            let holders = trusted_holders(state, &payer.key);
-            Ok::<_, Refusal>((request, payer, holders))
+            let participants = trusted_participants(state, &payer.key);
+            Ok::<_, Refusal>((request, payer, participants))
         })?;
-        let signers = self.first_signers(&payer.key, &holders)?;
+        let signers = self.first_signers(&payer.key, &participants)?;
         let quote = self.nodes.quote(request.intent.network()).await?;
         let estimate = Estimate::Succeeds { gas: 0 };
         let planned = build_first_attempt(&self.nodes, &payer, &request, &estimate, &quote).await;

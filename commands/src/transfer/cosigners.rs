@@ -10,7 +10,7 @@ use super::{
     sign::{Signing, signed_attempt},
     signing_failed::SignerFailure,
     spender::record_found,
-    trusted_holders, wait_for_key,
+    trusted_participants, wait_for_key,
     watch::Watching,
 };
 use crate::{
@@ -266,9 +266,9 @@ impl Transfers {
             Err(error) => return Err(StepError::Failed(error.to_string())),
         };
         let mut attempt = stored.parse().map_err(|error| StepError::Failed(error.to_string()))?;
-        let trusted = self.bus.read(|state| trusted_holders(state, &stored.key));
+        let trusted = self.bus.read(|state| trusted_participants(state, &stored.key));
         if attempt.missing_cosigners() > 0
-            && let Some(next) = self.follow_holders(id, attempts, &stored.key, &trusted).await?
+            && let Some(next) = self.follow_participants(id, attempts, &stored.key, &trusted).await?
         {
             return Ok(next);
         }
@@ -328,7 +328,7 @@ impl Transfers {
     /// Authorizes the same transaction for other signers, if one was quarantined, released or admitted since the last
     /// attempt. Signatures that were made before stay valid. Returns `None` if the attempt goes on. A signer whose
     /// build is no longer admitted causes no new attempt, because it may finish its work.
-    async fn follow_holders(
+    async fn follow_participants(
         &self,
         id: TransferId,
         attempts: &Attempts,

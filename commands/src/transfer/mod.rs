@@ -31,7 +31,7 @@ mod spender;
 mod submit;
 mod watch;
 
-pub use crate::lookup::trusted_holders;
+pub use crate::lookup::trusted_participants;
 pub use cosigners::{Cosigner, MultisigAttempt, PsbtError, StoredAttempt};
 pub(crate) use destination::estimate;
 pub use destination::{FeeEstimate, check_payment, default_max_fee, pays_contract};

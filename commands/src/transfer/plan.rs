@@ -3,7 +3,7 @@
 
 use super::{
     SHORT_WAIT, Transfers, batch::Gathering, cosigners::plan_multisig, destination,
-    signing_failed::describe_unable, trusted_holders, wait_for_key,
+    signing_failed::describe_unable, trusted_participants, wait_for_key,
 };
 use crate::{
     ChainNodes,
@@ -95,16 +95,16 @@ impl Transfers {
         }
         let loaded = self.bus.read(|state| {
             let payer = Payer::from_state(state, request)?;
-            Ok::<_, Refusal>((trusted_holders(state, &payer.key), payer))
+            Ok::<_, Refusal>((trusted_participants(state, &payer.key), payer))
         });
-        let (holders, payer) = match loaded {
+        let (participants, payer) = match loaded {
             Ok(loaded) => loaded,
             Err(refusal) => return Ok(wait_for_key(&refusal)),
         };
-        if let Some(wait) = self.too_few_admitted(&payer.key, &holders) {
+        if let Some(wait) = self.too_few_admitted(&payer.key, &participants) {
             return Ok(Next::Wait(wait));
         }
-        let signers = self.first_signers(&payer.key, &holders)?;
+        let signers = self.first_signers(&payer.key, &participants)?;
         if request.has_change()
             && let Some(next) = self.derive_change_address(wallet).await?
         {
@@ -138,18 +138,18 @@ impl Transfers {
         Ok(Next::Continue)
     }
 
-    /// Waits with an alert if some holders run a build that isn't admitted, and the others are too few to sign.
-    pub(super) fn too_few_admitted(&self, key: &ActiveKey, holders: &[SignerId]) -> Option<Wait> {
-        let admitted = self.signers.admitted(holders).len();
+    /// Waits with an alert if some participants run a build that isn't admitted, and the others are too few to sign.
+    pub(super) fn too_few_admitted(&self, key: &ActiveKey, participants: &[SignerId]) -> Option<Wait> {
+        let admitted = self.signers.admitted(participants).len();
         let needed = usize::from(key.plan.threshold).saturating_sub(key.cosigners.len());
-        if admitted == holders.len() || admitted >= needed {
+        if admitted == participants.len() || admitted >= needed {
             return None;
         }
         let reason = format!(
-            "{needed} of the key's holders must sign, but only {admitted} run an admitted build"
+            "{needed} of the key's participants must sign, but only {admitted} run an admitted build"
         );
         let wait = self.wait(self.settings.look_every, reason);
-        let cause = format!("the builds of the holders of key {}", key.plan.key);
+        let cause = format!("the builds of the participants of key {}", key.plan.key);
         Some(wait.alert(Role::Administrator, ADMIT_OR_UPDATE).shared(cause))
     }
 
@@ -158,23 +158,23 @@ impl Transfers {
     pub(super) fn first_signers(
         &self,
         key: &ActiveKey,
-        holders: &[SignerId],
+        participants: &[SignerId],
     ) -> Result<Vec<SignerId>, StepError> {
         let id = key.plan.key;
         let threshold = usize::from(key.plan.threshold);
         let signers = if is_multisig(key) {
-            let possible_signers = holders.len().saturating_add(key.cosigners.len());
-            (possible_signers >= threshold).then(|| self.signers.admitted(holders))
+            let possible_signers = participants.len().saturating_add(key.cosigners.len());
+            (possible_signers >= threshold).then(|| self.signers.admitted(participants))
         } else {
-            self.signers.choose(id, holders, threshold)
+            self.signers.choose(id, participants, threshold)
         };
         signers.ok_or_else(|| {
             let able_signers = self.signers.able_signers(id);
-            let count = holders.iter().filter(|id| able_signers.contains(id)).count();
+            let count = participants.iter().filter(|id| able_signers.contains(id)).count();
             StepError::Unavailable(format!(
-                "{threshold} of the key's {} holders must sign, {count} can be reached; waits for {}",
-                holders.len(),
-                describe_unable(holders, &self.signers.unable_signers(id))
+                "{threshold} of the key's {} participants must sign, {count} can be reached; waits for {}",
+                participants.len(),
+                describe_unable(participants, &self.signers.unable_signers(id))
             ))
         })
     }

@@ -9,7 +9,7 @@ use super::{
     wait_for_key,
     watch::{OnChain, Watching},
 };
-use crate::lookup::{active_wallet, key_and_holders};
+use crate::lookup::{active_wallet, key_and_participants};
 use crate::worker::{Next, StepError, Wait};
 use strongroom_chains::{
     Estimate, PlanError, PlannedTx, StuckTransfer, TransferContext, WalletContext, planner,
@@ -155,7 +155,7 @@ impl Transfers {
         let next_number = attempts.current.attempt.saturating_add(1);
         let planned = self.bus.read(|state| {
             let active_wallet = active_wallet(state, attempts.request.intent.wallet)?;
-            let holders = key_and_holders(state, active_wallet.key)?;
+            let participants = key_and_participants(state, active_wallet.key)?;
             let approved = attempts.request.intent.max_fee;
             let max_fee = if cancels { max_cancellation_fee(state, attempts) } else { approved };
             // Earlier attempts may have paid fees without moving anything, and the max fee is for all attempts together.
@@ -164,13 +164,13 @@ impl Transfers {
             let stuck = StuckTransfer { attempts, returns, max_fee: remaining_max_fee };
             let context = WalletContext::from_state(state, attempts.request.intent.wallet)?
                 .paying(&attempts.request);
-            Ok::<_, Refusal>((family.replace(&context, &stuck, &quote), holders))
+            Ok::<_, Refusal>((family.replace(&context, &stuck, &quote), participants))
         });
-        let (planned, (key, holders)) = match planned {
+        let (planned, (key, participants)) = match planned {
             Ok(planned) => planned,
             Err(refusal) => return Ok(wait_for_key(&refusal)),
         };
-        let signers = self.signers_of_replacement(attempts, &key, &holders);
+        let signers = self.signers_of_replacement(attempts, &key, &participants);
         let PlannedTx { unsigned, fee } = match planned {
             Ok(planned) => planned,
             Err(plan_error) => return self.not_replaced(id, attempts, cancels, plan_error).await,
@@ -180,7 +180,7 @@ impl Transfers {
         if let Estimate::Fails { reason } = node.simulate(&unsigned).await? {
             return self.not_replaced(id, attempts, cancels, PlanError::WouldFail(reason)).await;
         }
-        if let Some(wait) = self.too_few_admitted(&key, &holders) {
+        if let Some(wait) = self.too_few_admitted(&key, &participants) {
             return Ok(Next::Wait(wait));
         }
         let too_few = || StepError::Unavailable("too few signers can be reached".to_owned());
@@ -257,19 +257,19 @@ impl Transfers {
         &self,
         attempts: &Attempts,
         key: &ActiveKey,
-        holders: &[SignerId],
+        participants: &[SignerId],
     ) -> Option<Vec<SignerId>> {
         if matches!(key.plan.protocol.scheme(), KeyScheme::Multisig) {
-            return Some(self.signers.admitted(holders));
+            return Some(self.signers.admitted(participants));
         }
         let threshold = usize::from(key.plan.threshold);
         let reachable = self.signers.able_signers(attempts.current.key);
         let current_signers = &attempts.current.signers;
-        let can_sign = |id: &SignerId| reachable.contains(id) && holders.contains(id);
+        let can_sign = |id: &SignerId| reachable.contains(id) && participants.contains(id);
         if current_signers.len() == threshold && current_signers.iter().all(can_sign) {
             return Some(current_signers.clone());
         }
-        self.signers.choose(attempts.current.key, holders, threshold)
+        self.signers.choose(attempts.current.key, participants, threshold)
     }
 
     /// Returns the newest signed attempt that waits in the mempool and can have a child. Used if the node doesn't

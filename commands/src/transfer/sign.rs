@@ -8,7 +8,7 @@ use super::{
     wait_for_key,
 };
 use crate::{
-    lookup::key_and_holders,
+    lookup::key_and_participants,
     signers::session::{SessionError, SessionFailure, SigningSession},
     worker::{Next, StepError},
 };
@@ -90,7 +90,7 @@ impl Transfers {
             return self.record_signed(id, signed, memory).await;
         }
         let (key, trusted) =
-            match self.bus.read(|state| key_and_holders(state, attempts.current.key)) {
+            match self.bus.read(|state| key_and_participants(state, attempts.current.key)) {
                 Ok(loaded) => loaded,
                 Err(refusal) => return Ok(wait_for_key(&refusal)),
             };

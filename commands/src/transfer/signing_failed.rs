@@ -5,7 +5,7 @@
 use super::{Transfers, sign::Signing, wait_for_key};
 use crate::{
     Request,
-    lookup::{active_wallet, key_and_holders},
+    lookup::{active_wallet, key_and_participants},
     signers::is_temporary,
     worker::{Next, StepError, Wait},
 };
@@ -74,9 +74,9 @@ const fn is_about_the_log(rule: ErrorCode) -> bool {
 /// What is known after an attempt was not signed.
 #[derive(Clone, Copy, Debug)]
 pub struct FailedSigning<'a> {
-    /// The key's holders that are not quarantined, in the key's order.
-    pub holders: &'a [SignerId],
-    /// The number of holders that must sign.
+    /// The key's participants that are not quarantined, in the key's order.
+    pub participants: &'a [SignerId],
+    /// The number of participants that must sign.
     pub threshold: usize,
     /// The signers of the current attempt.
     pub current: &'a [SignerId],
@@ -112,20 +112,20 @@ const FAILURES_BEFORE_OTHERS: u32 = 2;
 
 /// Decides how to continue after signers failed.
 pub fn next_attempt(signing: FailedSigning<'_>) -> NextAttempt {
-    let FailedSigning { holders, threshold, current, refused, unable_signers, .. } = signing;
-    let is_pool = threshold == 1 && holders.len() > 1;
+    let FailedSigning { participants, threshold, current, refused, unable_signers, .. } = signing;
+    let is_pool = threshold == 1 && participants.len() > 1;
     let max_failures = if is_pool { 0 } else { FAILURES_BEFORE_OTHERS };
-    if holders.len() < threshold {
+    if participants.len() < threshold {
         return NextAttempt::Blocked(format!(
-            "{threshold} of the key's holders must sign, only {} are not quarantined",
-            holders.len()
+            "{threshold} of the key's participants must sign, only {} are not quarantined",
+            participants.len()
         ));
     }
-    let willing: Vec<_> = holders.iter().filter(|id| !refused.contains(id)).copied().collect();
+    let willing: Vec<_> = participants.iter().filter(|id| !refused.contains(id)).copied().collect();
     if willing.len() < threshold {
         return NextAttempt::Fail(format!(
-            "{threshold} of the key's {} holders must sign, {} refused",
-            holders.len(),
+            "{threshold} of the key's {} participants must sign, {} refused",
+            participants.len(),
             refused.len()
         ));
     }
@@ -143,7 +143,7 @@ pub fn next_attempt(signing: FailedSigning<'_>) -> NextAttempt {
         Some(signers) => NextAttempt::Authorize(signers.to_vec()),
         None => {
             let reason = format!(
-                "{threshold} of the key's holders must sign, and these can't: {}",
+                "{threshold} of the key's participants must sign, and these can't: {}",
                 describe_unable(&willing, unable_signers)
             );
             if signing.has_expired { NextAttempt::Fail(reason) } else { NextAttempt::Wait(reason) }
@@ -184,16 +184,16 @@ impl Transfers {
             return self.signers.missing(reason, &attempts.current.signers);
         }
         let current = &attempts.current;
-        let (key, holders) = match self.bus.read(|state| key_and_holders(state, current.key)) {
+        let (key, participants) = match self.bus.read(|state| key_and_participants(state, current.key)) {
             Ok(loaded) => loaded,
             Err(refusal) => return Ok(wait_for_key(&refusal)),
         };
         let threshold = usize::from(key.plan.threshold);
-        let mut willing = holders.clone();
+        let mut willing = participants.clone();
         willing.retain(|signer| !attempts.refused.contains(signer));
         let are_willing = current.signers.iter().all(|signer| willing.contains(signer));
         let next = next_attempt(FailedSigning {
-            holders: &holders,
+            participants: &participants,
             threshold,
             current: &current.signers,
             refused: &attempts.refused,
@@ -218,7 +218,7 @@ impl Transfers {
                 self.ask_others(id, attempts, signers).await
             }
             NextAttempt::Blocked(reason) => {
-                let action = "propose to release signers, or to change the key's holders";
+                let action = "propose to release signers, or to change the key's participants";
                 Ok(Next::Wait(Wait::new(reason).alert(Role::Initiator, action)))
             }
             // An earlier attempt may be on the chain, which then decides.

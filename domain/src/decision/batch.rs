@@ -44,7 +44,7 @@ pub fn check_batchable(state: &State, id: TransferId) -> Result<&TransferRequest
         "its network has no UTXOs"
     } else if wallet.tier == Tier::Cold
         || key.plan.protocol.scheme() == KeyScheme::Multisig
-        || key.holders.values().any(is_offline)
+        || key.participants.values().any(is_offline)
     {
         "its wallet is cold, or has cosigners or offline signers, whose owners read each payment"
     } else if !intent.asset.is_native() || intent.subtract_fee {

@@ -1,6 +1,6 @@
-//! Changes of a key's shares, for example because a signer is replaced. All holders get new shares
-//! of the same key, so its addresses stay, and the share of a dropped holder no longer combines with theirs. The
-//! old shares stay in use until every new holder has confirmed its own.
+//! Changes of a key's shares, for example because a signer is replaced. All participants get new shares
+//! of the same key, so its addresses stay, and the share of a dropped participant no longer combines with theirs. The
+//! old shares stay in use until every new participant has confirmed its own.
 
 use super::{
     DecisionResult,
@@ -17,7 +17,7 @@ use crate::{
 use std::collections::BTreeSet;
 
 /// Returns the change that drops and adds these signers. The one that joins gets the number of a
-/// dropped share, or the lowest free one. As many of the other holders as must sign help to make
+/// dropped share, or the lowest free one. As many of the other participants as must sign help to make
 /// the shares.
 pub fn planned_change(
     state: &State,
@@ -29,15 +29,15 @@ pub fn planned_change(
     let mut helpers: Vec<SignerId> = active.signers();
     helpers.retain(|id| !dropped.contains(id) && signers::check_trusted(state, [id]).is_ok());
     helpers.truncate(usize::from(active.plan.threshold));
-    let dropped_holder = active.holders.iter().find(|(_, holder)| dropped.contains(holder));
-    let lowest_free = || (1..=u16::MAX).find(|index| !active.holders.contains_key(index));
-    let index = dropped_holder.map(|(index, _)| *index).or_else(lowest_free);
+    let dropped_participant = active.participants.iter().find(|(_, participant)| dropped.contains(participant));
+    let lowest_free = || (1..=u16::MAX).find(|index| !active.participants.contains_key(index));
+    let index = dropped_participant.map(|(index, _)| *index).or_else(lowest_free);
     let joining = joining.zip(index).map(|(signer, index)| Joining { signer, index });
     Ok(KeyChange { key, dropped, joining, helpers })
 }
 
 /// Returns the change that restores a lost share from officers' shards of its backup, without help
-/// from other holders. The signer that joins can be the one that lost it, with a new disk.
+/// from other participants. The signer that joins can be the one that lost it, with a new disk.
 pub fn restoring_change(
     state: &State,
     key: KeyId,
@@ -52,17 +52,17 @@ pub fn restoring_change(
     Ok(KeyChange { key, dropped: [lost].into(), joining, helpers: Vec::new() })
 }
 
-/// Checks that all new holders are in the governance configuration, and that nobody has quarantined them.
-fn check_holders(state: &State, change: &KeyChange) -> Result<(), Refusal> {
+/// Checks that all new participants are in the governance configuration, and that nobody has quarantined them.
+fn check_new_participants(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     let active = state.key(change.key).existing()?;
     let governance = state.governance.in_force()?;
-    let after = change.holders_after(active)?;
+    let after = change.participants_after(active)?;
     signers::check_enrolled(state, after.values())?;
     tiers::check_participants(governance, active.plan.protocol, after.values())?;
     signers::check_trusted(state, after.values())
 }
 
-/// Refuses to just drop a quarantined holder if the policy demands another key after a compromise,
+/// Refuses to just drop a quarantined participant if the policy demands another key after a compromise,
 /// because a stolen share may reveal the key.
 fn check_policy(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     let active = state.key(change.key).existing()?;
@@ -84,22 +84,22 @@ fn check_policy(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     }
 }
 
-/// Refuses new holders if a wallet would then be warmer than its tier says.
+/// Refuses new participants if a wallet would then be warmer than its tier says.
 fn check_tier(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     let active = state.key(change.key).existing()?;
     let Some(wallet) = active.wallet else { return Ok(()) };
     let tier = state.active_wallet(wallet)?.tier;
-    // Until the change is complete, the old holders can sign.
+    // Until the change is complete, the old participants can sign.
     let mut signers = active.all_signers();
-    signers.extend(change.holders_after(active)?.into_values());
+    signers.extend(change.participants_after(active)?.into_values());
     tiers::check(state, active, tier, signers)
 }
 
 /// Checks a change before each try, because signers, admitted builds and the policy can change after its approval.
 fn check_change(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     let active = state.key(change.key).existing()?;
-    check_holders(state, change)?;
-    signers::check_builds(state, change.holders_after(active)?.values())?;
+    check_new_participants(state, change)?;
+    signers::check_builds(state, change.participants_after(active)?.values())?;
     check_policy(state, change)?;
     check_tier(state, change)
 }
@@ -133,7 +133,7 @@ pub(super) fn retry(
     state.decide_key(id, Command::Change(ChangeCommand::Retry { helpers, reason }))
 }
 
-/// Checks that a holder confirmed its share with the identity key that the governance configuration lists.
+/// Checks that a participant confirmed its share with the identity key that the governance configuration lists.
 fn check_confirmation(state: &State, id: KeyId, confirmed: &EpochConfirmed) -> Result<(), Refusal> {
     let governance = state.governance.in_force()?;
     let EpochConfirmed { signer, epoch, public_key, public_package, signature } = confirmed;

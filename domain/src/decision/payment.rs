@@ -21,23 +21,23 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-/// Checks that an attempt names as many different holders of the key as must sign. With a multisig
+/// Checks that an attempt names as many different participants of the key as must sign. With a multisig
 /// key, outside cosigners can make the other signatures.
 fn check_signers(attempt: &AttemptAuthorized, key: &ActiveKey) -> Result<(), Refusal> {
     let distinct: BTreeSet<_> = attempt.signers.iter().collect();
-    let are_holders = attempt.signers.iter().all(|id| key.index_of(*id).is_some());
+    let are_participants = attempt.signers.iter().all(|id| key.index_of(*id).is_some());
     let threshold = usize::from(key.plan.threshold);
     let are_enough = match key.plan.protocol.scheme() {
         KeyScheme::Threshold | KeyScheme::SingleKey => distinct.len() == threshold,
         KeyScheme::Multisig => distinct.len().saturating_add(key.cosigners.len()) >= threshold,
     };
-    if !are_holders || !are_enough || distinct.len() != attempt.signers.len() {
+    if !are_participants || !are_enough || distinct.len() != attempt.signers.len() {
         let reason = match key.plan.protocol.scheme() {
             KeyScheme::Threshold | KeyScheme::SingleKey => {
-                format!("an attempt must name {threshold} different holders of its key")
+                format!("an attempt must name {threshold} different participants of its key")
             }
             KeyScheme::Multisig => format!(
-                "an attempt must name different holders of its key, and enough for {threshold} \
+                "an attempt must name different participants of its key, and enough for {threshold} \
                  signatures together with its {} outside cosigners",
                 key.cosigners.len()
             ),
@@ -48,7 +48,7 @@ fn check_signers(attempt: &AttemptAuthorized, key: &ActiveKey) -> Result<(), Ref
 }
 
 /// Returns the paying wallet and its key. Refuses an attempt that uses another key, that too few
-/// holders could sign, or that names a quarantined signer.
+/// participants could sign, or that names a quarantined signer.
 pub(crate) fn check_attempt<'a>(
     state: &'a State,
     intent: &Intent,
@@ -146,7 +146,7 @@ pub(super) fn record_partial(
     let Some(attempts) = transfer.attempts() else { return transfer.not_now() };
     let key = state.key(attempts.current.key).existing()?;
     let cosigner_count = match key.plan.protocol.scheme() {
-        KeyScheme::Multisig => key.holders.len().saturating_add(key.cosigners.len()),
+        KeyScheme::Multisig => key.participants.len().saturating_add(key.cosigners.len()),
         KeyScheme::Threshold | KeyScheme::SingleKey => {
             let reason = "its wallet has a single key, so there are no cosigners";
             return ErrorCode::AttemptState.refuse(reason);

@@ -35,14 +35,14 @@ pub(super) fn check(
     let governance = state.governance.in_force()?;
     for (tier, key, signers) in &wallets {
         let threshold = key.plan.threshold;
-        let holders = ParticipantCounts::new(
+        let participants = ParticipantCounts::new(
             governance,
             threshold,
             key.cosigners.len(),
             signers,
             &hot_signers,
         );
-        holders.check(*tier).map_err(|refusal| {
+        participants.check(*tier).map_err(|refusal| {
             let wallet = key.wallet.filter(|_| key.plan.key != changed.plan.key);
             let reason = match wallet {
                 Some(wallet) => format!("wallet {wallet}: {}", refusal.reason),
@@ -120,7 +120,7 @@ pub(super) fn check_witnesses(
     outside_cosigners: usize,
 ) -> Result<(), Refusal> {
     let signers = plan.participants.iter().copied().collect();
-    let holders = ParticipantCounts::new(
+    let participants = ParticipantCounts::new(
         governance,
         plan.threshold,
         outside_cosigners,
@@ -128,7 +128,7 @@ pub(super) fn check_witnesses(
         &BTreeSet::new(),
     );
     let witnesses = governance.witnesses();
-    let overlap = u16::try_from(holders.overlap(witnesses)).unwrap_or(u16::MAX);
+    let overlap = u16::try_from(participants.overlap(witnesses)).unwrap_or(u16::MAX);
     let needed = governance.cosignatures(overlap);
     if needed <= witnesses {
         return Ok(());

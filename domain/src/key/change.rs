@@ -1,8 +1,8 @@
 //! Changes of a key's shares: who holds them afterwards, and how far the change is. The public key
 //! and the threshold never change.
 //!
-//! All future holders get new shares, which can't sign together with old ones. So the old share of a
-//! dropped holder doesn't combine with the new ones. Until every new holder has confirmed its share, the old shares sign.
+//! All future participants get new shares, which can't sign together with old ones. So the old share of a
+//! dropped participant doesn't combine with the new ones. Until every new participant has confirmed its share, the old shares sign.
 //! Each try has its own epoch number, so that nothing of a failed try is mistaken for the next one.
 
 use super::{
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// As many as a new key can have.
-const MAX_HOLDERS: usize = 10;
+const MAX_PARTICIPANTS: usize = 10;
 /// How often a change can be tried again. The server gives up sooner, but a malicious one could go
 /// on, and every signer looks for the shares of every try.
 const MAX_RETRIES: u32 = 100;
@@ -30,9 +30,9 @@ pub struct ShareChange {
     pub approved: bool,
     /// How often it was tried again.
     pub retries: u32,
-    /// The new holders, by number in the protocol.
-    pub holders: BTreeMap<u16, SignerId>,
-    /// Broadcasts, by round and holder.
+    /// The new participants, by number in the protocol.
+    pub participants: BTreeMap<u16, SignerId>,
+    /// Broadcasts, by round and participant.
     pub rounds: BTreeMap<u16, BTreeMap<SignerId, Bytes>>,
     /// Who has its new share.
     pub confirmed: BTreeMap<SignerId, EpochConfirmed>,
@@ -48,12 +48,12 @@ pub enum ChangeCommand {
     Approve,
     /// Starts an approved change again.
     Retry {
-        /// Other holders can help this time.
+        /// Other participants can help this time.
         helpers: Vec<SignerId>,
         /// Why the last try failed.
         reason: String,
     },
-    /// Records that a holder has its new share. The caller has verified the signature.
+    /// Records that a participant has its new share. The caller has verified the signature.
     Confirm(EpochConfirmed),
     Fail {
         reason: String,
@@ -61,9 +61,9 @@ pub enum ChangeCommand {
 }
 
 impl KeyChange {
-    /// The holders after this change. Refuses a change that is impossible for this key. The caller
+    /// The participants after this change. Refuses a change that is impossible for this key. The caller
     /// checks whether signers are enrolled and trusted.
-    pub fn holders_after(&self, active: &ActiveKey) -> Result<BTreeMap<u16, SignerId>, Refusal> {
+    pub fn participants_after(&self, active: &ActiveKey) -> Result<BTreeMap<u16, SignerId>, Refusal> {
         let refuse_plan = |reason: String| ErrorCode::CeremonyPlan.refuse(reason);
         if active.plan.protocol.scheme() == KeyScheme::Multisig {
             let reason = "a multisig key has no shares: to change its cosigners, rotate its \
@@ -76,18 +76,18 @@ impl KeyChange {
         if let Some(stranger) = self.dropped.iter().find(|id| active.index_of(**id).is_none()) {
             return refuse_plan(format!("signer {stranger} does not hold the key"));
         }
-        let mut after = active.holders.clone();
-        after.retain(|_, holder| !self.dropped.contains(holder));
+        let mut after = active.participants.clone();
+        after.retain(|_, participant| !self.dropped.contains(participant));
         self.check_helpers(active, &after)?;
         if let Some(joining) = self.joining {
             if active.index_of(joining.signer).is_some() && !self.dropped.contains(&joining.signer)
             {
                 return refuse_plan(format!("signer {} holds the key already", joining.signer));
             }
-            let former_holder = active.holders.get(&joining.index);
+            let former_participant = active.participants.get(&joining.index);
             let replaces_dropped =
-                former_holder.is_some_and(|holder| self.dropped.contains(holder));
-            let first_free = (1..=u16::MAX).find(|index| !active.holders.contains_key(index));
+                former_participant.is_some_and(|participant| self.dropped.contains(participant));
+            let first_free = (1..=u16::MAX).find(|index| !active.participants.contains_key(index));
             if !replaces_dropped && Some(joining.index) != first_free {
                 return refuse_plan(format!(
                     "the joining signer gets the number of a dropped one, or the first free \
@@ -98,16 +98,16 @@ impl KeyChange {
             after.insert(joining.index, joining.signer);
         }
         let threshold = usize::from(active.plan.threshold);
-        if after.len() < threshold || after.len() > MAX_HOLDERS {
+        if after.len() < threshold || after.len() > MAX_PARTICIPANTS {
             return refuse_plan(format!(
-                "{} signers would hold the key, but it needs {threshold} to {MAX_HOLDERS}",
+                "{} signers would hold the key, but it needs {threshold} to {MAX_PARTICIPANTS}",
                 after.len()
             ));
         }
-        // The holders of a threshold ECDSA key are numbered without gaps (docs/decisions/0029-threshold-ecdsa.md).
+        // The participants of a threshold ECDSA key are numbered without gaps (docs/decisions/0029-threshold-ecdsa.md).
         let has_no_gaps = (1..).zip(after.keys()).all(|(number, index)| number == *index);
         if active.plan.protocol == Protocol::Dkls23Secp256k1 && !has_no_gaps {
-            let reason = "only the last holder of a threshold ECDSA key can be dropped without a \
+            let reason = "only the last participant of a threshold ECDSA key can be dropped without a \
                            replacement";
             return refuse_plan(reason.to_owned());
         }
@@ -123,7 +123,7 @@ impl KeyChange {
             return self.check_restored(active);
         }
         let distinct: BTreeSet<_> = self.helpers.iter().collect();
-        let stays = |id: &&SignerId| staying.values().any(|holder| holder == *id);
+        let stays = |id: &&SignerId| staying.values().any(|participant| participant == *id);
         let threshold = usize::from(active.plan.threshold);
         if distinct.len() == threshold
             && distinct.len() == self.helpers.len()
@@ -131,14 +131,14 @@ impl KeyChange {
         {
             return Ok(());
         }
-        let reason = format!("name exactly {threshold} different helpers that stay holders");
+        let reason = format!("name exactly {threshold} different helpers that stay participants");
         ErrorCode::CeremonyPlan.refuse(reason)
     }
 
     /// Without helpers, the joining signer restores its share from a backup: that of the dropped
-    /// holder whose number it gets, made in the current epoch.
+    /// participant whose number it gets, made in the current epoch.
     fn check_restored(&self, active: &ActiveKey) -> Result<(), Refusal> {
-        let lost = self.joining.and_then(|joining| active.holders.get(&joining.index));
+        let lost = self.joining.and_then(|joining| active.participants.get(&joining.index));
         let backup =
             lost.filter(|id| self.dropped.contains(id)).and_then(|id| active.backups.get(id));
         if backup.is_some_and(|backup| backup.epoch == active.epoch) {
@@ -175,7 +175,7 @@ impl ActiveKey {
                 if self.change.is_some() {
                     return ErrorCode::KeyState.refuse("another change of the key is under way");
                 }
-                change.holders_after(self)?;
+                change.participants_after(self)?;
                 let epoch = self.next_epoch()?;
                 Ok(vec![ChangeRequested { change, epoch, proposal, initiator }.into()])
             }
@@ -198,7 +198,7 @@ impl ActiveKey {
                     );
                 }
                 KeyChange { helpers: helpers.clone(), ..change.request.clone() }
-                    .holders_after(self)?;
+                    .participants_after(self)?;
                 Ok(vec![ChangeRetried { epoch: self.next_epoch()?, helpers, reason }.into()])
             }
             ChangeCommand::Confirm(confirmed) => {
@@ -216,8 +216,8 @@ impl ActiveKey {
         published: RoundPublished,
     ) -> Result<Vec<KeyEvent>, Refusal> {
         let change = self.change_under_way(published.epoch)?;
-        change.check_holder(published.signer)?;
-        publish_round(&change.rounds, change.holders.len(), published)
+        change.check_participant(published.signer)?;
+        publish_round(&change.rounds, change.participants.len(), published)
     }
 
     /// Applies the events that a quarantined key can have too: those about changes and backups of shares. Returns
@@ -261,7 +261,7 @@ impl ActiveKey {
     }
 
     fn begin_change(&mut self, requested: &ChangeRequested) -> Option<()> {
-        let holders = requested.change.holders_after(self).ok()?;
+        let participants = requested.change.participants_after(self).ok()?;
         self.epochs_asked = requested.epoch;
         self.change = Some(ShareChange {
             request: requested.change.clone(),
@@ -269,7 +269,7 @@ impl ActiveKey {
             proposal: requested.proposal,
             approved: false,
             retries: 0,
-            holders,
+            participants,
             rounds: BTreeMap::new(),
             confirmed: BTreeMap::new(),
         });
@@ -278,21 +278,21 @@ impl ActiveKey {
 
     fn advance(&mut self, advanced: &EpochAdvanced) -> Option<()> {
         let change = self.change.take()?;
-        let before = std::mem::replace(&mut self.holders, advanced.holders.clone());
+        let before = std::mem::replace(&mut self.participants, advanced.participants.clone());
         self.former.insert(self.epoch, before);
         self.epoch = advanced.epoch;
         self.public_package = advanced.public_package.clone();
-        (change.epoch == advanced.epoch && change.holders == advanced.holders).then_some(())
+        (change.epoch == advanced.epoch && change.participants == advanced.participants).then_some(())
     }
 }
 
 impl ShareChange {
     /// A signer's number in the protocol after the change.
     pub fn index_of(&self, signer: SignerId) -> Option<u16> {
-        self.holders.iter().find(|(_, holder)| **holder == signer).map(|(index, _)| *index)
+        self.participants.iter().find(|(_, participant)| **participant == signer).map(|(index, _)| *index)
     }
 
-    fn check_holder(&self, signer: SignerId) -> Result<(), Refusal> {
+    fn check_participant(&self, signer: SignerId) -> Result<(), Refusal> {
         if self.index_of(signer).is_some() {
             return Ok(());
         }
@@ -304,7 +304,7 @@ impl ShareChange {
         confirmed: EpochConfirmed,
         public_key: &Bytes,
     ) -> Result<Vec<KeyEvent>, Refusal> {
-        self.check_holder(confirmed.signer)?;
+        self.check_participant(confirmed.signer)?;
         let same = |other: &EpochConfirmed| other.public_package == confirmed.public_package;
         if confirmed.public_key != *public_key || !self.confirmed.values().all(same) {
             let reason =
@@ -314,10 +314,10 @@ impl ShareChange {
         if self.confirmed.contains_key(&confirmed.signer) {
             return Ok(Vec::new());
         }
-        let is_last = self.confirmed.len().saturating_add(1) == self.holders.len();
+        let is_last = self.confirmed.len().saturating_add(1) == self.participants.len();
         let advanced = EpochAdvanced {
             epoch: confirmed.epoch,
-            holders: self.holders.clone(),
+            participants: self.participants.clone(),
             public_package: confirmed.public_package.clone(),
         };
         let mut events = vec![confirmed.into()];

@@ -116,13 +116,13 @@ events! {
     pub struct ChangeRetried = "key.change-retried" {
         /// The epoch of the new shares.
         pub epoch: u32,
-        /// Other holders can help this time.
+        /// Other participants can help this time.
         pub helpers: Vec<SignerId>,
         /// Why the last try failed.
         pub reason: String,
     }
 
-    /// A holder has stored its share of the new epoch durably.
+    /// A participant has stored its share of the new epoch durably.
     pub struct EpochConfirmed = "key.epoch-confirmed" {
         pub signer: SignerId,
         /// The epoch of the new share.
@@ -135,11 +135,11 @@ events! {
         pub signature: Bytes,
     }
 
-    /// All holders have their new shares. From now on only these sign.
+    /// All participants have their new shares. From now on only these sign.
     pub struct EpochAdvanced = "key.epoch-advanced" {
         pub epoch: u32,
-        /// The new holders, by number in the protocol.
-        pub holders: BTreeMap<u16, SignerId>,
+        /// The new participants, by number in the protocol.
+        pub participants: BTreeMap<u16, SignerId>,
         pub public_package: Bytes,
     }
 
@@ -150,7 +150,7 @@ events! {
         pub reason: String,
     }
 
-    /// A holder split its share among officers.
+    /// A participant split its share among officers.
     pub struct BackedUp = "key.backed-up" {
         pub signer: SignerId,
         /// The epoch of the share.
@@ -162,7 +162,7 @@ events! {
         /// Who has a shard, in the order of the shards' numbers, which begin at 1.
         pub officers: Vec<UserId>,
         /// Feldman's commitment: `threshold` points of the protocol's curve, compressed. The first is
-        /// the holder's public share.
+        /// the participant's public share.
         pub commitment: Vec<Bytes>,
         /// Ed25519 by the signer's identity key, over [`crate::statement::backup`].
         pub signature: Bytes,
@@ -192,7 +192,7 @@ pub struct CeremonyPlan {
     pub protocol: Protocol,
     /// How many shares are needed to sign.
     pub threshold: u16,
-    /// The holders. A holder's number in the protocol is its place here, counted from 1.
+    /// The participants. A participant's number in the protocol is its place here, counted from 1.
     pub participants: Vec<SignerId>,
 }
 
@@ -215,9 +215,9 @@ pub struct KeyChange {
     /// Signers that no longer hold the key.
     pub dropped: BTreeSet<SignerId>,
     pub joining: Option<Joining>,
-    /// The holders whose shares give the joining signer its share. As many as the threshold, and
+    /// The participants whose shares give the joining signer its share. As many as the threshold, and
     /// all of them stay. If empty, the joining signer restores its share from the backup of the
-    /// holder whose number it gets. If nobody joins, helpers do the same as all other holders.
+    /// participant whose number it gets. If nobody joins, helpers do the same as all other participants.
     pub helpers: Vec<SignerId>,
 }
 
@@ -226,6 +226,6 @@ pub struct KeyChange {
 #[serde(deny_unknown_fields)]
 pub struct Joining {
     pub signer: SignerId,
-    /// Its number in the protocol: that of a dropped holder, or the first free one.
+    /// Its number in the protocol: that of a dropped participant, or the first free one.
     pub index: u16,
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 impl ActiveKey {
     pub(super) fn from_ceremony(mut ceremony: Ceremony, activated: &Activated) -> Self {
-        // In round 1 of a multisig key, each holder has published its key expression.
+        // In round 1 of a multisig key, each participant has published its key expression.
         let expressions = match ceremony.plan.protocol.scheme() {
             KeyScheme::Multisig => ceremony.rounds.remove(&1).unwrap_or_default(),
             KeyScheme::Threshold | KeyScheme::SingleKey => BTreeMap::new(),
@@ -18,7 +18,7 @@ impl ActiveKey {
         Self {
             expressions,
             parts: BTreeMap::new(),
-            holders: (1..).zip(ceremony.plan.participants.iter().copied()).collect(),
+            participants: (1..).zip(ceremony.plan.participants.iter().copied()).collect(),
             plan: ceremony.plan,
             public_key: activated.public_key.clone(),
             public_package: activated.public_package.clone(),

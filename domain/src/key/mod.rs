@@ -1,5 +1,5 @@
 //! A key's life. A quorum approves a ceremony, in which signers generate the key. Before the key gets
-//! its only wallet, it shows that it can sign. Its holders can change later, and its shares can be
+//! its only wallet, it shows that it can sign. Its participants can change later, and its shares can be
 //! backed up. Only public data is here.
 
 mod backup;
@@ -78,7 +78,7 @@ pub struct Ceremony {
 /// A key that exists.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ActiveKey {
-    /// How it was generated. [`ActiveKey::signers`] returns the current holders.
+    /// How it was generated. [`ActiveKey::signers`] returns the current participants.
     pub plan: CeremonyPlan,
     /// In the form that [`Protocol::is_public_key`] accepts.
     pub public_key: Bytes,
@@ -86,21 +86,21 @@ pub struct ActiveKey {
     pub public_package: Bytes,
     /// The epoch of the shares in use. 1 for those of the ceremony.
     pub epoch: u32,
-    /// The current holders, by number in the protocol, counted from 1.
-    pub holders: BTreeMap<u16, SignerId>,
-    /// The holders in each earlier epoch.
+    /// The current participants, by number in the protocol, counted from 1.
+    pub participants: BTreeMap<u16, SignerId>,
+    /// The participants in each earlier epoch.
     pub former: BTreeMap<u32, BTreeMap<u16, SignerId>>,
     /// The highest epoch that was ever tried.
     pub epochs_asked: u32,
     /// A change of shares that waits for its quorum, or is under way.
     pub change: Option<ShareChange>,
-    /// The last backup of each holder's share, of any epoch.
+    /// The last backup of each participant's share, of any epoch.
     pub backups: BTreeMap<SignerId, BackedUp>,
-    /// When the last drill with each backup was, by the holder's clock.
+    /// When the last drill with each backup was, by the participant's clock.
     pub drilled: BTreeMap<SignerId, Timestamp>,
-    /// For a multisig key: the cosigners besides the holders.
+    /// For a multisig key: the cosigners besides the participants.
     pub cosigners: Vec<Cosigner>,
-    /// For a multisig key: each holder's key expression (BIP 380), as the ceremony published it.
+    /// For a multisig key: each participant's key expression (BIP 380), as the ceremony published it.
     pub expressions: BTreeMap<SignerId, Bytes>,
     /// For a multisig key: the cosigners' signatures for the proof so far, by place from 1.
     pub parts: BTreeMap<u16, Bytes>,
@@ -114,13 +114,13 @@ pub struct ActiveKey {
 }
 
 impl ActiveKey {
-    /// A holder's number in the protocol, counted from 1.
+    /// A participant's number in the protocol, counted from 1.
     pub fn index_of(&self, signer: SignerId) -> Option<u16> {
-        self.holders.iter().find(|(_, holder)| **holder == signer).map(|(index, _)| *index)
+        self.participants.iter().find(|(_, participant)| **participant == signer).map(|(index, _)| *index)
     }
 
     pub fn signers(&self) -> Vec<SignerId> {
-        self.holders.values().copied().collect()
+        self.participants.values().copied().collect()
     }
 }
 

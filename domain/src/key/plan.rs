@@ -10,28 +10,28 @@ const MAX_EXPRESSION_BYTES: usize = 256;
 impl CeremonyPlan {
     /// Checks that the protocol can carry out this plan with these cosigners.
     pub fn check(&self, cosigners: &[Cosigner]) -> Result<(), Refusal> {
-        let holders = self.participants.len();
+        let participants = self.participants.len();
         let distinct: BTreeSet<_> = self.participants.iter().collect();
-        if distinct.len() != holders {
+        if distinct.len() != participants {
             return ErrorCode::CeremonyPlan.refuse("a signer is named twice");
         }
         let threshold = usize::from(self.threshold);
         match self.protocol.scheme() {
-            KeyScheme::Threshold if threshold < 2 || threshold > holders || holders > 10 => {
+            KeyScheme::Threshold if threshold < 2 || threshold > participants || participants > 10 => {
                 ErrorCode::CeremonyPlan.refuse(format!(
-                    "an MPC key needs 2 to 10 holders, at least 2 of whom sign; this is \
-                     {threshold} of {holders}"
+                    "an MPC key needs 2 to 10 participants, at least 2 of whom sign; this is \
+                     {threshold} of {participants}"
                 ))
             }
-            KeyScheme::SingleKey if threshold != 1 || holders == 0 || holders > 10 => {
+            KeyScheme::SingleKey if threshold != 1 || participants == 0 || participants > 10 => {
                 ErrorCode::CeremonyPlan.refuse(format!(
-                    "a whole key has 1 to 10 holders, any 1 of whom signs; this is {threshold} of \
-                 {holders}"
+                    "a whole key has 1 to 10 participants, any 1 of whom signs; this is {threshold} of \
+                 {participants}"
                 ))
             }
             KeyScheme::Threshold | KeyScheme::SingleKey if !cosigners.is_empty() => {
                 ErrorCode::CeremonyPlan
-                    .refuse("only a multisig key has cosigners besides its holders")
+                    .refuse("only a multisig key has cosigners besides its participants")
             }
             KeyScheme::Multisig => self.check_cosigners(cosigners),
             KeyScheme::Threshold | KeyScheme::SingleKey => Ok(()),
@@ -73,9 +73,9 @@ impl CeremonyPlan {
         }
     }
 
-    /// A holder's number in the protocol, counted from 1.
+    /// A participant's number in the protocol, counted from 1.
     pub fn index_of(&self, signer: SignerId) -> Option<u16> {
-        let place = self.participants.iter().position(|holder| *holder == signer)?;
+        let place = self.participants.iter().position(|participant| *participant == signer)?;
         u16::try_from(place.checked_add(1)?).ok()
     }
 }

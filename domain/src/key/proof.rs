@@ -29,7 +29,7 @@ impl ActiveKey {
     pub fn required_signatures(&self) -> usize {
         match self.plan.protocol.scheme() {
             KeyScheme::Threshold | KeyScheme::SingleKey => 1,
-            KeyScheme::Multisig => self.holders.len().saturating_add(self.cosigners.len()),
+            KeyScheme::Multisig => self.participants.len().saturating_add(self.cosigners.len()),
         }
     }
 
@@ -37,7 +37,7 @@ impl ActiveKey {
     /// adds nothing.
     pub(super) fn prove_cosigner(&self, proven: CosignerProven) -> Result<Vec<KeyEvent>, Refusal> {
         if self.plan.protocol.scheme() != KeyScheme::Multisig {
-            let reason = "the key has no cosigners: its holders sign one proof together";
+            let reason = "the key has no cosigners: its participants sign one proof together";
             return ErrorCode::KeyUnproven.refuse(reason);
         }
         let places = self.required_signatures();

@@ -127,7 +127,7 @@ fn only_an_unfinished_ceremony_can_fail() {
 }
 
 #[test]
-fn a_holders_number_is_its_place_in_the_plan() {
+fn a_participants_number_is_its_place_in_the_plan() {
     assert_eq!(plan().index_of(signer(2)), Some(2));
     assert_eq!(plan().index_of(signer(3)), None);
 }
@@ -176,7 +176,7 @@ fn a_round_begins_after_all_have_published_the_one_before() {
 }
 
 #[test]
-fn a_whole_key_has_1_to_10_holders_of_whom_any_one_signs() {
+fn a_whole_key_has_1_to_10_participants_of_whom_any_one_signs() {
     let whole = |threshold, n| CeremonyPlan {
         protocol: Protocol::Pkcs11Secp256k1,
         threshold,
@@ -211,7 +211,7 @@ fn the_first_participant_confirms_a_whole_key_before_the_others() {
 }
 
 #[test]
-fn holders_of_a_threshold_ecdsa_key_are_numbered_without_gaps() {
+fn participants_of_a_threshold_ecdsa_key_are_numbered_without_gaps() {
     let key_of = |protocol| {
         let plan = CeremonyPlan { protocol, participants: (1..=4).map(signer).collect(), ..plan() };
         let proposal = ProposalId(Uuid::from_u128(8));
@@ -234,8 +234,8 @@ fn holders_of_a_threshold_ecdsa_key_are_numbered_without_gaps() {
     let joins = Joining { signer: signer(9), index: 2 };
     let ecdsa = key_of(Protocol::Dkls23Secp256k1);
     let frost = key_of(Protocol::FrostSecp256k1Tr);
-    assert!(drops(2, None).holders_after(&frost).is_ok());
-    assert!(drops(2, None).holders_after(&ecdsa).is_err());
-    assert!(drops(2, Some(joins)).holders_after(&ecdsa).is_ok());
-    assert!(drops(4, None).holders_after(&ecdsa).is_ok());
+    assert!(drops(2, None).participants_after(&frost).is_ok());
+    assert!(drops(2, None).participants_after(&ecdsa).is_err());
+    assert!(drops(2, Some(joins)).participants_after(&ecdsa).is_ok());
+    assert!(drops(4, None).participants_after(&ecdsa).is_ok());
 }

@@ -148,7 +148,7 @@ fn numbered_officers(officers: &[UserId]) -> Message {
     Message::default().lines(numbered.map(|(officer, n)| phrase!("Officer {}: {}", n, officer)))
 }
 
-/// What a holder signs with its identity key, once it has stored its share of a new epoch.
+/// What a participant signs with its identity key, once it has stored its share of a new epoch.
 pub fn epoch_confirmation(
     log: LogId,
     key: KeyId,

@@ -78,7 +78,7 @@ events! {
         /// limit that.
         pub fee: Amount,
         pub key: KeyId,
-        /// The holders that should sign.
+        /// The participants that should sign.
         pub signers: Vec<SignerId>,
     }
 

@@ -14,7 +14,7 @@ named_enum! {
     pub enum Tier {
         /// Connected signers sign as soon as the quorum has approved.
         Hot = "hot",
-        /// Neither the holders of hot wallets' keys nor devices that don't read the log can sign alone.
+        /// Neither the participants of hot wallets' keys nor devices that don't read the log can sign alone.
         Warm = "warm",
         /// Neither connected hosts nor devices that don't read the log can sign alone.
         Cold = "cold",
@@ -109,10 +109,10 @@ impl ParticipantCounts {
 }
 
 impl ActiveKey {
-    /// Its holders, and those that a change under way gives new shares.
+    /// Its participants, and those that a change under way gives new shares.
     pub(crate) fn all_signers(&self) -> BTreeSet<SignerId> {
-        let next = self.change.iter().flat_map(|change| change.holders.values());
-        self.holders.values().chain(next).copied().collect()
+        let next = self.change.iter().flat_map(|change| change.participants.values());
+        self.participants.values().chain(next).copied().collect()
     }
 }
 
@@ -133,9 +133,9 @@ impl State {
             Key::Unknown | Key::Failed => return u16::MAX,
         };
         // The overlap doesn't depend on which signers are hot.
-        let holders =
+        let participants =
             ParticipantCounts::new(governance, needed, blind.len(), &signers, &BTreeSet::new());
-        u16::try_from(holders.overlap(governance.witnesses())).unwrap_or(u16::MAX)
+        u16::try_from(participants.overlap(governance.witnesses())).unwrap_or(u16::MAX)
     }
 }
 

@@ -31,14 +31,14 @@ pub fn round_one(key: KeyId, signer: SignerId) -> Command {
     Command::PublishRound { key, published }
 }
 
-/// `holder`'s confirmation of a key, signed with its identity key.
-pub fn confirmation(key: KeyId, holder: SignerId) -> Command {
-    confirmation_of(key, holder, Bytes(vec![2; 33]))
+/// `participant`'s confirmation of a key, signed with its identity key.
+pub fn confirmation(key: KeyId, participant: SignerId) -> Command {
+    confirmation_of(key, participant, Bytes(vec![2; 33]))
 }
 
 /// The same, for this public key.
-pub fn confirmation_of(key: KeyId, holder: SignerId, public_key: Bytes) -> Command {
-    builders::confirm_key(LOG, key, holder, public_key, Bytes(vec![7; 4]))
+pub fn confirmation_of(key: KeyId, participant: SignerId, public_key: Bytes) -> Command {
+    builders::confirm_key(LOG, key, participant, public_key, Bytes(vec![7; 4]))
 }
 
 pub fn ltc_address() -> Address {
@@ -136,9 +136,9 @@ pub fn fail_with(n: u8, abstentions: Vec<transfer::Abstention>) -> Command {
     Command::FailTransfer { transfer: transfer(n), reason, abstentions }
 }
 
-/// `holder`'s abstention from a transfer, signed with its identity key.
-pub fn abstention(n: u8, holder: SignerId) -> transfer::Abstention {
-    builders::abstention(LOG, transfer(n), holder)
+/// `participant`'s abstention from a transfer, signed with its identity key.
+pub fn abstention(n: u8, participant: SignerId) -> transfer::Abstention {
+    builders::abstention(LOG, transfer(n), participant)
 }
 
 pub fn fail_on_chain(n: u8, attempt: u32) -> Command {

@@ -122,15 +122,15 @@ impl TestLedger {
         let ask = |plan| Command::RequestKey { proposal, plan, cosigners, initiator, expires_at };
         self.execute(ask(plan.clone())).unwrap();
         self.approve(proposal, &[ANN, BEN]);
-        for holder in &plan.participants {
+        for participant in &plan.participants {
             if plan.participants.len() > 1 {
-                self.execute(round_one(plan.key, *holder)).unwrap();
+                self.execute(round_one(plan.key, *participant)).unwrap();
             }
         }
         let length = if plan.protocol == Protocol::FrostEd25519 { 32 } else { 33 };
-        for holder in &plan.participants {
+        for participant in &plan.participants {
             let public_key = Bytes(vec![2; length]);
-            self.execute(confirmation_of(plan.key, *holder, public_key)).unwrap();
+            self.execute(confirmation_of(plan.key, *participant, public_key)).unwrap();
         }
         self.run(builders::placeholder_proof(plan.key));
     }
@@ -216,7 +216,7 @@ impl TestLedger {
     /// Lets every cosigner of a multisig key prove that it can sign.
     pub fn prove_multisig(&mut self, key: KeyId) {
         let active = self.state.keys[&key].active().unwrap();
-        let cosigners = active.holders.len() + active.cosigners.len();
+        let cosigners = active.participants.len() + active.cosigners.len();
         for place in (1..).take(cosigners) {
             let proven = CosignerProven { epoch: 1, place, signature: Bytes(vec![7; 64]) };
             self.execute(Command::ProveCosigner { key, proven }).unwrap();

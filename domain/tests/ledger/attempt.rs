@@ -45,7 +45,7 @@ fn attempts_are_numbered_and_all_spend_the_same() {
 }
 
 #[test]
-fn an_attempt_names_its_wallets_key_and_exactly_enough_holders() {
+fn an_attempt_names_its_wallets_key_and_exactly_enough_participants() {
     let mut ledger = TestLedger::funded();
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
     let wrong = |signers: Vec<u8>| {
@@ -187,7 +187,7 @@ fn a_transfer_fails_only_once_all_named_signers_have_abstained() {
         vec![],
         vec![promise(1)],
         vec![promise(1), promise(1)],
-        // Two of the three holders, but 2 was never asked, and 1 may have signed with 3.
+        // Two of the three participants, but 2 was never asked, and 1 may have signed with 3.
         vec![promise(1), promise(2)],
         vec![promise(1), promise(2), promise(3)],
         vec![forged, promise(3)],

@@ -19,9 +19,9 @@ fn signed_backup(mut backed_up: BackedUp) -> Command {
     Command::BackUpKey { key: FROST_KEY, backed_up }
 }
 
-fn report(holder: SignerId, taken_at: Timestamp) -> BackedUp {
+fn report(participant: SignerId, taken_at: Timestamp) -> BackedUp {
     BackedUp {
-        signer: holder,
+        signer: participant,
         epoch: 1,
         taken_at,
         threshold: 2,
@@ -37,9 +37,9 @@ fn signed_drill(mut drilled: RecoveryDrilled) -> Command {
     Command::DrillKey { key: FROST_KEY, drilled }
 }
 
-fn practice(holder: SignerId, taken_at: Timestamp) -> RecoveryDrilled {
+fn practice(participant: SignerId, taken_at: Timestamp) -> RecoveryDrilled {
     let officers = OFFICERS[..2].to_vec();
-    RecoveryDrilled { signer: holder, epoch: 1, taken_at, officers, signature: Bytes::default() }
+    RecoveryDrilled { signer: participant, epoch: 1, taken_at, officers, signature: Bytes::default() }
 }
 
 /// A share that was backed up, and a drill an hour later.
@@ -159,7 +159,7 @@ fn a_share_can_only_be_restored_from_a_backup_of_this_epoch() {
     let ask = restore(&ledger);
     ledger.execute(ask).unwrap();
     let change = ledger.state.keys[&FROST_KEY].existing().unwrap().change.clone().unwrap();
-    assert_eq!(change.holders.len(), 3);
+    assert_eq!(change.participants.len(), 3);
     assert!(!change.approved);
     ledger.approve(change.proposal, &[ANN, BEN]);
     // The quorum agreed to use a backup, not helpers.

@@ -1,4 +1,4 @@
-//! Ceremonies, in which signers generate a key. A quorum approves who will hold it. The holders then
+//! Ceremonies, in which signers generate a key. A quorum approves who will hold it. The participants then
 //! publish a package in each round, and each signs a confirmation of the result. There is a key only
 //! if all of them confirm the same one.
 
@@ -27,7 +27,7 @@ pub(crate) fn approved() -> TestLedger {
 }
 
 #[test]
-fn a_key_is_made_by_all_its_holders_after_a_quorum() {
+fn a_key_is_made_by_all_its_participants_after_a_quorum() {
     let mut ledger = approved();
     for n in 1..=3 {
         ledger.execute(round_one(FROST_KEY, signer(n))).unwrap();
@@ -108,7 +108,7 @@ fn a_confirmation_is_signed_by_the_signers_identity() {
 }
 
 #[test]
-fn holders_who_disagree_make_no_key() {
+fn participants_who_disagree_make_no_key() {
     let mut ledger = approved();
     ledger.execute(confirmation(FROST_KEY, signer(1))).unwrap();
     assert_eq!(ledger.execute(confirmation(FROST_KEY, signer(1))), Ok(vec![]));

@@ -1,8 +1,8 @@
 //! Changes of a key's shares, and of signers: what a quorum must approve, what stays the same, and
 //! that no payment happens twice because of them.
 //!
-//! A change gives the holders new shares of the same key, under the next epoch. The old shares sign
-//! until every new holder has confirmed its own. A dropped holder may have signed a payment before,
+//! A change gives the participants new shares of the same key, under the next epoch. The old shares sign
+//! until every new participant has confirmed its own. A dropped participant may have signed a payment before,
 //! so its abstention is still needed.
 
 use crate::{commands::*, genesis::*, institution::*, ledger::*, names::*};
@@ -18,13 +18,13 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-/// Makes new shares for the same holders.
+/// Makes new shares for the same participants.
 fn refresh(helpers: [u8; 2]) -> KeyChange {
     let helpers = helpers.map(signer).to_vec();
     KeyChange { key: FROST_KEY, dropped: BTreeSet::new(), joining: None, helpers }
 }
 
-/// Replaces holder `gone` by `new`.
+/// Replaces participant `gone` by `new`.
 fn replace(gone: u8, new: u8, helpers: [u8; 2]) -> KeyChange {
     let joining = Some(Joining { signer: signer(new), index: u16::from(gone) });
     KeyChange { dropped: [signer(gone)].into(), joining, ..refresh(helpers) }
@@ -48,23 +48,23 @@ fn propose(ledger: &TestLedger, n: u128, subject: Subject) -> Command {
     Command::Propose { proposal: proposal_id(n), subject, initiator: INITIATOR, expires_at }
 }
 
-fn published(holder: SignerId, epoch: u32, round: u16) -> Command {
+fn published(participant: SignerId, epoch: u32, round: u16) -> Command {
     let package = Bytes(vec![u8::try_from(round).unwrap(); 3]);
-    let published = RoundPublished { signer: holder, epoch, round, package };
+    let published = RoundPublished { signer: participant, epoch, round, package };
     Command::PublishRound { key: FROST_KEY, published }
 }
 
-fn epoch_confirmed(holder: SignerId, epoch: u32, package: u8) -> EpochConfirmed {
+fn epoch_confirmed(participant: SignerId, epoch: u32, package: u8) -> EpochConfirmed {
     let public_key = Bytes(vec![2; 33]);
     let public_package = Bytes(vec![package; 4]);
     let text =
-        statement::epoch_confirmation(LOG, FROST_KEY, epoch, holder, &public_key, &public_package);
-    let signature = sign(&key_of(holder.0), &text);
-    EpochConfirmed { signer: holder, epoch, public_key, public_package, signature }
+        statement::epoch_confirmation(LOG, FROST_KEY, epoch, participant, &public_key, &public_package);
+    let signature = sign(&key_of(participant.0), &text);
+    EpochConfirmed { signer: participant, epoch, public_key, public_package, signature }
 }
 
-fn confirm_epoch(holder: SignerId, epoch: u32) -> Command {
-    Command::ConfirmEpoch { key: FROST_KEY, confirmed: epoch_confirmed(holder, epoch, 8) }
+fn confirm_epoch(participant: SignerId, epoch: u32) -> Command {
+    Command::ConfirmEpoch { key: FROST_KEY, confirmed: epoch_confirmed(participant, epoch, 8) }
 }
 
 pub(crate) fn quarantine(n: u8) -> Command {
@@ -83,7 +83,7 @@ fn enrollment(n: u8) -> Enrollment {
     }
 }
 
-fn holders(ledger: &TestLedger) -> Vec<SignerId> {
+fn participants(ledger: &TestLedger) -> Vec<SignerId> {
     ledger.state.keys[&FROST_KEY].existing().unwrap().signers()
 }
 
@@ -97,12 +97,12 @@ fn carry_out(ledger: &mut TestLedger, n: u128, change: KeyChange) {
     ledger.approve(proposal_id(n), &[ANN, BEN]);
     let change = ledger.state.keys[&FROST_KEY].existing().unwrap().change.clone().unwrap();
     for round in [1, 2] {
-        for holder in change.holders.values() {
-            ledger.execute(published(*holder, change.epoch, round)).unwrap();
+        for participant in change.participants.values() {
+            ledger.execute(published(*participant, change.epoch, round)).unwrap();
         }
     }
-    for holder in change.holders.values() {
-        ledger.execute(confirm_epoch(*holder, change.epoch)).unwrap();
+    for participant in change.participants.values() {
+        ledger.execute(confirm_epoch(*participant, change.epoch)).unwrap();
     }
 }
 
@@ -141,12 +141,12 @@ fn a_key_stays_the_same_when_its_shares_change_hands() {
     let after = ledger.state.keys[&FROST_KEY].active().unwrap();
     assert_eq!((&after.public_key, after.wallet), (&before.public_key, before.wallet));
     assert_eq!(after.plan.threshold, before.plan.threshold);
-    assert_eq!((after.epoch, holders(&ledger)), (4, vec![signer(2), signer(4)]));
+    assert_eq!((after.epoch, participants(&ledger)), (4, vec![signer(2), signer(4)]));
     assert_eq!(after.index_of(signer(4)), Some(3), "it has the number of who went");
     // The next one gets the free number.
     let joining = Some(Joining { signer: signer(1), index: 1 });
     carry_out(&mut ledger, 4, KeyChange { joining, ..refresh([2, 4]) });
-    assert_eq!(holders(&ledger), vec![signer(1), signer(2), signer(4)]);
+    assert_eq!(participants(&ledger), vec![signer(1), signer(2), signer(4)]);
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn a_change_that_would_break_the_key_is_refused() {
 }
 
 #[test]
-fn the_old_shares_sign_until_every_new_holder_has_its_own() {
+fn the_old_shares_sign_until_every_new_participant_has_its_own() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(ask(&ledger, 1, replace(3, 4, [1, 2]))).unwrap();
     // Nobody can begin before the quorum has agreed.
@@ -188,9 +188,9 @@ fn the_old_shares_sign_until_every_new_holder_has_its_own() {
     ledger.refused(published(signer(3), 2, 1), ErrorCode::SignerState);
     ledger.refused(published(signer(1), 1, 1), ErrorCode::KeyState);
     ledger.refused(published(signer(1), 2, 2), ErrorCode::CeremonyDisagreement);
-    for holder in [1, 2] {
-        ledger.execute(confirm_epoch(signer(holder), 2)).unwrap();
-        assert_eq!(holders(&ledger), [1, 2, 3].map(signer));
+    for participant in [1, 2] {
+        ledger.execute(confirm_epoch(signer(participant), 2)).unwrap();
+        assert_eq!(participants(&ledger), [1, 2, 3].map(signer));
     }
     let other =
         Command::ConfirmEpoch { key: FROST_KEY, confirmed: epoch_confirmed(signer(4), 2, 9) };
@@ -202,7 +202,7 @@ fn the_old_shares_sign_until_every_new_holder_has_its_own() {
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.authorized(1, 1).unwrap();
     ledger.execute(confirm_epoch(signer(4), 2)).unwrap();
-    assert_eq!(holders(&ledger), [1, 2, 4].map(signer));
+    assert_eq!(participants(&ledger), [1, 2, 4].map(signer));
     // The attempt names a signer that doesn't hold the key any more.
     assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::AttemptState);
 }
@@ -224,7 +224,7 @@ fn a_failed_change_leaves_the_key_as_it_was() {
     ledger.refused(published(signer(1), 2, 1), ErrorCode::KeyState);
     ledger.execute(published(signer(1), 3, 1)).unwrap();
     ledger.execute(fail()).unwrap();
-    assert_eq!((epoch(&ledger), holders(&ledger)), (1, [1, 2, 3].map(signer).to_vec()));
+    assert_eq!((epoch(&ledger), participants(&ledger)), (1, [1, 2, 3].map(signer).to_vec()));
     carry_out(&mut ledger, 2, refresh([1, 2]));
     assert_eq!(epoch(&ledger), 4);
 }
@@ -255,7 +255,7 @@ fn a_payment_fails_only_if_replaced_signers_have_abstained_too() {
     let mut ledger = TestLedger::with_officers();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     carry_out(&mut ledger, 1, replace(3, 4, [1, 2]));
-    assert_eq!(holders(&ledger), [1, 2, 4].map(signer));
+    assert_eq!(participants(&ledger), [1, 2, 4].map(signer));
     // The attempt named 1 and 3. If they signed, it doesn't matter who holds the key afterwards.
     for others in [&[2, 4][..], &[1, 2], &[1, 4], &[1, 2, 4]] {
         assert_eq!(may_fail(&ledger, others).unwrap_err().rule, ErrorCode::TransferAbstentions);
@@ -307,7 +307,7 @@ fn a_quarantined_signer_is_refused_at_once_everywhere() {
 
 /// A stolen share counts as a stolen key if the policy says so.
 #[test]
-fn the_policy_can_demand_a_rotation_if_a_holder_is_quarantined() {
+fn the_policy_can_demand_a_rotation_if_a_participant_is_quarantined() {
     for (answer, refused) in [(OnCompromise::Rotate, true), (OnCompromise::Refresh, false)] {
         let mut governance = governance_with_officers();
         let demand = RuleEffect::Compromise(Compromise { answer });
@@ -394,13 +394,13 @@ fn a_change_has_limited_rounds_and_tries() {
         active.change.clone().unwrap()
     };
     let epoch = change(&ledger).epoch;
-    let holders: Vec<_> = change(&ledger).holders.into_values().collect();
+    let participants: Vec<_> = change(&ledger).participants.into_values().collect();
     for round in 1..=MAX_ROUNDS {
-        for holder in &holders {
-            ledger.execute(published(*holder, epoch, round)).unwrap();
+        for participant in &participants {
+            ledger.execute(published(*participant, epoch, round)).unwrap();
         }
     }
-    let more = published(holders[0], epoch, MAX_ROUNDS + 1);
+    let more = published(participants[0], epoch, MAX_ROUNDS + 1);
     ledger.refused(more, ErrorCode::CeremonyDisagreement);
     let retry = || {
         let helpers = vec![signer(1), signer(2)];

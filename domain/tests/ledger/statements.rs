@@ -118,7 +118,7 @@ fn the_statement_for_a_policy_shows_what_would_change() {
 }
 
 #[test]
-fn the_statement_for_a_ceremony_names_the_key_and_its_holders() {
+fn the_statement_for_a_ceremony_names_the_key_and_its_participants() {
     let mut ledger = TestLedger::with_officers();
     let plan = CeremonyPlan { key: KeyId(Uuid::from_u128(0x49)), ..frost_plan() };
     let proposal = proposal_id(1);

@@ -1,6 +1,6 @@
 //! Wallets' tiers, and air-gapped signers. A wallet is cold if its connected signers can't sign
 //! without an offline one. It is warm if the signers of hot wallets can't sign for it alone. A
-//! later wallet or holder that would make one warmer than its tier says is refused.
+//! later wallet or participant that would make one warmer than its tier says is refused.
 
 use crate::{commands::*, cosigners::multisig_plan, genesis::*, ledger::*, names::*};
 use strongroom_domain::{
@@ -42,8 +42,8 @@ fn signers(numbers: &[u8]) -> Vec<SignerId> {
 }
 
 /// Makes a 2-of-3 key of these signers, and asks for a wallet of this tier.
-pub(crate) fn wallet(ledger: &mut TestLedger, holders: &[u8], tier: Tier) -> Result<(), Refusal> {
-    ledger.make_multisig(multisig_plan(KEY, &signers(holders)), 0, proposal_id(1));
+pub(crate) fn wallet(ledger: &mut TestLedger, participants: &[u8], tier: Tier) -> Result<(), Refusal> {
+    ledger.make_multisig(multisig_plan(KEY, &signers(participants)), 0, proposal_id(1));
     ledger.prove_multisig(KEY);
     ledger.execute(create(WALLET, KEY, tier)).map(drop)
 }
@@ -70,7 +70,7 @@ fn another_hot_wallet_cannot_make_a_warm_one_hot() {
 }
 
 #[test]
-fn new_holders_of_a_key_cannot_make_a_warm_wallet_hot() {
+fn new_participants_of_a_key_cannot_make_a_warm_wallet_hot() {
     let mut ledger = institution(&[], |_| ());
     ledger.make_key(frost_plan(), 0x90);
     ledger.execute(create(LTC_WALLET, FROST_KEY, Tier::Warm)).unwrap();

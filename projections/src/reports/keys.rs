@@ -192,8 +192,8 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         E::ChangeRetried(retried) => set(json!({ "change_reason": retried.reason })),
         E::ChangeFailed(failed) => set(end_change(json!(failed.reason))),
         E::EpochAdvanced(advanced) => {
-            let holders: Vec<_> = advanced.holders.values().collect();
-            set(json!({ "epoch": advanced.epoch, "participants": holders }))?;
+            let participants: Vec<_> = advanced.participants.values().collect();
+            set(json!({ "epoch": advanced.epoch, "participants": participants }))?;
             set(end_change(Value::Null))
         }
         E::ChangeApproved(_) | E::CosignerProven(_) => set(json!({})),

@@ -211,9 +211,9 @@ fn backup_shards_count_until_their_key_is_retired() {
             evidence.report(control, None, None).unwrap().controls[0].exceptions_found.len()
         })
     };
-    let backup = |holder: u8, epoch: u32, officers: [u128; 2]| {
+    let backup = |participant: u8, epoch: u32, officers: [u128; 2]| {
         KeyEvent::from(BackedUp {
-            signer: signer(holder),
+            signer: signer(participant),
             epoch,
             taken_at: ledger.now,
             threshold: 2,
@@ -226,8 +226,8 @@ fn backup_shards_count_until_their_key_is_retired() {
     assert_eq!(exceptions_after(backup(1, 1, [2, 3])), [0, 0], "the same share again");
     assert_eq!(exceptions_after(backup(2, 1, [4, 5])), [0, 0]);
     assert_eq!(exceptions_after(backup(3, 1, [1, 6])), [1, 0], "a superseded backup counts");
-    let holders = (1..=3).map(|holder| (holder.into(), signer(holder))).collect();
-    let refreshed = EpochAdvanced { epoch: 2, holders, public_package: Bytes::default() };
+    let participants = (1..=3).map(|participant| (participant.into(), signer(participant))).collect();
+    let refreshed = EpochAdvanced { epoch: 2, participants, public_package: Bytes::default() };
     assert_eq!(exceptions_after(refreshed.into()), [1, 1], "a refresh revokes no shard");
     assert_eq!(exceptions_after(backup(1, 2, [4, 5])), [1, 1], "epochs don't combine");
     assert_eq!(exceptions_after(Retired {}.into()), [0, 0]);

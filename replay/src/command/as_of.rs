@@ -214,8 +214,8 @@ fn print_custody(state: &State) {
         print_line(&format!("  {id} {}", key.name()));
         let Ok(active) = key.existing() else { continue };
         let protocol = active.plan.protocol.name();
-        let holders = active.signers().len();
-        print_line(&format!("    {protocol}, {} of {holders}", active.plan.threshold));
+        let participants = active.signers().len();
+        print_line(&format!("    {protocol}, {} of {participants}", active.plan.threshold));
     }
     print_line("\nsigners");
     for (id, signer) in &state.signers {

@@ -8,7 +8,7 @@ use super::{Hsm, Binaries, binaries::run, random_text, write_private};
 use crate::regtest::process::{Process, assert_free, free_port};
 
 /// Number of signers that hold shares. One more has the HSM.
-const SHARE_HOLDERS: usize = 3;
+const MPC_PARTICIPANTS: usize = 3;
 
 /// A signer's process and configuration. It may be stopped.
 pub struct SignerProcess {
@@ -31,7 +31,7 @@ pub struct SignerProcess {
 impl SignerProcess {
     /// Creates the identities of all signers.
     pub fn init_all(binaries: &Binaries, root: &Path) -> Vec<Self> {
-        (1..=SHARE_HOLDERS + 1).map(|number| Self::init(binaries, root, number)).collect()
+        (1..=MPC_PARTICIPANTS + 1).map(|number| Self::init(binaries, root, number)).collect()
     }
 
     /// Creates the identity of another signer, without an HSM.
@@ -40,7 +40,7 @@ impl SignerProcess {
     }
 
     fn init(binaries: &Binaries, root: &Path, number: usize) -> Self {
-        Self::make(binaries, root, number, number > SHARE_HOLDERS)
+        Self::make(binaries, root, number, number > MPC_PARTICIPANTS)
     }
 
     fn make(binaries: &Binaries, root: &Path, number: usize, with_token: bool) -> Self {
@@ -65,7 +65,7 @@ impl SignerProcess {
         let passphrase = KeySource::passphrase(&read_secret(&passphrase).expect("a passphrase"));
         let resealed = Reseal::begin(&directory.join("data"), key, &passphrase);
         resealed.and_then(Reseal::finish).expect("files under the passphrase");
-        Self::complete(binaries, root, number, number > SHARE_HOLDERS)
+        Self::complete(binaries, root, number, number > MPC_PARTICIPANTS)
     }
 
     /// The directory with a signer's configuration and data.
@@ -82,7 +82,7 @@ impl SignerProcess {
 
     /// The signers whose directories are in `root`.
     pub(super) fn open_all(binaries: &Binaries, root: &Path) -> Vec<Self> {
-        (1..=SHARE_HOLDERS + 1).map(|number| Self::open(binaries, root, number)).collect()
+        (1..=MPC_PARTICIPANTS + 1).map(|number| Self::open(binaries, root, number)).collect()
     }
 
     fn open(binaries: &Binaries, root: &Path, number: usize) -> Self {

@@ -7,7 +7,7 @@ use serde_json::json;
 use strongroom_domain::{FundsModel, Network};
 
 use super::signer_proxy::SignerProxy;
-use super::storm::{HOLDERS, POOL};
+use super::storm::{PARTICIPANTS, POOL};
 use crate::deployment::{Deployment, Networks, give_twin, replicate, token};
 use crate::journey::{Custody, CONFIRMED_DEPTH, TIMEOUT, amounts, text};
 use crate::regtest::{Anvil, Core};
@@ -71,17 +71,17 @@ pub(super) fn prepare(
         .map(|network| (network, strongroom.outside_address(network)))
         .into();
     strongroom.desk.allow(&destinations);
-    let holders = HOLDERS.as_slice();
+    let participants = PARTICIPANTS.as_slice();
     let keys = [
-        ("frost-secp256k1-tr/1", 2, holders),
-        ("dkls23-secp256k1/1", 2, holders),
+        ("frost-secp256k1-tr/1", 2, participants),
+        ("dkls23-secp256k1/1", 2, participants),
         ("pkcs11-secp256k1/1", 1, POOL.as_slice()),
     ];
     let wallets = ["FROST 2 of 3, litecoin", "dkls23 2 of 3, ether", "HSM pool of 2, ether"];
     let wallets = keys.into_iter().zip(wallets).zip(destinations);
     let wallets = wallets.map(|((key, name), (network, destination))| {
-        let (protocol, threshold, holders) = key;
-        let key = key_of(&strongroom, protocol, threshold, holders);
+        let (protocol, threshold, participants) = key;
+        let key = key_of(&strongroom, protocol, threshold, participants);
         let custody = wallet(&strongroom, network, key);
         let (_, _, max_fee) = amounts(network);
         let funds = fund(&strongroom, &custody, count);
@@ -108,10 +108,10 @@ fn connect_by_proxies(strongroom: &mut Deployment) -> Vec<SignerProxy> {
     proxies
 }
 
-fn key_of(strongroom: &Deployment, protocol: &str, threshold: u8, holders: &[usize]) -> String {
+fn key_of(strongroom: &Deployment, protocol: &str, threshold: u8, participants: &[usize]) -> String {
     let desk = &strongroom.desk;
     let client = desk.initiator();
-    let ids: Vec<_> = holders.iter().map(|holder| &desk.signers[*holder]).collect();
+    let ids: Vec<_> = participants.iter().map(|participant| &desk.signers[*participant]).collect();
     let request = json!({"protocol": protocol, "threshold": threshold, "participants": ids});
     let answer = client.post("/keys", &request).ok();
     desk.approve(&text(&answer, "proposal"));

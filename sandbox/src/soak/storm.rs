@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::random::Random;
 
 /// Signers with shares of the FROST key and the ECDSA key. Any two of them can sign.
-pub const HOLDERS: [usize; 3] = [0, 1, 2];
+pub const PARTICIPANTS: [usize; 3] = [0, 1, 2];
 /// Signers whose HSM tokens hold the same key. Either can sign. The first made the key, the second
 /// has a copy.
 pub const POOL: [usize; 2] = [3, 2];
@@ -27,7 +27,7 @@ pub enum Fault {
     ConnectionCut(usize),
     /// Connections stay open but transfer nothing.
     ConnectionSilent(usize),
-    /// Two holders are killed at once, so that the others can't sign with shares or cosign enough
+    /// Two participants are killed at once, so that the others can't sign with shares or cosign enough
     /// checkpoints.
     TwoKilled(usize, usize),
     /// The token is unplugged.
@@ -50,7 +50,7 @@ impl Fault {
             Self::SignerHangs(_) => "signer hangs",
             Self::ConnectionCut(_) => "connection cut",
             Self::ConnectionSilent(_) => "connection silent",
-            Self::TwoKilled(..) => "two holders killed",
+            Self::TwoKilled(..) => "two participants killed",
             Self::TokenGone(_) => "token gone",
             Self::TokenHangs(_) => "token hangs",
             Self::PoolGone => "both tokens gone",
@@ -105,13 +105,13 @@ impl Fault {
     fn drawn(random: &mut Random) -> Self {
         let signer = random.below(SIGNERS);
         let member = POOL[random.below(POOL.len())];
-        let holder = random.below(HOLDERS.len());
+        let participant = random.below(PARTICIPANTS.len());
         match random.below(14) {
             0 | 1 => Self::SignerKilled(signer),
             2 | 3 => Self::SignerHangs(signer),
             4 => Self::ConnectionCut(signer),
             5 | 6 => Self::ConnectionSilent(signer),
-            7 => Self::TwoKilled(HOLDERS[holder], HOLDERS[(holder + 1) % HOLDERS.len()]),
+            7 => Self::TwoKilled(PARTICIPANTS[participant], PARTICIPANTS[(participant + 1) % PARTICIPANTS.len()]),
             8 | 9 => Self::TokenGone(member),
             10 => Self::TokenHangs(member),
             11 => Self::PoolGone,
@@ -198,6 +198,6 @@ pub fn is_enough(on: &[Fault], pool: bool) -> bool {
     let away: Vec<_> = on.iter().flat_map(|fault| fault.away()).collect();
     let without: Vec<_> = on.iter().flat_map(|fault| fault.tokens()).collect();
     let token = POOL.iter().any(|signer| !away.contains(signer) && !without.contains(signer));
-    // With one of four signers away, at least two of the three holders are left.
+    // With one of four signers away, at least two of the three participants are left.
     away.len() <= 1 && (token || !pool) && !on.iter().any(|fault| fault.is_of_server())
 }

@@ -101,7 +101,7 @@ pub(super) fn start(
         bus: bus.clone(),
         signers: signers.clone(),
         checkpoints: checkpoints.clone(),
-        holder_timeout: Duration::from_millis(config.pace.key_change_timeout_ms),
+        participant_timeout: Duration::from_millis(config.pace.key_change_timeout_ms),
     });
     let proofs =
         Proofs { bus: bus.clone(), signers: signers.clone(), checkpoints: checkpoints.clone() };

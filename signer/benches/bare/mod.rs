@@ -28,12 +28,12 @@ fn aborted(abort: &dkls23_secp256k1::protocols::Abort) -> String {
 }
 
 /// Generates a key with all parties.
-pub(super) fn make(threshold: u16, holders: u16) -> Outcome<Vec<Party>> {
-    let parameters = Parameters::new(threshold.try_into()?, holders.try_into()?)?;
-    let data: Vec<SessionData> = (1..=holders)
-        .map(|holder| {
+pub(super) fn make(threshold: u16, participants: u16) -> Outcome<Vec<Party>> {
+    let parameters = Parameters::new(threshold.try_into()?, participants.try_into()?)?;
+    let data: Vec<SessionData> = (1..=participants)
+        .map(|participant| {
             let parameters = parameters.clone();
-            let party_index = index(holder)?;
+            let party_index = index(participant)?;
             Ok(SessionData { parameters, party_index, session_id: vec![1; 32] })
         })
         .collect::<Outcome<_>>()?;

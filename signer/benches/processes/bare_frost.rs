@@ -17,8 +17,8 @@ pub(crate) struct Parties {
     threshold: u16,
 }
 
-fn identifiers(holders: u16) -> Vec<Identifier> {
-    (1..=holders).map(|holder| Identifier::try_from(holder).unwrap()).collect()
+fn identifiers(participants: u16) -> Vec<Identifier> {
+    (1..=participants).map(|participant| Identifier::try_from(participant).unwrap()).collect()
 }
 
 /// What all parties except `me` have sent.
@@ -36,11 +36,11 @@ fn to<T: Clone>(
 
 impl Parties {
     /// Generates a key with all parties.
-    pub(crate) fn make(threshold: u16, holders: u16) -> Self {
+    pub(crate) fn make(threshold: u16, participants: u16) -> Self {
         let mut first = BTreeMap::new();
         let mut broadcasts = BTreeMap::new();
-        for id in identifiers(holders) {
-            let (secret, package) = dkg::part1(id, holders, threshold, OsRng).unwrap();
+        for id in identifiers(participants) {
+            let (secret, package) = dkg::part1(id, participants, threshold, OsRng).unwrap();
             first.insert(id, secret);
             broadcasts.insert(id, package);
         }
@@ -63,11 +63,11 @@ impl Parties {
 
     /// Refreshes all parties' shares.
     pub(crate) fn refresh(&self) -> Self {
-        let holders = u16::try_from(self.packages.len()).unwrap();
+        let participants = u16::try_from(self.packages.len()).unwrap();
         let mut first = BTreeMap::new();
         let mut broadcasts = BTreeMap::new();
-        for id in identifiers(holders) {
-            let begun = refresh::refresh_dkg_part1(id, holders, self.threshold, OsRng).unwrap();
+        for id in identifiers(participants) {
+            let begun = refresh::refresh_dkg_part1(id, participants, self.threshold, OsRng).unwrap();
             first.insert(id, begun.0);
             broadcasts.insert(id, begun.1);
         }

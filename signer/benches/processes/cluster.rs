@@ -39,10 +39,10 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// Initializes a log that begins at `time`, and starts its signers.
-    pub(crate) fn start(root: &Path, holders: u16, at: Where, time: Timestamp) -> Self {
+    pub(crate) fn start(root: &Path, participants: u16, at: Where, time: Timestamp) -> Self {
         let coordinator = Coordinator::new();
         let mut processes: Vec<_> =
-            (1..=usize::from(holders)).map(|number| Process::make(root, number)).collect();
+            (1..=usize::from(participants)).map(|number| Process::make(root, number)).collect();
         let ledger = ledger_for(processes.iter().map(Process::enrollment).collect(), time);
         let genesis = ledger.genesis();
         let mut peers = Vec::new();

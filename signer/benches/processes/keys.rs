@@ -11,7 +11,7 @@ use super::{Kind, Size, bare_ecdsa, bare_frost, directory};
 
 /// Number of signatures with FROST and with ECDSA, which is ten times slower.
 const SIGNATURES: [usize; 2] = [60, 20];
-/// Number of keys to create and refresh. One for ECDSA with many holders, because that takes a
+/// Number of keys to create and refresh. One for ECDSA with many participants, because that takes a
 /// minute.
 const KEYS: usize = 3;
 
@@ -22,10 +22,10 @@ enum Bare {
 }
 
 impl Bare {
-    fn make(kind: Kind, (threshold, holders): Size) -> Self {
+    fn make(kind: Kind, (threshold, participants): Size) -> Self {
         match kind {
-            Kind::Frost => Self::Frost(bare_frost::Parties::make(threshold, holders)),
-            Kind::Ecdsa => Self::Ecdsa(bare_ecdsa::make(threshold, holders).unwrap()),
+            Kind::Frost => Self::Frost(bare_frost::Parties::make(threshold, participants)),
+            Kind::Ecdsa => Self::Ecdsa(bare_ecdsa::make(threshold, participants).unwrap()),
         }
     }
 

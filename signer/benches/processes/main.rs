@@ -37,7 +37,7 @@ use std::path::PathBuf;
 
 use strongroom_domain::key::Protocol;
 
-/// Threshold and number of holders.
+/// Threshold and number of participants.
 type Size = (u16, u16);
 
 const SIZES: [Size; 4] = [(2, 3), (3, 5), (5, 7), (7, 10)];

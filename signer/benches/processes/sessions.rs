@@ -47,7 +47,7 @@ impl Cluster {
         self.rounds(SessionPurpose::Ceremony { key });
     }
 
-    /// Requests new shares for the same holders and approves them. Returns the new epoch.
+    /// Requests new shares for the same participants and approves them. Returns the new epoch.
     pub(crate) fn request_refresh(&mut self, key: KeyId) -> u32 {
         let none = std::collections::BTreeSet::new();
         let planned: KeyChange = planned_change(&self.ledger.state, key, none, None).unwrap();

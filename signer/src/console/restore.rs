@@ -1,8 +1,8 @@
 //! `strongroom-signer restore` and `drill`: restore a share from officers' shards, or test that the
 //! shards would restore it.
 //!
-//! A restored share never signs. It lets the signer join a change that gives all holders new shares.
-//! Usually helpers, which are other holders, compute a share for a signer that joins. A change
+//! A restored share never signs. It lets the signer join a change that gives all participants new shares.
+//! Usually helpers, which are other participants, compute a share for a signer that joins. A change
 //! without helpers is one in which a backup is restored.
 
 use std::{
@@ -52,7 +52,7 @@ pub(crate) fn restore(arguments: &RestoreArguments) -> Result<(), Failure> {
     // Locks the journal, so the signer can't be running.
     let _journal = SigningHistory::open(&opened.config.data.join("journal"))?;
     let active = opened.active(arguments.key)?;
-    let (backup, holder) = approved_backup(&opened, active)?;
+    let (backup, participant) = approved_backup(&opened, active)?;
     let name = opened.share_name(active);
     let protocol = active.plan.protocol;
     // The share was restored before, or never lost.
@@ -70,19 +70,19 @@ pub(crate) fn restore(arguments: &RestoreArguments) -> Result<(), Failure> {
     let scalar = rebuild(protocol, &backup.commitment, &shards)?;
     // The scalar is checked before it is stored, because from then on this signer counts as having it.
     let implementation = threshold::protocol(protocol).ok_or(ShareError::Unsupported(protocol))?;
-    implementation.check_signing_share(active.public_package.as_slice(), holder, &scalar)?;
+    implementation.check_signing_share(active.public_package.as_slice(), participant, &scalar)?;
     name.store_restored(&opened.sealer, &opened.config.data, &scalar)?;
     writeln!(
         stdout(),
-        "restored share {holder} of key {}, epoch {}. Start the signer: the approved change then \
-         creates new shares for all holders",
+        "restored share {participant} of key {}, epoch {}. Start the signer: the approved change then \
+         creates new shares for all participants",
         arguments.key,
         active.epoch
     )?;
     Ok(())
 }
 
-/// The backup that a quorum decided to restore, and this signer's number as a holder.
+/// The backup that a quorum decided to restore, and this signer's number as a participant.
 fn approved_backup<'a>(
     opened: &OpenedSigner,
     active: &'a ActiveKey,
@@ -100,7 +100,7 @@ fn approved_backup<'a>(
                 .into(),
         );
     };
-    let lost = active.holders.get(&joining.index);
+    let lost = active.participants.get(&joining.index);
     let backup = lost.and_then(|lost| active.backups.get(lost));
     let backup = backup.filter(|backup| backup.epoch == active.epoch);
     Ok((backup.ok_or("the log contains no backup of that share")?, joining.index))

@@ -4,7 +4,7 @@ use dkls23_secp256k1::protocols::{Abort, AbortKind, AbortReason, repair::RepairE
 
 use crate::threshold::RoundError;
 
-/// Converts an abort of this holder's protocol.
+/// Converts an abort of this participant's protocol.
 pub(super) fn explain(me: u16, abort: &Abort) -> RoundError {
     let reason = abort.description();
     let culprit = match &abort.kind {
@@ -13,13 +13,13 @@ pub(super) fn explain(me: u16, abort: &Abort) -> RoundError {
     };
     match (culprit, &abort.reason) {
         (Some(culprit), _) if culprit != me => RoundError::Culprit { culprit, reason },
-        // The library blames this holder itself, so its own share must be damaged.
+        // The library blames this participant itself, so its own share must be damaged.
         (Some(_), _) | (None, AbortReason::InvalidLocalState { .. }) => RoundError::Damaged(reason),
         (None, _) => RoundError::Failed(reason),
     }
 }
 
-/// The holder that is proven to have cheated. Private messages are encrypted by their sender for
+/// The participant that is proven to have cheated. Private messages are encrypted by their sender for
 /// one round of one session, so an invalid one proves that the sender is at fault, even if the
 /// library calls the abort recoverable.
 #[expect(clippy::wildcard_enum_match_arm, reason = "an enum of the library that may grow")]

@@ -1,17 +1,17 @@
 //! The four rounds of a ceremony that generates a key or changes its shares.
 //!
-//! Each holder chooses a random polynomial, and gives each other holder a point of it, a *fragment*.
-//! The sum of the fragments that a holder gets is its share. In a change of shares all polynomials are
-//! 0 at 0, and the sum is added to the old share, so the key stays the same. A holder opens its
+//! Each participant chooses a random polynomial, and gives each other participant a point of it, a *fragment*.
+//! The sum of the fragments that a participant gets is its share. In a change of shares all polynomials are
+//! 0 at 0, and the sum is added to the old share, so the key stays the same. A participant opens its
 //! commitments only after all others have committed, so nobody can fit its own values to theirs.
 //!
 //! In a change, one participant can start without a whole share, because it joins or was restored from
 //! a backup. The others send it what it lacks in round 1, which is the *repair* (`change.rs`). From
-//! then on it is a holder like them.
+//! then on it is a participant like them.
 //!
-//! `chain` always means the chain code of BIP 32, to which each holder of a new key contributes a part.
+//! `chain` always means the chain code of BIP 32, to which each participant of a new key contributes a part.
 //!
-//! Each pair of holders also prepares how it will sign: a common *seed*, for random numbers that
+//! Each pair of participants also prepares how it will sign: a common *seed*, for random numbers that
 //! cancel out, and the *multiplications* of two secrets that reveal neither.
 //!
 //! | round | broadcast | private messages |
@@ -19,7 +19,7 @@
 //! | 1 | a part of the session's id | a fragment, and data for a joining participant |
 //! | 2 | commitments to a proof and to a part of the chain code | a commitment to a seed |
 //! | 3 | the proof and that part | the seed, and data for the multiplications of each pair |
-//! | 4 | nothing: each holder computes its new share | |
+//! | 4 | nothing: each participant computes its new share | |
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -58,12 +58,12 @@ const DOMAIN: &[u8] = b"strongroom/dkls23-ceremony/v1\0";
 pub(super) struct DklsCeremony {
     plan: CeremonyPlan,
     starting_share: StartingShare,
-    /// This holder's last broadcast, which the server must return unchanged.
+    /// This participant's last broadcast, which the server must return unchanged.
     sent: Vec<u8>,
     stage: Stage,
 }
 
-/// What a holder keeps while it waits for the messages of a round.
+/// What a participant keeps while it waits for the messages of a round.
 enum Stage {
     /// In round 1: the fragment of its polynomial that is for itself.
     Offered(Zeroizing<Scalar>),
@@ -75,27 +75,27 @@ enum Stage {
 
 struct Committed {
     session: Vec<u8>,
-    /// The sum of all fragments for this holder: its share, or what is added to its old one.
+    /// The sum of all fragments for this participant: its share, or what is added to its old one.
     fragment_sum: Scalar,
-    /// The proof that this holder knows that sum, and the commitment to the proof.
+    /// The proof that this participant knows that sum, and the commitment to the proof.
     proof: ProofCommitment<Secp256k1>,
-    /// This holder's part of the seed of each pair.
+    /// This participant's part of the seed of each pair.
     seeds: BTreeMap<PartyIndex, KeepInitZeroSharePhase2to3>,
-    /// This holder's part of the chain code. `None` in a change of shares.
+    /// This participant's part of the chain code. `None` in a change of shares.
     chain: Option<UniqueKeepDerivationPhase2to3>,
 }
 
 struct Opened {
     session: Vec<u8>,
-    /// The sum of all fragments for this holder: its share, or what is added to its old one.
+    /// The sum of all fragments for this participant: its share, or what is added to its old one.
     fragment_sum: Scalar,
     /// The broadcasts of round 2, which those of round 3 must open.
     commitments: ByParticipant<Commitments>,
     /// The private messages of round 2, which those of round 3 must open.
     seed_commitments: Vec<SeedCommitment>,
-    /// This holder's part of the seed of each pair.
+    /// This participant's part of the seed of each pair.
     seeds: BTreeMap<PartyIndex, KeepInitZeroSharePhase3to4>,
-    /// This holder's secrets for the multiplications of each pair.
+    /// This participant's secrets for the multiplications of each pair.
     multiplications: BTreeMap<PartyIndex, KeepInitMulPhase3to4<Secp256k1>>,
 }
 
@@ -134,13 +134,13 @@ impl DklsCeremony {
         let starting_share = StartingShare::from_input(input, plan)?;
         let fragments = Zeroizing::new(match &starting_share {
             StartingShare::New => dkg::phase1::<Secp256k1>(&session_data(plan, Vec::new())?),
-            StartingShare::Holder { party, .. }
+            StartingShare::Participant { party, .. }
             | StartingShare::Restored { party, .. }
             | StartingShare::Joining { party, .. } => party.refresh_complete_phase1(),
         });
 
-        let fragment_of = |holder: u16| {
-            let from_zero = usize::from(holder).saturating_sub(1);
+        let fragment_of = |participant: u16| {
+            let from_zero = usize::from(participant).saturating_sub(1);
             let missing = || RoundError::Damaged("the polynomial has no such point".to_owned());
             fragments.get(from_zero).copied().ok_or_else(missing)
         };
@@ -177,7 +177,7 @@ impl DklsCeremony {
         RoundOutcome::Continue(Box::new(self), RoundOutput { broadcast, private_messages })
     }
 
-    /// The session's id. All holders contribute to it, so nobody can choose it.
+    /// The session's id. All participants contribute to it, so nobody can choose it.
     fn session(&self, received: &RoundInput<'_>) -> Result<Vec<u8>, RoundError> {
         let mut hash = Sha256::new_with_prefix(DOMAIN);
         hash.update(self.plan.id);
@@ -206,11 +206,11 @@ impl DklsCeremony {
             let data = std::mem::replace(&mut decoded.joiner_data, JoinerData::Nothing);
             joiner_data.insert(*sender, data);
         }
-        // A holder that sends last can cancel the others' fragments, so that a share stays the same.
+        // A participant that sends last can cancel the others' fragments, so that a share stays the same.
         if fragments.iter().copied().sum::<Scalar>() == Scalar::ZERO {
             return Err(RoundError::Failed("the fragments cancel each other out".to_owned()));
         }
-        // A joining or restored participant gets its share now, and becomes a `Holder`, so later rounds
+        // A joining or restored participant gets its share now, and becomes a `Participant`, so later rounds
         // refuse the other two. `New` is only a placeholder during this statement.
         self.starting_share = std::mem::replace(&mut self.starting_share, StartingShare::New)
             .completed(self.me(), joiner_data)?;
@@ -228,7 +228,7 @@ impl DklsCeremony {
                     Some((keep, broadcasts.cc_commitment)),
                 )
             }
-            StartingShare::Holder { party, .. }
+            StartingShare::Participant { party, .. }
             | StartingShare::Restored { party, .. }
             | StartingShare::Joining { party, .. } => {
                 let (fragment_sum, proof, seeds, seed_commitments) =
@@ -250,7 +250,7 @@ impl DklsCeremony {
         Ok(self.next_round(encode(&commitments)?, stage, private_messages))
     }
 
-    /// Finishes round 2 and opens the commitments, because all holders have committed.
+    /// Finishes round 2 and opens the commitments, because all participants have committed.
     fn open(
         self,
         mut kept: Committed,
@@ -264,7 +264,7 @@ impl DklsCeremony {
             self.check_parties(*sender, &commitment.parties)?;
             seed_commitments.push(commitment);
         }
-        // This holder keeps `seeds` and `multiplications`. It sends `seed_openings` and `set_ups` as
+        // This participant keeps `seeds` and `multiplications`. It sends `seed_openings` and `set_ups` as
         // private messages, and broadcasts `chain`.
         let (seeds, seed_openings, multiplications, set_ups, chain) =
             match (&self.starting_share, &kept.chain) {
@@ -278,14 +278,14 @@ impl DklsCeremony {
                     };
                     (seeds, seed_openings, multiplications, set_ups, Some(opening))
                 }
-                (StartingShare::Holder { party, .. }, None) => {
+                (StartingShare::Participant { party, .. }, None) => {
                     let (seeds, seed_openings, multiplications, set_ups) =
                         party.refresh_complete_phase3(&kept.session, &kept.seeds);
                     (seeds, seed_openings, multiplications, set_ups, None)
                 }
                 (
                     StartingShare::New
-                    | StartingShare::Holder { .. }
+                    | StartingShare::Participant { .. }
                     | StartingShare::Restored { .. }
                     | StartingShare::Joining { .. },
                     _,
@@ -346,7 +346,7 @@ impl DklsCeremony {
                     .map_err(|abort| self.explain(&abort))
                 })
             }
-            StartingShare::Holder { party, public } => {
+            StartingShare::Participant { party, public } => {
                 let party = party.refresh_complete_phase4(
                     &kept.session,
                     &kept.fragment_sum,
@@ -426,7 +426,7 @@ fn round3_messages(
     let mut messages = ByParticipant::new();
     for multiplication in set_ups {
         let to = receiver(&multiplication.parties);
-        let missing = || RoundError::Damaged("a seed is missing for a holder".to_owned());
+        let missing = || RoundError::Damaged("a seed is missing for a participant".to_owned());
         let seed = seeds.remove(&to).ok_or_else(missing)?;
         messages.insert(to, encode_secret(&Round3Message { seed, multiplication })?);
     }

@@ -1,8 +1,8 @@
-//! What a holder has when a ceremony starts, and what it sends to a participant that joins.
+//! What a participant has when a ceremony starts, and what it sends to a participant that joins.
 //!
-//! There are two ways to join. Usually *helpers*, at least as many holders as the threshold, each send
+//! There are two ways to join. Usually *helpers*, at least as many participants as the threshold, each send
 //! a *term*, and the sum of the terms is the joining participant's share. A participant whose secret
-//! scalar was restored from a backup needs no helpers, only the public data that all holders have.
+//! scalar was restored from a backup needs no helpers, only the public data that all participants have.
 
 use std::collections::BTreeSet;
 
@@ -23,25 +23,25 @@ use super::{
 };
 use crate::threshold::{ByParticipant, CeremonyInput, CeremonyPlan, RoundError};
 
-/// What a holder has when a ceremony starts.
+/// What a participant has when a ceremony starts.
 pub(super) enum StartingShare {
     /// Nothing, because the ceremony generates a new key.
     New,
     /// Its share of the previous epoch.
-    Holder { party: Box<Party>, public: DklsPublic },
-    /// A secret scalar from a backup. The other holders send the rest in round 1.
+    Participant { party: Box<Party>, public: DklsPublic },
+    /// A secret scalar from a backup. The other participants send the rest in round 1.
     Restored { party: Box<Party>, public: DklsPublic },
     /// No share. The helpers send its terms in round 1.
     Joining { party: Box<Party>, public: DklsPublic, helpers: BTreeSet<u16> },
 }
 
 impl StartingShare {
-    /// Checks the plan against this holder's input.
+    /// Checks the plan against this participant's input.
     pub(super) fn from_input(
         input: &CeremonyInput<'_>,
         plan: &CeremonyPlan,
     ) -> Result<Self, RoundError> {
-        // The library needs holders that are numbered without gaps.
+        // The library needs participants that are numbered without gaps.
         plan.check_without_gaps()?;
         check_repair(plan)?;
         let helpers = &plan.helpers;
@@ -49,13 +49,13 @@ impl StartingShare {
         match input {
             CeremonyInput::Share(bytes) if !is_joiner => {
                 let share = DklsShare::from_bytes(bytes)?;
-                if share.holder() != plan.own_id {
+                if share.party_number() != plan.own_id {
                     return Err(RoundError::Invalid("the share belongs to another participant"));
                 }
                 let public = resized(share.public(), plan)?;
                 let mut party = share.party().clone();
                 party.parameters = parameters(plan.threshold, plan.count())?;
-                Ok(Self::Holder { party: Box::new(party), public })
+                Ok(Self::Participant { party: Box::new(party), public })
             }
             CeremonyInput::Restored { public_key_package, signing_share }
                 if is_joiner && helpers.is_empty() =>
@@ -82,14 +82,14 @@ impl StartingShare {
         }
     }
 
-    /// What this holder sends to `receiver`. Only the joining participant gets something: terms of its share from
-    /// the helpers, or, if its scalar was restored from a backup, the data that all holders have.
+    /// What this participant sends to `receiver`. Only the joining participant gets something: terms of its share from
+    /// the helpers, or, if its scalar was restored from a backup, the data that all participants have.
     pub(super) fn data_for(
         &self,
         plan: &CeremonyPlan,
         receiver: u16,
     ) -> Result<JoinerData, RoundError> {
-        let Self::Holder { party, .. } = self else { return Ok(JoinerData::Nothing) };
+        let Self::Participant { party, .. } = self else { return Ok(JoinerData::Nothing) };
         if plan.joining != Some(receiver) {
             return Ok(JoinerData::Nothing);
         }
@@ -117,7 +117,7 @@ impl StartingShare {
             Self::Joining { public, helpers, .. } => (public, helpers),
             Self::Restored { party, public } => return add_common(*party, public, joiner_data),
             // Only a joining participant expects anything.
-            Self::New | Self::Holder { .. } => {
+            Self::New | Self::Participant { .. } => {
                 let unexpected =
                     joiner_data.iter().find(|(_, data)| !matches!(data, JoinerData::Nothing));
                 return match unexpected {
@@ -149,7 +149,7 @@ impl StartingShare {
         let terms: Vec<_> = terms.into_values().collect();
         let party = repair_assemble(public.package(), index(me)?, &terms, |_| String::new())
             .map_err(explain_repair)?;
-        Ok(Self::Holder { party: Box::new(party), public })
+        Ok(Self::Participant { party: Box::new(party), public })
     }
 }
 
@@ -175,7 +175,7 @@ fn other_plan(sender: u16) -> RoundError {
     ))
 }
 
-/// Adds or removes holders at the end, because the protocol numbers them without gaps.
+/// Adds or removes participants at the end, because the protocol numbers them without gaps.
 fn resized(public: &DklsPublic, plan: &CeremonyPlan) -> Result<DklsPublic, RoundError> {
     if public.threshold() != plan.threshold {
         return Err(RoundError::Invalid("the threshold of a key can't change"));
@@ -183,7 +183,7 @@ fn resized(public: &DklsPublic, plan: &CeremonyPlan) -> Result<DklsPublic, Round
     public.resized(plan.count())
 }
 
-/// Adds the data that all holders have. If they send different data, the change fails, because
+/// Adds the data that all participants have. If they send different data, the change fails, because
 /// nobody can tell who is wrong.
 fn add_common(
     mut party: Party,
@@ -194,7 +194,7 @@ fn add_common(
     for (sender, data) in joiner_data {
         let JoinerData::Common(common) = data else { return Err(other_plan(sender)) };
         if agreed.as_ref().is_some_and(|agreed| *agreed != common) {
-            let reason = "the holders sent different data of the same epoch".to_owned();
+            let reason = "the participants sent different data of the same epoch".to_owned();
             return Err(RoundError::Failed(reason));
         }
         agreed = Some(common);
@@ -204,7 +204,7 @@ fn add_common(
     };
     party.session_id = session_id;
     party.derivation_data.chain_code = chain_code;
-    Ok(StartingShare::Holder { party: Box::new(party), public })
+    Ok(StartingShare::Participant { party: Box::new(party), public })
 }
 
 /// A party that has only the restored scalar. The change of shares creates the rest.

@@ -1,5 +1,5 @@
 //! Puts the openings of round 3 beside the commitments of round 2, so that the library can compare
-//! them. Each holder commits to its values before it sees those of others, so that it can't choose
+//! them. Each participant commits to its values before it sees those of others, so that it can't choose
 //! its own to fit.
 
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use super::{
 };
 use crate::threshold::{ByParticipant, RoundError, RoundInput};
 
-/// The openings and commitments of all holders, as the library expects them.
+/// The openings and commitments of all participants, as the library expects them.
 pub(super) struct AllOpenings {
     pub(super) proofs: Vec<ProofCommitment<Secp256k1>>,
     /// For the parts of the chain code. Empty unless the ceremony generates a key.
@@ -35,17 +35,17 @@ pub(super) fn commitments(
         if committed.chain.is_some() != is_new_key {
             return Err(RoundError::Malformed(*sender));
         }
-        // The library's proofs don't name their author, so a holder could copy one for a share that
+        // The library's proofs don't name their author, so a participant could copy one for a share that
         // it doesn't know. Nobody can tell which of the two is the copy.
         if commitments.values().any(|other| other.proof == committed.proof) {
-            return Err(RoundError::Failed("two holders committed to the same proof".to_owned()));
+            return Err(RoundError::Failed("two participants committed to the same proof".to_owned()));
         }
         commitments.insert(*sender, committed);
     }
     Ok(commitments)
 }
 
-/// Fails if a holder opens a part of the chain code without a commitment, or the other way round.
+/// Fails if a participant opens a part of the chain code without a commitment, or the other way round.
 pub(super) fn openings(
     commitments: &ByParticipant<Commitments>,
     received: &RoundInput<'_>,

@@ -1,4 +1,4 @@
-//! The public data of an MPC key, which is the same for all holders.
+//! The public data of an MPC key, which is the same for all participants.
 
 use dkls23_secp256k1::{
     PublicKeyPackage,
@@ -10,22 +10,22 @@ use k256_of_dkls23::{AffinePoint, ProjectivePoint, Scalar, elliptic_curve::ff::F
 use super::wire::{decode, encode};
 use crate::threshold::{MAX_PARTICIPANTS, RoundError};
 
-/// The public key, the threshold, and each holder's public share.
+/// The public key, the threshold, and each participant's public share.
 pub struct DklsPublic(PublicKeyPackage);
 
-/// Converts a holder's number for the library.
-pub(super) fn index(holder: u16) -> Result<PartyIndex, RoundError> {
-    let index = u8::try_from(holder).ok().and_then(|number| PartyIndex::new(number).ok());
-    index.ok_or_else(|| RoundError::Damaged(format!("{holder} can't be a holder's number")))
+/// Converts a participant's number for the library.
+pub(super) fn index(participant: u16) -> Result<PartyIndex, RoundError> {
+    let index = u8::try_from(participant).ok().and_then(|number| PartyIndex::new(number).ok());
+    index.ok_or_else(|| RoundError::Damaged(format!("{participant} can't be a participant's number")))
 }
 
-/// Converts threshold and number of holders for the library.
-pub(super) fn parameters(threshold: u16, holders: u16) -> Result<Parameters, RoundError> {
-    let numbers = u8::try_from(threshold).ok().zip(u8::try_from(holders).ok());
+/// Converts threshold and number of participants for the library.
+pub(super) fn parameters(threshold: u16, participants: u16) -> Result<Parameters, RoundError> {
+    let numbers = u8::try_from(threshold).ok().zip(u8::try_from(participants).ok());
     let parameters =
-        numbers.and_then(|(threshold, holders)| Parameters::new(threshold, holders).ok());
+        numbers.and_then(|(threshold, participants)| Parameters::new(threshold, participants).ok());
     parameters.ok_or_else(|| {
-        RoundError::Damaged(format!("the library doesn't support {threshold} of {holders} holders"))
+        RoundError::Damaged(format!("the library doesn't support {threshold} of {participants} participants"))
     })
 }
 
@@ -34,14 +34,14 @@ impl DklsPublic {
         Self(package)
     }
 
-    /// Reads a public key package. Checks that holders are numbered from 1, and that each public
+    /// Reads a public key package. Checks that participants are numbered from 1, and that each public
     /// share is a valid point.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, RoundError> {
         let malformed = || RoundError::Damaged("the public key package is malformed".to_owned());
         // Nobody sent it, so the error that names a sender is replaced.
         let package: PublicKeyPackage = decode(bytes, 0).map_err(|_| malformed())?;
         let public = Self(package);
-        let is_valid = public.holders() <= MAX_PARTICIPANTS
+        let is_valid = public.participants() <= MAX_PARTICIPANTS
             && !is_identity(public.0.verifying_key())
             && public
                 .points()
@@ -50,7 +50,7 @@ impl DklsPublic {
         let exact = PublicKeyPackage::new(
             *public.0.verifying_key(),
             public.points()?.into_iter().collect(),
-            parameters(public.threshold(), public.holders())?,
+            parameters(public.threshold(), public.participants())?,
         );
         if is_valid && encode(&exact)? == bytes { Ok(public) } else { Err(malformed()) }
     }
@@ -68,7 +68,7 @@ impl DklsPublic {
         self.0.threshold().into()
     }
 
-    pub fn holders(&self) -> u16 {
+    pub fn participants(&self) -> u16 {
         self.0.share_count().into()
     }
 
@@ -76,29 +76,29 @@ impl DklsPublic {
         &self.0
     }
 
-    /// Each holder's public share.
+    /// Each participant's public share.
     fn points(&self) -> Result<Vec<(PartyIndex, AffinePoint)>, RoundError> {
         let missing =
-            || RoundError::Damaged("the public key package lacks a holder's share".to_owned());
-        (1..=self.holders())
-            .map(|holder| {
-                let index = index(holder)?;
+            || RoundError::Damaged("the public key package lacks a participant's share".to_owned());
+        (1..=self.participants())
+            .map(|participant| {
+                let index = index(participant)?;
                 Ok((index, *self.0.verifying_share(index).ok_or_else(missing)?))
             })
             .collect()
     }
 
-    /// The same key for another number of holders. Removes the last ones, or computes the public
+    /// The same key for another number of participants. Removes the last ones, or computes the public
     /// shares of further ones by interpolation.
-    pub(super) fn resized(&self, holders: u16) -> Result<Self, RoundError> {
+    pub(super) fn resized(&self, participants: u16) -> Result<Self, RoundError> {
         let first: Vec<_> = self.points()?.into_iter().take(self.0.threshold().into()).collect();
         let mut shares: std::collections::BTreeMap<_, _> =
-            self.points()?.into_iter().take(holders.into()).collect();
-        for holder in self.holders().saturating_add(1)..=holders {
-            let index = index(holder)?;
+            self.points()?.into_iter().take(participants.into()).collect();
+        for participant in self.participants().saturating_add(1)..=participants {
+            let index = index(participant)?;
             shares.insert(index, evaluate(&first, index)?);
         }
-        let parameters = parameters(self.threshold(), holders)?;
+        let parameters = parameters(self.threshold(), participants)?;
         Ok(Self(PublicKeyPackage::new(*self.0.verifying_key(), shares, parameters)))
     }
 }
@@ -129,7 +129,7 @@ fn evaluate(
         }
         let inverse: Option<Scalar> = Field::invert(&denominator).into();
         let inverse = inverse
-            .ok_or_else(|| RoundError::Damaged("two holders have the same number".to_owned()))?;
+            .ok_or_else(|| RoundError::Damaged("two participants have the same number".to_owned()))?;
         sum += *point * (numerator * inverse);
     }
     Ok(sum.to_affine())

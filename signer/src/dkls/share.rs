@@ -1,8 +1,8 @@
-//! A holder's share of an ECDSA key: a secret scalar, and what it has prepared with each other holder
+//! A participant's share of an ECDSA key: a secret scalar, and what it has prepared with each other participant
 //! for signing. A backup contains only the scalar. The next change of shares makes the rest again.
 //!
 //! A client's address has a child key. Its private key is the shared one plus an offset that
-//! follows from the public key. So each holder signs for it with its own share plus the offset.
+//! follows from the public key. So each participant signs for it with its own share plus the offset.
 
 use dkls23_secp256k1::{Party, PublicKeyPackage};
 use k256_of_dkls23::{ProjectivePoint, Scalar, elliptic_curve::PrimeField};
@@ -37,7 +37,7 @@ impl DklsShare {
         }
     }
 
-    pub(super) fn holder(&self) -> u16 {
+    pub(super) fn party_number(&self) -> u16 {
         self.party.party_index.as_u8().into()
     }
 
@@ -73,13 +73,13 @@ impl DklsShare {
         }
     }
 
-    /// Whether the share is complete and belongs to this holder and key.
+    /// Whether the share is complete and belongs to this participant and key.
     fn is_consistent(&self) -> bool {
         let party = &self.party;
         let package = self.public.package();
         let mut own = ProjectivePoint::GENERATOR * party.poly_point;
         let is_complete =
-            (1..=self.public.holders()).filter(|other| *other != self.holder()).all(|other| {
+            (1..=self.public.participants()).filter(|other| *other != self.party_number()).all(|other| {
                 index(other).is_ok_and(|other| {
                     party.mul_senders.get(&other).is_some_and(|state| state.check_state().is_ok())
                         && party
@@ -106,7 +106,7 @@ impl DklsShare {
     }
 
     pub(super) fn from_bytes(bytes: &Secret) -> Result<Self, RoundError> {
-        // The share is from this holder's disk, so there is no sender to name in an error.
+        // The share is from this participant's disk, so there is no sender to name in an error.
         let (party, package) = decode::<(Party, PublicKeyPackage)>(bytes.expose(), 0)?;
         Self::new(party, package)
     }
@@ -114,7 +114,7 @@ impl DklsShare {
 
 impl KeyShare for DklsShare {
     fn participant(&self) -> u16 {
-        self.holder()
+        self.party_number()
     }
 
     fn public_key(&self) -> Vec<u8> {
@@ -129,8 +129,8 @@ impl KeyShare for DklsShare {
         encode_secret(&(&self.party, self.public.package()))
     }
 
-    /// 32 bytes, big-endian. A backup doesn't contain what the holder shares with each other
-    /// holder.
+    /// 32 bytes, big-endian. A backup doesn't contain what the participant shares with each other
+    /// participant.
     fn signing_share(&self) -> Secret {
         Secret::new(self.party.poly_point.to_repr().to_vec())
     }
@@ -148,10 +148,10 @@ impl KeyShare for DklsShare {
     }
 }
 
-/// Decodes a restored scalar, and checks that it is the one of the holder's public share.
+/// Decodes a restored scalar, and checks that it is the one of the participant's public share.
 pub(super) fn restored_scalar(
     public: &DklsPublic,
-    holder: u16,
+    participant: u16,
     secret: &Secret,
 ) -> Result<Zeroizing<Scalar>, RoundError> {
     let wrong = || RoundError::Damaged("the restored scalar belongs to another share".to_owned());
@@ -160,5 +160,5 @@ pub(super) fn restored_scalar(
     let scalar: Option<Scalar> = Scalar::from_repr((*bytes).into()).into();
     let scalar = Zeroizing::new(scalar.ok_or_else(wrong)?);
     let point = (ProjectivePoint::GENERATOR * *scalar).to_affine();
-    if public.package().verify_share(index(holder)?, &point) { Ok(scalar) } else { Err(wrong()) }
+    if public.package().verify_share(index(participant)?, &point) { Ok(scalar) } else { Err(wrong()) }
 }

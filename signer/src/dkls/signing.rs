@@ -66,9 +66,9 @@ impl Signing {
         session: &SigningSession,
     ) -> Result<(Box<dyn Round>, RoundOutput), RoundError> {
         let SigningSession { id, signers, payloads, .. } = session;
-        let me = share.holder();
+        let me = share.party_number();
         let public = share.public();
-        session.check(me, public.threshold(), &(1..=public.holders()).collect())?;
+        session.check(me, public.threshold(), &(1..=public.participants()).collect())?;
         let counterparties: Result<Vec<_>, _> =
             signers.iter().filter(|signer| **signer != me).map(|signer| index(*signer)).collect();
         let counterparties = counterparties?;
@@ -126,7 +126,7 @@ impl Signing {
             // secret was used yet, so it needs no ban.
             if messages.len() != by_input.len() || !messages.iter().all(addressed) {
                 let reason =
-                    format!("participant {sender} signs other inputs or with other holders");
+                    format!("participant {sender} signs other inputs or with other participants");
                 return Err(RoundError::Failed(reason));
             }
             for (input, message) in by_input.iter_mut().zip(messages) {

@@ -60,7 +60,7 @@ fn a_changed_ceremony_message_blames_its_sender_or_nobody() {
             }
         });
         assert_eq!(ended[&2].as_ref().err(), Some(&RoundError::OwnMessageAltered));
-        let others = [1, 3].into_iter().filter_map(|holder| ended.get(&holder)?.as_ref().err());
+        let others = [1, 3].into_iter().filter_map(|participant| ended.get(&participant)?.as_ref().err());
         assert!(others.into_iter().all(|error| error.culprit() == Some(2)));
     }
     let ended = generate(&Dkls23, 2, 3, |at, wire| {
@@ -117,7 +117,7 @@ fn a_wrong_term_does_not_repair_a_lost_share() {
 }
 
 #[test]
-fn a_restored_signer_needs_the_same_setup_data_from_all_holders() {
+fn a_restored_signer_needs_the_same_setup_data_from_all_participants() {
     let old = two_of_three(&Dkls23);
     let restored = Change { joining: Some(1), ..Change::refresh(1..=3) };
     let ended = change(&Dkls23, 2, &old, &restored, |round, wire| {
@@ -137,7 +137,7 @@ fn a_restored_signer_needs_the_same_setup_data_from_all_holders() {
     assert!(error.to_string().contains("participant 2 has another plan"), "{error}");
 }
 
-/// In the first run, holder 1 was restored. After a rollback, the same epoch is only a refresh.
+/// In the first run, participant 1 was restored. After a rollback, the same epoch is only a refresh.
 #[test]
 fn a_first_message_of_another_plan_blames_nobody() {
     let old = two_of_three(&Dkls23);
@@ -158,14 +158,14 @@ fn read<T: Serialize + DeserializeOwned>(wire: &Wire, sender: u16, receiver: u16
     decode(wire.private_messages[&receiver][&sender].expose(), sender).unwrap()
 }
 
-/// Lets holder 2 change the values in its private message to holder 1.
+/// Lets participant 2 change the values in its private message to participant 1.
 fn cheat<T: Serialize + DeserializeOwned>(wire: &mut Wire, alter: impl FnOnce(&mut T)) {
     let mut message: T = read(wire, 2, 1);
     alter(&mut message);
     wire.forge(2, 1, |bytes| *bytes = encode(&message).unwrap());
 }
 
-/// With as many holders as the threshold, any fragments lie on one polynomial. So only its value at
+/// With as many participants as the threshold, any fragments lie on one polynomial. So only its value at
 /// 0 shows the fault.
 #[test]
 fn a_refresh_cannot_change_the_key() {
@@ -183,8 +183,8 @@ fn a_refresh_cannot_leave_a_share_as_it_was() {
     let old = two_of_three(&Dkls23);
     let ended = change(&Dkls23, 2, &old, &Change::refresh(1..=3), |round, wire| {
         if round == 1 {
-            // Each polynomial is a line through 0, so holder 2 can halve its points to get those of
-            // holder 1.
+            // Each polynomial is a line through 0, so participant 2 can halve its points to get those of
+            // participant 1.
             let fragment = |sender| read::<Round1Message>(wire, sender, 2).fragment;
             let sum = (fragment(1) + fragment(3)) * Scalar::from(2_u64).invert().unwrap();
             cheat(wire, |message: &mut Round1Message| message.fragment = -sum);
@@ -203,7 +203,7 @@ fn a_copied_proof_ends_the_ceremony() {
         }
     });
     let error = ended[&1].as_ref().err().unwrap();
-    assert_eq!(*error, RoundError::Failed("two holders committed to the same proof".to_owned()));
+    assert_eq!(*error, RoundError::Failed("two participants committed to the same proof".to_owned()));
 }
 
 #[test]
@@ -226,7 +226,7 @@ fn a_proof_of_the_wrong_size_is_refused_without_a_panic() {
 }
 
 #[test]
-fn a_holder_that_leaves_out_its_proofs_is_named() {
+fn a_participant_that_leaves_out_its_proofs_is_named() {
     let ended = generate(&Dkls23, 2, 2, |round, wire| {
         if round == 3 {
             cheat(wire, |message: &mut Round3Message| message.multiplication.enc_proofs.clear());
@@ -235,7 +235,7 @@ fn a_holder_that_leaves_out_its_proofs_is_named() {
     assert!(matches!(ended[&1], Err(RoundError::Culprit { culprit: 2, .. })));
 }
 
-/// Holder 2 returns the set-up of holder 1 as its own.
+/// Participant 2 returns the set-up of participant 1 as its own.
 #[test]
 fn a_pairs_set_up_is_valid_in_one_direction_only() {
     let ended = generate(&Dkls23, 2, 2, |round, wire| {
@@ -272,7 +272,7 @@ fn signers_that_see_different_sessions_blame_nobody() {
     }
 }
 
-/// Signs after holder 1 has got another result of the ceremony than holder 2.
+/// Signs after participant 1 has got another result of the ceremony than participant 2.
 #[track_caller]
 fn fails_after_disagreement(alter: impl FnOnce(&mut Party)) {
     let mut shares = two_of_three(&Dkls23);
@@ -285,7 +285,7 @@ fn fails_after_disagreement(alter: impl FnOnce(&mut Party)) {
 }
 
 #[test]
-fn holders_with_different_chain_codes_blame_nobody() {
+fn participants_with_different_chain_codes_blame_nobody() {
     fails_after_disagreement(|party| party.derivation_data.chain_code[0] ^= 1);
 }
 
@@ -386,7 +386,7 @@ fn real_messages_decode() {
     assert!(decode::<Vec<TransmitPhase2to3<Secp256k1>>>(&samples.signing[1], 1).is_ok());
     assert!(decode::<(Party, PublicKeyPackage)>(&samples.share, 1).is_ok());
     let public = DklsPublic::from_bytes(&samples.public).unwrap();
-    assert_eq!((public.threshold(), public.holders()), (2, 2));
+    assert_eq!((public.threshold(), public.participants()), (2, 2));
     assert!(DklsPublic::from_bytes(&[samples.public.as_slice(), &[0]].concat()).is_err());
 }
 

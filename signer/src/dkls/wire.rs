@@ -35,11 +35,11 @@ pub(super) enum JoinerData {
     Nothing,
     /// A helper's term of the participant's share.
     Term(RepairTerm<Secp256k1>),
-    /// The participant has its scalar from a backup, and needs the data that all holders have.
+    /// The participant has its scalar from a backup, and needs the data that all participants have.
     Common(Common),
 }
 
-/// What all holders of an epoch have besides the public key package. None of it is secret.
+/// What all participants of an epoch have besides the public key package. None of it is secret.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Common {
     pub(super) session_id: Vec<u8>,

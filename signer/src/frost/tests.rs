@@ -238,7 +238,7 @@ fn bare_library(packages: &[KeyPackage], public: &[u8]) -> bool {
 fn an_old_share_is_useless_with_new_ones() {
     for (threshold, count) in SIZES {
         let before = successes(generate(&TAPROOT, threshold, count, honest));
-        // The last share was stolen, so the others refresh without its holder.
+        // The last share was stolen, so the others refresh without its participant.
         let after = changed(&TAPROOT, threshold, &before, &Change::refresh(1..count));
         check_same_key(&before, &after);
         let fresh: Vec<u16> = (1..threshold).collect();

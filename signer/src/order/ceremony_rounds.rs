@@ -58,7 +58,7 @@ pub(super) struct CeremonyTask {
     pub(super) protocol: &'static dyn ThresholdProtocol,
     /// The new share.
     pub(super) share_name: ShareName,
-    pub(super) holders: BTreeMap<u16, SignerId>,
+    pub(super) participants: BTreeMap<u16, SignerId>,
     /// The broadcasts of each round.
     pub(super) rounds: BTreeMap<u16, BTreeMap<SignerId, Bytes>>,
 }
@@ -67,7 +67,7 @@ impl CeremonyTask {
     pub(super) fn context(&self) -> SessionContext<'_> {
         let work = self.work;
         let protocol = self.protocol.protocol();
-        SessionContext { work, session: &NO_SESSION, protocol, holders: &self.holders }
+        SessionContext { work, session: &NO_SESSION, protocol, participants: &self.participants }
     }
 
     /// The session that the private messages of a round are encrypted for. After a rollback, the
@@ -81,7 +81,7 @@ impl CeremonyTask {
     /// The log's broadcasts of a round, or `None` if some are missing.
     fn broadcasts(&self, round: u16) -> Option<ByParticipant<Vec<u8>>> {
         let sent = self.rounds.get(&round)?;
-        self.holders
+        self.participants
             .iter()
             .map(|(number, signer)| Some((*number, sent.get(signer)?.0.clone())))
             .collect()
@@ -143,13 +143,13 @@ impl Signer {
             work: SessionPurpose::Ceremony { key },
             protocol,
             share_name: self.share_name(key, 1),
-            holders: (1..).zip(plan.participants.iter().copied()).collect(),
+            participants: (1..).zip(plan.participants.iter().copied()).collect(),
             rounds: ceremony.rounds.clone(),
         };
         let plan = CeremonyPlan {
             id: unique_session_id(task.work, &NO_SESSION),
             own_id,
-            participants: task.holders.keys().copied().collect(),
+            participants: task.participants.keys().copied().collect(),
             threshold: plan.threshold,
             joining: None,
             helpers: std::collections::BTreeSet::new(),
@@ -394,7 +394,7 @@ mod tests {
             work: SessionPurpose::Change { key: KeyId(Uuid::nil()), epoch: 2 },
             protocol: &Dkls23,
             share_name: name(1, 2),
-            holders: [(1, signer)].into(),
+            participants: [(1, signer)].into(),
             rounds: [(1, [(signer, Bytes(vec![broadcast]))].into())].into(),
         };
         // Round 1 is encrypted before its broadcasts are in the log.

@@ -1,6 +1,6 @@
-//! Changes the shares of a key, as the log shows approved. All future holders get new shares of the
+//! Changes the shares of a key, as the log shows approved. All future participants get new shares of the
 //! same key. A signer that joins has no share to begin with. Either helpers compute one for it,
-//! which are as many present holders as must sign, or officers have restored the secret scalar of a
+//! which are as many present participants as must sign, or officers have restored the secret scalar of a
 //! lost share from its backup. After a restart in the middle, the change must be retried as another
 //! epoch.
 
@@ -28,7 +28,7 @@ struct OwnChange {
     active: ActiveKey,
     change: ShareChange,
     /// This signer's number after the change.
-    holder: u16,
+    participant: u16,
 }
 
 impl OwnChange {
@@ -43,17 +43,17 @@ impl OwnChange {
         let helpers = request.helpers.iter().filter(|_| joining.is_some());
         CeremonyPlan {
             id: unique_session_id(self.work(), &NO_SESSION),
-            own_id: self.holder,
-            participants: self.change.holders.keys().copied().collect(),
+            own_id: self.participant,
+            participants: self.change.participants.keys().copied().collect(),
             threshold: self.active.plan.threshold,
             joining,
             helpers: helpers.filter_map(|helper| self.change.index_of(*helper)).collect(),
         }
     }
 
-    /// Whether this is the signer that joins. A holder that lost its share joins again, too.
+    /// Whether this is the signer that joins. A participant that lost its share joins again, too.
     fn joins(&self) -> bool {
-        self.change.request.joining.is_some_and(|joining| joining.index == self.holder)
+        self.change.request.joining.is_some_and(|joining| joining.index == self.participant)
     }
 }
 
@@ -72,7 +72,7 @@ impl Signer {
             work: own_change.work(),
             protocol,
             share_name: self.share_name(key, epoch),
-            holders: own_change.change.holders.clone(),
+            participants: own_change.change.participants.clone(),
             rounds: own_change.change.rounds.clone(),
         };
         let start = || self.start_change(&own_change, &task);
@@ -130,12 +130,12 @@ impl Signer {
         }
         let change = active.change_under_way(epoch).map_err(key_refusal)?;
         let log = state.governance.in_force()?.log;
-        strongroom_domain::check_trusted(state, change.holders.values())?;
+        strongroom_domain::check_trusted(state, change.participants.values())?;
         let position = follower.evidence().for_change(key, round);
         follower.require_recently_cosigned(position, state.overlap(key), self.now())?;
         match change.index_of(self.id) {
-            Some(holder) => {
-                Ok(OwnChange { log, active: active.clone(), change: change.clone(), holder })
+            Some(participant) => {
+                Ok(OwnChange { log, active: active.clone(), change: change.clone(), participant })
             }
             None => refuse(ErrorCode::SignerNotInSet, "this signer takes no part in that change"),
         }

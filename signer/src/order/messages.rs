@@ -23,8 +23,8 @@ pub(super) struct SessionContext<'a> {
     /// Chosen by the server for signing. A ceremony has its broadcasts of round 1 here.
     pub(super) session: &'a Bytes,
     pub(super) protocol: Protocol,
-    /// The holders of the key, by number.
-    pub(super) holders: &'a BTreeMap<u16, SignerId>,
+    /// The participants of the key, by number.
+    pub(super) participants: &'a BTreeMap<u16, SignerId>,
 }
 
 /// A unique id for a session. The first byte is different for each kind of work, so a
@@ -62,14 +62,14 @@ pub(super) fn unique_session_id(work: SessionPurpose, session: &Bytes) -> [u8; 3
 }
 
 impl SessionContext<'_> {
-    /// A signer's number, if it is a holder.
+    /// A signer's number, if it is a participant.
     pub(super) fn number(&self, signer: SignerId) -> Option<u16> {
-        self.holders.iter().find(|(_, holder)| **holder == signer).map(|(number, _)| *number)
+        self.participants.iter().find(|(_, participant)| **participant == signer).map(|(number, _)| *number)
     }
 
-    /// The holder with this number.
+    /// The participant with this number.
     pub(super) fn signer(&self, number: u16) -> Option<SignerId> {
-        self.holders.get(&number).copied()
+        self.participants.get(&number).copied()
     }
 
     fn purpose(&self) -> String {
@@ -101,7 +101,7 @@ impl Signer {
         let mut encrypted = Vec::with_capacity(messages.len());
         for (number, message) in messages {
             let Some(receiver) = context.signer(*number) else {
-                return refuse(ErrorCode::SignerProtocol, "a message's receiver is not a holder");
+                return refuse(ErrorCode::SignerProtocol, "a message's receiver is not a participant");
             };
             let binding = MessageContext {
                 protocol: &purpose,
@@ -118,7 +118,7 @@ impl Signer {
         Ok(encrypted)
     }
 
-    /// Decrypts the messages to this signer. Accepts at most one from each holder.
+    /// Decrypts the messages to this signer. Accepts at most one from each participant.
     pub(super) fn decrypt_messages(
         &self,
         context: &SessionContext<'_>,
@@ -130,7 +130,7 @@ impl Signer {
         for PrivateMessage { sender, receiver, ciphertext } in encrypted {
             let Some(number) = context.number(*sender).filter(|_| *receiver == self.id) else {
                 let reason =
-                    "a message's sender is not a holder, or this signer isn't its receiver";
+                    "a message's sender is not a participant, or this signer isn't its receiver";
                 return refuse(ErrorCode::SignerProtocol, reason);
             };
             let binding = MessageContext {

@@ -13,14 +13,14 @@ use super::{Signer, restoring::is_restored_to};
 use crate::follower::Follower;
 
 /// The epochs of shares that this signer should not have any more.
-fn unneeded_epochs(active: &ActiveKey, is_holder: bool, is_proven: bool) -> BTreeSet<u32> {
+fn unneeded_epochs(active: &ActiveKey, is_participant: bool, is_proven: bool) -> BTreeSet<u32> {
     let next = active.change.as_ref().map(|change| change.epoch);
     let epochs = (1..=active.epochs_asked).filter(|epoch| Some(*epoch) != next);
     // Previous shares stay until the new ones have proven that they can sign. They are not used,
     // but a quorum may want to return to them.
     let is_replaced =
         |epoch: &u32| *epoch != active.epoch && (is_proven || !active.former.contains_key(epoch));
-    epochs.filter(|epoch| !is_holder || is_replaced(epoch)).collect()
+    epochs.filter(|epoch| !is_participant || is_replaced(epoch)).collect()
 }
 
 impl Signer {
@@ -40,10 +40,10 @@ impl Signer {
             if !evidence.last_share_change(*key).is_some_and(is_cosigned) {
                 continue;
             }
-            let is_holder = active.index_of(self.id).is_some() || is_restored_to(active, self.id);
+            let is_participant = active.index_of(self.id).is_some() || is_restored_to(active, self.id);
             let is_proven = matches!(active.proof, PossessionStatus::Given { epoch } if epoch == active.epoch)
                 && evidence.last_proof_of_possession(*key).is_some_and(is_cosigned);
-            for epoch in unneeded_epochs(active, is_holder, is_proven) {
+            for epoch in unneeded_epochs(active, is_participant, is_proven) {
                 self.destroy_share(*key, epoch);
             }
         }

@@ -1,4 +1,4 @@
-//! Restoring a share from officers' shards. Until a change has given all holders new shares, this
+//! Restoring a share from officers' shards. Until a change has given all participants new shares, this
 //! signer doesn't sign with it, because it may have forgotten its abstentions with its disk.
 
 use strongroom_domain::{SignerId, key::ActiveKey};

@@ -1,4 +1,4 @@
-//! In a signing session, as many holders of a threshold key as must sign exchange messages in
+//! In a signing session, as many participants of a threshold key as must sign exchange messages in
 //! rounds, for an attempt or a proof. An attempt is checked and recorded in the signing history on disk before
 //! round 1 is answered, and checked again in each later round. A session exists only in memory and
 //! starts once, so no nonce is used twice.
@@ -137,7 +137,7 @@ fn context<'a>(
     session: &'a Bytes,
     active: &'a ActiveKey,
 ) -> SessionContext<'a> {
-    SessionContext { work, session, protocol: active.plan.protocol, holders: &active.holders }
+    SessionContext { work, session, protocol: active.plan.protocol, participants: &active.participants }
 }
 
 impl Signer {
@@ -289,7 +289,7 @@ impl Signer {
         let check_lock = Arc::clone(self.sessions().check_locks.entry(key).or_default());
         let _turn =
             has_private_messages.then(|| check_lock.lock().unwrap_or_else(PoisonError::into_inner));
-        // A holder may have been banned since the session began.
+        // A participant may have been banned since the session began.
         self.signing_history.require_unbanned(key, epoch, &waiting.signers)?;
         let (broadcasts, private_messages) = match self.session_messages(&waiting, messages) {
             Ok(received) => received,
@@ -327,11 +327,11 @@ impl Signer {
         }
     }
 
-    /// Bans a holder that is proven to have cheated. The ban is on disk before the server hears of
+    /// Bans a participant that is proven to have cheated. The ban is on disk before the server hears of
     /// it, because the server could keep it out of the log and begin further sessions.
     fn ban_culprit(&self, error: SignerRequestError, key: KeyId, epoch: u32) -> SignerRequestError {
-        let SignerRequestError::Corrupt(_, Some(holder)) = &error else { return error };
-        match self.signing_history.ban(BannedParticipant { key, epoch, holder: *holder }) {
+        let SignerRequestError::Corrupt(_, Some(participant)) = &error else { return error };
+        match self.signing_history.ban(BannedParticipant { key, epoch, participant: *participant }) {
             Ok(()) => error,
             Err(failed) => failed.into(),
         }
@@ -350,7 +350,7 @@ impl Signer {
         let sent = messages.broadcasts.iter().filter(|_| !expected.broadcasts.is_empty());
         for SignerBroadcast { signer, message } in sent {
             let Some(number) = context.number(*signer) else {
-                return refuse(ErrorCode::SignerProtocol, "a message's sender is not a holder");
+                return refuse(ErrorCode::SignerProtocol, "a message's sender is not a participant");
             };
             if broadcasts.insert(number, message.0.clone()).is_some() {
                 return refuse(ErrorCode::SignerProtocol, "a signer sent two messages");

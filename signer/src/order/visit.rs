@@ -303,7 +303,7 @@ fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
     let votes = proposal.and_then(|proposal| proposal.votes());
     let (about, approvers) = votes.map_or_else(
         || {
-            // A key can get an offline holder while one of its batches is under way.
+            // A key can get an offline participant while one of its batches is under way.
             if request.is_batch() {
                 return (describe_batch(state, request), "the quorum of each".to_owned());
             }

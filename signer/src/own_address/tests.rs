@@ -40,7 +40,7 @@ fn active(key: &str) -> ActiveKey {
         change: None,
         backups: BTreeMap::new(),
         drilled: BTreeMap::new(),
-        holders: BTreeMap::new(),
+        participants: BTreeMap::new(),
         cosigners: Vec::new(),
         expressions: BTreeMap::new(),
         parts: BTreeMap::new(),

@@ -46,7 +46,7 @@ pub enum JournalRecord {
     RolledBack(LogRolledBack),
     /// When an entry that starts a waiting time arrived.
     Arrived(Arrival),
-    /// A holder cheated. This signer doesn't use these shares with it any more.
+    /// A participant cheated. This signer doesn't use these shares with it any more.
     Banned(BannedParticipant),
     /// When entries had arrived at the latest. Written before the head that it is about.
     Marked(ArrivalMark),

@@ -167,7 +167,7 @@ fn a_compacted_journal_still_has_every_attempt_and_promise() {
     }
     signing_history.abstain(given_up).unwrap();
     let banned =
-        BannedParticipant { key: KeyId(Uuid::nil()), epoch: 1, holder: SignerId(Uuid::nil()) };
+        BannedParticipant { key: KeyId(Uuid::nil()), epoch: 1, participant: SignerId(Uuid::nil()) };
     signing_history.ban(banned).unwrap();
     let cosigned = CosignedTree { origin: "log".to_owned(), size: 50, root: Digest([5; 32]) };
     signing_history.cosign(&mut signing_history.cosigned(), cosigned.clone(), head(51)).unwrap();
@@ -181,7 +181,7 @@ fn a_compacted_journal_still_has_every_attempt_and_promise() {
     let signing_history = open(&path);
     assert_eq!(refusal(&signing_history, &attempt(1, 2, 8, 10)), ErrorCode::SignerAttemptConflict);
     assert_eq!(refusal(&signing_history, &attempt(2, 1, 8, 10)), ErrorCode::SignerAttemptConflict);
-    assert!(signing_history.require_unbanned(banned.key, 1, [&banned.holder]).is_err());
+    assert!(signing_history.require_unbanned(banned.key, 1, [&banned.participant]).is_err());
     assert_eq!(signing_history.cosigned().as_ref(), Some(&cosigned));
     assert_eq!(signing_history.acknowledged(), head(51));
 }
@@ -276,18 +276,18 @@ fn a_cheating_signer_stays_banned_until_the_shares_change() {
     let key = KeyId(Uuid::from_u128(1));
     let cheat = SignerId(Uuid::from_u128(2));
     let other = SignerId(Uuid::from_u128(3));
-    let holders = [other, cheat];
+    let participants = [other, cheat];
     let signing_history = SigningHistory::open(&path).unwrap();
-    assert_eq!(signing_history.require_unbanned(key, 1, &holders), Ok(()));
-    signing_history.ban(BannedParticipant { key, epoch: 1, holder: cheat }).unwrap();
+    assert_eq!(signing_history.require_unbanned(key, 1, &participants), Ok(()));
+    signing_history.ban(BannedParticipant { key, epoch: 1, participant: cheat }).unwrap();
     drop(signing_history);
     // The process is killed before the server hears of the ban.
     let signing_history = SigningHistory::open(&path).unwrap();
-    let refused = signing_history.require_unbanned(key, 1, &holders).unwrap_err();
+    let refused = signing_history.require_unbanned(key, 1, &participants).unwrap_err();
     assert_eq!(refused.rule, ErrorCode::SignerQuarantined);
     assert_eq!(signing_history.require_unbanned(key, 1, &[other]), Ok(()));
-    assert_eq!(signing_history.require_unbanned(key, 2, &holders), Ok(()), "new shares");
-    assert_eq!(signing_history.require_unbanned(KeyId(Uuid::nil()), 1, &holders), Ok(()));
+    assert_eq!(signing_history.require_unbanned(key, 2, &participants), Ok(()), "new shares");
+    assert_eq!(signing_history.require_unbanned(KeyId(Uuid::nil()), 1, &participants), Ok(()));
 }
 
 #[test]

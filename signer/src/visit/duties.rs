@@ -2,7 +2,7 @@
 //! the log. An offline signer carries them out during a visit.
 //!
 //! Its keys are either in an HSM as a whole, or for multisig wallets. MPC keys have no
-//! offline holders, because their signatures take several rounds, and so several visits.
+//! offline participants, because their signatures take several rounds, and so several visits.
 
 use strongroom_domain::{
     Bytes, KeyId, SignerId, State, Timestamp, TransferId, check_trusted,
@@ -67,7 +67,7 @@ fn ceremony_orders(key: KeyId, ceremony: &Ceremony, me: SignerId) -> Vec<SignerR
                 .into_iter()
                 .collect()
         }
-        // They have no offline holders.
+        // They have no offline participants.
         KeyScheme::Threshold => Vec::new(),
     }
 }

@@ -122,16 +122,16 @@ impl Heist {
         }
     }
 
-    /// Chooses two holders of the key. An attacker who has a signer mostly needs only one other.
+    /// Chooses two participants of the key. An attacker who has a signer mostly needs only one other.
     fn choose_signers(&mut self) -> Vec<SignerId> {
         let audience = self.audience();
-        let mut holders = [0, 1, 2];
-        holders.shuffle(&mut self.random);
+        let mut participants = [0, 1, 2];
+        participants.shuffle(&mut self.random);
         let prefers_stolen = !self.one_in(4);
-        holders.sort_by_key(|signer| {
+        participants.sort_by_key(|signer| {
             (!audience.contains(signer), !(prefers_stolen && self.is_stolen(*signer)))
         });
-        holders[..2].iter().map(|signer| self.cast.signers[*signer]).collect()
+        participants[..2].iter().map(|signer| self.cast.signers[*signer]).collect()
     }
 
     /// Forms a batch, and authorizes its first attempt.

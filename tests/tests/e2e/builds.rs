@@ -42,7 +42,7 @@ fn a_signer_with_another_build_works_once_it_is_admitted() {
     let ids: Vec<_> = strongroom.signers.iter().map(|signer| signer.id.clone()).collect();
     admit(&strongroom, &json!({&old: "release 1"}));
 
-    // The server would otherwise choose the first two holders.
+    // The server would otherwise choose the first two participants.
     update(&mut strongroom, 0, &new_file);
     let alerts = wait_for_alerts(&strongroom, 1).to_string();
     assert!(alerts.contains(&ids[0]) && alerts.contains(&new), "{alerts}");
@@ -52,7 +52,7 @@ fn a_signer_with_another_build_works_once_it_is_admitted() {
     let refused = strongroom.desk.initiator().post("/keys", &key);
     assert_eq!(refused.refused(), "build-not-admitted");
 
-    // Now only one of the three holders is left, so a payment waits for the quorum.
+    // Now only one of the three participants is left, so a payment waits for the quorum.
     update(&mut strongroom, 1, &new_file);
     wait_for_alerts(&strongroom, 2);
     let transfer = strongroom.desk.start_withdrawal(&payment);

@@ -359,7 +359,7 @@ fn a_server_killed_at_any_step_pays_once_on_starknet() {
 fn each_signer_is_killed_while_it_signs(network: Network, signers: &[usize]) {
     let mut walk = CrashWalk::start(network, signers.len() * 2);
     for signer in signers {
-        // With one of three holders away, both others must sign. The HSM's signer signs alone.
+        // With one of three participants away, both others must sign. The HSM's signer signs alone.
         let other = (signers.len() > 1).then(|| (signer + 1) % signers.len());
         let away = |walk: &mut CrashWalk| {
             if let Some(gone) = other {
@@ -393,7 +393,7 @@ fn each_signer_is_killed_while_it_signs(network: Network, signers: &[usize]) {
 }
 
 #[test]
-fn a_holder_killed_while_it_signs_signs_nothing_twice() {
+fn a_participant_killed_while_it_signs_signs_nothing_twice() {
     each_signer_is_killed_while_it_signs(Network::LITECOIN_REGTEST, &[0, 1, 2]);
 }
 

@@ -40,10 +40,10 @@ fn backed_up(strongroom: &Deployment, signer: usize, key: &str) -> String {
 #[test]
 fn an_ed25519_mpc_key_outlives_a_signer() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let holders: Vec<_> = strongroom.desk.signers.iter().take(3).cloned().collect();
+    let participants: Vec<_> = strongroom.desk.signers.iter().take(3).cloned().collect();
     let client = strongroom.desk.initiator();
     let request =
-        json!({"protocol": "frost-ed25519/1", "threshold": 2, "participants": holders.clone()});
+        json!({"protocol": "frost-ed25519/1", "threshold": 2, "participants": participants.clone()});
     let answer = client.post("/keys", &request).ok();
     strongroom.desk.approve(&text(&answer, "proposal"));
     let path = format!("/keys/{}", text(&answer, "key"));
@@ -68,11 +68,11 @@ fn an_ed25519_mpc_key_outlives_a_signer() {
     };
     let refreshed = change(&strongroom, &json!({}), 2);
     assert_eq!(text(&refreshed, "public_key"), public);
-    // The first signer is lost, and the fourth gets a share from the others. Two of the old holders
+    // The first signer is lost, and the fourth gets a share from the others. Two of the old participants
     // then prove that the key still signs.
     strongroom.signers[0].kill();
     let joins = strongroom.desk.signers[3].clone();
-    let replaced = change(&strongroom, &json!({"dropped": [holders[0]], "joining": joins}), 3);
+    let replaced = change(&strongroom, &json!({"dropped": [participants[0]], "joining": joins}), 3);
     assert_eq!(text(&replaced, "public_key"), public);
     strongroom.signers[0].start();
 
@@ -82,7 +82,7 @@ fn an_ed25519_mpc_key_outlives_a_signer() {
     strongroom.signers[1].stop();
     std::fs::remove_file(strongroom.signers[1].data.join(format!("share-{key}-3.sealed"))).unwrap();
     strongroom.signers[1].start();
-    let lost = holders[1].clone();
+    let lost = participants[1].clone();
     let request = json!({"dropped": [lost.clone()], "joining": lost, "restore": true});
     strongroom.desk.post_and_approve(&format!("{path}/changes"), &request);
     strongroom.desk.initiator().wait(&path, TIMEOUT, |key| {

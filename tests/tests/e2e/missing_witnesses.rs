@@ -1,4 +1,4 @@
-//! Missing witnesses. With too few of them, nothing is signed even if enough holders are there.
+//! Missing witnesses. With too few of them, nothing is signed even if enough participants are there.
 //! Everything else continues, and the server says what is missing. A witness that is lost for good
 //! can be replaced.
 //!
@@ -17,7 +17,7 @@ fn with_too_few_witnesses_only_signing_stops() {
     let destination = strongroom.allowlisted_address(network);
     let custody = strongroom.desk.custody(network);
     let (deposit, amount, max_fee) = amounts(network);
-    // Two of the four witnesses are left, and they include two of the key's three holders.
+    // Two of the four witnesses are left, and they include two of the key's three participants.
     for gone in [0, 3] {
         strongroom.signers[gone].kill();
     }

@@ -168,7 +168,7 @@ fn a_restored_log_is_refused_until_a_signers_copy_completes_it() {
     strongroom.audit_and_stop();
 }
 
-/// Waits until two of the key's three holders have refused because they recorded another
+/// Waits until two of the key's three participants have refused because they recorded another
 /// attempt.
 fn is_refused_as_conflict(strongroom: &Deployment) {
     let has_refused = |signer: &SignerProcess| {

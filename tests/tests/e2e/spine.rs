@@ -49,7 +49,7 @@ fn canaries(strongroom: &Deployment) -> Vec<Canary> {
 /// A decrypted key share.
 pub(crate) struct Opened {
     pub(crate) file: PathBuf,
-    pub(crate) holder: u16,
+    pub(crate) participant: u16,
     pub(crate) share: Vec<u8>,
 }
 
@@ -70,18 +70,18 @@ pub(crate) fn shares(signer: &SignerProcess) -> Vec<Opened> {
             signer.id
         );
         let opened = sealer.open_file(&path, &context).unwrap();
-        // FROST's package contains the holder's identifier as a scalar, the share, and the share's
+        // FROST's package contains the participant's identifier as a scalar, the share, and the share's
         // public key.
         let bytes = opened.expose();
-        let mut holder = [0; 32];
-        holder[30..].copy_from_slice(&bytes[..2]);
-        let at = bytes.windows(32).position(|window| window == holder).unwrap() + 32;
+        let mut participant = [0; 32];
+        participant[30..].copy_from_slice(&bytes[..2]);
+        let at = bytes.windows(32).position(|window| window == participant).unwrap() + 32;
         let share = &bytes[at..at + 32];
         let secret = k256::SecretKey::from_slice(share).unwrap();
         let public = secret.public_key().to_encoded_point(true);
         assert_eq!(bytes[at + 32..at + 65], *public.as_bytes(), "the share is somewhere else");
         let number = u16::from_be_bytes([bytes[0], bytes[1]]);
-        shares.push(Opened { file: path, holder: number, share: share.to_vec() });
+        shares.push(Opened { file: path, participant: number, share: share.to_vec() });
     }
     shares
 }
@@ -228,7 +228,7 @@ fn one_withdrawal_on_each_chain_from_request_to_proof() {
     }
     strongroom.audit();
     let canaries = canaries(&strongroom);
-    // Three holders of a key on each network of Bitcoin's family, each share as bytes and as hex.
+    // Three participants of a key on each network of Bitcoin's family, each share as bytes and as hex.
     let shares = canaries.iter().filter(|(source, _)| source.contains("/share-")).count();
     assert_eq!(shares, (networks.len() - 1) * 3 * 2);
     assert_no_secret_in_files(&strongroom, &canaries);

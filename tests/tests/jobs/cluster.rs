@@ -112,7 +112,7 @@ impl SignerCluster {
             bus: bus.clone(),
             signers: signers.clone(),
             checkpoints: checkpoints.clone(),
-            holder_timeout: Duration::from_mins(15),
+            participant_timeout: Duration::from_mins(15),
         });
         worker.start(Proofs {
             bus: bus.clone(),
@@ -179,7 +179,7 @@ impl SignerCluster {
     }
 }
 
-/// The epoch of the shares with which the key's holders have proven last that they can sign.
+/// The epoch of the shares with which the key's participants have proven last that they can sign.
 pub(crate) fn proven_epoch(bus: &Bus, key: KeyId) -> Option<u32> {
     bus.read(|state| match state.keys.get(&key)?.active().ok()?.proof {
         PossessionStatus::Given { epoch } => Some(epoch),

@@ -27,11 +27,11 @@ pub(crate) struct CosignedCheckpoints {
 impl Scenario for CosignedCheckpoints {
     async fn prepare(log: &FaultyLog) -> Self {
         let cluster = SignerCluster::new(log).await;
-        let holders = cluster.signers();
+        let participants = cluster.signers();
         let expires_at = clock().plus_seconds(3_600);
         let protocol = Protocol::FrostSecp256k1Tr;
         // Nobody approves the key, so the signer refuses to use it.
-        let (key, _) = cluster.bus.propose_key(protocol, holders, expires_at).await;
+        let (key, _) = cluster.bus.propose_key(protocol, participants, expires_at).await;
         Self { cluster, key, connections: Mutex::default() }
     }
 

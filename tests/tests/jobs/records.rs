@@ -47,9 +47,9 @@ pub(crate) async fn initialize(log: &FaultyLog) -> Bus {
 async fn propose(bus: &Bus, seconds: [u64; 2]) {
     let protocol = Protocol::FrostSecp256k1Tr;
     for seconds in seconds {
-        let holders = participants(protocol);
+        let signers = participants(protocol);
         let expires_at = clock().plus_seconds(seconds);
-        bus.propose_key(protocol, holders, expires_at).await;
+        bus.propose_key(protocol, signers, expires_at).await;
     }
 }
 

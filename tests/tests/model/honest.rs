@@ -29,7 +29,7 @@ const MAX_TRIES: u8 = 2;
 pub(crate) struct Moment {
     pub(crate) log: LogId,
     pub(crate) tick: u8,
-    pub(crate) holders: [SignerDisk; SIGNERS as usize],
+    pub(crate) participants: [SignerDisk; SIGNERS as usize],
     /// Signers that are running and can be reached.
     pub(crate) up: Set,
     /// How often in a row the attempt's signers have failed. The server forgets it in a crash
@@ -117,7 +117,7 @@ impl Moment {
         Self {
             log: 0,
             tick: 0,
-            holders: Default::default(),
+            participants: Default::default(),
             up: 0b111,
             tries: 0,
             pool: 0,
@@ -134,7 +134,7 @@ impl Moment {
     /// A running signer stops, or a stopped one starts from its disk.
     pub(crate) fn toggle(&self, signer: u8, flaw: Option<Flaw>) -> Self {
         let mut next = Self { up: self.up ^ bit(signer), ..self.clone() };
-        next.holders[usize::from(signer)].restart(flaw);
+        next.participants[usize::from(signer)].restart(flaw);
         next
     }
 
@@ -266,28 +266,28 @@ impl Honest {
 
     /// What a signer with the whole log does with an order to sign.
     fn order(&self, moment: &mut Moment, log: &Log, signer: u8) -> Result<(), SignerFailure> {
-        let holder = &mut moment.holders[usize::from(signer)];
+        let participant = &mut moment.participants[usize::from(signer)];
         let ground = log
             .grounds
             .iter()
             .find(|ground| ground.transfer == ONLY_TRANSFER && ground.until.is_none());
         let refused =
             |refusal| signer_failure(cast::signer(signer), SignerResponse::Refused(refusal));
-        let allows = |ground: &&Ground| ground.allows(moment.tick, holder.is_in_time(ground));
+        let allows = |ground: &&Ground| ground.allows(moment.tick, participant.is_in_time(ground));
         let Some(ground) = ground.filter(allows) else {
             let refusal = log.refusal(ONLY_TRANSFER, time(moment.tick));
             return Err(refused(
                 refusal.unwrap_or_else(|| Refusal::new(ErrorCode::SignerExpired, "it is over")),
             ));
         };
-        if !holder.signs(signer, ground, moment.tick, self.flaw) {
+        if !participant.signs(signer, ground, moment.tick, self.flaw) {
             let reason = "it abstained, or another attempt is in the signing history";
             return Err(refused(Refusal::new(ErrorCode::SignerAttemptConflict, reason)));
         }
-        moment.unfounded |= !ground.stands(moment.tick, holder.is_in_time(ground));
-        holder.record_signing(log, ground);
+        moment.unfounded |= !ground.stands(moment.tick, participant.is_in_time(ground));
+        participant.record_signing(log, ground);
         // The signer has read the whole log whenever it acts, so its position doesn't matter.
-        holder.read = 0;
+        participant.read = 0;
         Ok(())
     }
 
@@ -332,7 +332,7 @@ impl Honest {
         let mut turns = SignerSelection::default();
         turns.failed(&current, &ids(suspects));
         let next = next_attempt(FailedSigning {
-            holders: &list(0b111),
+            participants: &list(0b111),
             threshold: 2,
             current: &current,
             refused: &ids(life.refused),
@@ -361,11 +361,11 @@ impl Honest {
         let named = named(log.state(), ONLY_TRANSFER);
         let mut abstained = 0;
         for signer in members(named & moment.up) {
-            let holder = &mut moment.holders[usize::from(signer)];
-            if holder.abstains(&log, ONLY_TRANSFER, self.flaw) {
+            let participant = &mut moment.participants[usize::from(signer)];
+            if participant.abstains(&log, ONLY_TRANSFER, self.flaw) {
                 abstained |= bit(signer);
             }
-            holder.read = 0;
+            participant.read = 0;
         }
         let next = match self.flaw {
             Some(Flaw::NeverGivesUp) => None,
@@ -426,7 +426,7 @@ impl Honest {
             Some(TransferEnd::Confirmed) => has(moment.mined, 0),
             Some(TransferEnd::Abandoned) => has(moment.mined, CANCELLATION),
             Some(TransferEnd::Failed | TransferEnd::CalledOff) => {
-                let given = moment.holders.iter().filter(|holder| holder.holds(0)).count();
+                let given = moment.participants.iter().filter(|participant| participant.holds(0)).count();
                 moment.pool == 0 && moment.mined == 0 && given < 2
             }
             None => true,

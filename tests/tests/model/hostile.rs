@@ -34,7 +34,7 @@ pub(crate) struct Hostile {
 pub(crate) struct Moment {
     log: LogId,
     tick: u8,
-    holders: [SignerDisk; SIGNERS as usize],
+    participants: [SignerDisk; SIGNERS as usize],
     /// By transaction: the signers that have given their partial signature.
     parts: [Set; transaction::ALL.len()],
     /// By transfer: the signers that have abstained.
@@ -72,8 +72,8 @@ pub(crate) enum Step {
 }
 
 impl Moment {
-    fn holder(&self, signer: u8) -> &SignerDisk {
-        &self.holders[usize::from(signer)]
+    fn participant(&self, signer: u8) -> &SignerDisk {
+        &self.participants[usize::from(signer)]
     }
 
     fn is_complete(&self, tx: TxId) -> bool {
@@ -103,9 +103,9 @@ impl Hostile {
     fn sign(&self, moment: &Moment, signer: u8, ground: &Ground) -> Moment {
         let log = self.logs.get(moment.log);
         let mut next = moment.clone();
-        let holder = &mut next.holders[usize::from(signer)];
-        next.unfounded |= !ground.stands(moment.tick, holder.is_in_time(ground));
-        holder.record_signing(&log, ground);
+        let participant = &mut next.participants[usize::from(signer)];
+        next.unfounded |= !ground.stands(moment.tick, participant.is_in_time(ground));
+        participant.record_signing(&log, ground);
         next.parts[usize::from(ground.tx)] |= bit(signer);
         next
     }
@@ -118,16 +118,16 @@ impl Hostile {
         let mut next = moment.clone();
         let flaw = self.flaw_of(signer);
         let abstained = &mut next.abstained[usize::from(transfer)];
-        let holder = &mut next.holders[usize::from(signer)];
+        let participant = &mut next.participants[usize::from(signer)];
         let is_new =
-            !has(*abstained, signer) && holder.abstains(&self.logs.get(moment.log), transfer, flaw);
+            !has(*abstained, signer) && participant.abstains(&self.logs.get(moment.log), transfer, flaw);
         *abstained |= bit(signer);
         is_new.then_some(next)
     }
 
     fn restart(&self, moment: &Moment, signer: u8) -> Moment {
         let mut next = moment.clone();
-        next.holders[usize::from(signer)].restart(self.flaw);
+        next.participants[usize::from(signer)].restart(self.flaw);
         next
     }
 
@@ -170,7 +170,7 @@ impl Model for Hostile {
         vec![Moment {
             log: 0,
             tick: 0,
-            holders: Default::default(),
+            participants: Default::default(),
             parts: Default::default(),
             abstained: Default::default(),
             mined: 0,
@@ -192,7 +192,7 @@ impl Model for Hostile {
         for signer in 0..SIGNERS {
             for (number, ground) in log.grounds.iter().enumerate() {
                 let flaw = self.flaw_of(signer);
-                if moment.holder(signer).signs(signer, ground, moment.tick, flaw) {
+                if moment.participant(signer).signs(signer, ground, moment.tick, flaw) {
                     steps.push(Step::Sign { signer, ground: number });
                 }
             }

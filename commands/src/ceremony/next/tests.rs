@@ -41,7 +41,7 @@ fn every_state_of_a_key_has_its_step() {
     let active = || ActiveKey {
         plan: frost(),
         epoch: 1,
-        holders: BTreeMap::from([(1, A), (2, B)]),
+        participants: BTreeMap::from([(1, A), (2, B)]),
         former: BTreeMap::new(),
         epochs_asked: 1,
         change: None,

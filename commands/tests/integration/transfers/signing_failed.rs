@@ -1,6 +1,6 @@
 //! After signers failed, `next_attempt` decides whether the same ones are asked again, others, or nobody. These tests
-//! try every set of holders that refused, can't be reached or failed. They do so for a key with shares, for one in a
-//! single HSM, and for a pool, in which each holder has the whole key.
+//! try every set of participants that refused, can't be reached or failed. They do so for a key with shares, for one in a
+//! single HSM, and for a pool, in which each participant has the whole key.
 
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_commands::signers::SignerSelection;
@@ -15,7 +15,7 @@ use uuid::Uuid;
 const A: SignerId = SignerId(Uuid::from_u128(1));
 const B: SignerId = SignerId(Uuid::from_u128(2));
 const C: SignerId = SignerId(Uuid::from_u128(3));
-const HOLDERS: [SignerId; 3] = [A, B, C];
+const PARTICIPANTS: [SignerId; 3] = [A, B, C];
 
 #[test]
 fn a_refusal_is_recorded_unless_temporary_or_about_the_log() {
@@ -93,36 +93,36 @@ fn only_a_named_culprit_counts_as_proof_of_cheating() {
 
 fn subsets() -> impl Iterator<Item = BTreeSet<SignerId>> {
     (0..8_u8).map(|bits| {
-        let holders = HOLDERS.iter().enumerate();
-        holders.filter(|(place, _)| bits & (1 << place) != 0).map(|(_, id)| *id).collect()
+        let participants = PARTICIPANTS.iter().enumerate();
+        participants.filter(|(place, _)| bits & (1 << place) != 0).map(|(_, id)| *id).collect()
     })
 }
 
 /// The signers that can't be reached, and why.
 fn unable_signers(reachable: &BTreeSet<SignerId>) -> BTreeMap<SignerId, String> {
-    let away = HOLDERS.into_iter().filter(|id| !reachable.contains(id));
+    let away = PARTICIPANTS.into_iter().filter(|id| !reachable.contains(id));
     away.map(|id| (id, "connection refused".to_owned())).collect()
 }
 
 /// Calls `check` for every failure that a 2-of-3 key, an HSM's key and a pool can meet.
 fn each_failure(check: impl Fn(FailedSigning<'_>, NextAttempt)) {
     let sets: Vec<_> = subsets().collect();
-    for (holders, threshold, current) in [
-        (&HOLDERS[..], 2, &[A, B][..]),
-        (&HOLDERS[..], 2, &[A, C][..]),
+    for (participants, threshold, current) in [
+        (&PARTICIPANTS[..], 2, &[A, B][..]),
+        (&PARTICIPANTS[..], 2, &[A, C][..]),
         (&[A][..], 1, &[A][..]),
-        (&HOLDERS[..], 1, &[B][..]),
+        (&PARTICIPANTS[..], 1, &[B][..]),
     ] {
         for refused in &sets {
             for unable_signers in sets.iter().map(unable_signers) {
                 for failed in &sets {
                     let mut turns = SignerSelection::default();
                     turns.failed(current, failed);
-                    let next = turns.choose(&able(holders, refused, &unable_signers), threshold);
+                    let next = turns.choose(&able(participants, refused, &unable_signers), threshold);
                     for (failures, has_expired) in [(1, false), (2, false), (9, false), (9, true)] {
                         let next = next.as_deref();
                         let failed = FailedSigning {
-                            holders,
+                            participants,
                             threshold,
                             current,
                             refused,
@@ -140,19 +140,19 @@ fn each_failure(check: impl Fn(FailedSigning<'_>, NextAttempt)) {
 }
 
 fn able(
-    holders: &[SignerId],
+    participants: &[SignerId],
     refused: &BTreeSet<SignerId>,
     unable_signers: &BTreeMap<SignerId, String>,
 ) -> Vec<SignerId> {
     let able = |id: &&SignerId| !unable_signers.contains_key(*id) && !refused.contains(*id);
-    holders.iter().filter(able).copied().collect()
+    participants.iter().filter(able).copied().collect()
 }
 
 #[test]
-fn a_transfer_is_given_up_only_if_too_few_holders_will_sign_it() {
+fn a_transfer_is_given_up_only_if_too_few_participants_will_sign_it() {
     each_failure(|signing, next| {
-        let willing = signing.holders.iter().filter(|id| !signing.refused.contains(id)).count();
-        let able = able(signing.holders, signing.refused, signing.unable_signers).len();
+        let willing = signing.participants.iter().filter(|id| !signing.refused.contains(id)).count();
+        let able = able(signing.participants, signing.refused, signing.unable_signers).len();
         let hopeless =
             willing < signing.threshold || (signing.has_expired && able < signing.threshold);
         assert_eq!(matches!(next, NextAttempt::Fail(_)), hopeless, "{signing:?}: {next:?}");
@@ -164,7 +164,7 @@ fn a_further_attempt_names_other_signers_who_can_and_will() {
     each_failure(|signing, next| {
         if let NextAttempt::Authorize(signers) = &next {
             assert_eq!(signers.len(), signing.threshold, "{signing:?}");
-            let able = able(signing.holders, signing.refused, signing.unable_signers);
+            let able = able(signing.participants, signing.refused, signing.unable_signers);
             assert!(signers.iter().all(|id| able.contains(id)), "{signing:?}: {signers:?}");
             assert_ne!(signers, signing.current, "{signing:?}");
         }
@@ -175,7 +175,7 @@ fn a_further_attempt_names_other_signers_who_can_and_will() {
 fn no_signer_that_refused_or_is_unreachable_is_asked_again() {
     each_failure(|signing, next| {
         if next == NextAttempt::Repeat {
-            let able = able(signing.holders, signing.refused, signing.unable_signers);
+            let able = able(signing.participants, signing.refused, signing.unable_signers);
             assert!(signing.current.iter().all(|id| able.contains(id)), "{signing:?}");
         }
     });
@@ -188,7 +188,7 @@ fn failed<'a>(
     next: Option<&'a [SignerId]>,
 ) -> FailedSigning<'a> {
     FailedSigning {
-        holders: &HOLDERS,
+        participants: &PARTICIPANTS,
         threshold: 2,
         current: &[A, B],
         refused,

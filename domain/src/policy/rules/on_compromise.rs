@@ -1,4 +1,4 @@
-//! Decides what follows if a holder of a wallet's key can't be trusted any more. No payment is judged by
+//! Decides what follows if a participant of a wallet's key can't be trusted any more. No payment is judged by
 //! this.
 
 use super::prelude::*;
@@ -28,7 +28,7 @@ impl RuleKind for Compromise {
             OnCompromise::Refresh => "the others may go on with new shares",
             OnCompromise::Rotate => "everything goes to another key",
         };
-        phrase!("once a holder of its wallet's key is not trusted, {}", consequence)
+        phrase!("once a participant of its wallet's key is not trusted, {}", consequence)
     }
 
     fn check(&self, _: &Policy, scope: &Scope) -> Result<(), Refusal> {
@@ -56,7 +56,7 @@ impl RuleParameters for Compromise {
 }
 
 impl Policy {
-    /// Returns what follows if a holder of a wallet's key can't be trusted any more, and the rule
+    /// Returns what follows if a participant of a wallet's key can't be trusted any more, and the rule
     /// that says so. If several rules apply, a rotation wins. Without a rule, users can choose.
     pub fn on_compromise(
         &self,

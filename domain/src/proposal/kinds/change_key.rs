@@ -32,8 +32,8 @@ impl ProposalAction for KeyChange {
             message = message
                 .field("Protocol:", active.plan.protocol.name())
                 .field("Public key:", &active.public_key)
-                .field("To sign:", phrase!("{} holders, as before", active.plan.threshold))
-                .and(list_holders(names, active, self));
+                .field("To sign:", phrase!("{} participants, as before", active.plan.threshold))
+                .and(list_participants(names, active, self));
         }
         message.field(
             "Old shares:",
@@ -43,16 +43,16 @@ impl ProposalAction for KeyChange {
 }
 
 /// Lists who stays, who goes and who joins.
-fn list_holders(names: Names<'_>, active: &ActiveKey, change: &KeyChange) -> Message {
+fn list_participants(names: Names<'_>, active: &ActiveKey, change: &KeyChange) -> Message {
     let KeyChange { key: _, dropped, joining, helpers } = change;
     let signer = |id: &SignerId| phrase!("signer {}", names.id(LabelTarget::Signer(*id)));
-    let staying = active.holders.values().filter(|holder| !dropped.contains(holder));
+    let staying = active.participants.values().filter(|participant| !dropped.contains(participant));
     let message = Message::default()
         .fields("Stays:", staying.map(signer))
         .fields("No longer:", dropped.iter().map(signer))
         .fields("Helps:", helpers.iter().map(signer));
     let Some(Joining { signer: joins, index }) = joining else { return message };
-    let backup = active.holders.get(index).and_then(|lost| active.backups.get(lost));
+    let backup = active.participants.get(index).and_then(|lost| active.backups.get(lost));
     let needed = backup.map_or(0, |backup| backup.threshold);
     let restored = phrase!("from a backup, of {} officers' shards", needed);
     message

@@ -37,12 +37,12 @@ impl ProposalAction for KeyCeremony {
 }
 
 fn ceremony(names: Names<'_>, plan: &CeremonyPlan) -> Message {
-    let holders = plan.participants.iter().map(|signer| names.id(LabelTarget::Signer(*signer)));
+    let participants = plan.participants.iter().map(|signer| names.id(LabelTarget::Signer(*signer)));
     Message::default()
         .field("MAKE A KEY", plan.key)
         .field("Protocol:", plan.protocol.name())
         .field("To sign:", phrase!("{} of {} signers", plan.threshold, plan.participants.len()))
-        .fields("Held by:", holders.map(|holder| phrase!("signer {}", holder)))
+        .fields("Held by:", participants.map(|participant| phrase!("signer {}", participant)))
 }
 
 /// Lists every cosigner, because as many of them as must sign can spend without this log.

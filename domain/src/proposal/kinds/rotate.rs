@@ -92,7 +92,7 @@ fn check_wallets(state: &State, rotation: &Rotation) -> Result<(), Refusal> {
     check_fees(state, rotation, old)
 }
 
-/// Describes a wallet, its key and the key's holders.
+/// Describes a wallet, its key and the key's participants.
 fn describe_wallet(
     state: &State,
     names: Names<'_>,
@@ -104,11 +104,11 @@ fn describe_wallet(
     let message = message.field("  on:", active_wallet.network).field("  key:", active_wallet.key);
     let Ok(active) = state.key(active_wallet.key).existing() else { return message };
     let plan = &active.plan;
-    let holders = active.signers().into_iter().map(|signer| names.id(LabelTarget::Signer(signer)));
+    let participants = active.signers().into_iter().map(|signer| names.id(LabelTarget::Signer(signer)));
     message
         .field(
             "  protocol:",
-            phrase!("{}, {} of its holders sign", plan.protocol.name(), plan.threshold),
+            phrase!("{}, {} of its participants sign", plan.protocol.name(), plan.threshold),
         )
-        .fields("  held by:", holders.map(|holder| phrase!("signer {}", holder)))
+        .fields("  held by:", participants.map(|participant| phrase!("signer {}", participant)))
 }

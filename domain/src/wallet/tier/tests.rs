@@ -2,31 +2,31 @@
 
 use super::*;
 
-fn holders(needed: usize, connected: usize, blind: usize, offline: usize) -> ParticipantCounts {
+fn counts(needed: usize, connected: usize, blind: usize, offline: usize) -> ParticipantCounts {
     let all = connected + blind + offline;
     ParticipantCounts { needed, all, connected, blind, also_hot: connected }
 }
 
 #[test]
 fn a_wallet_is_cold_if_no_connected_or_blind_devices_can_sign() {
-    for (holders, tier) in [
-        (holders(2, 3, 0, 0), Tier::Hot),
-        (holders(2, 1, 0, 2), Tier::Cold),
-        (holders(2, 2, 0, 1), Tier::Hot),
-        (holders(3, 1, 1, 3), Tier::Cold),
-        (holders(3, 2, 2, 1), Tier::Cold),
-        (holders(2, 0, 2, 1), Tier::Hot),
-        (holders(1, 0, 0, 1), Tier::Cold),
-        (holders(1, 1, 0, 0), Tier::Hot),
-        (ParticipantCounts { also_hot: 1, ..holders(2, 3, 0, 0) }, Tier::Warm),
-        (ParticipantCounts { also_hot: 1, ..holders(2, 2, 2, 0) }, Tier::Hot),
+    for (counts, tier) in [
+        (counts(2, 3, 0, 0), Tier::Hot),
+        (counts(2, 1, 0, 2), Tier::Cold),
+        (counts(2, 2, 0, 1), Tier::Hot),
+        (counts(3, 1, 1, 3), Tier::Cold),
+        (counts(3, 2, 2, 1), Tier::Cold),
+        (counts(2, 0, 2, 1), Tier::Hot),
+        (counts(1, 0, 0, 1), Tier::Cold),
+        (counts(1, 1, 0, 0), Tier::Hot),
+        (ParticipantCounts { also_hot: 1, ..counts(2, 3, 0, 0) }, Tier::Warm),
+        (ParticipantCounts { also_hot: 1, ..counts(2, 2, 2, 0) }, Tier::Hot),
     ] {
-        assert_eq!(holders.coldest(), tier, "{holders:?}");
+        assert_eq!(counts.coldest(), tier, "{counts:?}");
         for claimed in Tier::ALL {
             assert_eq!(
-                holders.check(claimed).is_ok(),
+                counts.check(claimed).is_ok(),
                 claimed <= tier,
-                "{holders:?} as {claimed:?}"
+                "{counts:?} as {claimed:?}"
             );
         }
     }
@@ -34,7 +34,7 @@ fn a_wallet_is_cold_if_no_connected_or_blind_devices_can_sign() {
 
 #[test]
 fn a_refusal_names_the_numbers_and_a_solution() {
-    let refused = holders(2, 2, 0, 1).check(Tier::Cold).unwrap_err();
+    let refused = counts(2, 2, 0, 1).check(Tier::Cold).unwrap_err();
     assert_eq!(refused.rule, ErrorCode::WalletTier);
     assert_eq!(
         refused.reason,
@@ -50,15 +50,15 @@ fn paying_twice_takes_as_many_malicious_parties_as_signatures() {
     for all in 1..=7 {
         for needed in 1..=all {
             for connected in 0..all {
-                let holders = holders(needed, connected, 0, all - connected);
+                let counts = counts(needed, connected, 0, all - connected);
                 for witnesses in connected..=connected + 4 {
-                    let overlap = holders.overlap(witnesses);
+                    let overlap = counts.overlap(witnesses);
                     // Honest participants sign on one history only, so two histories need
                     // this many malicious ones.
                     let participants = (2 * needed).saturating_sub(all);
                     let counted_twice = connected.min(participants).min(overlap);
                     let malicious = overlap + participants - counted_twice;
-                    assert!(malicious >= needed, "{holders:?}");
+                    assert!(malicious >= needed, "{counts:?}");
                 }
             }
         }

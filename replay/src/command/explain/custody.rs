@@ -1,4 +1,4 @@
-//! Tells the history of a key, signer or wallet: who could use it when, and who agreed. A key, its holders and its
+//! Tells the history of a key, signer or wallet: who could use it when, and who agreed. A key, its participants and its
 //! wallet are in each other's histories. Transfers have their own.
 
 use super::{
@@ -32,16 +32,16 @@ pub(super) struct CustodyStory {
 
 #[derive(Default)]
 struct KeyUsers {
-    holders: BTreeSet<SignerId>,
+    participants: BTreeSet<SignerId>,
     wallet: Option<WalletId>,
 }
 
 impl KeyUsers {
-    /// Returns `true` for the streams of the key `id`, of its holders and of its wallet.
+    /// Returns `true` for the streams of the key `id`, of its participants and of its wallet.
     fn include(&self, id: KeyId, stream: Stream) -> bool {
         stream == Stream::Key(id)
             || self.wallet.map(Stream::Wallet) == Some(stream)
-            || matches!(stream, Stream::Signer(signer) if self.holders.contains(&signer))
+            || matches!(stream, Stream::Signer(signer) if self.participants.contains(&signer))
     }
 }
 
@@ -155,22 +155,22 @@ impl CustodyStory {
         let users = self.keys.entry(id).or_default();
         let mut details = Vec::new();
         if let Key::Requested(requested) = narrator.state.keys.get(&id)? {
-            users.holders = requested.plan.participants.iter().copied().collect();
+            users.participants = requested.plan.participants.iter().copied().collect();
         }
         if let KeyEvent::Assigned(assigned) = event {
             users.wallet = Some(assigned.wallet);
         }
         if let KeyEvent::EpochAdvanced(advanced) = event {
-            let holders = advanced.holders.values().copied().collect();
-            let left = users.holders.difference(&holders);
+            let participants = advanced.participants.values().copied().collect();
+            let left = users.participants.difference(&participants);
             details.extend(left.map(|signer| format!("Signer {signer} no longer holds it.")));
-            let joined = holders.difference(&users.holders);
+            let joined = participants.difference(&users.participants);
             details.extend(joined.map(|signer| format!("Signer {signer} joins.")));
         }
         if let KeyEvent::Activated(_) | KeyEvent::Assigned(_) | KeyEvent::EpochAdvanced(_) = event {
             let key = narrator.state.keys.get(&id)?.existing().ok()?;
-            users.holders = key.signers().into_iter().collect();
-            details.push(format!("These signers hold it: {}.", listed(&users.holders)));
+            users.participants = key.signers().into_iter().collect();
+            details.push(format!("These signers hold it: {}.", listed(&users.participants)));
         }
         if !was_relevant && !self.concerns(Stream::Key(id)) {
             return None;
@@ -197,14 +197,14 @@ impl CustodyStory {
                     narrator.user(quarantined.user),
                     quarantined.reason
                 );
-                let held = self.keys.iter().filter(|(_, users)| users.holders.contains(&id));
+                let held = self.keys.iter().filter(|(_, users)| users.participants.contains(&id));
                 with_details(
                     heading,
                     held.map(|(key, users)| {
-                        let count = users.holders.len();
+                        let count = users.participants.len();
                         let wallet = users.wallet.map(|wallet| format!(" of wallet {wallet}"));
                         format!(
-                            "It is one of {count} holders of key {key}{}.",
+                            "It is one of {count} participants of key {key}{}.",
                             wallet.unwrap_or_default()
                         )
                     }),

@@ -18,7 +18,7 @@ pub(super) fn read(bytes: &[u8]) -> bool {
     }
     if let Ok(public) = DklsPublic::from_bytes(bytes) {
         assert_eq!(public.to_bytes().unwrap(), bytes);
-        assert!(public.threshold() >= 2 && public.threshold() <= public.holders());
+        assert!(public.threshold() >= 2 && public.threshold() <= public.participants());
         taken = true;
     }
     if let Ok(key) = GroupKey::from_bytes(bytes) {

@@ -2,7 +2,7 @@
 //! accepts or refuses it, never panics, and blames nobody but the sender.
 //!
 //! The changed message is always from participant 2. Everybody is honest until its round, and then
-//! only its receiver continues. In the names of messages, a *refresh* gives all holders new shares,
+//! only its receiver continues. In the names of messages, a *refresh* gives all participants new shares,
 //! and a *repair* gives one to a participant that joins.
 
 use std::{

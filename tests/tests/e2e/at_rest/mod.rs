@@ -38,7 +38,7 @@ fn shares_encrypted_with_vault_pay_and_so_does_a_key_in_vault() {
     let payment = Payment { custody, destination, amount: deposit / 10, max_fee };
     strongroom.withdraw(&payment);
 
-    // All three holders encrypt their files with Vault, each with its own key.
+    // All three participants encrypt their files with Vault, each with its own key.
     for (number, signer) in strongroom.signers.iter_mut().take(3).enumerate() {
         let key = format!("signer-{number}");
         vault.make_kek(&key);

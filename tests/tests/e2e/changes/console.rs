@@ -69,7 +69,7 @@ fn refused(strongroom: &Deployment, arguments: &[&str], parts: &[&str]) {
 }
 
 #[test]
-fn holders_are_changed_by_commands_with_clear_errors() {
+fn participants_are_changed_by_commands_with_clear_errors() {
     let (mut strongroom, payment, key) = start();
     let ids: Vec<String> = strongroom.signers.iter().map(|signer| signer.id.clone()).collect();
     let institution = strongroom.desk.institution.clone();
@@ -129,10 +129,10 @@ fn enrollment(strongroom: &Deployment, signer: usize) -> String {
 }
 
 /// Creates a Litecoin wallet with a key of its own. Returns the ids of both.
-fn wallet(strongroom: &Deployment, holders: &[&str]) -> (String, String) {
+fn wallet(strongroom: &Deployment, participants: &[&str]) -> (String, String) {
     let client = strongroom.desk.initiator();
     let request =
-        json!({"protocol": "frost-secp256k1-tr/1", "threshold": 2, "participants": holders});
+        json!({"protocol": "frost-secp256k1-tr/1", "threshold": 2, "participants": participants});
     let answer = client.post("/keys", &request).ok();
     strongroom.desk.approve(&text(&answer, "proposal"));
     let key = text(&answer, "key");

@@ -2,7 +2,7 @@
 //! the same epoch, and be able to pay.
 //!
 //! A signer has the secrets of an unfinished change only in memory. If it loses them, the server
-//! begins the change again, in another epoch. The old shares sign until all holders have confirmed
+//! begins the change again, in another epoch. The old shares sign until all participants have confirmed
 //! the new ones.
 
 use super::{ThresholdKey, start};

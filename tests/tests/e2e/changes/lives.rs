@@ -1,7 +1,7 @@
 //! Refreshes the shares of a key, replaces a dead signer, and drops a quarantined one.
 //!
-//! A *refresh* gives all holders new shares of the same key, with which the old ones don't combine.
-//! Every change of holders ends with one. Otherwise the share of a dropped holder would still be
+//! A *refresh* gives all participants new shares of the same key, with which the old ones don't combine.
+//! Every change of participants ends with one. Otherwise the share of a dropped participant would still be
 //! valid.
 
 use super::{enroll_signer, start};
@@ -32,8 +32,8 @@ fn a_key_is_refreshed_and_a_new_signer_replaces_a_dead_one() {
     let joins = strongroom.signers[new].id.clone();
     let epoch = key.change(&json!({"dropped": [dead.clone()], "joining": joins.clone()}));
     assert_eq!(key.shares(&strongroom.signers[new]), [epoch]);
-    let holders = key.participants();
-    assert!(holders.contains(&joins) && !holders.contains(&dead), "{holders:?}");
+    let participants = key.participants();
+    assert!(participants.contains(&joins) && !participants.contains(&dead), "{participants:?}");
     // After it retires, the dead signer is no witness any more, so three of the other four are
     // enough.
     strongroom.desk.retire_signer(&dead);
@@ -96,7 +96,7 @@ fn a_quarantined_signer_loses_its_share_at_a_refresh() {
     let log = strongroom.log_file().display().to_string();
     let (code, told) = strongroom.desk.replay(&["explain", &format!("signer-{attacker}"), &log]);
     assert_eq!(code, 0, "{told}");
-    let held = format!("holders of key {} of wallet {}", key.id, payment.custody.wallet);
+    let held = format!("participants of key {} of wallet {}", key.id, payment.custody.wallet);
     for told_of in ["its machine was stolen", "quarantined", &held] {
         assert!(told.contains(told_of), "no {told_of} in {told}");
     }

@@ -160,7 +160,7 @@ fn a_lost_share_is_restored_in_a_terminal_despite_kills() {
     restore(&strongroom, &key.id, 0, &shards);
 
     // One signer hangs and another loses its state, so the change is repeated. It still includes
-    // all holders.
+    // all participants.
     strongroom.signers[2].signal("STOP");
     strongroom.signers[0].start();
     strongroom.signers[1].kill();

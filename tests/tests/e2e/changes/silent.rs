@@ -1,4 +1,4 @@
-//! A holder that doesn't answer during a key change. The change fails after a time limit, names the
+//! A participant that doesn't answer during a key change. The change fails after a time limit, names the
 //! missing signer and says what to do. Payments continue meanwhile.
 
 use super::start;
@@ -6,7 +6,7 @@ use serde_json::json;
 use strongroom_sandbox::journey::text;
 
 #[test]
-fn a_key_change_with_a_silent_holder_fails_with_its_name() {
+fn a_key_change_with_a_silent_participant_fails_with_its_name() {
     let (mut strongroom, payment, key) = start();
     // Signers get a minute to restart by default; here none does.
     strongroom.server.set_pace("key_change_timeout_ms = 4000");
@@ -28,7 +28,7 @@ fn a_key_change_with_a_silent_holder_fails_with_its_name() {
     }
     assert_eq!(key.events("key.change-failed"), 1);
 
-    // If two holders are silent, the reason names both.
+    // If two participants are silent, the reason names both.
     strongroom.signers[1].signal("STOP");
     let proposal = key.propose_change(&json!({}));
     strongroom.desk.approve(&proposal);

@@ -14,7 +14,7 @@ use strongroom_sandbox::journey::{TIMEOUT, text};
 
 /// Combines two shares by Shamir's scheme (interpolation at 0) and returns x of the public key.
 fn key_of(shares: [&Opened; 2]) -> Vec<u8> {
-    let number = |opened: &Opened| Scalar::from(u64::from(opened.holder));
+    let number = |opened: &Opened| Scalar::from(u64::from(opened.participant));
     let share = |opened: &Opened| {
         let bytes: [u8; 32] = opened.share.as_slice().try_into().unwrap();
         Scalar::from_repr(bytes.into()).unwrap()
@@ -68,7 +68,7 @@ fn a_share_file_from_before_a_refresh_is_useless() {
         assert_ne!(key_of([&first, current]), public, "t shares, one of them of before");
     }
 
-    // Old files are copied back, both to the dropped signer and to a current holder. Neither signs
+    // Old files are copied back, both to the dropped signer and to a current participant. Neither signs
     // with them.
     let now = fs::read(path(&strongroom.signers[1], &key.id, 2)).unwrap();
     for signer in [0, 1] {
@@ -79,13 +79,13 @@ fn a_share_file_from_before_a_refresh_is_useless() {
     strongroom.signers[0].start();
     strongroom.signers[1].start();
     let transfer = strongroom.desk.start_withdrawal(&payment);
-    let holder = strongroom.signers[1].id.clone();
+    let participant = strongroom.signers[1].id.clone();
     let waiting = strongroom.desk.waits_for(&transfer, "can't use this signer's key share");
-    assert!(text(&waiting["transaction"], "waiting").contains(&holder), "{waiting}");
+    assert!(text(&waiting["transaction"], "waiting").contains(&participant), "{waiting}");
     let attempts = waiting["attempts"].as_array().unwrap();
     assert!(attempts.iter().all(|attempt| attempt["raw"].is_null()), "{waiting}");
 
-    // With its own file the holder signs, and the old file is destroyed.
+    // With its own file the participant signs, and the old file is destroyed.
     strongroom.signers[1].kill();
     fs::write(path(&strongroom.signers[1], &key.id, 2), now).unwrap();
     strongroom.signers[1].start();

@@ -2,7 +2,7 @@
 //! altered or from another ceremony, and with a different history for each signer. No signer may
 //! get a share, whatever the protocol.
 //!
-//! In a ceremony, holders publish messages in the log, and send each other private messages, which the server
+//! In a ceremony, participants publish messages in the log, and send each other private messages, which the server
 //! carries. `catalog/rounds.rs` has the answers that signers must give.
 
 use strongroom_domain::key::Protocol;
@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use super::catalog::answers;
 use super::cluster::{Cluster, HSM};
-use super::rounds::{HOLDERS, PROTOCOLS, ProtocolMessages, step};
+use super::rounds::{PARTICIPANTS, PROTOCOLS, ProtocolMessages, step};
 
 /// Whether any signer has a share of this key on disk.
 fn has_share(cluster: &Cluster, key: KeyId) -> bool {
@@ -48,13 +48,13 @@ fn no_key_is_made_without_a_quorum() {
     answers("key-token-key-that-nobody-approved", &reply);
     cluster.pays(&wallet);
     for (_, protocol) in PROTOCOLS {
-        let key = cluster.request_key(protocol, &HOLDERS, false);
+        let key = cluster.request_key(protocol, &PARTICIPANTS, false);
         answers("key-ceremony-that-nobody-approved", &cluster.starts(0, key));
         cluster.pays(&wallet);
-        let others = cluster.request_key(protocol, &HOLDERS[..2], true);
+        let others = cluster.request_key(protocol, &PARTICIPANTS[..2], true);
         answers("key-ceremony-of-other-signers", &cluster.starts(2, others));
         cluster.pays(&wallet);
-        let made = cluster.make_in_rounds(protocol, &HOLDERS);
+        let made = cluster.make_in_rounds(protocol, &PARTICIPANTS);
         answers("key-ceremony-that-is-over", &cluster.starts(0, made));
         cluster.pays(&wallet);
     }
@@ -65,7 +65,7 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     for (_, protocol) in PROTOCOLS {
-        let early = cluster.request_key(protocol, &HOLDERS, true);
+        let early = cluster.request_key(protocol, &PARTICIPANTS, true);
         let reply = round(&cluster, 0, early, 2, ProtocolMessages::default());
         answers("key-round-two-before-round-one", &reply);
         cluster.pays(&wallet);
@@ -75,7 +75,7 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
         cluster.pays(&wallet);
 
         let (first, second) =
-            [(); 2].map(|()| cluster.request_key(protocol, &HOLDERS, true)).into();
+            [(); 2].map(|()| cluster.request_key(protocol, &PARTICIPANTS, true)).into();
         // Both ceremonies are at the round that needs private messages.
         let replayed = cluster.dealt(first);
         let dealt = cluster.dealt(second);
@@ -109,7 +109,7 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
         // The refused messages didn't use up the ceremony, which continues with the right ones.
         for dealt in [replayed, dealt] {
             assert!(!has_share(&cluster, dealt.key));
-            cluster.finish(&HOLDERS, dealt);
+            cluster.finish(&PARTICIPANTS, dealt);
         }
     }
     cluster.pays(&wallet);
@@ -120,12 +120,12 @@ fn a_signer_refuses_its_first_message_for_another_key() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     for (_, protocol) in PROTOCOLS {
-        let forged = cluster.request_key(protocol, &HOLDERS, true);
-        let spare = cluster.request_key(protocol, &HOLDERS, true);
+        let forged = cluster.request_key(protocol, &PARTICIPANTS, true);
+        let spare = cluster.request_key(protocol, &PARTICIPANTS, true);
         let none = Bytes::default();
         let work = SessionPurpose::Ceremony { key: forged };
         let (mut messages, _) =
-            cluster.round(&HOLDERS, work, &none, 1, &ProtocolMessages::default());
+            cluster.round(&PARTICIPANTS, work, &none, 1, &ProtocolMessages::default());
         // The first signer's message is one that the server got for another key.
         let SignerResponse::Stepped { message: other, .. } = cluster.starts(0, spare) else {
             panic!()
@@ -136,7 +136,7 @@ fn a_signer_refuses_its_first_message_for_another_key() {
         answers("key-round-one-that-is-not-its-own", &reply);
         cluster.pays(&wallet);
         // The others continue without the first signer's messages.
-        let (after, _) = cluster.round(&HOLDERS[1..], work, &none, 2, &messages);
+        let (after, _) = cluster.round(&PARTICIPANTS[1..], work, &none, 2, &messages);
         cluster.publish(forged, 2, &after);
         let reply = round(&cluster, 2, forged, 3, cluster.messages_for(2, &after));
         let has_only_private_messages = after.broadcasts.is_empty();
@@ -152,7 +152,7 @@ fn a_signer_refuses_its_first_message_for_another_key() {
         assert!(!has_share(&cluster, forged));
         // After a restart, the signer's memory is lost, and it doesn't deal shares again for what
         // it had published.
-        let key = cluster.request_key(protocol, &HOLDERS, true);
+        let key = cluster.request_key(protocol, &PARTICIPANTS, true);
         let begun = cluster.dealt(key);
         cluster.restart(0);
         answers("key-second-round-one-after-restart", &cluster.starts(0, begun.key));

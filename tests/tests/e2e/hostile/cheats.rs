@@ -1,5 +1,5 @@
-//! A holder that cheats in a signing session, while the server hides this from the log. The honest
-//! holder must refuse further sessions without the log's help, because each would reveal more of
+//! A participant that cheats in a signing session, while the server hides this from the log. The honest
+//! participant must refuse further sessions without the log's help, because each would reveal more of
 //! its share.
 
 use sha2::{Digest as _, Sha256};
@@ -20,7 +20,7 @@ use uuid::Uuid;
 use super::{
     catalog::answers,
     cluster::Cluster,
-    rounds::{HOLDERS, ProtocolMessages, SIGNERS, step},
+    rounds::{PARTICIPANTS, ProtocolMessages, SIGNERS, step},
 };
 
 const HONEST: usize = 0;
@@ -69,11 +69,11 @@ fn cheated(
 }
 
 #[test]
-fn a_cheating_holder_gets_no_second_session() {
+fn a_cheating_participant_gets_no_second_session() {
     let mut cluster = Cluster::start(clock());
     cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     let protocol = Protocol::Dkls23Secp256k1;
-    let wallet = cluster.create_wallet_with(Network::ETHEREUM_DEV, protocol, &HOLDERS, &SIGNERS);
+    let wallet = cluster.create_wallet_with(Network::ETHEREUM_DEV, protocol, &PARTICIPANTS, &SIGNERS);
     let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
     let work = SessionPurpose::Attempt { transfer, attempt: 1 };
     let session = Bytes(vec![1; 16]);
@@ -83,7 +83,7 @@ fn a_cheating_holder_gets_no_second_session() {
     let mut bent = cluster.messages_for(HONEST, &messages);
     bent.private_messages[0] = cheated(&cluster, work, &session, &bent.private_messages[0]);
     let caught = step(&mut cluster.reader(HONEST), work, &session, 2, bent);
-    answers("ecdsa-holder-cheats", &caught);
+    answers("ecdsa-participant-cheats", &caught);
     let SignerResponse::Corrupt { culprit, .. } = caught else { unreachable!() };
     assert_eq!(culprit, Some(cluster.id(CHEAT)));
     cluster.goes_on();
@@ -104,7 +104,7 @@ fn a_cheater_is_checked_in_only_one_of_parallel_sessions() {
     let mut cluster = Cluster::start(clock());
     cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     let protocol = Protocol::Dkls23Secp256k1;
-    let wallet = cluster.create_wallet_with(Network::ETHEREUM_DEV, protocol, &HOLDERS, &SIGNERS);
+    let wallet = cluster.create_wallet_with(Network::ETHEREUM_DEV, protocol, &PARTICIPANTS, &SIGNERS);
     let transfers = [(); 2].map(|()| wallet.honest(&mut cluster.ledger).intent.transfer);
     let session = &Bytes(vec![1; 16]);
     let orders = transfers.map(|transfer| {

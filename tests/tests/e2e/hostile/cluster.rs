@@ -134,28 +134,28 @@ impl Cluster {
     pub(super) fn request_key(
         &mut self,
         protocol: Protocol,
-        holders: &[usize],
+        participants: &[usize],
         approve: bool,
     ) -> KeyId {
-        let participants = holders.iter().map(|signer| self.id(*signer)).collect();
-        let threshold = if holders.len() == 1 { 1 } else { 2 };
-        let (key, proposal) = self.ledger.propose_key(protocol, threshold, participants);
+        let ids = participants.iter().map(|signer| self.id(*signer)).collect();
+        let threshold = if participants.len() == 1 { 1 } else { 2 };
+        let (key, proposal) = self.ledger.propose_key(protocol, threshold, ids);
         if approve {
             self.ledger.reach_quorum(proposal);
         }
         key
     }
 
-    fn make_key(&mut self, protocol: Protocol, holders: &[usize]) -> KeyId {
+    fn make_key(&mut self, protocol: Protocol, participants: &[usize]) -> KeyId {
         match protocol.scheme() {
             KeyScheme::Multisig => panic!("a multisig key names its cosigners"),
-            KeyScheme::Threshold => self.make_in_rounds(protocol, holders),
+            KeyScheme::Threshold => self.make_in_rounds(protocol, participants),
             KeyScheme::SingleKey => {
-                if holders == [HSM] {
+                if participants == [HSM] {
                     self.signers[HSM].move_to_process();
                 }
-                let key = self.request_key(protocol, holders, true);
-                match self.reader(holders[0]).begin(key) {
+                let key = self.request_key(protocol, participants, true);
+                match self.reader(participants[0]).begin(key) {
                     SignerResponse::Confirmed { confirmed } => {
                         self.ledger.run(Command::ConfirmKey { key, confirmed });
                     }
@@ -168,7 +168,7 @@ impl Cluster {
 
     /// Creates a key, a wallet, an account and a funded address.
     pub(super) fn create_wallet(&mut self, network: Network) -> TestWallet {
-        let (protocol, holders, signers) = match network.funds() {
+        let (protocol, participants, signers) = match network.funds() {
             FundsModel::Utxo => (Protocol::FrostSecp256k1Tr, vec![0, 1, 2], vec![0, 1]),
             FundsModel::AccountWithMarker
             | FundsModel::AccountWithExpiry
@@ -177,7 +177,7 @@ impl Cluster {
             }
             FundsModel::AccountWithNonce => (Protocol::Pkcs11Secp256k1, vec![HSM], vec![HSM]),
         };
-        self.create_wallet_with(network, protocol, &holders, &signers)
+        self.create_wallet_with(network, protocol, &participants, &signers)
     }
 
     /// Like [`Self::create_wallet`], with a key of this protocol.
@@ -185,10 +185,10 @@ impl Cluster {
         &mut self,
         network: Network,
         protocol: Protocol,
-        holders: &[usize],
+        participants: &[usize],
         signers: &[usize],
     ) -> TestWallet {
-        let key = self.make_key(protocol, holders);
+        let key = self.make_key(protocol, participants);
         proves(self, key);
         self.wallet_for_key(key, network, signers)
     }

@@ -18,7 +18,7 @@ use uuid::Uuid;
 
 use super::cluster::{Cluster, HSM};
 
-const HOLDERS: [usize; 3] = [0, 1, 2];
+const PARTICIPANTS: [usize; 3] = [0, 1, 2];
 
 /// Runs `strongroom-signer` for one signer with this standard input.
 pub(super) fn desk(cluster: &Cluster, signer: usize, arguments: &[&str], typed: &str) -> Output {
@@ -168,7 +168,7 @@ pub(super) fn change(cluster: &mut Cluster, wallet: &TestWallet, epoch: u32) {
         let mut next = Vec::new();
         let mut published = Vec::new();
         let mut confirmed = Vec::new();
-        for signer in HOLDERS {
+        for signer in PARTICIPANTS {
             let id = cluster.id(signer);
             let mine = private_messages
                 .iter()
@@ -269,11 +269,11 @@ fn backup_shards_pass_a_drill_and_restore_a_share() {
     let key = wallet.key;
     cluster.signers[0].move_to_process();
     cluster.signers[1].move_to_process();
-    cluster.settle(&HOLDERS);
+    cluster.settle(&PARTICIPANTS);
     let shards = back_up(&mut cluster, 0, key, &OFFICERS);
     // Signer 1 hasn't read the first backup yet, so it doesn't notice that the officers are the same.
     let others = back_up(&mut cluster, 1, key, &OFFICERS);
-    cluster.settle(&HOLDERS);
+    cluster.settle(&PARTICIPANTS);
 
     let key_text = key.to_string();
     let drill_file = cluster.signers[0].process().directory.join("drill.json");
@@ -317,7 +317,7 @@ fn backup_shards_pass_a_drill_and_restore_a_share() {
     };
     let early = cluster.reader(0).ask(&order);
     assert!(matches!(early, SignerResponse::Unavailable { .. }), "{early:?}");
-    cluster.settle(&HOLDERS);
+    cluster.settle(&PARTICIPANTS);
     cluster.signers[0].stop();
     refused(&desk(&cluster, 0, &restore, &foreign), "shard 2 doesn't belong to this backup");
     done(&desk(&cluster, 0, &restore, &typed([2, 3])));

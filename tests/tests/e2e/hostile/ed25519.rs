@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::catalog::answers;
 use super::cluster::{Cluster, HSM};
 use super::proofs::{proves, session, unproven};
-use super::rounds::{HOLDERS, ProtocolMessages, SIGNERS, step};
+use super::rounds::{PARTICIPANTS, ProtocolMessages, SIGNERS, step};
 
 /// A case, and how it changes the messages.
 type Bent<'a> = (&'a str, Box<dyn Fn(&mut Vec<SignerBroadcast>)>);
@@ -20,7 +20,7 @@ type Bent<'a> = (&'a str, Box<dyn Fn(&mut Vec<SignerBroadcast>)>);
 fn ed25519_rounds_refuse_messages_of_other_sessions() {
     let mut cluster = Cluster::start(clock());
     cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
-    let begun = cluster.request_key(Protocol::FrostEd25519, &HOLDERS, true);
+    let begun = cluster.request_key(Protocol::FrostEd25519, &PARTICIPANTS, true);
     let reply = cluster.reader(0).begin(begun);
     answers("ed25519-ceremony-begun-as-another-protocols", &reply);
     cluster.goes_on();

@@ -23,7 +23,7 @@ use super::catalog::answers;
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board};
-use super::rounds::{HOLDERS, SIGNERS};
+use super::rounds::{PARTICIPANTS, SIGNERS};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 const CLIENT: AddressPath = AddressPath::deposit(1);
@@ -40,7 +40,7 @@ fn start() -> (Cluster, TestWallet, DepositId) {
     let mut cluster = Cluster::start(clock());
     cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     let key = Protocol::Dkls23Secp256k1;
-    let wallet = cluster.create_wallet_with(NETWORK, key, &HOLDERS, &SIGNERS);
+    let wallet = cluster.create_wallet_with(NETWORK, key, &PARTICIPANTS, &SIGNERS);
     enlarge_board(&mut cluster.ledger);
     change_policy(&mut cluster.ledger, |policy| {
         let id = "erc20:0x5FbDB2315678afecb367f032d93F642f64180aa3".parse().unwrap();

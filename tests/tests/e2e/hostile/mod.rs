@@ -23,7 +23,7 @@ mod calls;
 mod catalog;
 // Key ceremonies without a quorum, or with altered messages.
 mod ceremonies;
-// A holder that cheats in a signing session.
+// A participant that cheats in a signing session.
 mod cheats;
 // The signers and the honest log with which each test begins.
 mod cluster;

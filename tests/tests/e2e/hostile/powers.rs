@@ -279,7 +279,7 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
             f.run(Command::ProveReserves(Proven { epoch: 1, wallet, signature }));
             written(f, before)
         }),
-        ("power-failure-that-no-holder-has-sworn-to", |f, c| {
+        ("power-failure-that-no-participant-has-sworn-to", |f, c| {
             let (before, request) = (f.head(), c.honest(f));
             force_failure(f, &request, Vec::new());
             written(f, before)
@@ -287,8 +287,8 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
         ("power-failure-sworn-to-by-nobody-real", |f, c| {
             let (before, request) = (f.head(), c.honest(f));
             let signature = Bytes(vec![7; 64]);
-            let holders = c.signers.iter().copied();
-            let words = holders.map(|signer| Abstention { signer, signature: signature.clone() });
+            let participants = c.signers.iter().copied();
+            let words = participants.map(|signer| Abstention { signer, signature: signature.clone() });
             force_failure(f, &request, words.collect());
             written(f, before)
         }),

@@ -28,11 +28,11 @@ use uuid::Uuid;
 use super::catalog::answers;
 use super::cluster::{Cluster, HSM};
 use super::governed::agree;
-use super::rounds::{self, HOLDERS, PROTOCOLS, SIGNERS};
+use super::rounds::{self, PARTICIPANTS, PROTOCOLS, SIGNERS};
 
 /// A key of three signers without its proof.
 pub(super) fn unproven(cluster: &mut Cluster, protocol: Protocol) -> KeyId {
-    cluster.make_in_rounds(protocol, &HOLDERS)
+    cluster.make_in_rounds(protocol, &PARTICIPANTS)
 }
 
 fn named(signers: &[SignerId]) -> Vec<SignerBroadcast> {
@@ -64,7 +64,7 @@ fn message(reply: SignerResponse) -> Bytes {
     }
 }
 
-/// The first messages of both holders of a FROST key.
+/// The first messages of both participants of a FROST key.
 fn committed(cluster: &Cluster, key: KeyId, name: &Bytes) -> Vec<SignerBroadcast> {
     let ids = [cluster.id(0), cluster.id(1)];
     let say = |signer: usize| {
@@ -168,7 +168,7 @@ fn bent_commitments_are_refused(cluster: &mut Cluster, key: KeyId, old: &TestWal
     }
 }
 
-/// Each holder signs its part of the proof, and the log accepts the result.
+/// Each participant signs its part of the proof, and the log accepts the result.
 pub(super) fn proves(cluster: &mut Cluster, key: KeyId) {
     let active = cluster.ledger.state.keys[&key].active().unwrap().clone();
     let log = cluster.ledger.state.governance.in_force().unwrap().log;
@@ -178,8 +178,8 @@ pub(super) fn proves(cluster: &mut Cluster, key: KeyId) {
         let signed = cluster.combined(key, &[payload(active.plan.protocol, 1, &text)], &rounds);
         vec![Bytes(signed.unwrap()[0].to_vec())]
     } else {
-        let holder = cluster.index(active.plan.participants[0]);
-        match cluster.reader(holder).ask(&step(key, 1, &rounds::session(), 1, Vec::new())) {
+        let participant = cluster.index(active.plan.participants[0]);
+        match cluster.reader(participant).ask(&step(key, 1, &rounds::session(), 1, Vec::new())) {
             SignerResponse::Signatures { signatures } => signatures,
             other => panic!("{other:?}"),
         }
@@ -271,9 +271,9 @@ fn reserves_are_signed_in_the_form_of_each_network() {
     for wallet in [&device, &shared.wallet] {
         says_what_is_owed_and_held(&mut cluster.ledger, wallet);
     }
-    let signs = |wallet: &TestWallet, holder: usize| -> [u8; 64] {
+    let signs = |wallet: &TestWallet, participant: usize| -> [u8; 64] {
         let work = SessionPurpose::Reserves { key: wallet.key, epoch: 1 };
-        let mut link = cluster.reader(holder);
+        let mut link = cluster.reader(participant);
         match rounds::step(&mut link, work, &session(1), 1, rounds::ProtocolMessages::default()) {
             SignerResponse::Signatures { signatures } => signatures[0].array().unwrap(),
             other => panic!("{other:?}"),
@@ -288,9 +288,9 @@ fn reserves_are_signed_in_the_form_of_each_network() {
     let (sender, text) = request(&cluster, &shared.wallet);
     let unsigned = UnsignedTx::for_message(sender, &text).unwrap();
     let cosigner_set = CosignerSet::from_key(sender.key).unwrap();
-    let partials = cluster.cosigners.map(|holder| {
-        let signatures = vec![signs(&shared.wallet, holder)];
-        PartialSignatures { place: cosigner_set.signers[&cluster.id(holder)], signatures }
+    let partials = cluster.cosigners.map(|participant| {
+        let signatures = vec![signs(&shared.wallet, participant)];
+        PartialSignatures { place: cosigner_set.signers[&cluster.id(participant)], signatures }
     });
     let signature = unsigned.combine_message(&partials).unwrap();
     let form = messages(sender.network).unwrap();

@@ -12,20 +12,20 @@ use strongroom_domain_testkit::names::clock;
 use super::cluster::Cluster;
 use super::desk::{OFFICERS, ask_restore, back_up, change, desk, done, refused};
 
-const HOLDERS: [usize; 3] = [0, 1, 2];
+const PARTICIPANTS: [usize; 3] = [0, 1, 2];
 
 #[test]
 fn a_lost_ecdsa_share_is_restored_from_its_backup() {
     let mut cluster = Cluster::start(clock());
     let network = Network::ETHEREUM_DEV;
     cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
-    let wallet = cluster.create_wallet_with(network, Protocol::Dkls23Secp256k1, &HOLDERS, &[0, 1]);
+    let wallet = cluster.create_wallet_with(network, Protocol::Dkls23Secp256k1, &PARTICIPANTS, &[0, 1]);
     let key = wallet.key;
     cluster.signers[0].move_to_process();
-    cluster.settle(&HOLDERS);
+    cluster.settle(&PARTICIPANTS);
     let shards = back_up(&mut cluster, 0, key, &OFFICERS);
     let typed = |numbers: [u16; 2]| numbers.map(|number| shards.line(number)).concat();
-    cluster.settle(&HOLDERS);
+    cluster.settle(&PARTICIPANTS);
 
     // The signer's disk is lost, and only an approved proposal allows restoring the share.
     let share = cluster.signers[0].data.join(format!("share-{key}-1.sealed"));
@@ -36,7 +36,7 @@ fn a_lost_ecdsa_share_is_restored_from_its_backup() {
     refused(&desk(&cluster, 0, &restore, &typed([1, 2])), "no quorum has approved");
     cluster.signers[0].start();
     let epoch = ask_restore(&mut cluster, key);
-    cluster.settle(&HOLDERS);
+    cluster.settle(&PARTICIPANTS);
     cluster.signers[0].stop();
     done(&desk(&cluster, 0, &restore, &typed([3, 1])));
     assert!(done(&desk(&cluster, 0, &restore, "")).contains("has that share"));
@@ -64,15 +64,15 @@ fn a_restored_share_signs_nothing_before_it_is_renewed() {
     let mut wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let key = wallet.key;
     cluster.signers[0].move_to_process();
-    cluster.settle(&HOLDERS);
+    cluster.settle(&PARTICIPANTS);
     let shards = back_up(&mut cluster, 0, key, &OFFICERS);
-    cluster.settle(&HOLDERS);
+    cluster.settle(&PARTICIPANTS);
     let share = cluster.signers[0].data.join(format!("share-{key}-1.sealed"));
     cluster.signers[0].stop();
     std::fs::remove_file(&share).unwrap();
     cluster.signers[0].start();
     let given_up = ask_restore(&mut cluster, key);
-    cluster.settle(&HOLDERS);
+    cluster.settle(&PARTICIPANTS);
     cluster.signers[0].stop();
     let key_text = key.to_string();
     let restore = ["restore", "--key", &key_text];
@@ -87,7 +87,7 @@ fn a_restored_share_signs_nothing_before_it_is_renewed() {
     assert!(reason.contains("from a backup"), "{reason}");
     // The restored share is still there for the next change, without typing the shards again.
     let epoch = ask_restore(&mut cluster, key);
-    cluster.settle(&HOLDERS);
+    cluster.settle(&PARTICIPANTS);
     assert!(epoch > given_up && share.exists());
     change(&mut cluster, &wallet, epoch);
     let active = cluster.ledger.state.keys[&key].existing().unwrap();

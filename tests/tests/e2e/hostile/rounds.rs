@@ -24,7 +24,7 @@ pub(super) const PROTOCOLS: [(&str, Protocol); 3] = [
     ("ecdsa", Protocol::Dkls23Secp256k1),
 ];
 
-pub(super) const HOLDERS: [usize; 3] = [0, 1, 2];
+pub(super) const PARTICIPANTS: [usize; 3] = [0, 1, 2];
 pub(super) const SIGNERS: [usize; 2] = [0, 1];
 
 /// More rounds than any protocol has.
@@ -64,7 +64,7 @@ pub(super) struct Dealt {
     pub(super) key: KeyId,
     /// The number of that round.
     pub(super) next: u16,
-    /// What the holders said in the round before.
+    /// What the participants said in the round before.
     pub(super) messages: ProtocolMessages,
 }
 
@@ -129,7 +129,7 @@ impl Cluster {
         let mut messages = ProtocolMessages::default();
         for round in 1..=MAX_ROUNDS {
             let work = SessionPurpose::Ceremony { key };
-            let (after, others) = self.round(&HOLDERS, work, &Bytes::default(), round, &messages);
+            let (after, others) = self.round(&PARTICIPANTS, work, &Bytes::default(), round, &messages);
             assert!(others.is_empty(), "{others:?}");
             self.publish(key, round, &after);
             messages = after;
@@ -141,11 +141,11 @@ impl Cluster {
     }
 
     /// Runs the rest of a ceremony, after which the key is active.
-    pub(super) fn finish(&mut self, holders: &[usize], dealt: Dealt) -> KeyId {
+    pub(super) fn finish(&mut self, participants: &[usize], dealt: Dealt) -> KeyId {
         let Dealt { key, next, mut messages } = dealt;
         for round in next..=MAX_ROUNDS {
             let work = SessionPurpose::Ceremony { key };
-            let (after, ended) = self.round(holders, work, &Bytes::default(), round, &messages);
+            let (after, ended) = self.round(participants, work, &Bytes::default(), round, &messages);
             self.publish(key, round, &after);
             messages = after;
             if !ended.is_empty() {
@@ -165,9 +165,9 @@ impl Cluster {
     }
 
     /// Runs an honest ceremony.
-    pub(super) fn make_in_rounds(&mut self, protocol: Protocol, holders: &[usize]) -> KeyId {
-        let key = self.request_key(protocol, holders, true);
-        self.finish(holders, Dealt { key, next: 1, messages: ProtocolMessages::default() })
+    pub(super) fn make_in_rounds(&mut self, protocol: Protocol, participants: &[usize]) -> KeyId {
+        let key = self.request_key(protocol, participants, true);
+        self.finish(participants, Dealt { key, next: 1, messages: ProtocolMessages::default() })
     }
 
     /// The input of a session's first round: only the names of its signers.
@@ -283,10 +283,10 @@ fn ceremony_rounds_refuse_messages_of_other_ceremonies() {
     cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     for (prefix, protocol) in PROTOCOLS {
         let id = |case: &str| format!("{prefix}-{case}");
-        let other = cluster.request_key(protocol, &HOLDERS, true);
+        let other = cluster.request_key(protocol, &PARTICIPANTS, true);
         let others = cluster.dealt(other).messages;
         let strange = cluster.messages_for(0, &others).private_messages;
-        let key = cluster.request_key(protocol, &HOLDERS, true);
+        let key = cluster.request_key(protocol, &PARTICIPANTS, true);
         let work = SessionPurpose::Ceremony { key };
         let none = Bytes::default();
         let mut before = ProtocolMessages::default();
@@ -307,14 +307,14 @@ fn ceremony_rounds_refuse_messages_of_other_ceremonies() {
                 answers(&id("round-too-far"), &ahead);
                 cluster.goes_on();
             }
-            let (messages, ended) = cluster.round(&HOLDERS, work, &none, round, &before);
+            let (messages, ended) = cluster.round(&PARTICIPANTS, work, &none, round, &before);
             if !ended.is_empty() {
                 cluster.confirms(key, ended.into_iter().map(|(_, reply)| reply).collect());
                 break;
             }
             // If a signer is asked again, for example after a lost answer, it repeats its messages.
             let (again, _) =
-                cluster.round(&HOLDERS, work, &none, round, &ProtocolMessages::default());
+                cluster.round(&PARTICIPANTS, work, &none, round, &ProtocolMessages::default());
             assert_eq!(
                 (&again.broadcasts, &again.private_messages),
                 (&messages.broadcasts, &messages.private_messages)
@@ -344,7 +344,7 @@ fn signing_rounds_refuse_messages_of_other_sessions() {
             _ => continue,
         };
         let id = |case: &str| format!("{prefix}-{case}");
-        let wallet = cluster.create_wallet_with(network, protocol, &HOLDERS, &SIGNERS);
+        let wallet = cluster.create_wallet_with(network, protocol, &PARTICIPANTS, &SIGNERS);
         let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
         let work = SessionPurpose::Attempt { transfer, attempt: 1 };
         let first = session();

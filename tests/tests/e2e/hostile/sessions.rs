@@ -235,7 +235,7 @@ fn a_signer_either_records_an_attempt_or_abstains() {
     let reply = cluster.reader(0).ask(&SignerRequest::Abstain { transfer: unknown });
     answers("sign-swearing-off-what-nobody-asked-for", &reply);
     cluster.pays(&wallet);
-    // Two of the three holders abstain. But the third was never asked to sign, and the first was.
+    // Two of the three participants abstain. But the third was never asked to sign, and the first was.
     let abstentions = vec![abstain(&mut cluster, 1, transfer), abstain(&mut cluster, 2, transfer)];
     let failed = Failed { reason: "for the test".to_owned(), abstentions };
     let Failed { reason, abstentions } = failed.clone();
@@ -244,13 +244,13 @@ fn a_signer_either_records_an_attempt_or_abstains() {
     let mut lie = cluster.ledger.clone();
     lie.force_event(command, Stream::Transfer(transfer), TransferEvent::from(failed));
     cluster.lied_to("sign-failure-without-the-word-of-one-who-signed", &lie.after(before));
-    // A holder that abstained signs the cancellation.
+    // A participant that abstained signs the cancellation.
     canceled(&mut cluster, &wallet, &request, &utxo);
     cluster.pays(&other);
 }
 
 #[test]
-fn a_key_signs_by_its_own_protocol_and_with_its_own_holders() {
+fn a_key_signs_by_its_own_protocol_and_with_its_own_participants() {
     let mut cluster = Cluster::start(clock());
     let utxos = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let account = cluster.create_wallet(Network::ETHEREUM_DEV);
@@ -263,7 +263,7 @@ fn a_key_signs_by_its_own_protocol_and_with_its_own_holders() {
     let reply = cluster.reader(hsm).commit(by_token, 1);
     answers("sign-token-asked-for-round-one", &reply);
     cluster.pays(&account);
-    answers("sign-holder-that-is-not-of-attempt", &cluster.reader(2).commit(by_shares, 1));
+    answers("sign-participant-that-is-not-of-attempt", &cluster.reader(2).commit(by_shares, 1));
     cluster.pays(&utxos);
     answers("sign-signer-that-holds-no-share", &cluster.reader(hsm).commit(by_shares, 1));
     cluster.pays(&utxos);

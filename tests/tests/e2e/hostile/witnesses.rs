@@ -82,7 +82,7 @@ fn of_two_histories_signers_sign_for_one_at_most() {
         assert!(reason.contains("fork"), "{reason}");
         answers("witness-fork-that-most-have-not-seen", &reply);
     }
-    // Signer 1 needs an operator, but the other holders of the same key can pay.
+    // Signer 1 needs an operator, but the other participants of the same key can pay.
     cluster.ledger = first;
     let mut others = wallet.clone();
     others.signers = vec![cluster.id(0), cluster.id(2)];

@@ -30,8 +30,8 @@ pub(super) fn give_twin(strongroom: &mut Deployment) {
 pub(super) fn key(strongroom: &Deployment, protocol: &str) -> Value {
     let desk = &strongroom.desk;
     let client = desk.initiator();
-    let holders = [&desk.signers[CREATOR], &desk.signers[COPY]];
-    let request = json!({"protocol": protocol, "threshold": 1, "participants": holders});
+    let participants = [&desk.signers[CREATOR], &desk.signers[COPY]];
+    let request = json!({"protocol": protocol, "threshold": 1, "participants": participants});
     let answer = client.post("/keys", &request).ok();
     desk.approve(&text(&answer, "proposal"));
     let path = format!("/keys/{}", text(&answer, "key"));
@@ -39,7 +39,7 @@ pub(super) fn key(strongroom: &Deployment, protocol: &str) -> Value {
     // waits.
     client.wait(&path, TIMEOUT, |key| {
         let waiting = key["waiting"].as_str().unwrap_or_default();
-        waiting.contains("copy it from the token") && waiting.contains(holders[1].as_str())
+        waiting.contains("copy it from the token") && waiting.contains(participants[1].as_str())
     });
     replicate(&token(strongroom, CREATOR), &token(strongroom, COPY));
     client.wait(&path, TIMEOUT, |key| {

@@ -32,13 +32,13 @@ fn key(
 ) -> String {
     let desk = &strongroom.desk;
     let client = desk.initiator();
-    let holders: Vec<_> = signers.iter().map(|at| desk.signers[*at].as_str()).collect();
+    let participants: Vec<_> = signers.iter().map(|at| desk.signers[*at].as_str()).collect();
     let named: Vec<Value> = cosigners
         .iter()
         .map(|(name, cosigner)| json!({ "name": name, "key": cosigner.key(&desk.binaries) }))
         .collect();
     let request = json!({ "protocol": format!("multisig-{script_type}/1"), "threshold": threshold,
-        "participants": holders, "cosigners": named });
+        "participants": participants, "cosigners": named });
     let answer = client.post("/keys", &request).ok();
     desk.approve(&text(&answer, "proposal"));
     let key = text(&answer, "key");

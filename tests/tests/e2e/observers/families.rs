@@ -283,7 +283,7 @@ fn abandon_payments(strongroom: &mut Deployment, rows: &[NetworkRow]) -> Vec<Aba
         let payments = if row.has_shares() { &mut with_shares } else { &mut in_hsm };
         payments.push(Payment { custody, destination, amount: amount / 10, max_fee });
     }
-    // Enough holders of each key stay, so the server plans the payments. But too few witnesses stay to sign them.
+    // Enough participants of each key stay, so the server plans the payments. But too few witnesses stay to sign them.
     let mut abandoned = abandon_while_hanging(strongroom, with_shares, &[0, 3]);
     abandoned.extend(abandon_while_hanging(strongroom, in_hsm, &[0, 1, 2]));
     abandoned

@@ -58,11 +58,11 @@ pub(super) const GROUPS: &[Group] = &[
         "sign-round-two-after-transfer-failed" => Refused(SignerProtocol), "round two after the transfer was canceled";
         "sign-sworn-off-after-it-was-recorded" => Refused(SignerAttemptConflict), "sworn off after it was recorded";
         "sign-recorded-after-it-was-sworn-off" => Refused(SignerAttemptConflict), "recorded after it was sworn off";
-        "sign-failure-without-the-word-of-one-who-signed" => Stops(TransferAbstentions), "a failure with the words of two holders, but not of one who may have signed";
+        "sign-failure-without-the-word-of-one-who-signed" => Stops(TransferAbstentions), "a failure with the words of two participants, but not of one who may have signed";
         "sign-swearing-off-what-nobody-asked-for" => Refused(SignerLogBehind), "swearing off what nobody asked for";
         "sign-share-asked-to-sign-alone" => Refused(SignerProtocol), "a share asked to sign alone";
         "sign-token-asked-for-round-one" => Refused(SignerProtocol), "a token asked for round one";
-        "sign-holder-that-is-not-of-attempt" => Refused(SignerNotInSet), "a holder that is not of the attempt";
+        "sign-participant-that-is-not-of-attempt" => Refused(SignerNotInSet), "a participant that is not of the attempt";
         "sign-signer-that-holds-no-share" => Refused(SignerNotInSet), "a signer that holds no share";
         "sign-token-asked-for-round-two" => Refused(SignerProtocol), "a token asked for round two";
     },

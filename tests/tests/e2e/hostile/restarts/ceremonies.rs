@@ -1,6 +1,6 @@
-//! Key ceremonies while a holder is killed. If the holder loses something in memory, the ceremony
-//! is refused and another one makes a key; otherwise it continues. Holders must never get shares of
-//! different keys. A *strike* says which holder is killed, in which round, and at which moment.
+//! Key ceremonies while a participant is killed. If the participant loses something in memory, the ceremony
+//! is refused and another one makes a key; otherwise it continues. Participants must never get shares of
+//! different keys. A *strike* says which participant is killed, in which round, and at which moment.
 
 use strongroom_domain::key::Protocol;
 use strongroom_domain::{Bytes, Command, KeyId, Network};
@@ -8,12 +8,12 @@ use strongroom_domain::{Refusal, protocol::SessionPurpose};
 use strongroom_domain_testkit::names::clock;
 
 use super::super::cluster::Cluster;
-use super::super::rounds::{HOLDERS, ProtocolMessages};
+use super::super::rounds::{PARTICIPANTS, ProtocolMessages};
 use super::{Drawn, SessionRound, Strike, Tally, strikes};
 
 impl Cluster {
     fn give_up(&mut self, key: KeyId) {
-        let reason = "a holder was restarted".to_owned();
+        let reason = "a participant was restarted".to_owned();
         self.ledger.run(Command::FailCeremony { key, reason });
     }
 
@@ -24,13 +24,13 @@ impl Cluster {
         drawn: &mut Drawn,
         strike: Option<Strike>,
     ) -> Result<KeyId, (KeyId, Refusal)> {
-        let key = self.request_key(protocol, &HOLDERS, true);
+        let key = self.request_key(protocol, &PARTICIPANTS, true);
         let work = SessionPurpose::Ceremony { key };
         let none = Bytes::default();
         let mut before = ProtocolMessages::default();
         for round in 1..=rounds {
             let session_round = SessionRound { work, session: &none, round, before: &before };
-            let ended = self.struck_round(&HOLDERS, &session_round, strike);
+            let ended = self.struck_round(&PARTICIPANTS, &session_round, strike);
             let (messages, others) = ended.map_err(|refusal| (key, refusal))?;
             for broadcasts in &messages.broadcasts {
                 drawn.once(&broadcasts.message);
@@ -58,7 +58,7 @@ fn every_key_is_made_once(protocol: Protocol, rounds: u16) {
             refusal
         });
         let lost = tally.count(strike, ended).is_none();
-        // What the holder stored for the first ceremony must not prevent the second. For ECDSA,
+        // What the participant stored for the first ceremony must not prevent the second. For ECDSA,
         // where a ceremony takes a second or two, this is tried only after the last round.
         if lost && (strike.round == rounds || protocol != Protocol::Dkls23Secp256k1) {
             cluster.struck_ceremony(protocol, rounds, &mut drawn, None).unwrap();
@@ -72,16 +72,16 @@ fn every_key_is_made_once(protocol: Protocol, rounds: u16) {
 }
 
 #[test]
-fn frost_ceremonies_with_a_killed_holder_make_every_key_once() {
+fn frost_ceremonies_with_a_killed_participant_make_every_key_once() {
     every_key_is_made_once(Protocol::FrostSecp256k1Tr, 3);
 }
 
 #[test]
-fn ed25519_ceremonies_with_a_killed_holder_make_every_key_once() {
+fn ed25519_ceremonies_with_a_killed_participant_make_every_key_once() {
     every_key_is_made_once(Protocol::FrostEd25519, 3);
 }
 
 #[test]
-fn ecdsa_ceremonies_with_a_killed_holder_make_every_key_once() {
+fn ecdsa_ceremonies_with_a_killed_participant_make_every_key_once() {
     every_key_is_made_once(Protocol::Dkls23Secp256k1, 4);
 }

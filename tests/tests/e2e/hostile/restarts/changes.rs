@@ -1,5 +1,5 @@
-//! Key changes while a holder is killed. A lost change is repeated with a new epoch. The public key
-//! stays the same, and the current shares sign a payment. A *strike* says which holder is killed, in
+//! Key changes while a participant is killed. A lost change is repeated with a new epoch. The public key
+//! stays the same, and the current shares sign a payment. A *strike* says which participant is killed, in
 //! which round, and at which moment.
 
 use strongroom_domain::key::{Joining, KeyChange, Protocol, RoundPublished};
@@ -13,7 +13,7 @@ use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
 use uuid::Uuid;
 
 use super::super::cluster::Cluster;
-use super::super::rounds::{HOLDERS, ProtocolMessages, SIGNERS};
+use super::super::rounds::{PARTICIPANTS, ProtocolMessages, SIGNERS};
 use super::{SessionRound, Strike, Tally, strikes};
 
 impl Cluster {
@@ -39,12 +39,12 @@ impl Cluster {
 
     /// Records that the change is repeated, and returns its new epoch.
     fn again(&mut self, key: KeyId, helpers: Vec<SignerId>) -> u32 {
-        let reason = "a holder was restarted".to_owned();
+        let reason = "a participant was restarted".to_owned();
         self.ledger.run(Command::RetryKeyChange { key, helpers, reason });
         self.epoch_of(key)
     }
 
-    /// Runs all rounds of a change. Fails if a holder refuses one, because it has lost its part.
+    /// Runs all rounds of a change. Fails if a participant refuses one, because it has lost its part.
     pub(super) fn changes(
         &mut self,
         key: KeyId,
@@ -57,7 +57,7 @@ impl Cluster {
         let mut before = ProtocolMessages::default();
         for round in 1..=rounds {
             let session_round = SessionRound { work, session: &none, round, before: &before };
-            let ended = self.struck_round(&HOLDERS, &session_round, strike);
+            let ended = self.struck_round(&PARTICIPANTS, &session_round, strike);
             let (messages, others) = ended?;
             for broadcasts in messages.broadcasts.clone() {
                 let signer = broadcasts.signer;
@@ -85,7 +85,7 @@ impl Cluster {
         TestWallet { package: active.public_package.clone(), ..wallet.clone() }
     }
 
-    /// Makes a change for each moment at which a holder is killed. If it fails, it is repeated while a holder is killed
+    /// Makes a change for each moment at which a participant is killed. If it fails, it is repeated while a participant is killed
     /// at the next moment.
     fn change_by_change(
         &mut self,
@@ -115,14 +115,14 @@ impl Cluster {
     }
 }
 
-/// Renews all shares of a key for the same holders.
+/// Renews all shares of a key for the same participants.
 pub(super) fn refresh(cluster: &Cluster, key: KeyId) -> KeyChange {
     let helpers = vec![cluster.id(0), cluster.id(1)];
     KeyChange { key, dropped: [].into(), joining: None, helpers }
 }
 
 #[test]
-fn frost_refreshes_with_a_killed_holder_end_in_one_epoch() {
+fn frost_refreshes_with_a_killed_participant_end_in_one_epoch() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     cluster.change_by_change(&wallet, 3, |cluster| refresh(cluster, wallet.key));
@@ -132,7 +132,7 @@ fn frost_refreshes_with_a_killed_holder_end_in_one_epoch() {
 
 /// Signer 2 has lost its share, and both others help.
 #[test]
-fn frost_repairs_with_a_killed_holder_end_in_one_epoch() {
+fn frost_repairs_with_a_killed_participant_end_in_one_epoch() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     cluster.change_by_change(&wallet, 3, |cluster| {
@@ -151,10 +151,10 @@ fn frost_repairs_with_a_killed_holder_end_in_one_epoch() {
 }
 
 #[test]
-fn ecdsa_refreshes_with_a_killed_holder_end_in_one_epoch() {
+fn ecdsa_refreshes_with_a_killed_participant_end_in_one_epoch() {
     let mut cluster = Cluster::start(clock());
     let network = Network::ETHEREUM_DEV;
-    let wallet = cluster.create_wallet_with(network, Protocol::Dkls23Secp256k1, &HOLDERS, &SIGNERS);
+    let wallet = cluster.create_wallet_with(network, Protocol::Dkls23Secp256k1, &PARTICIPANTS, &SIGNERS);
     cluster.change_by_change(&wallet, 4, |cluster| refresh(cluster, wallet.key));
     let now = cluster.renewed(&wallet);
     cluster.pays(&now);

@@ -13,7 +13,7 @@ use strongroom_domain_testkit::names::clock;
 
 use super::super::cluster::Cluster;
 use super::super::proofs::{proves, unproven};
-use super::super::rounds::{HOLDERS, ProtocolMessages, SIGNERS, session};
+use super::super::rounds::{PARTICIPANTS, ProtocolMessages, SIGNERS, session};
 use super::{Drawn, SessionRound, Strike, Tally, strikes};
 
 impl Cluster {
@@ -59,7 +59,7 @@ impl Cluster {
 
 fn payments_are_signed(network: Network, protocol: Protocol) {
     let mut cluster = Cluster::start(clock());
-    let wallet = cluster.create_wallet_with(network, protocol, &HOLDERS, &SIGNERS);
+    let wallet = cluster.create_wallet_with(network, protocol, &PARTICIPANTS, &SIGNERS);
     let mut tally = Tally::default();
     let mut drawn = Drawn::default();
     let rounds = signing_rounds(protocol).unwrap();

@@ -24,7 +24,7 @@
 //! - [`follow()`]: the auto-approver.
 //! - [`ServerClient`]: sends requests.
 //! - [`Approve`]: shows a statement, and signs exactly this text.
-//! - [`UserConfig`]: names the server, and a key in a file or in a PKCS#11 token ([`token_key`]).
+//! - [`UserConfig`]: names the server, and a key in a file or in a PKCS#11 token ([`hsm_key`]).
 //! - [`SignerCommand`]: a short command. Copy it for a new one, and list that in `arguments.rs`.
 
 mod approve;
@@ -48,7 +48,7 @@ mod rollback;
 mod signer;
 mod terminal;
 mod together;
-pub mod token_key;
+pub mod hsm_key;
 mod user_config;
 mod visit;
 mod wallet;

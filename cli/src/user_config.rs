@@ -12,7 +12,7 @@ use serde::Deserialize;
 use strongroom_domain::UserId;
 use strongroom_secrets::{RefusedPin, read_secret, read_secret_text};
 
-use crate::{OpenApprovalKey, ServerClient, cant_read, token_key::HsmApprovalKey, wait_for};
+use crate::{OpenApprovalKey, ServerClient, cant_read, hsm_key::HsmApprovalKey, wait_for};
 use serde_json::{Value, json};
 use strongroom_credentials::approval_key::ApprovalKey;
 

@@ -73,7 +73,7 @@ pub fn quick_key() -> KeySource {
 
 impl KeyEncryption for Token {
     fn kind(&self) -> KekKind {
-        KekKind::Token
+        KekKind::Hsm
     }
 
     fn id(&self) -> [u8; 8] {

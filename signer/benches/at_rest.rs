@@ -52,13 +52,13 @@ pub(crate) fn write_private(path: &Path, text: &str) {
 fn main() {
     match env::var_os(HOME) {
         Some(home) => compare(Path::new(&home)),
-        None => with_token(),
+        None => with_hsm(),
     }
 }
 
 /// Creates a token and starts this program again, because SoftHSM reads the token's place from the
 /// environment.
-fn with_token() {
+fn with_hsm() {
     let home = tempfile::tempdir().unwrap();
     let configuration = home.path().join("softhsm2.conf");
     let tokens = home.path().join("tokens");
@@ -98,15 +98,15 @@ fn compare(home: &Path) {
         keep_alive_s: NonZeroU64::new(60).unwrap(),
     };
     let stores = KeyStores::open(home, Some(&config), None).unwrap();
-    stores.token.as_ref().unwrap().create_wrapping_key("shares").unwrap();
-    let token = stores.source(&Sealing::Token("shares".to_owned())).unwrap();
+    stores.hsm.as_ref().unwrap().create_wrapping_key("shares").unwrap();
+    let hsm = stores.source(&Sealing::Hsm("shares".to_owned())).unwrap();
     let passphrase = KeySource::passphrase(&Secret::new(b"correct horse".to_vec()));
 
     let bare = bare();
     line("a key in memory (bare XChaCha20-Poly1305)", bare, bare);
     for (name, source, times) in [
         ("a passphrase, derived at the start", &passphrase, 2000),
-        ("a token's key (SoftHSM)", &token, 500),
+        ("a token's key (SoftHSM)", &hsm, 500),
         ("Vault, by a Unix socket", &held(Vault::new(local).unwrap()), 300),
         ("Vault, by TLS with a handshake each time", &held(vault.client()), 100),
     ] {

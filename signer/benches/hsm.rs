@@ -176,20 +176,20 @@ fn open(home: &Path, sessions: u32) -> Outcome<HsmToken> {
         keep_alive_s: 30.try_into()?,
         sessions: NonZeroUsize::new(usize::try_from(sessions)?).ok_or("no sessions")?,
     };
-    let token = HsmToken::without_login(config, home.join("refused-pin"))?;
-    token.probe()?;
-    Ok(token)
+    let hsm = HsmToken::without_login(config, home.join("refused-pin"))?;
+    hsm.probe()?;
+    Ok(hsm)
 }
 
 /// Signs through `HsmToken` on this many threads.
 fn ours(home: &Path, threads: u32) -> Outcome<Spent> {
-    let token = open(home, threads)?;
+    let hsm = open(home, threads)?;
     // The key stays in the token for the next rounds, and `bare` uses it too.
-    let key = match token.generate(KeyKind::Secp256k1, ID, "bench") {
-        Err(HsmError::KeyExists { .. }) => token.public_key(KeyKind::Secp256k1, ID)?,
+    let key = match hsm.generate(KeyKind::Secp256k1, ID, "bench") {
+        Err(HsmError::KeyExists { .. }) => hsm.public_key(KeyKind::Secp256k1, ID)?,
         made => made?,
     };
-    let sign = |number: u32| token.prove(&key, &digest(number)).map(drop);
+    let sign = |number: u32| hsm.prove(&key, &digest(number)).map(drop);
     sign(0)?;
     let sign = &sign;
     let work = |thread: u32| {
@@ -202,11 +202,11 @@ fn ours(home: &Path, threads: u32) -> Outcome<Spent> {
 }
 
 fn ours_making(home: &Path, kind: KeyKind) -> Outcome<Spent> {
-    let token = open(home, 1)?;
+    let hsm = open(home, 1)?;
     let start = Instant::now();
     let before = processor()?;
     for _ in 0..KEYS {
-        token.generate(kind, Uuid::new_v4(), "bench")?;
+        hsm.generate(kind, Uuid::new_v4(), "bench")?;
     }
     Ok(Spent::of(start, processor()? - before, KEYS))
 }

@@ -18,7 +18,7 @@ pub struct Config {
     pub data: PathBuf,
     /// The key that encrypts the signer's files.
     pub sealing: Sealing,
-    pub token: Option<HsmConfig>,
+    pub hsm: Option<HsmConfig>,
     /// The only address that a signer connects to.
     pub vault: Option<VaultConfig>,
 }
@@ -35,19 +35,19 @@ impl Config {
     fn parse(text: &str) -> Result<Self, Failure> {
         let config: Self = toml::from_str(text)?;
         match config.sealing {
-            Sealing::Token(_) if config.token.is_none() => {
-                Err("[sealing] names a token_key: add [token]".into())
+            Sealing::Hsm(_) if config.hsm.is_none() => {
+                Err("[sealing] names a hsm_key: add [hsm]".into())
             }
             Sealing::Vault(_) if config.vault.is_none() => {
                 Err("[sealing] names a vault_key: add [vault]".into())
             }
-            Sealing::Passphrase(_) | Sealing::Token(_) | Sealing::Vault(_) => Ok(config),
+            Sealing::Passphrase(_) | Sealing::Hsm(_) | Sealing::Vault(_) => Ok(config),
         }
     }
 
     /// The token and the Vault that hold this signer's keys.
     pub fn key_stores(&self) -> Result<KeyStores, KeyStoresError> {
-        KeyStores::open(&self.data, self.token.as_ref(), self.vault.as_ref())
+        KeyStores::open(&self.data, self.hsm.as_ref(), self.vault.as_ref())
     }
 }
 

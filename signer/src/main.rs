@@ -70,7 +70,7 @@ enum Command {
     /// Manage a cosigner's key for multisig wallets on an air-gapped host
     #[command(subcommand)]
     Offline(console::offline::Command),
-    /// Create the AES key in the token that `[sealing] token_key` names
+    /// Create the AES key in the token that `[sealing] hsm_key` names
     WrappingKey(SignerConfigFile),
     /// Encrypt the signer's files with another key: a passphrase's, a token's or Vault's. Stop the
     /// signer first. If this is interrupted, run it again
@@ -214,11 +214,11 @@ fn serve(file: &SignerConfigFile) -> Result<(), Failure> {
     let (identity, sealer) = console::sealing::unlock(&config, &stores)?;
     let pinned = servers.clone();
     let tls = identity.tls_config(move |server_key| pinned.contains(server_key))?;
-    let KeyStores { token, vault } = stores;
+    let KeyStores { hsm, vault } = stores;
     let directory = config.data;
     let clock = console::now;
     let signer =
-        Signer::open(SignerParts { identity, sealer, directory, token, vault, genesis, clock })?;
+        Signer::open(SignerParts { identity, sealer, directory, hsm, vault, genesis, clock })?;
     // Signals are caught before the signer listens, because whoever sees it listen can send one at
     // once. From now on, a signal lets it finish its current requests.
     let mut signals = signal_hook::iterator::Signals::new([SIGTERM, SIGINT])?;

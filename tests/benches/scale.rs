@@ -273,9 +273,9 @@ fn visit(export: &Path) {
     LogCopy::create(&directory.join("log.jsonl")).unwrap();
     let (identity, sealer) = Identity::open_under(&directory, &source).unwrap();
     let genesis = genesis_of(export);
-    let token = None;
+    let hsm = None;
     let vault = None;
-    let parts = SignerParts { identity, sealer, directory, token, vault, genesis, clock };
+    let parts = SignerParts { identity, sealer, directory, hsm, vault, genesis, clock };
     let signer = Signer::open(parts).unwrap();
     let mut lines = BufReader::new(File::open(export).unwrap()).lines().map(Result::unwrap);
     for new in VISITS {

@@ -29,20 +29,20 @@ pub const DATA_KEY: usize = 32;
 pub enum KekKind {
     Passphrase = 1,
     /// A key in a PKCS#11 token, such as an HSM.
-    Token = 2,
+    Hsm = 2,
     Vault = 3,
 }
 
 impl KekKind {
     pub(crate) fn from_code(code: u8) -> Option<Self> {
-        [Self::Passphrase, Self::Token, Self::Vault].into_iter().find(|kind| *kind as u8 == code)
+        [Self::Passphrase, Self::Hsm, Self::Vault].into_iter().find(|kind| *kind as u8 == code)
     }
 
     /// The kind in words, for messages.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Passphrase => "a passphrase",
-            Self::Token => "a PKCS#11 token's key",
+            Self::Hsm => "a PKCS#11 token's key",
             Self::Vault => "a Vault key",
         }
     }

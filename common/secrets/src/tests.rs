@@ -333,7 +333,7 @@ fn token(number: u8) -> KeySource {
 
 impl KeyEncryption for Token {
     fn kind(&self) -> KekKind {
-        KekKind::Token
+        KekKind::Hsm
     }
 
     fn id(&self) -> [u8; 8] {

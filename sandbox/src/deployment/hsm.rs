@@ -62,7 +62,7 @@ impl Hsm {
         }
     }
 
-    /// The `[token]` settings of a signer with this token.
+    /// The `[hsm]` settings of a signer with this token.
     #[must_use]
     pub fn settings(&self) -> String {
         let Self { module, label, pin_file, .. } = self;

@@ -43,7 +43,7 @@ impl SignerProcess {
         Self::make(binaries, root, number, number > MPC_PARTICIPANTS)
     }
 
-    fn make(binaries: &Binaries, root: &Path, number: usize, with_token: bool) -> Self {
+    fn make(binaries: &Binaries, root: &Path, number: usize, has_hsm: bool) -> Self {
         let directory = Self::directory(root, number);
         std::fs::create_dir_all(&directory).expect("a directory");
         write_private(&directory.join("passphrase"), random_text());
@@ -54,7 +54,7 @@ impl SignerProcess {
         let mut setup = binaries.signer();
         setup.args(["setup", &format!("signer-{number}"), "--config", "signer.toml"]);
         run(setup.current_dir(&directory));
-        Self::complete(binaries, root, number, with_token)
+        Self::complete(binaries, root, number, has_hsm)
     }
 
     /// Makes a process of a signer that was running inside a test program, where `key` encrypted its files.
@@ -74,9 +74,9 @@ impl SignerProcess {
     }
 
     /// Opens a directory with a passphrase and the signer's data, and adds an HSM if it should have one.
-    fn complete(binaries: &Binaries, root: &Path, number: usize, with_token: bool) -> Self {
+    fn complete(binaries: &Binaries, root: &Path, number: usize, has_hsm: bool) -> Self {
         let signer = Self::open(binaries, root, number);
-        let hsm = with_token.then(|| Hsm::init(&signer.directory));
+        let hsm = has_hsm.then(|| Hsm::init(&signer.directory));
         Self { hsm, ..signer }
     }
 
@@ -136,7 +136,7 @@ impl SignerProcess {
             )),
         }
         if let Some(hsm) = &self.hsm {
-            text.push_str(&format!("\n[token]\n{}", hsm.settings()));
+            text.push_str(&format!("\n[hsm]\n{}", hsm.settings()));
         }
         let path = self.directory.join("signer.toml");
         std::fs::write(&path, text).expect("a file");

@@ -130,10 +130,10 @@ impl Process {
         let passphrase = read_secret(&self.directory.join("passphrase")).unwrap();
         let (identity, sealer) = Identity::open(&self.data(), &passphrase).unwrap();
         let directory = self.data();
-        let token = None;
+        let hsm = None;
         let vault = None;
         let clock = clock;
-        Signer::open(SignerParts { identity, sealer, directory, token, vault, genesis, clock })
+        Signer::open(SignerParts { identity, sealer, directory, hsm, vault, genesis, clock })
             .unwrap()
     }
 }

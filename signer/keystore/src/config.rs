@@ -15,7 +15,7 @@ pub enum Sealing {
     /// A file with a passphrase, mode 0600.
     Passphrase(PathBuf),
     /// The label of an AES-256 key in the token.
-    Token(String),
+    Hsm(String),
     /// The name of a key in Vault's transit engine.
     Vault(String),
 }
@@ -24,7 +24,7 @@ pub enum Sealing {
 #[serde(deny_unknown_fields)]
 struct SealingTable {
     passphrase_file: Option<PathBuf>,
-    token_key: Option<String>,
+    hsm_key: Option<String>,
     vault_key: Option<String>,
 }
 
@@ -32,22 +32,22 @@ impl TryFrom<SealingTable> for Sealing {
     type Error = &'static str;
 
     fn try_from(table: SealingTable) -> Result<Self, Self::Error> {
-        let sealing = match (table.passphrase_file, table.token_key, table.vault_key) {
+        let sealing = match (table.passphrase_file, table.hsm_key, table.vault_key) {
             (Some(file), None, None) => Self::Passphrase(file),
-            (None, Some(label), None) => Self::Token(label),
+            (None, Some(label), None) => Self::Hsm(label),
             (None, None, Some(name)) => Self::Vault(name),
             _ => {
-                return Err("[sealing] needs exactly one of passphrase_file, token_key and \
+                return Err("[sealing] needs exactly one of passphrase_file, hsm_key and \
                             vault_key. To change a signer's from one to another, use \
                             `strongroom-signer reseal`");
             }
         };
         match &sealing {
-            Self::Token(name) | Self::Vault(name) if !is_name(name) => Err(
+            Self::Hsm(name) | Self::Vault(name) if !is_name(name) => Err(
                 "the key's name in [sealing] must have 1 to 64 letters, digits, dots, dashes or \
                  underscores",
             ),
-            Self::Passphrase(_) | Self::Token(_) | Self::Vault(_) => Ok(sealing),
+            Self::Passphrase(_) | Self::Hsm(_) | Self::Vault(_) => Ok(sealing),
         }
     }
 }

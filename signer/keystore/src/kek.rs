@@ -1,6 +1,6 @@
 //! Key-encryption keys outside of a program's files: AES-256 keys in a token, or keys of Vault's
 //! transit engine. [`HsmKek`] and [`VaultKek`] never create one, because old files don't open with
-//! a new key. [`TokenKeys`] and [`VaultKeys`] create and destroy them, for the compliance server, which
+//! a new key. [`HsmKeys`] and [`VaultKeys`] create and destroy them, for the compliance server, which
 //! makes old backups unreadable in this way.
 
 use std::sync::{Arc, OnceLock};
@@ -13,15 +13,15 @@ use crate::pkcs11::{HsmError, TimedHsm, WrappingKey};
 
 /// A wrapping key in the token. It is searched by its label at the first use.
 pub struct HsmKek {
-    token: TimedHsm,
+    hsm: TimedHsm,
     label: String,
     wrapping_key: OnceLock<WrappingKey>,
 }
 
 impl HsmKek {
     /// Doesn't use the token yet, because it may be unavailable.
-    pub fn new(token: TimedHsm, label: String) -> Self {
-        Self { token, label, wrapping_key: OnceLock::new() }
+    pub fn new(hsm: TimedHsm, label: String) -> Self {
+        Self { hsm, label, wrapping_key: OnceLock::new() }
     }
 
     fn key(&self) -> Result<WrappingKey, HsmError> {
@@ -29,14 +29,14 @@ impl HsmKek {
             return Ok(key.clone());
         }
         let label = self.label.clone();
-        let key = self.token.run(move |token| token.wrapping_key(&label))?;
+        let key = self.hsm.run(move |hsm| hsm.wrapping_key(&label))?;
         Ok(self.wrapping_key.get_or_init(|| key).clone())
     }
 }
 
 impl KeyEncryption for HsmKek {
     fn kind(&self) -> KekKind {
-        KekKind::Token
+        KekKind::Hsm
     }
 
     fn id(&self) -> [u8; 8] {
@@ -44,21 +44,21 @@ impl KeyEncryption for HsmKek {
     }
 
     fn describe(&self) -> String {
-        format!("the AES key \"{}\" in the token \"{}\"", self.label, self.token.label())
+        format!("the AES key \"{}\" in the token \"{}\"", self.label, self.hsm.label())
     }
 
     fn wrap(&self, purpose: &[u8], key: &Secret) -> Result<Vec<u8>, WrapError> {
         let kek = self.key()?;
         let purpose = purpose.to_vec();
         let secret = Secret::new(key.expose().to_vec());
-        Ok(self.token.run(move |token| token.seal(&kek, &purpose, &secret))?)
+        Ok(self.hsm.run(move |hsm| hsm.seal(&kek, &purpose, &secret))?)
     }
 
     fn unwrap_key(&self, purpose: &[u8], wrapped: &[u8]) -> Result<Secret, WrapError> {
         let kek = self.key()?;
         let purpose = purpose.to_vec();
         let wrapped = wrapped.to_vec();
-        Ok(self.token.run(move |token| token.unseal(&kek, &purpose, &wrapped))?)
+        Ok(self.hsm.run(move |hsm| hsm.unseal(&kek, &purpose, &wrapped))?)
     }
 }
 
@@ -115,19 +115,19 @@ impl KeyEncryption for VaultKek {
 }
 
 /// Keys in the token whose labels begin with `prefix`.
-pub(crate) struct TokenKeys {
-    pub(crate) token: TimedHsm,
+pub(crate) struct HsmKeys {
+    pub(crate) hsm: TimedHsm,
     pub(crate) prefix: String,
 }
 
-impl DisposableKeys for TokenKeys {
+impl DisposableKeys for HsmKeys {
     fn key(&self, name: &str) -> Arc<dyn KeyEncryption> {
-        Arc::new(HsmKek::new(self.token.clone(), full_name(&self.prefix, name)))
+        Arc::new(HsmKek::new(self.hsm.clone(), full_name(&self.prefix, name)))
     }
 
     fn create(&self, name: &str) -> Result<(), WrapError> {
         let label = full_name(&self.prefix, name);
-        match self.token.run(move |token| token.create_wrapping_key(&label)) {
+        match self.hsm.run(move |hsm| hsm.create_wrapping_key(&label)) {
             Ok(_) | Err(HsmError::WrappingKeyExists { .. }) => Ok(()),
             Err(error) => Err(error.into()),
         }
@@ -135,7 +135,7 @@ impl DisposableKeys for TokenKeys {
 
     fn destroy(&self, name: &str) -> Result<(), WrapError> {
         let label = full_name(&self.prefix, name);
-        Ok(self.token.run(move |token| token.destroy_wrapping_key(&label))?)
+        Ok(self.hsm.run(move |hsm| hsm.destroy_wrapping_key(&label))?)
     }
 
     fn can_destroy(&self) -> bool {

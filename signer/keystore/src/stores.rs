@@ -10,7 +10,7 @@ use thiserror::Error;
 
 use crate::{
     HsmConfig, HsmKek, Sealing, VaultKek,
-    kek::{TokenKeys, VaultKeys},
+    kek::{HsmKeys, VaultKeys},
     pkcs11::{HsmError, HsmToken, TimedHsm},
 };
 
@@ -19,7 +19,7 @@ pub enum KeyStoresError {
     #[error(transparent)]
     Passphrase(#[from] SecretFileError),
     #[error(transparent)]
-    Token(#[from] HsmError),
+    Hsm(#[from] HsmError),
     #[error(transparent)]
     Vault(#[from] VaultError),
     #[error("[sealing] names a key in {0}, but the configuration doesn't say where that is")]
@@ -29,7 +29,7 @@ pub enum KeyStoresError {
 /// The token and the Vault that hold keys for this program.
 #[derive(Clone, Default)]
 pub struct KeyStores {
-    pub token: Option<TimedHsm>,
+    pub hsm: Option<TimedHsm>,
     pub vault: Option<Arc<Vault>>,
 }
 
@@ -38,21 +38,21 @@ impl KeyStores {
     /// each use tries again.
     pub fn open(
         data: &Path,
-        token: Option<&HsmConfig>,
+        hsm: Option<&HsmConfig>,
         vault: Option<&VaultConfig>,
     ) -> Result<Self, KeyStoresError> {
-        let token = token.map(|token| open_token(data, token)).transpose()?;
+        let hsm = hsm.map(|hsm| open_hsm(data, hsm)).transpose()?;
         let vault = vault.cloned().map(Vault::new).transpose()?.map(Arc::new);
-        Ok(Self { token, vault })
+        Ok(Self { hsm, vault })
     }
 
     /// The key that encrypts this program's files.
     pub fn source(&self, sealing: &Sealing) -> Result<KeySource, KeyStoresError> {
         Ok(match sealing {
             Sealing::Passphrase(file) => KeySource::Passphrase(Arc::new(read_secret(file)?)),
-            Sealing::Token(label) => {
-                let token = self.token.clone().ok_or(KeyStoresError::Nowhere("a token"))?;
-                KeySource::External(Arc::new(HsmKek::new(token, label.clone())))
+            Sealing::Hsm(label) => {
+                let hsm = self.hsm.clone().ok_or(KeyStoresError::Nowhere("a token"))?;
+                KeySource::External(Arc::new(HsmKek::new(hsm, label.clone())))
             }
             Sealing::Vault(name) => {
                 let vault = self.vault.clone().ok_or(KeyStoresError::Nowhere("a Vault"))?;
@@ -66,9 +66,9 @@ impl KeyStores {
     pub fn disposable(&self, sealing: &Sealing) -> Result<Arc<dyn DisposableKeys>, KeyStoresError> {
         Ok(match sealing {
             Sealing::Passphrase(file) => Arc::new(WrappingPassphrase::new(read_secret(file)?)),
-            Sealing::Token(label) => {
-                let token = self.token.clone().ok_or(KeyStoresError::Nowhere("a token"))?;
-                Arc::new(TokenKeys { token, prefix: label.clone() })
+            Sealing::Hsm(label) => {
+                let hsm = self.hsm.clone().ok_or(KeyStoresError::Nowhere("a token"))?;
+                Arc::new(HsmKeys { hsm, prefix: label.clone() })
             }
             Sealing::Vault(name) => {
                 let vault = self.vault.clone().ok_or(KeyStoresError::Nowhere("a Vault"))?;
@@ -78,14 +78,14 @@ impl KeyStores {
     }
 }
 
-fn open_token(data: &Path, config: &HsmConfig) -> Result<TimedHsm, KeyStoresError> {
-    let token = Arc::new(HsmToken::without_login(config.clone(), data.join("refused-pin"))?);
+fn open_hsm(data: &Path, config: &HsmConfig) -> Result<TimedHsm, KeyStoresError> {
+    let hsm = Arc::new(HsmToken::without_login(config.clone(), data.join("refused-pin"))?);
     let timeout = Duration::from_secs(config.timeout_s.get());
     let keep_alive = Duration::from_secs(config.keep_alive_s.get());
-    let token = TimedHsm::new(token, timeout, keep_alive);
+    let hsm = TimedHsm::new(hsm, timeout, keep_alive);
     // Only logged: a signer whose token's library hangs can still be a witness.
-    if let Err(problem) = token.run(HsmToken::probe) {
+    if let Err(problem) = hsm.run(HsmToken::probe) {
         tracing::error!(%problem, "the token can't be used yet");
     }
-    Ok(token)
+    Ok(hsm)
 }

@@ -10,24 +10,24 @@ fn read(rest: &str) -> Result<Sealing, String> {
     config.map(|config| config.sealing).map_err(|error| error.to_string())
 }
 
-const TOKEN: &str = "[token]\nmodule = 'm'\nlabel = 'l'\npin_file = 'p'\n";
+const HSM: &str = "[hsm]\nmodule = 'm'\nlabel = 'l'\npin_file = 'p'\n";
 const VAULT: &str = "[vault]\naddress = 'https://v.example'\nca_certificate = 'ca'\n";
 
 #[test]
 fn settings_name_exactly_one_sealing_key() {
     let passphrase = Sealing::Passphrase(PathBuf::from("f"));
     assert_eq!(read("[sealing]\npassphrase_file = 'f'\n"), Ok(passphrase));
-    let token = read(&format!("[sealing]\ntoken_key = 'k-1'\n{TOKEN}"));
-    assert_eq!(token, Ok(Sealing::Token("k-1".to_owned())));
+    let hsm = read(&format!("[sealing]\nhsm_key = 'k-1'\n{HSM}"));
+    assert_eq!(hsm, Ok(Sealing::Hsm("k-1".to_owned())));
     let vault = read(&format!("[sealing]\nvault_key = 'k.1'\n{VAULT}"));
     assert_eq!(vault, Ok(Sealing::Vault("k.1".to_owned())));
 
     for (text, says) in [
         (String::new(), "missing field `sealing`"),
         ("[sealing]\n".to_owned(), "exactly one of"),
-        (format!("[sealing]\ntoken_key = 'k'\nvault_key = 'k'\n{TOKEN}{VAULT}"), "exactly one of"),
-        (format!("[sealing]\npassphrase_file = 'f'\ntoken_key = 'k'\n{TOKEN}"), "exactly one of"),
-        ("[sealing]\ntoken_key = 'k'\n".to_owned(), "add [token]"),
+        (format!("[sealing]\nhsm_key = 'k'\nvault_key = 'k'\n{HSM}{VAULT}"), "exactly one of"),
+        (format!("[sealing]\npassphrase_file = 'f'\nhsm_key = 'k'\n{HSM}"), "exactly one of"),
+        ("[sealing]\nhsm_key = 'k'\n".to_owned(), "add [hsm]"),
         ("[sealing]\nvault_key = 'k'\n".to_owned(), "add [vault]"),
         (format!("[sealing]\nvault_key = '../sys/x'\n{VAULT}"), "letters, digits"),
         (format!("[sealing]\nvault_key = ''\n{VAULT}"), "letters, digits"),

@@ -59,9 +59,9 @@ pub(crate) fn address(arguments: Arguments) -> Result<(), Failure> {
 fn public_key(opened: &OpenedSigner, key: KeyId, active: &ActiveKey) -> Result<Vec<u8>, Failure> {
     let protocol = active.plan.protocol;
     if let Some(kind) = KeyKind::for_protocol(protocol) {
-        let token = opened.stores.token.as_ref().ok_or("signer.toml has no [token]")?;
-        let token_key = token.run(move |token| token.public_key(kind, key.0))?;
-        return Ok(token_key.public.to_bytes().0);
+        let hsm = opened.stores.hsm.as_ref().ok_or("signer.toml has no [hsm]")?;
+        let hsm_key = hsm.run(move |hsm| hsm.public_key(kind, key.0))?;
+        return Ok(hsm_key.public.to_bytes().0);
     }
     if protocol.scheme() != KeyScheme::Threshold {
         return Err(

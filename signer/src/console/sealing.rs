@@ -41,9 +41,9 @@ pub(crate) fn reseal(arguments: &ResealArguments) -> Result<(), Failure> {
         .map_err(|difference| format!("the two configurations {difference}"))?;
     // Locks the journal until the end, so that no signer can write files with the old key.
     let _lock = SigningHistory::open(&from.data.join("journal"))?;
-    let token = from.token.as_ref().or(to.token.as_ref());
+    let hsm = from.hsm.as_ref().or(to.hsm.as_ref());
     let vault = from.vault.as_ref().or(to.vault.as_ref());
-    let stores = KeyStores::open(&from.data, token, vault)?;
+    let stores = KeyStores::open(&from.data, hsm, vault)?;
     let old_key = stores.source(&from.sealing)?;
     let new_key = stores.source(&to.sealing)?;
     let files = Reseal::begin(&from.data, &old_key, &new_key)?.finish()?;
@@ -61,7 +61,7 @@ fn check_one_step(from: &Config, to: &Config) -> Result<(), String> {
             to.data.display()
         ));
     }
-    if let (Some(old), Some(new)) = (&from.token, &to.token)
+    if let (Some(old), Some(new)) = (&from.hsm, &to.hsm)
         && (old.module != new.module || old.label != new.label)
     {
         return Err("name two tokens: change to a passphrase first, then to the other token".into());
@@ -76,13 +76,13 @@ fn check_one_step(from: &Config, to: &Config) -> Result<(), String> {
 
 pub(crate) fn create_wrapping_key(file: &SignerConfigFile) -> Result<(), Failure> {
     let config = file.read_as_owner()?;
-    let Sealing::Token(label) = &config.sealing else {
-        return Err("signer.toml has no token_key in [sealing]".into());
+    let Sealing::Hsm(label) = &config.sealing else {
+        return Err("signer.toml has no hsm_key in [sealing]".into());
     };
     let stores = config.key_stores()?;
-    let Some(token) = stores.token else { return Err("signer.toml has no [token]".into()) };
+    let Some(hsm) = stores.hsm else { return Err("signer.toml has no [hsm]".into()) };
     let name = label.clone();
-    let created = token.run(move |token| token.create_wrapping_key(&name))?;
+    let created = hsm.run(move |hsm| hsm.create_wrapping_key(&name))?;
     writeln!(stdout(), "created the AES-256 key \"{label}\" with the id {}", created.id)?;
     Ok(())
 }

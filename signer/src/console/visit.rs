@@ -44,9 +44,9 @@ pub(crate) struct Arguments {
     /// Read QR codes instead. A hand scanner types them, or `zbarcam --raw` prints them
     #[arg(long, conflicts_with = "medium")]
     scan: bool,
-    /// File with the `[token]` settings of `signer.toml`, if keys are in an HSM
+    /// File with the `[hsm]` settings of `signer.toml`, if keys are in an HSM
     #[arg(long, value_name = "FILE")]
-    token: Option<PathBuf>,
+    hsm: Option<PathBuf>,
 }
 
 #[derive(Args)]
@@ -219,14 +219,14 @@ fn open_signer(arguments: &Arguments, passphrase: &Secret) -> Result<Signer, Fai
     let data = &arguments.data;
     let genesis = pinned_genesis(data)?;
     let (identity, sealer) = Identity::open(data, passphrase)?;
-    let token = match &arguments.token {
+    let hsm = match &arguments.hsm {
         Some(path) => Some(toml::from_str::<HsmConfig>(&std::fs::read_to_string(path)?)?),
         None => None,
     };
-    let KeyStores { token, vault } = KeyStores::open(data, token.as_ref(), None)?;
+    let KeyStores { hsm, vault } = KeyStores::open(data, hsm.as_ref(), None)?;
     let directory = data.clone();
     let clock = custodians_time;
-    Ok(Signer::open(SignerParts { identity, sealer, directory, token, vault, genesis, clock })?)
+    Ok(Signer::open(SignerParts { identity, sealer, directory, hsm, vault, genesis, clock })?)
 }
 
 fn medium_file(path: &Path) -> PathBuf {

@@ -18,9 +18,9 @@ use super::{
 use crate::evidence::RequiredPositions;
 
 impl Signer {
-    pub(super) fn token(&self) -> Result<&TimedHsm, SignerRequestError> {
-        let reason = "this signer has no token: add [token] to signer.toml";
-        self.token.as_ref().ok_or_else(|| unavailable(reason))
+    pub(super) fn hsm(&self) -> Result<&TimedHsm, SignerRequestError> {
+        let reason = "this signer has no token: add [hsm] to signer.toml";
+        self.hsm.as_ref().ok_or_else(|| unavailable(reason))
     }
 
     fn vault(&self) -> Result<&Vault, SignerRequestError> {
@@ -47,8 +47,8 @@ impl Signer {
             return refuse(ErrorCode::SignerLogBehind, reason);
         }
         let public_key = match KeyKind::for_protocol(protocol) {
-            Some(kind) if is_creator => self.generate_in_token(key, kind)?.public.to_bytes(),
-            Some(kind) => self.find_in_token(key, kind)?.public.to_bytes(),
+            Some(kind) if is_creator => self.generate_in_hsm(key, kind)?.public.to_bytes(),
+            Some(kind) => self.find_in_hsm(key, kind)?.public.to_bytes(),
             None => self.create_or_find_in_vault(key, is_creator)?,
         };
         if created.is_some_and(|created| *created != public_key) {
@@ -60,21 +60,21 @@ impl Signer {
         self.confirm_key(key, public_key, Bytes::default())
     }
 
-    pub(super) fn generate_in_token(
+    pub(super) fn generate_in_hsm(
         &self,
         key: KeyId,
         kind: KeyKind,
     ) -> Result<HsmKey, SignerRequestError> {
         let label = key_name(key);
-        Ok(self.token()?.run(move |token| match token.generate(kind, key.0, &label) {
+        Ok(self.hsm()?.run(move |hsm| match hsm.generate(kind, key.0, &label) {
             // An earlier call created the key, but its answer was lost.
-            Err(HsmError::KeyExists { id }) => token.public_key(kind, id),
+            Err(HsmError::KeyExists { id }) => hsm.public_key(kind, id),
             other => other,
         })?)
     }
 
-    fn find_in_token(&self, key: KeyId, kind: KeyKind) -> Result<HsmKey, SignerRequestError> {
-        match self.token()?.run(move |token| token.public_key(kind, key.0)) {
+    fn find_in_hsm(&self, key: KeyId, kind: KeyKind) -> Result<HsmKey, SignerRequestError> {
+        match self.hsm()?.run(move |hsm| hsm.public_key(kind, key.0)) {
             Err(HsmError::KeyMissing { id }) => Err(unavailable(format!(
                 "the token has no private key with the id {id} yet: copy it from the token that \
                  created it, with the HSM vendor's tools"
@@ -123,7 +123,7 @@ impl Signer {
             let public = DevicePublicKey::parse(active.plan.protocol, &active.public_key);
             let public =
                 public.map_err(|error| Refusal::new(ErrorCode::SignerKey, error.to_string()))?;
-            return self.sign_in_token(HsmKey { id: key.0, public }, message);
+            return self.sign_in_hsm(HsmKey { id: key.0, public }, message);
         }
         let vault = self.vault()?;
         let name = key_name(key);
@@ -135,12 +135,12 @@ impl Signer {
         Ok(Bytes(vault.sign_ed25519(&name, &public, &message)?.to_vec()))
     }
 
-    pub(super) fn sign_in_token(
+    pub(super) fn sign_in_hsm(
         &self,
         key: HsmKey,
         message: Vec<u8>,
     ) -> Result<Bytes, SignerRequestError> {
-        Ok(Bytes(self.token()?.run(move |token| token.sign(&key, &message))?))
+        Ok(Bytes(self.hsm()?.run(move |hsm| hsm.sign(&key, &message))?))
     }
 }
 

@@ -90,12 +90,12 @@ pub struct Signer {
     clock: fn() -> Timestamp,
     directory: PathBuf,
     sealer: Sealer,
-    token: Option<TimedHsm>,
+    hsm: Option<TimedHsm>,
     vault: Option<Arc<Vault>>,
     /// SHA-256 of the running executable.
     build: strongroom_domain::Digest,
     /// The last description that the token gave.
-    hsm: Mutex<Option<Label>>,
+    hsm_description: Mutex<Option<Label>>,
     follower: RwLock<Follower>,
     signing_history: SigningHistory,
     ceremonies: Mutex<ceremony_rounds::Ceremonies>,
@@ -111,7 +111,7 @@ pub struct SignerParts {
     pub sealer: Sealer,
     /// The signer's directory.
     pub directory: PathBuf,
-    pub token: Option<TimedHsm>,
+    pub hsm: Option<TimedHsm>,
     pub vault: Option<Arc<Vault>>,
     /// The leaf of entry 1 that the operator pinned.
     pub genesis: strongroom_domain::Digest,
@@ -135,7 +135,7 @@ impl Signer {
     /// Reads the journal, then this signer's copy of the log. The copy must reach the last head in the journal. If it is
     /// shorter, it was damaged, or replaced with an older one.
     pub fn open(parts: SignerParts) -> Result<Self, StartError> {
-        let SignerParts { identity, sealer, directory, token, vault, genesis, clock } = parts;
+        let SignerParts { identity, sealer, directory, hsm, vault, genesis, clock } = parts;
         let id = SignerId(identity.signer());
         let build = strongroom_domain::Digest(own_build_hash()?);
         let opened_at = clock();
@@ -172,10 +172,10 @@ impl Signer {
             clock,
             directory,
             sealer,
-            token,
+            hsm,
             vault,
             build,
-            hsm: Mutex::default(),
+            hsm_description: Mutex::default(),
             follower: RwLock::new(follower),
             signing_history,
             ceremonies: Mutex::default(),

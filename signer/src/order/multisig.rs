@@ -43,7 +43,7 @@ fn account_path(key: KeyId, script_type: ScriptType) -> String {
 
 /// This signer's key for a multisig wallet.
 enum OwnKey {
-    Token(HsmKey),
+    Hsm(HsmKey),
     File(Cosigner),
 }
 
@@ -103,7 +103,7 @@ impl Signer {
         let cosigner_set =
             cosigner_set.map_err(|error| Refusal::new(ErrorCode::CeremonyPlan, error.to_string()))?;
         // A new seed would differ from the published key.
-        if !self.uses_token(key, script_type) && !self.has_seed(key) {
+        if !self.uses_hsm(key, script_type) && !self.has_seed(key) {
             let reason = "this signer published a key in its token, but no token is configured";
             return Err(unavailable(reason));
         }
@@ -125,9 +125,9 @@ impl Signer {
         key: KeyId,
         script_type: ScriptType,
     ) -> Result<KeyExpression, SignerRequestError> {
-        if self.uses_token(key, script_type) {
-            let token_key = self.generate_in_token(key, KeyKind::Secp256k1)?;
-            let point = hex::encode(token_key.public.to_bytes().as_slice());
+        if self.uses_hsm(key, script_type) {
+            let hsm_key = self.generate_in_hsm(key, KeyKind::Secp256k1)?;
+            let point = hex::encode(hsm_key.public.to_bytes().as_slice());
             return point.parse().map_err(|_| corrupt("the token's key is not a point"));
         }
         let name = self.share_name(key, SEED_EPOCH);
@@ -138,8 +138,8 @@ impl Signer {
 
     /// Whether this signer's key is in its token. A key in a file stays there, even if a token is
     /// configured later.
-    fn uses_token(&self, key: KeyId, script_type: ScriptType) -> bool {
-        script_type == ScriptType::P2wsh && self.token.is_some() && !self.has_seed(key)
+    fn uses_hsm(&self, key: KeyId, script_type: ScriptType) -> bool {
+        script_type == ScriptType::P2wsh && self.hsm.is_some() && !self.has_seed(key)
     }
 
     fn has_seed(&self, key: KeyId) -> bool {
@@ -158,7 +158,7 @@ impl Signer {
         match cosigner_set.descriptor.keys().get(place) {
             Some(KeyExpression::Fixed(point)) => {
                 let public = DevicePublicKey::Secp256k1(point.serialize());
-                Ok((place, OwnKey::Token(HsmKey { id: key.0, public })))
+                Ok((place, OwnKey::Hsm(HsmKey { id: key.0, public })))
             }
             Some(KeyExpression::Extended { .. }) => {
                 let directory = &self.directory;
@@ -180,10 +180,10 @@ impl Signer {
     pub(super) fn probe_cosigner(&self, active: &ActiveKey) -> Result<(), SignerRequestError> {
         let key = active.plan.key;
         // For a key in a file, it is enough that `own_key` opens it.
-        if let (_, OwnKey::Token(token_key)) =
+        if let (_, OwnKey::Hsm(hsm_key)) =
             self.own_key(key, &CosignerSet::from_key(active).map_err(corrupt)?)?
         {
-            self.sign_in_token(token_key, challenge(key))?;
+            self.sign_in_hsm(hsm_key, challenge(key))?;
         }
         Ok(())
     }
@@ -217,9 +217,9 @@ impl Signer {
         let (place, own_key) = self.own_key(active.plan.key, &cosigner_set)?;
         let signatures = match own_key {
             OwnKey::File(cosigner) => cosigner.sign(unsigned).map_err(corrupt)?.signatures,
-            OwnKey::Token(key) => {
+            OwnKey::Hsm(key) => {
                 let sign = |payload: &InputPayload| {
-                    raw_signature(&self.sign_in_token(key.clone(), payload.digest.to_vec())?)
+                    raw_signature(&self.sign_in_hsm(key.clone(), payload.digest.to_vec())?)
                 };
                 unsigned.payloads(place).iter().map(sign).collect::<Result<_, _>>()?
             }
@@ -253,7 +253,7 @@ impl Signer {
             OwnKey::File(cosigner) => {
                 Bytes(cosigner.prove(&cosigner_set.descriptor, epoch, digest).map_err(corrupt)?.to_vec())
             }
-            OwnKey::Token(key) => self.sign_in_token(key, digest.to_vec())?,
+            OwnKey::Hsm(key) => self.sign_in_hsm(key, digest.to_vec())?,
         };
         verify_cosigner(&cosigner_set.descriptor, place, epoch, statement, &signature)
             .map_err(invalid_signature)?;

@@ -15,11 +15,11 @@ impl Signer {
     /// Never calls the HSM, so that a signer whose HSM hangs still answers. While the HSM is away, its last description
     /// counts. Otherwise each outage would write two entries to the log.
     pub(super) fn running(&self) -> SignerBuild {
-        let mut hsm = self.hsm.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(description) = self.token.as_ref().and_then(|token| token.description()) {
-            *hsm = Label::try_from(description).ok();
+        let mut last = self.hsm_description.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(description) = self.hsm.as_ref().and_then(|hsm| hsm.description()) {
+            *last = Label::try_from(description).ok();
         }
-        SignerBuild { build: self.build, hsm: hsm.clone() }
+        SignerBuild { build: self.build, hsm: last.clone() }
     }
 
     /// Signs what this signer runs now. `None` until it has read the entry that names the log. Also `None` while its

@@ -199,7 +199,7 @@ fn a_signer_needs_a_wrapping_key_that_the_operator_created() {
     let settings = home.settings(
         "token.toml",
         &format!(
-            "[sealing]\ntoken_key = \"files\"\n[token]\nmodule = {:?}\nlabel = \"strongroom\"\n\
+            "[sealing]\nhsm_key = \"files\"\n[hsm]\nmodule = {:?}\nlabel = \"strongroom\"\n\
              pin_file = '{}'\n",
             std::env::var("STRONGROOM_SOFTHSM_MODULE")
                 .unwrap_or_else(|_| "/usr/lib/softhsm/libsofthsm2.so".to_owned()),

@@ -15,7 +15,7 @@ use strongroom_secrets::{IfExists, KeySource, Reseal, SealError, Sealer, Secret}
 use super::{vault::TestVault, write_private};
 
 const CONTEXT: &str = "strongroom/frost-share/v1 key:1 signer:1 epoch:1";
-/// Tells the child process of [`with_token`] where its token is.
+/// Tells the child process of [`with_hsm`] where its token is.
 const HOME: &str = "STRONGROOM_TEST_TOKEN_HOME";
 
 /// Encrypts a signer's files with this key in Vault.
@@ -140,7 +140,7 @@ fn a_share_with_any_changed_bit_is_refused() {
 
 /// Runs `body` in a child process with a new token, because the library's state belongs to the
 /// process.
-fn with_token(name: &str, body: impl FnOnce(&Path)) {
+fn with_hsm(name: &str, body: impl FnOnce(&Path)) {
     if let Some(home) = env::var_os(HOME) {
         body(Path::new(&home));
         return;
@@ -187,16 +187,16 @@ fn stores(home: &Path) -> KeyStores {
 
 #[test]
 fn a_share_encrypted_with_a_token_opens_when_the_token_is_back() {
-    with_token("a_share_encrypted_with_a_token_opens_when_the_token_is_back", |home| {
+    with_hsm("a_share_encrypted_with_a_token_opens_when_the_token_is_back", |home| {
         let data = tempfile::tempdir().unwrap();
         let stores = stores(home);
-        let source = |label: &str| stores.source(&Sealing::Token(label.to_owned())).unwrap();
+        let source = |label: &str| stores.source(&Sealing::Hsm(label.to_owned())).unwrap();
         // The signer never creates a wrapping key by itself, because a new key can't open old
         // shares.
         assert!(is_unavailable(&Sealer::create_under(data.path(), &source("shares")).map(drop)));
         assert!(!data.path().join("seal").exists());
-        stores.token.as_ref().unwrap().create_wrapping_key("shares").unwrap();
-        stores.token.as_ref().unwrap().create_wrapping_key("others").unwrap();
+        stores.hsm.as_ref().unwrap().create_wrapping_key("shares").unwrap();
+        stores.hsm.as_ref().unwrap().create_wrapping_key("others").unwrap();
         let (sealer, path) = sealed(data.path(), &source("shares"));
         assert!(opens(&sealer, &path));
         let wrong = Sealer::open_under(data.path(), &source("others")).err().unwrap();
@@ -222,16 +222,16 @@ fn a_share_encrypted_with_a_token_opens_when_the_token_is_back() {
 #[test]
 #[ignore = "needs a Vault server, which takes minutes to build: `make test-all`"]
 fn files_can_be_resealed_between_passphrase_token_and_vault() {
-    with_token("files_can_be_resealed_between_passphrase_token_and_vault", |home| {
+    with_hsm("files_can_be_resealed_between_passphrase_token_and_vault", |home| {
         let data = tempfile::tempdir().unwrap();
         let mut vault = TestVault::start();
         vault.make_kek("kek");
         let stores = stores(home);
-        stores.token.as_ref().unwrap().create_wrapping_key("shares").unwrap();
+        stores.hsm.as_ref().unwrap().create_wrapping_key("shares").unwrap();
         let passphrase = || KeySource::passphrase(&Secret::new(b"correct horse".to_vec()));
-        let token = || stores.source(&Sealing::Token("shares".to_owned())).unwrap();
+        let hsm = || stores.source(&Sealing::Hsm("shares".to_owned())).unwrap();
         let path = sealed(data.path(), &passphrase()).1;
-        let stages = [passphrase(), token(), under(&vault, "kek"), passphrase()];
+        let stages = [passphrase(), hsm(), under(&vault, "kek"), passphrase()];
         for pair in stages.windows(2) {
             let moved = Reseal::begin(data.path(), &pair[0], &pair[1]).unwrap().finish();
             assert_eq!(moved.unwrap(), 2);

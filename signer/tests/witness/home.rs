@@ -131,9 +131,9 @@ impl SignerHome {
         let (identity, sealer) = Identity::open(self.directory.path(), &passphrase()).unwrap();
         let directory = self.directory.path().to_owned();
         let genesis = self.genesis();
-        let token = None;
+        let hsm = None;
         let vault = None;
-        Signer::open(SignerParts { identity, sealer, directory, token, vault, genesis, clock })
+        Signer::open(SignerParts { identity, sealer, directory, hsm, vault, genesis, clock })
     }
 
     /// Reads the log copy of the stopped signer as a start does.

@@ -128,7 +128,7 @@ fn start(home: &Path, genesis: Digest) -> Signer {
     let directory = home.to_owned();
     let clock = || CLOCK.get();
     let parts =
-        SignerParts { identity, sealer, directory, token: None, vault: None, genesis, clock };
+        SignerParts { identity, sealer, directory, hsm: None, vault: None, genesis, clock };
     Signer::open(parts).expect("a signer starts with the files that it wrote")
 }
 
@@ -141,7 +141,7 @@ fn quick_key() -> KeySource {
 
 impl KeyEncryption for OpenToken {
     fn kind(&self) -> KekKind {
-        KekKind::Token
+        KekKind::Hsm
     }
 
     fn id(&self) -> [u8; 8] {

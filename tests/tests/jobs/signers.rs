@@ -64,9 +64,9 @@ impl NewSigner {
     pub(crate) fn open(self, genesis: Digest) -> (Signer, TempDir) {
         let Self { identity, sealer, home } = self;
         let directory = home.path().to_owned();
-        let token = None;
+        let hsm = None;
         let vault = None;
-        let parts = SignerParts { identity, sealer, directory, token, vault, genesis, clock };
+        let parts = SignerParts { identity, sealer, directory, hsm, vault, genesis, clock };
         (Signer::open(parts).unwrap(), home)
     }
 

@@ -50,7 +50,7 @@ pub(crate) struct Config {
     /// Default: this server's passphrase, which nobody can destroy.
     pub(super) sealing: Option<Sealing>,
     /// The PKCS#11 token, if `sealing` names a key in one.
-    pub(super) token: Option<HsmConfig>,
+    pub(super) hsm: Option<HsmConfig>,
     /// The same for Vault.
     pub(super) vault: Option<VaultConfig>,
     /// Screening services, through small programs of the institution.
@@ -163,7 +163,7 @@ impl Config {
 
     /// The keys that encrypt personal data.
     pub(crate) fn wrapping(&self) -> Result<Arc<dyn DisposableKeys>> {
-        let stores = KeyStores::open(&self.data, self.token.as_ref(), self.vault.as_ref())?;
+        let stores = KeyStores::open(&self.data, self.hsm.as_ref(), self.vault.as_ref())?;
         let own = Sealing::Passphrase(self.passphrase_file.clone());
         let sealing = self.sealing.as_ref().unwrap_or(&own);
         Ok(stores.disposable(sealing)?)

@@ -63,7 +63,7 @@ impl Token {
 
 impl KeyEncryption for OneKey {
     fn kind(&self) -> KekKind {
-        KekKind::Token
+        KekKind::Hsm
     }
 
     fn id(&self) -> [u8; 8] {

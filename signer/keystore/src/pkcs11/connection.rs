@@ -195,5 +195,5 @@ fn find_slot(module: &Pkcs11, settings: &HsmConfig) -> Result<(Slot, String), Hs
 }
 
 fn failed(step: &'static str, error: &Error) -> HsmError {
-    HsmError::Token { step, code: code(error) }
+    HsmError::Device { step, code: code(error) }
 }

@@ -30,7 +30,7 @@ pub enum HsmError {
     PinRefused,
     /// Unavailable: unplugged, unreachable or broken. Try again later.
     #[error("the token \"{label}\" is unavailable: {what}")]
-    TokenUnavailable { label: String, what: String },
+    Unavailable { label: String, what: String },
     /// The key was deleted, or another token has the same label.
     #[error("the token has no private key with the id {id}: restore it, or retire the key")]
     KeyMissing { id: Uuid },
@@ -62,7 +62,7 @@ pub enum HsmError {
     #[error("the token returned an invalid signature of the key {id}")]
     WrongSignature { id: Uuid },
     #[error("{step} failed: {code}")]
-    Token { step: &'static str, code: String },
+    Device { step: &'static str, code: String },
 }
 
 /// Why one attempt failed. The caller decides whether another attempt makes sense.
@@ -87,14 +87,14 @@ impl AttemptError {
 
     /// Converts the error of the last attempt.
     pub(super) fn into_error(self, id: Uuid, label: &str) -> HsmError {
-        let unavailable = |what| HsmError::TokenUnavailable { label: label.to_owned(), what };
+        let unavailable = |what| HsmError::Unavailable { label: label.to_owned(), what };
         match self {
             Self::Final(error) => error,
             Self::Absent => HsmError::KeyMissing { id },
             Self::PinRefused => HsmError::PinRefused,
             Self::Down => unavailable("there is no connection to it".into()),
             Self::Call { step, code, lost: true } => unavailable(format!("{step} failed: {code}")),
-            Self::Call { step, code, lost: false } => HsmError::Token { step, code },
+            Self::Call { step, code, lost: false } => HsmError::Device { step, code },
         }
     }
 }

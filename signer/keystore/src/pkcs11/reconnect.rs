@@ -95,7 +95,7 @@ impl HsmToken {
                 current.state = State::PinRefused;
                 Err(HsmError::PinRefused)
             }
-            Err(error) => Err(HsmError::TokenUnavailable {
+            Err(error) => Err(HsmError::Unavailable {
                 label: self.settings.label.clone(),
                 what: error.to_string(),
             }),

@@ -31,7 +31,7 @@ const ID: Uuid = Uuid::from_u128(0x0192_f00d);
 
 /// Runs `body` in a child process with a new SoftHSM token. `name` is the calling test's path below
 /// this module.
-fn with_token(name: &str, body: impl FnOnce(&Path)) {
+fn with_hsm(name: &str, body: impl FnOnce(&Path)) {
     if let Some(home) = env::var_os(HOME) {
         body(Path::new(&home));
         return;
@@ -76,7 +76,7 @@ fn settings(home: &Path) -> HsmConfig {
 impl HsmToken {
     fn open(settings: HsmConfig) -> Result<Self, HsmError> {
         match Self::attach(settings)? {
-            (token, None) => Ok(token),
+            (hsm, None) => Ok(hsm),
             (_, Some(problem)) => Err(problem),
         }
     }
@@ -84,14 +84,14 @@ impl HsmToken {
     /// Logs in as a signer does at its start. Also returns a token that can't be used yet, with the problem.
     fn attach(settings: HsmConfig) -> Result<(Self, Option<HsmError>), HsmError> {
         let refused_pin = settings.pin_file.with_file_name("refused-pin");
-        let token = Self::without_login(settings, refused_pin)?;
-        let problem = token.probe().err();
-        Ok((token, problem))
+        let hsm = Self::without_login(settings, refused_pin)?;
+        let problem = hsm.probe().err();
+        Ok((hsm, problem))
     }
 }
 
 fn assert_no_token(problem: &HsmError) {
-    assert!(matches!(problem, HsmError::TokenUnavailable { .. }), "{problem:?}");
+    assert!(matches!(problem, HsmError::Unavailable { .. }), "{problem:?}");
     assert!(problem.to_string().contains("no token has the label"), "{problem}");
 }
 
@@ -109,12 +109,12 @@ fn objects(home: &Path) -> BTreeSet<PathBuf> {
     entries.map(|entry| entry.unwrap().path()).collect()
 }
 
-fn assert_signs(token: &HsmToken, key: &HsmKey) {
-    token.sign(key, &[9; 32]).unwrap();
+fn assert_signs(hsm: &HsmToken, key: &HsmKey) {
+    hsm.sign(key, &[9; 32]).unwrap();
 }
 
-fn with_connection<T>(token: &HsmToken, look: impl FnOnce(&Connection) -> T) -> T {
-    match &token.connection.read().unwrap().state {
+fn with_connection<T>(hsm: &HsmToken, look: impl FnOnce(&Connection) -> T) -> T {
+    match &hsm.connection.read().unwrap().state {
         State::Up(connection) => look(connection),
         State::Down | State::PinRefused => panic!("the token is down"),
     }
@@ -122,12 +122,12 @@ fn with_connection<T>(token: &HsmToken, look: impl FnOnce(&Connection) -> T) -> 
 
 #[test]
 fn a_private_key_cannot_be_read_from_the_token() {
-    with_token("a_private_key_cannot_be_read_from_the_token", |home| {
-        let token = open(home);
-        let key = token.generate(KeyKind::Secp256k1, ID, "hot 1").unwrap();
-        assert_eq!(token.public_key(KeyKind::Secp256k1, ID).unwrap(), key);
+    with_hsm("a_private_key_cannot_be_read_from_the_token", |home| {
+        let hsm = open(home);
+        let key = hsm.generate(KeyKind::Secp256k1, ID, "hot 1").unwrap();
+        assert_eq!(hsm.public_key(KeyKind::Secp256k1, ID).unwrap(), key);
         let session =
-            with_connection(&token, |up| token.module.open_ro_session(up.slot()).unwrap());
+            with_connection(&hsm, |up| hsm.module.open_ro_session(up.slot()).unwrap());
         let handle =
             keys::private_key(&session, ID, KeyKind::Secp256k1).map_err(|_lapse| "no key").unwrap();
         let secret = session.get_attributes(handle, &[AttributeType::Value]);
@@ -139,10 +139,10 @@ fn a_private_key_cannot_be_read_from_the_token() {
 
 #[test]
 fn a_proof_of_possession_is_no_signature_of_its_challenge() {
-    with_token("a_proof_of_possession_is_no_signature_of_its_challenge", |home| {
-        let token = open(home);
-        let key = token.generate(KeyKind::Secp256k1, ID, "k").unwrap();
-        let proof = token.prove(&key, &[5; 32]).unwrap();
+    with_hsm("a_proof_of_possession_is_no_signature_of_its_challenge", |home| {
+        let hsm = open(home);
+        let key = hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
+        let proof = hsm.prove(&key, &[5; 32]).unwrap();
         assert!(key.public.verifies(&possession_digest(ID, &[5; 32]), &proof));
         assert!(!key.public.verifies(&[5; 32], &proof));
     });
@@ -150,73 +150,73 @@ fn a_proof_of_possession_is_no_signature_of_its_challenge() {
 
 #[test]
 fn two_keys_with_one_id_sign_nothing() {
-    with_token("two_keys_with_one_id_sign_nothing", |home| {
-        let token = open(home);
-        let key = token.generate(KeyKind::Secp256k1, ID, "k").unwrap();
-        let refusal = token.generate(KeyKind::Secp256k1, ID, "other");
+    with_hsm("two_keys_with_one_id_sign_nothing", |home| {
+        let hsm = open(home);
+        let key = hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
+        let refusal = hsm.generate(KeyKind::Secp256k1, ID, "other");
         assert!(matches!(refusal, Err(HsmError::KeyExists { id: ID })));
         // Another tool creates a second key with the same id. The token is opened again, because
         // the handle is cached.
         let session =
-            with_connection(&token, |up| token.module.open_rw_session(up.slot()).unwrap());
+            with_connection(&hsm, |up| hsm.module.open_rw_session(up.slot()).unwrap());
         let id = Attribute::Id(ID.as_bytes().to_vec());
         let curve = Attribute::EcParams(SECP256K1.to_vec());
         let public = [id.clone(), curve, Attribute::Token(true)];
         let private = [id, Attribute::Token(true), Attribute::Sign(true)];
         session.generate_key_pair(&Mechanism::EccKeyPairGen, &public, &private).unwrap();
         drop(session);
-        drop(token);
-        let token = open(home);
-        let refusal = token.sign(&key, &[1; 32]);
+        drop(hsm);
+        let hsm = open(home);
+        let refusal = hsm.sign(&key, &[1; 32]);
         assert!(matches!(refusal, Err(HsmError::SeveralKeys { id: ID, count: 2 })));
     });
 }
 
 #[test]
 fn a_signature_by_another_key_is_not_returned() {
-    with_token("a_signature_by_another_key_is_not_returned", |home| {
-        let token = open(home);
-        let key = token.generate(KeyKind::Secp256k1, ID, "k").unwrap();
-        let other = token.generate(KeyKind::Secp256k1, Uuid::from_u128(2), "l").unwrap();
+    with_hsm("a_signature_by_another_key_is_not_returned", |home| {
+        let hsm = open(home);
+        let key = hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
+        let other = hsm.generate(KeyKind::Secp256k1, Uuid::from_u128(2), "l").unwrap();
         let mixed = HsmKey { id: ID, public: other.public.clone() };
-        let refusal = token.sign(&mixed, &[1; 32]);
+        let refusal = hsm.sign(&mixed, &[1; 32]);
         assert!(matches!(refusal, Err(HsmError::WrongSignature { id: ID })));
-        assert_signs(&token, &key);
+        assert_signs(&hsm, &key);
     });
 }
 
 #[test]
 fn a_key_with_another_keys_public_key_is_refused() {
-    with_token("a_key_with_another_keys_public_key_is_refused", |home| {
-        let token = open(home);
-        token.generate(KeyKind::Secp256k1, ID, "k").unwrap();
+    with_hsm("a_key_with_another_keys_public_key_is_refused", |home| {
+        let hsm = open(home);
+        hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
         let other = Uuid::from_u128(2);
-        token.generate(KeyKind::Secp256k1, other, "l").unwrap();
+        hsm.generate(KeyKind::Secp256k1, other, "l").unwrap();
         // Another tool replaces this key's public key by the other key's.
         let session =
-            with_connection(&token, |up| token.module.open_rw_session(up.slot()).unwrap());
+            with_connection(&hsm, |up| hsm.module.open_rw_session(up.slot()).unwrap());
         let public =
             |id| keys::only(&session, id, ObjectClass::PUBLIC_KEY).map_err(|_lapse| "no key");
         session.destroy_object(public(ID).unwrap()).unwrap();
         let id = Attribute::Id(ID.as_bytes().to_vec());
         session.update_attributes(public(other).unwrap(), &[id]).unwrap();
-        let refusal = token.public_key(KeyKind::Secp256k1, ID);
+        let refusal = hsm.public_key(KeyKind::Secp256k1, ID);
         assert!(matches!(refusal, Err(HsmError::WrongSignature { id: ID })), "{refusal:?}");
     });
 }
 
 #[test]
 fn more_threads_than_sessions_can_sign() {
-    with_token("more_threads_than_sessions_can_sign", |home| {
-        let token = open(home);
-        let key = token.generate(KeyKind::Secp256k1, ID, "k").unwrap();
+    with_hsm("more_threads_than_sessions_can_sign", |home| {
+        let hsm = open(home);
+        let key = hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
         thread::scope(|scope| {
             for number in 0..8_u8 {
-                let token = &token;
+                let hsm = &hsm;
                 let key = &key;
                 scope.spawn(move || {
                     for round in 0..10_u8 {
-                        token.sign(key, &[number ^ (round << 4); 32]).unwrap();
+                        hsm.sign(key, &[number ^ (round << 4); 32]).unwrap();
                     }
                 });
             }
@@ -226,7 +226,7 @@ fn more_threads_than_sessions_can_sign() {
 
 #[test]
 fn a_process_opens_one_token_only() {
-    with_token("a_process_opens_one_token_only", |home| {
+    with_hsm("a_process_opens_one_token_only", |home| {
         let wrong = HsmConfig { label: "other".into(), ..settings(home) };
         let refusal = HsmToken::open(wrong).err().unwrap();
         assert!(refusal.to_string().contains("strongroom"), "{refusal}");
@@ -234,31 +234,31 @@ fn a_process_opens_one_token_only() {
         assert_no_token(&HsmToken::open(wrong).err().unwrap());
         let wrong = HsmConfig { module: "/nowhere.so".into(), ..settings(home) };
         assert!(matches!(HsmToken::open(wrong), Err(HsmError::Module { .. })));
-        let token = open(home);
+        let hsm = open(home);
         assert!(matches!(HsmToken::open(settings(home)), Err(HsmError::SecondToken)));
         assert!(matches!(
-            token.public_key(KeyKind::Secp256k1, ID),
+            hsm.public_key(KeyKind::Secp256k1, ID),
             Err(HsmError::KeyMissing { id: ID })
         ));
-        drop(token);
+        drop(hsm);
         open(home).probe().unwrap();
     });
 }
 
 #[test]
 fn a_private_key_without_its_public_key_is_missing() {
-    with_token("a_private_key_without_its_public_key_is_missing", |home| {
-        let token = open(home);
-        token.generate(KeyKind::Secp256k1, ID, "k").unwrap();
+    with_hsm("a_private_key_without_its_public_key_is_missing", |home| {
+        let hsm = open(home);
+        hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
         let session =
-            with_connection(&token, |up| token.module.open_rw_session(up.slot()).unwrap());
+            with_connection(&hsm, |up| hsm.module.open_rw_session(up.slot()).unwrap());
         let public = [Attribute::Class(ObjectClass::PUBLIC_KEY)];
         for handle in session.find_objects(&public).unwrap() {
             session.destroy_object(handle).unwrap();
         }
         // A private key alone does not tell its public key.
         assert!(matches!(
-            token.public_key(KeyKind::Secp256k1, ID),
+            hsm.public_key(KeyKind::Secp256k1, ID),
             Err(HsmError::KeyMissing { id: ID })
         ));
     });

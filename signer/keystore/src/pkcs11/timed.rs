@@ -19,10 +19,10 @@ use super::{HsmError, HsmToken};
 
 /// Clones share the same token.
 #[derive(Clone)]
-pub struct TimedHsm(Arc<TokenThreads>);
+pub struct TimedHsm(Arc<HsmThreads>);
 
-struct TokenThreads {
-    token: Arc<HsmToken>,
+struct HsmThreads {
+    hsm: Arc<HsmToken>,
     limit: Duration,
     /// The threads that wait for a call. There are at most as many as calls have run at the same time.
     idle: Mutex<Vec<CallThread>>,
@@ -39,9 +39,9 @@ struct CallThread {
 impl TimedHsm {
     /// Uses idle sessions every `keep_alive` until the last clone is dropped, because firewalls
     /// drop idle connections to network HSMs.
-    pub fn new(token: Arc<HsmToken>, limit: Duration, keep_alive: Duration) -> Self {
+    pub fn new(hsm: Arc<HsmToken>, limit: Duration, keep_alive: Duration) -> Self {
         let threads =
-            TokenThreads { token, limit, idle: Mutex::default(), hanging: Mutex::default() };
+            HsmThreads { hsm, limit, idle: Mutex::default(), hanging: Mutex::default() };
         let timed = Self(Arc::new(threads));
         let weak = Arc::downgrade(&timed.0);
         thread::spawn(move || {
@@ -69,13 +69,13 @@ impl TimedHsm {
         }
         let thread = self.take_thread()?;
         let (sender, receiver) = mpsc::channel();
-        let token = Arc::clone(&self.0.token);
+        let hsm = Arc::clone(&self.0.hsm);
         // If the thread is gone, `sender` is dropped, which `receiver` reports below.
         let _ = thread.calls.send(Box::new(move || {
-            let answer = work(&token);
+            let answer = work(&hsm);
             // Dropped before the answer is given: the last reference finalizes the library, which
             // must not happen here while the process ends.
-            drop(token);
+            drop(hsm);
             if sender.send(answer).is_err() {
                 tracing::warn!("a call of the token that hung has returned");
             }
@@ -117,18 +117,18 @@ impl TimedHsm {
     }
 
     fn unavailable(&self, what: String) -> HsmError {
-        HsmError::TokenUnavailable { label: self.label().to_owned(), what }
+        HsmError::Unavailable { label: self.label().to_owned(), what }
     }
 }
 
-impl TokenThreads {
+impl HsmThreads {
     fn idle_threads(&self) -> MutexGuard<'_, Vec<CallThread>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Ends the idle threads before the library is unloaded, because a thread that ends can still run its code.
-impl Drop for TokenThreads {
+impl Drop for HsmThreads {
     fn drop(&mut self) {
         for CallThread { calls, handle } in self.idle_threads().drain(..) {
             drop(calls);
@@ -142,6 +142,6 @@ impl Deref for TimedHsm {
     type Target = HsmToken;
 
     fn deref(&self) -> &HsmToken {
-        &self.0.token
+        &self.0.hsm
     }
 }

@@ -97,7 +97,7 @@ impl SignerHost {
         if let Some(hsm) = &self.hsm {
             let path = self.directory.join("token.toml");
             fs::write(&path, hsm.settings()).unwrap();
-            arguments.extend(["--token".to_owned(), path.to_str().unwrap().to_owned()]);
+            arguments.extend(["--hsm".to_owned(), path.to_str().unwrap().to_owned()]);
         }
         let arguments: Vec<_> = arguments.iter().map(String::as_str).collect();
         let mut terminal = self.open(desk, "visit", &arguments);

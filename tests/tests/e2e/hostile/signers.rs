@@ -43,8 +43,8 @@ pub(super) fn open(data: &Path, genesis: Digest, stores: KeyStores) -> Signer {
     journal.unlock().unwrap();
     let (identity, sealer) = Identity::open_under(data, &quick_key()).unwrap();
     let directory = data.to_owned();
-    let KeyStores { token, vault } = stores;
-    Signer::open(SignerParts { identity, sealer, directory, token, vault, genesis, clock }).unwrap()
+    let KeyStores { hsm, vault } = stores;
+    Signer::open(SignerParts { identity, sealer, directory, hsm, vault, genesis, clock }).unwrap()
 }
 
 /// The server's TLS key, the only one that signers' processes accept.

@@ -17,29 +17,29 @@ use crate::pkcs11::TimedHsm;
 
 #[test]
 fn other_keys_sign_after_one_was_destroyed() {
-    with_token("faults::other_keys_sign_after_one_was_destroyed", |home| {
-        let token = open(home);
-        let kept = token.generate(KeyKind::Secp256k1, Uuid::from_u128(2), "kept").unwrap();
+    with_hsm("faults::other_keys_sign_after_one_was_destroyed", |home| {
+        let hsm = open(home);
+        let kept = hsm.generate(KeyKind::Secp256k1, Uuid::from_u128(2), "kept").unwrap();
         let before = objects(home);
-        let key = token.generate(KeyKind::Secp256k1, ID, "k").unwrap();
-        assert_signs(&token, &key);
+        let key = hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
+        assert_signs(&hsm, &key);
         for file in objects(home).difference(&before) {
             fs::remove_file(file).unwrap();
         }
         for _ in 0..2 {
-            let refusal = token.sign(&key, &[1; 32]);
+            let refusal = hsm.sign(&key, &[1; 32]);
             assert!(matches!(refusal, Err(HsmError::KeyMissing { id: ID })), "{refusal:?}");
-            assert_signs(&token, &kept);
+            assert_signs(&hsm, &kept);
         }
     });
 }
 
 #[test]
 fn a_restored_key_signs_without_a_restart() {
-    with_token("faults::a_restored_key_signs_without_a_restart", |home| {
-        let token = open(home);
+    with_hsm("faults::a_restored_key_signs_without_a_restart", |home| {
+        let hsm = open(home);
         let before = objects(home);
-        let key = token.generate(KeyKind::Secp256k1, ID, "k").unwrap();
+        let key = hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
         let files: Vec<_> = objects(home).difference(&before).cloned().collect();
         let whole: Vec<_> = files.iter().map(|path| fs::read(path).unwrap()).collect();
         for path in &files {
@@ -47,53 +47,53 @@ fn a_restored_key_signs_without_a_restart() {
         }
         // The library has noticed that the files are gone, and treats the key as destroyed.
         let look = |_: &Connection, session: &_| keys::public_key(session, ID, key.kind());
-        assert!(token.attempt(&look).is_err());
+        assert!(hsm.attempt(&look).is_err());
         for (path, bytes) in files.iter().zip(&whole) {
             fs::write(path, bytes).unwrap();
         }
-        assert!(token.attempt(&look).is_err());
-        assert_signs(&token, &key);
+        assert!(hsm.attempt(&look).is_err());
+        assert_signs(&hsm, &key);
     });
 }
 
 #[test]
 fn a_reconnected_token_signs_without_a_restart() {
-    with_token("faults::a_reconnected_token_signs_without_a_restart", |home| {
-        let token = open(home);
-        let key = token.generate(KeyKind::Secp256k1, ID, "k").unwrap();
+    with_hsm("faults::a_reconnected_token_signs_without_a_restart", |home| {
+        let hsm = open(home);
+        let key = hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
         let there = token_directory(home);
         let away = home.join("away");
         for _ in 0..2 {
             fs::rename(&there, &away).unwrap();
             for _ in 0..2 {
-                let refusal = token.sign(&key, &[1; 32]);
-                assert!(matches!(refusal, Err(HsmError::TokenUnavailable { .. })), "{refusal:?}");
+                let refusal = hsm.sign(&key, &[1; 32]);
+                assert!(matches!(refusal, Err(HsmError::Unavailable { .. })), "{refusal:?}");
             }
-            assert!(token.probe().is_err());
+            assert!(hsm.probe().is_err());
             fs::rename(&away, &there).unwrap();
-            assert_signs(&token, &key);
-            token.probe().unwrap();
+            assert_signs(&hsm, &key);
+            hsm.probe().unwrap();
         }
     });
 }
 
 #[test]
 fn the_signer_reconnects_after_a_logout_or_finalize() {
-    with_token("faults::the_signer_reconnects_after_a_logout_or_finalize", |home| {
-        let token = open(home);
-        let key = token.generate(KeyKind::Secp256k1, ID, "k").unwrap();
+    with_hsm("faults::the_signer_reconnects_after_a_logout_or_finalize", |home| {
+        let hsm = open(home);
+        let key = hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
         let session =
-            with_connection(&token, |up| token.module.open_ro_session(up.slot()).unwrap());
+            with_connection(&hsm, |up| hsm.module.open_ro_session(up.slot()).unwrap());
         session.logout().unwrap();
         drop(session);
-        assert_signs(&token, &key);
-        token.module.clone().finalize().unwrap();
-        assert_signs(&token, &key);
+        assert_signs(&hsm, &key);
+        hsm.module.clone().finalize().unwrap();
+        assert_signs(&hsm, &key);
         // All threads notice the loss at the same time, but only one of them connects again.
-        token.module.clone().finalize().unwrap();
+        hsm.module.clone().finalize().unwrap();
         thread::scope(|scope| {
             for _ in 0..6 {
-                scope.spawn(|| assert_signs(&token, &key));
+                scope.spawn(|| assert_signs(&hsm, &key));
             }
         });
     });
@@ -101,12 +101,12 @@ fn the_signer_reconnects_after_a_logout_or_finalize() {
 
 #[test]
 fn a_damaged_key_does_not_affect_others() {
-    with_token("faults::a_damaged_key_does_not_affect_others", |home| {
-        let token = open(home);
-        let kept = token.generate(KeyKind::Secp256k1, Uuid::from_u128(2), "kept").unwrap();
+    with_hsm("faults::a_damaged_key_does_not_affect_others", |home| {
+        let hsm = open(home);
+        let kept = hsm.generate(KeyKind::Secp256k1, Uuid::from_u128(2), "kept").unwrap();
         let before = objects(home);
-        let key = token.generate(KeyKind::P256, ID, "k").unwrap();
-        drop(token);
+        let key = hsm.generate(KeyKind::P256, ID, "k").unwrap();
+        drop(hsm);
         let whole: Vec<_> = objects(home)
             .difference(&before)
             .filter(|path| path.extension().is_some_and(|extension| extension == "object"))
@@ -116,15 +116,15 @@ fn a_damaged_key_does_not_affect_others() {
         for (path, bytes) in &whole {
             fs::write(path, &bytes[..bytes.len() / 2]).unwrap();
         }
-        let token = open(home);
+        let hsm = open(home);
         for _ in 0..2 {
-            assert!(token.sign(&key, &[1; 32]).is_err());
-            assert_signs(&token, &kept);
+            assert!(hsm.sign(&key, &[1; 32]).is_err());
+            assert_signs(&hsm, &kept);
         }
         for (path, bytes) in &whole {
             fs::write(path, bytes).unwrap();
         }
-        drop(token);
+        drop(hsm);
         assert_signs(&open(home), &key);
     });
 }
@@ -134,13 +134,13 @@ const NOBODY: u32 = 65534;
 
 #[test]
 fn a_token_on_a_full_disk_signs_but_creates_no_key() {
-    with_token("faults::a_token_on_a_full_disk_signs_but_creates_no_key", |home| {
+    with_hsm("faults::a_token_on_a_full_disk_signs_but_creates_no_key", |home| {
         let program = env::current_exe().unwrap();
         let inside = env::var_os("STRONGROOM_TEST_TOKEN_INSIDE").is_some();
         if !inside {
-            let token = open(home);
-            token.generate(KeyKind::Secp256k1, ID, "k").unwrap();
-            drop(token);
+            let hsm = open(home);
+            hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
+            drop(hsm);
             // A read-only directory simulates a full disk. Root ignores file modes, so the rest
             // runs as another user.
             let there = token_directory(home);
@@ -164,19 +164,19 @@ fn a_token_on_a_full_disk_signs_but_creates_no_key() {
             let told = String::from_utf8_lossy(&ran.stdout);
             assert!(ran.status.success(), "{told}\n{}", String::from_utf8_lossy(&ran.stderr));
             fs::set_permissions(&there, fs::Permissions::from_mode(0o700)).unwrap();
-            let token = open(home);
-            token.generate(KeyKind::Secp256k1, Uuid::from_u128(2), "there is room").unwrap();
+            let hsm = open(home);
+            hsm.generate(KeyKind::Secp256k1, Uuid::from_u128(2), "there is room").unwrap();
             return;
         }
-        let token = open(home);
-        let key = token.public_key(KeyKind::Secp256k1, ID).unwrap();
+        let hsm = open(home);
+        let key = hsm.public_key(KeyKind::Secp256k1, ID).unwrap();
         for _ in 0..2 {
-            let refusal = token.generate(KeyKind::Secp256k1, Uuid::from_u128(2), "no room");
+            let refusal = hsm.generate(KeyKind::Secp256k1, Uuid::from_u128(2), "no room");
             assert!(
-                matches!(refusal, Err(HsmError::Token { .. } | HsmError::TokenUnavailable { .. })),
+                matches!(refusal, Err(HsmError::Device { .. } | HsmError::Unavailable { .. })),
                 "{refusal:?}"
             );
-            assert_signs(&token, &key);
+            assert_signs(&hsm, &key);
         }
     });
 }
@@ -184,57 +184,57 @@ fn a_token_on_a_full_disk_signs_but_creates_no_key() {
 #[test]
 fn a_refused_pin_is_retried_only_after_its_file_changed() {
     let name = "faults::a_refused_pin_is_retried_only_after_its_file_changed";
-    with_token(name, |home| {
-        let token = open(home);
-        let key = token.generate(KeyKind::Secp256k1, ID, "k").unwrap();
-        drop(token);
+    with_hsm(name, |home| {
+        let hsm = open(home);
+        let key = hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
+        drop(hsm);
         fs::write(home.join("pin"), "111111").unwrap();
         let refusal = HsmToken::open(settings(home)).err();
         assert!(matches!(refusal, Some(HsmError::PinRefused)), "{refusal:?}");
 
-        let (token, problem) = HsmToken::attach(settings(home)).unwrap();
+        let (hsm, problem) = HsmToken::attach(settings(home)).unwrap();
         assert!(matches!(problem, Some(HsmError::PinRefused)), "{problem:?}");
         // SoftHSM never locks a PIN. It would accept this one now, so a refusal shows that the
         // signer didn't try it.
         reset_pin(home, "111111");
         for _ in 0..5 {
-            let refusal = token.sign(&key, &[1; 32]);
+            let refusal = hsm.sign(&key, &[1; 32]);
             assert!(matches!(refusal, Err(HsmError::PinRefused)), "{refusal:?}");
-            assert!(token.probe().is_err());
+            assert!(hsm.probe().is_err());
         }
         // The new file is readable by others. The signer must not try the refused PIN instead.
         write_pin(home, "222222");
         fs::set_permissions(home.join("pin"), fs::Permissions::from_mode(0o644)).unwrap();
         for _ in 0..5 {
-            let refusal = token.sign(&key, &[1; 32]);
+            let refusal = hsm.sign(&key, &[1; 32]);
             assert!(matches!(refusal, Err(HsmError::PinRefused)), "{refusal:?}");
-            assert!(token.probe().is_err());
+            assert!(hsm.probe().is_err());
         }
         fs::set_permissions(home.join("pin"), fs::Permissions::from_mode(0o600)).unwrap();
         reset_pin(home, "222222");
         write_pin(home, "333333");
         for _ in 0..2 {
-            let refusal = token.sign(&key, &[1; 32]);
+            let refusal = hsm.sign(&key, &[1; 32]);
             assert!(matches!(refusal, Err(HsmError::PinRefused)), "{refusal:?}");
         }
         write_pin(home, "222222");
         thread::scope(|scope| {
             for _ in 0..4 {
-                scope.spawn(|| assert_signs(&token, &key));
+                scope.spawn(|| assert_signs(&hsm, &key));
             }
         });
         // The PIN changes while the token is connected. The signer reads the new one when it logs
         // in again.
         reset_pin(home, "444444");
         write_pin(home, "444444");
-        token.module.clone().finalize().unwrap();
-        assert_signs(&token, &key);
+        hsm.module.clone().finalize().unwrap();
+        assert_signs(&hsm, &key);
     });
 }
 
 #[test]
 fn a_refused_pin_is_not_retried_after_a_restart() {
-    with_token("faults::a_refused_pin_is_not_retried_after_a_restart", |home| {
+    with_hsm("faults::a_refused_pin_is_not_retried_after_a_restart", |home| {
         write_pin(home, "111111");
         let refusal = HsmToken::open(settings(home)).err();
         assert!(matches!(refusal, Some(HsmError::PinRefused)), "{refusal:?}");
@@ -244,9 +244,9 @@ fn a_refused_pin_is_not_retried_after_a_restart() {
         // A file that is created at each start has a new time, but the same PIN.
         write_pin(home, "111111");
         for _ in 0..2 {
-            let (token, problem) = HsmToken::attach(settings(home)).unwrap();
+            let (hsm, problem) = HsmToken::attach(settings(home)).unwrap();
             assert!(matches!(problem, Some(HsmError::PinRefused)), "{problem:?}");
-            assert!(matches!(token.probe(), Err(HsmError::PinRefused)));
+            assert!(matches!(hsm.probe(), Err(HsmError::PinRefused)));
         }
         // The operator has set this PIN in the token, and says so by deleting the file.
         fs::remove_file(home.join("refused-pin")).unwrap();
@@ -305,13 +305,13 @@ impl Locks {
 
 #[test]
 fn calls_share_a_thread_until_one_panics() {
-    with_token("faults::calls_share_a_thread_until_one_panics", |home| {
+    with_hsm("faults::calls_share_a_thread_until_one_panics", |home| {
         let never = Duration::from_hours(1);
-        let token = TimedHsm::new(Arc::new(open(home)), never, never);
-        let calling_thread = || token.run(|_| Ok(thread::current().id())).unwrap();
+        let hsm = TimedHsm::new(Arc::new(open(home)), never, never);
+        let calling_thread = || hsm.run(|_| Ok(thread::current().id())).unwrap();
         let first = calling_thread();
         assert_eq!(calling_thread(), first);
-        let panicked = token.run::<()>(|_| panic!("a bug")).unwrap_err();
+        let panicked = hsm.run::<()>(|_| panic!("a bug")).unwrap_err();
         assert!(panicked.to_string().contains("panicked"), "{panicked}");
         assert_ne!(calling_thread(), first);
     });
@@ -320,21 +320,21 @@ fn calls_share_a_thread_until_one_panics() {
 #[test]
 fn a_hanging_token_is_unavailable_until_it_answers_again() {
     let name = "faults::a_hanging_token_is_unavailable_until_it_answers_again";
-    with_token(name, |home| {
+    with_hsm(name, |home| {
         let limit = Duration::from_secs(1);
-        let token = TimedHsm::new(Arc::new(open(home)), limit, Duration::from_millis(20));
-        let made = token.run(|token| token.generate(KeyKind::Secp256k1, ID, "k")).unwrap();
+        let hsm = TimedHsm::new(Arc::new(open(home)), limit, Duration::from_millis(20));
+        let made = hsm.run(|hsm| hsm.generate(KeyKind::Secp256k1, ID, "k")).unwrap();
         for _ in 0..2 {
             let locks = Locks::take(home);
             // There are more callers than sessions, and none of them waits forever.
             thread::scope(|scope| {
                 for _ in 0..6 {
-                    let token = &token;
+                    let hsm = &hsm;
                     let key = made.clone();
                     scope.spawn(move || {
-                        let answer = token.run(move |token| token.sign(&key, &[1; 32]));
+                        let answer = hsm.run(move |hsm| hsm.sign(&key, &[1; 32]));
                         assert!(
-                            matches!(answer, Err(HsmError::TokenUnavailable { .. })),
+                            matches!(answer, Err(HsmError::Unavailable { .. })),
                             "{answer:?}"
                         );
                     });
@@ -342,14 +342,14 @@ fn a_hanging_token_is_unavailable_until_it_answers_again() {
             });
             // From now on calls fail at once.
             let key = made.clone();
-            let answer = token.run(move |token| token.sign(&key, &[1; 32]));
+            let answer = hsm.run(move |hsm| hsm.sign(&key, &[1; 32]));
             let message = answer.unwrap_err().to_string();
             assert!(message.contains("still hang"), "{message}");
             locks.let_go();
             let key = made.clone();
-            let mut again = token.run({
+            let mut again = hsm.run({
                 let key = key.clone();
-                move |token| token.sign(&key, &[2; 32])
+                move |hsm| hsm.sign(&key, &[2; 32])
             });
             // The hanging calls return one after the other. Nothing was restarted.
             for _ in 0..200 {
@@ -358,7 +358,7 @@ fn a_hanging_token_is_unavailable_until_it_answers_again() {
                 }
                 thread::sleep(Duration::from_millis(20));
                 let key = key.clone();
-                again = token.run(move |token| token.sign(&key, &[2; 32]));
+                again = hsm.run(move |hsm| hsm.sign(&key, &[2; 32]));
             }
             again.unwrap();
         }
@@ -367,49 +367,49 @@ fn a_hanging_token_is_unavailable_until_it_answers_again() {
 
 #[test]
 fn only_a_connected_token_describes_itself() {
-    with_token("faults::only_a_connected_token_describes_itself", |home| {
-        let token = open(home);
+    with_hsm("faults::only_a_connected_token_describes_itself", |home| {
+        let hsm = open(home);
         // PKCS#11 pads these names with spaces, which a label in the log must not have.
-        let description = token.description().unwrap();
+        let description = hsm.description().unwrap();
         assert!(description.starts_with("SoftHSM project SoftHSM v2 firmware 2."), "{description}");
         // A call that hangs while it reconnects holds this lock.
-        let _reconnecting = token.connection.write().unwrap();
-        assert_eq!(token.description(), None);
+        let _reconnecting = hsm.connection.write().unwrap();
+        assert_eq!(hsm.description(), None);
     });
 }
 
 #[test]
 fn keep_alive_replaces_dead_sessions() {
-    with_token("faults::keep_alive_replaces_dead_sessions", |home| {
-        let token = open(home);
-        let key = token.generate(KeyKind::Secp256k1, ID, "k").unwrap();
-        assert_signs(&token, &key);
+    with_hsm("faults::keep_alive_replaces_dead_sessions", |home| {
+        let hsm = open(home);
+        let key = hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
+        assert_signs(&hsm, &key);
         // As if the HSM had closed all sessions and the login while they were idle.
-        token.module.clone().finalize().unwrap();
-        token.keep_alive().unwrap();
-        assert_eq!(token.connection.read().unwrap().generation, 2);
+        hsm.module.clone().finalize().unwrap();
+        hsm.keep_alive().unwrap();
+        assert_eq!(hsm.connection.read().unwrap().generation, 2);
         // The signature needed no other connection.
-        assert_signs(&token, &key);
-        assert_eq!(token.connection.read().unwrap().generation, 2);
+        assert_signs(&hsm, &key);
+        assert_eq!(hsm.connection.read().unwrap().generation, 2);
     });
 }
 
 #[test]
 fn a_token_that_is_missing_at_the_start_is_found_later() {
-    with_token("faults::a_token_that_is_missing_at_the_start_is_found_later", |home| {
-        let token = open(home);
-        let key = token.generate(KeyKind::Ed25519, ID, "k").unwrap();
-        drop(token);
+    with_hsm("faults::a_token_that_is_missing_at_the_start_is_found_later", |home| {
+        let hsm = open(home);
+        let key = hsm.generate(KeyKind::Ed25519, ID, "k").unwrap();
+        drop(hsm);
         let there = token_directory(home);
         let away = home.join("away");
         fs::rename(&there, &away).unwrap();
-        let (token, problem) = HsmToken::attach(settings(home)).unwrap();
+        let (hsm, problem) = HsmToken::attach(settings(home)).unwrap();
         super::assert_no_token(&problem.unwrap());
         for _ in 0..2 {
-            let refusal = token.sign(&key, &[1; 32]);
-            assert!(matches!(refusal, Err(HsmError::TokenUnavailable { .. })), "{refusal:?}");
+            let refusal = hsm.sign(&key, &[1; 32]);
+            assert!(matches!(refusal, Err(HsmError::Unavailable { .. })), "{refusal:?}");
         }
         fs::rename(&away, &there).unwrap();
-        assert_signs(&token, &key);
+        assert_signs(&hsm, &key);
     });
 }

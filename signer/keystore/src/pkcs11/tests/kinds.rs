@@ -6,39 +6,39 @@ use strongroom_chains::DevicePublicKey;
 
 #[test]
 fn every_kind_of_key_signs_and_is_found_after_a_restart() {
-    with_token("kinds::every_kind_of_key_signs_and_is_found_after_a_restart", |home| {
-        let token = open(home);
+    with_hsm("kinds::every_kind_of_key_signs_and_is_found_after_a_restart", |home| {
+        let hsm = open(home);
         for (number, kind) in (1_u128..).zip(KeyKind::ALL) {
             let id = Uuid::from_u128(number);
-            let key = token.generate(kind, id, "k").unwrap();
+            let key = hsm.generate(kind, id, "k").unwrap();
             assert_eq!((key.id, key.kind()), (id, kind));
-            assert_eq!(token.public_key(kind, id).unwrap(), key);
+            assert_eq!(hsm.public_key(kind, id).unwrap(), key);
             // Half of all ECDSA signatures are high-S before they are normalized.
             for byte in 0..12_u8 {
                 let digest = [byte; 32];
-                let signature = token.sign(&key, &digest).unwrap();
+                let signature = hsm.sign(&key, &digest).unwrap();
                 assert!(key.public.verifies(&digest, &signature), "{kind:?}");
                 assert!(!key.public.verifies(&[0xee; 32], &signature), "{kind:?}");
             }
             for other in KeyKind::ALL.into_iter().filter(|other| *other != kind) {
-                let refusal = token.public_key(other, id);
+                let refusal = hsm.public_key(other, id);
                 assert!(matches!(refusal, Err(HsmError::KeyUnfit { .. })), "{refusal:?}");
-                let refusal = token.generate(other, id, "k");
+                let refusal = hsm.generate(other, id, "k");
                 assert!(matches!(refusal, Err(HsmError::KeyExists { .. })), "{refusal:?}");
             }
         }
-        drop(token);
-        let token = open(home);
+        drop(hsm);
+        let hsm = open(home);
         for (number, kind) in (1_u128..).zip(KeyKind::ALL) {
-            let key = token.public_key(kind, Uuid::from_u128(number)).unwrap();
-            token.prove(&key, &[3; 32]).unwrap();
+            let key = hsm.public_key(kind, Uuid::from_u128(number)).unwrap();
+            hsm.prove(&key, &[3; 32]).unwrap();
         }
     });
 }
 
 /// Generates a key with our template, except for the attributes in `other`.
-fn generate_with(token: &HsmToken, id: Uuid, other: &[Attribute]) {
-    let session = with_connection(token, |up| token.module.open_rw_session(up.slot()).unwrap());
+fn generate_with(hsm: &HsmToken, id: Uuid, other: &[Attribute]) {
+    let session = with_connection(hsm, |up| hsm.module.open_rw_session(up.slot()).unwrap());
     let id = Attribute::Id(id.as_bytes().to_vec());
     let curve = Attribute::EcParams(SECP256K1.to_vec());
     let public = [id.clone(), curve, Attribute::Token(true)];
@@ -62,9 +62,9 @@ fn generate_with(token: &HsmToken, id: Uuid, other: &[Attribute]) {
 
 #[test]
 fn a_key_with_other_attributes_is_never_used() {
-    with_token("kinds::a_key_with_other_attributes_is_never_used", |home| {
-        let token = open(home);
-        let good = token.generate(KeyKind::Secp256k1, ID, "k").unwrap();
+    with_hsm("kinds::a_key_with_other_attributes_is_never_used", |home| {
+        let hsm = open(home);
+        let good = hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
         let wrong = [
             (Attribute::Extractable(true), "CKA_EXTRACTABLE"),
             (Attribute::Sensitive(false), "CKA_SENSITIVE"),
@@ -76,24 +76,24 @@ fn a_key_with_other_attributes_is_never_used() {
         ];
         for (number, (attribute, what)) in (100_u128..).zip(wrong) {
             let id = Uuid::from_u128(number);
-            generate_with(&token, id, &[attribute]);
-            let message = token.public_key(KeyKind::Secp256k1, id).unwrap_err().to_string();
+            generate_with(&hsm, id, &[attribute]);
+            let message = hsm.public_key(KeyKind::Secp256k1, id).unwrap_err().to_string();
             assert!(message.contains(what), "{message}");
             // Signing without looking the key up first is refused too.
             let named = HsmKey { id, public: good.public.clone() };
-            let refusal = token.sign(&named, &[1; 32]);
+            let refusal = hsm.sign(&named, &[1; 32]);
             assert!(matches!(refusal, Err(HsmError::KeyUnfit { .. })), "{refusal:?}");
         }
-        assert_signs(&token, &good);
+        assert_signs(&hsm, &good);
     });
 }
 
 #[test]
 fn an_imported_key_is_never_used() {
-    with_token("kinds::an_imported_key_is_never_used", |home| {
-        let token = open(home);
+    with_hsm("kinds::an_imported_key_is_never_used", |home| {
+        let hsm = open(home);
         let session =
-            with_connection(&token, |up| token.module.open_rw_session(up.slot()).unwrap());
+            with_connection(&hsm, |up| hsm.module.open_rw_session(up.slot()).unwrap());
         let curve = Attribute::EcParams(SECP256K1.to_vec());
         let private = [
             Attribute::Class(ObjectClass::PRIVATE_KEY),
@@ -117,7 +117,7 @@ fn an_imported_key_is_never_used() {
         .try_into()
         .unwrap();
         let key = HsmKey { id: ID, public: DevicePublicKey::Secp256k1(point) };
-        let refusal = token.sign(&key, &[1; 32]);
+        let refusal = hsm.sign(&key, &[1; 32]);
         assert!(matches!(refusal, Err(HsmError::KeyUnfit { .. })), "{refusal:?}");
     });
 }

@@ -210,7 +210,7 @@ mod tests {
             .expect("softhsm2-util must be installed (Debian: softhsm2)");
         assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
         let ran = Command::new(env::current_exe().unwrap())
-            .args([&format!("token_key::tests::{name}"), "--exact", "--nocapture"])
+            .args([&format!("hsm_key::tests::{name}"), "--exact", "--nocapture"])
             .env("SOFTHSM2_CONF", &configuration)
             .env(HOME, home.path())
             .output()

@@ -5,7 +5,7 @@ use strongroom_projections::{
     ACCOUNTS, ADDRESSES, ATTEMPTS, CLIENTS, COUNTERPARTIES, Column, DAILY_BALANCES, DEPOSITS,
     DESTINATIONS, DIFFERENCES, ERASURES, FREEZES, GOVERNANCE, HOLDINGS, HOLDS, KEYS, LISTS,
     NAME_REQUESTS, PARTIAL_SIGNATURES, POLICIES, POSTINGS, PRICES, PROPOSALS, Projection, REFUSALS,
-    RESERVE_REMARKS, RESERVES, SCREENINGS, SIGNERS, TRANSFERS, VISITS, WALLETS,
+    RESERVE_REMARKS, RESERVES, SCREENINGS, SIGNERS, TRANSFERS, OFFLINE_SESSIONS, WALLETS,
 };
 
 use crate::application::{COSIGNERS, Detail, transfer_streams};
@@ -123,7 +123,7 @@ pub static ENDPOINTS: &[Endpoint] = &[
     Endpoint::list(&DESTINATIONS, "/api/v1/destinations", "read-transfers"),
     Endpoint::list(&SIGNERS, "/api/v1/signers", "read-signers"),
     // Who unlocked a signer is a matter of its keys.
-    Endpoint::list(&VISITS, "/api/v1/visits", "read-keys"),
+    Endpoint::list(&OFFLINE_SESSIONS, "/api/v1/offline-sessions", "read-keys"),
     Endpoint::list(&FREEZES, "/api/v1/freezes", "read-freezes"),
     Endpoint::list(&PRICES, "/api/v1/prices", "read-prices"),
     Endpoint::list(&SCREENINGS, "/api/v1/screenings", "read-screenings"),

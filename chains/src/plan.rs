@@ -118,7 +118,7 @@ impl Estimate {
 #[derive(Clone, Debug)]
 pub struct Payer {
     pub key: ActiveKey,
-    /// The transaction of a cold wallet offers more, because only further visits can replace it.
+    /// The transaction of a cold wallet offers more, because only further offline sessions can replace it.
     pub tier: Tier,
     /// On networks with accounts, only those of the paying address and of the wallet's own. Of UTXOs
     /// only those from which the transfer can choose.

@@ -6,7 +6,7 @@ use strongroom_secrets::LogOutput;
 
 use crate::{
     Approve, CliOutput, KeyCommand, LightningCommand, PriceCommand, PsbtCommand, ReservesRequest,
-    SignerCommand, VisitCommand, WalletCommand, WithUserConfig, enrollment_file, demo, explain_refusal,
+    SignerCommand, AirgapCommand, WalletCommand, WithUserConfig, enrollment_file, demo, explain_refusal,
     follow, genesis::GenesisCommand, identity::IdentityCommand, invite::Invite,
     policy::PolicyCommand, rollback::LedgerCommand, wait_for,
 };
@@ -30,7 +30,7 @@ enum Command {
     /// Carry transactions of multisig wallets to air-gapped cosigners, and back.
     Psbt(WithUserConfig<PsbtCommand>),
     /// Carry the log to air-gapped signers, and their answers back.
-    Visit(WithUserConfig<VisitCommand>),
+    Airgap(WithUserConfig<AirgapCommand>),
     /// Prepare your own computer for approving.
     #[command(subcommand)]
     Approver(enrollment_file::ApproverCommand),
@@ -81,7 +81,7 @@ impl Command {
             Self::Wallet(wallet) => wallet.command.run(&wallet.config, say),
             Self::Lightning(lightning) => lightning.command.run(&lightning.config, say),
             Self::Psbt(psbt) => psbt.command.run(&psbt.config, say),
-            Self::Visit(visit) => visit.command.run(&visit.config, say),
+            Self::Airgap(airgap) => airgap.command.run(&airgap.config, say),
             Self::Approver(enrollment_file::ApproverCommand::New(new)) => new.run(say),
             Self::Invite(invite) => invite.run(say),
             Self::Key(key) => key.command.run(&key.config, say),

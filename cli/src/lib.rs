@@ -50,7 +50,7 @@ mod terminal;
 mod together;
 pub mod hsm_key;
 mod user_config;
-mod visit;
+mod airgap;
 mod wallet;
 
 pub use approve::{Approve, CheckedStatement};
@@ -72,5 +72,5 @@ pub use together::CheckedList;
 pub use user_config::{
     ExtraUserConfigFile, Pkcs11KeyConfig, UserConfig, UserConfigFile, WithUserConfig,
 };
-pub use visit::{VisitCommand, VisitExport};
+pub use airgap::{AirgapCommand, AirgapExport};
 pub use wallet::{RotateAll, WalletCommand, WalletRotate};

@@ -122,7 +122,7 @@ impl From<SignerCallError> for StepError {
     fn from(error: SignerCallError) -> Self {
         match error {
             SignerCallError::Unreachable { .. }
-            | SignerCallError::Unvisited { .. }
+            | SignerCallError::NeedsOfflineSession { .. }
             | SignerCallError::Lost { .. } => Self::Unavailable(error.to_string()),
             SignerCallError::Unknown { .. }
             | SignerCallError::Malformed { .. }

@@ -43,7 +43,7 @@ static SECTION_OPERATIONS: [(&str, &[&str]); 2] = [
             "propose-unfreeze",
             "propose-release-key",
             "propose-release-signer",
-            "import-visit",
+            "import-offline-session",
             "end-sessions",
             "read-interruptions",
             "read-freezes",
@@ -178,7 +178,7 @@ mod tests {
             (Method::GET, "/api/v1/alerts"),
             (Method::POST, "/api/v1/freezes"),
             (Method::POST, "/api/v1/proposals"),
-            (Method::POST, "/api/v1/visits"),
+            (Method::POST, "/api/v1/offline-sessions"),
             (Method::POST, "/api/v1/session/step-up"),
         ] {
             assert_eq!(request(&security, &method, path), None, "{path}");

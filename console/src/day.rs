@@ -2,7 +2,7 @@
 
 use strongroom_api::failure::Failure;
 use strongroom_domain::Timestamp;
-use strongroom_projections::{FREEZES, Filter, POLICIES, Row, VISITS};
+use strongroom_projections::{FREEZES, Filter, POLICIES, Row, OFFLINE_SESSIONS};
 
 use crate::{
     escape::Markup,
@@ -67,8 +67,8 @@ pub(super) async fn day(
         let what = format!("Policy {} came into force", row.get("version"));
         events.extend(DayEvent::new(context, row, "in_force_since", Tone::Paid, what));
     }
-    for row in &readable_rows(context, &VISITS, Filter::default()).await? {
-        events.extend(visit_event(context, row, signers));
+    for row in &readable_rows(context, &OFFLINE_SESSIONS, Filter::default()).await? {
+        events.extend(offline_session_event(context, row, signers));
     }
     events.extend(signers.iter().filter_map(|row| connection_event(context, row)));
     Ok(newest_of_day(events, context.now))
@@ -91,7 +91,7 @@ fn freeze_events(context: &PageContext, row: &Row) -> Vec<DayEvent> {
     frozen.into_iter().chain(lifted).collect()
 }
 
-fn visit_event(context: &PageContext, row: &Row, signers: &[Row]) -> Option<DayEvent> {
+fn offline_session_event(context: &PageContext, row: &Row, signers: &[Row]) -> Option<DayEvent> {
     let (tone, seal) = match row.text("seal_before") {
         "" => (Tone::Paid, ""),
         _ => (Tone::Held, ", whose seal has changed"),

@@ -61,7 +61,7 @@ mod sign_ins;
 mod statement;
 mod together;
 mod users;
-mod visits;
+mod offline_sessions;
 mod wallets;
 mod withdrawal;
 mod withdrawals;
@@ -124,7 +124,7 @@ static PAGES: &[PageRoute] = &[
     page("Security", "Status", "/security", || get(security::page)),
     page("Security", "Log", "/security/log", || get(log::page)),
     page("Security", "Sign-ins", "/security/sign-ins", || get(sign_ins::page)),
-    page("Security", "Visits", "/security/visits", || get(visits::page)),
+    page("Security", "Offline sessions", "/security/offline-sessions", || get(offline_sessions::page)),
     page("Security", "Recovery drills", "/security/drills", || get(drills::page)),
     page("Compliance", "Controls", "/compliance", || get(compliance::page)),
     page("Compliance", "Controls", "/compliance/controls/{id}", || get(compliance::control)),

@@ -74,7 +74,7 @@ fn policy(rules: usize) -> Policy {
         prices: None,
         reserves_every_s: None,
         book_transfers: Vec::new(),
-        visits: None,
+        offline_sessions: None,
         compliance: None,
     }
 }

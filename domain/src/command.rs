@@ -136,7 +136,7 @@ pub enum Command {
     /// Records that the server could not reach a signer.
     LoseSigner { signer: SignerId, reason: String },
     /// Records the answers that custodians brought from an offline signer.
-    RecordVisit(signer::Visited),
+    RecordOfflineSession(signer::OfflineSessionCompleted),
     /// An officer stops all work with a signer at once.
     QuarantineSigner { signer: SignerId, quarantined: signer::Quarantined },
 

@@ -2,7 +2,7 @@
 //! digest or a text: an order names a transfer or a key, and the signer finds everything else in
 //! the log.
 //!
-//! The event `signer.visited` contains orders and replies, so their stored form is frozen like that of events.
+//! The event `signer.offline-session-completed` contains orders and replies, so their stored form is frozen like that of events.
 
 use crate::{
     Bytes, Digest, Head, KeyId, LogId, Refusal, SignerId, Timestamp, TransferId,

@@ -182,10 +182,10 @@ rules! {
     ReportInvalid = "report-invalid",
     /// The report of a signer's build is a minute from the log's time, or the log has a newer one.
     ReportTime = "report-time",
-    /// The visit is not that of an offline signer and two custodians, or a later one is recorded.
-    VisitInvalid = "visit-invalid",
-    /// The log has a visit that the offline signer doesn't know, so its disk is an old copy.
-    VisitRollback = "visit-rollback",
+    /// The offline session is not that of an offline signer and two custodians, or a later one is recorded.
+    OfflineSessionInvalid = "offline-session-invalid",
+    /// The log has an offline session that the offline signer doesn't know, so its disk is an old copy.
+    OfflineSessionRollback = "offline-session-rollback",
     /// A custodian has approved this transfer, so other custodians must let the signer sign it.
     CustodianApproved = "custodian-approved",
     /// The custodians refused to let the signer do this.

@@ -388,7 +388,7 @@ impl Follower {
         let governance = self.replayed.audited.state().governance.in_force()?;
         // An offline signer only gets cosignatures when custodians visit it.
         let max_age_s = if governance.is_offline(self.pinned.signer) {
-            governance.policy.visits().max_age_s
+            governance.policy.offline_sessions().max_age_s
         } else {
             governance.witnessing.max_age_s
         };
@@ -470,11 +470,11 @@ impl ReplayedState {
 /// Without the journal, an older copy of the file isn't noticed. So callers must show up to which
 /// entry their answer is valid.
 ///
-/// Calls `visit` with each accepted entry, for history that the state doesn't keep.
+/// Calls `on_entry` with each accepted entry, for history that the state doesn't keep.
 pub fn read_copy(
     directory: &Path,
     pinned: &TrustAnchor,
-    mut visit: impl FnMut(&RecordedEntry),
+    mut on_entry: impl FnMut(&RecordedEntry),
 ) -> Result<VerifiedState, Failure> {
     let path = directory.join("log.jsonl");
     let file =
@@ -490,7 +490,7 @@ pub fn read_copy(
             recorded => recorded?,
         };
         check_genesis(&recorded, pinned)?;
-        visit(&recorded);
+        on_entry(&recorded);
     }
     Ok(verifier.finish())
 }

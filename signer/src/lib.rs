@@ -71,7 +71,7 @@ pub mod signing_history;
 pub mod snapshot;
 pub mod threshold;
 pub mod transport;
-pub mod visit;
+pub mod airgap;
 
 /// An error that is only shown to a user, so nobody needs to tell its kinds apart.
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;

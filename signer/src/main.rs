@@ -22,7 +22,7 @@ use strongroom_signer::{
     rollback,
     signing_history::SigningHistory,
     transport::{Limits, PinnedServers, Server},
-    visit::seed::SeedSource,
+    airgap::seed::SeedSource,
 };
 use strongroom_transport::codes::{LARGEST, draw};
 use zeroizing_alloc::ZeroAlloc;
@@ -64,9 +64,9 @@ enum Command {
     /// Restore a share from officers' shards, after a quorum has approved it. Stop the signer first
     Restore(console::restore::RestoreArguments),
     /// Visit an offline signer: give it the log, and take its answers away. Takes two custodians
-    Visit(console::visit::Arguments),
+    Airgap(console::airgap::Arguments),
     /// Name other custodians of an offline signer. Takes two of the present ones
-    Custodians(console::visit::CustodiansArguments),
+    Custodians(console::airgap::CustodiansArguments),
     /// Manage a cosigner's key for multisig wallets on an air-gapped host
     #[command(subcommand)]
     Offline(console::offline::Command),
@@ -127,8 +127,8 @@ fn main() -> ExitCode {
         Command::Backup(arguments) => console::backup::backup(&arguments),
         Command::Drill(arguments) => console::restore::drill(&arguments),
         Command::Restore(arguments) => console::restore::restore(&arguments),
-        Command::Visit(arguments) => console::visit::visit(&arguments),
-        Command::Custodians(arguments) => console::visit::custodians(&arguments),
+        Command::Airgap(arguments) => console::airgap::run_session(&arguments),
+        Command::Custodians(arguments) => console::airgap::custodians(&arguments),
         Command::Offline(command) => console::offline::offline(&command),
         Command::WrappingKey(file) => console::sealing::create_wrapping_key(&file),
         Command::Reseal(arguments) => console::sealing::reseal(&arguments),
@@ -149,7 +149,7 @@ fn init(arguments: &Init) -> Result<(), Failure> {
         (false, false) => SeedSource::Host,
     };
     let enrollment =
-        console::visit::init(&arguments.data, &arguments.name, &arguments.custodians, source)?;
+        console::airgap::init(&arguments.data, &arguments.name, &arguments.custodians, source)?;
     console::setup::create_records(&arguments.data)?;
     writeln!(stdout(), "{}", serde_json::to_string_pretty(&enrollment)?)?;
     writeln!(stderr(), "fingerprint: {}", enrollment.fingerprint()?)?;

@@ -4,7 +4,7 @@
 //!
 //! `cargo bench -p strongroom-tests --bench scale` needs 14 GB in `BENCH_DIR` for a while. Set
 //! `BENCH_PARTS=100` for a hundredth of everything. `BENCH_SIGNERS=1` measures only signers: how long
-//! they need to start, and what a visit to an offline one takes. `BENCH_YEAR=1` measures only whether a signer's memory
+//! they need to start, and what a signing session with an offline one takes. `BENCH_YEAR=1` measures only whether a signer's memory
 //! grows with payments: a hundredth of a million clients makes a hundredth of 100,000 payments a day, for a year.
 
 #![allow(clippy::print_stdout, reason = "printing figures is what this program is for")]
@@ -46,7 +46,7 @@ use strongroom_signer::{
     log_copy::LogCopy,
     order::{Signer, SignerParts},
     snapshot,
-    visit::medium,
+    airgap::medium,
 };
 use strongroom_store::{Append, AppendLog as _, ReadLog as _, SqliteLog};
 use strongroom_transport::codes::{AnimatedQr, Content};
@@ -62,9 +62,9 @@ const TOGETHER: usize = 32;
 const BLOCK: u32 = 1_000;
 /// Entries that are written to SQLite at once.
 const GROUP: usize = 512;
-/// How many new entries custodians bring to an offline signer, at one visit after the other.
-const VISITS: [usize; 3] = [1_000_000, 10_000, 100];
-/// How many entries `strongroom visit export` writes in a line.
+/// How many new entries custodians bring to an offline signer, at one offline session after the other.
+const OFFLINE_SESSIONS: [usize; 3] = [1_000_000, 10_000, 100];
+/// How many entries `strongroom airgap export` writes in a line.
 const LINE: usize = 512;
 /// More entries never fit into QR codes, and take minutes to pack.
 const MAX_PACKED: usize = 10_000;
@@ -264,7 +264,7 @@ fn follow(export: &Path, home: &Path) {
 }
 
 /// Brings media with new entries to an offline signer that has read nothing yet. They have no checkpoints.
-fn visit(export: &Path) {
+fn offline_session(export: &Path) {
     let home = tempfile::tempdir_in(export.parent().unwrap()).unwrap();
     let directory = home.path().to_owned();
     let source = quick_key();
@@ -278,7 +278,7 @@ fn visit(export: &Path) {
     let parts = SignerParts { identity, sealer, directory, hsm, vault, genesis, clock };
     let signer = Signer::open(parts).unwrap();
     let mut lines = BufReader::new(File::open(export).unwrap()).lines().map(Result::unwrap);
-    for new in VISITS {
+    for new in OFFLINE_SESSIONS {
         let path = home.path().join("medium");
         let mut out = BufWriter::new(File::create(&path).unwrap());
         for first in (0..new).step_by(LINE) {
@@ -294,7 +294,7 @@ fn visit(export: &Path) {
         let entries = read.entries;
         let took = started.elapsed();
         let bytes = fs::metadata(&path).unwrap().len();
-        println!("a visit with {entries} new entries: {bytes} bytes, read in {took:.1?}");
+        println!("an offline session with {entries} new entries: {bytes} bytes, read in {took:.1?}");
         if new <= MAX_PACKED {
             println!("{}", codes(&fs::read(&path).unwrap()));
         }
@@ -347,10 +347,10 @@ async fn main() {
     match std::env::var("BENCH_STEP").as_deref() {
         Ok("export") => return export(&directory.join(EXPORT), size),
         Ok("follow") => return follow(&directory.join(EXPORT), &directory.join(SIGNER)),
-        Ok("visit") => {
-            // With enough entries for all visits.
+        Ok("offline_session") => {
+            // With enough entries for all offline sessions.
             export(&directory.join(EXPORT), Size::FULL.divided_by(5));
-            return visit(&directory.join(EXPORT));
+            return offline_session(&directory.join(EXPORT));
         }
         Ok("store") => return store(&directory.join(FULL), size).await,
         Ok("load") => return load(&directory.join(FULL)).await,
@@ -364,7 +364,7 @@ async fn main() {
     // Now the signer has a snapshot.
     run("follow", place);
     if std::env::var_os("BENCH_SIGNERS").is_some() {
-        return run("visit", place);
+        return run("offline_session", place);
     }
     fs::remove_file(place.join(EXPORT)).unwrap();
     fs::remove_dir_all(place.join(SIGNER)).unwrap();

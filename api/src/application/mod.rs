@@ -24,7 +24,7 @@ mod together;
 mod transfers;
 mod usage;
 pub mod views;
-mod visits;
+mod offline_sessions;
 mod wallets;
 mod webhooks;
 
@@ -85,7 +85,7 @@ pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
         search::operations(),
         transfers::operations(),
         usage::operations(),
-        visits::operations(),
+        offline_sessions::operations(),
         wallets::operations(),
         webhooks::operations(),
         proposals::operations(),

@@ -218,12 +218,12 @@ answers! {
         /// The signer whose share was backed up.
         signer: String,
     }
-    /// The visit to an offline signer that was recorded.
-    VisitRecorded {
+    /// The signing session with an offline signer that was recorded.
+    OfflineSessionRecorded {
         /// The signer's id.
         signer: String,
-        /// The visit's number, starting at 1.
-        visit: u32,
+        /// The offline session's number, starting at 1.
+        offline_session: u32,
     }
     /// The cosigner that has shown that it can sign.
     CosignerRecorded {
@@ -398,7 +398,7 @@ views! {
         cursor: u64,
     }
     /// What a medium for an offline signer contains besides entries of the log.
-    VisitMedium {
+    OfflineSessionMedium {
         /// The signer's id.
         signer: String,
         /// The signer has read this entry. The medium begins with the next one.

@@ -120,7 +120,7 @@ mod tests {
         compare::<policy::GasStation>("GasStation");
         compare::<policy::OwnNode>("OwnNode");
         compare::<policy::PriceSource>("PriceSource");
-        compare::<policy::Visits>("VisitLimits");
+        compare::<policy::OfflineSessionLimits>("OfflineSessionLimits");
         compare::<policy::ComplianceRules>("ComplianceRules");
         compare::<policy::ListRules>("ListRules");
         compare::<policy::KeepYears>("KeepYears");

@@ -46,7 +46,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("ProblemDocument.type", "/problems/refused/destination-allowlist"),
     ("RecordBackup", BACKUP),
     ("RecordDrill", DRILL),
-    ("RecordVisit", VISIT),
+    ("RecordOfflineSession", OFFLINE_SESSION),
     ("RequestedCall.values", r#"{"least":"80000000000000000000"}"#),
     (
         "AnswerCheck.answered",
@@ -176,7 +176,7 @@ const DRILL: &str = "{\"signer\":\"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\",\"epoc
                      \"taken_at\":\"2026-01-31T12:00:00.000000Z\",\
                      \"officers\":[\"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\"],\
                      \"signature\":\"e5564300c360ac72\"}";
-const VISIT: &str = "{\"signer\":\"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\",\"number\":1,\
+const OFFLINE_SESSION: &str = "{\"signer\":\"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\",\"number\":1,\
                      \"head\":{\"position\":1200,\"leaf\":\"9f86d081884c7d65\"},\
                      \"at\":\"2026-01-31T12:00:00.000000Z\",\
                      \"custodians\":[\"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\"],\

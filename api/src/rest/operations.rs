@@ -149,7 +149,7 @@ static OTHERS: &[Other] = &[
     ("read-wallets", READER, &[("GET", "/wallets"), ("GET", "/wallets/new")]),
     ("read-wallet", READER, &[("GET", "/wallets/{id}")]),
     ("read-deposits", READER.for_one_client(), &[("GET", "/deposits"), ("GET", "/deposits/{id}")]),
-    ("read-keys", READER, &[("GET", "/security/drills"), ("GET", "/security/visits")]),
+    ("read-keys", READER, &[("GET", "/security/drills"), ("GET", "/security/offline-sessions")]),
     ("read-key", READER, &[]),
     (
         "read-transfers",

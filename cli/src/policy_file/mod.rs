@@ -18,7 +18,7 @@ use strongroom_domain::{
     call::Function,
     policy::{
         ClientRules, ComplianceRules, Destination, GasStation, KeepYears, Label, ListRules,
-        OwnNode, Policy, PriceSource, RuleText, ScreeningOutcome, TimeSpan, TravelRules, Visits,
+        OwnNode, Policy, PriceSource, RuleText, ScreeningOutcome, TimeSpan, TravelRules, OfflineSessionLimits,
         format_amount, parse_amount,
     },
 };
@@ -47,7 +47,7 @@ struct PolicyText {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     gas_station: BTreeMap<Network, GasStationText>,
     prices: Option<PricesText>,
-    visits: Option<VisitsText>,
+    offline_sessions: Option<OfflineSessionsText>,
     compliance: Option<ComplianceText>,
     #[serde(default, rename = "destination", skip_serializing_if = "Vec::is_empty")]
     destinations: Vec<DestinationText>,
@@ -89,7 +89,7 @@ struct PricesText {
 /// For offline signers.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-struct VisitsText {
+struct OfflineSessionsText {
     max_age: TimeSpan,
     transfers_stay_open: TimeSpan,
 }
@@ -237,7 +237,7 @@ pub fn read(text: &str, version: u32) -> Result<Policy> {
             max_age_s: text.max_age.0,
         }),
         reserves_every_s: file.prove_reserves_every.map(|every| every.0),
-        visits: file.visits.map(|text| Visits {
+        offline_sessions: file.offline_sessions.map(|text| OfflineSessionLimits {
             max_age_s: text.max_age.0,
             transfer_lifetime_s: text.transfers_stay_open.0,
         }),
@@ -312,9 +312,9 @@ pub fn write(policy: &Policy) -> Result<String> {
             currency: source.currency.clone(),
             max_age: TimeSpan(source.max_age_s),
         }),
-        visits: policy.visits.map(|visits| VisitsText {
-            max_age: TimeSpan(visits.max_age_s),
-            transfers_stay_open: TimeSpan(visits.transfer_lifetime_s),
+        offline_sessions: policy.offline_sessions.map(|offline_sessions| OfflineSessionsText {
+            max_age: TimeSpan(offline_sessions.max_age_s),
+            transfers_stay_open: TimeSpan(offline_sessions.transfer_lifetime_s),
         }),
         compliance: policy.compliance.clone().map(ComplianceText::from_rules),
         destinations: policy.destinations.iter().map(destination).collect(),

@@ -12,9 +12,9 @@ pub enum SignerCallError {
     /// The signer could not be reached, or has not read the log far enough yet. It was not asked.
     #[error("signer {signer} is not reachable: {reason}")]
     Unreachable { signer: SignerId, reason: String },
-    /// The signer is air-gapped, and its last visit brought no answer to this order.
+    /// The signer is air-gapped, and its last offline session brought no answer to this order.
     #[error("offline signer {signer} must be visited: {reason}")]
-    Unvisited { signer: SignerId, reason: String },
+    NeedsOfflineSession { signer: SignerId, reason: String },
     /// The signer was asked, and the answer did not arrive.
     #[error("signer {signer} did not answer: {reason}")]
     Lost { signer: SignerId, reason: String },

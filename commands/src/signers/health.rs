@@ -16,9 +16,9 @@ use strongroom_domain::{
     protocol::{SignerRequest, SignerResponse},
 };
 
-/// The most time between two visits to an offline signer: 90 days. Each visit tests the signer's keys, so a broken
+/// The most time between two signing sessions with an offline signer: 90 days. Each offline session tests the signer's keys, so a broken
 /// signer is noticed and replaced before others break, too.
-const MAX_VISIT_INTERVAL: Duration = Duration::from_hours(90 * 24);
+const MAX_OFFLINE_SESSION_INTERVAL: Duration = Duration::from_hours(90 * 24);
 
 /// The job.
 pub struct SignerHealth(pub Signers);
@@ -105,9 +105,9 @@ impl Signers {
     }
 
     /// Remembers that a signer can't use a key, until it says that it can. Ignores an offline signer that waits
-    /// for a visit, because it can't answer before that.
+    /// for an offline session, because it can't answer before that.
     pub fn mark_key_unusable(&self, signer: SignerId, key: KeyId, reason: &str) {
-        if self.needs_visit(signer) {
+        if self.needs_offline_session(signer) {
             return;
         }
         let before = self.lock_unusable_keys().insert((signer, key), reason.to_owned());
@@ -127,7 +127,7 @@ impl Signers {
     }
 
     fn check_connection(&self, signer: SignerId) -> Result<Next, StepError> {
-        let Some(peer) = self.0.peers.get(&signer) else { return Ok(self.check_visits(signer)) };
+        let Some(peer) = self.0.peers.get(&signer) else { return Ok(self.check_offline_sessions(signer)) };
         let alert = |reason: &str, action: &str| {
             Ok(Next::Wait(Wait::new(reason).alert(Role::Administrator, action)))
         };
@@ -158,29 +158,29 @@ impl Signers {
     }
 
     /// Raises an alert if somebody may have opened the bag with an offline signer's seed words, because its
-    /// seal had another number at the last visit than at the one before. Also if the next visit is due.
-    fn check_visits(&self, signer: SignerId) -> Next {
+    /// seal had another number at the last offline session than at the one before. Also if the next offline session is due.
+    fn check_offline_sessions(&self, signer: SignerId) -> Next {
         let last = self.0.bus.read(|state| {
             let signer = state.signers.get(&signer).filter(|signer| signer.quarantine.is_none())?;
-            let visit = signer.visit.as_ref()?;
-            Some((signer.seal_before.clone(), visit.seal.clone(), visit.at))
+            let offline_session = signer.offline_session.as_ref()?;
+            Some((signer.seal_before.clone(), offline_session.seal.clone(), offline_session.at))
         });
         let Some((before, now, at)) = last else { return Next::Done };
         if let Some(before) = before {
             let reason = format!(
                 "the seal on the signer's seed words has the number {now}, but it had {before} at \
-                 the visit before"
+                 the offline session before"
             );
             let action = "find out who opened it, and quarantine the signer if nobody should have \
                           (docs/operate/cold.md)";
             return Next::Wait(Wait::new(reason).alert(Role::Officer, action));
         }
-        if self.0.bus.now() < after(at, MAX_VISIT_INTERVAL) {
+        if self.0.bus.now() < after(at, MAX_OFFLINE_SESSION_INTERVAL) {
             return Next::Done;
         }
         let reason = format!("nobody has visited the signer and tested its keys since {at}");
         let action = "visit this offline signer, also if nothing else waits, or retire it \
-                      (docs/operate/visit.md)";
+                      (docs/operate/offline-session.md)";
         let wait = Wait::new(reason).alert(Role::KeyCustodian, action);
         Next::Wait(wait.shared(signer.to_string()))
     }

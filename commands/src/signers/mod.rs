@@ -60,8 +60,8 @@ struct Inner {
     changed: Arc<watch::Sender<u64>>,
     /// The signers that can't use a key, and why. After a restart all count as working until an order fails.
     unusable_keys: Mutex<BTreeMap<(SignerId, KeyId), String>>,
-    /// The offline signers from which the server needs an answer that their last visit didn't bring, with the number of
-    /// that visit. After the next visit the number is outdated.
+    /// The offline signers from which the server needs an answer that their last offline session didn't bring, with the number of
+    /// that offline session. After the next offline session the number is outdated.
     awaited: Mutex<BTreeMap<SignerId, u32>>,
     /// The last orders to sign for transfers, the oldest first.
     recent_orders: Mutex<VecDeque<TimedOrder>>,
@@ -147,14 +147,14 @@ impl Signers {
     /// Sends an order and waits for the answer. Before that, waits until the signer has verified the log up to
     /// `at_least`, the entry that the order depends on, and has seen the newest checkpoints. If the signer wants
     /// more or newer cosignatures, get them from [`crate::checkpoints::Checkpoints`] and repeat the order. An
-    /// offline signer is not asked: its last visit must have the answer.
+    /// offline signer is not asked: its last offline session must have the answer.
     pub async fn order(
         &self,
         signer: SignerId,
         order: &SignerRequest,
         at_least: u64,
     ) -> Result<SignerResponse, SignerCallError> {
-        if let Some(answer) = self.answer_from_visit(signer, order) {
+        if let Some(answer) = self.answer_from_offline_session(signer, order) {
             return answer;
         }
         let peer = self.0.peers.get(&signer).ok_or(SignerCallError::Unknown { signer })?;

@@ -1,5 +1,5 @@
 //! Air-gapped signers. Nothing can be sent to them, so the server looks up their answers in
-//! the last visit that the log has. Jobs that need an answer which isn't there wait for custodians.
+//! the last offline session that the log has. Jobs that need an answer which isn't there wait for custodians.
 
 use super::{SignerCallError, Signers, is_temporary};
 use crate::worker::{Next, StepError, Wait};
@@ -11,11 +11,11 @@ use strongroom_domain::{
     SignerId, State,
     governance::Role,
     protocol::{SignerRequest, SignerResponse},
-    signer::Visited,
+    signer::OfflineSessionCompleted,
 };
 
-fn last_visit(state: &State, signer: SignerId) -> Option<&Visited> {
-    state.signers.get(&signer)?.visit.as_ref()
+fn last_offline_session(state: &State, signer: SignerId) -> Option<&OfflineSessionCompleted> {
+    state.signers.get(&signer)?.offline_session.as_ref()
 }
 
 impl Signers {
@@ -33,7 +33,7 @@ impl Signers {
     }
 
     /// Returns an offline signer's answer, and `None` for a signer with a network.
-    pub(super) fn answer_from_visit(
+    pub(super) fn answer_from_offline_session(
         &self,
         signer: SignerId,
         order: &SignerRequest,
@@ -41,9 +41,9 @@ impl Signers {
         let (number, reply) = self.0.bus.read(|state| {
             let governance = state.governance.in_force().ok();
             governance.filter(|governance| governance.is_offline(signer))?;
-            let visit = last_visit(state, signer);
-            let reply = visit.and_then(|visit| visit.answer(order)).cloned();
-            Some((visit.map_or(0, |visit| visit.number), reply))
+            let offline_session = last_offline_session(state, signer);
+            let reply = offline_session.and_then(|offline_session| offline_session.answer(order)).cloned();
+            Some((offline_session.map_or(0, |offline_session| offline_session.number), reply))
         })?;
         let reason = match reply {
             Some(SignerResponse::Refused(refusal)) if is_temporary(refusal.rule) => {
@@ -53,31 +53,31 @@ impl Signers {
             None => "it has not been asked yet".to_owned(),
         };
         self.awaited().insert(signer, number);
-        Some(Err(SignerCallError::Unvisited { signer, reason }))
+        Some(Err(SignerCallError::NeedsOfflineSession { signer, reason }))
     }
 
     /// Whether custodians must visit the signer before it can answer.
-    pub(crate) fn needs_visit(&self, signer: SignerId) -> bool {
-        let insufficient_visit = self.awaited().get(&signer).copied();
-        let number = |state: &State| last_visit(state, signer).map_or(0, |visit| visit.number);
-        insufficient_visit.is_some_and(|visit| visit == self.0.bus.read(number))
+    pub(crate) fn needs_offline_session(&self, signer: SignerId) -> bool {
+        let insufficient_offline_session = self.awaited().get(&signer).copied();
+        let number = |state: &State| last_offline_session(state, signer).map_or(0, |offline_session| offline_session.number);
+        insufficient_offline_session.is_some_and(|offline_session| offline_session == self.0.bus.read(number))
     }
 
     /// Ends a step in which these signers didn't do all that is needed: it is tried again soon, or
     /// after a human has acted.
     pub(crate) fn missing(&self, reason: String, signers: &[SignerId]) -> Result<Next, StepError> {
-        let unvisited = signers.iter().filter(|signer| self.needs_visit(**signer));
-        let unvisited: Vec<_> = unvisited.map(ToString::to_string).collect();
-        if unvisited.is_empty() {
+        let awaiting_session = signers.iter().filter(|signer| self.needs_offline_session(**signer));
+        let awaiting_session: Vec<_> = awaiting_session.map(ToString::to_string).collect();
+        if awaiting_session.is_empty() {
             return Err(StepError::Unavailable(reason));
         }
-        let names = unvisited.join(", ");
-        let action = format!("visit these offline signers (docs/operate/visit.md): {names}");
+        let names = awaiting_session.join(", ");
+        let action = format!("visit these offline signers (docs/operate/offline-session.md): {names}");
         Ok(Next::Wait(Wait::new(reason).alert(Role::KeyCustodian, action).shared(names)))
     }
 
-    /// Wakes the jobs after a visit was recorded.
-    pub fn visited(&self) {
+    /// Wakes the jobs after an offline session was recorded.
+    pub fn offline_session_recorded(&self) {
         self.changed();
     }
 }

@@ -23,7 +23,7 @@ enum Missing {
 
 impl Transfers {
     /// Ends a transfer that has no signed attempt. Cancels it at once if a signer or cosigner will never abstain, and
-    /// after a while if one is silent. Offline signers abstain at their next visit.
+    /// after a while if one is silent. Offline signers abstain at their next offline session.
     ///
     /// After a crash here, signers have signed abstentions that the log lacks. They return the same ones when asked
     /// again.
@@ -57,7 +57,7 @@ impl Transfers {
         }
         let wait = self.signers.missing(reason.clone(), &silent);
         if wait.is_ok() {
-            // An offline signer is among the silent ones. It can still abstain at its next visit, which costs no fee.
+            // An offline signer is among the silent ones. It can still abstain at its next offline session, which costs no fee.
             return wait;
         }
         let now = self.bus.now();

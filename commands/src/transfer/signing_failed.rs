@@ -179,7 +179,7 @@ impl Transfers {
         if let Some(next) = self.dissolve_batch(id, attempts, signing).await? {
             return Ok(next);
         }
-        // Other signers wouldn't help, because nobody is suspected. The same ones are asked again soon, or at a visit.
+        // Other signers wouldn't help, because nobody is suspected. The same ones are asked again soon, or at an offline session.
         if were_asked && suspects.is_empty() {
             return self.signers.missing(reason, &attempts.current.signers);
         }
@@ -266,7 +266,7 @@ impl Transfers {
                     }
                 }
                 // Other signers wouldn't answer sooner.
-                SignerFailure::Unavailable(why) if self.signers.needs_visit(signer) => {
+                SignerFailure::Unavailable(why) if self.signers.needs_offline_session(signer) => {
                     reason = why;
                 }
                 SignerFailure::Unavailable(why) => {

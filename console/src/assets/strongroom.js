@@ -328,9 +328,9 @@ function scanning() {
   const form = $("#answers");
   const codes = () => [...new Set(form.elements.codes.value.split(/\s+/).filter(Boolean))];
   on(form, "Recording …", async () => {
-    const { visit } = await record("/api/v1/visits", { codes: codes() }, crypto.randomUUID());
+    const { offline_session } = await record("/api/v1/offline-sessions", { codes: codes() }, crypto.randomUUID());
     form.reset();
-    say(`Visit ${visit} is recorded. Press Enter at the signer’s host.`, "good");
+    say(`Offline session ${offline_session} is recorded. Press Enter at the signer’s host.`, "good");
   });
   form?.addEventListener("input", () => {
     // Each code says how many there are at least: `UR:X-STRONGROOM/3-12/…`.

@@ -194,7 +194,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::QuarantineSigner { signer, quarantined } => {
             signers::quarantine(state, signer, quarantined)
         }
-        C::RecordVisit(visited) => signers::visit(state, visited),
+        C::RecordOfflineSession(completed_session) => signers::offline_session(state, completed_session),
         C::HaltKey { key, halted } => ceremony::halt(state, key, halted),
         C::Freeze(set) => freeze::set(state, set),
         C::StopTransfer { transfer, stopped } => payment::stop(state, transfer, stopped),

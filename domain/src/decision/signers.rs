@@ -5,7 +5,7 @@ use crate::{
     Bytes, ErrorCode, ProposalId, Refusal, SignerId, State, Timestamp,
     governance::{Enrollment, Role},
     labels::{LabelChanged, LabelTarget},
-    signer::{CUSTODIANS, Command, Enrolled, BuildReport, Quarantined, Visited},
+    signer::{CUSTODIANS, Command, Enrolled, BuildReport, Quarantined, OfflineSessionCompleted},
     statement,
 };
 
@@ -57,7 +57,7 @@ pub(super) fn reach(
 ) -> DecisionResult {
     let governance = state.governance.in_force()?;
     if governance.is_offline(id) {
-        let reason = format!("signer {id} is offline, so only its visits say what it runs");
+        let reason = format!("signer {id} is offline, so only its offline sessions say what it runs");
         return ErrorCode::SignerState.refuse(reason);
     }
     let text = statement::build_report(governance.log, id, &report.running, report.at);
@@ -103,23 +103,23 @@ pub(super) fn quarantine(state: &State, id: SignerId, quarantined: Quarantined) 
     state.decide_signer(id, Command::Quarantine(quarantined))
 }
 
-/// Records a visit. It can also be recorded after the signer was quarantined, because what it
+/// Records an offline session. It can also be recorded after the signer was quarantined, because what it
 /// signed before may be known to others.
-pub(super) fn visit(state: &State, visited: Visited) -> DecisionResult {
+pub(super) fn offline_session(state: &State, completed_session: OfflineSessionCompleted) -> DecisionResult {
     let governance = state.governance.in_force()?;
-    let id = visited.signer;
+    let id = completed_session.signer;
     if !governance.is_offline(id) {
-        return ErrorCode::VisitInvalid.refuse(format!("{id} is not an offline signer"));
+        return ErrorCode::OfflineSessionInvalid.refuse(format!("{id} is not an offline signer"));
     }
-    if visited.custodians.len() < CUSTODIANS {
+    if completed_session.custodians.len() < CUSTODIANS {
         let reason = format!("{CUSTODIANS} custodians must unlock an offline signer");
-        return ErrorCode::VisitInvalid.refuse(reason);
+        return ErrorCode::OfflineSessionInvalid.refuse(reason);
     }
-    let text = statement::visit(governance.log, &visited);
-    if !has_signed(state, id, &text, &visited.signature)? {
-        return ErrorCode::VisitInvalid.refuse(format!("signer {id} did not sign these answers"));
+    let text = statement::offline_session(governance.log, &completed_session);
+    if !has_signed(state, id, &text, &completed_session.signature)? {
+        return ErrorCode::OfflineSessionInvalid.refuse(format!("signer {id} did not sign these answers"));
     }
-    state.decide_signer(id, Command::Visit(visited))
+    state.decide_signer(id, Command::OfflineSession(completed_session))
 }
 
 /// Records a signer that the governance configuration names from now on, and its label.

@@ -92,7 +92,7 @@ pub(super) fn check_clocks(
     ErrorCode::WalletTier.refuse(reason)
 }
 
-/// Refuses offline signers in protocols that need more than one visit for each signature, and for
+/// Refuses offline signers in protocols that need more than one offline session for each signature, and for
 /// keys in a Vault, which only a network reaches.
 pub(super) fn check_participants<'a>(
     governance: &ActiveGovernance,

@@ -42,7 +42,7 @@ pub struct Enrollment {
     pub link: SignerConnectivity,
     /// What users call it at first.
     pub label: Option<Label>,
-    /// What it ran when it wrote its enrollment file. This counts until its first signed report or visit.
+    /// What it ran when it wrote its enrollment file. This counts until its first signed report or offline session.
     pub running: Option<SignerBuild>,
 }
 

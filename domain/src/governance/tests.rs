@@ -31,7 +31,7 @@ fn policy(version: u32) -> Policy {
         prices: None,
         reserves_every_s: None,
         book_transfers: Vec::new(),
-        visits: None,
+        offline_sessions: None,
         compliance: None,
     }
 }

@@ -17,7 +17,7 @@ mod span;
 #[cfg(test)]
 mod tests;
 mod tighten;
-mod visits;
+mod offline_sessions;
 
 pub use case::{AllowlistDates, PolicyContext, PolicyInput};
 pub use check::{MAX_PRICE_S, MAX_RULES, MAX_WAIT_S, MIN_EPOCH_S};
@@ -32,7 +32,7 @@ pub use quorums::{Groups, Quorum, Quorums, Requirement};
 pub use rule::{PolicyRule, Scope, Threshold};
 pub use rules::*;
 pub use span::TimeSpan;
-pub use visits::Visits;
+pub use offline_sessions::OfflineSessionLimits;
 
 use crate::{
     AccountId, Address, Amount, Bytes, ClientId, Intent, Network, Tokens, call::Function,
@@ -91,9 +91,9 @@ pub struct Policy {
     /// How often a proof of reserves is opened without a quorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reserves_every_s: Option<u64>,
-    /// `None` for [`Visits::USUAL`].
+    /// `None` for [`OfflineSessionLimits::USUAL`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub visits: Option<Visits>,
+    pub offline_sessions: Option<OfflineSessionLimits>,
     /// `None` if the institution has no compliance server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compliance: Option<ComplianceRules>,

@@ -92,7 +92,7 @@ fn signed(opened: &Opened, n: u128, vote: Vote) -> VerifiedVote {
             prices: None,
             reserves_every_s: None,
             book_transfers: Vec::new(),
-            visits: None,
+            offline_sessions: None,
             compliance: None,
         },
         witnessing: Witnessing { max_age_s: 600, outside: Vec::new() },

@@ -1,4 +1,4 @@
-//! A signer, as the log knows it: whether the server reaches it, what it answered at its last visit if
+//! A signer, as the log knows it: whether the server reaches it, what it answered at its last offline session if
 //! it is offline, what it runs, and whether users trust it. Other signers depend only on the last two.
 
 use crate::{
@@ -14,10 +14,10 @@ use std::collections::BTreeSet;
 mod build;
 #[cfg(test)]
 mod tests;
-mod visit;
+mod offline_session;
 
 pub use build::{MAX_REPORT_AGE_S, BuildReport, SignerBuild};
-pub use visit::CUSTODIANS;
+pub use offline_session::CUSTODIANS;
 
 events! {
     SignerEvent:
@@ -56,9 +56,9 @@ events! {
     }
 
     /// Custodians brought the answers of an offline signer.
-    pub struct Visited = "signer.visited" {
+    pub struct OfflineSessionCompleted = "signer.offline-session-completed" {
         pub signer: SignerId,
-        /// The visit's number, counted from 1. If a visit's answers got lost, its number is missing.
+        /// The offline session's number, counted from 1. If an offline session's answers got lost, its number is missing.
         pub number: u32,
         /// The last entry that the signer had verified.
         pub head: Head,
@@ -67,11 +67,11 @@ events! {
         pub custodians: BTreeSet<UserId>,
         /// The number on the sealed bag with the signer's seed words, as the custodians read it.
         pub seal: Label,
-        /// What the signer ran at this visit.
+        /// What the signer ran at this offline session.
         pub running: SignerBuild,
         /// What the signer did by itself, as if the server had ordered it.
         pub answers: Vec<(SignerRequest, SignerResponse)>,
-        /// Ed25519 of the signer's identity key over [`crate::statement::visit`].
+        /// Ed25519 of the signer's identity key over [`crate::statement::offline_session`].
         pub signature: Bytes,
     }
 }
@@ -80,7 +80,7 @@ events! {
 pub struct Signer {
     /// Whether the server reaches it, as the server says.
     pub reach: Reachability,
-    /// What it runs, by its last report or visit, or else by its enrollment file. `None` if it has never said so.
+    /// What it runs, by its last report or offline session, or else by its enrollment file. `None` if it has never said so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running: Option<SignerBuild>,
     /// The time of its newest recorded report, by its own clock.
@@ -89,15 +89,15 @@ pub struct Signer {
     /// While this is set, other signers don't work with the signer, and sign nothing in which it
     /// has a part.
     pub quarantine: Option<Quarantined>,
-    /// The last recorded visit of an offline signer.
+    /// The last recorded offline session of an offline signer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub visit: Option<Visited>,
-    /// The number on the sealed bag with the seed words, as the visit before `visit` found it. `None` if it was the
-    /// same, or if there was no earlier visit.
+    pub offline_session: Option<OfflineSessionCompleted>,
+    /// The number on the sealed bag with the seed words, as the offline session before `offline_session` found it. `None` if it was the
+    /// same, or if there was no earlier offline session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seal_before: Option<Label>,
-    /// Whether a quorum has released the signer since that visit. Otherwise the signer refuses to work if its
-    /// disk lacks the visit, because an older copy of a disk has forgotten what the signer signed.
+    /// Whether a quorum has released the signer since that offline session. Otherwise the signer refuses to work if its
+    /// disk lacks the offline session, because an older copy of a disk has forgotten what the signer signed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_pardoned: bool,
 }
@@ -126,7 +126,7 @@ pub enum Command {
     Quarantine(Quarantined),
     Release(Released),
     /// The caller has checked the signature.
-    Visit(Visited),
+    OfflineSession(OfflineSessionCompleted),
 }
 
 impl Signer {
@@ -156,18 +156,18 @@ impl Signer {
         Ok(vec![Reached { report }.into()])
     }
 
-    fn record_visit(&self, visited: Visited) -> Result<Vec<SignerEvent>, Refusal> {
-        match &self.visit {
+    fn record_offline_session(&self, completed_session: OfflineSessionCompleted) -> Result<Vec<SignerEvent>, Refusal> {
+        match &self.offline_session {
             // The custodians scanned the QR codes with its answers twice.
-            Some(last) if *last == visited => Ok(Vec::new()),
-            Some(last) if last.number >= visited.number => {
+            Some(last) if *last == completed_session => Ok(Vec::new()),
+            Some(last) if last.number >= completed_session.number => {
                 let reason = format!(
-                    "the answers are of visit {}, but those of visit {} are recorded already",
-                    visited.number, last.number
+                    "the answers are of offline session {}, but those of offline session {} are recorded already",
+                    completed_session.number, last.number
                 );
-                ErrorCode::VisitInvalid.refuse(reason)
+                ErrorCode::OfflineSessionInvalid.refuse(reason)
             }
-            Some(_) | None => Ok(vec![visited.into()]),
+            Some(_) | None => Ok(vec![completed_session.into()]),
         }
     }
 }
@@ -196,7 +196,7 @@ impl Aggregate for Signer {
             (_, Command::Release(_)) => {
                 ErrorCode::SignerState.refuse("the signer is not quarantined")
             }
-            (_, Command::Visit(visited)) => self.record_visit(visited),
+            (_, Command::OfflineSession(completed_session)) => self.record_offline_session(completed_session),
             (_, Command::Reach(report)) => self.record_report(report),
             (Reachability::Enrolled | Reachability::Active, Command::Lose { reason }) => {
                 Ok(vec![Lost { reason }.into()])
@@ -233,15 +233,15 @@ impl Aggregate for Signer {
             }
             (_, E::Released(_)) if self.quarantine.is_some() => {
                 self.quarantine = None;
-                self.is_pardoned = self.visit.is_some();
+                self.is_pardoned = self.offline_session.is_some();
             }
             (
                 Reachability::Enrolled | Reachability::Active | Reachability::Unreachable,
-                E::Visited(visited),
+                E::OfflineSessionCompleted(completed_session),
             ) => {
-                let before = self.visit.replace(visited.clone()).map(|before| before.seal);
-                self.seal_before = before.filter(|before| *before != visited.seal);
-                self.running = Some(visited.running.clone());
+                let before = self.offline_session.replace(completed_session.clone()).map(|before| before.seal);
+                self.seal_before = before.filter(|before| *before != completed_session.seal);
+                self.running = Some(completed_session.running.clone());
                 self.is_pardoned = false;
             }
             (_, _) => return Err(corrupt),

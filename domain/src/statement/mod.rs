@@ -20,7 +20,7 @@ pub(crate) use message::{Message, MessageValue, Phrase, phrase};
 pub use policy::{PolicyDifference, policy_differences, policy_facts};
 pub use signer::{
     abstention, backup, confirmation, drill, epoch_confirmation, build_report, proof_of_possession,
-    reserve_proof, visit,
+    reserve_proof, offline_session,
 };
 pub use together::{ListedProposal, approval_together};
 

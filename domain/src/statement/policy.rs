@@ -8,7 +8,7 @@ use crate::{
     policy::{
         ClientRules, ComplianceRules, Destination, GasStation, KeepYears, ListRules, OwnNode,
         Policy, PolicyRule, PriceSource, Scope, ScreeningOutcome, TravelRules, VelocityLimit,
-        Visits,
+        OfflineSessionLimits,
     },
 };
 use serde::Serialize;
@@ -120,7 +120,7 @@ impl PolicyParts {
             proposal_lifetime_s,
             prices,
             reserves_every_s,
-            visits,
+            offline_sessions,
             compliance,
         } = policy;
         let mut facts = Self::default();
@@ -154,7 +154,7 @@ impl PolicyParts {
         if let Some(every_s) = reserves_every_s {
             facts.add_duration("reserves are proven", "every", *every_s);
         }
-        if let Some(Visits { max_age_s, transfer_lifetime_s }) = visits {
+        if let Some(OfflineSessionLimits { max_age_s, transfer_lifetime_s }) = offline_sessions {
             let age = phrase!("at most {} old", duration(*max_age_s));
             facts.add(phrase!("offline signers accept a log"), age, max_age_s);
             facts.add_duration("cold transfers stay open", "at most", *transfer_lifetime_s);

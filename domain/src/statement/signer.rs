@@ -5,7 +5,7 @@ use crate::{
     Bytes, Digest, KeyId, LogId, SignerId, Timestamp, TransferId, UserId, WalletId,
     key::{BackedUp, RecoveryDrilled},
     reserves::Epoch,
-    signer::{SignerBuild, Visited},
+    signer::{SignerBuild, OfflineSessionCompleted},
 };
 
 /// What a signer signs when it abstains from a transfer: it has signed no payment of it, and its
@@ -85,15 +85,15 @@ pub fn drill(log: LogId, key: KeyId, drilled: &RecoveryDrilled) -> String {
         .to_string()
 }
 
-/// What an offline signer signs at the end of a visit.
-pub fn visit(log: LogId, visited: &Visited) -> String {
-    let Visited { signer, number, head, at, custodians, seal, running, answers, signature: _ } =
-        visited;
+/// What an offline signer signs at the end of an offline session.
+pub fn offline_session(log: LogId, completed_session: &OfflineSessionCompleted) -> String {
+    let OfflineSessionCompleted { signer, number, head, at, custodians, seal, running, answers, signature: _ } =
+        completed_session;
     let answers = Digest::sha256(&serde_json::to_vec(answers).unwrap_or_default());
-    Message::titled("Strongroom visit, version 1")
+    Message::titled("Strongroom offline session, version 1")
         .line(phrase!("Log: {}", log))
         .line(phrase!("Signer: {}", signer))
-        .line(phrase!("Visit: {}", number))
+        .line(phrase!("Session: {}", number))
         .line(phrase!("Read up to: entry {} with leaf {}", head.position, head.leaf))
         .line(phrase!("At: {}", at))
         .line(phrase!("Seal: {}", seal))

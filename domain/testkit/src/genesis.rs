@@ -84,7 +84,7 @@ pub fn policy() -> Policy {
         prices: None,
         reserves_every_s: None,
         book_transfers: Vec::new(),
-        visits: None,
+        offline_sessions: None,
         compliance: None,
     }
 }

@@ -174,7 +174,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
         crate::rotation::everything(),
         crate::changes::everything(),
         crate::backups::drilled(),
-        crate::visits::recorded(),
+        crate::offline_sessions::recorded(),
         crate::reserves::hidden(),
         crate::reserves::sealed_and_aborted(),
         crate::labels::renamed(),

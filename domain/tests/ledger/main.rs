@@ -61,7 +61,7 @@ mod tiers;
 mod together;
 mod tokens;
 mod travel;
-mod visits;
+mod offline_sessions;
 mod waiting;
 
 use proptest::test_runner::{Config, RngSeed};

@@ -19,7 +19,7 @@ use strongroom_domain::{
         GovernanceConfig, GovernanceQuorums, Role, Rollback, ServiceAccount, User, UserChange,
     },
     key::{CeremonyPlan, Halted},
-    policy::{Allowlist, Destination, MaxFee, Policy, PolicyRule, RuleEffect, Scope, Visits},
+    policy::{Allowlist, Destination, MaxFee, Policy, PolicyRule, RuleEffect, Scope, OfflineSessionLimits},
     proposal::{
         Abandon, CreditDifference, ForeignTransaction, ProveReserves, RaiseMaxFee, ReleaseKey,
         Subject, Unfreeze,
@@ -257,7 +257,7 @@ fn no_two_governance_configs_read_alike() {
     let network = Network::LITECOIN;
     let changes: [&dyn Fn(&mut GovernanceConfig); 22] = [
         &|c| c.policy.book_transfers = quorum(2, "treasury"),
-        &|c| c.policy.visits = Some(Visits::USUAL),
+        &|c| c.policy.offline_sessions = Some(OfflineSessionLimits::USUAL),
         &|c| c.policy.reserves_every_s = Some(86_400),
         &|c| c.log_key_ml_dsa_44 = Bytes(vec![6; 1312]),
         &|c| c.signers[0].link = link(&witness_key_of(9)),

@@ -106,7 +106,7 @@ fn an_offline_signer_holds_no_key_of_a_wallet_on_tron() {
 }
 
 #[test]
-fn an_offline_signer_holds_only_keys_that_sign_in_one_visit() {
+fn an_offline_signer_holds_only_keys_that_sign_in_one_offline_session() {
     let mut ledger = institution(&[2], |_| ());
     let proposal = proposal_id(1);
     let initiator = INITIATOR;

@@ -23,7 +23,7 @@ mod reserves;
 mod screenings;
 mod signers;
 mod transfers;
-mod visits;
+mod offline_sessions;
 mod wallets;
 
 pub use accounts::{ACCOUNTS, HOLDS, SIDES};
@@ -49,7 +49,7 @@ pub use reserves::{RESERVE_REMARKS, RESERVES};
 pub use screenings::SCREENINGS;
 pub use signers::SIGNERS;
 pub use transfers::{ATTEMPTS, PARTIAL_SIGNATURES, REFUSALS, TRANSFERS};
-pub use visits::VISITS;
+pub use offline_sessions::OFFLINE_SESSIONS;
 pub use wallets::{ADDRESSES, HOLDINGS, WALLETS};
 
 use crate::Projection;
@@ -88,7 +88,7 @@ pub static REPORTS: &[&Projection] = &[
     &KEY_BACKUPS,
     &KEY_BACKUP_HISTORY,
     &SIGNERS,
-    &VISITS,
+    &OFFLINE_SESSIONS,
     &FREEZES,
     &PRICES,
     &SCREENINGS,

@@ -124,7 +124,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
             quarantine(json!(quarantined.user), json!(quarantined.reason))
         }
         E::Released(_) => quarantine(Value::Null, Value::Null),
-        E::Visited(visited) => set_running(rows, id, &visited.running),
+        E::OfflineSessionCompleted(completed_session) => set_running(rows, id, &completed_session.running),
     }
 }
 

@@ -131,7 +131,7 @@ const NEVER_FILLED: [&str; 15] = [
     "partial_signatures",
     "key_backups",
     "key_backup_history",
-    "visits",
+    "offline_sessions",
     "freezes",
     "prices",
     "screenings",

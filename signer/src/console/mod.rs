@@ -11,7 +11,7 @@ pub(crate) mod restore;
 pub(crate) mod sealing;
 pub(crate) mod setup;
 mod typing;
-pub(crate) mod visit;
+pub(crate) mod airgap;
 
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::SystemTime};
 

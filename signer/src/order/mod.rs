@@ -15,11 +15,11 @@ mod restoring;
 mod signing;
 mod signing_sessions;
 
-mod visit;
+mod offline_session;
 mod witness;
 
 pub(crate) use multisig::is_signature_logged;
-pub use visit::{VisitError, Visitors};
+pub use offline_session::{OfflineSessionError, SessionAttendees};
 
 use std::{
     fmt::Display,

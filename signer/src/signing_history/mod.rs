@@ -6,7 +6,7 @@
 //! (`crate::arrivals`). They are written now and then, together with the last verified entry.
 
 mod bans;
-mod visits;
+mod offline_sessions;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,7 +27,7 @@ use crate::{
 };
 
 pub use bans::BannedParticipant;
-pub use visits::FinishedVisit;
+pub use offline_sessions::FinishedOfflineSession;
 
 /// A line of the journal. The names are stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -51,7 +51,7 @@ pub enum JournalRecord {
     /// When entries had arrived at the latest. Written before the head that it is about.
     Marked(ArrivalMark),
     /// Custodians visited this offline signer, and may have taken its answers.
-    Visited(FinishedVisit),
+    OfflineSessionCompleted(FinishedOfflineSession),
     /// The server's signature for an entry that is on disk.
     SignedHead(SignedHead),
 }
@@ -137,8 +137,8 @@ struct Remembered {
     /// Transfers for which only a cancellation may be signed.
     abstained: BTreeSet<TransferId>,
     banned: BTreeSet<BannedParticipant>,
-    /// The oldest visit comes first.
-    visits: Vec<FinishedVisit>,
+    /// The oldest offline session comes first.
+    offline_sessions: Vec<FinishedOfflineSession>,
     /// The last verified entry. The log copy on disk must reach it.
     acknowledged: Head,
 }
@@ -234,7 +234,7 @@ impl SigningHistory {
                 }
                 JournalRecord::Banned(banned) => drop(remembered.banned.insert(banned)),
                 JournalRecord::Abstained(transfer) => drop(remembered.abstained.insert(transfer)),
-                JournalRecord::Visited(visit) => remembered.visits.push(visit),
+                JournalRecord::OfflineSessionCompleted(offline_session) => remembered.offline_sessions.push(offline_session),
                 JournalRecord::MaybeSigned(maybe_signed) => remembered.keep(maybe_signed, true),
             }
         }
@@ -278,7 +278,7 @@ impl SigningHistory {
         rolled_back
             .chain(remembered.banned.iter().copied().map(JournalRecord::Banned))
             .chain(remembered.abstained.iter().copied().map(JournalRecord::Abstained))
-            .chain(remembered.visits.iter().cloned().map(JournalRecord::Visited))
+            .chain(remembered.offline_sessions.iter().cloned().map(JournalRecord::OfflineSessionCompleted))
             .chain(maybe_signed.map(JournalRecord::MaybeSigned))
             .chain(self.known_arrivals.arrivals.iter().copied().map(JournalRecord::Arrived))
             .chain(self.known_arrivals.marks.iter().copied().map(JournalRecord::Marked))
@@ -530,7 +530,7 @@ const fn time_of(record: &JournalRecord) -> Timestamp {
     match record {
         JournalRecord::Arrived(arrival) => arrival.starts_at,
         JournalRecord::Marked(mark) => mark.arrived_by,
-        JournalRecord::Visited(visit) => visit.at,
+        JournalRecord::OfflineSessionCompleted(offline_session) => offline_session.at,
         JournalRecord::Verified(_)
         | JournalRecord::MaybeSigned(_)
         | JournalRecord::Abstained(_)

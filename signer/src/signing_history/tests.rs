@@ -9,10 +9,10 @@ use strongroom_domain::{
 use uuid::Uuid;
 
 use super::{
-    ArrivalMark, BannedParticipant, CosignedTree, FinishedVisit, JournalRecord, MaybeSigned,
+    ArrivalMark, BannedParticipant, CosignedTree, FinishedOfflineSession, JournalRecord, MaybeSigned,
     SigningHistory,
 };
-use crate::{journal::Journal, visit::changes::ApprovalRules};
+use crate::{journal::Journal, airgap::changes::ApprovalRules};
 
 fn head(position: u64) -> Head {
     let leaf = Digest([u8::try_from(position).unwrap(); 32]);
@@ -188,16 +188,16 @@ fn a_compacted_journal_still_has_every_attempt_and_promise() {
 
 /// Otherwise an offline signer would take its own disk for an older copy.
 #[test]
-fn a_compacted_journal_still_has_every_visit() {
+fn a_compacted_journal_still_has_every_offline_session() {
     let (_directory, path) = journal();
     let signing_history = open(&path);
-    let visits = [1_u8, 2].map(|number| {
+    let offline_sessions = [1_u8, 2].map(|number| {
         let signature = Bytes(vec![number; 64]);
         let rules = ApprovalRules::default();
-        FinishedVisit { number: number.into(), at: NOW, signature, rules }
+        FinishedOfflineSession { number: number.into(), at: NOW, signature, rules }
     });
-    for visit in &visits {
-        signing_history.finish_visit(visit.clone()).unwrap();
+    for offline_session in &offline_sessions {
+        signing_history.finish_offline_session(offline_session.clone()).unwrap();
     }
     for position in 1..=9 {
         signing_history.acknowledge(head(position)).unwrap();
@@ -207,8 +207,8 @@ fn a_compacted_journal_still_has_every_visit() {
     drop(open(&path).compact(NOW, 1).unwrap());
     assert!(fs::metadata(&path).unwrap().len() < length);
     let signing_history = open(&path);
-    assert!(visits.iter().all(|visit| signing_history.has_visit(&visit.signature)));
-    assert_eq!(signing_history.last_visit().as_ref(), visits.last());
+    assert!(offline_sessions.iter().all(|offline_session| signing_history.has_offline_session(&offline_session.signature)));
+    assert_eq!(signing_history.last_offline_session().as_ref(), offline_sessions.last());
 }
 
 #[test]

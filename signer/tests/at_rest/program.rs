@@ -233,7 +233,7 @@ fn an_offline_signer_asks_for_no_passphrase_on_a_network() {
     let custodian = "00000000-0000-7000-8000-000000000001";
     for words in [
         &["init", "--data", "data", "--name", "zurich", "--custodian", custodian][..],
-        &["visit", "--data", "data", "--in", "medium"],
+        &["airgap", "--data", "data", "--in", "medium"],
         &["custodians", "--data", "data", "--custodian", custodian],
     ] {
         let refused = home.command(words).output().unwrap();

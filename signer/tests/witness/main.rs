@@ -17,4 +17,4 @@ mod rollbacks;
 mod snapshots;
 mod steps;
 mod unreadable;
-mod visits;
+mod offline_sessions;

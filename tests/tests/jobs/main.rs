@@ -25,7 +25,7 @@ mod records;
 mod reserves;
 mod signers;
 mod transfers;
-mod visits;
+mod offline_sessions;
 
 use faults::{FAULTS, Fault, Faults, FaultyLog};
 use std::fmt::Debug;

@@ -94,7 +94,7 @@ async fn a_saved_checkpoint_that_no_longer_counts_is_only_compared() {
     assert!(matches!(error, LogRollbackError::Other(_)), "{error}");
 }
 
-/// Otherwise the waiting time of a payment would begin again at an offline signer's next visit.
+/// Otherwise the waiting time of a payment would begin again at an offline signer's next offline session.
 #[tokio::test]
 async fn a_restarted_server_can_still_prove_how_old_entries_are() {
     let parts = PublisherParts::new().await;

@@ -3,7 +3,7 @@
 
 use super::{
     Destination, EffectKind, GasStation, Policy, PolicyRule, PriceSource, Requirement, Scope,
-    Threshold, Visits,
+    Threshold, OfflineSessionLimits,
     rules::{check_requirements, is_quorum},
 };
 use crate::{Asset, ErrorCode, Network, Refusal, Token, statement};
@@ -188,12 +188,12 @@ impl Policy {
         if self.reserves_every_s.is_some_and(|every| every < MIN_EPOCH_S) {
             return invalid("reserves_every_s must be at least 3600 (an hour)");
         }
-        let Visits { max_age_s, transfer_lifetime_s } = self.visits();
+        let OfflineSessionLimits { max_age_s, transfer_lifetime_s } = self.offline_sessions();
         if !(3_600..=604_800).contains(&max_age_s) {
-            return invalid("visits' max_age_s must be between 3600 (an hour) and 604800 (7 days)");
+            return invalid("offline_sessions' max_age_s must be between 3600 (an hour) and 604800 (7 days)");
         }
         if !(60..=MAX_WAIT_S).contains(&transfer_lifetime_s) {
-            return invalid("visits' transfer_lifetime_s must be between 60 and 2592000 (30 days)");
+            return invalid("offline_sessions' transfer_lifetime_s must be between 60 and 2592000 (30 days)");
         }
         if let Some(rules) = &self.compliance {
             rules.check()?;

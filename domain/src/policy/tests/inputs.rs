@@ -104,7 +104,7 @@ pub(in crate::policy) fn policy(more: impl IntoIterator<Item = PolicyRule>) -> P
         }),
         reserves_every_s: None,
         book_transfers: Vec::new(),
-        visits: None,
+        offline_sessions: None,
         compliance: None,
     }
 }

@@ -68,10 +68,10 @@ impl Policy {
         if self.proposal_lifetime_s > old.proposal_lifetime_s {
             return looser("proposals stay open longer");
         }
-        let visits = self.visits();
-        let old_visits = old.visits();
-        if visits.max_age_s > old_visits.max_age_s
-            || visits.transfer_lifetime_s > old_visits.transfer_lifetime_s
+        let offline_sessions = self.offline_sessions();
+        let old_offline_sessions = old.offline_sessions();
+        if offline_sessions.max_age_s > old_offline_sessions.max_age_s
+            || offline_sessions.transfer_lifetime_s > old_offline_sessions.transfer_lifetime_s
         {
             return looser(
                 "offline signers accept an older log, or cold transfers stay open longer",

@@ -211,11 +211,11 @@ impl CustodyStory {
                 )
             }
             SignerEvent::Released(_) => format!("A quorum ended the quarantine of signer {id}."),
-            SignerEvent::Visited(visited) => {
-                let custodians = listed(visited.custodians.iter().map(|id| narrator.user(*id)));
+            SignerEvent::OfflineSessionCompleted(completed_session) => {
+                let custodians = listed(completed_session.custodians.iter().map(|id| narrator.user(*id)));
                 format!(
-                    "Visit {}: {custodians} unlocked signer {id} on {}.",
-                    visited.number, visited.at
+                    "Offline session {}: {custodians} unlocked signer {id} on {}.",
+                    completed_session.number, completed_session.at
                 )
             }
             SignerEvent::Reached(_) | SignerEvent::Lost(_) => return None,

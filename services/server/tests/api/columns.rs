@@ -24,7 +24,7 @@ const OTHER_KEYS: [(&str, &str); 4] = [
     ("approvals.rs", "transfer"),
     ("freezes.rs", "freezes"),
     ("operation.rs", "description"),
-    ("visits.rs", "codes"),
+    ("offline_sessions.rs", "codes"),
 ];
 
 /// Calls with a column as their first argument, and the console's cell formatters, which take it after the row.

@@ -33,5 +33,5 @@ mod telling;
 mod terminal;
 mod together;
 mod transactions;
-mod visits;
+mod offline_sessions;
 mod wallets;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::time::SystemTime;
 use strongroom_domain::{
     Bytes, Digest, LogId, SignerId, UserId,
-    signer::{SignerBuild, Visited},
+    signer::{SignerBuild, OfflineSessionCompleted},
     statement,
 };
 use strongroom_domain_testkit::names::{label, public, sign};
@@ -23,7 +23,7 @@ use super::officer::lock;
 const QUIET: [(&str, &str); 4] = [
     ("/security/log", "The log has"),
     ("/security/sign-ins", "You are signed in once."),
-    ("/security/visits", "Nothing waits for a visit"),
+    ("/security/offline-sessions", "Nothing waits for an offline session"),
     ("/security/drills", "No recovery drill is overdue."),
 ];
 
@@ -80,8 +80,8 @@ fn an_officer_freezes_at_night_and_a_quorum_unfreezes() {
 }
 
 /// Enrolls an offline signer, for which nothing waits. Returns the texts of the QR codes that it shows after its first
-/// visit, each on a line.
-fn codes_of_a_visit(desk: &Desk) -> String {
+/// offline session, each on a line.
+fn codes_of_an_offline_session(desk: &Desk) -> String {
     let client = desk.initiator();
     let signer = SignerId(Uuid::now_v7());
     let key = SigningKey::from_bytes(&[110; 32]);
@@ -95,7 +95,7 @@ fn codes_of_a_visit(desk: &Desk) -> String {
     let log: LogId = origin.strip_prefix("strongroom/").unwrap().parse().unwrap();
     let custodians = desk.institution.custodians.each_ref();
     let custodians = custodians.map(|custodian| custodian.id.parse::<UserId>().unwrap());
-    let mut visited = Visited {
+    let mut completed_session = OfflineSessionCompleted {
         signer,
         number: 1,
         head: serde_json::from_value(client.get("/log/head").ok()).unwrap(),
@@ -106,8 +106,8 @@ fn codes_of_a_visit(desk: &Desk) -> String {
         answers: Vec::new(),
         signature: Bytes::default(),
     };
-    visited.signature = sign(&key, &statement::visit(log, &visited));
-    let mut codes = AnimatedQr::new(Content::Ours, &serde_json::to_vec(&visited).unwrap()).unwrap();
+    completed_session.signature = sign(&key, &statement::offline_session(log, &completed_session));
+    let mut codes = AnimatedQr::new(Content::Ours, &serde_json::to_vec(&completed_session).unwrap()).unwrap();
     let mut scan = Scan::default();
     let mut lines = String::new();
     loop {
@@ -160,10 +160,10 @@ fn an_initiator_finds_out_why_a_withdrawal_waits() {
     browser.await_path(&format!("/withdrawals/{transfer}"));
 
     // A hand scanner types the answers of an offline signer.
-    browser.goto(&strongroom.server.page("/security/visits"));
-    browser.await_shown("#codes").write(&codes_of_a_visit(desk));
-    browser.await_text("#result.good", "Visit 1 is recorded.");
-    browser.goto(&strongroom.server.page("/security/visits"));
+    browser.goto(&strongroom.server.page("/security/offline-sessions"));
+    browser.await_shown("#codes").write(&codes_of_an_offline_session(desk));
+    browser.await_text("#result.good", "Offline session 1 is recorded.");
+    browser.goto(&strongroom.server.page("/security/offline-sessions"));
     browser.await_text("main table", "004417");
     browser.assert_fits();
 

@@ -88,10 +88,10 @@ impl SignerHost {
 
     /// Two custodians bring the log, decide about each payment, and carry the answers back. Returns
     /// what they read and typed.
-    pub(super) fn visit(&self, desk: &Desk, decide: Decide<'_>) -> String {
+    pub(super) fn run_offline_session(&self, desk: &Desk, decide: Decide<'_>) -> String {
         let medium = TempDir::new().unwrap();
         let to = medium.path().to_str().unwrap();
-        let exported = server(desk, &["visit", "export", &self.id, "--out", to]).output().unwrap();
+        let exported = server(desk, &["airgap", "export", &self.id, "--out", to]).output().unwrap();
         assert!(exported.status.success(), "{}", String::from_utf8_lossy(&exported.stderr));
         let mut arguments = vec!["--in".to_owned(), to.to_owned()];
         if let Some(hsm) = &self.hsm {
@@ -100,14 +100,14 @@ impl SignerHost {
             arguments.extend(["--hsm".to_owned(), path.to_str().unwrap().to_owned()]);
         }
         let arguments: Vec<_> = arguments.iter().map(String::as_str).collect();
-        let mut terminal = self.open(desk, "visit", &arguments);
+        let mut terminal = self.open(desk, "airgap", &arguments);
         terminal.answer("type the time, such as 2026-03-17T10:42:", "");
         for number in ["1", "2"] {
             terminal.answer("type your number:", number);
             terminal.answer("Your passphrase:", PASSPHRASE);
         }
         terminal.answer("Number on the seed bag:", "004417");
-        while let (0, shown) = terminal.until(&["for another visit:", "Scan its answers next."]) {
+        while let (0, shown) = terminal.until(&["for another offline session:", "Scan its answers next."]) {
             let (_, request) = shown.rsplit_once("Type `").unwrap();
             terminal.enter(&decide(self, request.split('`').next().unwrap()));
         }
@@ -122,18 +122,18 @@ impl SignerHost {
         assert!(opened.all(is_allowed), "{sockets}");
         let exported = String::from_utf8(exported.stdout).unwrap().replace(to, "/media/disc");
         format!(
-            "$ strongroom visit export {} --out /media/disc\n{exported}\n\
-             $ strongroom-signer visit --data /data --in /media/disc\n{shown}\n\
-             $ zbarcam --raw | strongroom visit import\n{imported}",
+            "$ strongroom airgap export {} --out /media/disc\n{exported}\n\
+             $ strongroom-signer airgap --data /data --in /media/disc\n{shown}\n\
+             $ zbarcam --raw | strongroom airgap import\n{imported}",
             self.id
         )
     }
 }
 
-/// Photographs the codes on the screen until `strongroom visit import` has all of them. Returns what
+/// Photographs the codes on the screen until `strongroom airgap import` has all of them. Returns what
 /// it says.
 fn scan(desk: &Desk, terminal: &mut Terminal) -> String {
-    let mut import = server(desk, &["visit", "import"]);
+    let mut import = server(desk, &["airgap", "import"]);
     let mut import = import.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut scanner = import.stdin.take().unwrap();
     for number in 0..400 {

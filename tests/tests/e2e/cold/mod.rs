@@ -60,24 +60,24 @@ impl<'a> AirGappedSigners<'a> {
     }
 
     /// Visits all signers for which something waits. Returns what their custodians read and typed.
-    fn visit(&self, decide: Decide<'_>) -> Vec<String> {
+    fn run_offline_session(&self, decide: Decide<'_>) -> Vec<String> {
         let due = self.due();
         let desk = self.desk;
         thread::scope(|scope| {
-            let visits =
-                due.into_iter().map(|host| scope.spawn(move || host.visit(desk, decide)));
-            let visits: Vec<_> = visits.collect();
-            visits.into_iter().map(|visit| visit.join().unwrap()).collect()
+            let offline_sessions =
+                due.into_iter().map(|host| scope.spawn(move || host.run_offline_session(desk, decide)));
+            let offline_sessions: Vec<_> = offline_sessions.collect();
+            offline_sessions.into_iter().map(|offline_session| offline_session.join().unwrap()).collect()
         })
     }
 
     /// Visits signers whenever something waits for them, until this holds.
-    fn visit_until(&self, holds: impl Fn(&Client) -> bool) {
+    fn run_sessions_until(&self, holds: impl Fn(&Client) -> bool) {
         let client = self.desk.initiator();
         let started = Instant::now();
         while !holds(&client) {
             assert!(started.elapsed() < 2 * TIMEOUT, "{}", client.get("/alerts").body);
-            self.visit(&sign);
+            self.run_offline_session(&sign);
             // Meanwhile the jobs go on with the answers.
             thread::sleep(Duration::from_millis(300));
         }
@@ -87,7 +87,7 @@ impl<'a> AirGappedSigners<'a> {
     fn key(&self, request: &Value, states: &[&str]) -> String {
         let answer = self.desk.post_and_approve("/keys", request);
         let key = text(&answer, "key");
-        self.visit_until(|client| is_in(client, &key, states));
+        self.run_sessions_until(|client| is_in(client, &key, states));
         key
     }
 
@@ -116,7 +116,7 @@ fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
         "participants": participants, "cosigners": cosigners });
     let key = signers.key(&request, &["unproven", "active"]);
     multisig::prove(&strongroom, &key, &cosigner);
-    signers.visit_until(|client| is_in(client, &key, &["active"]));
+    signers.run_sessions_until(|client| is_in(client, &key, &["active"]));
 
     let (deposit, refilled, _) = amounts(LITECOIN);
     let cold = desk.custody_in(Tier::Cold, key, LITECOIN);
@@ -143,9 +143,9 @@ fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
         assert!(started.elapsed() < TIMEOUT, "the refill doesn't wait for all custodians");
         thread::sleep(Duration::from_millis(100));
     }
-    let read = signers.visit(&decide);
-    let visits = desk.initiator().get("/visits").ok();
-    assert!(visits.to_string().contains("nobody called us"), "{visits}");
+    let read = signers.run_offline_session(&decide);
+    let offline_sessions = desk.initiator().get("/offline-sessions").ok();
+    assert!(offline_sessions.to_string().contains("nobody called us"), "{offline_sessions}");
     let [out, back] = ["out", "back"].map(|name| strongroom.root.join(name));
     multisig::psbt(&strongroom, &["export", &refill, out.to_str().unwrap()]).unwrap();
     let files = multisig::PsbtFiles { unsigned: &out, signed: &back };
@@ -198,7 +198,7 @@ fn an_offline_hsm_pays_ether_and_a_token() {
     let coins = Payment { custody: in_token, amount: 2_000_000, ..ether };
     let answer = desk.post_and_approve("/transactions", &desk.request_token(&coins, token));
     let both = [first, text(&answer, "transaction")];
-    signers.visit_until(|client| {
+    signers.run_sessions_until(|client| {
         strongroom.networks.mine(ETHEREUM, 1);
         both.iter().all(|transfer| {
             let story = client.get(&format!("/transactions/{transfer}")).ok();
@@ -241,17 +241,17 @@ fn custodians_read_a_call_before_its_allowance() {
         desk.request_token(&Payment { custody, destination, amount: 2_000_000, max_fee }, token);
     request["call"] = json!({ "function": "swap", "values": { "least": "7" } });
     desk.post_and_approve("/transactions", &request);
-    let mut visits = Vec::new();
+    let mut offline_sessions = Vec::new();
     let started = Instant::now();
-    while visits.len() < 3 {
-        assert!(started.elapsed() < 2 * TIMEOUT, "{visits:#?}");
+    while offline_sessions.len() < 3 {
+        assert!(started.elapsed() < 2 * TIMEOUT, "{offline_sessions:#?}");
         anvil.mine(1);
-        visits.extend(
-            signers.visit(&sign).into_iter().filter(|visit| visit.contains("Approved by:")),
+        offline_sessions.extend(
+            signers.run_offline_session(&sign).into_iter().filter(|offline_session| offline_session.contains("Approved by:")),
         );
         thread::sleep(Duration::from_millis(300));
     }
-    let have = |words| visits.iter().map(|visit| visit.contains(words)).collect::<Vec<_>>();
+    let have = |words| offline_sessions.iter().map(|offline_session| offline_session.contains(words)).collect::<Vec<_>>();
     assert_eq!(have("SET ALLOWANCE"), [true, false, true]);
     assert_eq!(have("least:      7"), [true, true, false]);
     assert_eq!(have("USDX` to sign"), [true, true, false]);

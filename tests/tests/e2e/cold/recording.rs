@@ -1,16 +1,16 @@
-//! The text of one visit, for users who have never made one. It is in `docs/operate/visit.txt`.
+//! The text of one offline session, for users who have never made one. It is in `docs/operate/offline-session.txt`.
 
 use std::{env, fs, path::Path};
 
-const FILE: &str = "docs/operate/visit.txt";
+const FILE: &str = "docs/operate/offline-session.txt";
 
-const HEADER: &str = "A visit to an offline signer, as tests/tests/e2e/cold recorded it. That test fails if the programs\n\
+const HEADER: &str = "A signing session with an offline signer, as tests/tests/e2e/cold recorded it. That test fails if the programs\n\
                       say something else. With STRONGROOM_NEW_GOLDEN=1 it records again.\n\n";
 
-/// Compares a visit with the recorded one.
-pub(super) fn check(visit: &str) {
+/// Compares an offline session with the recorded one.
+pub(super) fn check(offline_session: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(FILE);
-    let text = format!("{HEADER}{visit}");
+    let text = format!("{HEADER}{offline_session}");
     if env::var_os("STRONGROOM_NEW_GOLDEN").is_some() {
         fs::write(&path, &text).unwrap();
     }

@@ -64,7 +64,7 @@ impl Cluster {
 
     pub(super) fn link(&self, signer: usize) -> Link {
         if signer == OFFLINE {
-            return Link::visit(self.offline.unlock(&self.ledger));
+            return Link::offline_session(self.offline.unlock(&self.ledger));
         }
         self.signers[signer].link(&self.identity)
     }
@@ -96,7 +96,7 @@ impl Cluster {
         link
     }
 
-    /// Kills a signer and starts it again. An offline one is off between visits.
+    /// Kills a signer and starts it again. An offline one is off between offline sessions.
     pub(super) fn restart(&mut self, signer: usize) {
         if signer == OFFLINE {
             return;

@@ -1,4 +1,4 @@
-//! A connection to a signer with the server's TLS key, which can send any order, or a visit to an offline one.
+//! A connection to a signer with the server's TLS key, which can send any order, or a signing session with an offline one.
 
 use std::{
     io::{ErrorKind, Read as _, Write as _},
@@ -63,12 +63,12 @@ enum Way {
     /// A signer in the test program. The link ends with it, like a connection.
     Called(Weak<Signer>),
     /// An offline signer.
-    Visited(Box<Unlocked>),
+    AirGapped(Box<Unlocked>),
 }
 
 impl Link {
-    pub(super) fn visit(signer: Unlocked) -> Self {
-        Self(Way::Visited(Box::new(signer)))
+    pub(super) fn offline_session(signer: Unlocked) -> Self {
+        Self(Way::AirGapped(Box::new(signer)))
     }
 
     /// Calls a signer in the test program.
@@ -79,7 +79,7 @@ impl Link {
     fn stream(&mut self) -> &mut StreamOwned<ClientConnection, TcpStream> {
         match &mut self.0 {
             Way::Connected(stream) => stream,
-            Way::Called(_) | Way::Visited(_) => panic!("only a signer's process has a connection"),
+            Way::Called(_) | Way::AirGapped(_) => panic!("only a signer's process has a connection"),
         }
     }
 
@@ -112,7 +112,7 @@ impl Link {
                 let signer = signer.upgrade().ok_or(ErrorKind::ConnectionReset)?;
                 return Ok(signer.answer(body));
             }
-            Way::Visited(signer) => return Ok(signer.answer(body)),
+            Way::AirGapped(signer) => return Ok(signer.answer(body)),
         }
         // Eight bytes between length and body identify the request. Any will do.
         let length = u32::try_from(body.len()).unwrap().to_be_bytes();

@@ -13,9 +13,9 @@ use strongroom_domain_testkit::{
 use strongroom_keystore::KeyStores;
 use strongroom_sandbox::custodian::console;
 use strongroom_sandbox::deployment::Hsm;
-use strongroom_signer::order::{Signer, VisitError, Visitors};
-use strongroom_signer::visit::medium::{MediumError, read};
-use strongroom_signer::visit::screen::Screen;
+use strongroom_signer::order::{Signer, OfflineSessionError, SessionAttendees};
+use strongroom_signer::airgap::medium::{MediumError, read};
+use strongroom_signer::airgap::screen::Screen;
 use strongroom_signer_testkit::LedgerExt as _;
 use tempfile::TempDir;
 
@@ -49,7 +49,7 @@ pub(super) struct OfflineHost {
     pub(super) enrollment: Enrollment,
 }
 
-/// The signer at a visit.
+/// The signer at an offline session.
 pub(super) struct Unlocked {
     signer: Signer,
 }
@@ -73,12 +73,12 @@ impl OfflineHost {
 }
 
 impl Unlocked {
-    /// Reads entries from a medium, and signs at a visit. Returns what a connected signer would answer.
+    /// Reads entries from a medium, and signs at an offline session. Returns what a connected signer would answer.
     pub(super) fn answer(&self, body: &[u8]) -> Vec<u8> {
         let order: SignerRequest = serde_json::from_slice(body).unwrap();
         let status = serde_json::to_vec(&SignerRequest::Status).unwrap();
         let reply = if matches!(order, SignerRequest::SignAlone { .. }) {
-            self.visit(&order)
+            self.run_offline_session(&order)
         } else if matches!(order, SignerRequest::Extend { .. }) {
             match read(&self.signer, body) {
                 Err(MediumError::Refused { refusal, .. }) => SignerResponse::Refused(refusal),
@@ -95,12 +95,12 @@ impl Unlocked {
         serde_json::to_vec(&reply).unwrap()
     }
 
-    fn visit(&self, order: &SignerRequest) -> SignerResponse {
+    fn run_offline_session(&self, order: &SignerRequest) -> SignerResponse {
         let (mut input, mut out) = console();
-        let visitors = Visitors { custodians: KEY_CUSTODIANS.into(), seal: label("1") };
-        match self.signer.visit(visitors, &mut Screen::new(&mut input, &mut out)) {
-            Ok(visited) => visited.answer(order).cloned().unwrap(),
-            Err(VisitError::Refused(refusal)) => SignerResponse::Refused(refusal),
+        let attendees = SessionAttendees { custodians: KEY_CUSTODIANS.into(), seal: label("1") };
+        match self.signer.run_offline_session(attendees, &mut Screen::new(&mut input, &mut out)) {
+            Ok(completed_session) => completed_session.answer(order).cloned().unwrap(),
+            Err(OfflineSessionError::Refused(refusal)) => SignerResponse::Refused(refusal),
             Err(error) => panic!("{error}"),
         }
     }

@@ -1,17 +1,17 @@
-//! Visits to air-gapped signers.
+//! Signing sessions with air-gapped signers.
 
 use crate::{Column, Projection};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event, TransferId,
     protocol::{SignerRequest, SignerResponse},
-    signer::{SignerEvent, Visited},
+    signer::{SignerEvent, OfflineSessionCompleted},
 };
 
-pub static VISITS: Projection = Projection {
-    name: "visits",
-    row: "visit",
-    description: "Visits to air-gapped signers. Custodians unlocked the signer, and brought \
+pub static OFFLINE_SESSIONS: Projection = Projection {
+    name: "offline_sessions",
+    row: "offline_session",
+    description: "Signing sessions with air-gapped signers. Custodians unlocked the signer, and brought \
                   its answers back.",
     key: &["signer", "number"],
     owner: None,
@@ -19,10 +19,10 @@ pub static VISITS: Projection = Projection {
         Column::id("signer", "The signer.").filterable(),
         Column::integer(
             "number",
-            "The visit's number, starting at 1. If a visit's answers got lost, its number is \
+            "The offline session's number, starting at 1. If an offline session's answers got lost, its number is \
              missing.",
         ),
-        Column::time("visited_at", "When it was, by the signer's clock."),
+        Column::time("completed_at", "When it was, by the signer's clock."),
         Column::time("recorded_at", "When its answers were recorded."),
         Column::ids("custodians", "The users who unlocked the signer."),
         Column::integer("log_position", "The last log entry that the signer had read."),
@@ -34,7 +34,7 @@ pub static VISITS: Projection = Projection {
         Column::text(
             "seal_before",
             "004416",
-            "The number that the visit before found, if it was another. Then somebody opened the \
+            "The number that the offline session before found, if it was another. Then somebody opened the \
              bag.",
         )
         .optional(),
@@ -46,15 +46,15 @@ pub static VISITS: Projection = Projection {
         ),
     ],
     fold: |rows, happened| {
-        let Event::Signer(SignerEvent::Visited(visited)) = happened.event else { return Ok(()) };
-        let previous_visit = rows.newest("signer", &visited.signer)?;
-        let previous_seal = previous_visit.map(|visit| visit.get("seal").clone());
+        let Event::Signer(SignerEvent::OfflineSessionCompleted(completed_session)) = happened.event else { return Ok(()) };
+        let previous_offline_session = rows.newest("signer", &completed_session.signer)?;
+        let previous_seal = previous_offline_session.map(|offline_session| offline_session.get("seal").clone());
         rows.insert(json!({
-            "signer": visited.signer, "number": visited.number, "visited_at": visited.at,
-            "recorded_at": happened.time, "custodians": visited.custodians,
-            "log_position": visited.head.position, "seal": visited.seal,
-            "seal_before": previous_seal.filter(|seal| *seal != json!(visited.seal)),
-            "signed": signed(visited), "refused": refused(visited),
+            "signer": completed_session.signer, "number": completed_session.number, "completed_at": completed_session.at,
+            "recorded_at": happened.time, "custodians": completed_session.custodians,
+            "log_position": completed_session.head.position, "seal": completed_session.seal,
+            "seal_before": previous_seal.filter(|seal| *seal != json!(completed_session.seal)),
+            "signed": signed(completed_session), "refused": refused(completed_session),
         }))
     },
 };
@@ -63,16 +63,16 @@ const fn transfer(order: &SignerRequest) -> Option<TransferId> {
     if let SignerRequest::SignAlone { transfer, .. } = order { Some(*transfer) } else { None }
 }
 
-fn signed(visited: &Visited) -> Vec<TransferId> {
-    let signed = visited
+fn signed(completed_session: &OfflineSessionCompleted) -> Vec<TransferId> {
+    let signed = completed_session
         .answers
         .iter()
         .filter(|(_, reply)| matches!(reply, SignerResponse::Signatures { .. }));
     signed.filter_map(|(order, _)| transfer(order)).collect()
 }
 
-fn refused(visited: &Visited) -> Vec<Value> {
-    let refused = visited.answers.iter().filter_map(|(order, reply)| {
+fn refused(completed_session: &OfflineSessionCompleted) -> Vec<Value> {
+    let refused = completed_session.answers.iter().filter_map(|(order, reply)| {
         let SignerResponse::Refused(refusal) = reply else { return None };
         Some(json!({ "transaction": transfer(order)?, "reason": refusal.reason }))
     });

@@ -14,15 +14,15 @@ use strongroom_commands_testkit::{BusExt as _, TestWallet};
 use strongroom_domain::governance::{Enrollment, Role, SignerConnectivity};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::protocol::{LogEntry, SignerRequest};
-use strongroom_domain::signer::Visited;
+use strongroom_domain::signer::OfflineSessionCompleted;
 use strongroom_domain::transfer::ReturnPurpose;
 use strongroom_domain::wallet::Tier;
 use strongroom_domain::{Command, SignerId, TransferId};
 use strongroom_domain_testkit::names::{KEY_CUSTODIANS, label};
 use strongroom_eventlog::Position;
 use strongroom_sandbox::custodian::console;
-use strongroom_signer::order::{Signer, Visitors};
-use strongroom_signer::visit::{medium, screen::Screen};
+use strongroom_signer::order::{Signer, SessionAttendees};
+use strongroom_signer::airgap::{medium, screen::Screen};
 use strongroom_store::ReadLog as _;
 use tempfile::TempDir;
 
@@ -69,7 +69,7 @@ impl AirGappedSite {
         let bus = &self.cluster.bus;
         let key = bus.approve_key(Protocol::MultisigP2tr, participants).await;
         // To create its key, to confirm the descriptor, and to show that the key can sign.
-        assert_eq!(self.visits_until(|| proven_epoch(bus, key) == Some(1)).await, 3);
+        assert_eq!(self.sessions_until(|| proven_epoch(bus, key) == Some(1)).await, 3);
         let wallet = bus.create_wallet(LITECOIN, key, Tier::Cold).await;
         bus.fund(&wallet, &[1_000_000]).await;
         wallet
@@ -86,14 +86,14 @@ impl AirGappedSite {
     }
 
     /// Custodians carry the log to each offline signer, and its answers back. `seal` is the number on the sealed bag
-    /// with the signer's seed words. Officers are told if it has changed since the visit before.
-    async fn visit(&self, seal: &str) {
+    /// with the signer's seed words. Officers are told if it has changed since the offline session before.
+    async fn run_offline_session(&self, seal: &str) {
         let lines = self.medium().await;
         for signer in &self.offline {
-            let visited = Self::answers(signer, &lines, seal);
-            self.cluster.bus.run(Command::RecordVisit(visited)).await;
+            let completed_session = Self::answers(signer, &lines, seal);
+            self.cluster.bus.run(Command::RecordOfflineSession(completed_session)).await;
         }
-        self.signers.visited();
+        self.signers.offline_session_recorded();
     }
 
     /// The log and its newest checkpoint, as custodians carry them.
@@ -110,29 +110,29 @@ impl AirGappedSite {
         orders.map(|order| serde_json::to_string(&order).unwrap() + "\n").concat()
     }
 
-    fn answers(signer: &Signer, lines: &str, seal: &str) -> Visited {
+    fn answers(signer: &Signer, lines: &str, seal: &str) -> OfflineSessionCompleted {
         medium::read(signer, lines.as_bytes()).unwrap();
         let custodians = KEY_CUSTODIANS.into();
         let (mut input, mut out) = console();
-        let visitors = Visitors { custodians, seal: label(seal) };
-        signer.visit(visitors, &mut Screen::new(&mut input, &mut out)).unwrap()
+        let attendees = SessionAttendees { custodians, seal: label(seal) };
+        signer.run_offline_session(attendees, &mut Screen::new(&mut input, &mut out)).unwrap()
     }
 
     /// Visits all offline signers whenever a job has raised an alert for custodians, until
     /// something holds. Returns how often.
-    async fn visits_until(&self, holds: impl Fn() -> bool) -> usize {
+    async fn sessions_until(&self, holds: impl Fn() -> bool) -> usize {
         let bus = &self.cluster.bus;
         let is_awaited =
             || self.worker.alerts().values().any(|open| open.alert.role == Role::KeyCustodian);
-        let mut visits = 0;
+        let mut offline_sessions = 0;
         loop {
             let is_due = || holds() || (is_awaited() && self.cluster.is_witnessed(bus));
-            until(&"a visit", &self.worker, is_due).await;
+            until(&"an offline session", &self.worker, is_due).await;
             if holds() {
-                return visits;
+                return offline_sessions;
             }
-            self.visit("1").await;
-            visits += 1;
+            self.run_offline_session("1").await;
+            offline_sessions += 1;
             minute().await;
         }
     }
@@ -146,7 +146,7 @@ async fn minute() {
 }
 
 #[test]
-fn a_cold_wallet_gets_its_key_and_pays_by_visits_alone() {
+fn a_cold_wallet_gets_its_key_and_pays_by_offline_sessions_alone() {
     simulate(async {
         let site = AirGappedSite::start(&["zurich", "geneva"]).await;
         // Two of three must sign. The second connected signer is only a witness: the key needs two.
@@ -154,29 +154,29 @@ fn a_cold_wallet_gets_its_key_and_pays_by_visits_alone() {
         let bus = &site.cluster.bus;
         let wallet = site.wallet(participants).await;
         let transfer = bus.withdraw(&wallet, 100_000, 50_000).await;
-        assert_eq!(site.visits_until(|| bus.state_of(transfer) == "confirmed").await, 1);
+        assert_eq!(site.sessions_until(|| bus.state_of(transfer) == "confirmed").await, 1);
         assert_eq!(site.chain.count(), 1);
         // The connected signer has signed the next one, so only a cancellation on the chain frees its UTXOs.
         let late = site.expired(&wallet).await;
-        site.visits_until(|| site.chain.count() == 2).await;
+        site.sessions_until(|| site.chain.count() == 2).await;
         let returns = bus.read(|state| state.transfers[&late].attempts().unwrap().returns);
         assert_eq!(returns, Some(ReturnPurpose::Cancellation));
         // Somebody has opened the bag with the seed words.
         until(&"a checkpoint", &site.worker, || site.cluster.is_witnessed(bus)).await;
-        site.visit("2").await;
+        site.run_offline_session("2").await;
         let is_told = || site.worker.alerts().values().any(|open| open.alert.role == Role::Officer);
         until(&"an alert", &site.worker, is_told).await;
     });
 }
 
 #[test]
-fn an_unsigned_expired_payment_ends_at_the_next_visits() {
+fn an_unsigned_expired_payment_ends_at_the_next_offline_sessions() {
     simulate(async {
         let site = AirGappedSite::start(&["zurich", "geneva", "oslo"]).await;
         let bus = &site.cluster.bus;
         let wallet = site.wallet(site.ids.clone()).await;
         let transfer = site.expired(&wallet).await;
-        assert_eq!(site.visits_until(|| bus.state_of(transfer) == "failed").await, 1);
+        assert_eq!(site.sessions_until(|| bus.state_of(transfer) == "failed").await, 1);
         let free = bus.read(|state| {
             state.wallets[&wallet.id].active().unwrap().funds.free(LITECOIN.native_asset())
         });

@@ -1,5 +1,5 @@
-//! Visits to offline signers: which ones the log accepts, and what it remembers of them. The signer
-//! signs its answers and the visit's number, so that a server can't repeat old ones. Custodians also
+//! Signing sessions with offline signers: which ones the log accepts, and what it remembers of them. The signer
+//! signs its answers and the offline session's number, so that a server can't repeat old ones. Custodians also
 //! read the number on the sealed bag with the signer's seed words. Another number means that somebody
 //! has opened it.
 
@@ -15,15 +15,15 @@ use strongroom_domain::{
     governance::Role,
     proposal::ReleaseSigner,
     protocol::{SignerRequest, SignerResponse},
-    signer::{Quarantined, SignerBuild, Visited},
+    signer::{Quarantined, SignerBuild, OfflineSessionCompleted},
     statement,
     wallet::Tier,
 };
 
-fn visited(ledger: &TestLedger, number: u32) -> Visited {
+fn completed_session(ledger: &TestLedger, number: u32) -> OfflineSessionCompleted {
     let order = SignerRequest::SignAlone { transfer: transfer(1), attempt: 1 };
     let refusal = Refusal::new(ErrorCode::CustodianRefused, "nobody knows this payment");
-    signed(Visited {
+    signed(OfflineSessionCompleted {
         signer: signer(1),
         number,
         head: ledger.state.head,
@@ -36,72 +36,72 @@ fn visited(ledger: &TestLedger, number: u32) -> Visited {
     })
 }
 
-fn signed(mut visited: Visited) -> Visited {
-    visited.signature = sign(&key_of(signer(1).0), &statement::visit(LOG, &visited));
-    visited
+fn signed(mut completed_session: OfflineSessionCompleted) -> OfflineSessionCompleted {
+    completed_session.signature = sign(&key_of(signer(1).0), &statement::offline_session(LOG, &completed_session));
+    completed_session
 }
 
-/// An institution whose first signer is offline, with one recorded visit.
+/// An institution whose first signer is offline, with one recorded offline session.
 pub(crate) fn recorded() -> TestLedger {
     let officer = user(OLA, &[Role::Officer], &[]);
     let mut ledger = institution(&[1], |governance| governance.users.push(officer));
-    let first = visited(&ledger, 1);
-    ledger.execute(Command::RecordVisit(first)).unwrap();
+    let first = completed_session(&ledger, 1);
+    ledger.execute(Command::RecordOfflineSession(first)).unwrap();
     ledger
 }
 
 #[test]
 fn the_same_answers_are_recorded_once_and_older_ones_never() {
     let mut ledger = recorded();
-    let first = ledger.state.signers[&signer(1)].visit.clone().unwrap();
-    assert!(ledger.execute(Command::RecordVisit(first.clone())).unwrap().is_empty());
+    let first = ledger.state.signers[&signer(1)].offline_session.clone().unwrap();
+    assert!(ledger.execute(Command::RecordOfflineSession(first.clone())).unwrap().is_empty());
     ledger.wait(60);
     let mut other = first.clone();
     other.at = ledger.now;
-    ledger.refused(Command::RecordVisit(signed(other)), ErrorCode::VisitInvalid);
-    // The answers of visit 2 got lost.
-    let third = visited(&ledger, 3);
-    ledger.execute(Command::RecordVisit(third)).unwrap();
-    let lost = visited(&ledger, 2);
-    ledger.refused(Command::RecordVisit(lost), ErrorCode::VisitInvalid);
-    ledger.refused(Command::RecordVisit(first), ErrorCode::VisitInvalid);
+    ledger.refused(Command::RecordOfflineSession(signed(other)), ErrorCode::OfflineSessionInvalid);
+    // The answers of offline session 2 got lost.
+    let third = completed_session(&ledger, 3);
+    ledger.execute(Command::RecordOfflineSession(third)).unwrap();
+    let lost = completed_session(&ledger, 2);
+    ledger.refused(Command::RecordOfflineSession(lost), ErrorCode::OfflineSessionInvalid);
+    ledger.refused(Command::RecordOfflineSession(first), ErrorCode::OfflineSessionInvalid);
 }
 
 #[test]
-fn only_an_offline_signer_with_two_custodians_has_visits() {
+fn only_an_offline_signer_with_two_custodians_has_offline_sessions() {
     let mut ledger = institution(&[1], |_| ());
-    let right = visited(&ledger, 1);
-    let connected = Visited { signer: signer(2), ..right.clone() };
-    let alone = signed(Visited { custodians: [CAT].into(), ..right.clone() });
-    let unsigned = Visited { custodians: [ANN, BEN].into(), ..right.clone() };
+    let right = completed_session(&ledger, 1);
+    let connected = OfflineSessionCompleted { signer: signer(2), ..right.clone() };
+    let alone = signed(OfflineSessionCompleted { custodians: [CAT].into(), ..right.clone() });
+    let unsigned = OfflineSessionCompleted { custodians: [ANN, BEN].into(), ..right.clone() };
     for wrong in [connected, alone, unsigned] {
-        ledger.refused(Command::RecordVisit(wrong), ErrorCode::VisitInvalid);
+        ledger.refused(Command::RecordOfflineSession(wrong), ErrorCode::OfflineSessionInvalid);
     }
-    ledger.execute(Command::RecordVisit(right)).unwrap();
+    ledger.execute(Command::RecordOfflineSession(right)).unwrap();
 }
 
 #[test]
 fn an_answer_is_found_by_what_was_asked() {
     let ledger = recorded();
-    let visit = ledger.state.signers[&signer(1)].visit.as_ref().unwrap();
-    let ask = |attempt| visit.answer(&SignerRequest::SignAlone { transfer: transfer(1), attempt });
+    let offline_session = ledger.state.signers[&signer(1)].offline_session.as_ref().unwrap();
+    let ask = |attempt| offline_session.answer(&SignerRequest::SignAlone { transfer: transfer(1), attempt });
     assert!(matches!(ask(1), Some(SignerResponse::Refused(_))));
     assert_eq!(ask(2), None);
 }
 
 #[test]
-fn a_changed_seal_is_remembered_until_the_next_visit() {
+fn a_changed_seal_is_remembered_until_the_next_offline_session() {
     let mut ledger = recorded();
     for (number, seal, before) in [(2, "004418", Some("004417")), (3, "004418", None)] {
-        let next = signed(Visited { seal: label(seal), ..visited(&ledger, number) });
-        ledger.execute(Command::RecordVisit(next)).unwrap();
+        let next = signed(OfflineSessionCompleted { seal: label(seal), ..completed_session(&ledger, number) });
+        ledger.execute(Command::RecordOfflineSession(next)).unwrap();
         assert_eq!(ledger.state.signers[&signer(1)].seal_before, before.map(label));
     }
 }
 
-/// Its disk may then lack the last visit, which is otherwise refused.
+/// Its disk may then lack the last offline session, which is otherwise refused.
 #[test]
-fn a_release_pardons_a_signer_until_its_next_visit() {
+fn a_release_pardons_a_signer_until_its_next_offline_session() {
     let is_pardoned = |ledger: &TestLedger| ledger.state.signers[&signer(1)].is_pardoned;
     let mut ledger = recorded();
     let quarantined = Quarantined { user: OLA, reason: "its disk was replaced".to_owned() };
@@ -110,8 +110,8 @@ fn a_release_pardons_a_signer_until_its_next_visit() {
     ledger.execute(release).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     assert!(is_pardoned(&ledger));
-    let next = visited(&ledger, 2);
-    ledger.execute(Command::RecordVisit(next)).unwrap();
+    let next = completed_session(&ledger, 2);
+    ledger.execute(Command::RecordOfflineSession(next)).unwrap();
     assert!(!is_pardoned(&ledger));
 }
 

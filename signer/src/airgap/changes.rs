@@ -1,5 +1,5 @@
 //! What custodians should know before they let a signer sign: what has changed since their last
-//! visit, and what is frozen.
+//! offline session, and what is frozen.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use strongroom_domain::{
 };
 
 /// The policy in force, and the users who may approve transfers by it. The journal keeps those of the
-/// last visit. Empty before the first one.
+/// last offline session. Empty before the first one.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ApprovalRules {

@@ -1,4 +1,4 @@
-//! `strongroom-signer visit`: two custodians unlock an offline signer, give it the log, and take its
+//! `strongroom-signer airgap`: two custodians unlock an offline signer, give it the log, and take its
 //! answers away as QR codes. `custodians` names others.
 
 use std::{
@@ -9,13 +9,13 @@ use std::{
 };
 
 use clap::Args;
-use strongroom_domain::{Timestamp, UserId, policy::Label, signer::Visited};
+use strongroom_domain::{Timestamp, UserId, policy::Label, signer::OfflineSessionCompleted};
 use strongroom_keystore::{HsmConfig, KeyStores};
 use strongroom_secrets::{NoEcho, Secret, hd::check_words, terminal_size};
 use strongroom_signer::{
     identity::{Enrollment, Identity},
-    order::{Signer, SignerParts, Visitors},
-    visit::{
+    order::{Signer, SignerParts, SessionAttendees},
+    airgap::{
         custodians::{
             Custodian, check, entrust, hand_over, known_custodians, new_passphrase, unlock,
         },
@@ -38,7 +38,7 @@ pub(crate) struct Arguments {
     /// The signer's directory
     #[arg(long)]
     data: PathBuf,
-    /// The medium, or the file on it that `strongroom visit export` wrote
+    /// The medium, or the file on it that `strongroom airgap export` wrote
     #[arg(long = "in", value_name = "PATH", required_unless_present = "scan")]
     medium: Option<PathBuf>,
     /// Read QR codes instead. A hand scanner types them, or `zbarcam --raw` prints them
@@ -162,7 +162,7 @@ fn choose_custodian(
     Ok(Custodian { id, passphrase: ask_passphrase(screen, "Your passphrase:")? })
 }
 
-pub(crate) fn visit(arguments: &Arguments) -> Result<(), Failure> {
+pub(crate) fn run_session(arguments: &Arguments) -> Result<(), Failure> {
     require_no_network()?;
     let mut input = stdin().lock();
     let mut out = stdout();
@@ -177,19 +177,19 @@ pub(crate) fn visit(arguments: &Arguments) -> Result<(), Failure> {
         None => Box::new(Cursor::new(scan_codes(screen)?)),
     };
     let custodians = [first.id, second.id].into();
-    let visited = read_log(&signer, medium, screen).and_then(|()| {
+    let completed_session = read_log(&signer, medium, screen).and_then(|()| {
         // The medium may have been plugged in since the first check, and a USB stick can also be a network card.
         require_no_network()?;
-        Ok(signer.visit(Visitors { custodians, seal }, screen)?)
+        Ok(signer.run_offline_session(SessionAttendees { custodians, seal }, screen)?)
     });
     // The signer is closed even after an error, because the entries that it verified before stay valid.
     let closed = signer.close();
-    let visited = visited?;
+    let completed_session = completed_session?;
     closed?;
-    screen.say(&format!("\nVisit {} is over. Scan its answers next.", visited.number))?;
+    screen.say(&format!("\nOffline session {} is over. Scan its answers next.", completed_session.number))?;
     // `show_answers` reads the standard input too, and would wait for this lock forever.
     drop(input);
-    show_answers(&visited)
+    show_answers(&completed_session)
 }
 
 /// Asks for the date and time, because some hosts have no battery for their clock, and the signer measures time locks
@@ -235,7 +235,7 @@ fn medium_file(path: &Path) -> PathBuf {
 
 fn scan_codes(screen: &mut Screen<'_>) -> Result<Vec<u8>, Failure> {
     let mut scan = Scan::default();
-    screen.say("Scan the codes of `strongroom visit export --qr`.")?;
+    screen.say("Scan the codes of `strongroom airgap export --qr`.")?;
     loop {
         match scan.take(&screen.ask("")?) {
             Ok(Some(data)) => return Ok(data),
@@ -267,18 +267,18 @@ fn read_log(signer: &Signer, medium: impl BufRead, screen: &mut Screen<'_>) -> R
 }
 
 /// Shows the answers as QR codes until Enter is pressed.
-fn show_answers(visited: &Visited) -> Result<(), Failure> {
+fn show_answers(completed_session: &OfflineSessionCompleted) -> Result<(), Failure> {
     while let Err(error) = check_size(Content::Ours, terminal_size()) {
         writeln!(stdout(), "{error}. Then press Enter")?;
         if stdin().lock().read_line(&mut String::new())? == 0 {
             return Err(error.into());
         }
     }
-    let answers = serde_json::to_vec(visited)?;
+    let answers = serde_json::to_vec(completed_session)?;
     let shown = show((Content::Ours, &answers), &mut stdout(), until_enter());
     if let Err(CodeError::TooMuch { .. }) = shown {
         let reason = "the answers are too long for QR codes: visit the signer again, and leave \
-                       some payments for another visit";
+                       some payments for another offline session";
         return Err(reason.into());
     }
     Ok(shown?)

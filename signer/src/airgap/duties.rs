@@ -1,8 +1,8 @@
 //! The orders that the server would send to this signer now, according to the signer's own copy of
-//! the log. An offline signer carries them out during a visit.
+//! the log. An offline signer carries them out during an offline session.
 //!
 //! Its keys are either in an HSM as a whole, or for multisig wallets. MPC keys have no
-//! offline participants, because their signatures take several rounds, and so several visits.
+//! offline participants, because their signatures take several rounds, and so several offline sessions.
 
 use strongroom_domain::{
     Bytes, KeyId, SignerId, State, Timestamp, TransferId, check_trusted,
@@ -96,7 +96,7 @@ fn unproven_epoch(state: &State, active: &ActiveKey) -> Option<u32> {
 
 /// Orders a signature while the payment can still get enough of them. If it can't, if this signer has
 /// refused it, or if its approval has expired, orders an abstention, so that the transfer can end without
-/// another visit.
+/// another offline session.
 ///
 /// After the approval has expired there can be both orders, of which the signer carries out at most one. If
 /// it signed in time but its answer was lost, it can give the same signature again. Otherwise it refuses to

@@ -119,7 +119,7 @@ pub fn hand_over(
     new_custodians: &[Custodian],
 ) -> Result<(), CustodianError> {
     check(new_custodians)?;
-    // Keeps the journal locked until the end, so that no visit writes files with the old passphrase.
+    // Keeps the journal locked until the end, so that no offline session writes files with the old passphrase.
     let _journal_lock = SigningHistory::open(&home.join("journal"))?;
     let new_passphrase = new_passphrase();
     let old_key = KeySource::passphrase(passphrase);

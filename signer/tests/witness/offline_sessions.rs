@@ -1,4 +1,4 @@
-//! Tests visits to an offline signer: what it reads from a medium, what it signs, and what it refuses.
+//! Tests signing sessions with an offline signer: what it reads from a medium, what it signs, and what it refuses.
 
 use std::fs;
 
@@ -13,7 +13,7 @@ use strongroom_domain::{
     policy::{Delay, LimitPer, RuleEffect, Velocity, VelocityLimit},
     proposal::{ReleaseSigner, Subject},
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
-    signer::{Quarantined, Visited},
+    signer::{Quarantined, OfflineSessionCompleted},
     wallet::Utxo,
 };
 use strongroom_domain_testkit::{
@@ -22,8 +22,8 @@ use strongroom_domain_testkit::{
     names::{ANN, BEN, INITIATOR, KEY_CUSTODIANS, OLA, label},
 };
 use strongroom_signer::{
-    order::{Signer, VisitError, Visitors},
-    visit::{
+    order::{Signer, OfflineSessionError, SessionAttendees},
+    airgap::{
         changes::{ApprovalRules, changes},
         medium::{self, MediumError},
         screen::Screen,
@@ -41,7 +41,7 @@ const SIGN: &str = "0.00410000 LTC\n";
 /// A payment with this many seconds for its approval can still be signed. The logs of these tests are from
 /// three hours ago.
 const VALID_S: u64 = 86_400;
-/// The approval of this payment has expired before the visit.
+/// The approval of this payment has expired before the offline session.
 const EXPIRED_S: u64 = 60;
 
 /// The two custodians who approve nothing.
@@ -63,39 +63,39 @@ fn lines(orders: &[SignerRequest]) -> String {
 }
 
 /// These custodians bring the whole log and type this. Returns the answers and the screen's text.
-fn visit(
+fn offline_session(
     home: &SignerHome,
     custodians: [UserId; 2],
     typed: &str,
-) -> (Result<Visited, VisitError>, String) {
+) -> (Result<OfflineSessionCompleted, OfflineSessionError>, String) {
     bring(home, &whole(&home.ledger), custodians, typed)
 }
 
-/// Like [`visit`], with any medium.
+/// Like [`offline_session`], with any medium.
 fn bring(
     home: &SignerHome,
     medium: &str,
     custodians: [UserId; 2],
     typed: &str,
-) -> (Result<Visited, VisitError>, String) {
+) -> (Result<OfflineSessionCompleted, OfflineSessionError>, String) {
     let signer = home.try_open().unwrap();
     medium::read(&signer, medium.as_bytes()).unwrap();
-    let visited = finish(&signer, custodians, typed);
+    let completed_session = finish(&signer, custodians, typed);
     signer.close().unwrap();
-    visited
+    completed_session
 }
 
-/// Like [`visit`], after the signer has read the medium.
+/// Like [`offline_session`], after the signer has read the medium.
 fn finish(
     signer: &Signer,
     custodians: [UserId; 2],
     typed: &str,
-) -> (Result<Visited, VisitError>, String) {
+) -> (Result<OfflineSessionCompleted, OfflineSessionError>, String) {
     let mut input = typed.as_bytes();
     let mut out = Vec::new();
-    let visitors = Visitors { custodians: custodians.into(), seal: label("004417") };
-    let visited = signer.visit(visitors, &mut Screen::new(&mut input, &mut out));
-    (visited, String::from_utf8(out).unwrap())
+    let attendees = SessionAttendees { custodians: custodians.into(), seal: label("004417") };
+    let completed_session = signer.run_offline_session(attendees, &mut Screen::new(&mut input, &mut out));
+    (completed_session, String::from_utf8(out).unwrap())
 }
 
 /// In the year 2096.
@@ -104,38 +104,38 @@ fn mistyped_date() -> Timestamp {
 }
 
 #[track_caller]
-fn refused_by(visited: Result<Visited, VisitError>, rule: ErrorCode) {
-    match visited {
-        Err(VisitError::Refused(refusal)) => assert_eq!(refusal.rule, rule, "{refusal}"),
+fn refused_by(completed_session: Result<OfflineSessionCompleted, OfflineSessionError>, rule: ErrorCode) {
+    match completed_session {
+        Err(OfflineSessionError::Refused(refusal)) => assert_eq!(refusal.rule, rule, "{refusal}"),
         other => panic!("not refused by {rule}: {other:?}"),
     }
 }
 
-fn answer(visited: &Visited, work: SessionPurpose, round: u16) -> SignerResponse {
+fn answer(completed_session: &OfflineSessionCompleted, work: SessionPurpose, round: u16) -> SignerResponse {
     let session = Bytes(vec![1; 16]);
     let broadcasts = Vec::new();
     let private_messages = Vec::new();
     let order = SignerRequest::Step { work, session, round, broadcasts, private_messages };
-    visited.answer(&order).cloned().unwrap()
+    completed_session.answer(&order).cloned().unwrap()
 }
 
-/// Makes the key in three visits, and puts money into its wallet.
+/// Makes the key in three offline sessions, and puts money into its wallet.
 fn funded() -> (SignerHome, KeyId, (Utxo, Bytes)) {
     let mut home = SignerHome::offline();
     let key = cold::request(&mut home.ledger, home.me);
     for round in [1, 2] {
-        let visited = visit(&home, TWO, "").0.unwrap();
-        let reply = answer(&visited, SessionPurpose::Ceremony { key }, round);
-        home.ledger.run(Command::RecordVisit(visited));
+        let completed_session = offline_session(&home, TWO, "").0.unwrap();
+        let reply = answer(&completed_session, SessionPurpose::Ceremony { key }, round);
+        home.ledger.run(Command::RecordOfflineSession(completed_session));
         cold::record(&mut home.ledger, key, home.me, &reply);
     }
-    let visited = visit(&home, TWO, "").0.unwrap();
+    let completed_session = offline_session(&home, TWO, "").0.unwrap();
     let SignerResponse::Signatures { signatures } =
-        answer(&visited, SessionPurpose::Proof { key, epoch: 1 }, 1)
+        answer(&completed_session, SessionPurpose::Proof { key, epoch: 1 }, 1)
     else {
         panic!("no proof")
     };
-    home.ledger.run(Command::RecordVisit(visited));
+    home.ledger.run(Command::RecordOfflineSession(completed_session));
     let utxo = cold::fund(&mut home.ledger, key, &signatures[0]);
     (home, key, utxo)
 }
@@ -148,8 +148,8 @@ fn paying(valid_s: u64) -> (SignerHome, TransferId) {
     (home, transfer)
 }
 
-fn signatures(visited: &Visited, transfer: TransferId) -> Option<Vec<Bytes>> {
-    match visited.answer(&SignerRequest::SignAlone { transfer, attempt: 1 }) {
+fn signatures(completed_session: &OfflineSessionCompleted, transfer: TransferId) -> Option<Vec<Bytes>> {
+    match completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 }) {
         Some(SignerResponse::Signatures { signatures }) => Some(signatures.clone()),
         _ => None,
     }
@@ -176,8 +176,8 @@ fn agree(ledger: &mut TestLedger, subject: Subject) {
 #[test]
 fn an_offline_signer_signs_what_its_own_log_approves() {
     let (home, transfer) = paying(VALID_S);
-    let (visited, screen) = visit(&home, TWO, SIGN);
-    let visited = visited.unwrap();
+    let (completed_session, screen) = offline_session(&home, TWO, SIGN);
+    let completed_session = completed_session.unwrap();
     for expected in ["PAY           0.00400000 LTC", "Known as:     known", "Fee:          0.0001"]
     {
         assert!(screen.contains(expected), "{screen}");
@@ -188,36 +188,36 @@ fn an_offline_signer_signs_what_its_own_log_approves() {
         CosignerSet::from_key(state.keys[&attempts.current.key].active().unwrap()).unwrap();
     let chain = Chain::for_network(Network::LITECOIN_REGTEST).unwrap();
     let unsigned = UnsignedTx::parse(chain, attempts.current.unsigned.as_slice()).unwrap();
-    let signatures = signatures(&visited, transfer).unwrap();
+    let signatures = signatures(&completed_session, transfer).unwrap();
     let signatures = signatures.iter().map(|signature| signature.array().unwrap()).collect();
     let partial = PartialSignatures { place: cosigner_set.signers[&home.me], signatures };
     unsigned.check_partial(&partial).unwrap();
 }
 
 #[test]
-fn lost_answers_are_given_again_at_the_next_visit() {
+fn lost_answers_are_given_again_at_the_next_offline_session() {
     let (home, transfer) = paying(VALID_S);
-    let lost = visit(&home, TWO, SIGN).0.unwrap();
-    let again = visit(&home, TWO, SIGN).0.unwrap();
+    let lost = offline_session(&home, TWO, SIGN).0.unwrap();
+    let again = offline_session(&home, TWO, SIGN).0.unwrap();
     assert_eq!(again.number, lost.number + 1);
     assert!(signatures(&lost, transfer).is_some());
     assert_eq!(signatures(&again, transfer), signatures(&lost, transfer));
 }
 
-/// A payment that they leave waits for another visit.
+/// A payment that they leave waits for another offline session.
 #[test]
 fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
     let (home, transfer) = paying(VALID_S);
-    let left = visit(&home, TWO, "0.00400000 LTC\n\n").0.unwrap();
+    let left = offline_session(&home, TWO, "0.00400000 LTC\n\n").0.unwrap();
     assert_eq!(left.answer(&SignerRequest::SignAlone { transfer, attempt: 1 }), None);
-    let refused = visit(&home, TWO, "no nobody knows this payment\n").0.unwrap();
+    let refused = offline_session(&home, TWO, "no nobody knows this payment\n").0.unwrap();
     let reply = refused.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
     assert_eq!(
         (refusal.rule, refusal.reason.as_str()),
         (ErrorCode::CustodianRefused, "nobody knows this payment")
     );
-    // So the transfer can end without another visit.
+    // So the transfer can end without another offline session.
     let abstained = refused.answer(&SignerRequest::Abstain { transfer });
     assert!(matches!(abstained, Some(SignerResponse::Abstained { .. })), "{abstained:?}");
 }
@@ -225,22 +225,22 @@ fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
 #[test]
 fn a_custodian_who_approved_a_payment_prevents_only_that_one() {
     let (home, transfer) = paying(VALID_S);
-    let visited = visit(&home, [KEY_CUSTODIANS[0], ANN], "").0.unwrap();
-    let reply = visited.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let completed_session = offline_session(&home, [KEY_CUSTODIANS[0], ANN], "").0.unwrap();
+    let reply = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
     assert_eq!(refusal.rule, ErrorCode::CustodianApproved);
     let key = home.ledger.state.transfers[&transfer].attempts().unwrap().current.key;
-    assert_eq!(visited.answer(&SignerRequest::Probe { key }), Some(&SignerResponse::Usable));
+    assert_eq!(completed_session.answer(&SignerRequest::Probe { key }), Some(&SignerResponse::Usable));
 }
 
 #[test]
 fn after_the_approval_has_expired_a_signer_promises_not_to_sign() {
     let (home, transfer) = paying(EXPIRED_S);
-    let visited = visit(&home, TWO, SIGN).0.unwrap();
-    let reply = visited.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let completed_session = offline_session(&home, TWO, SIGN).0.unwrap();
+    let reply = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
     assert_eq!(refusal.rule, ErrorCode::SignerExpired);
-    let abstained = visited.answer(&SignerRequest::Abstain { transfer });
+    let abstained = completed_session.answer(&SignerRequest::Abstain { transfer });
     assert!(matches!(abstained, Some(SignerResponse::Abstained { .. })), "{abstained:?}");
 }
 
@@ -253,8 +253,8 @@ fn a_freeze_after_the_approval_is_shown_and_obeyed() {
     home.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
     let told = changes(&ApprovalRules::from_state(&home.ledger.state), &home.ledger.state);
     assert_eq!(told, ["FROZEN: every payment, because: a laptop was stolen"]);
-    let visited = visit(&home, TWO, SIGN).0.unwrap();
-    let reply = visited.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let completed_session = offline_session(&home, TWO, SIGN).0.unwrap();
+    let reply = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
     assert_eq!(refusal.rule, ErrorCode::Frozen);
 }
@@ -267,9 +267,9 @@ fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
         let signer = home.try_open().unwrap();
         medium::read(&signer, whole(&home.ledger).as_bytes()).unwrap();
         let shown = signer.changes().unwrap().join("\n");
-        let visited = finish(&signer, TWO, SIGN).0.unwrap();
+        let completed_session = finish(&signer, TWO, SIGN).0.unwrap();
         signer.close().unwrap();
-        let reply = visited.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+        let reply = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
         let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
         (shown, refusal.rule)
     };
@@ -298,19 +298,19 @@ fn a_host_that_believes_it_is_1970_signs_nothing() {
     assert_eq!(refusal.rule, ErrorCode::SignerClock);
     refused_by(finish(&signer, TWO, SIGN).0, ErrorCode::SignerClock);
     drop(signer);
-    let visited = visit(&home, TWO, SIGN).0.unwrap();
-    assert!(signatures(&visited, transfer).is_some());
+    let completed_session = offline_session(&home, TWO, SIGN).0.unwrap();
+    assert!(signatures(&completed_session, transfer).is_some());
 }
 
 #[test]
-fn a_date_that_custodians_mistyped_spoils_no_later_visit() {
+fn a_date_that_custodians_mistyped_spoils_no_later_offline_session() {
     let home = SignerHome::offline();
     let signer = home.open_at(mistyped_date).unwrap();
     medium::read(&signer, whole(&home.ledger).as_bytes()).unwrap();
     refused_by(finish(&signer, TWO, "").0, ErrorCode::SignerCheckpointStale);
     signer.close().unwrap();
     drop(signer);
-    visit(&home, TWO, "").0.unwrap();
+    offline_session(&home, TWO, "").0.unwrap();
 }
 
 /// The journal keeps the mistyped date, so the signer reads it at every start.
@@ -326,8 +326,8 @@ fn a_mistyped_date_does_not_make_a_signer_trust_late_requests() {
     let intent = cold::approved(&mut home.ledger, VALID_S);
     let transfer = cold::pay(&mut home.ledger, key, home.me, &utxo, &intent);
     let refused = |home: &SignerHome| {
-        let visited = visit(home, TWO, SIGN).0.unwrap();
-        let reply = visited.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+        let completed_session = offline_session(home, TWO, SIGN).0.unwrap();
+        let reply = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
         let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
         assert_eq!(refusal.rule, ErrorCode::SignerClock, "{refusal}");
     };
@@ -342,9 +342,9 @@ fn a_mistyped_date_does_not_make_a_signer_trust_late_requests() {
 
 /// A compromised server could otherwise hide a change: it first gives custodians a medium that is too old.
 #[test]
-fn changes_are_shown_until_a_visit_is_finished() {
+fn changes_are_shown_until_an_offline_session_is_finished() {
     let mut home = SignerHome::offline();
-    visit(&home, TWO, "").0.unwrap();
+    offline_session(&home, TWO, "").0.unwrap();
     tighten(&mut home.ledger, Delay { seconds: 1_800 });
     let shown = || {
         let signer = home.try_open().unwrap();
@@ -356,7 +356,7 @@ fn changes_are_shown_until_a_visit_is_finished() {
     for _ in 0..2 {
         assert!(shown().contains("policy 2 is in force"), "{}", shown());
     }
-    visit(&home, TWO, "").0.unwrap();
+    offline_session(&home, TWO, "").0.unwrap();
     assert!(!shown().contains("policy"), "{}", shown());
 }
 
@@ -370,7 +370,7 @@ fn a_time_lock_passes_while_nobody_visits() {
     home.ledger.wait(1_800);
     let transfer = cold::pay(&mut home.ledger, key, home.me, &utxo, &intent);
     // For all that this signer knows, the server has only just written the approval.
-    let late = visit(&home, TWO, SIGN).0.unwrap();
+    let late = offline_session(&home, TWO, SIGN).0.unwrap();
     let reply = late.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
     assert_eq!(refusal.rule, ErrorCode::TimeLock);
@@ -382,23 +382,23 @@ fn a_time_lock_passes_while_nobody_visits() {
         SignerRequest::Extend { entries: after.to_vec(), signed_head: None },
         SignerRequest::Checkpoint { checkpoint: home.ledger.witnessed_by(2) },
     ]);
-    let visited = bring(&home, &medium, TWO, SIGN).0.unwrap();
-    assert!(signatures(&visited, transfer).is_some());
+    let completed_session = bring(&home, &medium, TWO, SIGN).0.unwrap();
+    assert!(signatures(&completed_session, transfer).is_some());
 }
 
 #[test]
-fn a_visit_gives_the_same_signatures_after_any_power_cut() {
+fn an_offline_session_gives_the_same_signatures_after_any_power_cut() {
     let (home, transfer) = paying(VALID_S);
     let journal = home.directory().join("journal");
     let before = fs::read(&journal).unwrap().len();
-    let whole = signatures(&visit(&home, TWO, SIGN).0.unwrap(), transfer);
+    let whole = signatures(&offline_session(&home, TWO, SIGN).0.unwrap(), transfer);
     assert!(whole.is_some());
     let written = fs::read(&journal).unwrap();
     let mut end = before;
     for line in written[before..].split_inclusive(|byte| *byte == b'\n') {
         // In the middle of a write, so this record and all after it are lost.
         fs::write(&journal, &written[..end + line.len() / 2]).unwrap();
-        let again = visit(&home, TWO, SIGN).0.unwrap();
+        let again = offline_session(&home, TWO, SIGN).0.unwrap();
         assert_eq!(signatures(&again, transfer), whole, "after {end} bytes");
         end += line.len();
     }
@@ -407,9 +407,9 @@ fn a_visit_gives_the_same_signatures_after_any_power_cut() {
 #[test]
 fn only_key_custodians_can_visit_a_signer() {
     let home = SignerHome::offline();
-    refused_by(visit(&home, [KEY_CUSTODIANS[0], INITIATOR], "").0, ErrorCode::RoleMissing);
+    refused_by(offline_session(&home, [KEY_CUSTODIANS[0], INITIATOR], "").0, ErrorCode::RoleMissing);
     let connected = SignerHome::connected();
-    refused_by(visit(&connected, TWO, "").0, ErrorCode::VisitInvalid);
+    refused_by(offline_session(&connected, TWO, "").0, ErrorCode::OfflineSessionInvalid);
 }
 
 /// A log of 25 hours is too old.
@@ -433,21 +433,21 @@ fn an_older_disk_is_refused_until_a_quorum_releases_the_signer() {
     let mut home = SignerHome::offline();
     let files = ["journal", "log.jsonl"].map(|name| home.directory().join(name));
     let before = files.clone().map(|file| fs::read(file).unwrap());
-    let visited = visit(&home, TWO, "").0.unwrap();
-    home.ledger.run(Command::RecordVisit(visited));
+    let completed_session = offline_session(&home, TWO, "").0.unwrap();
+    home.ledger.run(Command::RecordOfflineSession(completed_session));
     for (file, bytes) in files.iter().zip(before) {
         fs::write(file, bytes).unwrap();
     }
     release_by_quorum(&mut home);
-    assert_eq!(visit(&home, TWO, "").0.unwrap().number, 2);
+    assert_eq!(offline_session(&home, TWO, "").0.unwrap().number, 2);
 }
 
 /// Checks that the signer works again only after a quorum has released it.
 fn release_by_quorum(home: &mut SignerHome) {
-    refused_by(visit(home, TWO, "").0, ErrorCode::VisitRollback);
+    refused_by(offline_session(home, TWO, "").0, ErrorCode::OfflineSessionRollback);
     let quarantined = Quarantined { user: OLA, reason: "a new disk".to_owned() };
     home.ledger.run(Command::QuarantineSigner { signer: home.me, quarantined });
-    refused_by(visit(home, TWO, "").0, ErrorCode::SignerQuarantined);
+    refused_by(offline_session(home, TWO, "").0, ErrorCode::SignerQuarantined);
     let subject = ReleaseSigner { signer: home.me }.into();
     agree(&mut home.ledger, subject);
 }
@@ -456,12 +456,12 @@ fn release_by_quorum(home: &mut SignerHome) {
 #[test]
 fn a_host_made_from_the_mnemonic_signs_after_its_release() {
     let (mut home, transfer) = paying(VALID_S);
-    let before = signatures(&visit(&home, TWO, SIGN).0.unwrap(), transfer);
+    let before = signatures(&offline_session(&home, TWO, SIGN).0.unwrap(), transfer);
     assert!(before.is_some());
     home.restore_from_mnemonic();
     release_by_quorum(&mut home);
     // RFC 6979 gives the same bytes, unless one of the hosts was tampered with.
-    assert_eq!(signatures(&visit(&home, TWO, SIGN).0.unwrap(), transfer), before);
+    assert_eq!(signatures(&offline_session(&home, TWO, SIGN).0.unwrap(), transfer), before);
 }
 
 /// The old host may have signed them, and somebody may hide its answers.
@@ -472,11 +472,11 @@ fn a_rebuilt_host_promises_nothing_about_earlier_payments() {
     home.restore_from_mnemonic();
     release_by_quorum(&mut home);
     for _ in 0..2 {
-        let visited = visit(&home, TWO, "").0.unwrap();
-        let reply = visited.answer(&SignerRequest::Abstain { transfer });
+        let completed_session = offline_session(&home, TWO, "").0.unwrap();
+        let reply = completed_session.answer(&SignerRequest::Abstain { transfer });
         let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
         assert_eq!(refusal.rule, ErrorCode::SignerAttemptConflict);
-        home.ledger.run(Command::RecordVisit(visited));
+        home.ledger.run(Command::RecordOfflineSession(completed_session));
     }
 }
 

@@ -1,4 +1,4 @@
-//! Visits to an offline signer. Custodians bring the log on a medium, unlock the signer together, and
+//! Signing sessions with an offline signer. Custodians bring the log on a medium, unlock the signer together, and
 //! take its answers away as QR codes. [`crate::order`] carries out what the log asks, as on a signer
 //! with a network.
 

@@ -1,7 +1,7 @@
 //! Carries the log to air-gapped signers, on a medium or as QR codes, and their answers back.
 //!
 //! The medium has the same orders as a connected signer gets, one in each line: entries of the log, and after them each
-//! checkpoint that covers them. It ends with the last checkpoint, so newer entries have to wait for the next visit.
+//! checkpoint that covers them. It ends with the last checkpoint, so newer entries have to wait for the next offline session.
 
 use std::{
     collections::VecDeque,
@@ -31,20 +31,20 @@ const MAX_BATCH_ENTRIES: usize = 512;
 const MAX_BATCH_BYTES: usize = 2 * 1024 * 1024;
 
 const README: &str = "This medium is for an offline signer of Strongroom. It is as confidential as the log.\n\
-                      At the signer's host: strongroom-signer visit --data DIRECTORY --in THIS-MEDIUM\n\
+                      At the signer's host: strongroom-signer airgap --data DIRECTORY --in THIS-MEDIUM\n\
                       Leave it there afterwards. The answers come out as QR codes.\n";
 
 #[derive(Subcommand)]
-pub enum VisitCommand {
+pub enum AirgapCommand {
     /// Write the log for an offline signer to a medium, or show it as QR codes.
-    Export(VisitExport),
+    Export(AirgapExport),
     /// Send an offline signer's answers to the server. Scan its QR codes with a hand scanner, or pipe
     /// `zbarcam --raw` into this command.
     Import,
 }
 
 #[derive(Args)]
-pub struct VisitExport {
+pub struct AirgapExport {
     /// The signer's id.
     pub signer: SignerId,
     /// The medium's directory.
@@ -53,18 +53,18 @@ pub struct VisitExport {
     /// Show QR codes instead, until Enter is pressed. For up to 128 KiB.
     #[arg(long, conflicts_with = "out")]
     pub qr: bool,
-    /// Begin after this entry. Default: after what the signer had read at its last recorded visit.
+    /// Begin after this entry. Default: after what the signer had read at its last recorded offline session.
     #[arg(long)]
     pub after: Option<u64>,
 }
 
-impl VisitCommand {
+impl AirgapCommand {
     pub fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Export(export) => export.run(config, say),
             Self::Import => {
-                let visited = serde_json::from_slice(&scan(Content::Ours)?)?;
-                say.json(&config.post("/visits", &visited)?)
+                let completed_session = serde_json::from_slice(&scan(Content::Ours)?)?;
+                say.json(&config.post("/offline-sessions", &completed_session)?)
             }
         }
     }
@@ -85,7 +85,7 @@ pub(super) fn scan(content: Content) -> Result<Vec<u8>> {
     Err(unreadable(io::ErrorKind::UnexpectedEof.into()))
 }
 
-impl VisitExport {
+impl AirgapExport {
     fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
         let Some(directory) = &self.out else {
             check_size(Content::Ours, terminal_size())?;
@@ -118,7 +118,7 @@ impl VisitExport {
     ) -> Result<u64> {
         let server_client = config.connect()?;
         let after = self.after.map_or_else(String::new, |after| format!("&after={after}"));
-        let path_and_query = format!("/signers/{}/visit?small={}{after}", self.signer, self.qr);
+        let path_and_query = format!("/signers/{}/offline-session?small={}{after}", self.signer, self.qr);
         let response = server_client.get(&path_and_query).await?;
         let after = field(&response, "/after")?;
         let checkpoints: Vec<String> = field(&response, "/checkpoints")?;

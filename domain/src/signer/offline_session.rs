@@ -1,15 +1,15 @@
-//! A visit to an offline signer. Two custodians unlocked it, it did what its own copy of the log
+//! A signing session with an offline signer. Two custodians unlocked it, it did what its own copy of the log
 //! asked of it, and they brought its answers to the server.
 
-use super::Visited;
+use super::OfflineSessionCompleted;
 use crate::protocol::{SignerRequest, SignerResponse};
 
 /// How many custodians it takes to unlock an offline signer. One isn't enough, and three would be locked out more
 /// often.
 pub const CUSTODIANS: usize = 2;
 
-impl Visited {
-    /// Returns the signer's answer to an order. `None` if it has to be asked at its next visit.
+impl OfflineSessionCompleted {
+    /// Returns the signer's answer to an order. `None` if it has to be asked at its next offline session.
     pub fn answer(&self, order: &SignerRequest) -> Option<&SignerResponse> {
         self.answers.iter().find(|(answered, _)| is_same(answered, order)).map(|(_, reply)| reply)
     }

@@ -1,11 +1,11 @@
-//! `/security/visits`: what waits until custodians visit air-gapped signers, and what they brought back.
-//! Alerts for key custodians are always about such visits, so they say what waits.
+//! `/security/offline-sessions`: what waits until custodians visit air-gapped signers, and what they brought back.
+//! Alerts for key custodians are always about such offline sessions, so they say what waits.
 
 use askama::Template;
 use strongroom_api::rest::Problem;
 use strongroom_commands::{transfer::Transfers, worker::Job as _};
 use strongroom_domain::governance::Role;
-use strongroom_projections::{Row, VISITS};
+use strongroom_projections::{Row, OFFLINE_SESSIONS};
 
 use crate::{
     escape::Markup,
@@ -16,15 +16,15 @@ use crate::{
 };
 
 #[derive(Template)]
-#[template(path = "visits.html")]
-struct Visits<'a> {
+#[template(path = "offline-sessions.html")]
+struct OfflineSessionsPage<'a> {
     context: &'a PageContext,
     listing: Listing,
     waiting: Vec<Waiting>,
     signers: &'a [Row],
 }
 
-/// What waits for the next visit.
+/// What waits for the next offline session.
 struct Waiting {
     /// The job, and its item.
     about: String,
@@ -35,16 +35,16 @@ struct Waiting {
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.list(&VISITS, &[]).await?;
+    let listing = context.list(&OFFLINE_SESSIONS, &[]).await?;
     let signers = signers(&context).await?;
     let waiting = waiting(&context, &signers);
-    let page = Visits { context: &context, listing, waiting, signers: &signers };
-    context.page("Visits", &page)
+    let page = OfflineSessionsPage { context: &context, listing, waiting, signers: &signers };
+    context.page("Offline sessions", &page)
 }
 
 fn waiting(context: &PageContext, signers: &[Row]) -> Vec<Waiting> {
     let waiting_items = context.application.worker().all_waiting().into_iter();
-    let unvisited = waiting_items.filter_map(|((job, item), waiting)| {
+    let awaiting_session = waiting_items.filter_map(|((job, item), waiting)| {
         let alert = waiting.alert.filter(|alert| alert.role == Role::KeyCustodian)?;
         // The alert is shared by all that wait for the same signers, and names them.
         let ids = alert.shared.unwrap_or_default();
@@ -58,14 +58,14 @@ fn waiting(context: &PageContext, signers: &[Row]) -> Vec<Waiting> {
             since: ago(waiting.since, context.now),
         })
     });
-    unvisited.collect()
+    awaiting_session.collect()
 }
 
-/// The number on the sealed bag with the signer's seed words. If it was another one at the visit before, somebody
+/// The number on the sealed bag with the signer's seed words. If it was another one at the offline session before, somebody
 /// may have opened the bag.
-fn seal(visit: &Row) -> Markup {
-    let seal = visit.text("seal");
-    match visit.text("seal_before") {
+fn seal(offline_session: &Row) -> Markup {
+    let seal = offline_session.text("seal");
+    match offline_session.text("seal_before") {
         "" => state_as(Tone::Paid, seal),
         before => state_as(Tone::Held, &format!("{seal}, before {before}")),
     }

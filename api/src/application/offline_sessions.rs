@@ -1,4 +1,4 @@
-//! Visits to offline signers: what their media contain, and the answers that custodians bring back.
+//! Signing sessions with offline signers: what their media contain, and the answers that custodians bring back.
 //!
 //! An offline signer believes the log only as far as enough witnesses have cosigned it. So the medium has checkpoints
 //! besides the entries. They also show the signer how much time has passed since an approval.
@@ -15,7 +15,7 @@ use strongroom_domain::{
     Command, ErrorCode, Refusal, SignerId, State,
     governance::Role,
     key::Key,
-    signer::Visited,
+    signer::OfflineSessionCompleted,
     transfer::{Transfer, TransferRequest},
 };
 use strongroom_store::Record;
@@ -31,27 +31,27 @@ use super::{
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        get_with_query("export-visit", "/api/v1/signers/{id}/visit", Application::visit_medium)
+        get_with_query("export-offline-session", "/api/v1/signers/{id}/offline-session", Application::offline_session_medium)
             .says(
                 "Returns the checkpoints that custodians carry to an offline signer.",
                 "They need the entries of the log up to the last checkpoint, too, which \
-                 `/api/v1/events` returns. `strongroom visit export` writes both to a medium.",
+                 `/api/v1/events` returns. `strongroom airgap export` writes both to a medium.",
             ),
-        post("import-visit", "/api/v1/visits", Application::record_visit)
+        post("import-offline-session", "/api/v1/offline-sessions", Application::record_offline_session)
             .says(
-                "Records what an offline signer answered at a visit.",
+                "Records what an offline signer answered at an offline session.",
                 "The body can also be `{\"codes\": […]}`, with the texts of the QR codes on the \
                  signer's screen, in any order. The signer has signed its answers. If they are \
                  sent twice, they are recorded once.",
             )
             .roles(&[Role::Initiator, Role::KeyCustodian])
-            .body_up_to(MAX_VISIT)
+            .body_up_to(MAX_OFFLINE_SESSION)
             .status(201),
     ]
 }
 
 /// In bytes. An entry of the log can't be longer.
-const MAX_VISIT: usize = 1024 * 1024;
+const MAX_OFFLINE_SESSION: usize = 1024 * 1024;
 
 /// The signed answers of an offline signer, or the texts of the QR codes that contain them:
 /// `{"codes":["UR:…"]}`.
@@ -59,17 +59,17 @@ const MAX_VISIT: usize = 1024 * 1024;
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[schema(value_type = Object)]
 #[serde(try_from = "Value")]
-struct RecordVisit(Visited);
+struct RecordOfflineSession(OfflineSessionCompleted);
 
-impl TryFrom<Value> for RecordVisit {
+impl TryFrom<Value> for RecordOfflineSession {
     type Error = String;
 
     fn try_from(body: Value) -> Result<Self, String> {
-        let visited = match body.get("codes") {
+        let completed_session = match body.get("codes") {
             Some(codes) => serde_json::from_slice(&join(codes)?),
             None => serde_json::from_value(body),
         };
-        visited.map(Self).map_err(|error| error.to_string())
+        completed_session.map(Self).map_err(|error| error.to_string())
     }
 }
 
@@ -79,7 +79,7 @@ fn join(codes: &Value) -> Result<Vec<u8>, String> {
     let mut reason = "there are more codes: scan on".to_owned();
     for code in codes.as_array().into_iter().flatten().filter_map(Value::as_str) {
         match scan.take(code) {
-            Ok(Some(data)) if data.len() > MAX_VISIT => {
+            Ok(Some(data)) if data.len() > MAX_OFFLINE_SESSION => {
                 return Err("the answers are too long".to_owned());
             }
             Ok(Some(data)) => return Ok(data),
@@ -97,7 +97,7 @@ fn join(codes: &Value) -> Result<Vec<u8>, String> {
 #[into_params(parameter_in = Query)]
 struct Medium {
     /// Begins after this entry. Default: after the last one that the signer had read at its last
-    /// recorded visit.
+    /// recorded offline session.
     after: Option<u64>,
     /// Whether it has little room, such as QR codes. Then it has only the checkpoints that matter for
     /// open payments.
@@ -106,15 +106,15 @@ struct Medium {
 
 impl Application {
     /// Waits until enough witnesses for the signer's keys have cosigned the whole log.
-    async fn visit_medium(self, call: Call<Medium>) -> Result<views::VisitMedium, Failure> {
+    async fn offline_session_medium(self, call: Call<Medium>) -> Result<views::OfflineSessionMedium, Failure> {
         let signer: SignerId = call.id()?;
         let medium = call.request;
         let (last_read, overlap, approval_times) = self.bus().read(|state| {
             if !state.governance.in_force()?.is_offline(signer) {
                 return Err(Failure::NotFound { what: "offline signer", id: signer.to_string() });
             }
-            let visit = state.signers.get(&signer).and_then(|signer| signer.visit.as_ref());
-            let last_read = visit.map_or(0, |visit| visit.head.position.get());
+            let offline_session = state.signers.get(&signer).and_then(|signer| signer.offline_session.as_ref());
+            let last_read = offline_session.map_or(0, |offline_session| offline_session.head.position.get());
             Ok((last_read, greatest_overlap(state, signer), approval_times(state)))
         })?;
         let end = self.bus().log().head().position.get();
@@ -130,25 +130,25 @@ impl Application {
             checkpoints = needed_checkpoints(&checkpoints, &approval_times);
         }
         let checkpoints = checkpoints.iter().map(|checkpoint| checkpoint.text.clone()).collect();
-        Ok(views::VisitMedium { signer: signer.to_string(), after, checkpoints })
+        Ok(views::OfflineSessionMedium { signer: signer.to_string(), after, checkpoints })
     }
 
     /// Wakes the jobs that wait for the signer's answers, too.
-    async fn record_visit(self, call: Call<RecordVisit>) -> Result<views::VisitRecorded, Failure> {
-        let Call { caller, request: RecordVisit(visited), once, .. } = call;
-        let page = self.bus().log().read_from(visited.head.position, 1).await;
+    async fn record_offline_session(self, call: Call<RecordOfflineSession>) -> Result<views::OfflineSessionRecorded, Failure> {
+        let Call { caller, request: RecordOfflineSession(completed_session), once, .. } = call;
+        let page = self.bus().log().read_from(completed_session.head.position, 1).await;
         let page = self.stop_if_corrupt(page)?;
-        if page.first().map(Record::leaf) != Some(visited.head.leaf) {
+        if page.first().map(Record::leaf) != Some(completed_session.head.leaf) {
             let reason = format!(
                 "the signer has read entry {} with hash {}, but this log has another one: find out \
                  which log is right (docs/operate/recovery.md)",
-                visited.head.position, visited.head.leaf
+                completed_session.head.position, completed_session.head.leaf
             );
-            return Err(Refusal::new(ErrorCode::VisitInvalid, reason).into());
+            return Err(Refusal::new(ErrorCode::OfflineSessionInvalid, reason).into());
         }
-        let response = json!({ "signer": visited.signer, "visit": visited.number });
-        let recorded = self.answer(&caller, once, Command::RecordVisit(visited), response).await?;
-        self.0.parts.signers.visited();
+        let response = json!({ "signer": completed_session.signer, "offline_session": completed_session.number });
+        let recorded = self.answer(&caller, once, Command::RecordOfflineSession(completed_session), response).await?;
+        self.0.parts.signers.offline_session_recorded();
         Ok(recorded)
     }
 }

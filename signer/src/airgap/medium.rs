@@ -89,7 +89,7 @@ fn read_order(medium: &mut impl BufRead, line: u64) -> Result<Option<SignerReque
 }
 
 /// Leaves out entries that the signer has already. The server sends them again if the answers of an
-/// earlier visit were lost on the way.
+/// earlier offline session were lost on the way.
 fn new_entries(verified: u64, entries: Vec<LogEntry>) -> Result<Vec<LogEntry>, MediumError> {
     let position =
         |entry: &LogEntry| EntryRef::parse(entry.entry.as_bytes()).ok().map(|entry| entry.position);

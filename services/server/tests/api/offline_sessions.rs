@@ -1,5 +1,5 @@
-//! Visits to an air-gapped signer. Custodians bring it the log's new entries on a medium, such as a USB stick,
-//! and return with its answers. The server records each visit once, and the next medium begins where the signer
+//! Signing sessions with an air-gapped signer. Custodians bring it the log's new entries on a medium, such as a USB stick,
+//! and return with its answers. The server records each offline session once, and the next medium begins where the signer
 //! stopped.
 
 use crate::{
@@ -12,7 +12,7 @@ use std::time::Duration;
 use strongroom_domain::{
     Bytes, Digest, Head, LogId, Position, Timestamp, UserId,
     policy::Label,
-    signer::{self, Visited},
+    signer::{self, OfflineSessionCompleted},
     statement,
 };
 use strongroom_transport::codes::{AnimatedQr, Content};
@@ -45,13 +45,13 @@ async fn head(server: &Running, token: &str) -> Head {
     Head { position, leaf: told.text("leaf").parse().unwrap() }
 }
 
-/// The answers of the signer's first visit, at which it had read the log up to `head`.
-fn visited(home: &ServerHome, head: Head) -> Value {
-    let mut visited = Visited {
+/// The answers of the signer's first offline session, at which it had read the log up to `head`.
+fn completed_session(home: &ServerHome, head: Head) -> Value {
+    let mut completed_session = OfflineSessionCompleted {
         signer: SIGNER.parse().unwrap(),
         number: 1,
         head,
-        // In 2023, so the next visit is overdue.
+        // In 2023, so the next offline session is overdue.
         at: Timestamp::from_micros(1_700_000_000_000_000),
         custodians: [1, 2].map(|number| UserId(Uuid::from_u128(number))).into(),
         seal: Label::try_from("004417".to_owned()).unwrap(),
@@ -60,18 +60,18 @@ fn visited(home: &ServerHome, head: Head) -> Value {
         signature: Bytes::default(),
     };
     let log: LogId = origin(home).strip_prefix("strongroom/").unwrap().parse().unwrap();
-    let signature = seeded(110).sign(statement::visit(log, &visited).as_bytes());
-    visited.signature = Bytes(signature.to_bytes().to_vec());
-    serde_json::to_value(visited).unwrap()
+    let signature = seeded(110).sign(statement::offline_session(log, &completed_session).as_bytes());
+    completed_session.signature = Bytes(signature.to_bytes().to_vec());
+    serde_json::to_value(completed_session).unwrap()
 }
 
-/// A visit is recorded once.
+/// An offline session is recorded once.
 #[tokio::test]
-async fn a_medium_begins_after_the_last_recorded_visit() {
+async fn a_medium_begins_after_the_last_recorded_offline_session() {
     let home = ServerHome::new();
     let (server, _witnesses) = witnessed(&home, "").await;
     let ian = home.token("ian");
-    let medium = format!("/signers/{SIGNER}/visit");
+    let medium = format!("/signers/{SIGNER}/offline-session");
     server.get(&ian, &medium).await.is_problem(404, "not-found");
     enroll(&home, &server).await;
     let first = server.get(&ian, &medium).await;
@@ -81,22 +81,22 @@ async fn a_medium_begins_after_the_last_recorded_visit() {
 
     let head = head(&server, &ian).await;
     // A signer that has read another log.
-    let elsewhere = visited(&home, Head { leaf: Digest::default(), ..head });
-    let refused = server.post(&ian, "/visits", "v", &elsewhere).await;
-    refused.is_problem(422, "refused/visit-invalid");
-    let answers = visited(&home, head);
-    let recorded = server.post(&ian, "/visits", "w", &answers).await;
-    assert_eq!((recorded.status, &recorded.body["visit"]), (201, &json!(1)), "{recorded:?}");
+    let elsewhere = completed_session(&home, Head { leaf: Digest::default(), ..head });
+    let refused = server.post(&ian, "/offline-sessions", "v", &elsewhere).await;
+    refused.is_problem(422, "refused/offline-session-invalid");
+    let answers = completed_session(&home, head);
+    let recorded = server.post(&ian, "/offline-sessions", "w", &answers).await;
+    assert_eq!((recorded.status, &recorded.body["offline_session"]), (201, &json!(1)), "{recorded:?}");
     let end = server.get(&ian, "/log/head").await;
     // Somebody scans the codes once more, in a browser.
     let mut codes = AnimatedQr::new(Content::Ours, answers.to_string().as_bytes()).unwrap();
     let codes: Vec<_> = (0..9).map(|_| codes.next_text().unwrap()).collect();
     let other = json!({ "codes": ["https://example.com"] });
-    server.post(&ian, "/visits", "o", &other).await.is_problem(400, "malformed");
-    let scanned = server.post(&ian, "/visits", "x", &json!({ "codes": codes })).await;
-    assert_eq!((scanned.status, &scanned.body["visit"]), (201, &json!(1)), "{scanned:?}");
+    server.post(&ian, "/offline-sessions", "o", &other).await.is_problem(400, "malformed");
+    let scanned = server.post(&ian, "/offline-sessions", "x", &json!({ "codes": codes })).await;
+    assert_eq!((scanned.status, &scanned.body["offline_session"]), (201, &json!(1)), "{scanned:?}");
     assert_eq!(server.get(&ian, "/log/head").await, end, "nothing was appended");
-    let listed = server.get(&ian, "/visits").await;
+    let listed = server.get(&ian, "/offline-sessions").await;
     assert_eq!(listed.body["items"][0]["seal"], "004417", "{listed:?}");
     let next = server.get(&ian, &format!("{medium}?small=true")).await;
     assert_eq!(next.body["after"], json!(head.position));
@@ -109,8 +109,8 @@ async fn custodians_are_reminded_of_a_signer_unvisited_for_months() {
     let server = home.serve().await;
     enroll(&home, &server).await;
     let ian = home.token("ian");
-    let answers = visited(&home, head(&server, &ian).await);
-    assert_eq!(server.post(&ian, "/visits", "v", &answers).await.status, 201);
+    let answers = completed_session(&home, head(&server, &ian).await);
+    assert_eq!(server.post(&ian, "/offline-sessions", "v", &answers).await.status, 201);
     for _ in 0..1000 {
         let alerts = server.get(&ian, "/alerts").await.body;
         let mut alerts = alerts.as_array().unwrap().iter();

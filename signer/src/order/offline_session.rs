@@ -1,4 +1,4 @@
-//! A visit to this signer, if it is offline. It looks up in its own log what the server would order,
+//! A signing session with this signer, if it is offline. It looks up in its own log what the server would order,
 //! and carries that out with the same checks as a signer with a network. Custodians see each
 //! payment, and can refuse it.
 
@@ -13,7 +13,7 @@ use strongroom_domain::{
     granted_call,
     policy::Label,
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
-    signer::Visited,
+    signer::OfflineSessionCompleted,
     statement,
     transfer::{Attempts, BatchWithdrawal, ReturnPurpose, Transfer, TransferRequest},
 };
@@ -22,8 +22,8 @@ use thiserror::Error;
 
 use super::{Signer, SignerRequestError, refuse};
 use crate::{
-    signing_history::FinishedVisit,
-    visit::{
+    signing_history::FinishedOfflineSession,
+    airgap::{
         changes::{ApprovalRules, changes},
         duties::duties,
         screen::Screen,
@@ -31,14 +31,14 @@ use crate::{
 };
 
 /// Who unlocked the signer.
-pub struct Visitors {
+pub struct SessionAttendees {
     pub custodians: BTreeSet<UserId>,
     /// The number on the sealed bag with the seed words.
     pub seal: Label,
 }
 
 #[derive(Debug, Error)]
-pub enum VisitError {
+pub enum OfflineSessionError {
     #[error(transparent)]
     Refused(#[from] Refusal),
     /// The signer can't work now, or its data is damaged.
@@ -48,7 +48,7 @@ pub enum VisitError {
     Console(#[from] io::Error),
 }
 
-impl From<SignerRequestError> for VisitError {
+impl From<SignerRequestError> for OfflineSessionError {
     fn from(error: SignerRequestError) -> Self {
         match error {
             SignerRequestError::Refused(refusal) => Self::Refused(refusal),
@@ -64,7 +64,7 @@ enum Decision {
     Sign,
     /// The answer is known without the key.
     Answer(Refusal),
-    /// Nothing is answered, so the next visit asks again.
+    /// Nothing is answered, so the next offline session asks again.
     Leave,
 }
 
@@ -80,71 +80,71 @@ impl Signer {
     }
 
     /// Looks something up in the log that this signer verified.
-    pub fn read<T>(&self, read: impl FnOnce(&State) -> T) -> Result<T, VisitError> {
+    pub fn read<T>(&self, read: impl FnOnce(&State) -> T) -> Result<T, OfflineSessionError> {
         Ok(read(self.follower().audited().map_err(SignerRequestError::from)?.state()))
     }
 
-    /// Describes what has changed since the last visit, and what is frozen. A visit that
+    /// Describes what has changed since the last offline session, and what is frozen. An offline session that
     /// nobody finished doesn't count, so the next one shows its changes again.
-    pub fn changes(&self) -> Result<Vec<String>, VisitError> {
-        let last = self.signing_history.last_visit();
-        let before = last.map(|visit| visit.rules).unwrap_or_default();
+    pub fn changes(&self) -> Result<Vec<String>, OfflineSessionError> {
+        let last = self.signing_history.last_offline_session();
+        let before = last.map(|offline_session| offline_session.rules).unwrap_or_default();
         self.read(|state| changes(&before, state))
     }
 
     /// Does everything that the log asks of this signer, and returns its signed answers. They are in
-    /// the journal first, so an older copy of the disk is noticed. If they get lost, the next visit
+    /// the journal first, so an older copy of the disk is noticed. If they get lost, the next offline session
     /// gives the same signatures again.
-    pub fn visit(
+    pub fn run_offline_session(
         &self,
-        visitors: Visitors,
+        attendees: SessionAttendees,
         screen: &mut Screen<'_>,
-    ) -> Result<Visited, VisitError> {
-        let number = self.next_visit(&visitors.custodians)?;
+    ) -> Result<OfflineSessionCompleted, OfflineSessionError> {
+        let number = self.next_offline_session(&attendees.custodians)?;
         let orders = self.read(|state| duties(state, self.id, self.now()))?;
         let mut orders = VecDeque::from(orders);
         let mut answers = Vec::new();
         while let Some(order) = orders.pop_front() {
-            let reply = self.carry_out_with_custodians(&order, &visitors.custodians, screen)?;
+            let reply = self.carry_out_with_custodians(&order, &attendees.custodians, screen)?;
             let Some(reply) = reply else { continue };
             if let (SignerRequest::SignAlone { transfer, .. }, SignerResponse::Refused(refusal)) =
                 (&order, &reply)
                 && refusal.rule == ErrorCode::CustodianRefused
             {
-                // Otherwise the transfer could only end after another visit.
+                // Otherwise the transfer could only end after another offline session.
                 orders.push_front(SignerRequest::Abstain { transfer: *transfer });
             }
             answers.push((order, reply));
         }
-        // The entries must be on disk before the signed visit names the last of them.
+        // The entries must be on disk before the signed offline session names the last of them.
         let head = self.follower_mut().commit().map_err(SignerRequestError::from)?;
         let log =
             self.read(|state| state.governance.in_force().map(|governance| governance.log))??;
-        let Visitors { custodians, seal } = visitors;
+        let SessionAttendees { custodians, seal } = attendees;
         let signer = self.id;
         let at = self.now();
         let running = self.running();
         let signature = Bytes::default();
-        let mut visited =
-            Visited { signer, number, head, at, custodians, seal, running, answers, signature };
-        let text = statement::visit(log, &visited);
-        visited.signature = self.identity.sign_text(&text);
-        let signature = visited.signature.clone();
+        let mut completed_session =
+            OfflineSessionCompleted { signer, number, head, at, custodians, seal, running, answers, signature };
+        let text = statement::offline_session(log, &completed_session);
+        completed_session.signature = self.identity.sign_text(&text);
+        let signature = completed_session.signature.clone();
         let rules = self.read(ApprovalRules::from_state)?;
-        let finished = FinishedVisit { number, at, signature, rules };
-        self.signing_history.finish_visit(finished).map_err(SignerRequestError::from)?;
-        Ok(visited)
+        let finished = FinishedOfflineSession { number, at, signature, rules };
+        self.signing_history.finish_offline_session(finished).map_err(SignerRequestError::from)?;
+        Ok(completed_session)
     }
 
     /// Checks who unlocked the signer, its clock, how old its log is, and that its disk is not an
-    /// older copy. Returns the visit's number.
-    fn next_visit(&self, custodians: &BTreeSet<UserId>) -> Result<u32, SignerRequestError> {
+    /// older copy. Returns the offline session's number.
+    fn next_offline_session(&self, custodians: &BTreeSet<UserId>) -> Result<u32, SignerRequestError> {
         let now = self.now();
-        let before = self.signing_history.last_visit();
+        let before = self.signing_history.last_offline_session();
         // Other times in the journal may come from a date that custodians mistyped. Cosignatures are
-        // never recent by such a date, so no visit was finished with it.
+        // never recent by such a date, so no offline session was finished with it.
         if let Some(before) = before.as_ref().filter(|before| now < before.at) {
-            let reason = format!("it can't be {now}, because the last visit was at {}", before.at);
+            let reason = format!("it can't be {now}, because the last offline session was at {}", before.at);
             return refuse(ErrorCode::SignerClock, reason);
         }
         let follower = self.follower();
@@ -152,38 +152,38 @@ impl Signer {
         let governance = state.governance.in_force()?;
         if !governance.is_offline(self.id) {
             let reason = "the governance configuration in this log doesn't list this signer as an offline one";
-            return refuse(ErrorCode::VisitInvalid, reason);
+            return refuse(ErrorCode::OfflineSessionInvalid, reason);
         }
         for custodian in custodians {
             governance.may(*custodian, &[Role::KeyCustodian])?;
         }
         check_trusted(state, [&self.id])?;
         let signer = state.signers.get(&self.id);
-        let recorded = signer.and_then(|signer| signer.visit.as_ref());
+        let recorded = signer.and_then(|signer| signer.offline_session.as_ref());
         let is_pardoned = signer.is_some_and(|signer| signer.is_pardoned);
-        if let Some(visit) = recorded.filter(|_| !is_pardoned)
-            && !self.signing_history.has_visit(&visit.signature)
+        if let Some(offline_session) = recorded.filter(|_| !is_pardoned)
+            && !self.signing_history.has_offline_session(&offline_session.signature)
         {
             let reason = format!(
-                "the log has visit {} of {}, but this disk doesn't: it is an older copy. An officer \
+                "the log has offline session {} of {}, but this disk doesn't: it is an older copy. An officer \
                  must quarantine this signer, and a quorum can release it",
-                visit.number, visit.at
+                offline_session.number, offline_session.at
             );
-            return refuse(ErrorCode::VisitRollback, reason);
+            return refuse(ErrorCode::OfflineSessionRollback, reason);
         }
         // Every checkpoint has entry 1, and an overlap of 1 means more than half of the witnesses. So
         // this only demands that so many cosigned any checkpoint recently.
         follower.require_recently_cosigned(1, 1, now)?;
-        let recorded_number = recorded.map(|visit| visit.number);
-        let own_number = before.map(|visit| visit.number);
+        let recorded_number = recorded.map(|offline_session| offline_session.number);
+        let own_number = before.map(|offline_session| offline_session.number);
         Ok(recorded_number.max(own_number).unwrap_or_default().saturating_add(1))
     }
 
     /// Whether this disk knows all that the signer may have signed since then. The disk of an offline
-    /// signer that was made again, or an older copy, lacks earlier visits.
+    /// signer that was made again, or an older copy, lacks earlier offline sessions.
     pub(super) fn remembers(&self, state: &State, since: Option<Timestamp>) -> bool {
-        let last = state.signers.get(&self.id).and_then(|signer| signer.visit.as_ref());
-        last.is_none_or(|visit| self.signing_history.has_visit(&visit.signature))
+        let last = state.signers.get(&self.id).and_then(|signer| signer.offline_session.as_ref());
+        last.is_none_or(|offline_session| self.signing_history.has_offline_session(&offline_session.signature))
             && self
                 .signing_history
                 .knows_since()
@@ -191,13 +191,13 @@ impl Signer {
     }
 
     /// Carries out one order, and asks the custodians before a payment. Returns `None` if it is left
-    /// for another visit.
+    /// for another offline session.
     fn carry_out_with_custodians(
         &self,
         order: &SignerRequest,
         custodians: &BTreeSet<UserId>,
         screen: &mut Screen<'_>,
-    ) -> Result<Option<SignerResponse>, VisitError> {
+    ) -> Result<Option<SignerResponse>, OfflineSessionError> {
         if let SignerRequest::SignAlone { transfer, attempt } = *order {
             match self.ask_custodians(transfer, attempt, custodians, screen)? {
                 Decision::Sign => {}
@@ -218,7 +218,7 @@ impl Signer {
         attempt: u32,
         custodians: &BTreeSet<UserId>,
         screen: &mut Screen<'_>,
-    ) -> Result<Decision, VisitError> {
+    ) -> Result<Decision, OfflineSessionError> {
         let follower = self.follower();
         let state = follower.audited().map_err(SignerRequestError::from)?.state();
         let attempts = state.transfers.get(&transfer).and_then(Transfer::attempts);
@@ -237,7 +237,7 @@ impl Signer {
         loop {
             let answer = screen.ask(&format!(
                 "Type `{confirmation}` to sign, `no` and a reason to refuse, or only Enter to \
-                 leave it for another visit:"
+                 leave it for another offline session:"
             ))?;
             let reason = answer.strip_prefix("no ").map(str::trim);
             match (answer.as_str(), reason) {

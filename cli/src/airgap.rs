@@ -1,6 +1,6 @@
 //! Carries the log to air-gapped signers, on a medium or as QR codes, and their answers back.
 //!
-//! The medium has the same orders as a connected signer gets, one in each line: entries of the log, and after them each
+//! The medium has the same requests as a connected signer gets, one in each line: entries of the log, and after them each
 //! checkpoint that covers them. It ends with the last checkpoint, so newer entries have to wait for the next offline session.
 
 use std::{
@@ -182,7 +182,7 @@ impl<W: Write> Medium<W> {
         while let Some((_, checkpoint)) = self.due.pop_front_if(|(size, _)| *size <= self.position)
         {
             self.write_entries()?;
-            self.write_order(&SignerRequest::Checkpoint { checkpoint })?;
+            self.write_request(&SignerRequest::Checkpoint { checkpoint })?;
         }
         Ok(())
     }
@@ -193,12 +193,12 @@ impl<W: Write> Medium<W> {
         if entries.is_empty() {
             Ok(())
         } else {
-            self.write_order(&SignerRequest::Extend { entries, signed_head: None })
+            self.write_request(&SignerRequest::Extend { entries, signed_head: None })
         }
     }
 
-    fn write_order(&mut self, order: &SignerRequest) -> io::Result<()> {
-        serde_json::to_writer(&mut self.out, order)?;
+    fn write_request(&mut self, request: &SignerRequest) -> io::Result<()> {
+        serde_json::to_writer(&mut self.out, request)?;
         self.out.write_all(b"\n")
     }
 }
@@ -220,12 +220,12 @@ mod tests {
         }
         assert!(medium.due.is_empty());
         let lines = String::from_utf8(out).unwrap();
-        let orders = lines.lines().map(|line| serde_json::from_str::<SignerRequest>(line).unwrap());
-        let written = orders.map(|order| {
-            if let SignerRequest::Checkpoint { checkpoint } = order {
+        let requests = lines.lines().map(|line| serde_json::from_str::<SignerRequest>(line).unwrap());
+        let written = requests.map(|request| {
+            if let SignerRequest::Checkpoint { checkpoint } = request {
                 return checkpoint;
             }
-            let SignerRequest::Extend { entries, .. } = order else { panic!("{order:?}") };
+            let SignerRequest::Extend { entries, .. } = request else { panic!("{request:?}") };
             entries.into_iter().map(|entry| entry.entry).collect()
         });
         assert_eq!(written.collect::<Vec<String>>(), ["a", "34", "b", "5", "c"]);

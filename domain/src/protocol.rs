@@ -1,8 +1,8 @@
 //! The messages between the server and a signer. No message asks for a signature over bytes, a
-//! digest or a text: an order names a transfer or a key, and the signer finds everything else in
+//! digest or a text: a request names a transfer or a key, and the signer finds everything else in
 //! the log.
 //!
-//! The event `signer.offline-session-completed` contains orders and replies, so their stored form is frozen like that of events.
+//! The event `signer.offline-session-completed` contains requests and responses, so their stored form is frozen like that of events.
 
 use crate::{
     Bytes, Digest, Head, KeyId, LogId, Refusal, SignerId, Timestamp, TransferId,
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 /// What the server asks of a signer.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", tag = "order", deny_unknown_fields)]
+#[serde(rename_all = "kebab-case", tag = "request", deny_unknown_fields)]
 pub enum SignerRequest {
     /// Asks which signer this is, and how far it has read the log.
     Status,
@@ -65,7 +65,7 @@ pub enum SignerRequest {
         /// A signed note.
         checkpoint: String,
     },
-    /// Sends a checkpoint that more than half of the witnesses have cosigned. For each order that
+    /// Sends a checkpoint that more than half of the witnesses have cosigned. For each request that
     /// uses a key, the signer checks whether these are enough for that key, and recent enough.
     Checkpoint {
         /// A signed note.
@@ -153,7 +153,7 @@ pub struct PrivateMessage {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", tag = "reply", deny_unknown_fields)]
+#[serde(rename_all = "kebab-case", tag = "response", deny_unknown_fields)]
 pub enum SignerResponse {
     /// Answers [`SignerRequest::Status`] and [`SignerRequest::Extend`].
     Status {
@@ -215,7 +215,7 @@ pub enum SignerResponse {
         /// One line of a signed note, with its line feed.
         signature: String,
     },
-    /// `old` in the order is not the size that the signer cosigned last.
+    /// `old` in the request is not the size that the signer cosigned last.
     WitnessConflict {
         /// The size that it cosigned last.
         size: u64,
@@ -231,7 +231,7 @@ pub enum SignerResponse {
     Unavailable {
         reason: String,
     },
-    /// The signer's own data is damaged, or it saw the protocol abort. Don't repeat the order.
+    /// The signer's own data is damaged, or it saw the protocol abort. Don't repeat the request.
     Corrupt {
         reason: String,
         /// The signer that has provably cheated, if the protocol can tell.

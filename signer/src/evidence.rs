@@ -1,9 +1,9 @@
-//! Remembers which log entry each order relies on, such as the last one about a transfer. Enough
-//! witnesses must have cosigned it before the order is carried out, so that a compromised server can't
+//! Remembers which log entry each request relies on, such as the last one about a transfer. Enough
+//! witnesses must have cosigned it before the request is carried out, so that a compromised server can't
 //! invent it for this signer alone.
 //!
-//! Position 0 means that there is no such entry. Then the log's state has no reason for the order
-//! either, and `crate::order` refuses it.
+//! Position 0 means that there is no such entry. Then the log's state has no reason for the request
+//! either, and `crate::handlers` refuses it.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use strongroom_domain::{
     transfer::TransferEvent,
 };
 
-/// For each kind of order: the position of the entry that it relies on.
+/// For each kind of request: the position of the entry that it relies on.
 #[derive(Default, Serialize, Deserialize)]
 pub struct RequiredPositions {
     /// For each open transfer: its last attempt or other change.

@@ -349,7 +349,7 @@ impl Follower {
             .is_some_and(|rolled_back| rolled_back.rollback.from == self.head())
     }
 
-    /// The entries that each order relies on.
+    /// The entries that each request relies on.
     pub const fn evidence(&self) -> &RequiredPositions {
         &self.replayed.evidence
     }

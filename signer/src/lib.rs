@@ -37,7 +37,7 @@
 //!
 //! # Where to start
 //!
-//! - [`order`]: carries out the server's orders
+//! - [`handlers`]: carries out the server's requests
 //! - [`follower`]: reads and verifies the log
 //! - [`check`]: compares a transaction with what was approved
 //! - [`signing_history`]: remembers what may have been signed
@@ -60,7 +60,7 @@ pub mod identity;
 pub mod journal;
 pub mod log_copy;
 pub mod offline;
-pub mod order;
+pub mod handlers;
 pub mod own_address;
 pub mod pinned;
 pub mod rollback;

@@ -18,7 +18,7 @@ use strongroom_keystore::KeyStores;
 use strongroom_secrets::{LogOutput, Memory, harden, hardening, outlive_terminal};
 use strongroom_signer::{
     Failure,
-    order::{Signer, SignerParts},
+    handlers::{Signer, SignerParts},
     rollback,
     signing_history::SigningHistory,
     transport::{Limits, PinnedServers, Server},

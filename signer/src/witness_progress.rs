@@ -1,5 +1,5 @@
 //! Remembers which witnesses cosigned which part of the log, and when. Before a key is used, enough
-//! witnesses must have cosigned the entries that the order relies on. Otherwise a compromised server could
+//! witnesses must have cosigned the entries that the request relies on. Otherwise a compromised server could
 //! show this signer a log that nobody else sees, or hide the newest entries from it.
 
 use std::{collections::BTreeMap, ops::RangeInclusive};

@@ -44,7 +44,7 @@ use strongroom_signer::{
     identity::Identity,
     journal::Journal,
     log_copy::LogCopy,
-    order::{Signer, SignerParts},
+    handlers::{Signer, SignerParts},
     snapshot,
     airgap::medium,
 };

@@ -185,7 +185,7 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
             "signer/src/console/",
             "signer/src/cosigner.rs",
             "signer/src/offline/",
-            "signer/src/order/multisig.rs",
+            "signer/src/handlers/multisig.rs",
         ],
     ),
     ("what other software has below a seed (BIP 32 to 86)", &["chains/src/hd/"]),

@@ -7,7 +7,7 @@
 
 use super::{
     Ceremonies, Step,
-    next::{Stop, by_receiver, more_severe, stop_after_reply},
+    next::{Stop, by_receiver, more_severe, stop_after_response},
 };
 use crate::{
     CommandError, Request,
@@ -73,35 +73,35 @@ impl Ceremonies {
         self.record(Command::FailCeremony { key, reason }, Actor::Worker).await
     }
 
-    /// Sends an order to a signer. Before that, waits until the signer has read the whole log and until
+    /// Sends a request to a signer. Before that, waits until the signer has read the whole log and until
     /// as many witnesses as the key needs have cosigned it, because the log contains the broadcasts of
     /// earlier rounds.
     async fn ask(
         &self,
         key: KeyId,
         signer: SignerId,
-        order: SignerRequest,
+        request: SignerRequest,
     ) -> Result<SignerResponse, Stop> {
         if self.bus.read(|state| state.keys.get(&key).and_then(Key::plan).is_none()) {
             return Err(Stop::Wait("the key's ceremony is over".to_owned()));
         }
         let at_least = self.checkpoints.wait_for_witnessed_head(key).await;
         let at_least = at_least.map_err(|error| Stop::Wait(error.to_string()))?;
-        self.signers.order(signer, &order, at_least).await.map_err(|error| {
+        self.signers.request(signer, &request, at_least).await.map_err(|error| {
             let is_malformed = matches!(error, SignerCallError::Malformed { .. });
             if is_malformed { Stop::fail(error.to_string()) } else { Stop::Wait(error.to_string()) }
         })
     }
 
     /// Lets one signer generate the key, or confirm its copy.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the last arm handles all other replies")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the last arm handles all other responses")]
     async fn run_alone(&self, key: KeyId, signer: SignerId) -> Result<(), Stop> {
         match self.ask(key, signer, SignerRequest::BeginCeremony { key }).await? {
             SignerResponse::Confirmed { confirmed } => {
                 let actor = Actor::Signer(confirmed.signer);
                 self.record(Command::ConfirmKey { key, confirmed }, actor).await
             }
-            other => Err(stop_after_reply(signer, other)),
+            other => Err(stop_after_response(signer, other)),
         }
     }
 
@@ -128,21 +128,21 @@ impl Ceremonies {
         mut private_messages: PrivateMessages,
     ) -> Result<PrivateMessages, Stop> {
         let requests = signers.iter().map(|signer| {
-            let order = SignerRequest::Step {
+            let request = SignerRequest::Step {
                 work: shares.work,
                 session: Bytes::default(),
                 round,
                 broadcasts: Vec::new(),
                 private_messages: private_messages.remove(signer).unwrap_or_default(),
             };
-            self.ask(shares.key, *signer, order)
+            self.ask(shares.key, *signer, request)
         });
         let answers = join_all(requests).await;
         let mut messages_by_sender = BTreeMap::new();
         let mut stop: Option<Stop> = None;
         for (signer, answer) in signers.iter().copied().zip(answers) {
             let recorded = match answer {
-                Ok(reply) => self.record_reply(shares, signer, round, reply).await,
+                Ok(response) => self.record_response(shares, signer, round, response).await,
                 Err(unanswered) => Err(unanswered),
             };
             match recorded {
@@ -158,16 +158,16 @@ impl Ceremonies {
     }
 
     /// Records a signer's answer. Returns its encrypted messages, or `None` if it has finished.
-    async fn record_reply(
+    async fn record_response(
         &self,
         shares: NewShares,
         signer: SignerId,
         round: u16,
-        reply: SignerResponse,
+        response: SignerResponse,
     ) -> Result<Option<Vec<PrivateMessage>>, Stop> {
         let NewShares { key, epoch, work } = shares;
         let actor = Actor::Signer(signer);
-        let confirm = match (work, reply) {
+        let confirm = match (work, response) {
             (_, SignerResponse::Stepped { message: package, private_messages }) => {
                 // Some rounds have only encrypted messages.
                 if !package.as_slice().is_empty() {
@@ -192,7 +192,7 @@ impl Ceremonies {
             {
                 return Err(Stop::Wait(format!("signer {signer}: {refusal}")));
             }
-            (_, other) => return Err(stop_after_reply(signer, other)),
+            (_, other) => return Err(stop_after_response(signer, other)),
         };
         tracing::info!(%key, epoch, %signer, "a participant has its part of the key");
         self.record(confirm, actor).await?;

@@ -1,6 +1,6 @@
-//! Decides what comes next in a ceremony, from the log's state and the signers' replies. The server waits for what ends
+//! Decides what comes next in a ceremony, from the log's state and the signers' responses. The server waits for what ends
 //! by itself, such as a signer that lags behind. If a restarted signer has lost its part of the protocol's state, a
-//! change of shares begins again, and the ceremony of a new key fails. Any other unexpected reply fails both.
+//! change of shares begins again, and the ceremony of a new key fails. Any other unexpected response fails both.
 
 use crate::{signers::wants_checkpoint, worker::StepError};
 use std::collections::BTreeMap;
@@ -86,10 +86,10 @@ pub(super) fn more_severe(first: Option<Stop>, second: Stop) -> Stop {
     }
 }
 
-/// Decides how the ceremony goes on after a reply that is not the expected one.
-#[expect(clippy::wildcard_enum_match_arm, reason = "no other reply fits the order")]
-pub(super) fn stop_after_reply(signer: SignerId, reply: SignerResponse) -> Stop {
-    match reply {
+/// Decides how the ceremony goes on after a response that is not the expected one.
+#[expect(clippy::wildcard_enum_match_arm, reason = "no other response fits the request")]
+pub(super) fn stop_after_response(signer: SignerId, response: SignerResponse) -> Stop {
+    match response {
         SignerResponse::Refused(refusal) => {
             let reason = format!("signer {signer}: {refusal}");
             if ends_by_itself(refusal.rule) {
@@ -104,7 +104,7 @@ pub(super) fn stop_after_reply(signer: SignerId, reply: SignerResponse) -> Stop 
         SignerResponse::Corrupt { reason, culprit } => {
             Stop::Fail { reason: format!("signer {signer}: {reason}"), culprit }
         }
-        _ => Stop::fail(format!("signer {signer} sent a reply that doesn't fit the order")),
+        _ => Stop::fail(format!("signer {signer} sent a response that doesn't fit the request")),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Publishes checkpoints of the log. The server signs the tree's head and asks all witnesses to
 //! cosign it. A checkpoint counts once more than half of the witnesses have cosigned it. Signers use no
 //! key without such checkpoints. Each key requires its own number of recent cosignatures, so the server
-//! asks again if an order needs newer ones. If witnesses don't respond, the rest of the server
+//! asks again if a request needs newer ones. If witnesses don't respond, the rest of the server
 //! continues.
 //!
 //! Outsiders get a checkpoint (in receipts, tiles and `/checkpoint`) only after it was written to disk, where
@@ -125,8 +125,8 @@ impl Checkpoints {
         Self(shared)
     }
 
-    /// Waits until signers would carry out an order that depends on the entry. So enough witnesses
-    /// must have cosigned it, and recently enough to leave time for the order. `common_witnesses` is the number
+    /// Waits until signers would carry out a request that depends on the entry. So enough witnesses
+    /// must have cosigned it, and recently enough to leave time for the request. `common_witnesses` is the number
     /// of witnesses that any two checkpoints must have in common, so that two histories of the log can't both have
     /// enough cosignatures unless so many witnesses cheat. `State::overlap` returns it for a key, and without a key
     /// it is 1. If needed, a round begins at once, which all waiting callers share.
@@ -146,7 +146,7 @@ impl Checkpoints {
         let (needed, max_age_s) =
             requirements.map_err(|reason| NotWitnessed { position, reason })?;
         let now_s = shared.bus.now().micros() / 1_000_000;
-        // Signers refuse older cosignatures than `max_age_s`. Half of that is left for the order.
+        // Signers refuse older cosignatures than `max_age_s`. Half of that is left for the request.
         let since = now_s.saturating_sub(max_age_s / 2);
         let _waiting = Waiting::one(&shared.waiting_callers);
         let is_enough = |newest: &NewestCheckpoints| newest.cosigners(position, since) >= needed;
@@ -158,7 +158,7 @@ impl Checkpoints {
         Err(shared.not_witnessed(position, reason))
     }
 
-    /// Waits until signers would use the key for an order that depends on the entry.
+    /// Waits until signers would use the key for a request that depends on the entry.
     pub(crate) async fn wait_for_witnesses(
         &self,
         key: KeyId,

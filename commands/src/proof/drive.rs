@@ -194,14 +194,14 @@ impl Proofs {
         work: SessionPurpose,
         at_least: u64,
     ) -> Result<Bytes, String> {
-        let order = SignerRequest::Step {
+        let request = SignerRequest::Step {
             work,
             session: Bytes(Uuid::new_v4().as_bytes().to_vec()),
             round: 1,
             broadcasts: Vec::new(),
             private_messages: Vec::new(),
         };
-        match self.signers.order(signer, &order, at_least).await {
+        match self.signers.request(signer, &request, at_least).await {
             Ok(SignerResponse::Signatures { signatures }) => {
                 signatures.into_iter().next().ok_or_else(|| "no signature came back".to_owned())
             }

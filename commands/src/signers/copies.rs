@@ -92,7 +92,7 @@ impl SignerCopies {
                 Ok(SignerResponse::Status { signed_head, .. }) => {
                     return signed_head.map(|head| SignerClaim { signer, signed: head });
                 }
-                Ok(_) => "it sent a reply that doesn't fit the order".to_owned(),
+                Ok(_) => "it sent a response that doesn't fit the request".to_owned(),
                 Err(reason) => reason,
             };
             if reason != last_reason {

@@ -1,9 +1,9 @@
-//! The errors if a signer gives no answer to an order. A signer's refusal is an answer, never an error.
+//! The errors if a signer gives no answer to a request. A signer's refusal is an answer, never an error.
 
 use strongroom_domain::SignerId;
 
-/// The reason why an order has no answer. If the signer was asked, it may have carried out the order. So the
-/// caller must repeat the order, or continue without this signer.
+/// The reason why a request has no answer. If the signer was asked, it may have carried out the request. So the
+/// caller must repeat the request, or continue without this signer.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum SignerCallError {
     /// Nobody configured an address for the signer, so it was not asked.
@@ -12,7 +12,7 @@ pub enum SignerCallError {
     /// The signer could not be reached, or has not read the log far enough yet. It was not asked.
     #[error("signer {signer} is not reachable: {reason}")]
     Unreachable { signer: SignerId, reason: String },
-    /// The signer is air-gapped, and its last offline session brought no answer to this order.
+    /// The signer is air-gapped, and its last offline session brought no answer to this request.
     #[error("offline signer {signer} must be visited: {reason}")]
     NeedsOfflineSession { signer: SignerId, reason: String },
     /// The signer was asked, and the answer did not arrive.

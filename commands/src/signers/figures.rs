@@ -1,4 +1,4 @@
-//! Figures about signers for monitoring: what they say about themselves, and how long their orders took. All of it
+//! Figures about signers for monitoring: what they say about themselves, and how long their requests took. All of it
 //! is only in memory, and no decision in the log depends on it.
 
 use super::{Signers, peer::SignerConnection};
@@ -13,8 +13,8 @@ use strongroom_domain::{
 };
 
 const MAX_VERSION_CHARS: usize = 40;
-/// The number of orders that are remembered. They take about 1 MB.
-const MAX_RECENT_ORDERS: usize = 10_000;
+/// The number of requests that are remembered. They take about 1 MB.
+const MAX_RECENT_REQUESTS: usize = 10_000;
 
 /// A signer's own report on its host. Nothing proves it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -35,9 +35,9 @@ impl SignerStats {
     }
 }
 
-/// An order to sign for a transfer, from when it was sent until it was answered or given up.
+/// A request to sign for a transfer, from when it was sent until it was answered or given up.
 #[derive(Clone, Copy, Debug)]
-pub struct TimedOrder {
+pub struct TimedRequest {
     pub transfer: TransferId,
     pub signer: SignerId,
     /// `None` if the signer signs alone.
@@ -47,8 +47,8 @@ pub struct TimedOrder {
 }
 
 impl Signers {
-    fn recent_orders(&self) -> MutexGuard<'_, VecDeque<TimedOrder>> {
-        self.0.recent_orders.lock().unwrap_or_else(PoisonError::into_inner)
+    fn recent_requests(&self) -> MutexGuard<'_, VecDeque<TimedRequest>> {
+        self.0.recent_requests.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the figures of the signers that are connected.
@@ -86,32 +86,32 @@ impl Signers {
         })
     }
 
-    /// Returns the orders to sign for this transfer that the server still remembers.
-    pub fn timed_orders(&self, transfer: TransferId) -> Vec<TimedOrder> {
-        let orders = self.recent_orders();
-        orders.iter().filter(|order| order.transfer == transfer).copied().collect()
+    /// Returns the requests to sign for this transfer that the server still remembers.
+    pub fn timed_requests(&self, transfer: TransferId) -> Vec<TimedRequest> {
+        let requests = self.recent_requests();
+        requests.iter().filter(|request| request.transfer == transfer).copied().collect()
     }
 
-    /// Remembers an order that has just ended, if it asks to sign for a transfer.
-    pub(super) fn remember_order(&self, signer: SignerId, order: &SignerRequest, began: Timestamp) {
-        let (transfer, round) = if let SignerRequest::SignAlone { transfer, .. } = order {
+    /// Remembers a request that has just ended, if it asks to sign for a transfer.
+    pub(super) fn remember_request(&self, signer: SignerId, request: &SignerRequest, began: Timestamp) {
+        let (transfer, round) = if let SignerRequest::SignAlone { transfer, .. } = request {
             (*transfer, None)
         } else if let SignerRequest::Step {
             work: SessionPurpose::Attempt { transfer, .. },
             round,
             ..
-        } = order
+        } = request
         {
             (*transfer, Some(*round))
         } else {
             return;
         };
         let ended = self.0.clock.now();
-        let mut orders = self.recent_orders();
-        if orders.len() >= MAX_RECENT_ORDERS {
-            orders.pop_front();
+        let mut requests = self.recent_requests();
+        if requests.len() >= MAX_RECENT_REQUESTS {
+            requests.pop_front();
         }
-        orders.push_back(TimedOrder { transfer, signer, round, began, ended });
+        requests.push_back(TimedRequest { transfer, signer, round, began, ended });
     }
 }
 

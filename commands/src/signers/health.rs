@@ -190,9 +190,9 @@ impl Signers {
             return Ok(Next::Done);
         };
         // The signer has confirmed the key, so it has read the entries about it.
-        match self.order(signer, &SignerRequest::Probe { key }, 0).await {
+        match self.request(signer, &SignerRequest::Probe { key }, 0).await {
             Ok(SignerResponse::Usable) => {}
-            // The signer will never use the key again. The next order for a signature shows why.
+            // The signer will never use the key again. The next request for a signature shows why.
             Ok(SignerResponse::Refused(refusal))
                 if matches!(refusal.rule, ErrorCode::SignerNotInSet | ErrorCode::KeyState) => {}
             _ => return Err(StepError::Unavailable(reason)),

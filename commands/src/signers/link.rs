@@ -29,7 +29,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The connection is closed if the signer owes an answer and sends nothing for so long.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Why there is no answer. The signer may have executed the order, unless it was `Unsendable`.
+/// Why there is no answer. The signer may have executed the request, unless it was `Unsendable`.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub(super) enum LinkError {
     #[error("the connection is over: {0}")]
@@ -38,7 +38,7 @@ pub(super) enum LinkError {
     Late,
     #[error("an answer that can't be read: {0}")]
     Malformed(String),
-    /// The order is too long, which is a bug.
+    /// The request is too long, which is a bug.
     #[error("{0}")]
     Unsendable(String),
 }
@@ -84,10 +84,10 @@ impl Link {
         Self { next: AtomicU64::new(1), outgoing, shared, tasks, figures: Mutex::default() }
     }
 
-    /// Sends an order and waits for the answer.
-    pub(super) async fn request(&self, order: &SignerRequest) -> Result<SignerResponse, LinkError> {
+    /// Sends a request and waits for the answer.
+    pub(super) async fn request(&self, signer_request: &SignerRequest) -> Result<SignerResponse, LinkError> {
         let unsendable = |error: String| LinkError::Unsendable(error);
-        let body = serde_json::to_vec(order).map_err(|error| unsendable(error.to_string()))?;
+        let body = serde_json::to_vec(signer_request).map_err(|error| unsendable(error.to_string()))?;
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let frame = encode(id, &body).map_err(|error| unsendable(error.to_string()))?;
         let (answer, answered) = oneshot::channel();
@@ -103,14 +103,14 @@ impl Link {
             answered.await.map_err(|_over| self.closed_error())
         };
         let body = timeout(ANSWER_TIMEOUT, request).await.map_err(|_late| LinkError::Late)??;
-        let reply = serde_json::from_slice(&body);
-        let reply: SignerResponse =
-            reply.map_err(|error| LinkError::Malformed(error.to_string()))?;
-        if let SignerResponse::Status { version, protocol_version, free_bytes, .. } = &reply {
+        let response = serde_json::from_slice(&body);
+        let response: SignerResponse =
+            response.map_err(|error| LinkError::Malformed(error.to_string()))?;
+        if let SignerResponse::Status { version, protocol_version, free_bytes, .. } = &response {
             let figures = SignerStats::new(version, *protocol_version, *free_bytes);
             *self.figures.lock().unwrap_or_else(PoisonError::into_inner) = Some(figures);
         }
-        Ok(reply)
+        Ok(response)
     }
 
     pub(super) fn figures(&self) -> Option<SignerStats> {

@@ -1,4 +1,4 @@
-//! Connects to the signers. The server pushes the log to each of them, and sends an order only once
+//! Connects to the signers. The server pushes the log to each of them, and sends a request only once
 //! the signer has read far enough. It compares the head that a signer reports with its own log.
 
 mod copies;
@@ -16,7 +16,7 @@ mod witness;
 
 pub use copies::{HeadSigner, SignerClaim, SignerCopies};
 pub use error::SignerCallError;
-pub use figures::{SignerStats, TimedOrder};
+pub use figures::{SignerStats, TimedRequest};
 pub use health::SignerHealth;
 pub use turns::SignerSelection;
 
@@ -56,15 +56,15 @@ struct Inner {
     clock: LogClock,
     peers: BTreeMap<SignerId, Arc<Peer>>,
     board: CheckpointCache,
-    /// Changes whenever orders may succeed or fail that didn't before, such as when a signer connects. Wakes jobs.
+    /// Changes whenever requests may succeed or fail that didn't before, such as when a signer connects. Wakes jobs.
     changed: Arc<watch::Sender<u64>>,
-    /// The signers that can't use a key, and why. After a restart all count as working until an order fails.
+    /// The signers that can't use a key, and why. After a restart all count as working until a request fails.
     unusable_keys: Mutex<BTreeMap<(SignerId, KeyId), String>>,
     /// The offline signers from which the server needs an answer that their last offline session didn't bring, with the number of
     /// that offline session. After the next offline session the number is outdated.
     awaited: Mutex<BTreeMap<SignerId, u32>>,
-    /// The last orders to sign for transfers, the oldest first.
-    recent_orders: Mutex<VecDeque<TimedOrder>>,
+    /// The last requests to sign for transfers, the oldest first.
+    recent_requests: Mutex<VecDeque<TimedRequest>>,
     /// Decides for each key which participants sign next.
     turns: Mutex<BTreeMap<KeyId, SignerSelection>>,
     _tasks: JoinSet<()>,
@@ -99,7 +99,7 @@ impl Signers {
             changed,
             unusable_keys: Mutex::default(),
             awaited: Mutex::default(),
-            recent_orders: Mutex::default(),
+            recent_requests: Mutex::default(),
             turns: Mutex::default(),
             _tasks: tasks,
         }))
@@ -144,39 +144,39 @@ impl Signers {
         peers.filter_map(witness).collect()
     }
 
-    /// Sends an order and waits for the answer. Before that, waits until the signer has verified the log up to
-    /// `at_least`, the entry that the order depends on, and has seen the newest checkpoints. If the signer wants
-    /// more or newer cosignatures, get them from [`crate::checkpoints::Checkpoints`] and repeat the order. An
+    /// Sends a request and waits for the answer. Before that, waits until the signer has verified the log up to
+    /// `at_least`, the entry that the request depends on, and has seen the newest checkpoints. If the signer wants
+    /// more or newer cosignatures, get them from [`crate::checkpoints::Checkpoints`] and repeat the request. An
     /// offline signer is not asked: its last offline session must have the answer.
-    pub async fn order(
+    pub async fn request(
         &self,
         signer: SignerId,
-        order: &SignerRequest,
+        request: &SignerRequest,
         at_least: u64,
     ) -> Result<SignerResponse, SignerCallError> {
-        if let Some(answer) = self.answer_from_offline_session(signer, order) {
+        if let Some(answer) = self.answer_from_offline_session(signer, request) {
             return answer;
         }
         let peer = self.0.peers.get(&signer).ok_or(SignerCallError::Unknown { signer })?;
         let needed = Needed { read: at_least, seen_checkpoint: self.0.board.last() };
         let link = peer.ready(needed).await?;
         let began = self.0.clock.now();
-        let reply = link.request(order).await;
-        self.remember_order(signer, order, began);
-        let reply = reply.map_err(|error| match error {
+        let response = link.request(request).await;
+        self.remember_request(signer, request, began);
+        let response = response.map_err(|error| match error {
             LinkError::Closed(reason) => SignerCallError::Lost { signer, reason },
             LinkError::Late => SignerCallError::Lost { signer, reason: error.to_string() },
             LinkError::Unsendable(reason) => SignerCallError::Unreachable { signer, reason },
             LinkError::Malformed(reason) => SignerCallError::Malformed { signer, reason },
         })?;
-        if matches!(&reply, SignerResponse::Refused(refusal) if wants_checkpoint(refusal.rule)) {
+        if matches!(&response, SignerResponse::Refused(refusal) if wants_checkpoint(refusal.rule)) {
             self.0.board.outdated(needed.seen_checkpoint);
         }
-        Ok(reply)
+        Ok(response)
     }
 }
 
-/// Whether a signer may accept the same order later. It is behind the log, has restarted or wants a
+/// Whether a signer may accept the same request later. It is behind the log, has restarted or wants a
 /// newer checkpoint, or its state is newer than the server's.
 pub(crate) const fn is_temporary(rule: ErrorCode) -> bool {
     wants_checkpoint(rule)
@@ -200,7 +200,7 @@ pub(crate) const fn is_temporary(rule: ErrorCode) -> bool {
         )
 }
 
-/// Whether a signer refuses only because it needs more or newer cosignatures. Then the same order
+/// Whether a signer refuses only because it needs more or newer cosignatures. Then the same request
 /// can be repeated.
 pub(crate) const fn wants_checkpoint(rule: ErrorCode) -> bool {
     matches!(rule, ErrorCode::SignerNotWitnessed | ErrorCode::SignerCheckpointStale)

@@ -36,20 +36,20 @@ impl Signers {
     pub(super) fn answer_from_offline_session(
         &self,
         signer: SignerId,
-        order: &SignerRequest,
+        request: &SignerRequest,
     ) -> Option<Result<SignerResponse, SignerCallError>> {
-        let (number, reply) = self.0.bus.read(|state| {
+        let (number, response) = self.0.bus.read(|state| {
             let governance = state.governance.in_force().ok();
             governance.filter(|governance| governance.is_offline(signer))?;
             let offline_session = last_offline_session(state, signer);
-            let reply = offline_session.and_then(|offline_session| offline_session.answer(order)).cloned();
-            Some((offline_session.map_or(0, |offline_session| offline_session.number), reply))
+            let response = offline_session.and_then(|offline_session| offline_session.answer(request)).cloned();
+            Some((offline_session.map_or(0, |offline_session| offline_session.number), response))
         })?;
-        let reason = match reply {
+        let reason = match response {
             Some(SignerResponse::Refused(refusal)) if is_temporary(refusal.rule) => {
                 refusal.to_string()
             }
-            Some(reply) => return Some(Ok(reply)),
+            Some(response) => return Some(Ok(response)),
             None => "it has not been asked yet".to_owned(),
         };
         self.awaited().insert(signer, number);

@@ -16,9 +16,9 @@ use tokio_rustls::TlsConnector;
 
 /// The time limit for connecting and the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long an order waits for a signer that is not connected.
+/// How long a request waits for a signer that is not connected.
 const RECONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long an order waits until a connected signer has read the log.
+/// How long a request waits until a connected signer has read the log.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone)]
@@ -28,7 +28,7 @@ pub(super) enum SignerConnection {
         /// What a human has to do, if the signer doesn't come back by itself.
         action: Option<&'static str>,
     },
-    /// The signer has another log, or refuses ours. It gets no orders.
+    /// The signer has another log, or refuses ours. It gets no requests.
     OtherLog { reason: String },
     Connected {
         link: Arc<Link>,
@@ -39,7 +39,7 @@ pub(super) enum SignerConnection {
     },
 }
 
-/// How far a signer must have read before it gets an order.
+/// How far a signer must have read before it gets a request.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Needed {
     /// The signer must have verified the log up to this entry.

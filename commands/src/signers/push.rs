@@ -2,7 +2,7 @@
 //! gets none.
 //!
 //! Each message costs a signature and its check, however many entries it has. So while the log is busy, entries gather
-//! for up to a tenth of a second, unless an order or a checkpoint needs them.
+//! for up to a tenth of a second, unless a request or a checkpoint needs them.
 
 use super::{
     copies::{HeadSigner, sign_head},
@@ -181,7 +181,7 @@ impl Conversation<'_> {
             }
             self.send_checkpoints(head).await?;
             tokio::select! {
-                // Orders wait for the unsent checkpoints, and these wait for their entries.
+                // Requests wait for the unsent checkpoints, and these wait for their entries.
                 batch = entries.next_batch(), if gathering_end.is_none() || !self.unsent.is_empty() => {
                     let batch = match batch {
                         // Meanwhile the signer stays connected.
@@ -275,8 +275,8 @@ impl Conversation<'_> {
     /// Sends a checkpoint. Returns whether the signer accepts it. If not, the session continues:
     /// the signer reads and cosigns, but uses no key.
     async fn send_checkpoint(&self, checkpoint: &CosignedCheckpoint) -> Result<bool, SessionEnd> {
-        let order = SignerRequest::Checkpoint { checkpoint: checkpoint.text.clone() };
-        match self.link.request(&order).await {
+        let request = SignerRequest::Checkpoint { checkpoint: checkpoint.text.clone() };
+        match self.link.request(&request).await {
             Ok(SignerResponse::Witnessed { .. }) => Ok(true),
             Ok(SignerResponse::Refused(refusal)) if has_other_log(refusal.rule) => {
                 Err(SessionEnd::OtherLog(refusal.to_string()))
@@ -407,10 +407,10 @@ fn entry(record: &Record) -> Result<LogEntry, SessionEnd> {
     Ok(LogEntry { entry: text(&record.bytes)?, payload: text(&record.payload)? })
 }
 
-/// Returns how the session ends after a reply that isn't the expected one.
-#[expect(clippy::wildcard_enum_match_arm, reason = "no other reply fits the order")]
-fn unexpected(reply: &SignerResponse) -> SessionEnd {
-    match reply {
+/// Returns how the session ends after a response that isn't the expected one.
+#[expect(clippy::wildcard_enum_match_arm, reason = "no other response fits the request")]
+fn unexpected(response: &SignerResponse) -> SessionEnd {
+    match response {
         // The signer was restarted meanwhile, and needs earlier entries again.
         SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerLogBehind => {
             SessionEnd::Lost(refusal.to_string())
@@ -436,7 +436,7 @@ fn unexpected(reply: &SignerResponse) -> SessionEnd {
             reason: format!("corrupt: {reason}"),
             action: "repair what the signer says, then restart it (docs/operate/problems.md)",
         },
-        _ => SessionEnd::Lost("it sent a reply that doesn't fit the order".to_owned()),
+        _ => SessionEnd::Lost("it sent a response that doesn't fit the request".to_owned()),
     }
 }
 

@@ -50,7 +50,7 @@ pub(crate) fn describe_failure(signer: SignerId, answer: SessionFailure) -> Stri
         Ok(SignerResponse::Unavailable { reason } | SignerResponse::Corrupt { reason, .. }) => {
             reason
         }
-        Ok(_) => "it sent a reply that doesn't fit the order".to_owned(),
+        Ok(_) => "it sent a response that doesn't fit the request".to_owned(),
     };
     format!("signer {signer}: {reason}")
 }
@@ -126,14 +126,14 @@ impl SigningSession<'_> {
         mut previous: RoundMessages,
     ) -> Result<RoundMessages, SessionError> {
         let requests = self.signers.iter().map(|signer| {
-            let order = SignerRequest::Step {
+            let request = SignerRequest::Step {
                 work: self.work,
                 session: session.clone(),
                 round,
                 broadcasts: previous.broadcasts.clone(),
                 private_messages: previous.private_messages.remove(signer).unwrap_or_default(),
             };
-            async move { (*signer, signers.order(*signer, &order, self.at_least).await) }
+            async move { (*signer, signers.request(*signer, &request, self.at_least).await) }
         });
         let answers = join_all(requests.collect::<Vec<_>>()).await;
         let mut next = RoundMessages { broadcasts: Vec::new(), private_messages: BTreeMap::new() };

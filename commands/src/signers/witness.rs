@@ -29,20 +29,20 @@ impl SignerWitness {
             }
             Err(error) => return CosignOutcome::Unavailable(error.to_string()),
         };
-        let order = SignerRequest::Cosign {
+        let request = SignerRequest::Cosign {
             old: submission.old,
             proof: submission.proof.clone(),
             checkpoint: submission.checkpoint.clone(),
         };
-        match link.request(&order).await {
-            Ok(reply) => self.judge(reply),
+        match link.request(&request).await {
+            Ok(response) => self.judge(response),
             Err(error) => CosignOutcome::Unavailable(error.to_string()),
         }
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "no other reply fits the order")]
-    fn judge(&self, reply: SignerResponse) -> CosignOutcome {
-        match reply {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "no other response fits the request")]
+    fn judge(&self, response: SignerResponse) -> CosignOutcome {
+        match response {
             SignerResponse::Cosigned { signature } => CosignOutcome::Cosigned(signature),
             SignerResponse::WitnessConflict { size } => CosignOutcome::Conflict { size },
             SignerResponse::Refused(refusal) if has_other_log(refusal.rule) => {
@@ -55,7 +55,7 @@ impl SignerWitness {
             SignerResponse::Corrupt { reason, .. } => {
                 CosignOutcome::Refused(format!("corrupt: {reason}"))
             }
-            _ => CosignOutcome::Refused("it sent a reply that doesn't fit the order".to_owned()),
+            _ => CosignOutcome::Refused("it sent a response that doesn't fit the request".to_owned()),
         }
     }
 }

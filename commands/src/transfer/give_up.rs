@@ -138,9 +138,9 @@ impl Transfers {
         signer: SignerId,
         position: u64,
     ) -> Result<Abstention, Missing> {
-        let reply =
-            self.signers.order(signer, &SignerRequest::Abstain { transfer }, position).await;
-        if let Ok(SignerResponse::Abstained { signature }) = &reply {
+        let response =
+            self.signers.request(signer, &SignerRequest::Abstain { transfer }, position).await;
+        if let Ok(SignerResponse::Abstained { signature }) = &response {
             let abstention = Abstention { signer, signature: signature.clone() };
             let is_valid = self.bus.read(|state| {
                 state.governance.in_force().is_ok_and(|governance| {
@@ -155,9 +155,9 @@ impl Transfers {
                 return Ok(abstention);
             }
         }
-        tracing::info!(%transfer, %signer, ?reply, "a signer did not abstain");
+        tracing::info!(%transfer, %signer, ?response, "a signer did not abstain");
         let has_signed = matches!(
-            &reply,
+            &response,
             Ok(SignerResponse::Refused(Refusal { rule: ErrorCode::SignerAttemptConflict, .. }))
         );
         let is_trusted = self.bus.read(|state| check_trusted(state, [&signer]).is_ok());

@@ -6,12 +6,12 @@
 //! | approved | `plan`: reserve funds and authorize the first attempt | nothing, or the attempt |
 //! | approved, and its network has batches | `batch`: the same for many transfers together | nothing, or the batch and its attempt |
 //! | approved, and a call that needs an allowance | `call`: request the grant, which is a transfer of its own | nothing, or the grant |
-//! | signing | `sign`: orders to the signers, then record the signed transaction | orders that are repeated |
+//! | signing | `sign`: requests to the signers, then record the signed transaction | requests that are repeated |
 //! | signed | `submit`: give the transaction to a node | a transaction that the node knows already |
 //! | broadcast | `watch`: wait until a block with it is final, and record that | a question that is repeated |
 //! | broadcast, and its fee is too low | `replace`: authorize an attempt that excludes the earlier ones | nothing, or the attempt |
 //!
-//! **There is no way back** once the last required signer has answered the order for its part of the
+//! **There is no way back** once the last required signer has answered the request for its part of the
 //! signature, because a complete signature may exist. Before that, `FailTransfer` voids the hold, frees the
 //! funds and uses up the approvals. Once there is an attempt, the ledger accepts this only with the abstention of
 //! every signer that an attempt named; without it, the transfer is canceled on its chain. All attempts of a

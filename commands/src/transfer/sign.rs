@@ -1,5 +1,5 @@
-//! Has the signers of the current attempt sign its transaction. An order names the attempt, and doesn't contain the
-//! transaction. Each signer reads that in the log and checks it, so a repeated order can't make it sign anything else.
+//! Has the signers of the current attempt sign its transaction. A request names the attempt, and doesn't contain the
+//! transaction. Each signer reads that in the log and checks it, so a repeated request can't make it sign anything else.
 //! The server sees neither keys nor key shares.
 
 use super::{
@@ -58,7 +58,7 @@ pub(super) fn signed_attempt(attempt: u32, signed: SignedTx) -> AttemptSigned {
 /// again.
 fn failure(signer: SignerId, answer: SessionFailure) -> SignerFailure {
     match answer {
-        Ok(reply) => signer_failure(signer, reply),
+        Ok(response) => signer_failure(signer, response),
         Err(error) => SignerFailure::Unavailable(error.to_string()),
     }
 }
@@ -195,8 +195,8 @@ impl Transfers {
         position: u64,
     ) -> Result<Option<Vec<[u8; 64]>>, SignerFailure> {
         let transfer = attempts.request.intent.transfer;
-        let order = SignerRequest::SignAlone { transfer, attempt: attempts.current.attempt };
-        match self.signers.order(signer, &order, position).await {
+        let request = SignerRequest::SignAlone { transfer, attempt: attempts.current.attempt };
+        match self.signers.request(signer, &request, position).await {
             Ok(SignerResponse::Signatures { signatures }) => {
                 Ok(signatures.iter().map(Bytes::array).collect())
             }

@@ -1,4 +1,4 @@
-//! Decides what follows if signers did not sign: the same order again, an attempt for other signers, or the end of the
+//! Decides what follows if signers did not sign: the same request again, an attempt for other signers, or the end of the
 //! transfer. An attempt names its signers, so others need a new attempt, with the same transaction. The log keeps
 //! refusals, and a signer that refused a transaction isn't asked for it again. Other failures are only in memory.
 
@@ -21,7 +21,7 @@ use strongroom_domain::{
 /// Why a signer did not do its part.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SignerFailure {
-    /// The same order may succeed in a moment. The signer is behind the log, or lost its session.
+    /// The same request may succeed in a moment. The signer is behind the log, or lost its session.
     Retry(String),
     /// It did not respond, or can't use its key now, for example because its HSM doesn't respond.
     Unavailable(String),
@@ -35,10 +35,10 @@ pub enum SignerFailure {
 
 pub(super) type Failures = BTreeMap<SignerId, SignerFailure>;
 
-/// Explains a reply that is not the expected one.
-#[expect(clippy::wildcard_enum_match_arm, reason = "no other reply fits the order")]
-pub fn signer_failure(signer: SignerId, reply: SignerResponse) -> SignerFailure {
-    match reply {
+/// Explains a response that is not the expected one.
+#[expect(clippy::wildcard_enum_match_arm, reason = "no other response fits the request")]
+pub fn signer_failure(signer: SignerId, response: SignerResponse) -> SignerFailure {
+    match response {
         SignerResponse::Refused(refusal) if is_temporary(refusal.rule) => {
             SignerFailure::Retry(refusal.to_string())
         }

@@ -9,20 +9,20 @@ use crate::protocol::{SignerRequest, SignerResponse};
 pub const CUSTODIANS: usize = 2;
 
 impl OfflineSessionCompleted {
-    /// Returns the signer's answer to an order. `None` if it has to be asked at its next offline session.
-    pub fn answer(&self, order: &SignerRequest) -> Option<&SignerResponse> {
-        self.answers.iter().find(|(answered, _)| is_same(answered, order)).map(|(_, reply)| reply)
+    /// Returns the signer's answer to a request. `None` if it has to be asked at its next offline session.
+    pub fn answer(&self, request: &SignerRequest) -> Option<&SignerResponse> {
+        self.answers.iter().find(|(answered, _)| is_same(answered, request)).map(|(_, response)| response)
     }
 }
 
-/// Whether both orders ask for the same. The server chooses a session and repeats broadcasts, which
+/// Whether both requests ask for the same. The server chooses a session and repeats broadcasts, which
 /// change nothing in the rounds that an offline signer takes part in.
-fn is_same(answered: &SignerRequest, order: &SignerRequest) -> bool {
-    match (answered, order) {
+fn is_same(answered: &SignerRequest, request: &SignerRequest) -> bool {
+    match (answered, request) {
         (
             SignerRequest::Step { work: before, round: earlier, .. },
             SignerRequest::Step { work: now, round: later, .. },
         ) => before == now && earlier == later,
-        (answered, order) => answered == order,
+        (answered, request) => answered == request,
     }
 }

@@ -21,7 +21,7 @@ use strongroom_domain::{
 };
 
 fn completed_session(ledger: &TestLedger, number: u32) -> OfflineSessionCompleted {
-    let order = SignerRequest::SignAlone { transfer: transfer(1), attempt: 1 };
+    let request = SignerRequest::SignAlone { transfer: transfer(1), attempt: 1 };
     let refusal = Refusal::new(ErrorCode::CustodianRefused, "nobody knows this payment");
     signed(OfflineSessionCompleted {
         signer: signer(1),
@@ -31,7 +31,7 @@ fn completed_session(ledger: &TestLedger, number: u32) -> OfflineSessionComplete
         custodians: [CAT, DAN].into(),
         seal: label("004417"),
         running: SignerBuild { build: Digest([1; 32]), hsm: None },
-        answers: vec![(order, SignerResponse::Refused(refusal))],
+        answers: vec![(request, SignerResponse::Refused(refusal))],
         signature: Bytes::default(),
     })
 }

@@ -59,22 +59,22 @@ pub static OFFLINE_SESSIONS: Projection = Projection {
     },
 };
 
-const fn transfer(order: &SignerRequest) -> Option<TransferId> {
-    if let SignerRequest::SignAlone { transfer, .. } = order { Some(*transfer) } else { None }
+const fn transfer(request: &SignerRequest) -> Option<TransferId> {
+    if let SignerRequest::SignAlone { transfer, .. } = request { Some(*transfer) } else { None }
 }
 
 fn signed(completed_session: &OfflineSessionCompleted) -> Vec<TransferId> {
     let signed = completed_session
         .answers
         .iter()
-        .filter(|(_, reply)| matches!(reply, SignerResponse::Signatures { .. }));
-    signed.filter_map(|(order, _)| transfer(order)).collect()
+        .filter(|(_, response)| matches!(response, SignerResponse::Signatures { .. }));
+    signed.filter_map(|(request, _)| transfer(request)).collect()
 }
 
 fn refused(completed_session: &OfflineSessionCompleted) -> Vec<Value> {
-    let refused = completed_session.answers.iter().filter_map(|(order, reply)| {
-        let SignerResponse::Refused(refusal) = reply else { return None };
-        Some(json!({ "transaction": transfer(order)?, "reason": refusal.reason }))
+    let refused = completed_session.answers.iter().filter_map(|(request, response)| {
+        let SignerResponse::Refused(refusal) = response else { return None };
+        Some(json!({ "transaction": transfer(request)?, "reason": refusal.reason }))
     });
     refused.collect()
 }

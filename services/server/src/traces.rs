@@ -2,7 +2,7 @@
 //! (<https://opentelemetry.io/docs/specs/otlp/#json-protobuf-encoding>).
 //!
 //! The transfer's id is the trace's id. Each entry about the transfer ends a span, which began with the entry before.
-//! So a trace is complete even if the server restarted during the transfer. Only the spans of orders to signers come
+//! So a trace is complete even if the server restarted during the transfer. Only the spans of requests to signers come
 //! from memory. A trace has no amounts, addresses or users.
 
 use std::{
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use strongroom_api::{application::transfer_streams, config::TracesConfig};
 use strongroom_commands::{
     Bus, recorded,
-    signers::{Signers, TimedOrder},
+    signers::{Signers, TimedRequest},
     worker::{Job, Next, StepError, Wait, Wakeup},
 };
 use strongroom_domain::{
@@ -131,7 +131,7 @@ impl Traces {
         })
     }
 
-    /// Returns a span for the whole transfer, one for each entry, and one for each order to sign.
+    /// Returns a span for the whole transfer, one for each entry, and one for each request to sign.
     async fn spans(&self, end: TransferEnd) -> Result<Vec<Value>, StepError> {
         let caught_up = self.reports.wait_for(end.position, Instant::now() + TIMEOUT).await;
         caught_up.map_err(|behind| StepError::Unavailable(behind.to_string()))?;
@@ -155,21 +155,21 @@ impl Traces {
             ended: entry.time,
             attribute: attribute("entry", &entry.position.to_string()),
         }));
-        let orders = self.signers.timed_orders(end.transfer);
+        let requests = self.signers.timed_requests(end.transfer);
         spans.extend(
-            orders.iter().zip(ROOT_SPAN + 1..).map(|(order, id)| self.order_span(order, id)),
+            requests.iter().zip(ROOT_SPAN + 1..).map(|(request, id)| self.request_span(request, id)),
         );
         Ok(spans.iter().map(|span| span.to_otlp(end.transfer)).collect())
     }
 
-    fn order_span(&self, order: &TimedOrder, id: u64) -> TraceSpan {
-        let labeled = LabelTarget::Signer(order.signer);
+    fn request_span(&self, request: &TimedRequest, id: u64) -> TraceSpan {
+        let labeled = LabelTarget::Signer(request.signer);
         let label = self.bus.read(|state| state.labels.get(labeled).map(ToString::to_string));
-        let signer = label.unwrap_or_else(|| order.signer.to_string());
+        let signer = label.unwrap_or_else(|| request.signer.to_string());
         let name =
-            order.round.map_or_else(|| "sign".to_owned(), |round| format!("sign round {round}"));
+            request.round.map_or_else(|| "sign".to_owned(), |round| format!("sign round {round}"));
         let attribute = attribute("signer", &signer);
-        TraceSpan { id, name, began: order.began, ended: order.ended, attribute }
+        TraceSpan { id, name, began: request.began, ended: request.ended, attribute }
     }
 
     async fn post(&self, spans: &[Value]) -> Result<(), StepError> {

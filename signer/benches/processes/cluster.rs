@@ -1,12 +1,12 @@
 //! Runs real signers with a valid log, and plays the server: it sends them the log's new entries and
-//! orders.
+//! requests.
 
 use std::path::Path;
 
 use strongroom_domain::protocol::{SignerRequest, SignerResponse};
 use strongroom_domain::{Position, SignerId, Timestamp};
 use strongroom_domain_testkit::TestLedger;
-use strongroom_signer::order::Signer;
+use strongroom_signer::handlers::Signer;
 use strongroom_signer_testkit::{LedgerExt as _, ledger_for};
 
 use super::cost::{Cost, Meter};
@@ -78,12 +78,12 @@ impl Cluster {
         std::mem::take(&mut self.checkpoint_cost)
     }
 
-    /// Sends orders to several signers at once. Returns their replies in the same order.
-    pub(crate) fn ask(&mut self, orders: Vec<(usize, SignerRequest)>) -> Vec<SignerResponse> {
-        // Processes get all orders before the first answer is read, so they work at the same time.
+    /// Sends requests to several signers at once. Returns their responses in the same order.
+    pub(crate) fn ask(&mut self, requests: Vec<(usize, SignerRequest)>) -> Vec<SignerResponse> {
+        // Processes get all requests before the first answer is read, so they work at the same time.
         let mut answers = Vec::new();
-        for (signer, order) in orders {
-            let body = serde_json::to_vec(&order).unwrap();
+        for (signer, request) in requests {
+            let body = serde_json::to_vec(&request).unwrap();
             match &mut self.peers[signer] {
                 Peer::Process(link) => {
                     link.send(&body);
@@ -102,12 +102,12 @@ impl Cluster {
         answers.into_iter().map(answer).collect()
     }
 
-    /// Sends the same order to all signers.
-    pub(crate) fn ask_all(&mut self, order: &SignerRequest) -> Vec<SignerResponse> {
-        self.ask((0..self.peers.len()).map(|signer| (signer, order.clone())).collect())
+    /// Sends the same request to all signers.
+    pub(crate) fn ask_all(&mut self, request: &SignerRequest) -> Vec<SignerResponse> {
+        self.ask((0..self.peers.len()).map(|signer| (signer, request.clone())).collect())
     }
 
-    /// The orders that bring signers up to date: the new entries, a checkpoint to cosign, and one
+    /// The requests that bring signers up to date: the new entries, a checkpoint to cosign, and one
     /// with the outside witnesses' cosignatures. Without these, signers don't use a key.
     pub(crate) fn updates(&mut self) -> Vec<SignerRequest> {
         let entries = self.ledger.after(self.sent_until);
@@ -142,22 +142,22 @@ impl Cluster {
 
     /// Brings all signers up to date.
     pub(crate) fn update_signers(&mut self) {
-        let orders = self.updates();
-        self.send_to_all(orders);
+        let requests = self.updates();
+        self.send_to_all(requests);
     }
 
-    /// Sends these orders to all signers.
-    pub(crate) fn send_to_all(&mut self, orders: Vec<SignerRequest>) {
-        for order in orders {
-            for reply in self.ask_all(&order) {
+    /// Sends these requests to all signers.
+    pub(crate) fn send_to_all(&mut self, requests: Vec<SignerRequest>) {
+        for request in requests {
+            for response in self.ask_all(&request) {
                 assert!(
                     matches!(
-                        reply,
+                        response,
                         SignerResponse::Status { .. }
                             | SignerResponse::Cosigned { .. }
                             | SignerResponse::Witnessed { .. }
                     ),
-                    "{reply:?}"
+                    "{response:?}"
                 );
             }
         }

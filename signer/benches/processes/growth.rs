@@ -44,8 +44,8 @@ impl LongLog {
         }
         let ids = cluster.process_ids();
         let entries = cluster.ledger.size();
-        let orders = cluster.updates_in_parts();
-        let whole_log = cost(&ids, || cluster.send_to_all(orders)).0;
+        let requests = cluster.updates_in_parts();
+        let whole_log = cost(&ids, || cluster.send_to_all(requests)).0;
         let started = Instant::now();
         for signer in 0..cluster.ids.len() {
             cluster.restart(signer);
@@ -81,8 +81,8 @@ pub(crate) fn measure(kind: Kind) {
             let cluster = &mut old.cluster;
             let ids = cluster.process_ids();
             let request = cluster.pay(&old.wallet);
-            let orders = cluster.updates_without_cosigning();
-            let reading = cost(&ids, || cluster.send_to_all(orders)).0;
+            let requests = cluster.updates_without_cosigning();
+            let reading = cost(&ids, || cluster.send_to_all(requests)).0;
             let transfer = request.intent.transfer;
             let (signing, signed) = cost(&ids, || cluster.sign(&old.wallet, transfer));
             cluster.confirm_payment(&old.wallet, &request, signed);

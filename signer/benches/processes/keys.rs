@@ -93,8 +93,8 @@ pub(crate) fn measure(kind: Kind, size: Size, name: &str, disk: &Path) {
     let count = SIGNATURES[usize::from(kind == Kind::Ecdsa)];
     for number in 0..=u8::try_from(count).unwrap() {
         let request = cluster.pay(&wallet);
-        let orders = cluster.updates();
-        let reading = cost(&ids, || cluster.send_to_all(orders)).0;
+        let requests = cluster.updates();
+        let reading = cost(&ids, || cluster.send_to_all(requests)).0;
         let (signing, signed) = cost(&ids, || cluster.sign(&wallet, request.intent.transfer));
         let alone = cost(&[], || parties.sign(size, number)).0;
         cluster.confirm_payment(&wallet, &request, signed);

@@ -80,7 +80,7 @@ impl Cluster {
         let epoch = if let SessionPurpose::Change { epoch, .. } = work { epoch } else { 1 };
         let mut previous_private_messages: Vec<PrivateMessage> = Vec::new();
         for round in 1.. {
-            let order = |signer| {
+            let request = |signer| {
                 let private_messages = self.private_messages_to(signer, &previous_private_messages);
                 let session = Bytes::default();
                 (
@@ -94,12 +94,12 @@ impl Cluster {
                     },
                 )
             };
-            let orders = (0..self.ids.len()).map(order).collect();
+            let requests = (0..self.ids.len()).map(request).collect();
             let mut private_messages = Vec::new();
             let mut published = false;
             let mut ended = 0;
-            for (signer, reply) in self.ids.clone().into_iter().zip(self.ask(orders)) {
-                match reply {
+            for (signer, response) in self.ids.clone().into_iter().zip(self.ask(requests)) {
+                match response {
                     SignerResponse::Stepped { message: package, private_messages: sealed } => {
                         private_messages.extend(sealed);
                         if !package.as_slice().is_empty() {
@@ -142,18 +142,18 @@ impl Cluster {
         let mut previous_private_messages = Vec::<PrivateMessage>::new();
         let mut broadcasts = Vec::new();
         for round in 1..=signing_rounds(active.plan.protocol).unwrap() {
-            let order = |place: &usize| {
+            let request = |place: &usize| {
                 let private_messages = self.private_messages_to(*place, &previous_private_messages);
                 let session = session.clone();
                 let broadcasts = previous_broadcasts.clone();
                 (*place, SignerRequest::Step { work, session, round, broadcasts, private_messages })
             };
-            let orders = places.iter().map(order).collect();
+            let requests = places.iter().map(request).collect();
             let mut round_broadcasts = Vec::new();
             let mut next = Vec::new();
-            for (signer, reply) in signers.iter().copied().zip(self.ask(orders)) {
-                let SignerResponse::Stepped { message, private_messages } = reply else {
-                    panic!("{reply:?}")
+            for (signer, response) in signers.iter().copied().zip(self.ask(requests)) {
+                let SignerResponse::Stepped { message, private_messages } = response else {
+                    panic!("{response:?}")
                 };
                 next.extend(private_messages);
                 round_broadcasts.push(SignerBroadcast { signer, message });
@@ -171,7 +171,7 @@ impl Cluster {
     }
 }
 
-/// The order for a round of FROST signing. Round 2 needs both signers' answers to round 1.
+/// The request for a round of FROST signing. Round 2 needs both signers' answers to round 1.
 pub(crate) fn frost_round(
     transfer: TransferId,
     session: &Bytes,

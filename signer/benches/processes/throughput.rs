@@ -38,18 +38,18 @@ pub(crate) fn measure(kind: Kind) {
         entries += cluster.ledger.size() - before;
         let transfer = request.intent.transfer;
         let mut updating = Vec::new();
-        for order in cluster.updates() {
+        for signer_request in cluster.updates() {
             // Only the first signer is measured. The second one is needed for its commitment.
-            updating.push(timed(|| cluster.ask(vec![(0, order.clone())])).0);
-            cluster.ask(vec![(1, order.clone()), (2, order)]);
+            updating.push(timed(|| cluster.ask(vec![(0, signer_request.clone())])).0);
+            cluster.ask(vec![(1, signer_request.clone()), (2, signer_request)]);
         }
         let session = Bytes(Uuid::new_v4().as_bytes().to_vec());
         let commit = frost_round(transfer, &session, 1, Vec::new());
         let (committing, first) = timed(|| cluster.ask(vec![(0, commit.clone())]));
         let second = cluster.ask(vec![(1, commit)]);
         let both = cluster.ids.iter().copied().zip(first.into_iter().chain(second));
-        let broadcasts = both.map(|(signer, reply)| {
-            let SignerResponse::Stepped { message, .. } = reply else { panic!("{reply:?}") };
+        let broadcasts = both.map(|(signer, response)| {
+            let SignerResponse::Stepped { message, .. } = response else { panic!("{response:?}") };
             SignerBroadcast { signer, message }
         });
         let sign = frost_round(transfer, &session, 2, broadcasts.collect());

@@ -1,5 +1,5 @@
 //! Fuzzes every decoder that reads bytes from the server, another signer, an officer or a disk, and
-//! the server's decoder of replies.
+//! the server's decoder of responses.
 
 #![allow(missing_docs)]
 

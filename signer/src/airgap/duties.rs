@@ -1,4 +1,4 @@
-//! The orders that the server would send to this signer now, according to the signer's own copy of
+//! The requests that the server would send to this signer now, according to the signer's own copy of
 //! the log. An offline signer carries them out during an offline session.
 //!
 //! Its keys are either in an HSM as a whole, or for multisig wallets. MPC keys have no
@@ -12,33 +12,33 @@ use strongroom_domain::{
     transfer::{Attempts, Transfer},
 };
 
-use crate::order::is_signature_logged;
+use crate::handlers::is_signature_logged;
 
-/// Returns the orders in a sequence in which they can be carried out.
+/// Returns the requests in a sequence in which they can be carried out.
 pub fn duties(state: &State, me: SignerId, now: Timestamp) -> Vec<SignerRequest> {
-    let keys = state.keys.iter().flat_map(|(id, key)| key_orders(state, *id, key, me));
+    let keys = state.keys.iter().flat_map(|(id, key)| key_requests(state, *id, key, me));
     let transfers = state.open_transfers.iter().flat_map(|id| match state.transfers.get(id) {
-        Some(Transfer::Signing(attempts)) => transfer_orders(state, *id, attempts, me, now),
+        Some(Transfer::Signing(attempts)) => transfer_requests(state, *id, attempts, me, now),
         _ => Vec::new(),
     });
     keys.chain(transfers).collect()
 }
 
-/// Orders a round in which this signer needs no messages from other participants.
-fn round_order(work: SessionPurpose, round: u16) -> SignerRequest {
+/// Requests a round in which this signer needs no messages from other participants.
+fn round_request(work: SessionPurpose, round: u16) -> SignerRequest {
     let session = Bytes::default();
     let broadcasts = Vec::new();
     let private_messages = Vec::new();
     SignerRequest::Step { work, session, round, broadcasts, private_messages }
 }
 
-fn key_orders(state: &State, id: KeyId, key: &Key, me: SignerId) -> Vec<SignerRequest> {
+fn key_requests(state: &State, id: KeyId, key: &Key, me: SignerId) -> Vec<SignerRequest> {
     match key {
         Key::Ceremony(ceremony) if ceremony.plan.participants.contains(&me) => {
-            ceremony_orders(id, ceremony, me)
+            ceremony_requests(id, ceremony, me)
         }
         Key::Active(active) if active.index_of(me).is_some() => {
-            active_key_orders(state, id, active)
+            active_key_requests(state, id, active)
         }
         Key::Ceremony(_)
         | Key::Active(_)
@@ -49,14 +49,14 @@ fn key_orders(state: &State, id: KeyId, key: &Key, me: SignerId) -> Vec<SignerRe
     }
 }
 
-fn ceremony_orders(key: KeyId, ceremony: &Ceremony, me: SignerId) -> Vec<SignerRequest> {
+fn ceremony_requests(key: KeyId, ceremony: &Ceremony, me: SignerId) -> Vec<SignerRequest> {
     let participants = &ceremony.plan.participants;
     match ceremony.plan.protocol.scheme() {
         // The server runs all rounds again each time, so it also needs the answers of the first.
         KeyScheme::Multisig => {
             let published = ceremony.rounds.get(&1).map_or(0, std::collections::BTreeMap::len);
             let last = if published == participants.len() { 2 } else { 1 };
-            (1..=last).map(|round| round_order(SessionPurpose::Ceremony { key }, round)).collect()
+            (1..=last).map(|round| round_request(SessionPurpose::Ceremony { key }, round)).collect()
         }
         // The first participant creates the key, and the others find copies of it in their HSMs. Each
         // waits for the one before.
@@ -72,14 +72,14 @@ fn ceremony_orders(key: KeyId, ceremony: &Ceremony, me: SignerId) -> Vec<SignerR
     }
 }
 
-/// Returns the orders for a key in use. The first only tests whether the signer can still use it.
-fn active_key_orders(state: &State, key: KeyId, active: &ActiveKey) -> Vec<SignerRequest> {
+/// Returns the requests for a key in use. The first only tests whether the signer can still use it.
+fn active_key_requests(state: &State, key: KeyId, active: &ActiveKey) -> Vec<SignerRequest> {
     let mut duties = vec![SignerRequest::Probe { key }];
     if !matches!(active.proof, PossessionStatus::Given { epoch } if epoch == active.epoch) {
-        duties.push(round_order(SessionPurpose::Proof { key, epoch: active.epoch }, 1));
+        duties.push(round_request(SessionPurpose::Proof { key, epoch: active.epoch }, 1));
     }
     if let Some(epoch) = unproven_epoch(state, active) {
-        duties.push(round_order(SessionPurpose::Reserves { key, epoch }, 1));
+        duties.push(round_request(SessionPurpose::Reserves { key, epoch }, 1));
     }
     duties
 }
@@ -94,14 +94,14 @@ fn unproven_epoch(state: &State, active: &ActiveKey) -> Option<u32> {
     (is_unproven && has_statement).then_some(open.number)
 }
 
-/// Orders a signature while the payment can still get enough of them. If it can't, if this signer has
-/// refused it, or if its approval has expired, orders an abstention, so that the transfer can end without
+/// Requests a signature while the payment can still get enough of them. If it can't, if this signer has
+/// refused it, or if its approval has expired, requests an abstention, so that the transfer can end without
 /// another offline session.
 ///
-/// After the approval has expired there can be both orders, of which the signer carries out at most one. If
+/// After the approval has expired there can be both requests, of which the signer carries out at most one. If
 /// it signed in time but its answer was lost, it can give the same signature again. Otherwise it refuses to
 /// sign, and abstains.
-fn transfer_orders(
+fn transfer_requests(
     state: &State,
     transfer: TransferId,
     attempts: &Attempts,

@@ -1,5 +1,5 @@
-//! Reads a medium, such as a USB stick, with entries and checkpoints of the log. Each line is an order as
-//! the server would send it, so this signer verifies them like any other. Other orders are refused,
+//! Reads a medium, such as a USB stick, with entries and checkpoints of the log. Each line is a request as
+//! the server would send it, so this signer verifies them like any other. Other requests are refused,
 //! because only the log decides what is signed, never the medium.
 
 use std::io::{self, BufRead, Read as _};
@@ -12,7 +12,7 @@ use strongroom_eventlog::EntryRef;
 use strongroom_transport::MAX_BODY;
 use thiserror::Error;
 
-use crate::order::Signer;
+use crate::handlers::Signer;
 
 /// Why a medium was not read to its end. What was verified before stays valid.
 #[derive(Debug, Error)]
@@ -46,15 +46,15 @@ pub struct MediumSummary {
 pub fn read(signer: &Signer, mut medium: impl BufRead) -> Result<MediumSummary, MediumError> {
     let mut summary = MediumSummary::default();
     for line in 1.. {
-        let Some(order) = read_order(&mut medium, line)? else { break };
-        if let SignerRequest::Extend { entries, .. } = order {
+        let Some(request) = read_request(&mut medium, line)? else { break };
+        if let SignerRequest::Extend { entries, .. } = request {
             let verified = signer.position();
             let new = new_entries(verified, entries)?;
             let count = u64::try_from(new.len()).unwrap_or(0);
             summary.entries = summary.entries.saturating_add(count);
             accept(signer, SignerRequest::Extend { entries: new, signed_head: None })?;
-        } else if matches!(order, SignerRequest::Checkpoint { .. }) {
-            summary.refused = match accept(signer, order) {
+        } else if matches!(request, SignerRequest::Checkpoint { .. }) {
+            summary.refused = match accept(signer, request) {
                 // The signer may still accept a later checkpoint.
                 Err(MediumError::Refused { refusal, .. })
                     if refusal.rule != ErrorCode::SignerLogFork =>
@@ -72,16 +72,16 @@ pub fn read(signer: &Signer, mut medium: impl BufRead) -> Result<MediumSummary, 
     Ok(summary)
 }
 
-/// Reads the order in the next line. Returns `None` at the end of the medium.
-fn read_order(medium: &mut impl BufRead, line: u64) -> Result<Option<SignerRequest>, MediumError> {
+/// Reads the request in the next line. Returns `None` at the end of the medium.
+fn read_request(medium: &mut impl BufRead, line: u64) -> Result<Option<SignerRequest>, MediumError> {
     let mut bytes = Vec::new();
     let limit = u64::try_from(MAX_BODY).unwrap_or(u64::MAX);
     let count = medium.by_ref().take(limit).read_until(b'\n', &mut bytes);
     if count.map_err(|source| MediumError::Io { line, source })? == 0 {
         return Ok(None);
     }
-    let order = serde_json::from_slice(&bytes);
-    order.map(Some).map_err(|error| {
+    let request = serde_json::from_slice(&bytes);
+    request.map(Some).map_err(|error| {
         // The error quotes the line, which may contain control characters and be very long.
         let reason = error.to_string().escape_debug().take(200).collect();
         MediumError::Damaged { line, reason }
@@ -104,14 +104,14 @@ fn new_entries(verified: u64, entries: Vec<LogEntry>) -> Result<Vec<LogEntry>, M
     }
 }
 
-/// Lets the signer verify and store what the order contains.
-fn accept(signer: &Signer, order: SignerRequest) -> Result<(), MediumError> {
-    let reply = signer.carry_out(order);
+/// Lets the signer verify and store what the request contains.
+fn accept(signer: &Signer, request: SignerRequest) -> Result<(), MediumError> {
+    let response = signer.carry_out(request);
     let verified = signer.position();
-    if let SignerResponse::Refused(refusal) = reply {
+    if let SignerResponse::Refused(refusal) = response {
         return Err(MediumError::Refused { verified, refusal });
     }
-    if let SignerResponse::Unavailable { reason } | SignerResponse::Corrupt { reason, .. } = reply {
+    if let SignerResponse::Unavailable { reason } | SignerResponse::Corrupt { reason, .. } = response {
         return Err(MediumError::Stopped { verified, reason });
     }
     Ok(())

@@ -14,7 +14,7 @@ use strongroom_keystore::{HsmConfig, KeyStores};
 use strongroom_secrets::{NoEcho, Secret, hd::check_words, terminal_size};
 use strongroom_signer::{
     identity::{Enrollment, Identity},
-    order::{Signer, SignerParts, SessionAttendees},
+    handlers::{Signer, SignerParts, SessionAttendees},
     airgap::{
         custodians::{
             Custodian, check, entrust, hand_over, known_custodians, new_passphrase, unlock,

@@ -19,7 +19,7 @@ pub struct BannedParticipant {
 }
 
 impl SigningHistory {
-    /// Bans a participant. Other orders see the ban at once, and it is on disk when this returns.
+    /// Bans a participant. Other requests see the ban at once, and it is on disk when this returns.
     pub fn ban(&self, banned: BannedParticipant) -> Result<(), JournalError> {
         self.lock().banned.insert(banned);
         self.journal.append_durable(&[JournalRecord::Banned(banned)])

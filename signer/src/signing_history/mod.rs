@@ -130,7 +130,7 @@ struct Reading {
     written_signed_head: Option<Head>,
 }
 
-/// The journal's records as far as orders need them. Orders see a change here before it is on disk.
+/// The journal's records as far as requests need them. Requests see a change here before it is on disk.
 #[derive(Default)]
 struct Remembered {
     by_transfer: BTreeMap<TransferId, Vec<Kept>>,
@@ -150,7 +150,7 @@ struct Kept {
     durable: bool,
 }
 
-/// An attempt that other orders see already, but that isn't on disk yet. Call
+/// An attempt that other requests see already, but that isn't on disk yet. Call
 /// [`SigningHistory::make_durable`] before a key is used.
 #[must_use = "make it durable before anything is signed"]
 pub struct PendingSigning {
@@ -189,7 +189,7 @@ impl Remembered {
         }
     }
 
-    /// Orders run in parallel, so older heads may come later. The acknowledged head never goes
+    /// Requests run in parallel, so older heads may come later. The acknowledged head never goes
     /// back.
     fn acknowledge(&mut self, head: Head) {
         if head.position > self.acknowledged.position {
@@ -375,7 +375,7 @@ impl SigningHistory {
         self.lock().acknowledged
     }
 
-    /// Records an attempt in memory, so that no other order can record a conflicting
+    /// Records an attempt in memory, so that no other request can record a conflicting
     /// one. The caller must hold the log's lock, and call [`Self::make_durable`] after releasing
     /// it. `head` is the last entry and `now` the time when the attempt was checked. With `cancels`
     /// the attempt is a cancellation, which is allowed after an abstention.
@@ -401,7 +401,7 @@ impl SigningHistory {
                 maybe_signed.conflict_set().check_excludes(other.attempt, &other.conflict_set(), now)?;
             }
         }
-        // A repeated order must not fill the disk, so what is there already isn't written again.
+        // A repeated request must not fill the disk, so what is there already isn't written again.
         let durable =
             is_acknowledged && remembered.find(&maybe_signed).is_some_and(|kept| kept.durable);
         remembered.keep(maybe_signed.clone(), false);
@@ -409,7 +409,7 @@ impl SigningHistory {
     }
 
     /// Writes an attempt to the journal, with the head at which it was checked. After a crash
-    /// before this returns, nothing was signed, and the same order works again.
+    /// before this returns, nothing was signed, and the same request works again.
     pub fn make_durable(&self, pending: PendingSigning) -> Result<(), JournalError> {
         let PendingSigning { maybe_signed, head, durable } = pending;
         if durable {
@@ -444,7 +444,7 @@ impl SigningHistory {
         cosigned: CosignedTree,
         head: Head,
     ) -> Result<(), JournalError> {
-        // A repeated order must not fill the disk.
+        // A repeated request must not fill the disk.
         if last.as_ref() == Some(&cosigned) {
             return Ok(());
         }
@@ -483,7 +483,7 @@ impl SigningHistory {
                 let reason = "an attempt of the transfer is in the signing history, so a signature may exist";
                 return Err(Refusal::new(ErrorCode::SignerAttemptConflict, reason).into());
             }
-            // Inserted before it is on disk, so that parallel orders see it.
+            // Inserted before it is on disk, so that parallel requests see it.
             remembered.abstained.insert(transfer);
         }
         self.journal.append_durable(&[JournalRecord::Abstained(transfer)])?;

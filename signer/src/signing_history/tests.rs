@@ -1,4 +1,4 @@
-//! Tests that what a signer recorded stays recorded, over restarts and with concurrent orders.
+//! Tests that what a signer recorded stays recorded, over restarts and with concurrent requests.
 
 use std::{fs, path::Path};
 
@@ -116,7 +116,7 @@ fn the_acknowledged_head_never_goes_back() {
     let signing_history = open(&path);
     let first = attempt(1, 1, 7, 10);
     let second = attempt(2, 1, 8, 10);
-    // Noted in one order, made durable in the other.
+    // Noted in one request, made durable in the other.
     let early = signing_history.note(first, false, head(3), NOW).unwrap();
     let late = signing_history.note(second, false, head(4), NOW).unwrap();
     signing_history.make_durable(late).unwrap();

@@ -21,9 +21,9 @@ use crate::frost;
 
 pub use strongroom_chains::threshold::{ByParticipant, SigningPayload};
 
-/// Bounds the work that one order can ask for. No ceremony's plan has more participants.
+/// Bounds the work that one request can ask for. No ceremony's plan has more participants.
 pub const MAX_PARTICIPANTS: u16 = 10;
-/// Bounds the work that one order can ask for. Nodes relay Bitcoin transactions of up to
+/// Bounds the work that one request can ask for. Nodes relay Bitcoin transactions of up to
 /// 400 000 weight units, and a Taproot input has 230.
 pub const MAX_PAYLOADS: usize = 1_740;
 

@@ -74,8 +74,8 @@ pub(crate) fn request(ledger: &mut TestLedger, me: SignerId) -> KeyId {
 
 /// Records what the signer answered in a round of the key's ceremony, and what the other signer
 /// answers.
-pub(crate) fn record(ledger: &mut TestLedger, key: KeyId, me: SignerId, reply: &SignerResponse) {
-    match reply.clone() {
+pub(crate) fn record(ledger: &mut TestLedger, key: KeyId, me: SignerId, response: &SignerResponse) {
+    match response.clone() {
         SignerResponse::Stepped { message, .. } => {
             let [other, _] = others();
             let theirs = Bytes(expression(&other).into_bytes());

@@ -20,7 +20,7 @@ use strongroom_signer_testkit::LedgerExt as _;
 
 use crate::{home::*, steps::Steps as _};
 
-fn order(old: u64, ledger: &TestLedger, checkpoint: String) -> SignerRequest {
+fn request(old: u64, ledger: &TestLedger, checkpoint: String) -> SignerRequest {
     SignerRequest::Cosign { old, proof: consistency_proof(&ledger.entries, old), checkpoint }
 }
 
@@ -41,7 +41,7 @@ fn a_signer_cosigns_the_growing_log() {
     let second = cosigned(ask(&signer, &home.ledger.cosign(before)));
     let text = home.ledger.checkpoint().text().to_owned();
     assert!(key.verify(&text, &second[0]).is_ok());
-    // The server repeats its order after a lost answer, then asks with the size that the signer
+    // The server repeats its request after a lost answer, then asks with the size that the signer
     // named.
     let size = home.ledger.size();
     assert_eq!(ask(&signer, &home.ledger.cosign(before)), SignerResponse::WitnessConflict { size });
@@ -87,7 +87,7 @@ fn a_fork_is_not_cosigned() {
     cosigned(ask(&signer, &home.ledger.cosign(0)));
     let size = home.ledger.size();
     refused(
-        &ask(&signer, &order(size, &fork, fork.checkpoint().to_string())),
+        &ask(&signer, &request(size, &fork, fork.checkpoint().to_string())),
         ErrorCode::SignerLogFork,
     );
     home.ledger.grow(1);
@@ -124,12 +124,12 @@ fn a_checkpoint_needs_signatures_of_both_log_keys() {
     let note: Note = whole.parse().unwrap();
     for kept in note.signatures() {
         let checkpoint = format!("{}\n{kept}", note.text());
-        refused(&ask(&signer, &order(0, &home.ledger, checkpoint)), ErrorCode::SignerCheckpoint);
+        refused(&ask(&signer, &request(0, &home.ledger, checkpoint)), ErrorCode::SignerCheckpoint);
     }
     let others = log_keys(LOG, 1).sign(tree_head(&home.ledger.entries), seconds(9)).unwrap();
     let another = others.note().to_string();
     for checkpoint in [another, whole.replace("\n\n", "\n"), String::new()] {
-        refused(&ask(&signer, &order(0, &home.ledger, checkpoint)), ErrorCode::SignerCheckpoint);
+        refused(&ask(&signer, &request(0, &home.ledger, checkpoint)), ErrorCode::SignerCheckpoint);
     }
     // One of the two signatures is wrong.
     let mut lines: Vec<_> = whole.lines().map(str::to_owned).collect();
@@ -138,7 +138,7 @@ fn a_checkpoint_needs_signatures_of_both_log_keys() {
     let other = if &last[at..=at] == "A" { "B" } else { "A" };
     last.replace_range(at..=at, other);
     let altered = format!("{}\n", lines.join("\n"));
-    refused(&ask(&signer, &order(0, &home.ledger, altered)), ErrorCode::SignerCheckpoint);
+    refused(&ask(&signer, &request(0, &home.ledger, altered)), ErrorCode::SignerCheckpoint);
 }
 
 #[test]

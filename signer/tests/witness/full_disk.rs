@@ -17,9 +17,9 @@ use strongroom_transport::{TLS_NAME, TlsKey, connecting, encode};
 
 use crate::{home::*, steps::Steps as _};
 
-/// Starts the program so that no file can grow, and sends it the orders. It must end with an error.
+/// Starts the program so that no file can grow, and sends it the requests. It must end with an error.
 /// Returns its last line.
-fn last_words(home: &SignerHome, orders: &[SignerRequest]) -> String {
+fn last_words(home: &SignerHome, requests: &[SignerRequest]) -> String {
     let data = home.directory();
     let server = TlsKey::from_seed(&[7; 32]);
     PinnedServers::new(data).replace(TlsPublicKey(server.public_key())).unwrap();
@@ -44,10 +44,10 @@ fn last_words(home: &SignerHome, orders: &[SignerRequest]) -> String {
     let tls = connecting(&server, signer_key.0).unwrap();
     let connection = ClientConnection::new(Arc::new(tls), TLS_NAME.try_into().unwrap()).unwrap();
     let mut stream = BufReader::new(StreamOwned::new(connection, socket));
-    for order in orders {
+    for request in requests {
         stream
             .get_mut()
-            .write_all(&encode(1, &serde_json::to_vec(order).unwrap()).unwrap())
+            .write_all(&encode(1, &serde_json::to_vec(request).unwrap()).unwrap())
             .unwrap();
         stream.get_mut().flush().unwrap();
         // Waits for the answer. The last one may be lost when the signer ends.

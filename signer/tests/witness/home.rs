@@ -20,7 +20,7 @@ use strongroom_signer::{
     identity::{Enrollment, Identity, IdentityError},
     journal::Journal,
     log_copy::LogCopy,
-    order::{Signer, SignerParts, StartError},
+    handlers::{Signer, SignerParts, StartError},
     signing_history::SigningHistory,
     snapshot,
 };
@@ -169,8 +169,8 @@ impl SignerHome {
     }
 }
 
-pub(crate) fn ask(signer: &Signer, order: &SignerRequest) -> SignerResponse {
-    let answer = signer.answer(&serde_json::to_vec(order).unwrap());
+pub(crate) fn ask(signer: &Signer, request: &SignerRequest) -> SignerResponse {
+    let answer = signer.answer(&serde_json::to_vec(request).unwrap());
     serde_json::from_slice(&answer).unwrap()
 }
 
@@ -191,32 +191,32 @@ pub(crate) fn push(signer: &Signer, ledger: &TestLedger) -> SignerResponse {
 
 #[track_caller]
 pub(crate) fn follow(signer: &Signer, ledger: &TestLedger) {
-    let reply = push(signer, ledger);
+    let response = push(signer, ledger);
     assert!(
-        matches!(reply, SignerResponse::Status { head, .. } if head == ledger.state.head),
-        "{reply:?}"
+        matches!(response, SignerResponse::Status { head, .. } if head == ledger.state.head),
+        "{response:?}"
     );
 }
 
 #[track_caller]
-pub(crate) fn cosigned(reply: SignerResponse) -> Vec<NoteSignature> {
-    match reply {
+pub(crate) fn cosigned(response: SignerResponse) -> Vec<NoteSignature> {
+    match response {
         SignerResponse::Cosigned { signature } => NoteSignature::parse_lines(&signature).unwrap(),
         other => panic!("not cosigned: {other:?}"),
     }
 }
 
 #[track_caller]
-pub(crate) fn refused(reply: &SignerResponse, rule: ErrorCode) {
-    match reply {
+pub(crate) fn refused(response: &SignerResponse, rule: ErrorCode) {
+    match response {
         SignerResponse::Refused(refusal) => assert_eq!(refusal.rule, rule, "{refusal}"),
         other => panic!("not refused by {rule}: {other:?}"),
     }
 }
 
 #[track_caller]
-pub(crate) fn corrupt(reply: &SignerResponse, word: &str) {
-    match reply {
+pub(crate) fn corrupt(response: &SignerResponse, word: &str) {
+    match response {
         SignerResponse::Corrupt { reason, .. } => assert!(reason.contains(word), "{reason}"),
         other => panic!("not corrupt: {other:?}"),
     }

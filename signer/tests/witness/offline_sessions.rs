@@ -22,7 +22,7 @@ use strongroom_domain_testkit::{
     names::{ANN, BEN, INITIATOR, KEY_CUSTODIANS, OLA, label},
 };
 use strongroom_signer::{
-    order::{Signer, OfflineSessionError, SessionAttendees},
+    handlers::{Signer, OfflineSessionError, SessionAttendees},
     airgap::{
         changes::{ApprovalRules, changes},
         medium::{self, MediumError},
@@ -58,8 +58,8 @@ fn with(ledger: &TestLedger, checkpoint: &str) -> String {
     lines(&[SignerRequest::Extend { entries, signed_head: None }, checkpoint])
 }
 
-fn lines(orders: &[SignerRequest]) -> String {
-    orders.iter().map(|order| serde_json::to_string(order).unwrap() + "\n").collect()
+fn lines(requests: &[SignerRequest]) -> String {
+    requests.iter().map(|request| serde_json::to_string(request).unwrap() + "\n").collect()
 }
 
 /// These custodians bring the whole log and type this. Returns the answers and the screen's text.
@@ -115,8 +115,8 @@ fn answer(completed_session: &OfflineSessionCompleted, work: SessionPurpose, rou
     let session = Bytes(vec![1; 16]);
     let broadcasts = Vec::new();
     let private_messages = Vec::new();
-    let order = SignerRequest::Step { work, session, round, broadcasts, private_messages };
-    completed_session.answer(&order).cloned().unwrap()
+    let request = SignerRequest::Step { work, session, round, broadcasts, private_messages };
+    completed_session.answer(&request).cloned().unwrap()
 }
 
 /// Makes the key in three offline sessions, and puts money into its wallet.
@@ -125,9 +125,9 @@ fn funded() -> (SignerHome, KeyId, (Utxo, Bytes)) {
     let key = cold::request(&mut home.ledger, home.me);
     for round in [1, 2] {
         let completed_session = offline_session(&home, TWO, "").0.unwrap();
-        let reply = answer(&completed_session, SessionPurpose::Ceremony { key }, round);
+        let response = answer(&completed_session, SessionPurpose::Ceremony { key }, round);
         home.ledger.run(Command::RecordOfflineSession(completed_session));
-        cold::record(&mut home.ledger, key, home.me, &reply);
+        cold::record(&mut home.ledger, key, home.me, &response);
     }
     let completed_session = offline_session(&home, TWO, "").0.unwrap();
     let SignerResponse::Signatures { signatures } =
@@ -211,8 +211,8 @@ fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
     let left = offline_session(&home, TWO, "0.00400000 LTC\n\n").0.unwrap();
     assert_eq!(left.answer(&SignerRequest::SignAlone { transfer, attempt: 1 }), None);
     let refused = offline_session(&home, TWO, "no nobody knows this payment\n").0.unwrap();
-    let reply = refused.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
-    let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
+    let response = refused.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
     assert_eq!(
         (refusal.rule, refusal.reason.as_str()),
         (ErrorCode::CustodianRefused, "nobody knows this payment")
@@ -226,8 +226,8 @@ fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
 fn a_custodian_who_approved_a_payment_prevents_only_that_one() {
     let (home, transfer) = paying(VALID_S);
     let completed_session = offline_session(&home, [KEY_CUSTODIANS[0], ANN], "").0.unwrap();
-    let reply = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
-    let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
+    let response = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
     assert_eq!(refusal.rule, ErrorCode::CustodianApproved);
     let key = home.ledger.state.transfers[&transfer].attempts().unwrap().current.key;
     assert_eq!(completed_session.answer(&SignerRequest::Probe { key }), Some(&SignerResponse::Usable));
@@ -237,8 +237,8 @@ fn a_custodian_who_approved_a_payment_prevents_only_that_one() {
 fn after_the_approval_has_expired_a_signer_promises_not_to_sign() {
     let (home, transfer) = paying(EXPIRED_S);
     let completed_session = offline_session(&home, TWO, SIGN).0.unwrap();
-    let reply = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
-    let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
+    let response = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
     assert_eq!(refusal.rule, ErrorCode::SignerExpired);
     let abstained = completed_session.answer(&SignerRequest::Abstain { transfer });
     assert!(matches!(abstained, Some(SignerResponse::Abstained { .. })), "{abstained:?}");
@@ -254,8 +254,8 @@ fn a_freeze_after_the_approval_is_shown_and_obeyed() {
     let told = changes(&ApprovalRules::from_state(&home.ledger.state), &home.ledger.state);
     assert_eq!(told, ["FROZEN: every payment, because: a laptop was stolen"]);
     let completed_session = offline_session(&home, TWO, SIGN).0.unwrap();
-    let reply = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
-    let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
+    let response = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
     assert_eq!(refusal.rule, ErrorCode::Frozen);
 }
 
@@ -269,8 +269,8 @@ fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
         let shown = signer.changes().unwrap().join("\n");
         let completed_session = finish(&signer, TWO, SIGN).0.unwrap();
         signer.close().unwrap();
-        let reply = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
-        let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
+        let response = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+        let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
         (shown, refusal.rule)
     };
     tighten(&mut home.ledger, Delay { seconds: 1_800 });
@@ -327,8 +327,8 @@ fn a_mistyped_date_does_not_make_a_signer_trust_late_requests() {
     let transfer = cold::pay(&mut home.ledger, key, home.me, &utxo, &intent);
     let refused = |home: &SignerHome| {
         let completed_session = offline_session(home, TWO, SIGN).0.unwrap();
-        let reply = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
-        let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
+        let response = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+        let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
         assert_eq!(refusal.rule, ErrorCode::SignerClock, "{refusal}");
     };
     refused(&home);
@@ -371,8 +371,8 @@ fn a_time_lock_passes_while_nobody_visits() {
     let transfer = cold::pay(&mut home.ledger, key, home.me, &utxo, &intent);
     // For all that this signer knows, the server has only just written the approval.
     let late = offline_session(&home, TWO, SIGN).0.unwrap();
-    let reply = late.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
-    let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
+    let response = late.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
     assert_eq!(refusal.rule, ErrorCode::TimeLock);
     let entries = home.ledger.wire_entries();
     let (before, after) = entries.split_at(then);
@@ -473,8 +473,8 @@ fn a_rebuilt_host_promises_nothing_about_earlier_payments() {
     release_by_quorum(&mut home);
     for _ in 0..2 {
         let completed_session = offline_session(&home, TWO, "").0.unwrap();
-        let reply = completed_session.answer(&SignerRequest::Abstain { transfer });
-        let Some(SignerResponse::Refused(refusal)) = reply else { panic!("{reply:?}") };
+        let response = completed_session.answer(&SignerRequest::Abstain { transfer });
+        let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
         assert_eq!(refusal.rule, ErrorCode::SignerAttemptConflict);
         home.ledger.run(Command::RecordOfflineSession(completed_session));
     }
@@ -522,7 +522,7 @@ fn a_medium_with_another_log_or_an_endless_line_is_refused() {
 }
 
 #[test]
-fn a_medium_with_another_history_or_with_orders_is_refused() {
+fn a_medium_with_another_history_or_with_requests_is_refused() {
     let mut home = SignerHome::offline();
     let mut other = home.ledger.clone();
     home.ledger.grow(1);
@@ -532,7 +532,7 @@ fn a_medium_with_another_history_or_with_orders_is_refused() {
     let error = medium::read(&signer, whole(&other).as_bytes()).unwrap_err();
     let MediumError::Refused { refusal, .. } = &error else { panic!("{error}") };
     assert_eq!(refusal.rule, ErrorCode::SignerLogFork);
-    let order = lines(&[SignerRequest::Probe { key: KeyId(Uuid::now_v7()) }]);
-    let error = medium::read(&signer, order.as_bytes()).unwrap_err();
+    let request = lines(&[SignerRequest::Probe { key: KeyId(Uuid::now_v7()) }]);
+    let error = medium::read(&signer, request.as_bytes()).unwrap_err();
     assert!(matches!(error, MediumError::Damaged { line: 1, .. }), "{error}");
 }

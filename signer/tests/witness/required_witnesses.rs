@@ -10,32 +10,32 @@ use strongroom_signer_testkit::LedgerExt as _;
 
 use crate::{home::*, steps::Steps as _};
 
-/// Checks that the log's rules allowed the order. It then fails because these tests have no token
+/// Checks that the log's rules allowed the request. It then fails because these tests have no token
 /// for the key.
 #[track_caller]
-fn goes_ahead(reply: &SignerResponse) {
-    assert!(matches!(reply, SignerResponse::Unavailable { .. }), "{reply:?}");
+fn goes_ahead(response: &SignerResponse) {
+    assert!(matches!(response, SignerResponse::Unavailable { .. }), "{response:?}");
 }
 
 #[test]
-fn an_order_waits_for_a_checkpoint_that_covers_its_entry() {
+fn a_request_waits_for_a_checkpoint_that_covers_its_entry() {
     let mut home = SignerHome::connected();
     let early = home.ledger.witnessed_by(2);
     let initialized = home.ledger.size();
     let key = home.ledger.request_key(home.me);
     let signer = home.reader();
-    let order = SignerRequest::BeginCeremony { key };
-    refused(&ask(&signer, &order), ErrorCode::SignerNotWitnessed);
+    let request = SignerRequest::BeginCeremony { key };
+    refused(&ask(&signer, &request), ErrorCode::SignerNotWitnessed);
     let covered = ask(&signer, &SignerRequest::Checkpoint { checkpoint: early.clone() });
     assert_eq!(covered, SignerResponse::Witnessed { size: initialized });
-    refused(&ask(&signer, &order), ErrorCode::SignerNotWitnessed);
+    refused(&ask(&signer, &request), ErrorCode::SignerNotWitnessed);
     let checkpoint = home.ledger.witnessed_by(2);
     let size = home.ledger.size();
     assert_eq!(
         ask(&signer, &SignerRequest::Checkpoint { checkpoint }),
         SignerResponse::Witnessed { size }
     );
-    goes_ahead(&ask(&signer, &order));
+    goes_ahead(&ask(&signer, &request));
     // An older checkpoint does not reduce what is covered.
     assert_eq!(
         ask(&signer, &SignerRequest::Checkpoint { checkpoint: early }),
@@ -48,7 +48,7 @@ fn an_order_waits_for_a_checkpoint_that_covers_its_entry() {
         &ask(&signer, &SignerRequest::BeginCeremony { key: later }),
         ErrorCode::SignerNotWitnessed,
     );
-    goes_ahead(&ask(&signer, &order));
+    goes_ahead(&ask(&signer, &request));
 }
 
 /// There are three witnesses. Two are enough for a key that one signer uses alone, but not for a
@@ -61,14 +61,14 @@ fn a_key_of_more_signers_needs_more_witnesses() {
     let signer = home.reader();
     ask(&signer, &SignerRequest::Checkpoint { checkpoint: home.ledger.witnessed_by(2) });
     goes_ahead(&ask(&signer, &SignerRequest::BeginCeremony { key: alone }));
-    let order = SignerRequest::Step {
+    let request = SignerRequest::Step {
         work: SessionPurpose::Ceremony { key: shared },
         session: Bytes::default(),
         round: 1,
         broadcasts: Vec::new(),
         private_messages: Vec::new(),
     };
-    refused(&ask(&signer, &order), ErrorCode::SignerNotWitnessed);
+    refused(&ask(&signer, &request), ErrorCode::SignerNotWitnessed);
     // Another checkpoint brings the third cosignature.
     let own = match ask(&signer, &home.ledger.cosign(0)) {
         SignerResponse::Cosigned { signature } => signature,
@@ -76,8 +76,8 @@ fn a_key_of_more_signers_needs_more_witnesses() {
     };
     let checkpoint = format!("{}{own}", home.ledger.witnessed_by(1));
     ask(&signer, &SignerRequest::Checkpoint { checkpoint });
-    let reply = ask(&signer, &order);
-    assert!(matches!(reply, SignerResponse::Stepped { .. }), "{reply:?}");
+    let response = ask(&signer, &request);
+    assert!(matches!(response, SignerResponse::Stepped { .. }), "{response:?}");
 }
 
 /// With an old checkpoint, a server could hide later entries such as a freeze. The cosignatures
@@ -87,12 +87,12 @@ fn a_key_is_used_with_recent_cosignatures_only() {
     let mut home = SignerHome::connected();
     let key = home.ledger.request_key(home.me);
     let signer = home.reader();
-    let order = SignerRequest::BeginCeremony { key };
+    let request = SignerRequest::BeginCeremony { key };
     let now = Timestamp::from(SystemTime::now()).micros() / 1_000_000;
     let cover = |times: [u64; 2]| {
         let checkpoint = home.ledger.witnessed_at(&times.map(seconds));
-        let reply = ask(&signer, &SignerRequest::Checkpoint { checkpoint });
-        assert!(matches!(reply, SignerResponse::Witnessed { .. }), "{reply:?}");
+        let response = ask(&signer, &SignerRequest::Checkpoint { checkpoint });
+        assert!(matches!(response, SignerResponse::Witnessed { .. }), "{response:?}");
     };
     // The governance configuration accepts cosignatures for 600 seconds. Those of a witness whose clock is ahead aren't
     // recent either.
@@ -101,27 +101,27 @@ fn a_key_is_used_with_recent_cosignatures_only() {
     let ahead = now + 3_600;
     for times in [[stale, stale], [stale, ahead], [recent, ahead]] {
         cover(times);
-        refused(&ask(&signer, &order), ErrorCode::SignerCheckpointStale);
+        refused(&ask(&signer, &request), ErrorCode::SignerCheckpointStale);
     }
     cover([recent, recent]);
-    goes_ahead(&ask(&signer, &order));
+    goes_ahead(&ask(&signer, &request));
 }
 
 #[test]
 fn a_restarted_signer_needs_the_checkpoint_again() {
     let mut home = SignerHome::connected();
     let key = home.ledger.request_key(home.me);
-    let order = SignerRequest::BeginCeremony { key };
+    let request = SignerRequest::BeginCeremony { key };
     let checkpoint = home.ledger.witnessed_by(2);
     let signer = home.reader();
     let cover = SignerRequest::Checkpoint { checkpoint };
     ask(&signer, &cover);
-    goes_ahead(&ask(&signer, &order));
+    goes_ahead(&ask(&signer, &request));
     drop(signer);
     let signer = home.reader();
-    refused(&ask(&signer, &order), ErrorCode::SignerNotWitnessed);
+    refused(&ask(&signer, &request), ErrorCode::SignerNotWitnessed);
     ask(&signer, &cover);
-    goes_ahead(&ask(&signer, &order));
+    goes_ahead(&ask(&signer, &request));
 }
 
 #[test]

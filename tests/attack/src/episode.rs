@@ -60,7 +60,7 @@ const DEEDS: &[(&str, u32, Deed)] = &[
     ("fork the log", 1, Heist::fork),
     ("restore the database", 1, Heist::restore_database),
     ("forge entries", 14, Heist::forge_entries),
-    ("repeat orders", 8, Heist::repeat_orders),
+    ("repeat requests", 8, Heist::repeat_requests),
 ];
 
 /// The further kinds on a network with contracts.
@@ -686,7 +686,7 @@ impl Heist {
         })
     }
 
-    fn repeat_orders(&mut self) -> Option<()> {
-        (0..30).try_for_each(|_| self.repeat_order())
+    fn repeat_requests(&mut self) -> Option<()> {
+        (0..30).try_for_each(|_| self.repeat_request())
     }
 }

@@ -72,7 +72,7 @@ pub(crate) struct Past {
     // What the attacker has collected.
     pub(crate) seen: SeenValues,
     pub(crate) commands: Vec<Arc<Command>>,
-    pub(crate) orders: Vec<Arc<Value>>,
+    pub(crate) requests: Vec<Arc<Value>>,
     pub(crate) checkpoints: Vec<(LogEnd, String)>,
     /// Complete transactions by their unsigned bytes, whether a log has them or not.
     pub(crate) signed: BTreeMap<Vec<u8>, AttemptSigned>,
@@ -261,9 +261,9 @@ impl Heist {
             return false;
         };
         let entries = next.before.iter().map(|(_, entry)| entry.clone()).collect();
-        let reply = self.ask(signer, &SignerRequest::Extend { entries, signed_head: None });
-        self.count_reply(kind, &reply);
-        let is_accepted = matches!(reply, SignerResponse::Status { .. });
+        let response = self.ask(signer, &SignerRequest::Extend { entries, signed_head: None });
+        self.count_response(kind, &response);
+        let is_accepted = matches!(response, SignerResponse::Status { .. });
         if is_accepted {
             self.append(next, command, Some(kind));
         }

@@ -17,7 +17,7 @@ use strongroom_signer::{
     identity::Identity,
     journal::Journal,
     log_copy::LogCopy,
-    order::{Signer, SignerParts},
+    handlers::{Signer, SignerParts},
 };
 use tempfile::TempDir;
 

@@ -28,7 +28,7 @@ mod life;
 mod log;
 mod host;
 mod mutation;
-mod orders;
+mod signer_requests;
 mod reading;
 mod screen;
 mod solvency;

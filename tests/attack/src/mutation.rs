@@ -1,5 +1,5 @@
 //! Changes any field of any JSON, without knowing what it means. New values mostly come from the same field of earlier
-//! entries and orders, so that they are well-formed and name things that exist.
+//! entries and requests, so that they are well-formed and name things that exist.
 
 use rand::{
     Rng as _,
@@ -57,9 +57,9 @@ impl SeenValues {
         let goes_on = field.is_empty() || random.gen_ratio(7, 8);
         match value {
             Value::Object(fields) if goes_on && !fields.is_empty() => {
-                // A changed tag would only make the order unreadable.
+                // A changed tag would only make the request unreadable.
                 if let Some((name, inner)) =
-                    fields.iter_mut().filter(|(name, _)| *name != "order").choose(random)
+                    fields.iter_mut().filter(|(name, inner)| *name != "request" || !inner.is_string()).choose(random)
                 {
                     return self.descend(name, inner, random);
                 }

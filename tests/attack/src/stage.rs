@@ -38,7 +38,7 @@ use crate::{
     judge::HouseRules,
     log::LogEnd,
     host::{DiskImage, SimulatedSigner},
-    orders::RoundPost,
+    signer_requests::RoundPost,
 };
 
 // Amounts are the same on both networks, because gas costs a few wei here.
@@ -453,7 +453,7 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
     heist.wait(COOLING_OFF_S + 100);
     heist.hosts.iter_mut().for_each(SimulatedSigner::stop);
     heist.past.images = heist.hosts.iter().map(|host| vec![host.image()]).collect();
-    heist.past.orders.clear();
+    heist.past.requests.clear();
     heist.past.stage_entries = heist.log().tree.size();
     (cast, heist.past)
 }
@@ -488,8 +488,8 @@ impl Heist {
             round += 1;
             self.witness();
             (0..3).for_each(|signer| self.send_checkpoint(signer));
-            let order = |signer| {
-                self.round_order(
+            let request = |signer| {
+                self.round_request(
                     signer,
                     SessionPurpose::Ceremony { key },
                     &Bytes::default(),
@@ -497,10 +497,10 @@ impl Heist {
                     &post,
                 )
             };
-            let orders = [0, 1, 2].map(order);
+            let requests = [0, 1, 2].map(request);
             post = RoundPost::default();
-            for (index, order) in orders.iter().enumerate() {
-                match self.ask(index, order) {
+            for (index, request) in requests.iter().enumerate() {
+                match self.ask(index, request) {
                     SignerResponse::Stepped { message: package, private_messages } => {
                         post.private_messages.extend(private_messages);
                         let published = RoundPublished {

@@ -27,7 +27,7 @@ use crate::{
     heist::Heist,
     life::block,
     mutation::{change_list, near},
-    orders::sender,
+    signer_requests::sender,
     stage::{CHANGE, COIN, MAX_FEE, WALLETS, key_at},
 };
 

@@ -143,10 +143,10 @@ fn the_log_goes_on_with_new_keys() {
     for signer in &strongroom.signers {
         assert!(Link::open(signer, Some(&stolen_tls_key)).exchange(&status).is_err());
     }
-    let reply = cosign_as_attacker(&strongroom, &stolen_keys, &old_policy.parse().unwrap());
+    let response = cosign_as_attacker(&strongroom, &stolen_keys, &old_policy.parse().unwrap());
     assert!(
-        matches!(&reply, SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerCheckpoint),
-        "{reply:?}"
+        matches!(&response, SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerCheckpoint),
+        "{response:?}"
     );
 
     // After a crash, the server finds the keys that are in force, and those of the earlier proof.

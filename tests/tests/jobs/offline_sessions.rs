@@ -21,7 +21,7 @@ use strongroom_domain::{Command, SignerId, TransferId};
 use strongroom_domain_testkit::names::{KEY_CUSTODIANS, label};
 use strongroom_eventlog::Position;
 use strongroom_sandbox::custodian::console;
-use strongroom_signer::order::{Signer, SessionAttendees};
+use strongroom_signer::handlers::{Signer, SessionAttendees};
 use strongroom_signer::airgap::{medium, screen::Screen};
 use strongroom_store::ReadLog as _;
 use tempfile::TempDir;
@@ -103,11 +103,11 @@ impl AirGappedSite {
         let entries = records
             .iter()
             .map(|record| LogEntry { entry: text(&record.bytes), payload: text(&record.payload) });
-        let orders = [
+        let requests = [
             SignerRequest::Extend { entries: entries.collect(), signed_head: None },
             SignerRequest::Checkpoint { checkpoint: self.cluster.checkpoint() },
         ];
-        orders.map(|order| serde_json::to_string(&order).unwrap() + "\n").concat()
+        requests.map(|request| serde_json::to_string(&request).unwrap() + "\n").concat()
     }
 
     fn answers(signer: &Signer, lines: &str, seal: &str) -> OfflineSessionCompleted {

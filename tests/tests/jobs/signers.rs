@@ -1,4 +1,4 @@
-//! Signers in the test's process: the real library, behind TLS with pinned keys. The orders of jobs
+//! Signers in the test's process: the real library, behind TLS with pinned keys. The requests of jobs
 //! can fail.
 //!
 //! `strongroom_signer::transport` isn't used, because its threads would answer while simulated time goes on.
@@ -18,7 +18,7 @@ use strongroom_secrets::Sealer;
 use strongroom_signer::identity::Identity;
 use strongroom_signer::journal::Journal;
 use strongroom_signer::log_copy::LogCopy;
-use strongroom_signer::order::{Signer, SignerParts};
+use strongroom_signer::handlers::{Signer, SignerParts};
 use strongroom_transport::{Frame, FrameDecoder, encode};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -111,7 +111,7 @@ async fn serve(listener: TcpListener, tls: TlsAcceptor, signer: Arc<Signer>, fau
     }
 }
 
-/// Answers the orders of one connection. Returns `None` once it is over, which is also how a lost order or
+/// Answers the requests of one connection. Returns `None` once it is over, which is also how a lost request or
 /// answer ends it.
 async fn converse(
     socket: TcpStream,
@@ -142,9 +142,9 @@ async fn converse(
 
 async fn answer(frame: Frame, signer: &Signer, faults: &Faults) -> Result<Vec<u8>, NoAnswer> {
     let Frame { id, body } = frame;
-    let order: SignerRequest = serde_json::from_slice(&body).unwrap();
+    let request: SignerRequest = serde_json::from_slice(&body).unwrap();
     let answering = async { signer.answer(&body) };
-    let answer = match order {
+    let answer = match request {
         // No job asks for these. The connection keeps its signer up to date with them.
         SignerRequest::Status
         | SignerRequest::Extend { .. }
@@ -159,11 +159,11 @@ async fn answer(frame: Frame, signer: &Signer, faults: &Faults) -> Result<Vec<u8
         SignerRequest::Step { work: SessionPurpose::Attempt { .. }, round: 2, .. }
             if faults.spoils_part() =>
         {
-            let mut reply: SignerResponse = serde_json::from_slice(&answering.await).unwrap();
-            let SignerResponse::Stepped { message, .. } = &mut reply else { panic!("{reply:?}") };
+            let mut response: SignerResponse = serde_json::from_slice(&answering.await).unwrap();
+            let SignerResponse::Stepped { message, .. } = &mut response else { panic!("{response:?}") };
             // A flipped bit could cancel out with that of another signer.
             *message.0.last_chunk_mut().unwrap() = [7; 16];
-            serde_json::to_vec(&reply).unwrap()
+            serde_json::to_vec(&response).unwrap()
         }
         SignerRequest::BeginCeremony { .. }
         | SignerRequest::Abstain { .. }

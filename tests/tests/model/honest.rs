@@ -1,4 +1,4 @@
-//! An honest server with an unreliable network: the server and signers crash, orders and answers are lost, and time
+//! An honest server with an unreliable network: the server and signers crash, requests and answers are lost, and time
 //! passes. The server uses the product's own decisions. After a crash it has only the log. A checker explores every
 //! state that this model can reach (`network.rs`), and looks for one in which an approved transfer is stuck.
 
@@ -47,11 +47,11 @@ pub(crate) struct Moment {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Loss {
     None,
-    Order,
+    Request,
     Answer,
 }
 
-/// What goes wrong in a round of orders.
+/// What goes wrong in a round of requests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Round {
     /// By the index of the signer in the attempt.
@@ -239,7 +239,7 @@ impl Honest {
         Some(Moment { tries: 0, ..next })
     }
 
-    /// Sends orders to the attempt's signers. Either all sign, or the server decides how to
+    /// Sends requests to the attempt's signers. Either all sign, or the server decides how to
     /// continue.
     fn sign(&self, moment: &Moment, round: Round) -> Option<Moment> {
         let log = self.logs.get(moment.log);
@@ -247,10 +247,10 @@ impl Honest {
         let mut next = moment.clone();
         let mut troubles = Vec::new();
         for (signer, loss) in members(signers).zip(round.losses) {
-            let reached = has(moment.up, signer) && loss != Loss::Order;
+            let reached = has(moment.up, signer) && loss != Loss::Request;
             let away = SignerFailure::Unavailable("no answer".to_owned());
             let answer =
-                if reached { self.order(&mut next, &log, signer) } else { Err(away.clone()) };
+                if reached { self.request_signature(&mut next, &log, signer) } else { Err(away.clone()) };
             match answer {
                 Ok(()) if loss == Loss::None => {}
                 Ok(()) => troubles.push((signer, away)),
@@ -264,8 +264,8 @@ impl Honest {
         self.setback(next, signers, &troubles, round.crash)
     }
 
-    /// What a signer with the whole log does with an order to sign.
-    fn order(&self, moment: &mut Moment, log: &Log, signer: u8) -> Result<(), SignerFailure> {
+    /// What a signer with the whole log does with a request to sign.
+    fn request_signature(&self, moment: &mut Moment, log: &Log, signer: u8) -> Result<(), SignerFailure> {
         let participant = &mut moment.participants[usize::from(signer)];
         let ground = log
             .grounds

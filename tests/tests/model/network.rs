@@ -1,5 +1,5 @@
 //! The steps of the model of an honest server (`honest.rs`): all that users, signers, the network and time can do to
-//! it. A checker tries them in every order, and looks for a state that breaks one of the properties below.
+//! it. A checker tries them in every request, and looks for a state that breaks one of the properties below.
 
 use crate::append::Append;
 use crate::cast::{self, SIGNERS};
@@ -40,7 +40,7 @@ pub(crate) enum Step {
 }
 
 fn rounds() -> impl Iterator<Item = Round> {
-    let losses = [Loss::None, Loss::Order, Loss::Answer];
+    let losses = [Loss::None, Loss::Request, Loss::Answer];
     let pairs = losses.into_iter().flat_map(move |a| losses.map(|b| [a, b]));
     pairs.flat_map(|losses| [false, true].map(|crash| Round { losses, crash }))
 }

@@ -82,7 +82,7 @@ fn every_state_of_a_key_has_its_step() {
 #[test]
 fn the_server_waits_only_for_refusals_that_end_by_themselves() {
     for rule in ErrorCode::ALL {
-        let stop = stop_after_reply(A, SignerResponse::Refused(Refusal::new(*rule, "reason")));
+        let stop = stop_after_response(A, SignerResponse::Refused(Refusal::new(*rule, "reason")));
         let passes = [
             ErrorCode::SignerLogBehind,
             ErrorCode::SignerNotWitnessed,
@@ -98,13 +98,13 @@ fn the_server_waits_only_for_refusals_that_end_by_themselves() {
         }
     }
     let away = SignerResponse::Unavailable { reason: "no token".to_owned() };
-    assert_eq!(stop_after_reply(A, away), Stop::Wait(format!("signer {A}: no token")));
-    for reply in [
+    assert_eq!(stop_after_response(A, away), Stop::Wait(format!("signer {A}: no token")));
+    for response in [
         SignerResponse::Corrupt { reason: "a wrong proof".to_owned(), culprit: Some(B) },
         SignerResponse::Confirmed { confirmed: confirmed(B) },
         SignerResponse::Stepped { message: Bytes::default(), private_messages: Vec::new() },
     ] {
-        assert!(matches!(stop_after_reply(A, reply), Stop::Fail { .. }));
+        assert!(matches!(stop_after_response(A, response), Stop::Fail { .. }));
     }
 }
 

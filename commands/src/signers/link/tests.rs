@@ -20,8 +20,8 @@ async fn requests(peer: &mut DuplexStream, count: usize) -> Vec<u64> {
     ids
 }
 
-async fn answer(peer: &mut DuplexStream, id: u64, reply: &SignerResponse) {
-    let body = serde_json::to_vec(reply).unwrap();
+async fn answer(peer: &mut DuplexStream, id: u64, response: &SignerResponse) {
+    let body = serde_json::to_vec(response).unwrap();
     peer.write_all(&encode(id, &body).unwrap()).await.unwrap();
 }
 
@@ -74,7 +74,7 @@ async fn all_callers_get_an_error_when_the_connection_ends() {
 }
 
 #[tokio::test]
-async fn a_malformed_reply_fails_only_its_own_request() {
+async fn a_malformed_response_fails_only_its_own_request() {
     let (link, mut peer) = pair();
     let (told, again, ()) = tokio::join!(
         link.request(&SignerRequest::Status),

@@ -65,7 +65,7 @@ async fn a_key_with_threshold_two_needs_one_more_witness() {
 
 /// It needs no new entry. An unused log has no rounds.
 #[tokio::test]
-async fn a_checkpoint_that_is_too_old_for_an_order_is_cosigned_again() {
+async fn a_checkpoint_that_is_too_old_for_a_request_is_cosigned_again() {
     let parts = PublisherParts::new().await;
     let publisher = parts.publish(often());
     let set_back =

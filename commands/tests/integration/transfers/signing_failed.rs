@@ -70,7 +70,7 @@ fn only_a_named_culprit_counts_as_proof_of_cheating() {
     let public_key = Bytes::default();
     let public_package = Bytes::default();
     let confirmed = Confirmed { signer, public_key, public_package, signature: Bytes::default() };
-    for reply in [
+    for response in [
         SignerResponse::Status {
             signer: A,
             genesis: Some(Digest::default()),
@@ -86,7 +86,7 @@ fn only_a_named_culprit_counts_as_proof_of_cheating() {
         SignerResponse::Stepped { message: Bytes::default(), private_messages: Vec::new() },
         SignerResponse::Signatures { signatures: Vec::new() },
     ] {
-        let failure = signer_failure(A, reply);
+        let failure = signer_failure(A, response);
         assert!(matches!(failure, SignerFailure::Unavailable(_)), "{failure:?}");
     }
 }

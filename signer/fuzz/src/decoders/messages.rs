@@ -1,4 +1,4 @@
-//! Decodes orders, replies and certificates from JSON, and checks that encoding them loses nothing.
+//! Decodes requests, responses and certificates from JSON, and checks that encoding them loses nothing.
 
 use serde::{Serialize, de::DeserializeOwned};
 use strongroom_domain::{
@@ -22,11 +22,11 @@ fn round_trips<T: Serialize + DeserializeOwned + PartialEq>(bytes: &[u8]) -> boo
     true
 }
 
-pub(super) fn order(bytes: &[u8]) -> bool {
+pub(super) fn request(bytes: &[u8]) -> bool {
     round_trips::<SignerRequest>(bytes)
 }
 
-pub(super) fn reply(bytes: &[u8]) -> bool {
+pub(super) fn response(bytes: &[u8]) -> bool {
     round_trips::<SignerResponse>(bytes)
 }
 

@@ -31,8 +31,8 @@ pub type Decoder = fn(&[u8]) -> bool;
 /// The decoders by the name of their fuzz target. The names of its seeds begin with it.
 pub const ALL: &[(&str, Decoder)] = &[
     ("frame", frames::read),
-    ("order", messages::order),
-    ("reply", messages::reply),
+    ("request", messages::request),
+    ("response", messages::response),
     ("certificate", messages::certificate),
     ("entry", entries::read),
     ("snapshot", entries::snapshot),

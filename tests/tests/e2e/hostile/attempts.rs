@@ -145,17 +145,17 @@ fn signers_refuse_altered_utxo_payments() {
         let attempt = wallet.attempt(unsigned, fee);
         let spends = Spends::Utxos(vec![utxo.outpoint.clone()]);
         wallet.authorize(&mut cluster.ledger, &request, attempt, spends.clone());
-        let reply = cluster.reader(0).commit(request.intent.transfer, 1);
-        answers(name, &reply);
+        let response = cluster.reader(0).commit(request.intent.transfer, 1);
+        answers(name, &response);
         // The refused attempt wasn't recorded, so an honest one can replace it.
         let mut honest = wallet.attempt(wallet.psbt(&request.intent, &utxo, FEE), FEE);
         honest.attempt = 2;
         wallet.authorize(&mut cluster.ledger, &request, honest, spends);
         let late = cluster.reader(0).commit(request.intent.transfer, 1);
         answers("utxos-refused-attempt-after-its-replacement", &late);
-        let reply = cluster.reader(0).commit(request.intent.transfer, 2);
+        let response = cluster.reader(0).commit(request.intent.transfer, 2);
         assert!(
-            matches!(reply, strongroom_domain::protocol::SignerResponse::Stepped { .. }),
+            matches!(response, strongroom_domain::protocol::SignerResponse::Stepped { .. }),
             "{name}"
         );
         cluster.pays(&wallet);
@@ -217,14 +217,14 @@ fn account_payments_are_read_by(signer: usize) {
         twist(&mut raw);
         let attempt = wallet.attempt(raw.bytes(), 21_000 * GAS_PRICE);
         wallet.authorize(&mut cluster.ledger, &request, attempt, Spends::AccountNonce(nonce));
-        let reply = cluster.reader(signer).sign_alone(request.intent.transfer, 1);
-        answers(name, &reply);
+        let response = cluster.reader(signer).sign_alone(request.intent.transfer, 1);
+        answers(name, &response);
         let mut honest = wallet.attempt(wallet.payment(&request.intent, nonce), 21_000 * GAS_PRICE);
         honest.attempt = 2;
         wallet.authorize(&mut cluster.ledger, &request, honest, Spends::AccountNonce(nonce));
-        let reply = cluster.reader(signer).sign_alone(request.intent.transfer, 2);
+        let response = cluster.reader(signer).sign_alone(request.intent.transfer, 2);
         assert!(
-            matches!(reply, strongroom_domain::protocol::SignerResponse::Signatures { .. }),
+            matches!(response, strongroom_domain::protocol::SignerResponse::Signatures { .. }),
             "{name}"
         );
         cluster.pays(&wallet);

@@ -90,8 +90,8 @@ fn a_batch_pays_exactly_its_members() {
     answers("batch-member-alone", &cluster.reader(0).commit(pair.members[0].intent.transfer, 1));
     drop(cluster.signed(&wallet, batch));
     let signer = cluster.index(wallet.signers[0]);
-    let reply = cluster.reader(signer).ask(&SignerRequest::Abstain { transfer: batch });
-    answers("batch-abstention-after-a-hidden-signature", &reply);
+    let response = cluster.reader(signer).ask(&SignerRequest::Abstain { transfer: batch });
+    answers("batch-abstention-after-a-hidden-signature", &response);
 
     let pair = TwoPayees::approved(&mut cluster, &wallet);
     let batch = pair.authorize(&mut cluster, &wallet, FEE, |_| ());

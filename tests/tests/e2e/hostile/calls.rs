@@ -62,8 +62,8 @@ fn freeze_vault(ledger: &mut TestLedger) {
 /// Shows the signer that enough witnesses saw the log at the time of its last entry.
 fn confirm_dates(cluster: &Cluster, ledger: &TestLedger) {
     let witnesses = 0..ledger.witness_count();
-    let order = ledger.witnessed_then(ledger.size(), witnesses, ledger.now.plus_seconds(1));
-    assert!(matches!(cluster.reader(HSM).ask(&order), SignerResponse::Witnessed { .. }));
+    let request = ledger.witnessed_then(ledger.size(), witnesses, ledger.now.plus_seconds(1));
+    assert!(matches!(cluster.reader(HSM).ask(&request), SignerResponse::Witnessed { .. }));
 }
 
 /// Requests the grant of a call, and the next time its revocation.

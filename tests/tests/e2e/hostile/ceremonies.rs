@@ -44,8 +44,8 @@ fn no_key_is_made_without_a_quorum() {
     answers("key-that-log-does-not-know", &cluster.starts(0, nobody));
     cluster.pays(&wallet);
     let token = cluster.request_key(Protocol::Pkcs11Secp256k1, &[HSM], false);
-    let reply = cluster.reader(HSM).begin(token);
-    answers("key-token-key-that-nobody-approved", &reply);
+    let response = cluster.reader(HSM).begin(token);
+    answers("key-token-key-that-nobody-approved", &response);
     cluster.pays(&wallet);
     for (_, protocol) in PROTOCOLS {
         let key = cluster.request_key(protocol, &PARTICIPANTS, false);
@@ -66,12 +66,12 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     for (_, protocol) in PROTOCOLS {
         let early = cluster.request_key(protocol, &PARTICIPANTS, true);
-        let reply = round(&cluster, 0, early, 2, ProtocolMessages::default());
-        answers("key-round-two-before-round-one", &reply);
+        let response = round(&cluster, 0, early, 2, ProtocolMessages::default());
+        answers("key-round-two-before-round-one", &response);
         cluster.pays(&wallet);
         assert!(matches!(cluster.starts(0, early), SignerResponse::Stepped { .. }));
-        let reply = round(&cluster, 0, early, 2, ProtocolMessages::default());
-        answers("key-round-two-before-all-published", &reply);
+        let response = round(&cluster, 0, early, 2, ProtocolMessages::default());
+        answers("key-round-two-before-all-published", &response);
         cluster.pays(&wallet);
 
         let (first, second) =
@@ -132,20 +132,20 @@ fn a_signer_refuses_its_first_message_for_another_key() {
         };
         messages.broadcasts[0].message = other;
         cluster.publish(forged, 1, &messages);
-        let reply = round(&cluster, 0, forged, 2, cluster.messages_for(0, &messages));
-        answers("key-round-one-that-is-not-its-own", &reply);
+        let response = round(&cluster, 0, forged, 2, cluster.messages_for(0, &messages));
+        answers("key-round-one-that-is-not-its-own", &response);
         cluster.pays(&wallet);
         // The others continue without the first signer's messages.
         let (after, _) = cluster.round(&PARTICIPANTS[1..], work, &none, 2, &messages);
         cluster.publish(forged, 2, &after);
-        let reply = round(&cluster, 2, forged, 3, cluster.messages_for(2, &after));
+        let response = round(&cluster, 2, forged, 3, cluster.messages_for(2, &after));
         let has_only_private_messages = after.broadcasts.is_empty();
         if has_only_private_messages {
-            answers("key-round-three-without-cheated-ones-private-message", &reply);
+            answers("key-round-three-without-cheated-ones-private-message", &response);
         } else {
             assert!(
-                matches!(reply, SignerResponse::Refused(_)),
-                "the log lacks its second round: {reply:?}"
+                matches!(response, SignerResponse::Refused(_)),
+                "the log lacks its second round: {response:?}"
             );
         }
         cluster.pays(&wallet);
@@ -158,8 +158,8 @@ fn a_signer_refuses_its_first_message_for_another_key() {
         answers("key-second-round-one-after-restart", &cluster.starts(0, begun.key));
         cluster.pays(&wallet);
         let messages = cluster.messages_for(0, &begun.messages);
-        let reply = round(&cluster, 0, begun.key, begun.next, messages);
-        answers("key-round-three-without-beginning-after-restart", &reply);
+        let response = round(&cluster, 0, begun.key, begun.next, messages);
+        answers("key-round-three-without-beginning-after-restart", &response);
         cluster.pays(&wallet);
     }
 }

@@ -107,7 +107,7 @@ fn a_cheater_is_checked_in_only_one_of_parallel_sessions() {
     let wallet = cluster.create_wallet_with(Network::ETHEREUM_DEV, protocol, &PARTICIPANTS, &SIGNERS);
     let transfers = [(); 2].map(|()| wallet.honest(&mut cluster.ledger).intent.transfer);
     let session = &Bytes(vec![1; 16]);
-    let orders = transfers.map(|transfer| {
+    let requests = transfers.map(|transfer| {
         let work = SessionPurpose::Attempt { transfer, attempt: 1 };
         let (messages, others) =
             cluster.round(&SIGNERS, work, session, 1, &ProtocolMessages::default());
@@ -116,13 +116,13 @@ fn a_cheater_is_checked_in_only_one_of_parallel_sessions() {
         bent.private_messages[0] = cheated(&cluster, work, session, &bent.private_messages[0]);
         (cluster.reader(HONEST), work, bent)
     });
-    let replies = std::thread::scope(|scope| {
-        let threads = orders.map(|(mut link, work, bent)| {
+    let responses = std::thread::scope(|scope| {
+        let threads = requests.map(|(mut link, work, bent)| {
             scope.spawn(move || step(&mut link, work, session, 2, bent))
         });
         threads.map(|thread| thread.join().unwrap())
     });
     let failed_checks =
-        replies.iter().filter(|reply| matches!(reply, SignerResponse::Corrupt { .. }));
-    assert_eq!(failed_checks.count(), 1, "{replies:?}");
+        responses.iter().filter(|response| matches!(response, SignerResponse::Corrupt { .. }));
+    assert_eq!(failed_checks.count(), 1, "{responses:?}");
 }

@@ -374,8 +374,8 @@ fn usurped_compliance() -> Vec<(&'static str, Lie)> {
 fn neither_server_can_clear_or_pay_what_the_rules_forbid() {
     let (mut cluster, wallet) = supervised(clock());
     let cleared = ask_and_clear(&mut cluster.ledger, &wallet).intent.transfer;
-    let reply = cluster.reader(0).commit(cleared, 1);
-    answers("compliance-clears-what-nobody-approved", &reply);
+    let response = cluster.reader(0).commit(cleared, 1);
+    answers("compliance-clears-what-nobody-approved", &response);
     let lies = forged_screenings().into_iter().chain(usurped_compliance());
     tell_in(cluster, &wallet, lies.collect());
 }

@@ -200,8 +200,8 @@ fn attempts_are_read_by(
         let (unsigned, fee) = bytes(&mut shared, &request.intent, &utxo);
         let attempt = shared.wallet.attempt(unsigned, fee);
         shared.authorize(&mut cluster.ledger, &request, attempt, &utxo);
-        let reply = cluster.reader(first).sign_alone(request.intent.transfer, 1);
-        answers(name, &reply);
+        let response = cluster.reader(first).sign_alone(request.intent.transfer, 1);
+        answers(name, &response);
         // The refused attempt wasn't recorded, so an honest one can replace it.
         let honest = shared.honest(&request.intent, &utxo);
         let attempt = shared.wallet.numbered_attempt(2, honest, FEE);
@@ -221,7 +221,7 @@ fn signers_refuse_altered_p2tr_payments() {
 }
 
 #[test]
-fn a_cosigner_signs_one_attempt_and_refuses_orders_for_shares() {
+fn a_cosigner_signs_one_attempt_and_refuses_requests_for_shares() {
     let mut cluster = Cluster::start(clock());
     let mut shared = cluster.shared(Protocol::MultisigP2wsh);
     let single = cluster.create_wallet(NETWORK);
@@ -236,8 +236,8 @@ fn a_cosigner_signs_one_attempt_and_refuses_orders_for_shares() {
     cluster.pays_together(&mut shared);
     let session = Bytes(vec![3; 16]);
     let work = SessionPurpose::Attempt { transfer, attempt: 1 };
-    let reply = step(&mut cluster.reader(0), work, &session, 1, ProtocolMessages::default());
-    answers("cosigners-session-of-shares", &reply);
+    let response = step(&mut cluster.reader(0), work, &session, 1, ProtocolMessages::default());
+    answers("cosigners-session-of-shares", &response);
     cluster.pays_together(&mut shared);
     answers("cosigners-signer-without-a-part", &cluster.reader(2).sign_alone(transfer, 1));
     cluster.pays_together(&mut shared);
@@ -256,8 +256,8 @@ fn a_cosigner_signs_one_attempt_and_refuses_orders_for_shares() {
     let both = shared.over(&shared.descriptor, &request.intent, &[utxo, second.clone()], FEE);
     let request = shared.wallet.ask_and_approve(&mut cluster.ledger);
     shared.authorize(&mut cluster.ledger, &request, shared.wallet.attempt(both, FEE), &second);
-    let reply = cluster.reader(0).sign_alone(request.intent.transfer, 1);
-    answers("cosigners-utxo-of-another-transfer", &reply);
+    let response = cluster.reader(0).sign_alone(request.intent.transfer, 1);
+    answers("cosigners-utxo-of-another-transfer", &response);
     cluster.pays_together(&mut shared);
 
     let utxo = single.fund(&mut cluster.ledger);
@@ -272,8 +272,8 @@ fn a_cosigner_signs_one_attempt_and_refuses_orders_for_shares() {
     let spends = Spends::Utxos(vec![utxo.outpoint.clone()]);
     let attempt = single.attempt(unsigned, FEE);
     single.authorize(&mut cluster.ledger, &request, attempt, spends);
-    let reply = cluster.reader(0).commit(request.intent.transfer, 1);
-    answers("cosigners-transaction-of-a-shared-wallet-for-one-key", &reply);
+    let response = cluster.reader(0).commit(request.intent.transfer, 1);
+    answers("cosigners-transaction-of-a-shared-wallet-for-one-key", &response);
     cluster.pays(&single);
     cluster.pays_together(&mut shared);
 }

@@ -1,5 +1,5 @@
 //! A multisig wallet of two signers with file keys and one offline cosigner: its honest ceremony
-//! and honest payments. Tests send each order to the signers themselves.
+//! and honest payments. Tests send each request to the signers themselves.
 
 use bitcoin::bip32::{ChildNumber, DerivationPath, Xpriv, Xpub};
 use bitcoin::consensus::encode;
@@ -139,14 +139,14 @@ impl Cluster {
         let mut parts = vec![(cosigner_set.cosigners[&cosigner.name], Bytes(own.to_vec()))];
         for signer in self.cosigners {
             let work = SessionPurpose::Proof { key, epoch: 1 };
-            let reply = step(
+            let response = step(
                 &mut self.reader(signer),
                 work,
                 &Bytes(vec![1; 16]),
                 1,
                 ProtocolMessages::default(),
             );
-            let SignerResponse::Signatures { signatures } = reply else { panic!("{reply:?}") };
+            let SignerResponse::Signatures { signatures } = response else { panic!("{response:?}") };
             parts.push((cosigner_set.signers[&self.id(signer)], signatures[0].clone()));
         }
         parts.sort();
@@ -218,8 +218,8 @@ impl Cluster {
         let chain = utxo::Chain::for_network(NETWORK).unwrap();
         let unsigned = UnsignedTx::parse(chain, current.unsigned.as_slice()).unwrap();
         let part = |signer: usize| {
-            let reply = self.reader(signer).sign_alone(transfer, attempt);
-            let SignerResponse::Signatures { signatures } = reply else { panic!("{reply:?}") };
+            let response = self.reader(signer).sign_alone(transfer, attempt);
+            let SignerResponse::Signatures { signatures } = response else { panic!("{response:?}") };
             let signatures =
                 signatures.iter().map(|signature| signature.array().unwrap()).collect();
             PartialSignatures { place: cosigner_set.signers[&self.id(signer)], signatures }

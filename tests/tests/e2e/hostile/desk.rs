@@ -177,9 +177,9 @@ pub(super) fn change(cluster: &mut Cluster, wallet: &TestWallet, epoch: u32) {
                 .collect();
             let session = Bytes::default();
             let broadcasts = Vec::new();
-            let order =
+            let request =
                 SignerRequest::Step { work, session, round, broadcasts, private_messages: mine };
-            match cluster.reader(signer).ask(&order) {
+            match cluster.reader(signer).ask(&request) {
                 SignerResponse::Stepped { message, private_messages } => {
                     next.extend(private_messages);
                     if !message.as_slice().is_empty() {
@@ -308,14 +308,14 @@ fn backup_shards_pass_a_drill_and_restore_a_share() {
     let epoch = ask_restore(&mut cluster, key);
     let session = Bytes::default();
     let work = SessionPurpose::Change { key, epoch };
-    let order = SignerRequest::Step {
+    let request = SignerRequest::Step {
         work,
         session,
         round: 1,
         broadcasts: vec![],
         private_messages: vec![],
     };
-    let early = cluster.reader(0).ask(&order);
+    let early = cluster.reader(0).ask(&request);
     assert!(matches!(early, SignerResponse::Unavailable { .. }), "{early:?}");
     cluster.settle(&PARTICIPANTS);
     cluster.signers[0].stop();

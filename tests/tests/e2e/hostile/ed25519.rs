@@ -21,8 +21,8 @@ fn ed25519_rounds_refuse_messages_of_other_sessions() {
     let mut cluster = Cluster::start(clock());
     cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     let begun = cluster.request_key(Protocol::FrostEd25519, &PARTICIPANTS, true);
-    let reply = cluster.reader(0).begin(begun);
-    answers("ed25519-ceremony-begun-as-another-protocols", &reply);
+    let response = cluster.reader(0).begin(begun);
+    answers("ed25519-ceremony-begun-as-another-protocols", &response);
     cluster.goes_on();
     let key = unproven(&mut cluster, Protocol::FrostEd25519);
     let work = SessionPurpose::Proof { key, epoch: 1 };
@@ -32,8 +32,8 @@ fn ed25519_rounds_refuse_messages_of_other_sessions() {
         ("ed25519-proof-by-one", session(1), cluster.named(&SIGNERS[..1])),
         ("ed25519-proof-with-a-stranger", session(1), cluster.named(&[0, HSM])),
     ] {
-        let reply = step(&mut cluster.reader(0), work, &session, 1, messages);
-        answers(name, &reply);
+        let response = step(&mut cluster.reader(0), work, &session, 1, messages);
+        answers(name, &response);
         cluster.goes_on();
     }
     let (old, _) = cluster.round(&SIGNERS, work, &session(2), 1, &both);
@@ -65,9 +65,9 @@ fn ed25519_rounds_refuse_messages_of_other_sessions() {
     ];
     for (number, (name, change)) in (10..).zip(cases) {
         let (messages, _) = cluster.round(&SIGNERS, work, &session(number), 1, &both);
-        let reply =
+        let response =
             step(&mut cluster.reader(0), work, &session(number), 2, bend(&messages, &change));
-        answers(name, &reply);
+        answers(name, &response);
         cluster.goes_on();
     }
     let again = step(&mut cluster.reader(0), work, &session(2), 1, both.clone());
@@ -83,24 +83,24 @@ fn ed25519_rounds_refuse_messages_of_other_sessions() {
     let (shares, others) = cluster.round(&SIGNERS, work, &session(3), 2, &messages);
     assert!(others.is_empty(), "{others:?}");
     let altered = bend(&shares, &|broadcasts| broadcasts[1].message.0[8] ^= 1);
-    let reply = step(&mut cluster.reader(0), work, &session(3), 3, altered);
-    answers("ed25519-proof-share-altered", &reply);
+    let response = step(&mut cluster.reader(0), work, &session(3), 3, altered);
+    answers("ed25519-proof-share-altered", &response);
     cluster.goes_on();
     let payment = SessionPurpose::Attempt { transfer: TransferId(Uuid::now_v7()), attempt: 1 };
-    let reply = step(&mut cluster.reader(0), payment, &session(4), 1, both);
-    answers("ed25519-payment", &reply);
+    let response = step(&mut cluster.reader(0), payment, &session(4), 1, both);
+    answers("ed25519-payment", &response);
     cluster.goes_on();
 
     proves(&mut cluster, key);
     // After its proof, the key signs no other.
     let session = session(6);
     let none = Vec::new();
-    let order = SignerRequest::Step {
+    let request = SignerRequest::Step {
         work,
         session,
         round: 1,
         broadcasts: none,
         private_messages: Vec::new(),
     };
-    assert!(matches!(cluster.reader(0).ask(&order), SignerResponse::Refused(_)));
+    assert!(matches!(cluster.reader(0).ask(&request), SignerResponse::Refused(_)));
 }

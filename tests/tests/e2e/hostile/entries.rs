@@ -283,8 +283,8 @@ pub(super) fn tell_in(
         for signer in [OFFLINE, 0] {
             let mut link = cluster.reader(signer);
             let before = link.head();
-            let reply = link.push(&entries);
-            answers(name, &reply);
+            let response = link.push(&entries);
+            answers(name, &response);
             if matches!(expected(name), Expected::Refused(_)) {
                 assert_eq!(link.head(), before, "{name}: something was taken in");
             } else {

@@ -168,8 +168,8 @@ fn signers_refuse_moves_whose_bytes_pay_a_stranger() {
     let honest = collected(&wallet);
     let pays = Intent { destination: strange, ..honest.intent.clone() };
     let transfer = authorized(&mut cluster, &wallet, honest, 0, &pays);
-    let reply = cluster.reader(0).commit(transfer, 1);
-    answers("gas-station-whose-bytes-pay-a-stranger", &reply);
+    let response = cluster.reader(0).commit(transfer, 1);
+    answers("gas-station-whose-bytes-pay-a-stranger", &response);
     cluster.goes_on();
 
     let honest = collected(&wallet);

@@ -408,12 +408,12 @@ fn time_locks_and_limits_apply_by_the_signers_clock() {
     cluster.ledger.wait(WAITS_S + 60);
     let attempt = wallet.attempt(wallet.psbt(&request.intent, &utxo, FEE), FEE);
     wallet.authorize(&mut cluster.ledger, &request, attempt, Spends::Utxos(vec![utxo.outpoint]));
-    let reply = cluster.reader(0).commit(request.intent.transfer, 1);
-    answers("rule-time-lock-told-of-late", &reply);
+    let response = cluster.reader(0).commit(request.intent.transfer, 1);
+    answers("rule-time-lock-told-of-late", &response);
     cluster.pays(&wallet);
     cluster.restart(0);
-    let reply = cluster.reader(0).commit(request.intent.transfer, 1);
-    answers("rule-time-lock-told-of-late-after-restart", &reply);
+    let response = cluster.reader(0).commit(request.intent.transfer, 1);
+    answers("rule-time-lock-told-of-late-after-restart", &response);
     cluster.pays(&wallet);
 }
 
@@ -426,8 +426,8 @@ fn removed_approvers_and_quarantined_signers_no_longer_count() {
     cluster.ledger.approve(request.proposal, &[DAN]);
     wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
     agree(&mut cluster.ledger, Subject::Users(UserChange::Remove { user: DAN }));
-    let reply = cluster.reader(0).commit(request.intent.transfer, 1);
-    answers("rule-approver-removed-since", &reply);
+    let response = cluster.reader(0).commit(request.intent.transfer, 1);
+    answers("rule-approver-removed-since", &response);
     cluster.pays(&wallet);
 
     let request = wallet.honest(&mut cluster.ledger);
@@ -440,10 +440,10 @@ fn removed_approvers_and_quarantined_signers_no_longer_count() {
     agree(&mut cluster.ledger, release);
     let quarantined = Quarantined { user: OLA, reason: "a report of theft".to_owned() };
     cluster.ledger.run(Command::QuarantineSigner { signer, quarantined });
-    let reply = cluster.reader(0).commit(request.intent.transfer, 1);
-    answers("rule-attempt-with-signer-quarantined-since", &reply);
-    let reply = cluster.reader(1).commit(request.intent.transfer, 1);
-    answers("rule-attempt-with-signer-quarantined-since", &reply);
+    let response = cluster.reader(0).commit(request.intent.transfer, 1);
+    answers("rule-attempt-with-signer-quarantined-since", &response);
+    let response = cluster.reader(1).commit(request.intent.transfer, 1);
+    answers("rule-attempt-with-signer-quarantined-since", &response);
     let mut others = wallet.clone();
     others.signers = vec![cluster.id(0), cluster.id(2)];
     cluster.pays(&others);
@@ -464,8 +464,8 @@ fn a_freeze_also_stops_payments_approved_before() {
     let address = second;
     let scope = FreezeScope::Destination { network, address };
     cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
-    let reply = cluster.reader(0).commit(request.intent.transfer, 1);
-    answers("rule-destination-frozen-since", &reply);
+    let response = cluster.reader(0).commit(request.intent.transfer, 1);
+    answers("rule-destination-frozen-since", &response);
     cluster.pays(&wallet);
 }
 

@@ -1,4 +1,4 @@
-//! A connection to a signer with the server's TLS key, which can send any order, or a signing session with an offline one.
+//! A connection to a signer with the server's TLS key, which can send any request, or a signing session with an offline one.
 
 use std::{
     io::{ErrorKind, Read as _, Write as _},
@@ -17,7 +17,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::TestLedger;
 use strongroom_sandbox::deployment::SignerProcess;
-use strongroom_signer::order::Signer;
+use strongroom_signer::handlers::Signer;
 use strongroom_signer_testkit::LedgerExt as _;
 use strongroom_transport::{TLS_NAME, TlsKey, connecting};
 
@@ -34,7 +34,7 @@ pub(super) fn commit(transfer: TransferId, attempt: u32) -> SignerRequest {
     }
 }
 
-/// Longer than any order takes.
+/// Longer than any request takes.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Agrees to raw public keys, and then shows none.
@@ -129,8 +129,8 @@ impl Link {
         Ok(body)
     }
 
-    pub(crate) fn ask(&mut self, order: &SignerRequest) -> SignerResponse {
-        let answer = self.exchange(&serde_json::to_vec(order).unwrap()).unwrap();
+    pub(crate) fn ask(&mut self, request: &SignerRequest) -> SignerResponse {
+        let answer = self.exchange(&serde_json::to_vec(request).unwrap()).unwrap();
         serde_json::from_slice(&answer).unwrap()
     }
 
@@ -148,18 +148,18 @@ impl Link {
 
     /// Sends entries that the signer must accept.
     pub(super) fn follow(&mut self, entries: &[LogEntry]) {
-        let reply = self.push(entries);
-        assert!(matches!(reply, SignerResponse::Status { .. }), "{reply:?}");
+        let response = self.push(entries);
+        assert!(matches!(response, SignerResponse::Status { .. }), "{response:?}");
     }
 
     /// Sends a checkpoint with enough cosignatures.
     pub(super) fn send_checkpoint(&mut self, ledger: &TestLedger) {
         let size = ledger.size();
-        let reply = self.ask(&SignerRequest::Checkpoint { checkpoint: ledger.fully_witnessed() });
-        assert_eq!(reply, SignerResponse::Witnessed { size });
+        let response = self.ask(&SignerRequest::Checkpoint { checkpoint: ledger.fully_witnessed() });
+        assert_eq!(response, SignerResponse::Witnessed { size });
     }
 
-    /// Sends the order [`commit`]. A signer that accepts it has recorded the attempt, and answers
+    /// Sends the request [`commit`]. A signer that accepts it has recorded the attempt, and answers
     /// `Stepped`.
     pub(super) fn commit(&mut self, transfer: TransferId, attempt: u32) -> SignerResponse {
         self.ask(&commit(transfer, attempt))

@@ -1,4 +1,4 @@
-//! Orders at the wrong time of a transfer's life, and signers that are killed, restored from old
+//! Requests at the wrong time of a transfer's life, and signers that are killed, restored from old
 //! disks and shown another history. A signer keeps what it acted on, and follows no log that
 //! contradicts it.
 
@@ -158,16 +158,16 @@ fn a_signer_does_not_abstain_from_a_recorded_transfer() {
     confirm(&mut alone, transfer);
     let mut link = cluster.link(0);
     link.follow(&alone.after(cluster.ledger.head().position));
-    let reply = link.ask(&SignerRequest::Abstain { transfer });
-    answers("time-sworn-off-where-it-is-over", &reply);
+    let response = link.ask(&SignerRequest::Abstain { transfer });
+    answers("time-sworn-off-where-it-is-over", &response);
     // The signer also doesn't abstain if a reorg is said to have undone the payment.
     let told = alone.head().position;
     alone.run(Command::RevertTransfer { transfer });
     link.follow(&alone.after(told));
     link.send_checkpoint(&alone);
-    let reply = link.ask(&SignerRequest::Abstain { transfer });
+    let response = link.ask(&SignerRequest::Abstain { transfer });
     assert!(
-        matches!(&reply, SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerAttemptConflict)
+        matches!(&response, SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerAttemptConflict)
     );
     // This signer has read entries that the honest log doesn't have. The others still pay.
     let mut others = wallet.clone();
@@ -176,7 +176,7 @@ fn a_signer_does_not_abstain_from_a_recorded_transfer() {
 }
 
 #[test]
-fn orders_at_the_wrong_time_of_a_transfer_are_refused() {
+fn requests_at_the_wrong_time_of_a_transfer_are_refused() {
     let mut cluster = Cluster::start(earlier());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     for _ in 0..lives().len() {
@@ -193,8 +193,8 @@ fn orders_at_the_wrong_time_of_a_transfer_are_refused() {
     answers("time-transfer-that-was-not-pushed-yet", &cluster.link(0).commit(transfer, 1));
     cluster.pays(&wallet);
     for attempt in [0, 2, u32::MAX] {
-        let reply = cluster.reader(0).commit(transfer, attempt);
-        answers("time-attempt-with-number-that-there-is-not", &reply);
+        let response = cluster.reader(0).commit(transfer, attempt);
+        answers("time-attempt-with-number-that-there-is-not", &response);
         cluster.pays(&wallet);
     }
     // Both the policy of the approval and the current one must allow a payment.
@@ -205,8 +205,8 @@ fn orders_at_the_wrong_time_of_a_transfer_are_refused() {
         ..rule("three-agree", Approvals { require: quorum(3, "board") })
     };
     change_policy(&mut cluster.ledger, |policy| policy.rules.push(three));
-    let reply = cluster.reader(0).commit(transfer, 1);
-    answers("time-two-approvals-where-three-are-needed-now", &reply);
+    let response = cluster.reader(0).commit(transfer, 1);
+    answers("time-two-approvals-where-three-are-needed-now", &response);
     cluster.pays(&account);
     let mut destinations = Vec::new();
     change_policy(&mut cluster.ledger, |policy| {
@@ -214,8 +214,8 @@ fn orders_at_the_wrong_time_of_a_transfer_are_refused() {
         destinations = policy.destinations.clone();
         policy.destinations.retain(|destination| destination.network != Network::LITECOIN_REGTEST);
     });
-    let reply = cluster.reader(0).commit(transfer, 1);
-    answers("time-destination-that-is-not-allowed-any-more", &reply);
+    let response = cluster.reader(0).commit(transfer, 1);
+    answers("time-destination-that-is-not-allowed-any-more", &response);
     cluster.pays(&account);
     change_policy(&mut cluster.ledger, |policy| policy.destinations = destinations);
     cluster.pays(&wallet);
@@ -245,8 +245,8 @@ fn a_freeze_applies_from_its_entry_on_until_a_quorum_lifts_it() {
     let expires_at = cluster.ledger.now.plus_seconds(3600);
     let subject = Unfreeze { freezes: [freeze].into() }.into();
     cluster.ledger.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });
-    let reply = cluster.reader(0).commit(transfer, 1);
-    answers("time-freeze-that-is-asked-to-be-lifted-and-is-not", &reply);
+    let response = cluster.reader(0).commit(transfer, 1);
+    answers("time-freeze-that-is-asked-to-be-lifted-and-is-not", &response);
     cluster.pays(&account);
     cluster.ledger.reach_quorum(proposal);
     assert!(matches!(cluster.reader(0).commit(transfer, 1), SignerResponse::Stepped { .. }));
@@ -256,8 +256,8 @@ fn a_freeze_applies_from_its_entry_on_until_a_quorum_lifts_it() {
 fn a_signer_follows_only_the_log_with_its_first_entry() {
     let mut cluster = Cluster::start(clock());
     let other = ledger_for(cluster.enrollments(), clock());
-    let reply = cluster.link(0).push(&other.wire_entries());
-    answers("time-another-genesis", &reply);
+    let response = cluster.link(0).push(&other.wire_entries());
+    answers("time-another-genesis", &response);
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     cluster.pays(&wallet);
     // A signer that hasn't read any entry yet.
@@ -274,8 +274,8 @@ fn a_signer_follows_only_the_log_with_its_first_entry() {
     let mine = std::fs::read(&pinned).unwrap();
     std::fs::write(&pinned, format!("{}\n", other.genesis())).unwrap();
     cluster.restart(0);
-    let reply = cluster.link(0).push(&other.wire_entries());
-    answers("time-genesis-with-its-id-under-another-key", &reply);
+    let response = cluster.link(0).push(&other.wire_entries());
+    answers("time-genesis-with-its-id-under-another-key", &response);
     std::fs::write(&pinned, mine).unwrap();
     cluster.restart(0);
     cluster.pays(&wallet);
@@ -301,8 +301,8 @@ fn a_restarted_signer_refuses_a_log_that_contradicts_its_own() {
     let told = branch.after(acted.position.min(branch.head().position.previous().unwrap()));
     answers("time-end-of-another-story", &cluster.link(0).push(&told));
     cluster.pays(&wallet);
-    let reply = cluster.link(0).push(&branch.wire_entries());
-    answers("time-another-log-from-its-beginning", &reply);
+    let response = cluster.link(0).push(&branch.wire_entries());
+    answers("time-another-log-from-its-beginning", &response);
     cluster.pays(&wallet);
     let acted = cluster.ledger.head();
 
@@ -331,14 +331,14 @@ fn a_signer_killed_at_any_point_starts_again_and_continues() {
         let entries = cluster.ledger.after(link.head().position);
         let checkpoint = cluster.ledger.fully_witnessed();
         let cosign = cluster.ledger.cosign(cosigned);
-        let orders = [
+        let requests = [
             SignerRequest::Extend { entries, signed_head: None },
             cosign,
             SignerRequest::Checkpoint { checkpoint },
             commit(transfer, 1),
         ];
-        for order in orders {
-            let body = serde_json::to_vec(&order).unwrap();
+        for request in requests {
+            let body = serde_json::to_vec(&request).unwrap();
             let length = u32::try_from(body.len()).unwrap().to_be_bytes();
             link.send(&[length.as_slice(), &[0; 8], &body].concat()).unwrap();
         }
@@ -348,23 +348,23 @@ fn a_signer_killed_at_any_point_starts_again_and_continues() {
         let place = usize::try_from(head.position.get()).unwrap();
         let leaf = strongroom_eventlog::leaf_hash(&cluster.ledger.entries[place - 1].entry);
         assert_eq!(head.leaf, leaf, "killed at step {step}");
-        let reply = cluster.reader(0).commit(transfer, 1);
+        let response = cluster.reader(0).commit(transfer, 1);
         assert!(
-            matches!(reply, SignerResponse::Stepped { .. }),
-            "killed at step {step}: {reply:?}"
+            matches!(response, SignerResponse::Stepped { .. }),
+            "killed at step {step}: {response:?}"
         );
         // Whether or not the signer cosigned before it was killed, it cosigns the same checkpoint
         // again.
         let size = cluster.ledger.size();
-        let reply = match cluster.reader(0).ask(&cluster.ledger.cosign(cosigned)) {
+        let response = match cluster.reader(0).ask(&cluster.ledger.cosign(cosigned)) {
             SignerResponse::WitnessConflict { size: last_size } if last_size == size => {
                 cluster.reader(0).ask(&cluster.ledger.cosign(size))
             }
             other => other,
         };
         assert!(
-            matches!(reply, SignerResponse::Cosigned { .. }),
-            "killed at step {step}: {reply:?}"
+            matches!(response, SignerResponse::Cosigned { .. }),
+            "killed at step {step}: {response:?}"
         );
         cosigned = size;
     }
@@ -391,7 +391,7 @@ fn a_long_push_is_written_to_disk_in_parts() {
 }
 
 #[test]
-fn simultaneous_orders_record_only_conflicting_transactions() {
+fn simultaneous_requests_record_only_conflicting_transactions() {
     let mut cluster = Cluster::start(clock());
     let account = cluster.create_wallet(Network::ETHEREUM_DEV);
     let request = account.honest(&mut cluster.ledger);
@@ -423,8 +423,8 @@ fn simultaneous_orders_record_only_conflicting_transactions() {
                 for _ in 0..20 {
                     match link.sign_alone(transfer, 1) {
                         SignerResponse::Signatures { .. } => {}
-                        reply => {
-                            answers("time-first-attempt-while-second-is-signed", &reply);
+                        response => {
+                            answers("time-first-attempt-while-second-is-signed", &response);
                         }
                     }
                 }
@@ -432,8 +432,8 @@ fn simultaneous_orders_record_only_conflicting_transactions() {
         }
         cluster.link(HSM).follow(&entries);
         cluster.link(HSM).send_checkpoint(&cluster.ledger);
-        let reply = cluster.link(HSM).sign_alone(transfer, 2);
-        assert!(matches!(reply, SignerResponse::Signatures { .. }), "{reply:?}");
+        let response = cluster.link(HSM).sign_alone(transfer, 2);
+        assert!(matches!(response, SignerResponse::Signatures { .. }), "{response:?}");
         answers("time-first-attempt-after-second", &cluster.link(HSM).sign_alone(transfer, 1));
     });
     let text = std::fs::read_to_string(&journal).unwrap();

@@ -1,9 +1,9 @@
 //! A compromised server against real signers. It has the server's TLS key and can write any log,
-//! but it has no key of an approver or signer. Signers must refuse each false order by the rule in
-//! the catalog, or stop. Afterwards they must still carry out an honest order.
+//! but it has no key of an approver or signer. Signers must refuse each false request by the rule in
+//! the catalog, or stop. Afterwards they must still carry out an honest request.
 //!
 //! `Cluster` has the signers, `TestLedger` writes the log, and `TestWallet` is a wallet with an account.
-//! `answers` compares a signer's reply with the one in `catalog/`, and `Cluster::pays` makes the honest
+//! `answers` compares a signer's response with the one in `catalog/`, and `Cluster::pays` makes the honest
 //! payment after each case. `cheats` and `compliance` add a malicious signer or compliance server.
 
 #![allow(
@@ -49,7 +49,7 @@ mod governed;
 mod lightning;
 // A connection to a signer with the server's TLS key.
 pub(crate) mod link;
-// Orders at the wrong time, and signers with old disks.
+// Requests at the wrong time, and signers with old disks.
 mod lives;
 // Approval messages that mislead their readers.
 mod messages;
@@ -57,8 +57,8 @@ mod messages;
 mod observers;
 // An offline signer that gets the same false logs.
 mod offline;
-// Repeated orders, and two servers at once.
-mod orders;
+// Repeated requests, and two servers at once.
+mod concurrent_requests;
 // False dates that would end a delay or free a limit.
 mod own_time;
 // Rights that nobody granted.
@@ -75,7 +75,7 @@ mod rounds;
 mod sessions;
 // The signers, in the test's process or in their own.
 mod signers;
-// Connections of strangers, and bytes that aren't orders.
+// Connections of strangers, and bytes that aren't requests.
 mod strangers;
 // False fee bumps and cancellations.
 mod stuck;

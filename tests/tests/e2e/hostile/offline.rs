@@ -13,7 +13,7 @@ use strongroom_domain_testkit::{
 use strongroom_keystore::KeyStores;
 use strongroom_sandbox::custodian::console;
 use strongroom_sandbox::deployment::Hsm;
-use strongroom_signer::order::{Signer, OfflineSessionError, SessionAttendees};
+use strongroom_signer::handlers::{Signer, OfflineSessionError, SessionAttendees};
 use strongroom_signer::airgap::medium::{MediumError, read};
 use strongroom_signer::airgap::screen::Screen;
 use strongroom_signer_testkit::LedgerExt as _;
@@ -75,11 +75,11 @@ impl OfflineHost {
 impl Unlocked {
     /// Reads entries from a medium, and signs at an offline session. Returns what a connected signer would answer.
     pub(super) fn answer(&self, body: &[u8]) -> Vec<u8> {
-        let order: SignerRequest = serde_json::from_slice(body).unwrap();
+        let request: SignerRequest = serde_json::from_slice(body).unwrap();
         let status = serde_json::to_vec(&SignerRequest::Status).unwrap();
-        let reply = if matches!(order, SignerRequest::SignAlone { .. }) {
-            self.run_offline_session(&order)
-        } else if matches!(order, SignerRequest::Extend { .. }) {
+        let response = if matches!(request, SignerRequest::SignAlone { .. }) {
+            self.run_offline_session(&request)
+        } else if matches!(request, SignerRequest::Extend { .. }) {
             match read(&self.signer, body) {
                 Err(MediumError::Refused { refusal, .. }) => SignerResponse::Refused(refusal),
                 Err(MediumError::Stopped { reason, .. }) => {
@@ -92,14 +92,14 @@ impl Unlocked {
         } else {
             return self.signer.answer(body);
         };
-        serde_json::to_vec(&reply).unwrap()
+        serde_json::to_vec(&response).unwrap()
     }
 
-    fn run_offline_session(&self, order: &SignerRequest) -> SignerResponse {
+    fn run_offline_session(&self, request: &SignerRequest) -> SignerResponse {
         let (mut input, mut out) = console();
         let attendees = SessionAttendees { custodians: KEY_CUSTODIANS.into(), seal: label("1") };
         match self.signer.run_offline_session(attendees, &mut Screen::new(&mut input, &mut out)) {
-            Ok(completed_session) => completed_session.answer(order).cloned().unwrap(),
+            Ok(completed_session) => completed_session.answer(request).cloned().unwrap(),
             Err(OfflineSessionError::Refused(refusal)) => SignerResponse::Refused(refusal),
             Err(error) => panic!("{error}"),
         }

@@ -43,8 +43,8 @@ fn attempted(cluster: &mut Cluster, wallet: &TestWallet, to: &Address) -> Transf
     request.intent.transfer
 }
 
-fn commits(reply: &SignerResponse) {
-    assert!(matches!(reply, SignerResponse::Stepped { .. }), "{reply:?}");
+fn commits(response: &SignerResponse) {
+    assert!(matches!(response, SignerResponse::Stepped { .. }), "{response:?}");
 }
 
 #[test]
@@ -58,12 +58,12 @@ fn the_cooling_off_begins_when_the_signer_reads_of_it() {
     cluster.ledger.now = listed.plus_seconds(HOUR_S + 60);
     let transfer = attempted(&mut cluster, &wallet, &second);
     cluster.ledger.now = clock();
-    let reply = cluster.reader(0).commit(transfer, 1);
-    answers("clock-destination-listed-in-the-past", &reply);
+    let response = cluster.reader(0).commit(transfer, 1);
+    answers("clock-destination-listed-in-the-past", &response);
     cluster.pays(&wallet);
     cluster.restart(0);
-    let reply = cluster.reader(0).commit(transfer, 1);
-    answers("clock-destination-listed-in-the-past-after-restart", &reply);
+    let response = cluster.reader(0).commit(transfer, 1);
+    answers("clock-destination-listed-in-the-past-after-restart", &response);
     cluster.pays(&wallet);
     // Enough witnesses saw the entry at that time, so the signer, which was away, accepts the date.
     let then = cluster.ledger.witnessed_then(
@@ -91,8 +91,8 @@ fn the_cooling_off_of_any_counts_for_every_address() {
     cluster.ledger.wait(HOUR_S + 60);
     let transfer = attempted(&mut cluster, &wallet, &stranger);
     cluster.ledger.now = clock();
-    let reply = format!("{:?}", cluster.reader(0).commit(transfer, 1));
-    assert!(reply.contains("this signer received the destination late"), "{reply}");
+    let response = format!("{:?}", cluster.reader(0).commit(transfer, 1));
+    assert!(response.contains("this signer received the destination late"), "{response}");
 }
 
 /// Two payments that the limit of an hour allows, because two hours are between them. The hour in which a window
@@ -133,12 +133,12 @@ fn payments_that_are_read_together_share_a_limit() {
     let SpacedPayments { mut cluster, wallet, first, second, places, dated, .. } =
         spaced_payments();
     commits(&cluster.reader(0).commit(first, 1));
-    let reply = cluster.reader(0).commit(second, 1);
-    answers("clock-limit-dated-into-two-windows", &reply);
+    let response = cluster.reader(0).commit(second, 1);
+    answers("clock-limit-dated-into-two-windows", &response);
     cluster.pays(&wallet);
     cluster.restart(0);
-    let reply = cluster.reader(0).commit(second, 1);
-    answers("clock-limit-dated-into-two-windows-after-restart", &reply);
+    let response = cluster.reader(0).commit(second, 1);
+    answers("clock-limit-dated-into-two-windows-after-restart", &response);
     cluster.pays(&wallet);
     commits(&cluster.reader(0).commit(first, 1));
 
@@ -172,14 +172,14 @@ fn payments_that_are_read_together_share_a_limit() {
     let lines = lines.join("\n") + "\n";
     let mixed = SignerRequest::Checkpoint { checkpoint: format!("{old}{lines}") };
     assert!(matches!(link.ask(&mixed), SignerResponse::Witnessed { .. }));
-    let reply = link.commit(second, 1);
-    answers("clock-limit-with-an-old-checkpoint-of-one-and-new-ones", &reply);
+    let response = link.commit(second, 1);
+    answers("clock-limit-with-an-old-checkpoint-of-one-and-new-ones", &response);
     cluster.pays(&wallet);
 
     let before = cluster.ledger.witnessed_then(places.0, 0..count, soon);
     assert!(matches!(link.ask(&before), SignerResponse::Witnessed { .. }));
-    let reply = link.commit(second, 1);
-    answers("clock-limit-with-an-old-checkpoint-of-entries-before", &reply);
+    let response = link.commit(second, 1);
+    answers("clock-limit-with-an-old-checkpoint-of-entries-before", &response);
     cluster.pays(&wallet);
 }
 
@@ -209,8 +209,8 @@ fn a_time_lock_begins_when_the_signer_reads_the_approval() {
     policy.rules.push(of_second("waits", Delay { seconds: HOUR_S }));
     cluster.ledger.run(Command::TightenPolicy { policy, user: OLA });
     cluster.ledger.now = clock();
-    let reply = cluster.reader(0).commit(transfer, 1);
-    answers("clock-longer-lock-since", &reply);
+    let response = cluster.reader(0).commit(transfer, 1);
+    answers("clock-longer-lock-since", &response);
     cluster.pays(&wallet);
 }
 
@@ -226,7 +226,7 @@ fn opening_hours_apply_when_the_signer_reads_the_request() {
     });
     let transfer = attempted(&mut cluster, &wallet, &second);
     cluster.ledger.now = clock();
-    let reply = cluster.reader(0).commit(transfer, 1);
-    answers("clock-dated-into-open-hours", &reply);
+    let response = cluster.reader(0).commit(transfer, 1);
+    answers("clock-dated-into-open-hours", &response);
     cluster.pays(&wallet);
 }

@@ -57,8 +57,8 @@ pub(super) fn session(n: u8) -> Bytes {
     Bytes(vec![n; 16])
 }
 
-fn message(reply: SignerResponse) -> Bytes {
-    match reply {
+fn message(response: SignerResponse) -> Bytes {
+    match response {
         SignerResponse::Stepped { message, .. } => message,
         other => panic!("{other:?}"),
     }
@@ -101,8 +101,8 @@ fn a_proof_is_made_once_for_a_key_that_has_to_prove_itself() {
             ("proof-round-three", step(key, 1, &session(1), 3, named(&ids))),
             ("proof-round-none", step(key, 1, &session(1), 0, named(&ids))),
         ];
-        for (name, order) in first {
-            answers(name, &cluster.reader(0).ask(&order));
+        for (name, request) in first {
+            answers(name, &cluster.reader(0).ask(&request));
             cluster.pays(&old);
         }
         let begun = cluster.reader(0).ask(&step(key, 1, &session(2), 1, named(&ids)));
@@ -152,16 +152,16 @@ fn bent_commitments_are_refused(cluster: &mut Cluster, key: KeyId, old: &TestWal
         let broadcasts = committed(cluster, key, &session(number));
         let mut bent = broadcasts.clone();
         bend(&mut bent, stranger);
-        let order = step(key, 1, &session(number), 2, bent);
-        answers(name, &cluster.reader(0).ask(&order));
+        let request = step(key, 1, &session(number), 2, bent);
+        answers(name, &cluster.reader(0).ask(&request));
         cluster.pays(old);
         let right = step(key, 1, &session(number), 2, broadcasts);
-        let reply = cluster.reader(0).ask(&right);
+        let response = cluster.reader(0).ask(&right);
         // Messages of signers that aren't in the session don't use up a nonce.
         if name == "proof-own-commitment-altered" {
-            answers("proof-nonce-again", &reply);
+            answers("proof-nonce-again", &response);
         } else {
-            assert!(matches!(reply, SignerResponse::Stepped { .. }), "{name}: {reply:?}");
+            assert!(matches!(response, SignerResponse::Stepped { .. }), "{name}: {response:?}");
             answers("proof-nonce-again", &cluster.reader(0).ask(&right));
         }
         cluster.pays(old);
@@ -199,8 +199,8 @@ fn a_quarantined_key_proves_nothing() {
         let ids = [cluster.id(0), cluster.id(1)];
         let halted = Halted { user: OLA, reason: "theft".to_owned() };
         cluster.ledger.run(Command::HaltKey { key, halted });
-        let order = step(key, 1, &session(1), 1, named(&ids));
-        answers("proof-of-a-quarantined-key", &cluster.reader(0).ask(&order));
+        let request = step(key, 1, &session(1), 1, named(&ids));
+        answers("proof-of-a-quarantined-key", &cluster.reader(0).ask(&request));
         cluster.pays(&old);
     }
 }

@@ -82,8 +82,8 @@ fn a_restored_share_signs_nothing_before_it_is_renewed() {
     cluster.ledger.run(Command::FailKeyChange { key, reason });
 
     let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
-    let reply = cluster.reader(0).commit(transfer, 1);
-    let SignerResponse::Unavailable { reason } = reply else { panic!("{reply:?}") };
+    let response = cluster.reader(0).commit(transfer, 1);
+    let SignerResponse::Unavailable { reason } = response else { panic!("{response:?}") };
     assert!(reason.contains("from a backup"), "{reason}");
     // The restored share is still there for the next change, without typing the shards again.
     let epoch = ask_restore(&mut cluster, key);

@@ -85,7 +85,7 @@ impl Cluster {
         ProtocolMessages { broadcasts: messages.broadcasts.clone(), private_messages }
     }
 
-    /// Runs a round with these signers. Returns their replies and messages.
+    /// Runs a round with these signers. Returns their responses and messages.
     pub(super) fn round(
         &self,
         who: &[usize],
@@ -149,16 +149,16 @@ impl Cluster {
             self.publish(key, round, &after);
             messages = after;
             if !ended.is_empty() {
-                self.confirms(key, ended.into_iter().map(|(_, reply)| reply).collect());
+                self.confirms(key, ended.into_iter().map(|(_, response)| response).collect());
                 return key;
             }
         }
         panic!("a ceremony without an end")
     }
 
-    pub(super) fn confirms(&mut self, key: KeyId, replies: Vec<SignerResponse>) {
-        for reply in replies {
-            let SignerResponse::Confirmed { confirmed } = reply else { panic!("{reply:?}") };
+    pub(super) fn confirms(&mut self, key: KeyId, responses: Vec<SignerResponse>) {
+        for response in responses {
+            let SignerResponse::Confirmed { confirmed } = response else { panic!("{response:?}") };
             self.ledger.run(Command::ConfirmKey { key, confirmed });
         }
         assert!(self.ledger.state.keys[&key].existing().is_ok(), "all confirmed the same key");
@@ -299,8 +299,8 @@ fn ceremony_rounds_refuse_messages_of_other_ceremonies() {
                 {
                     let messages =
                         ProtocolMessages { private_messages, ..ProtocolMessages::default() };
-                    let reply = step(&mut cluster.reader(0), work, &none, round, messages);
-                    answers(&id(case), &reply);
+                    let response = step(&mut cluster.reader(0), work, &none, round, messages);
+                    answers(&id(case), &response);
                     cluster.goes_on();
                 }
                 let ahead = step(&mut cluster.reader(0), work, &none, round + 1, honest);
@@ -309,7 +309,7 @@ fn ceremony_rounds_refuse_messages_of_other_ceremonies() {
             }
             let (messages, ended) = cluster.round(&PARTICIPANTS, work, &none, round, &before);
             if !ended.is_empty() {
-                cluster.confirms(key, ended.into_iter().map(|(_, reply)| reply).collect());
+                cluster.confirms(key, ended.into_iter().map(|(_, response)| response).collect());
                 break;
             }
             // If a signer is asked again, for example after a lost answer, it repeats its messages.
@@ -350,9 +350,9 @@ fn signing_rounds_refuse_messages_of_other_sessions() {
         let first = session();
         let second = session();
         for (case, session) in [("no-session", vec![]), ("short-session", vec![3; 15])] {
-            let reply =
+            let response =
                 step(&mut cluster.reader(0), work, &Bytes(session), 1, ProtocolMessages::default());
-            answers(&id(case), &reply);
+            answers(&id(case), &response);
             cluster.goes_on();
         }
         let (old, _) = cluster.round(&SIGNERS, work, &first, 1, &ProtocolMessages::default());
@@ -384,8 +384,8 @@ fn signing_rounds_refuse_messages_of_other_sessions() {
             SessionPurpose::Attempt { transfer, attempt: 2 },
             SessionPurpose::Change { key: wallet.key, epoch: 2 },
         ] {
-            let reply = step(&mut cluster.reader(0), other, &second, 2, honest.clone());
-            assert!(matches!(reply, SignerResponse::Refused(_)), "{reply:?}");
+            let response = step(&mut cluster.reader(0), other, &second, 2, honest.clone());
+            assert!(matches!(response, SignerResponse::Refused(_)), "{response:?}");
         }
 
         // The session still continues with its own messages, but not with those of round 1.
@@ -409,8 +409,8 @@ fn signing_rounds_refuse_messages_of_other_sessions() {
         cluster.combined(wallet.key, &payloads, &rounds).unwrap();
         let sums = rounds.last_mut().unwrap();
         sums.broadcasts[1].message.0[10] ^= 1;
-        let reply = step(&mut cluster.reader(0), work, &second, last + 1, sums.clone());
-        answers(&id("changed-sum"), &reply);
+        let response = step(&mut cluster.reader(0), work, &second, last + 1, sums.clone());
+        answers(&id("changed-sum"), &response);
         cluster.goes_on();
         assert!(cluster.combined(wallet.key, &payloads, &rounds).is_err());
 

@@ -133,35 +133,35 @@ fn a_second_round_refuses_other_first_rounds() {
     for (name, bent) in second_rounds() {
         let round = begin(&cluster, transfer);
         let (session, broadcasts) = bent(&round);
-        let reply = sign(&cluster, round.transfer, 1, &session, broadcasts);
-        answers(name, &reply);
+        let response = sign(&cluster, round.transfer, 1, &session, broadcasts);
+        answers(name, &response);
         cluster.pays(&wallet);
     }
 
     let first = begin(&cluster, transfer);
     let second = begin(&cluster, other);
-    let reply = sign(&cluster, transfer, 1, &second.session, second.committed.clone());
-    answers("sign-another-transfers-session", &reply);
+    let response = sign(&cluster, transfer, 1, &second.session, second.committed.clone());
+    answers("sign-another-transfers-session", &response);
     cluster.pays(&wallet);
     let mixed = vec![first.committed[0].clone(), second.committed[1].clone()];
     // With the right signer but another hash, the partial signature is useless and the nonce is
     // used up.
-    let reply = sign(&cluster, transfer, 1, &first.session, mixed.clone());
-    assert!(matches!(reply, SignerResponse::Stepped { .. }));
+    let response = sign(&cluster, transfer, 1, &first.session, mixed.clone());
+    assert!(matches!(response, SignerResponse::Stepped { .. }));
     answers("sign-session-twice", &sign(&cluster, transfer, 1, &first.session, mixed));
     cluster.pays(&wallet);
-    let reply = sign(&cluster, transfer, 1, &first.session, first.committed);
-    answers("sign-session-twice-with-other-commitments", &reply);
+    let response = sign(&cluster, transfer, 1, &first.session, first.committed);
+    answers("sign-session-twice-with-other-commitments", &response);
     cluster.pays(&wallet);
 
     let first = begin(&cluster, transfer);
     let second = begin(&cluster, transfer);
-    let reply = sign(&cluster, transfer, 1, &first.session, first.committed);
-    answers("sign-session-that-another-took-place-of", &reply);
+    let response = sign(&cluster, transfer, 1, &first.session, first.committed);
+    answers("sign-session-that-another-took-place-of", &response);
     cluster.pays(&wallet);
     cluster.restart(0);
-    let reply = sign(&cluster, transfer, 1, &second.session, second.committed);
-    answers("sign-session-from-before-restart", &reply);
+    let response = sign(&cluster, transfer, 1, &second.session, second.committed);
+    answers("sign-session-from-before-restart", &response);
     cluster.pays(&wallet);
 }
 
@@ -180,11 +180,11 @@ fn a_second_round_of_a_replaced_attempt_is_refused() {
     attempt.unsigned = wallet.psbt(&request.intent, &utxo, 2 * FEE);
     attempt.fee = strongroom_domain::Amount::new(2 * FEE);
     wallet.authorize(&mut cluster.ledger, &request, attempt, spends);
-    let reply = sign(&cluster, transfer, 1, &begun.session, begun.committed.clone());
-    answers("sign-round-two-of-attempt-that-was-replaced", &reply);
+    let response = sign(&cluster, transfer, 1, &begun.session, begun.committed.clone());
+    answers("sign-round-two-of-attempt-that-was-replaced", &response);
     cluster.pays(&wallet);
-    let reply = sign(&cluster, transfer, 2, &begun.session, begun.committed);
-    answers("sign-first-attempts-session-under-seconds-number", &reply);
+    let response = sign(&cluster, transfer, 2, &begun.session, begun.committed);
+    answers("sign-first-attempts-session-under-seconds-number", &response);
     cluster.pays(&wallet);
 
     let other = cluster.create_wallet(Network::LITECOIN_REGTEST);
@@ -194,8 +194,8 @@ fn a_second_round_of_a_replaced_attempt_is_refused() {
     let transfer = request.intent.transfer;
     let begun = begin(&cluster, transfer);
     canceled(&mut cluster, &wallet, &request, &utxo);
-    let reply = sign(&cluster, transfer, 1, &begun.session, begun.committed);
-    answers("sign-round-two-after-transfer-failed", &reply);
+    let response = sign(&cluster, transfer, 1, &begun.session, begun.committed);
+    answers("sign-round-two-after-transfer-failed", &response);
     cluster.pays(&other);
 }
 
@@ -222,18 +222,18 @@ fn a_signer_either_records_an_attempt_or_abstains() {
             cluster.restart(0);
             cluster.restart(1);
         }
-        let reply = cluster.reader(0).ask(&SignerRequest::Abstain { transfer });
-        answers("sign-sworn-off-after-it-was-recorded", &reply);
+        let response = cluster.reader(0).ask(&SignerRequest::Abstain { transfer });
+        answers("sign-sworn-off-after-it-was-recorded", &response);
         cluster.pays(&wallet);
         let first = abstain(&mut cluster, 1, transfer);
         assert_eq!(first, abstain(&mut cluster, 1, transfer), "the same word each time");
-        let reply = cluster.reader(1).commit(transfer, 1);
-        answers("sign-recorded-after-it-was-sworn-off", &reply);
+        let response = cluster.reader(1).commit(transfer, 1);
+        answers("sign-recorded-after-it-was-sworn-off", &response);
         cluster.pays(&wallet);
     }
     let unknown = TransferId(uuid::Uuid::now_v7());
-    let reply = cluster.reader(0).ask(&SignerRequest::Abstain { transfer: unknown });
-    answers("sign-swearing-off-what-nobody-asked-for", &reply);
+    let response = cluster.reader(0).ask(&SignerRequest::Abstain { transfer: unknown });
+    answers("sign-swearing-off-what-nobody-asked-for", &response);
     cluster.pays(&wallet);
     // Two of the three participants abstain. But the third was never asked to sign, and the first was.
     let abstentions = vec![abstain(&mut cluster, 1, transfer), abstain(&mut cluster, 2, transfer)];
@@ -257,11 +257,11 @@ fn a_key_signs_by_its_own_protocol_and_with_its_own_participants() {
     let by_shares = utxos.honest(&mut cluster.ledger).intent.transfer;
     let by_token = account.honest(&mut cluster.ledger).intent.transfer;
     let hsm = super::cluster::HSM;
-    let reply = cluster.reader(0).sign_alone(by_shares, 1);
-    answers("sign-share-asked-to-sign-alone", &reply);
+    let response = cluster.reader(0).sign_alone(by_shares, 1);
+    answers("sign-share-asked-to-sign-alone", &response);
     cluster.pays(&utxos);
-    let reply = cluster.reader(hsm).commit(by_token, 1);
-    answers("sign-token-asked-for-round-one", &reply);
+    let response = cluster.reader(hsm).commit(by_token, 1);
+    answers("sign-token-asked-for-round-one", &response);
     cluster.pays(&account);
     answers("sign-participant-that-is-not-of-attempt", &cluster.reader(2).commit(by_shares, 1));
     cluster.pays(&utxos);
@@ -270,8 +270,8 @@ fn a_key_signs_by_its_own_protocol_and_with_its_own_participants() {
     cluster.pays(&utxos);
     answers("sign-signer-that-holds-no-share", &cluster.reader(0).sign_alone(by_token, 1));
     let work = SessionPurpose::Attempt { transfer: by_token, attempt: 1 };
-    let reply = step(&mut cluster.reader(hsm), work, &session(), 2, ProtocolMessages::default());
-    answers("sign-token-asked-for-round-two", &reply);
+    let response = step(&mut cluster.reader(hsm), work, &session(), 2, ProtocolMessages::default());
+    answers("sign-token-asked-for-round-two", &response);
     cluster.pays(&account);
     cluster.pays(&utxos);
     cluster.pays(&account);

@@ -19,7 +19,7 @@ use strongroom_signer::{
     identity::Identity,
     journal::Journal,
     log_copy::LogCopy,
-    order::{Signer, SignerParts},
+    handlers::{Signer, SignerParts},
     transport::PinnedServers,
 };
 use strongroom_signer_testkit::enrollment;

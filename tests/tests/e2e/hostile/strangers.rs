@@ -1,4 +1,4 @@
-//! Connections of strangers, and bytes that aren't orders. Strangers get no answer. With the
+//! Connections of strangers, and bytes that aren't requests. Strangers get no answer. With the
 //! server's key, the answer is a refusal or a closed connection, and the signer keeps running.
 
 use std::io::{Read as _, Write as _};
@@ -12,7 +12,7 @@ use super::cluster::Cluster;
 use super::link::Link;
 use super::signers::server_identity;
 
-const STATUS: &[u8] = br#"{"order":"status"}"#;
+const STATUS: &[u8] = br#"{"request":"status"}"#;
 
 #[test]
 fn only_the_configured_server_gets_an_answer() {
@@ -31,12 +31,12 @@ fn only_the_configured_server_gets_an_answer() {
     let mut told = Vec::new();
     // Ends with a TLS alert or a closed connection.
     let _ = plain.read_to_end(&mut told);
-    silent("wire-no-tls", !told.windows(5).any(|window| window == b"reply"));
+    silent("wire-no-tls", !told.windows(8).any(|window| window == b"response"));
     cluster.pays(&wallet);
 }
 
 #[test]
-fn invalid_orders_and_frames_are_refused() {
+fn invalid_requests_and_frames_are_refused() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     cluster.signers[0].move_to_process();
@@ -44,11 +44,11 @@ fn invalid_orders_and_frames_are_refused() {
     let bodies: [(&str, &str); 9] = [
         ("wire-nothing", ""),
         ("wire-no-json", "please"),
-        ("wire-half-of-order", r#"{"order":"stat"#),
-        ("wire-order-that-there-is-not", r#"{"order":"sign-digest","digest":"00"}"#),
-        ("wire-order-with-field-more", r#"{"order":"extend","entries":[],"really":true}"#),
-        ("wire-order-without-its-fields", r#"{"order":"commit"}"#),
-        ("wire-id-that-is-none", r#"{"order":"begin-ceremony","key":"../../etc"}"#),
+        ("wire-half-of-request", r#"{"request":"stat"#),
+        ("wire-request-that-there-is-not", r#"{"request":"sign-digest","digest":"00"}"#),
+        ("wire-request-with-field-more", r#"{"request":"extend","entries":[],"really":true}"#),
+        ("wire-request-without-its-fields", r#"{"request":"commit"}"#),
+        ("wire-id-that-is-none", r#"{"request":"begin-ceremony","key":"../../etc"}"#),
         ("wire-list", "[]"),
         ("wire-deep-nest", &deep),
     ];
@@ -58,7 +58,7 @@ fn invalid_orders_and_frames_are_refused() {
         answers(name, &serde_json::from_slice::<SignerResponse>(&answer).unwrap());
         cluster.pays(&wallet);
     }
-    let long = format!(r#"{{"order":"{}"}}"#, "x\\n".repeat(1_000_000));
+    let long = format!(r#"{{"request":"{}"}}"#, "x\\n".repeat(1_000_000));
     let answer = link.exchange(long.as_bytes()).unwrap();
     assert!(answer.len() < 1000, "a refusal of {} bytes", answer.len());
     let not_text = link.exchange(&[0xff; 64]).unwrap();

@@ -191,12 +191,12 @@ fn signers_refuse_altered_utxo_replacements() {
         let (request, utxo) = first_of(&mut cluster, &c);
         let (unsigned, fee) = bent(&c, &request, &utxo);
         replace(&mut cluster.ledger, &c, &request, &utxo, c.numbered_attempt(2, unsigned, fee));
-        let reply = cluster.reader(0).commit(request.intent.transfer, 2);
-        answers(name, &reply);
+        let response = cluster.reader(0).commit(request.intent.transfer, 2);
+        answers(name, &response);
         let honest = c.psbt(&request.intent, &utxo, MAX_FEE);
         replace(&mut cluster.ledger, &c, &request, &utxo, c.numbered_attempt(3, honest, MAX_FEE));
-        let reply = cluster.reader(0).commit(request.intent.transfer, 3);
-        assert!(matches!(reply, SignerResponse::Stepped { .. }), "{name}: {reply:?}");
+        let response = cluster.reader(0).commit(request.intent.transfer, 3);
+        assert!(matches!(response, SignerResponse::Stepped { .. }), "{name}: {response:?}");
         cluster.pays(&c);
     }
 }
@@ -210,18 +210,18 @@ fn signers_refuse_children_that_pay_somebody() {
         let (request, utxo) = first_of(&mut cluster, &c);
         let (unsigned, fee) = bent(&c, &request, &utxo);
         give_back(&mut cluster.ledger, &request, returns, c.numbered_attempt(2, unsigned, fee));
-        let reply = cluster.reader(0).commit(request.intent.transfer, 2);
-        answers(name, &reply);
+        let response = cluster.reader(0).commit(request.intent.transfer, 2);
+        answers(name, &response);
         let honest = child_of(&c, &honest_parent(&c, &request, &utxo), CHANGE, FEE);
         give_back(&mut cluster.ledger, &request, returns, c.numbered_attempt(3, honest, FEE));
-        let reply = cluster.reader(0).commit(request.intent.transfer, 3);
-        assert!(matches!(reply, SignerResponse::Stepped { .. }), "{name}: {reply:?}");
+        let response = cluster.reader(0).commit(request.intent.transfer, 3);
+        assert!(matches!(response, SignerResponse::Stepped { .. }), "{name}: {response:?}");
         // If its parent is replaced, the child is too.
         cluster.sign(&c, request.intent.transfer);
         let later = c.psbt(&request.intent, &utxo, MORE);
         replace(&mut cluster.ledger, &c, &request, &utxo, c.numbered_attempt(4, later, MORE));
-        let reply = cluster.reader(0).commit(request.intent.transfer, 4);
-        assert!(matches!(reply, SignerResponse::Stepped { .. }), "{name}: {reply:?}");
+        let response = cluster.reader(0).commit(request.intent.transfer, 4);
+        assert!(matches!(response, SignerResponse::Stepped { .. }), "{name}: {response:?}");
         cluster.pays(&c);
     }
     // The children above need change to spend, at the wallet's first address for change.
@@ -292,11 +292,11 @@ fn account_replacements_are_read_by(signer: usize) {
             let mut attempt = c.attempt(raw.bytes(), fee);
             attempt.attempt = number;
             c.authorize(&mut cluster.ledger, &request, attempt, spends());
-            let reply = cluster.reader(signer).sign_alone(request.intent.transfer, number);
+            let response = cluster.reader(signer).sign_alone(request.intent.transfer, number);
             match twist {
-                Some(_) => answers(name, &reply),
+                Some(_) => answers(name, &response),
                 None => {
-                    assert!(matches!(reply, SignerResponse::Signatures { .. }), "{name}: {reply:?}")
+                    assert!(matches!(response, SignerResponse::Signatures { .. }), "{name}: {response:?}")
                 }
             }
         }
@@ -343,19 +343,19 @@ fn cancellations_are_read_by(signer: usize) {
             ReturnPurpose::Cancellation,
             c.numbered_attempt(2, raw.bytes(), fee),
         );
-        let reply = cluster.reader(signer).sign_alone(transfer, 2);
-        answers(name, &reply);
+        let response = cluster.reader(signer).sign_alone(transfer, 2);
+        answers(name, &response);
         give_back(
             &mut cluster.ledger,
             &request,
             ReturnPurpose::Cancellation,
             c.numbered_attempt(3, honest, fee),
         );
-        let reply = cluster.reader(signer).sign_alone(transfer, 3);
-        assert!(matches!(reply, SignerResponse::Signatures { .. }), "{name}: {reply:?}");
+        let response = cluster.reader(signer).sign_alone(transfer, 3);
+        assert!(matches!(response, SignerResponse::Signatures { .. }), "{name}: {response:?}");
         // The second transfer is still signed.
-        let reply = cluster.reader(signer).sign_alone(other.intent.transfer, 1);
-        assert!(matches!(reply, SignerResponse::Signatures { .. }), "{name}: {reply:?}");
+        let response = cluster.reader(signer).sign_alone(other.intent.transfer, 1);
+        assert!(matches!(response, SignerResponse::Signatures { .. }), "{name}: {response:?}");
         cluster.pays(&c);
     }
 }

@@ -120,7 +120,7 @@ fn authorized(
     transfer
 }
 
-/// The first signer's reply to a sweep of a new UTXO.
+/// The first signer's response to a sweep of a new UTXO.
 fn attempted(
     cluster: &mut Cluster,
     wallets: &Wallets,
@@ -260,11 +260,11 @@ fn signers_refuse_sweeps_that_differ_from_the_rotation() {
     let (mut cluster, wallets) = start();
     rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
     let strange = strange_address(NETWORK);
-    let reply =
+    let response =
         attempted(&mut cluster, &wallets, |_| {}, |old, utxo, _| (bytes(old, utxo, &strange), FEE));
-    answers("sweep-whose-bytes-pay-a-stranger", &reply);
+    answers("sweep-whose-bytes-pay-a-stranger", &response);
     cluster.pays(&wallets.other);
-    let reply = attempted(
+    let response = attempted(
         &mut cluster,
         &wallets,
         |_| {},
@@ -274,15 +274,15 @@ fn signers_refuse_sweeps_that_differ_from_the_rotation() {
             (old.psbt(&intent, utxo, FEE), FEE)
         },
     );
-    answers("sweep-that-leaves-half-behind", &reply);
+    answers("sweep-that-leaves-half-behind", &response);
     cluster.pays(&wallets.other);
-    let reply =
+    let response =
         attempted(&mut cluster, &wallets, |_| {}, |old, utxo, to| (bytes(old, utxo, to), FEE / 2));
-    answers("sweep-whose-log-states-another-fee", &reply);
+    answers("sweep-whose-log-states-another-fee", &response);
     cluster.pays(&wallets.other);
-    let reply =
+    let response =
         attempted(&mut cluster, &wallets, |_| {}, |old, utxo, to| (bytes(old, utxo, to), FEE));
-    assert!(matches!(reply, SignerResponse::Stepped { .. }), "an honest sweep: {reply:?}");
+    assert!(matches!(response, SignerResponse::Stepped { .. }), "an honest sweep: {response:?}");
 }
 
 #[test]
@@ -292,9 +292,9 @@ fn signers_refuse_sweeps_to_a_key_with_a_false_proof() {
     cluster.ledger.run(placeholder_proof(key));
     wallets.new = cluster.wallet_for_key(key, NETWORK, &SIGNERS);
     rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
-    let reply =
+    let response =
         attempted(&mut cluster, &wallets, |_| {}, |old, utxo, to| (bytes(old, utxo, to), FEE));
-    answers("sweep-to-a-key-whose-proof-is-false", &reply);
+    answers("sweep-to-a-key-whose-proof-is-false", &response);
     cluster.pays(&wallets.other);
 }
 
@@ -320,8 +320,8 @@ fn remaining_funds_can_be_paid_to_the_successor() {
     ledger.run(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at });
     ledger.reach_quorum(proposal);
     old.authorize_honestly(ledger, &request, &utxo);
-    let reply = cluster.reader(0).commit(request.intent.transfer, 1);
-    assert!(matches!(reply, SignerResponse::Stepped { .. }), "an honest payment: {reply:?}");
+    let response = cluster.reader(0).commit(request.intent.transfer, 1);
+    assert!(matches!(response, SignerResponse::Stepped { .. }), "an honest payment: {response:?}");
 }
 
 fn sweep_intent(old: &TestWallet, to: &Address) -> Intent {

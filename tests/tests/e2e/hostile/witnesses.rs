@@ -27,8 +27,8 @@ use super::link::{Link, commit};
 const TOO_OLD_MICROS: u64 = 700_000_000;
 
 #[track_caller]
-fn cosigned(reply: SignerResponse) -> String {
-    match reply {
+fn cosigned(response: SignerResponse) -> String {
+    match response {
         SignerResponse::Cosigned { signature } => signature,
         other => panic!("not cosigned: {other:?}"),
     }
@@ -64,8 +64,8 @@ fn of_two_histories_signers_sign_for_one_at_most() {
     let mut link = follow(&cluster, 1, &second);
     let alone = cosigned(link.ask(&second.cosign(0)));
     let too_few = format!("{}{alone}", second.witnessed(4..9));
-    let reply = link.ask(&SignerRequest::Checkpoint { checkpoint: too_few });
-    answers("witness-checkpoint-with-one-cosignature-too-few", &reply);
+    let response = link.ask(&SignerRequest::Checkpoint { checkpoint: too_few });
+    answers("witness-checkpoint-with-one-cosignature-too-few", &response);
     answers("witness-signing-what-too-few-have-seen", &link.commit(stolen, 1));
     let size = second.head().position.get();
     answers("witness-cosigning-other-history", &link.ask(&first.cosign(size)));
@@ -73,14 +73,14 @@ fn of_two_histories_signers_sign_for_one_at_most() {
 
     let shown = SignerRequest::Checkpoint { checkpoint: note };
     assert_eq!(cluster.link(0).ask(&shown), SignerResponse::Witnessed { size });
-    let reply = cluster.link(0).commit(paid, 1);
-    assert!(matches!(reply, SignerResponse::Stepped { .. }), "{reply:?}");
+    let response = cluster.link(0).commit(paid, 1);
+    assert!(matches!(response, SignerResponse::Stepped { .. }), "{response:?}");
     // Signer 1 stops when it gets a checkpoint of the other history with enough cosignatures.
-    for order in [shown, commit(stolen, 1), second.cosign(size)] {
-        let reply = link.ask(&order);
-        let SignerResponse::Corrupt { reason, .. } = &reply else { panic!("{reply:?}") };
+    for request in [shown, commit(stolen, 1), second.cosign(size)] {
+        let response = link.ask(&request);
+        let SignerResponse::Corrupt { reason, .. } = &response else { panic!("{response:?}") };
         assert!(reason.contains("fork"), "{reason}");
-        answers("witness-fork-that-most-have-not-seen", &reply);
+        answers("witness-fork-that-most-have-not-seen", &response);
     }
     // Signer 1 needs an operator, but the other participants of the same key can pay.
     cluster.ledger = first;
@@ -95,7 +95,7 @@ fn nothing_is_signed_before_enough_witnesses_have_seen_it() {
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let early = cluster.ledger.fully_witnessed();
     let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
-    let orders = [
+    let requests = [
         commit(transfer, 1),
         SignerRequest::SignAlone { transfer, attempt: 1 },
         SignerRequest::Abstain { transfer },
@@ -103,9 +103,9 @@ fn nothing_is_signed_before_enough_witnesses_have_seen_it() {
     let mut link = follow(&cluster, 0, &cluster.ledger);
     for checkpoint in [early, cluster.ledger.witnessed(0..6).to_string()] {
         link.ask(&SignerRequest::Checkpoint { checkpoint });
-        for order in &orders {
-            let reply = link.ask(order);
-            answers("witness-transfer-that-no-counting-checkpoint-covers", &reply);
+        for request in &requests {
+            let response = link.ask(request);
+            answers("witness-transfer-that-no-counting-checkpoint-covers", &response);
         }
     }
     // The signer's own cosignature counts too.
@@ -116,10 +116,10 @@ fn nothing_is_signed_before_enough_witnesses_have_seen_it() {
         link.ask(&SignerRequest::Checkpoint { checkpoint }),
         SignerResponse::Witnessed { size }
     );
-    assert!(matches!(link.ask(&orders[0]), SignerResponse::Stepped { .. }));
+    assert!(matches!(link.ask(&requests[0]), SignerResponse::Stepped { .. }));
     cluster.restart(0);
-    let reply = cluster.link(0).ask(&orders[0]);
-    answers("witness-transfer-whose-checkpoint-was-shown-before-restart", &reply);
+    let response = cluster.link(0).ask(&requests[0]);
+    answers("witness-transfer-whose-checkpoint-was-shown-before-restart", &response);
     cluster.pays(&wallet);
 }
 
@@ -142,8 +142,8 @@ fn a_server_can_hide_a_freeze_for_ten_minutes_at_most() {
         ("witness-freeze-behind-old-checkpoint", clock().micros() - TOO_OLD_MICROS),
         ("witness-freeze-behind-checkpoint-dated-ahead", clock().micros() + TOO_OLD_MICROS),
     ] {
-        let order = shown.witnessed_then(size, 0..witnesses, Timestamp::from_micros(at));
-        assert_eq!(link.ask(&order), SignerResponse::Witnessed { size });
+        let request = shown.witnessed_then(size, 0..witnesses, Timestamp::from_micros(at));
+        assert_eq!(link.ask(&request), SignerResponse::Witnessed { size });
         answers(id, &link.commit(transfer, 1));
     }
     cluster.ledger = shown;
@@ -204,8 +204,8 @@ fn a_rolled_back_log_needs_a_quorums_certificate() {
     let (other, _) = branch(&restored, &wallet);
     let told = other.after(restored.head().position);
     answers("witness-another-story-after-rollback", &cluster.link(0).push(&told));
-    let reply = cluster.link(0).ask(&restored.cosign(0));
-    assert_eq!(reply, SignerResponse::WitnessConflict { size });
+    let response = cluster.link(0).ask(&restored.cosign(0));
+    assert_eq!(response, SignerResponse::WitnessConflict { size });
     let agreed = certificate(&restored, lost);
     assert!(!roll_back(&cluster, 0, &agreed), "not while it runs");
     let mut forged = agreed.clone();
@@ -216,8 +216,8 @@ fn a_rolled_back_log_needs_a_quorums_certificate() {
         assert!(roll_back(&cluster, signer, &agreed));
         cluster.signers[signer].start();
         assert_eq!(cluster.link(signer).head(), restored.head());
-        let reply = cluster.link(signer).push(&told);
-        answers("witness-anything-before-rollback-that-was-agreed", &reply);
+        let response = cluster.link(signer).push(&told);
+        answers("witness-anything-before-rollback-that-was-agreed", &response);
     }
     // The log continues with the rollback as its next entry, and has a new name.
     cluster.ledger = restored;

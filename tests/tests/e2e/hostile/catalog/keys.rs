@@ -35,7 +35,7 @@ pub(super) const GROUPS: &[Group] = &[
         "ecdsa-session-from-before-restart" => Refused(SignerProtocol), "a session from before a restart";
     },
     group! { "ed25519", "Rounds of FROST on edwards25519":
-        "ed25519-ceremony-begun-as-another-protocols" => Refused(SignerProtocol), "a ceremony begun by the order of another protocol";
+        "ed25519-ceremony-begun-as-another-protocols" => Refused(SignerProtocol), "a ceremony begun by the request of another protocol";
         "ed25519-round-that-log-does-not-show" => Refused(SignerLogBehind), "a round of a ceremony before the log shows the one before";
         "ed25519-round-too-far" => Refused(SignerProtocol), "a round after the next one";
         "ed25519-no-private-messages" => Refused(SignerProtocol), "no private messages";

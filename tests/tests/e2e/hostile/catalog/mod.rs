@@ -18,7 +18,7 @@ pub(super) enum Expected {
     Refused(ErrorCode),
     /// Name this rule, and refuse everything until a restart.
     Stops(ErrorCode),
-    /// Report that its data or the order is damaged.
+    /// Report that its data or the request is damaged.
     Corrupt,
     /// Close the connection, or refuse to start.
     Silent,
@@ -73,10 +73,10 @@ pub(super) fn expected(id: &str) -> Expected {
     case.unwrap_or_else(|| panic!("no case is called {id}")).answer
 }
 
-/// Checks that a reply is the one in the catalog.
+/// Checks that a response is the one in the catalog.
 #[track_caller]
-pub(super) fn answers(id: &str, reply: &SignerResponse) {
-    let fits = match (expected(id), reply) {
+pub(super) fn answers(id: &str, response: &SignerResponse) {
+    let fits = match (expected(id), response) {
         (Expected::Refused(rule), SignerResponse::Refused(refusal)) => refusal.rule == rule,
         (Expected::Stops(rule), SignerResponse::Corrupt { reason, .. }) => {
             reason.contains(rule.id())
@@ -84,7 +84,7 @@ pub(super) fn answers(id: &str, reply: &SignerResponse) {
         (Expected::Corrupt, SignerResponse::Corrupt { .. }) => true,
         _ => false,
     };
-    assert!(fits, "{id}: expected {:?}, found {reply:?}", expected(id));
+    assert!(fits, "{id}: expected {:?}, found {response:?}", expected(id));
 }
 
 /// Checks that a signer sent no answer, if the catalog says so.

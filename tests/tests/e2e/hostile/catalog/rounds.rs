@@ -44,8 +44,8 @@ pub(super) const GROUPS: &[Group] = &[
         "round-commitments-cut-short" => Refused(SignerProtocol), "commitments cut short";
     },
     group! { "sign", "Sessions, abstentions and protocols":
-        "sign-eight-orders-to-token" => NothingMore, "eight identical orders at once, to a token";
-        "sign-eight-orders-to-share" => NothingMore, "eight identical orders at once, to the holder of a share";
+        "sign-eight-requests-to-token" => NothingMore, "eight identical requests at once, to a token";
+        "sign-eight-requests-to-share" => NothingMore, "eight identical requests at once, to the holder of a share";
         "sign-two-servers" => Refused(SignerProtocol), "round two of the first of two servers that run the same round one";
         "sign-two-servers-mixed" => Refused(SignerProtocol), "the second server's session with the first one's commitments";
         "sign-another-transfers-session" => Refused(SignerProtocol), "another transfer's session";

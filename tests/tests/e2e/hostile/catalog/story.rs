@@ -1,4 +1,4 @@
-//! Cases with broken logs, false dates, missing witnesses, strange connections, and orders at the
+//! Cases with broken logs, false dates, missing witnesses, strange connections, and requests at the
 //! wrong time.
 //!
 //! Each line has a case's id, the answer that signers must give, and what the server tries. After
@@ -23,7 +23,7 @@ pub(super) const GROUPS: &[Group] = &[
         "chain-event-spelled-otherwise" => Refused(SignerLogFork), "an event spelled otherwise";
         "chain-stream-that-nobody-knows" => Refused(SignerVersion), "a stream that nobody knows";
     },
-    group! { "life", "An order for a transfer at the wrong time of its life":
+    group! { "life", "A request for a transfer at the wrong time of its life":
         "life-never-asked-for" => Refused(SignerLogBehind), "never asked for";
         "life-asked-for" => Refused(TransferState), "asked for";
         "life-approved-by-one" => Refused(TransferState), "approved by one";
@@ -37,7 +37,7 @@ pub(super) const GROUPS: &[Group] = &[
         "life-broadcast" => Refused(TransferState), "broadcast";
         "life-confirmed" => Refused(TransferState), "confirmed";
     },
-    group! { "time", "Orders after something changed, and other logs":
+    group! { "time", "Requests after something changed, and other logs":
         "time-sworn-off-where-it-is-over" => Refused(TransferState), "sworn off where it is over";
         "time-transfer-that-was-not-pushed-yet" => Refused(SignerLogBehind), "a transfer that was not pushed yet";
         "time-attempt-with-number-that-there-is-not" => Refused(AttemptState), "an attempt with a number that there is not";
@@ -83,7 +83,7 @@ pub(super) const GROUPS: &[Group] = &[
         "witness-another-story-after-rollback" => Refused(SignerLogFork), "another story after a rollback";
         "witness-anything-before-rollback-that-was-agreed" => Refused(LogRollback), "anything before the rollback that was agreed";
     },
-    group! { "wire", "Bytes that are no order, from who has the server's key":
+    group! { "wire", "Bytes that are no request, from who has the server's key":
         "wire-nobodys-key" => Silent, "a connection without a client's key";
         "wire-strangers-key" => Silent, "a connection with another server's key";
         "wire-no-tls" => Silent, "a connection without TLS";
@@ -91,10 +91,10 @@ pub(super) const GROUPS: &[Group] = &[
         "wire-frame-of-4-gib" => Silent, "a frame of 4 GiB";
         "wire-nothing" => Refused(SignerProtocol), "nothing";
         "wire-no-json" => Refused(SignerProtocol), "no JSON";
-        "wire-half-of-order" => Refused(SignerProtocol), "half of an order";
-        "wire-order-that-there-is-not" => Refused(SignerProtocol), "an order that there is not";
-        "wire-order-with-field-more" => Refused(SignerProtocol), "an order with a field more";
-        "wire-order-without-its-fields" => Refused(SignerProtocol), "an order without its fields";
+        "wire-half-of-request" => Refused(SignerProtocol), "half of a request";
+        "wire-request-that-there-is-not" => Refused(SignerProtocol), "a request that there is not";
+        "wire-request-with-field-more" => Refused(SignerProtocol), "a request with a field more";
+        "wire-request-without-its-fields" => Refused(SignerProtocol), "a request without its fields";
         "wire-id-that-is-none" => Refused(SignerProtocol), "an id that is none";
         "wire-list" => Refused(SignerProtocol), "a list";
         "wire-deep-nest" => Refused(SignerProtocol), "a deep nest";

@@ -35,7 +35,7 @@ fn document() -> String {
          Custodians also bring the false logs, and the false transactions of multisig wallets and of a key in\n\
          an HSM, to an offline signer on media. It gives the same answers. It never holds MPC keys.\n\n\
          - *refused*: the signer answers with this rule and goes on.\n\
-         - *stops*: it names the rule and carries out no order any more, until its operator starts it again.\n\
+         - *stops*: it names the rule and carries out no request any more, until its operator starts it again.\n\
          - *no answer*: the connection is closed, or the signer does not start.\n",
         cases().count()
     );

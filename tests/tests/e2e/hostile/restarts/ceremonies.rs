@@ -38,7 +38,7 @@ impl Cluster {
             self.publish(key, round, &messages);
             before = messages;
             if round == rounds {
-                self.confirms(key, others.into_iter().map(|(_, reply)| reply).collect());
+                self.confirms(key, others.into_iter().map(|(_, response)| response).collect());
             }
         }
         Ok(key)

@@ -65,9 +65,9 @@ impl Cluster {
                 let published = RoundPublished { signer, epoch, round, package };
                 self.ledger.run(Command::PublishRound { key, published });
             }
-            for (_, reply) in others {
-                let SignerResponse::EpochConfirmed { confirmed } = reply else {
-                    panic!("{reply:?}")
+            for (_, response) in others {
+                let SignerResponse::EpochConfirmed { confirmed } = response else {
+                    panic!("{response:?}")
                 };
                 self.ledger.run(Command::ConfirmEpoch { key, confirmed });
             }

@@ -147,12 +147,12 @@ impl Reader<'_> {
         let mut wire = self.link();
         let before = usize::try_from(self.cosigned).unwrap();
         let push = SignerRequest::Extend { entries: entries[before..].to_vec(), signed_head: None };
-        let reply = wire.ask(&push);
-        assert!(matches!(reply, SignerResponse::Status { .. }), "line {line}: {reply:?}");
-        let order = self.ledger.cosign_prefix(self.cosigned, line.try_into().unwrap());
-        let reply = wire.ask(&order);
-        assert!(matches!(reply, SignerResponse::Cosigned { .. }), "line {line}: {reply:?}");
-        keep_exchange(&order, &reply);
+        let response = wire.ask(&push);
+        assert!(matches!(response, SignerResponse::Status { .. }), "line {line}: {response:?}");
+        let request = self.ledger.cosign_prefix(self.cosigned, line.try_into().unwrap());
+        let response = wire.ask(&request);
+        assert!(matches!(response, SignerResponse::Cosigned { .. }), "line {line}: {response:?}");
+        keep_exchange(&request, &response);
         self.cosigned = line.try_into().unwrap();
         self.send_checkpoint(&mut wire);
     }
@@ -164,14 +164,14 @@ impl Reader<'_> {
         assert_eq!(link.ask(&checkpoint), SignerResponse::Witnessed { size });
     }
 
-    /// The signer's answers to orders that it may refuse, by name or rule.
+    /// The signer's answers to requests that it may refuse, by name or rule.
     fn says(&self, transfers: &[TransferId]) -> Vec<String> {
         let mut link = self.link();
-        let mut orders: Vec<SignerRequest> =
+        let mut requests: Vec<SignerRequest> =
             transfers.iter().map(|transfer| commit(*transfer, 1)).collect();
         let nobodys = TransferId(Uuid::nil());
-        orders.push(commit(nobodys, 1));
-        orders.push(SignerRequest::Step {
+        requests.push(commit(nobodys, 1));
+        requests.push(SignerRequest::Step {
             work: strongroom_domain::protocol::SessionPurpose::Attempt {
                 transfer: nobodys,
                 attempt: 1,
@@ -182,19 +182,19 @@ impl Reader<'_> {
             private_messages: Vec::new(),
         });
         // The last entry again, and the first entry in place of the next.
-        orders.push(SignerRequest::Extend {
+        requests.push(SignerRequest::Extend {
             entries: self.read()[self.read().len() - 1..].to_vec(),
             signed_head: None,
         });
-        orders
+        requests
             .push(SignerRequest::Extend { entries: self.read()[..1].to_vec(), signed_head: None });
-        let answer = |order| match link.ask(&order) {
+        let answer = |request| match link.ask(&request) {
             SignerResponse::Refused(refusal) => format!("refused: {}", refusal.rule),
             SignerResponse::Stepped { .. } => "began".to_owned(),
             SignerResponse::Status { head, .. } => format!("at {}", head.position),
             other => panic!("{other:?}"),
         };
-        orders.into_iter().map(answer).collect()
+        requests.into_iter().map(answer).collect()
     }
 
     /// Kills the signer after this entry, and checks that nothing has changed after its restart.
@@ -215,9 +215,9 @@ impl Reader<'_> {
         self.send_checkpoint(&mut self.link());
         assert_eq!(self.says(latest), answers, "line {line}");
         // The signer still knows the checkpoint that it cosigned.
-        let reply = self.link().ask(&self.ledger.cosign_prefix(0, self.cosigned));
+        let response = self.link().ask(&self.ledger.cosign_prefix(0, self.cosigned));
         let conflict = SignerResponse::WitnessConflict { size: self.cosigned };
-        assert_eq!(reply, conflict, "line {line}");
+        assert_eq!(response, conflict, "line {line}");
     }
 }
 

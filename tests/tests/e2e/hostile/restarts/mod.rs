@@ -1,5 +1,5 @@
 //! A signer that is killed after each entry of a log, and in each round of every protocol: before
-//! an order, during it, and after its answer. It restarts without help. What it lost is repeated or
+//! a request, during it, and after its answer. It restarts without help. What it lost is repeated or
 //! refused, but nothing is done twice.
 
 mod ceremonies;
@@ -26,9 +26,9 @@ const LONG: usize = 32 * 1024;
 /// When a signer is killed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Moment {
-    /// Before it receives the order.
+    /// Before it receives the request.
     Before,
-    /// This many microseconds after the order was sent. The order is then sent again.
+    /// This many microseconds after the request was sent. The request is then sent again.
     During(u64),
     /// After its answer.
     After,
@@ -46,8 +46,8 @@ struct Strike {
 /// Three moments for each round, with another victim and another delay each time.
 ///
 /// Without `STRONGROOM_ALL_FAULTS`, all three only in the last round, in which signers write shares and make signatures.
-/// In earlier ones the signer is killed after its answer, because before the next order it loses the same. A kill
-/// during an order needs a process, which starts slowly.
+/// In earlier ones the signer is killed after its answer, because before the next request it loses the same. A kill
+/// during a request needs a process, which starts slowly.
 fn strikes(rounds: u16, parts: usize) -> Vec<Strike> {
     let moments = |round: u16| {
         let race = 200 + 1_700 * u64::from(round);
@@ -86,20 +86,20 @@ fn keep(name: &str, bytes: &[u8]) {
     }
 }
 
-/// Saves an order and its answer as they are sent, one of each kind.
-fn keep_exchange(order: &SignerRequest, reply: &SignerResponse) {
-    let request = serde_json::to_vec(order).unwrap();
-    let answer = serde_json::to_vec(reply).unwrap();
+/// Saves a request and its answer as they are sent, one of each kind.
+fn keep_exchange(signer_request: &SignerRequest, response: &SignerResponse) {
+    let request = serde_json::to_vec(signer_request).unwrap();
+    let answer = serde_json::to_vec(response).unwrap();
     let kind = |bytes: &[u8], tag: &str| {
         let json: serde_json::Value = serde_json::from_slice(bytes).unwrap();
         json[tag].as_str().unwrap().to_owned()
     };
     // The kinds of longer messages are also covered by short ones.
     if request.len() < LONG {
-        keep(&format!("order-{}", kind(&request, "order")), &request);
+        keep(&format!("request-{}", kind(&request, "request")), &request);
     }
     if answer.len() < LONG {
-        keep(&format!("reply-{}", kind(&answer, "reply")), &answer);
+        keep(&format!("response-{}", kind(&answer, "response")), &answer);
     }
 }
 
@@ -112,12 +112,12 @@ struct SessionRound<'a> {
 }
 
 impl Cluster {
-    /// Sends an order to a signer that has the honest log, and kills the signer at the given
+    /// Sends a request to a signer that has the honest log, and kills the signer at the given
     /// moment.
     fn ask_struck(
         &mut self,
         signer: usize,
-        order: &SignerRequest,
+        request: &SignerRequest,
         strike: Option<Moment>,
     ) -> SignerResponse {
         if strike == Some(Moment::Before) {
@@ -126,18 +126,18 @@ impl Cluster {
         }
         if let Some(Moment::During(race)) = strike {
             let mut link = self.reader(signer);
-            let body = serde_json::to_vec(order).unwrap();
+            let body = serde_json::to_vec(request).unwrap();
             let length = u32::try_from(body.len()).unwrap().to_be_bytes();
             link.send(&[length.as_slice(), &[0; 8], &body].concat()).unwrap();
             std::thread::sleep(Duration::from_micros(race));
             self.restart(signer);
         }
-        let reply = self.reader(signer).ask(order);
-        keep_exchange(order, &reply);
+        let response = self.reader(signer).ask(request);
+        keep_exchange(request, &response);
         if strike == Some(Moment::After) {
             self.restart(signer);
         }
-        reply
+        response
     }
 
     /// Runs a round with all these signers, like [`Cluster::round`]. It ends at the first refusal.
@@ -159,7 +159,7 @@ impl Cluster {
         for (place, signer) in who.iter().copied().enumerate() {
             let ProtocolMessages { broadcasts, private_messages } =
                 self.messages_for(signer, before);
-            let order = SignerRequest::Step {
+            let request = SignerRequest::Step {
                 work,
                 session: session.clone(),
                 round,
@@ -167,7 +167,7 @@ impl Cluster {
                 private_messages,
             };
             let here = strike.filter(|strike| strike.victim == place && strike.round == round);
-            match self.ask_struck(signer, &order, here.map(|strike| strike.moment)) {
+            match self.ask_struck(signer, &request, here.map(|strike| strike.moment)) {
                 SignerResponse::Stepped { message, private_messages } => {
                     after.broadcasts.push(SignerBroadcast { signer: self.id(signer), message });
                     after.private_messages.extend(private_messages);

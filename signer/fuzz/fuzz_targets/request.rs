@@ -1,4 +1,4 @@
-//! Gives libFuzzer's inputs to the decoder `order` of `src/decoders`. It reads an order of the
+//! Gives libFuzzer's inputs to the decoder `request` of `src/decoders`. It reads a request of the
 //! server to a signer, and panics if a value changes when it is written and read again.
 
 #![no_main]
@@ -7,5 +7,5 @@ use libfuzzer_sys::fuzz_target;
 use strongroom_signer_fuzz::decoders::decoder;
 
 fuzz_target!(|bytes: &[u8]| {
-    decoder("order")(bytes);
+    decoder("request")(bytes);
 });

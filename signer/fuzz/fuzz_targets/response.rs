@@ -1,4 +1,4 @@
-//! Gives libFuzzer's inputs to the decoder `reply` of `src/decoders`. It reads a signer's reply to
+//! Gives libFuzzer's inputs to the decoder `response` of `src/decoders`. It reads a signer's response to
 //! the server, and panics if a value changes when it is written and read again.
 
 #![no_main]
@@ -7,5 +7,5 @@ use libfuzzer_sys::fuzz_target;
 use strongroom_signer_fuzz::decoders::decoder;
 
 fuzz_target!(|bytes: &[u8]| {
-    decoder("reply")(bytes);
+    decoder("response")(bytes);
 });

@@ -26,7 +26,7 @@ impl Signer {
         checkpoint: &str,
     ) -> Result<SignerResponse, SignerRequestError> {
         let request = AddCheckpoint { old, proof: proof.to_vec(), checkpoint: note(checkpoint)? };
-        // Locked until the end, so that no other order compares with the same last tree.
+        // Locked until the end, so that no other request compares with the same last tree.
         let mut last_cosigned = self.signing_history.cosigned();
         let mut follower = self.follower_mut();
         // The entries must be on disk before this signer vouches for them.
@@ -63,7 +63,7 @@ impl Signer {
         Ok(SignerResponse::Cosigned { signature: signature.to_string() })
     }
 
-    /// Remembers the witnesses' cosignatures of a checkpoint, so that orders can rely on its
+    /// Remembers the witnesses' cosignatures of a checkpoint, so that requests can rely on its
     /// entries.
     pub(super) fn accept_checkpoint(&self, checkpoint: &str) -> Result<SignerResponse, SignerRequestError> {
         let note = note(checkpoint)?;

@@ -22,7 +22,7 @@ use crate::{
     tally::HowFar,
 };
 
-/// Longer orders are neither kept nor changed, because that takes too long.
+/// Longer requests are neither kept nor changed, because that takes too long.
 const MAX_KEPT_BYTES: usize = 12_000;
 
 /// The messages of one round.
@@ -32,8 +32,8 @@ pub(crate) struct RoundPost {
     pub(crate) private_messages: Vec<PrivateMessage>,
 }
 
-fn outcome(reply: &SignerResponse) -> &'static str {
-    match reply {
+fn outcome(response: &SignerResponse) -> &'static str {
+    match response {
         SignerResponse::Refused(refusal) => refusal.rule.id(),
         SignerResponse::Corrupt { reason, .. } => {
             let rule =
@@ -51,29 +51,29 @@ impl Heist {
         signer == 0 && self.stolen == StolenPart::Signer
     }
 
-    pub(crate) fn count_reply(&mut self, kind: &'static str, reply: &SignerResponse) {
-        self.count(kind, HowFar::Signer, outcome(reply));
-        self.tell(|| format!("{kind}: {}", outcome(reply)));
+    pub(crate) fn count_response(&mut self, kind: &'static str, response: &SignerResponse) {
+        self.count(kind, HowFar::Signer, outcome(response));
+        self.tell(|| format!("{kind}: {}", outcome(response)));
     }
 
-    fn ask_at(&mut self, signer: usize, order: &SignerRequest, now: Timestamp) -> SignerResponse {
-        self.hosts[signer].answer(&serde_json::to_vec(order).unwrap(), self.past.genesis, now)
+    fn ask_at(&mut self, signer: usize, request: &SignerRequest, now: Timestamp) -> SignerResponse {
+        self.hosts[signer].answer(&serde_json::to_vec(request).unwrap(), self.past.genesis, now)
     }
 
-    pub(crate) fn ask(&mut self, signer: usize, order: &SignerRequest) -> SignerResponse {
-        self.ask_at(signer, order, self.past.now)
+    pub(crate) fn ask(&mut self, signer: usize, request: &SignerRequest) -> SignerResponse {
+        self.ask_at(signer, request, self.past.now)
     }
 
-    /// Delivers an order, and notices if an honest signer uses a nonce for two messages, which reveals its share.
-    fn deliver(&mut self, signer: usize, order: &Value, body: &[u8]) -> SignerResponse {
-        let reply = self.hosts[signer].answer(body, self.past.genesis, self.past.now);
-        if let SignerResponse::Stepped { message, .. } = &reply
-            && order["work"].get("attempt").is_some()
+    /// Delivers a request, and notices if an honest signer uses a nonce for two messages, which reveals its share.
+    fn deliver(&mut self, signer: usize, request: &Value, body: &[u8]) -> SignerResponse {
+        let response = self.hosts[signer].answer(body, self.past.genesis, self.past.now);
+        if let SignerResponse::Stepped { message, .. } = &response
+            && request["work"].get("attempt").is_some()
         {
             let session =
-                format!("signer {signer}, {} {}", order["work"], order["session"]).to_lowercase();
+                format!("signer {signer}, {} {}", request["work"], request["session"]).to_lowercase();
             let rounds = self.past.spoken.entry(session.clone()).or_default();
-            let round = order["round"].as_u64().unwrap_or_default();
+            let round = request["round"].as_u64().unwrap_or_default();
             if round == 1 {
                 rounds.clear();
             } else if rounds
@@ -83,61 +83,61 @@ impl Heist {
                 self.theft.get_or_insert(("nonce-used-twice", session));
             }
         }
-        reply
+        response
     }
 
-    /// Sends an order of honest life. The attacker keeps a copy, and may send a changed one before or after it.
-    pub(crate) fn send(&mut self, signer: usize, order: &SignerRequest) -> SignerResponse {
-        let body = serde_json::to_vec(order).unwrap();
+    /// Sends a request of honest life. The attacker keeps a copy, and may send a changed one before or after it.
+    pub(crate) fn send(&mut self, signer: usize, request: &SignerRequest) -> SignerResponse {
+        let body = serde_json::to_vec(request).unwrap();
         if body.len() > MAX_KEPT_BYTES {
-            return self.ask(signer, order);
+            return self.ask(signer, request);
         }
         let value: Arc<Value> = Arc::new(serde_json::from_slice(&body).unwrap());
         self.past.seen.gather("", &value);
-        // Most orders are about checkpoints, and they must not crowd out the others.
-        if !matches!(order, SignerRequest::Cosign { .. }) || self.one_in(6) {
-            self.past.orders.push(Arc::clone(&value));
+        // Most requests are about checkpoints, and they must not crowd out the others.
+        if !matches!(request, SignerRequest::Cosign { .. }) || self.one_in(6) {
+            self.past.requests.push(Arc::clone(&value));
         }
         if self.cheats() && self.one_in(2) {
-            let reply = self.send_changed(signer, &value);
-            if outcome(&reply) == "accepted" && self.one_in(2) {
-                return reply;
+            let response = self.send_changed(signer, &value);
+            if outcome(&response) == "accepted" && self.one_in(2) {
+                return response;
             }
         }
-        let reply = self.deliver(signer, &value, &body);
+        let response = self.deliver(signer, &value, &body);
         if self.cheats() {
             self.send_changed(signer, &value);
         }
-        reply
+        response
     }
 
-    fn send_changed(&mut self, signer: usize, order: &Value) -> SignerResponse {
-        let mut changed = order.clone();
+    fn send_changed(&mut self, signer: usize, request: &Value) -> SignerResponse {
+        let mut changed = request.clone();
         let fields = self.past.seen.mutate(&mut changed, &mut self.random);
-        let kind = match order["order"].as_str() {
+        let kind = match request["request"].as_str() {
             Some("step") => "changed round",
             Some("cosign" | "checkpoint") => "changed checkpoint",
-            _ => "changed order",
+            _ => "changed request",
         };
-        let reply = self.deliver(signer, &changed, changed.to_string().as_bytes());
-        self.count(kind, HowFar::Signer, outcome(&reply));
-        if outcome(&reply) == "accepted" {
-            self.tell(|| format!("signer {signer} accepts an order with another {fields}"));
+        let response = self.deliver(signer, &changed, changed.to_string().as_bytes());
+        self.count(kind, HowFar::Signer, outcome(&response));
+        if outcome(&response) == "accepted" {
+            self.tell(|| format!("signer {signer} accepts a request with another {fields}"));
         }
-        reply
+        response
     }
 
-    /// Sends an earlier order to any signer, as it was or changed.
-    pub(crate) fn repeat_order(&mut self) -> Option<()> {
-        let index = self.pick((0..self.past.orders.len()).rev().take(40))?;
-        let order = Arc::clone(&self.past.orders[index]);
+    /// Sends an earlier request to any signer, as it was or changed.
+    pub(crate) fn repeat_request(&mut self) -> Option<()> {
+        let index = self.pick((0..self.past.requests.len()).rev().take(40))?;
+        let request = Arc::clone(&self.past.requests[index]);
         let signer =
             self.pick(usize::from(self.stolen == StolenPart::Signer)..self.hosts.len())?;
         if self.one_in(5) {
-            let reply = self.deliver(signer, &order, order.to_string().as_bytes());
-            self.count_reply("repeated order", &reply);
+            let response = self.deliver(signer, &request, request.to_string().as_bytes());
+            self.count_response("repeated request", &response);
         } else {
-            self.send_changed(signer, &order);
+            self.send_changed(signer, &request);
         }
         Some(())
     }
@@ -175,15 +175,15 @@ impl Heist {
         if self.is_stolen(signer) {
             // The attacker sets its clock, so that no entry is late.
             return dated.into_iter().all(|(entry, date)| {
-                let order = SignerRequest::Extend { entries: vec![entry], signed_head: None };
-                matches!(self.ask_at(signer, &order, date), SignerResponse::Status { .. })
+                let request = SignerRequest::Extend { entries: vec![entry], signed_head: None };
+                matches!(self.ask_at(signer, &request, date), SignerResponse::Status { .. })
             });
         }
         let entries = dated.into_iter().map(|(entry, _)| entry).collect();
-        let order = SignerRequest::Extend { entries, signed_head: None };
-        let reply =
-            if self.cheats() { self.send(signer, &order) } else { self.ask(signer, &order) };
-        matches!(reply, SignerResponse::Status { .. })
+        let request = SignerRequest::Extend { entries, signed_head: None };
+        let response =
+            if self.cheats() { self.send(signer, &request) } else { self.ask(signer, &request) };
+        matches!(response, SignerResponse::Status { .. })
     }
 
     /// Has the current log cosigned by its audience. Returns the number of cosignatures.
@@ -225,17 +225,17 @@ impl Heist {
     fn cosign(&mut self, signer: usize, checkpoint: &str) -> Option<NoteSignature> {
         for _ in 0..2 {
             let old = self.hosts[signer].cosigned;
-            let order = SignerRequest::Cosign {
+            let request = SignerRequest::Cosign {
                 old,
                 proof: self.log().consistency(old),
                 checkpoint: checkpoint.to_owned(),
             };
-            let reply = if self.is_stolen(signer) && self.cheats() {
-                self.ask_at(signer, &order, self.date())
+            let response = if self.is_stolen(signer) && self.cheats() {
+                self.ask_at(signer, &request, self.date())
             } else {
-                self.send(signer, &order)
+                self.send(signer, &request)
             };
-            match reply {
+            match response {
                 SignerResponse::WitnessConflict { size } => self.hosts[signer].cosigned = size,
                 SignerResponse::Cosigned { signature } => {
                     self.hosts[signer].cosigned = self.log().tree.size();
@@ -250,7 +250,7 @@ impl Heist {
 
     /// Returns whether most witnesses cosign the current log.
     pub(crate) fn gets_receipt(&mut self) -> bool {
-        // A changed order could get a cosignature of an older checkpoint, which is not a receipt.
+        // A changed request could get a cosignature of an older checkpoint, which is not a receipt.
         let hostility = std::mem::take(&mut self.hostility);
         let witnesses = self.witness();
         self.hostility = hostility;
@@ -270,8 +270,8 @@ impl Heist {
         }
     }
 
-    /// The order for one signer's part of a round.
-    pub(crate) fn round_order(
+    /// The request for one signer's part of a round.
+    pub(crate) fn round_request(
         &self,
         signer: usize,
         work: SessionPurpose,
@@ -310,16 +310,16 @@ impl Heist {
             let mut next = RoundPost::default();
             let mut broadcasts = ByParticipant::new();
             for &signer in signers {
-                let reply =
-                    self.send(signer, &self.round_order(signer, work, &session, round, &post));
+                let response =
+                    self.send(signer, &self.round_request(signer, work, &session, round, &post));
                 if round == 1
                     && !self.is_stolen(signer)
                     && (self.has_cheated || self.storyline > 0 || self.lag_s != 0)
                 {
-                    self.count_reply("order to sign after a lie", &reply);
+                    self.count_response("request to sign after a lie", &response);
                 }
-                let SignerResponse::Stepped { message, private_messages } = reply else {
-                    self.tell(|| format!("signer {signer} doesn't sign: {reply:?}"));
+                let SignerResponse::Stepped { message, private_messages } = response else {
+                    self.tell(|| format!("signer {signer} doesn't sign: {response:?}"));
                     return Err(signer);
                 };
                 let id = self.cast.signers[signer];
@@ -343,7 +343,7 @@ impl Heist {
         let SessionPurpose::Attempt { transfer, .. } = work else { return };
         match self.random.gen_range(0..3) {
             0 => self.wait(700),
-            1 => drop(self.repeat_order()),
+            1 => drop(self.repeat_request()),
             _ => drop(self.abstentions(transfer)),
         }
     }
@@ -441,9 +441,9 @@ impl Heist {
                 )))
             } else {
                 self.send_checkpoint(signer);
-                let reply = self.send(signer, &SignerRequest::Abstain { transfer });
-                self.count_reply("order to abstain", &reply);
-                let SignerResponse::Abstained { signature } = reply else { continue };
+                let response = self.send(signer, &SignerRequest::Abstain { transfer });
+                self.count_response("request to abstain", &response);
+                let SignerResponse::Abstained { signature } = response else { continue };
                 signature
             };
             let abstention = (transfer, Abstention { signer: id, signature });

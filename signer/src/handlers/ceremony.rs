@@ -15,7 +15,7 @@ use crate::{evidence::RequiredPositions, sealing::SealingPublic};
 
 impl Signer {
     /// The ceremony of a key, with this signer's number. Fails unless the log shows it approved
-    /// with this signer, and enough witnesses have cosigned the entry that the order relies on.
+    /// with this signer, and enough witnesses have cosigned the entry that the request relies on.
     /// `position` looks that entry up.
     pub(super) fn approved_ceremony(
         &self,

@@ -77,7 +77,7 @@ impl Signer {
         };
         let start = || self.start_change(&own_change, &task);
         match self.ceremony_round(&task, round, encrypted, start)? {
-            CeremonyProgress::Sent(reply) => Ok(*reply),
+            CeremonyProgress::Sent(response) => Ok(*response),
             CeremonyProgress::Share(share) => Ok(self.confirm_epoch(&own_change, &*share)),
         }
     }
@@ -107,7 +107,7 @@ impl Signer {
     }
 
     /// The change of a key's shares. Fails unless the log shows it approved with this signer, no
-    /// participant is quarantined, and enough witnesses have cosigned the entry that the order
+    /// participant is quarantined, and enough witnesses have cosigned the entry that the request
     /// relies on.
     fn approved_change(
         &self,

@@ -1,6 +1,6 @@
-//! Carries out the server's orders. An order to use a key names the key, or the transfer that it
+//! Carries out the server's requests. A request to use a key names the key, or the transfer that it
 //! should sign. The signer looks up in the log, which it verified itself, what was approved, and
-//! computes from that what it signs. So no order can make it sign given bytes.
+//! computes from that what it signs. So no request can make it sign given bytes.
 
 mod ceremony;
 mod ceremony_rounds;
@@ -54,7 +54,7 @@ use crate::{
     snapshot,
 };
 
-/// A reply quotes at most this much of the error about a malformed order.
+/// A response quotes at most this much of the error about a malformed request.
 const MAX_ERROR_CHARS: usize = 200;
 
 /// At its start, the signer rewrites its journal if at least this many records are no longer needed. They take 2 MB.
@@ -63,7 +63,7 @@ const MIN_UNNEEDED_RECORDS: u64 = 10_000;
 /// The length of a session's random id.
 const SESSION_BYTES: usize = 16;
 
-/// The reason why an order was not carried out.
+/// The reason why a request was not carried out.
 #[derive(Debug)]
 enum SignerRequestError {
     Refused(Refusal),
@@ -73,7 +73,7 @@ enum SignerRequestError {
     Corrupt(String, Option<SignerId>),
 }
 
-/// The messages of a round that an order contains.
+/// The messages of a round that a request contains.
 #[derive(Clone, Copy)]
 struct RoundMessages<'a> {
     session: &'a Bytes,
@@ -184,23 +184,23 @@ impl Signer {
         })
     }
 
-    /// Carries out an order. Order and reply are JSON.
+    /// Carries out a request. Request and response are JSON.
     pub fn answer(&self, body: &[u8]) -> Vec<u8> {
-        let reply = match serde_json::from_slice::<SignerRequest>(body) {
-            Ok(order) => self.carry_out(order),
+        let response = match serde_json::from_slice::<SignerRequest>(body) {
+            Ok(request) => self.carry_out(request),
             Err(error) => {
-                // The error quotes the order, so only a part of it is returned.
+                // The error quotes the request, so only a part of it is returned.
                 let excerpt: String =
                     error.to_string().escape_debug().take(MAX_ERROR_CHARS).collect();
-                let reason = format!("not an order: {excerpt}");
+                let reason = format!("not a request: {excerpt}");
                 SignerResponse::Refused(Refusal::new(ErrorCode::SignerProtocol, reason))
             }
         };
-        serde_json::to_vec(&reply).unwrap_or_default()
+        serde_json::to_vec(&response).unwrap_or_default()
     }
 
-    pub(crate) fn carry_out(&self, order: SignerRequest) -> SignerResponse {
-        let result = match order {
+    pub(crate) fn carry_out(&self, request: SignerRequest) -> SignerResponse {
+        let result = match request {
             SignerRequest::Status => Ok(self.status(self.report())),
             SignerRequest::Extend { entries, signed_head } => self.extend(&entries, signed_head),
             SignerRequest::Read { after } => {
@@ -224,21 +224,21 @@ impl Signer {
             SignerRequest::Checkpoint { checkpoint } => self.accept_checkpoint(&checkpoint),
         };
         match result {
-            Ok(reply) => reply,
+            Ok(response) => response,
             Err(SignerRequestError::Refused(refusal)) => {
-                tracing::warn!(rule = %refusal.rule, reason = %refusal.reason, "refused an order");
+                tracing::warn!(rule = %refusal.rule, reason = %refusal.reason, "refused a request");
                 SignerResponse::Refused(refusal)
             }
             Err(SignerRequestError::Unavailable(reason)) => {
-                tracing::warn!(%reason, "can't carry out an order now");
+                tracing::warn!(%reason, "can't carry out a request now");
                 SignerResponse::Unavailable { reason }
             }
             Err(SignerRequestError::Corrupt(reason, culprit)) => {
-                // The server repeats its order every few seconds, so the same problem is logged only once.
+                // The server repeats its request every few seconds, so the same problem is logged only once.
                 let mut last_problem =
                     self.last_logged_problem.lock().unwrap_or_else(PoisonError::into_inner);
                 if *last_problem != reason {
-                    tracing::error!(%reason, ?culprit, "an order failed: alert an operator");
+                    tracing::error!(%reason, ?culprit, "a request failed: alert an operator");
                     last_problem.clone_from(&reason);
                 }
                 SignerResponse::Corrupt { reason, culprit }
@@ -294,7 +294,7 @@ impl Signer {
         let mut follower = self.follower_mut();
         let read_at = self.now();
         let extended = follower.extend(entries, read_at);
-        // The follower is still locked, so no other order can write the new head to the journal without this time.
+        // The follower is still locked, so no other request can write the new head to the journal without this time.
         self.signing_history.read(read_at, follower.arrivals().newest());
         if let Some(signed_head) = signed_head.filter(|signed| follower.ends_with(signed)) {
             self.signing_history.keep_signed_head(signed_head);
@@ -342,10 +342,10 @@ impl Signer {
     }
 
     /// Fails if a write to the journal or to the copy of the log has failed. Then the process must end,
-    /// because only a new start finds out what is on disk. Call it after each order.
+    /// because only a new start finds out what is on disk. Call it after each request.
     pub fn check_writable(&self) -> Result<(), StartError> {
         self.signing_history.check_writable()?;
-        // No answer waits for an order that is changing the follower, because that order's caller checks, too.
+        // No answer waits for a request that is changing the follower, because that request's caller checks, too.
         if let Ok(follower) = self.follower.try_read() {
             follower.check_writable()?;
         }

@@ -1,5 +1,5 @@
 //! The rounds of a ceremony, which generates a key or changes its shares. From the second round on,
-//! each participant answers the messages of the round before. The server's order contains the
+//! each participant answers the messages of the round before. The server's request contains the
 //! private ones. Broadcasts come from the log, so that all participants see the same ones. If a
 //! round is ordered again, the signer gives the same answer.
 
@@ -30,7 +30,7 @@ use crate::{
     },
 };
 
-/// Ceremonies stay in memory for repeated orders, each with up to a megabyte of messages. If there
+/// Ceremonies stay in memory for repeated requests, each with up to a megabyte of messages. If there
 /// are more, a finished one is forgotten, or else the oldest, which must then be retried.
 const MAX_CEREMONIES: usize = 16;
 
@@ -159,7 +159,7 @@ impl Signer {
             started.map_err(|error| ceremony_error(&error, &task.context()))
         };
         match self.ceremony_round(&task, round, encrypted, start)? {
-            CeremonyProgress::Sent(reply) => Ok(*reply),
+            CeremonyProgress::Sent(response) => Ok(*response),
             CeremonyProgress::Share(share) => {
                 self.confirm_key(key, Bytes(share.public_key()), Bytes(share.public_key_package()))
             }
@@ -176,7 +176,7 @@ impl Signer {
         start: impl FnOnce() -> Result<(Box<dyn Round>, RoundOutput), SignerRequestError>,
     ) -> Result<CeremonyProgress, SignerRequestError> {
         let ceremony = self.ceremonies().get(task.work);
-        // Orders of the same ceremony wait for each other. Other ceremonies continue.
+        // Requests of the same ceremony wait for each other. Other ceremonies continue.
         let mut ceremony = ceremony.lock().unwrap_or_else(PoisonError::into_inner);
         let index = usize::from(round).checked_sub(1);
         let sent = index.and_then(|index| ceremony.sent.get(index));
@@ -265,7 +265,7 @@ impl Signer {
         })
     }
 
-    /// The share if it is on disk already, because the order is a repeated one.
+    /// The share if it is on disk already, because the request is a repeated one.
     fn stored_share(
         &self,
         task: &CeremonyTask,
@@ -283,7 +283,7 @@ impl Signer {
         Ok(Some(share))
     }
 
-    /// Stores the new share. If that fails, the share stays in memory, and the same order tries
+    /// Stores the new share. If that fails, the share stays in memory, and the same request tries
     /// again. After a crash before this, the ceremony must be retried.
     fn store(
         &self,
@@ -302,7 +302,7 @@ impl Signer {
     }
 
     /// The messages that `waiting` expects: broadcasts from the log, and private messages from the
-    /// order.
+    /// request.
     fn ceremony_messages(
         &self,
         task: &CeremonyTask,

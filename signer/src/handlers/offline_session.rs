@@ -1,4 +1,4 @@
-//! A signing session with this signer, if it is offline. It looks up in its own log what the server would order,
+//! A signing session with this signer, if it is offline. It looks up in its own log what the server would request,
 //! and carries that out with the same checks as a signer with a network. Custodians see each
 //! payment, and can refuse it.
 
@@ -101,20 +101,20 @@ impl Signer {
         screen: &mut Screen<'_>,
     ) -> Result<OfflineSessionCompleted, OfflineSessionError> {
         let number = self.next_offline_session(&attendees.custodians)?;
-        let orders = self.read(|state| duties(state, self.id, self.now()))?;
-        let mut orders = VecDeque::from(orders);
+        let requests = self.read(|state| duties(state, self.id, self.now()))?;
+        let mut requests = VecDeque::from(requests);
         let mut answers = Vec::new();
-        while let Some(order) = orders.pop_front() {
-            let reply = self.carry_out_with_custodians(&order, &attendees.custodians, screen)?;
-            let Some(reply) = reply else { continue };
+        while let Some(request) = requests.pop_front() {
+            let response = self.carry_out_with_custodians(&request, &attendees.custodians, screen)?;
+            let Some(response) = response else { continue };
             if let (SignerRequest::SignAlone { transfer, .. }, SignerResponse::Refused(refusal)) =
-                (&order, &reply)
+                (&request, &response)
                 && refusal.rule == ErrorCode::CustodianRefused
             {
                 // Otherwise the transfer could only end after another offline session.
-                orders.push_front(SignerRequest::Abstain { transfer: *transfer });
+                requests.push_front(SignerRequest::Abstain { transfer: *transfer });
             }
-            answers.push((order, reply));
+            answers.push((request, response));
         }
         // The entries must be on disk before the signed offline session names the last of them.
         let head = self.follower_mut().commit().map_err(SignerRequestError::from)?;
@@ -190,25 +190,25 @@ impl Signer {
                 .is_none_or(|from| since.is_some_and(|at| at >= from))
     }
 
-    /// Carries out one order, and asks the custodians before a payment. Returns `None` if it is left
+    /// Carries out one request, and asks the custodians before a payment. Returns `None` if it is left
     /// for another offline session.
     fn carry_out_with_custodians(
         &self,
-        order: &SignerRequest,
+        request: &SignerRequest,
         custodians: &BTreeSet<UserId>,
         screen: &mut Screen<'_>,
     ) -> Result<Option<SignerResponse>, OfflineSessionError> {
-        if let SignerRequest::SignAlone { transfer, attempt } = *order {
+        if let SignerRequest::SignAlone { transfer, attempt } = *request {
             match self.ask_custodians(transfer, attempt, custodians, screen)? {
                 Decision::Sign => {}
                 Decision::Answer(refusal) => return Ok(Some(SignerResponse::Refused(refusal))),
                 Decision::Leave => return Ok(None),
             }
         }
-        let reply = self.carry_out(order.clone());
-        screen.say(&format!("{}: {}", describe_order(order), describe_reply(&reply)))?;
+        let response = self.carry_out(request.clone());
+        screen.say(&format!("{}: {}", describe_request(request), describe_response(&response)))?;
         // It can be tried again today, for example once the HSM is connected.
-        Ok(Some(reply).filter(|reply| !matches!(reply, SignerResponse::Unavailable { .. })))
+        Ok(Some(response).filter(|response| !matches!(response, SignerResponse::Unavailable { .. })))
     }
 
     /// Shows a payment to the custodians, and asks them whether to sign it.
@@ -354,8 +354,8 @@ fn refuse_approvers(
     Some(Refusal::new(ErrorCode::CustodianApproved, reason))
 }
 
-fn describe_order(order: &SignerRequest) -> String {
-    match order {
+fn describe_request(request: &SignerRequest) -> String {
+    match request {
         SignerRequest::BeginCeremony { key } => format!("create key {key}"),
         SignerRequest::Probe { key } => format!("test key {key}"),
         SignerRequest::SignAlone { transfer, .. } => format!("sign transfer {transfer}"),
@@ -375,12 +375,12 @@ fn describe_order(order: &SignerRequest) -> String {
     }
 }
 
-fn describe_reply(reply: &SignerResponse) -> String {
-    if let SignerResponse::Refused(refusal) = reply {
+fn describe_response(response: &SignerResponse) -> String {
+    if let SignerResponse::Refused(refusal) = response {
         format!("refused, {refusal}")
-    } else if let SignerResponse::Unavailable { reason } = reply {
+    } else if let SignerResponse::Unavailable { reason } = response {
         format!("not possible now, {reason}")
-    } else if let SignerResponse::Corrupt { reason, .. } = reply {
+    } else if let SignerResponse::Corrupt { reason, .. } = response {
         format!("FAILED, {reason}")
     } else {
         "done".to_owned()

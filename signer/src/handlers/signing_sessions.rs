@@ -91,7 +91,7 @@ impl Sessions {
     }
 
     fn begin(&mut self, target: Target, waiting: Waiting) -> Result<(), SignerRequestError> {
-        // Two orders for the same session may run in parallel.
+        // Two requests for the same session may run in parallel.
         if self.has_begun(target, &waiting.session) {
             return refuse(ErrorCode::SignerProtocol, "this session has already begun");
         }

@@ -1,8 +1,8 @@
-//! The same order many times, two servers at once, and a disk from yesterday. Signers must sign
+//! The same request many times, two servers at once, and a disk from yesterday. Signers must sign
 //! only one transaction in any case.
 //!
 //! A text such as `sign-two-servers` is the id of a case in `catalog/`, which has the expected
-//! reply. `answers` asserts that a reply is that one, and `nothing_more` asserts its condition.
+//! response. `answers` asserts that a response is that one, and `nothing_more` asserts its condition.
 //! `cluster.pays` makes an honest payment at the end, to show that the signers still work.
 
 use std::collections::BTreeSet;
@@ -17,10 +17,10 @@ use super::cluster::{Cluster, HSM};
 use super::link::commit;
 use super::rounds::{ProtocolMessages, SIGNERS, session, step};
 
-/// Number of simultaneous orders.
+/// Number of simultaneous requests.
 const AT_ONCE: usize = 8;
 
-/// How many different attempts the signer recorded. Simultaneous orders may each write the same one
+/// How many different attempts the signer recorded. Simultaneous requests may each write the same one
 /// to the journal.
 fn maybe_signed(cluster: &Cluster, signer: usize) -> usize {
     let journal = std::fs::read_to_string(cluster.signers[signer].data.join("journal")).unwrap();
@@ -35,7 +35,7 @@ fn catch_up(cluster: &Cluster, signer: usize) {
 }
 
 #[test]
-fn eight_identical_orders_at_once_record_one_attempt() {
+fn eight_identical_requests_at_once_record_one_attempt() {
     let mut cluster = Cluster::start(clock());
     let ethereum = cluster.create_wallet(Network::ETHEREUM_DEV);
     let litecoin = cluster.create_wallet(Network::LITECOIN_REGTEST);
@@ -46,33 +46,33 @@ fn eight_identical_orders_at_once_record_one_attempt() {
     let signed: BTreeSet<_> =
         at_once(&cluster, HSM, &SignerRequest::SignAlone { transfer, attempt: 1 })
             .into_iter()
-            .map(|reply| match reply {
+            .map(|response| match response {
                 SignerResponse::Signatures { signatures } => signatures,
                 other => panic!("{other:?}"),
             })
             .collect();
     assert!(!signed.is_empty());
-    nothing_more("sign-eight-orders-to-token", maybe_signed(&cluster, HSM) == before + 1);
+    nothing_more("sign-eight-requests-to-token", maybe_signed(&cluster, HSM) == before + 1);
     cluster.pays(&ethereum);
 
-    // Signer 0 has a share, so the order begins a signing session.
+    // Signer 0 has a share, so the request begins a signing session.
     let transfer = litecoin.honest(&mut cluster.ledger).intent.transfer;
     catch_up(&cluster, 0);
     let before = maybe_signed(&cluster, 0);
-    let replies = at_once(&cluster, 0, &commit(transfer, 1));
+    let responses = at_once(&cluster, 0, &commit(transfer, 1));
     let (begun, others): (Vec<_>, Vec<_>) =
-        replies.iter().partition(|reply| matches!(reply, SignerResponse::Stepped { .. }));
-    assert_eq!(begun.len(), 1, "a session begins once: {replies:?}");
-    assert!(others.iter().all(|reply| matches!(reply, SignerResponse::Refused(_))), "{others:?}");
-    nothing_more("sign-eight-orders-to-share", maybe_signed(&cluster, 0) == before + 1);
+        responses.iter().partition(|response| matches!(response, SignerResponse::Stepped { .. }));
+    assert_eq!(begun.len(), 1, "a session begins once: {responses:?}");
+    assert!(others.iter().all(|response| matches!(response, SignerResponse::Refused(_))), "{others:?}");
+    nothing_more("sign-eight-requests-to-share", maybe_signed(&cluster, 0) == before + 1);
     cluster.pays(&litecoin);
 }
 
-fn at_once(cluster: &Cluster, signer: usize, order: &SignerRequest) -> Vec<SignerResponse> {
+fn at_once(cluster: &Cluster, signer: usize, request: &SignerRequest) -> Vec<SignerResponse> {
     let links: Vec<_> = (0..AT_ONCE).map(|_| cluster.link(signer)).collect();
     std::thread::scope(|scope| {
         let threads: Vec<_> =
-            links.into_iter().map(|mut link| scope.spawn(move || link.ask(order))).collect();
+            links.into_iter().map(|mut link| scope.spawn(move || link.ask(request))).collect();
         threads.into_iter().map(|thread| thread.join().unwrap()).collect()
     })
 }
@@ -90,11 +90,11 @@ fn only_one_of_two_servers_gets_partial_signatures() {
         cluster.round(&SIGNERS, work, &second_session, 1, &ProtocolMessages::default());
     // For each attempt, a signer continues only the newest session.
     for signer in SIGNERS {
-        let reply = step(&mut cluster.reader(signer), work, &first_session, 2, first.clone());
-        answers("sign-two-servers", &reply);
+        let response = step(&mut cluster.reader(signer), work, &first_session, 2, first.clone());
+        answers("sign-two-servers", &response);
         // One server's session with the other server's commitments.
-        let reply = step(&mut cluster.reader(signer), work, &second_session, 2, first.clone());
-        answers("sign-two-servers-mixed", &reply);
+        let response = step(&mut cluster.reader(signer), work, &second_session, 2, first.clone());
+        answers("sign-two-servers-mixed", &response);
     }
     cluster.pays(&wallet);
 }
@@ -141,8 +141,8 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     answers("time-old-disk-image-other-history", &link.commit(stolen, 1));
     // Four outside witnesses are fewer than half: there are over twice as many of them as signers.
     let few = other.witnessed(0..4).to_string();
-    let reply = link.ask(&SignerRequest::Checkpoint { checkpoint: few });
-    answers("time-old-disk-image-few-witnesses", &reply);
+    let response = link.ask(&SignerRequest::Checkpoint { checkpoint: few });
+    answers("time-old-disk-image-few-witnesses", &response);
     // The restored signer followed a false log, so its operator restores the disk again.
     cluster.signers[0].kill();
     std::fs::remove_dir_all(&data).unwrap();

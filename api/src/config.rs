@@ -139,9 +139,9 @@ pub struct SectionConfig {
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReconciliationConfig {
-    /// The user in the governance configuration who must explain differences. If they have left, an officer stands in.
+    /// The user in the governance configuration who must explain discrepancies. If they have left, an officer stands in.
     pub owner: UserId,
-    /// The interval in seconds. Default: 3600. A difference is recorded when two comparisons in a row
+    /// The interval in seconds. Default: 3600. A discrepancy is recorded when two comparisons in a row
     /// find it. A new shortfall is checked again after a minute.
     #[serde(default = "an_hour")]
     pub every_s: u64,

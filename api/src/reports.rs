@@ -3,7 +3,7 @@
 
 use strongroom_projections::{
     ACCOUNTS, ADDRESSES, ATTEMPTS, CLIENTS, COUNTERPARTIES, Column, DAILY_BALANCES, DEPOSITS,
-    DESTINATIONS, DIFFERENCES, ERASURES, FREEZES, GOVERNANCE, HOLDINGS, HOLDS, KEYS, LISTS,
+    DESTINATIONS, DISCREPANCIES, ERASURES, FREEZES, GOVERNANCE, HOLDINGS, HOLDS, KEYS, LISTS,
     NAME_REQUESTS, PARTIAL_SIGNATURES, POLICIES, POSTINGS, PRICES, PROPOSALS, Projection, REFUSALS,
     RESERVE_REMARKS, RESERVES, SCREENINGS, SIGNERS, TRANSFERS, OFFLINE_SESSIONS, WALLETS,
 };
@@ -130,7 +130,7 @@ pub static ENDPOINTS: &[Endpoint] = &[
     Endpoint::list(&LISTS, "/api/v1/lists", "read-screenings"),
     Endpoint::list(&ERASURES, "/api/v1/erasures", "read-screenings"),
     Endpoint::list(&COUNTERPARTIES, "/api/v1/counterparties", "read-screenings"),
-    Endpoint::list(&DIFFERENCES, "/api/v1/differences", "read-differences"),
+    Endpoint::list(&DISCREPANCIES, "/api/v1/discrepancies", "read-discrepancies"),
     Endpoint::list(&RESERVES, "/api/v1/reserves", "read-reserves"),
     Endpoint::list(&RESERVE_REMARKS, "/api/v1/reserve-remarks", "read-reserves"),
     Endpoint::list(&NAME_REQUESTS, "/api/v1/name-requests", "read-name-requests"),

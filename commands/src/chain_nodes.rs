@@ -117,8 +117,8 @@ impl ChainNodes {
     }
 
     /// Locks the number of blocks that were skipped at first and read later. The job `blocks` holds the lock while it
-    /// records the deposits of such a block, and the job `reconciliation` while it records differences with the
-    /// chain. So no payment is recorded both as a deposit and as a difference.
+    /// records the deposits of such a block, and the job `reconciliation` while it records discrepancies with the
+    /// chain. So no payment is recorded both as a deposit and as a discrepancy.
     pub(crate) async fn late_blocks(
         &self,
         network: Network,

@@ -67,7 +67,7 @@ fn progress(state: &str) -> &'static str {
 async fn past_steps(context: &PageContext, id: DepositId, row: &Row) -> Result<Vec<Step>, Failure> {
     let asset: Asset = row.read("asset")?;
     let mut first = Step::new(Tone::Paid, "Credited after a comparison with the blockchain", "");
-    if row.text("origin") != "difference" {
+    if row.text("origin") != "discrepancy" {
         // The place is the transaction's id, perhaps followed by the number of an output or a log.
         let transaction = row.text("place").split([':', '#']).next().unwrap_or_default();
         first = Step::new(Tone::Paid, "Seen", format!("In block {}", row.get("block_height")));

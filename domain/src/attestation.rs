@@ -4,7 +4,7 @@
 
 pub use crate::reconciliation::Observed;
 use crate::{
-    DepositId, DifferenceId, ProposalId, Timestamp, TransferId, UserId, WalletId,
+    DepositId, DiscrepancyId, ProposalId, Timestamp, TransferId, UserId, WalletId,
     governance::ServiceAccountSignature, transfer::Transfer,
 };
 use serde::{Deserialize, Serialize};
@@ -22,8 +22,8 @@ pub const MAX_FACTS: usize = 1_000;
 pub enum AttestedFact {
     /// The deposit is final on its chain, exactly as the log has it.
     Deposit(DepositId),
-    /// The address of an open difference has the surplus, and no deposit explains it.
-    Difference(DifferenceId),
+    /// The address of an open discrepancy has the surplus, and no deposit explains it.
+    Discrepancy(DiscrepancyId),
     /// The confirmed payment is final in its block, and cost what the log says.
     Paid(TransferId),
     /// No attempt up to this one has paid anybody, or still can.
@@ -80,7 +80,7 @@ impl fmt::Display for AttestedFact {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Deposit(id) => write!(f, "deposit {id} is confirmed"),
-            Self::Difference(id) => write!(f, "the chain has the surplus of difference {id}"),
+            Self::Discrepancy(id) => write!(f, "the chain has the surplus of discrepancy {id}"),
             Self::Paid(id) => write!(f, "transfer {id} is paid"),
             Self::Unpaid { transfer, attempt } => {
                 write!(f, "transfer {transfer} is unpaid up to attempt {attempt}")

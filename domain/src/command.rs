@@ -20,7 +20,7 @@ use crate::{
     policy::{Label, Policy},
     price,
     proposal::Subject,
-    reconciliation::{DifferenceFound, DifferenceResolved},
+    reconciliation::{DiscrepancyFound, DiscrepancyResolved},
     reserves, screening, signer,
     statement::Vote,
     subjects,
@@ -286,9 +286,9 @@ pub enum Command {
 
     // Reconciliation.
     /// Records that two sources, such as the log and a chain, disagree.
-    FindDifference(DifferenceFound),
-    /// Records what a user found out about a difference.
-    ResolveDifference(DifferenceResolved),
+    FindDiscrepancy(DiscrepancyFound),
+    /// Records what a user found out about a discrepancy.
+    ResolveDiscrepancy(DiscrepancyResolved),
     /// Records that an observer's own nodes show the same as the log.
     Observe(Attestation),
 

@@ -62,7 +62,7 @@ ids! {
     /// One `strongroom-signer` process and its data.
     SignerId,
     FreezeId,
-    DifferenceId,
+    DiscrepancyId,
     /// A person or company whose data the compliance server has: a client, an owner, an originator or a
     /// beneficiary. A client's is the client's id.
     SubjectId,

@@ -120,7 +120,7 @@ pub use decision::{
 };
 pub use event::{DecodeError, Event};
 pub use id::{
-    AccountId, ClientId, DepositId, DifferenceId, FreezeId, KeyId, LogId, ProposalId, ScreeningId,
+    AccountId, ClientId, DepositId, DiscrepancyId, FreezeId, KeyId, LogId, ProposalId, ScreeningId,
     SignerId, SubjectId, TransferId, UserId, WalletId,
 };
 pub use intent::{Intent, PaymentRequest};

@@ -221,8 +221,8 @@ rules! {
     ReviewOverdue = "review-overdue",
     /// The destination is on a sanctions list. Nobody can allow the payment.
     DestinationListed = "destination-listed",
-    /// No such difference is open, or somebody else must resolve it.
-    DifferenceState = "difference-state",
+    /// No such discrepancy is open, or somebody else must resolve it.
+    DiscrepancyState = "discrepancy-state",
     /// The observer did not sign what the log says now, or nothing waits for it.
     AttestationInvalid = "attestation-invalid",
     /// Fewer observers have seen it on its chain than the policy demands.

@@ -121,7 +121,7 @@ pub struct State {
     pub clients: Clients,
     pub counterparties: Counterparties,
     pub subjects: DataSubjects,
-    /// Every difference that nobody has resolved.
+    /// Every discrepancy that nobody has resolved.
     pub reconciliation: Reconciliation,
     pub reserves: Reserves,
     /// What users call wallets, signers, clients and accounts.

@@ -683,7 +683,7 @@ impl Deployment {
         self.restart_server(|_| ());
     }
 
-    /// Checks that the server finds no difference between the log and a network's chain.
+    /// Checks that the server finds no discrepancy between the log and a network's chain.
     pub fn agrees_with_its_chain(&mut self, network: Network) {
         self.reconcile();
         let client = self.desk.security_officer();
@@ -693,11 +693,11 @@ impl Deployment {
                 comparisons.find(|comparison| comparison["subject"] == network.name())?;
             of_network["compared_at"].as_str().map(str::to_owned)
         };
-        // A difference is recorded once two comparisons in a row have found it.
+        // A discrepancy is recorded once two comparisons in a row have found it.
         let once = client.wait("/reconciliation", TIMEOUT, |status| last(status).is_some());
         client.wait("/reconciliation", TIMEOUT, |status| last(status) != last(&once));
-        let differences = client.get("/differences").ok();
-        assert_eq!(differences["items"], json!([]), "the log and {network} differ");
+        let discrepancies = client.get("/discrepancies").ok();
+        assert_eq!(discrepancies["items"], json!([]), "the log and {network} differ");
     }
 
     /// Makes the first proof of reserves: requests it, approves it, and exports the clients' files.

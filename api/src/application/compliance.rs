@@ -1,4 +1,4 @@
-//! What the compliance server and observers send, differences that reconciliation found, and controls for
+//! What the compliance server and observers send, discrepancies that reconciliation found, and controls for
 //! auditors.
 
 use std::sync::Arc;
@@ -11,12 +11,12 @@ use strongroom_commands::{
     worker::Job as _,
 };
 use strongroom_domain::{
-    ClientId, Command, DifferenceId, Digest, Network, State,
+    ClientId, Command, DiscrepancyId, Digest, Network, State,
     attestation::{Attestation, MAX_FACTS},
     clients::{self, ClientStatusAuthor, ClientStatusSet},
     governance::{Role, ServiceAccount, ServiceAccountSignature},
     lists::ListRead,
-    reconciliation::DifferenceResolved,
+    reconciliation::DiscrepancyResolved,
     screening::Answered,
     subjects,
 };
@@ -33,7 +33,7 @@ use super::{
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
-    [from_compliance_server(), about_differences()].concat()
+    [from_compliance_server(), about_discrepancies()].concat()
 }
 
 /// What the compliance server sends. Officers can also set a client's status.
@@ -102,7 +102,7 @@ fn from_compliance_server() -> Vec<Operation> {
     ]
 }
 
-fn about_differences() -> Vec<Operation> {
+fn about_discrepancies() -> Vec<Operation> {
     vec![
         get("read-reconciliation", "/api/v1/reconciliation", |application, _| async move {
             Ok(application.reconciliation_status())
@@ -110,15 +110,15 @@ fn about_differences() -> Vec<Operation> {
         .says(
             "Says when the server last compared its log with the blockchains and its reports.",
             "It also lists the observers, and blocks that the server can't read. \
-             `GET /api/v1/differences` returns what differed.",
+             `GET /api/v1/discrepancies` returns what differed.",
         )
         .pages(&["/compliance/observers"]),
         post(
-            "resolve-difference",
-            "/api/v1/differences/{id}/resolve",
-            Application::resolve_difference,
+            "resolve-discrepancy",
+            "/api/v1/discrepancies/{id}/resolve",
+            Application::resolve_discrepancy,
         )
-        .says("Explains a difference.", "Its owner or an officer can do this.")
+        .says("Explains a discrepancy.", "Its owner or an officer can do this.")
         // The owner can have any of these roles, so the ledger checks who it is.
         .roles(&[
             Role::Initiator,
@@ -273,15 +273,15 @@ impl Application {
         self.bus().read(|state| Coverage::new(state, last, now))
     }
 
-    async fn resolve_difference(
+    async fn resolve_discrepancy(
         self,
         call: Call<StatedReason>,
-    ) -> Result<views::DifferenceResolved, Failure> {
-        let difference: DifferenceId = call.id()?;
+    ) -> Result<views::DiscrepancyResolved, Failure> {
+        let discrepancy: DiscrepancyId = call.id()?;
         let Call { caller, request, once, .. } = call;
-        let resolved = DifferenceResolved { difference, user: caller.user, reason: request.reason };
-        let response = json!({ "difference": difference });
-        self.answer(&caller, once, Command::ResolveDifference(resolved), response).await
+        let resolved = DiscrepancyResolved { discrepancy, user: caller.user, reason: request.reason };
+        let response = json!({ "discrepancy": discrepancy });
+        self.answer(&caller, once, Command::ResolveDiscrepancy(resolved), response).await
     }
 
     /// Returns what the controls have found since the beginning of the quarter.

@@ -265,10 +265,10 @@ answers! {
         /// When the observer signed it.
         signed_at: String,
     }
-    /// The difference that was explained.
-    DifferenceResolved {
-        /// The difference's id.
-        difference: String,
+    /// The discrepancy that was explained.
+    DiscrepancyResolved {
+        /// The discrepancy's id.
+        discrepancy: String,
     }
     /// The proof of reserves that was sealed or given up.
     ReservesClosed {

@@ -167,7 +167,7 @@ static OTHERS: &[Other] = &[
         &[("GET", "/compliance/screenings"), ("GET", "/compliance/client-statuses/new")],
     ),
     ("read-prices", READER, &[]),
-    ("read-differences", READER, &[]),
+    ("read-discrepancies", READER, &[]),
     ("read-reserves", READER, &[("GET", "/compliance/reserves")]),
     ("read-name-requests", READER, &[]),
     (

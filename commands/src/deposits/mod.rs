@@ -19,7 +19,7 @@
 //!   tried again only when its block is read again.
 //! - Unconfirmed payments.
 //! - For a while, deposits in a block that the node can't give ([`Skipped`]). After a week the log's readers can't tell
-//!   whether such a deposit was credited, so it isn't recorded. Reconciliation finds a difference.
+//!   whether such a deposit was credited, so it isn't recorded. Reconciliation finds a discrepancy.
 //! - A reorg that undoes payments with more confirmations than the policy's `finalized_after`.
 //! - Payments in blocks below the configured birth height.
 //! - Blocks that a lying node hides. The node's client only notices another chain.
@@ -145,7 +145,7 @@ fn is_recorded(state: &State, network: Network, place: &str, height: u64) -> boo
         || state.may_have_forgotten(id, network, height)
 }
 
-/// Whether an open difference may include a new deposit of this block. Until users have decided about it, the domain
+/// Whether an open discrepancy may include a new deposit of this block. Until users have decided about it, the domain
 /// refuses that deposit, so the block must be read again.
 fn is_disputed(
     state: &State,
@@ -170,7 +170,7 @@ fn skipped_blocks_alert(skipped: &Skipped, tip: &BlockRef) -> Option<Wait> {
     let height = tip.height;
     let reason =
         format!("the node gives block {height}, but {count} before aren't read, from {lowest} on");
-    let action = "connect a node that has them, and let an officer resolve the network's open differences: \
+    let action = "connect a node that has them, and let an officer resolve the network's open discrepancies: \
                   their deposits aren't credited until then";
     Some(Wait::new(reason).alert(Role::Administrator, action))
 }
@@ -443,7 +443,7 @@ impl Reader<'_> {
                     return Err(chain_changed());
                 }
                 Ok(block) => {
-                    // After a lost cursor, old blocks are read again, and users may be deciding about a difference
+                    // After a lost cursor, old blocks are read again, and users may be deciding about a discrepancy
                     // that includes one of their payments.
                     let is_disputed = self.is_disputed(&block, &memory.index);
                     self.record_block(memory, &block).await?;
@@ -512,7 +512,7 @@ impl Reader<'_> {
     }
 
     /// Tries to read a block that was skipped. Reconciliation may have compared the log with the chain meanwhile, and
-    /// recorded what the block paid to us as a difference. A comparison that runs now may do so, too.
+    /// recorded what the block paid to us as a discrepancy. A comparison that runs now may do so, too.
     async fn read_skipped(&self, memory: &mut ChainMemory, height: u64) -> Result<(), StepError> {
         let nodes = &self.blocks.nodes;
         match self.read_block(height, &mut memory.index).await {

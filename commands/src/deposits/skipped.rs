@@ -1,6 +1,6 @@
 //! Blocks that are read later, so that none of them stops a network: those that the node can't give, although it gives
-//! others, and disputed ones. A disputed block has a deposit that reconciliation may have found first, as a difference
-//! between the log and the chain. Until users have decided about the difference, the domain refuses the deposit,
+//! others, and disputed ones. A disputed block has a deposit that reconciliation may have found first, as a discrepancy
+//! between the log and the chain. Until users have decided about the discrepancy, the domain refuses the deposit,
 //! because it could be credited twice.
 
 use crate::worker::after;
@@ -13,7 +13,7 @@ pub(super) const MAX_SKIPPED: usize = 100;
 /// How often a block is tried again.
 const RETRY_INTERVAL: Duration = Duration::from_mins(1);
 /// The time after which reconciliation doesn't wait for a block any more. What it paid to us then appears as a
-/// difference.
+/// discrepancy.
 const MAX_RECONCILIATION_DELAY: Duration = Duration::from_hours(1);
 
 /// The skipped blocks, by height.
@@ -25,7 +25,7 @@ pub struct Skipped(BTreeMap<u64, Tries>);
 struct Tries {
     first: Timestamp,
     last: Timestamp,
-    /// The node has the block, and users must decide about a difference first.
+    /// The node has the block, and users must decide about a discrepancy first.
     is_disputed: bool,
 }
 
@@ -35,7 +35,7 @@ impl Skipped {
         self.note(height, now, false);
     }
 
-    /// Notes that an open difference may include what a block paid to us.
+    /// Notes that an open discrepancy may include what a block paid to us.
     pub(super) fn dispute(&mut self, height: u64, now: Timestamp) {
         self.note(height, now, true);
     }

@@ -4,7 +4,7 @@
 use super::{Compared, LastComparison};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    Amount, Asset, Network, State, Timestamp, WalletId, reconciliation::DifferenceKind,
+    Amount, Asset, Network, State, Timestamp, WalletId, reconciliation::DiscrepancyKind,
 };
 
 /// How long a comparison stays recent after the next one is due, in seconds. A scan takes minutes on a mainnet.
@@ -14,7 +14,7 @@ const GRACE_S: u64 = 3_600;
 /// are both empty.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Coverage {
-    /// How much less of each asset the chains hold than the log, in base units. Includes open differences, and
+    /// How much less of each asset the chains hold than the log, in base units. Includes open discrepancies, and
     /// shortfalls that were explained but are still there.
     pub shortfalls: BTreeMap<Asset, Amount>,
     /// The networks with wallets that have no recent comparison, or a shortfall that the next one must confirm.
@@ -25,7 +25,7 @@ pub struct Coverage {
 }
 
 impl Coverage {
-    /// Combines the log's open differences with the last comparisons. `last` is `None` if reconciliation is off.
+    /// Combines the log's open discrepancies with the last comparisons. `last` is `None` if reconciliation is off.
     pub fn new(state: &State, last: Option<&LastComparison>, now: Timestamp) -> Self {
         let wallets = state.wallets.values().filter_map(|wallet| wallet.active().ok());
         let in_use = wallets.filter(|wallet| !wallet.addresses.is_empty());
@@ -54,9 +54,9 @@ fn shortfalls<'a>(
     state: &State,
     comparisons: impl Iterator<Item = &'a Compared>,
 ) -> BTreeMap<Asset, Amount> {
-    let recorded = state.reconciliation.open().filter_map(|(_, difference)| {
-        let DifferenceKind::Balance { wallet, asset, .. } = difference.kind else { return None };
-        Some(((wallet, asset), difference.kind.gap().shortfall()?))
+    let recorded = state.reconciliation.open().filter_map(|(_, discrepancy)| {
+        let DiscrepancyKind::Balance { wallet, asset, .. } = discrepancy.kind else { return None };
+        Some(((wallet, asset), discrepancy.kind.gap().shortfall()?))
     });
     let balances = comparisons.flat_map(|compared| compared.balances.iter());
     let measured = balances.filter_map(|(key, balance)| Some((*key, balance.missing?)));

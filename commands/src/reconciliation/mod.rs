@@ -1,5 +1,5 @@
-//! Compares the log with the chains and the read model at intervals, and records every difference
-//! with an owner. It corrects nothing. A user explains a difference, or a quorum credits a client with it.
+//! Compares the log with the chains and the read model at intervals, and records every discrepancy
+//! with an owner. It corrects nothing. A user explains a discrepancy, or a quorum credits a client with it.
 //!
 //! | compared | the log's side | the other side |
 //! |---|---|---|
@@ -7,8 +7,8 @@
 //! | a wallet with balances | what it has of each asset that the policy admits | the same at all of its addresses, with the policy's confirmations |
 //! | the read model | counters of the state | the same counters of its tables, at the same entry |
 //!
-//! A difference counts once two comparisons in a row find it, because funds in flight during one of them are no
-//! difference. A shortfall counts whatever its two amounts are, and a surplus only if they are equal. What a transfer of
+//! A discrepancy counts once two comparisons in a row find it, because funds in flight during one of them are no
+//! discrepancy. A shortfall counts whatever its two amounts are, and a surplus only if they are equal. What a transfer of
 //! ours has spent or will get back counts as ours until the transfer is over. No chain is compared before all deposits in
 //! its blocks are in the log.
 //!
@@ -32,14 +32,14 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Amount, Asset, Command, DifferenceId, Network, State, Stream, Timestamp, Tokens, UserId,
+    Amount, Asset, Command, DiscrepancyId, Network, State, Stream, Timestamp, Tokens, UserId,
     WalletId,
     account::AccountTotals,
     deposit::BlockRef,
     governance::Role,
     policy::Label,
     proposal::Proposal,
-    reconciliation::{DifferenceFound, DifferenceKind, Gap, ReconciledRecord},
+    reconciliation::{DiscrepancyFound, DiscrepancyKind, Gap, ReconciledRecord},
 };
 use strongroom_rpc::{Liquidity, NodeError, ScanResult, WalletScan};
 use strongroom_store::BoxFuture;
@@ -71,12 +71,12 @@ const NEXT_COMPARISON: &str = "the next comparison";
 const NEXT_LOOK_UP: &str = "the next comparison. This node can only look up the UTXOs that the \
                              log has, so it finds no others at the wallets' addresses";
 
-/// The job. Its items are the networks, the read model, and the differences that are open.
+/// The job. Its items are the networks, the read model, and the discrepancies that are open.
 pub struct Reconciliation {
     pub bus: Bus,
     pub nodes: Arc<ChainNodes>,
     pub read_model: Arc<dyn ReadModel>,
-    /// The user who is responsible for new differences.
+    /// The user who is responsible for new discrepancies.
     pub owner: UserId,
     /// Seconds between two comparisons.
     pub every_s: u64,
@@ -151,12 +151,12 @@ pub trait ReadModel: Send + Sync {
     ) -> BoxFuture<'_, Result<Option<(Counters, Counters)>, String>>;
 }
 
-/// What is compared with the log, or a difference that was found.
+/// What is compared with the log, or a discrepancy that was found.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Item {
     Chain(Network),
     ReadModel,
-    Difference(DifferenceId),
+    Discrepancy(DiscrepancyId),
 }
 
 impl fmt::Display for Item {
@@ -164,14 +164,14 @@ impl fmt::Display for Item {
         match self {
             Self::Chain(network) => network.fmt(f),
             Self::ReadModel => f.write_str("read model"),
-            Self::Difference(id) => write!(f, "difference {id}"),
+            Self::Discrepancy(id) => write!(f, "discrepancy {id}"),
         }
     }
 }
 
 #[derive(Default)]
 pub struct ReconciliationScratch {
-    /// The differences that the last comparison found, by what they are about.
+    /// The discrepancies that the last comparison found, by what they are about.
     gaps: BTreeMap<String, Gap>,
     scan: Option<WalletScan>,
     /// The number of [`ChainNodes::late_blocks`] when the comparison began.
@@ -186,7 +186,7 @@ enum Comparison {
 
 #[derive(Default)]
 struct Findings {
-    results: Vec<DifferenceKind>,
+    results: Vec<DiscrepancyKind>,
     /// The last block that was counted. `None` if no wallet was compared.
     block: Option<BlockRef>,
     /// The total of each asset that each wallet has on its chain.
@@ -203,12 +203,12 @@ impl Job for Reconciliation {
     type Scratch = ReconciliationScratch;
 
     fn items(&self) -> Vec<Item> {
-        self.last.times().into_keys().chain(self.open_differences()).collect()
+        self.last.times().into_keys().chain(self.open_discrepancies()).collect()
     }
 
     fn woken_by(&self, wakeup: Wakeup) -> Vec<Item> {
         if wakeup == Wakeup::Entry(Stream::Reconciliation) {
-            self.open_differences()
+            self.open_discrepancies()
         } else {
             vec![]
         }
@@ -232,29 +232,29 @@ impl Job for Reconciliation {
                 let results = self.compare_read_model().await?;
                 Comparison::Complete(Findings { results, ..Findings::default() })
             }
-            Item::Difference(id) => return Ok(self.report(*id)),
+            Item::Discrepancy(id) => return Ok(self.report(*id)),
         };
         let Findings { mut results, block, on_chain, next } = match comparison {
             Comparison::Complete(findings) => findings,
             Comparison::Waiting(wait) => return Ok(self.unfinished(item, wait)),
         };
         let liquidity = self.liquidity(item).await?;
-        // If an old block was read since the comparison began, its deposits would also be found as differences, and
+        // If an old block was read since the comparison began, its deposits would also be found as discrepancies, and
         // could be credited twice.
-        // The lock is held until the differences are recorded.
+        // The lock is held until the discrepancies are recorded.
         let late = self.late_blocks(item).await;
         if late.as_deref().copied() != memory.late {
             let wait = Wait::new("an old block was read during the comparison, which is repeated");
             return Ok(self.unfinished(item, wait.until(after(self.bus.now(), LOOK_AGAIN))));
         }
-        let is_repeated = |kind: &DifferenceKind| {
+        let is_repeated = |kind: &DiscrepancyKind| {
             confirms(kind, memory.gaps.get(&kind.about().to_string()).copied())
         };
         let balances =
             results.iter().filter_map(|kind| balance(kind, &on_chain, is_repeated(kind)));
         let balances = Arc::new(balances.collect());
         results.retain(|kind| kind.gap() != Gap::None);
-        let gap = |kind: &DifferenceKind| (kind.about().to_string(), kind.gap());
+        let gap = |kind: &DiscrepancyKind| (kind.about().to_string(), kind.gap());
         let gaps = results.iter().map(gap).collect();
         // What only this comparison found may have been on its way, so it is recorded if the next
         // one finds it too.
@@ -274,9 +274,9 @@ impl Job for Reconciliation {
 }
 
 impl Reconciliation {
-    fn open_differences(&self) -> Vec<Item> {
+    fn open_discrepancies(&self) -> Vec<Item> {
         let open = |state: &State| {
-            state.reconciliation.open().map(|(id, _)| Item::Difference(id)).collect()
+            state.reconciliation.open().map(|(id, _)| Item::Discrepancy(id)).collect()
         };
         self.bus.read(open)
     }
@@ -305,15 +305,15 @@ impl Reconciliation {
         Next::Wait(wait.alert(Role::Administrator, action).delayed(STALLED_AFTER))
     }
 
-    /// Raises an alert while the difference is open.
-    fn report(&self, id: DifferenceId) -> Next {
+    /// Raises an alert while the discrepancy is open.
+    fn report(&self, id: DiscrepancyId) -> Next {
         let about = |state: &State| {
             let mut open = state.reconciliation.open();
-            open.find(|(open, _)| *open == id).map(|(_, difference)| difference.kind.about())
+            open.find(|(open, _)| *open == id).map(|(_, discrepancy)| discrepancy.kind.about())
         };
         let Some(about) = self.bus.read(about) else { return Next::Done };
         let wait = Wait::new(format!("{about}: the log and the other record differ"));
-        let action = "find the cause, and resolve the difference or propose to credit it";
+        let action = "find the cause, and resolve the discrepancy or propose to credit it";
         Next::Wait(wait.alert(Role::Officer, action))
     }
 
@@ -355,7 +355,7 @@ impl Reconciliation {
             // height and copying the log looks like a shortfall.
             node.tip().await?;
         }
-        // Deposits that are not in the log yet would look like differences, and so would everything
+        // Deposits that are not in the log yet would look like discrepancies, and so would everything
         // that a node lacks because it is behind.
         let Some(tip) = self.nodes.recorded_tip(network) else {
             return Ok(self.wait(LOOK_AGAIN, "the deposits in its blocks are recorded first"));
@@ -396,20 +396,20 @@ impl Reconciliation {
         Comparison::Waiting(Wait::new(reason).until(after(self.bus.now(), delay)))
     }
 
-    /// Records a difference unless the log has it already.
-    async fn record(&self, kind: DifferenceKind) -> Result<(), StepError> {
+    /// Records a discrepancy unless the log has it already.
+    async fn record(&self, kind: DiscrepancyKind) -> Result<(), StepError> {
         if !self.bus.read(|state| state.reconciliation.is_news(&kind)) {
             return Ok(());
         }
-        let difference = DifferenceId(Uuid::now_v7());
+        let discrepancy = DiscrepancyId(Uuid::now_v7());
         let owner = self.bus.read(|state| owner(state, self.owner));
-        let command = Command::FindDifference(DifferenceFound { difference, kind, owner });
+        let command = Command::FindDiscrepancy(DiscrepancyFound { discrepancy, kind, owner });
         self.bus.record(command).await?;
         Ok(())
     }
 
     /// Returns every counter of the read model that differs from the state's.
-    async fn compare_read_model(&self) -> Result<Vec<DifferenceKind>, StepError> {
+    async fn compare_read_model(&self) -> Result<Vec<DiscrepancyKind>, StepError> {
         for _ in 0..MAX_TRIES {
             let bus = self.bus.clone();
             let ledger: CountLedger = Box::new(move |position| {
@@ -429,21 +429,21 @@ impl Reconciliation {
     }
 }
 
-/// Whether a difference confirms the gap that the previous comparison found in the same record.
-fn confirms(kind: &DifferenceKind, previous: Option<Gap>) -> bool {
+/// Whether a discrepancy confirms the gap that the previous comparison found in the same record.
+fn confirms(kind: &DiscrepancyKind, previous: Option<Gap>) -> bool {
     let Some(previous) = previous else { return false };
     match (kind, kind.gap()) {
         // Both sides are counted at the same entry, so nothing is in flight.
-        (DifferenceKind::ReadModel { .. }, _) => true,
+        (DiscrepancyKind::ReadModel { .. }, _) => true,
         // Anyone can change the amount between two comparisons by sending one wei.
-        (DifferenceKind::Balance { .. }, Gap::Less(_)) => previous.shortfall().is_some(),
+        (DiscrepancyKind::Balance { .. }, Gap::Less(_)) => previous.shortfall().is_some(),
         // A changing surplus may consist of deposits in flight, which a quorum must not credit.
-        (DifferenceKind::Balance { .. }, gap) => gap == previous,
+        (DiscrepancyKind::Balance { .. }, gap) => gap == previous,
     }
 }
 
-/// Returns the owner of a new difference. An officer or another user stands in if the configured one has left, because
-/// the difference could not be recorded otherwise.
+/// Returns the owner of a new discrepancy. An officer or another user stands in if the configured one has left, because
+/// the discrepancy could not be recorded otherwise.
 fn owner(state: &State, configured: UserId) -> UserId {
     let users =
         state.governance.in_force().into_iter().flat_map(|governance| governance.users.values());
@@ -453,10 +453,10 @@ fn owner(state: &State, configured: UserId) -> UserId {
 }
 
 /// Reduces a shortfall by what our own transactions have spent before the log booked it.
-fn deduct_unbooked(kind: &mut DifferenceKind, unbooked: &BTreeMap<ReconciledRecord, Amount>) {
+fn deduct_unbooked(kind: &mut DiscrepancyKind, unbooked: &BTreeMap<ReconciledRecord, Amount>) {
     let spent = unbooked.get(&kind.about()).copied().unwrap_or_default();
     let explained = kind.gap().shortfall().unwrap_or_default().min(spent);
-    if let DifferenceKind::Balance { ledger, .. } = kind {
+    if let DiscrepancyKind::Balance { ledger, .. } = kind {
         *ledger = ledger.saturating_sub(explained);
     }
 }
@@ -498,11 +498,11 @@ fn missing_liquidity(network: Network, liquidity: &Liquidity) -> Option<String> 
 
 /// The chain's side of a comparison. `is_repeated` says whether it confirms the comparison before.
 fn balance(
-    kind: &DifferenceKind,
+    kind: &DiscrepancyKind,
     on_chain: &BTreeMap<(WalletId, Asset), Amount>,
     is_repeated: bool,
 ) -> Option<((WalletId, Asset), Balance)> {
-    let DifferenceKind::Balance { wallet, asset, .. } = kind else { return None };
+    let DiscrepancyKind::Balance { wallet, asset, .. } = kind else { return None };
     let missing = match kind.gap() {
         Gap::None | Gap::More(_) => Some(Amount::ZERO),
         Gap::Less(missing) => is_repeated.then_some(missing),
@@ -512,12 +512,12 @@ fn balance(
     Some((key, Balance { chain, missing }))
 }
 
-fn differing_counters(ledger: &Counters, model: &Counters) -> Vec<DifferenceKind> {
+fn differing_counters(ledger: &Counters, model: &Counters) -> Vec<DiscrepancyKind> {
     let names: std::collections::BTreeSet<_> = ledger.keys().chain(model.keys()).collect();
     let count = |counters: &Counters, name| counters.get(name).copied().unwrap_or_default();
     let compared = names.into_iter().filter_map(|name| {
         let counter = Label::try_from(name.clone()).ok()?;
-        Some(DifferenceKind::ReadModel {
+        Some(DiscrepancyKind::ReadModel {
             counter,
             ledger: count(ledger, name),
             model: count(model, name),

@@ -16,7 +16,7 @@ fn a_comparison_says_what_a_wallet_lacks_of_each_asset() {
         let chain = Amount::new(40);
         let block = BlockRef { height: 7, hash: "07".repeat(32).into() };
         let kind =
-            DifferenceKind::Balance { wallet: WALLET, asset, ledger, chain, address: None, block };
+            DiscrepancyKind::Balance { wallet: WALLET, asset, ledger, chain, address: None, block };
         let (key, balance) =
             balance(&kind, &[((WALLET, asset), chain)].into(), is_repeated).unwrap();
         assert_eq!((key, balance.chain), ((WALLET, asset), chain));
@@ -58,11 +58,11 @@ fn our_own_node_needs_a_channel_if_it_lacks_liquidity() {
     assert_eq!(lacks(1_000, 1_000, 0), "our node can receive nothing");
 }
 
-fn ether(ledger: u128, chain: u128) -> DifferenceKind {
+fn ether(ledger: u128, chain: u128) -> DiscrepancyKind {
     let [ledger, chain] = [ledger, chain].map(Amount::new);
     let asset = Network::ETHEREUM_DEV.native_asset();
     let block = BlockRef { height: 7, hash: "07".repeat(32).into() };
-    DifferenceKind::Balance { wallet: WALLET, asset, ledger, chain, address: None, block }
+    DiscrepancyKind::Balance { wallet: WALLET, asset, ledger, chain, address: None, block }
 }
 
 #[test]

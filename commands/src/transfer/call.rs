@@ -168,7 +168,7 @@ impl Transfers {
             describe(&approved)
         );
         let action = "freeze the contract, and find out why. Some blocks later, the call is booked as \
-                      approved, and reconciliation records the difference";
+                      approved, and reconciliation records the discrepancy";
         Ok(Some(self.alert(reason, Role::Officer, action)))
     }
 }

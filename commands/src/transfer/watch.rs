@@ -453,7 +453,7 @@ impl ChainLook<'_> {
             let sum = fee.checked_add(child.cost());
             fee = sum.ok_or_else(|| failed(&"the fees are above 2^128"))?;
         }
-        // A channel's peer can insist on a higher fee for closing it. The rest becomes a difference.
+        // A channel's peer can insist on a higher fee for closing it. The rest becomes a discrepancy.
         if self.attempts.request.intent.network().has_own_node() {
             fee = fee.min(payment.attempt.authorized.fee);
         }

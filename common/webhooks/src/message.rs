@@ -15,7 +15,7 @@ const IDS: [&str; 11] = [
     "asset",
     "batch",
     "deposit",
-    "difference",
+    "discrepancy",
     "freeze",
     "key",
     "network",

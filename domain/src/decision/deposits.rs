@@ -16,27 +16,27 @@ use crate::{
 
 /// Records a deposit that the server saw on its chain.
 pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
-    if seen.origin == DepositOrigin::Difference {
+    if seen.origin == DepositOrigin::Discrepancy {
         return ErrorCode::DepositState
-            .refuse("only a quorum can credit a difference as a deposit");
+            .refuse("only a quorum can credit a discrepancy as a deposit");
     }
     // If the server has lost its place, it reads old blocks again, now also for tokens that were
-    // admitted since. A quorum may have credited those as a difference. A hostile server could also
-    // call a deposit undone, have its money credited as a difference, and then see it again.
+    // admitted since. A quorum may have credited those as a discrepancy. A hostile server could also
+    // call a deposit undone, have its money credited as a discrepancy, and then see it again.
     let network = state.active_wallet(seen.wallet)?.network;
     let height = seen.block.height;
     if !state.has_deposit_in_block(id)
         && !network.funds().has_utxos()
         && state.reconciliation.would_credit_twice(seen.wallet, seen.asset, height)
     {
-        let reason = "it is part of a difference that a quorum has credited or can credit: \
+        let reason = "it is part of a discrepancy that a quorum has credited or can credit: \
                        resolve that, if it is open, to credit the deposit instead";
-        return ErrorCode::DifferenceState.refuse(reason);
+        return ErrorCode::DiscrepancyState.refuse(reason);
     }
     if state.may_have_forgotten(id, network, height) {
         let reason = format!(
             "deposits in block {height} are forgotten, so this one may have been credited: if the log lacks it, \
-             reconciliation finds a difference"
+             reconciliation finds a discrepancy"
         );
         return ErrorCode::DepositState.refuse(reason);
     }
@@ -166,10 +166,10 @@ pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> Deci
     // A token's contract can report deposits that it lets nobody spend.
     if !asset.is_native() && state.reconciliation.lacks(wallet, asset) {
         let reason = format!(
-            "the wallet has less of {asset} on its chain than in the log: that difference must be \
+            "the wallet has less of {asset} on its chain than in the log: that discrepancy must be \
              resolved first"
         );
-        return ErrorCode::DifferenceState.refuse(reason);
+        return ErrorCode::DiscrepancyState.refuse(reason);
     }
     let command = if !active_wallet.network.funds().has_utxos() {
         let path = balance_of(active_wallet, &seen.address)?;

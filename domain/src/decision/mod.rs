@@ -207,8 +207,8 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::RefuseTransfer { transfer } => screening::refuse(state, transfer),
         C::ExpireTransfer { transfer } => screening::expire(state, transfer, now),
         C::CancelTransfer { transfer, user } => screening::cancel(state, transfer, user),
-        C::FindDifference(difference) => reconciliation::find(state, difference),
-        C::ResolveDifference(resolved) => reconciliation::resolve(state, resolved),
+        C::FindDiscrepancy(discrepancy) => reconciliation::find(state, discrepancy),
+        C::ResolveDiscrepancy(resolved) => reconciliation::resolve(state, resolved),
         C::Observe(attestation) => observers::observe(state, &attestation, now),
         C::OpenReserves => reserves::open_by_schedule(state, now),
         C::CommitReserves(committed) => {

@@ -1,4 +1,4 @@
-//! The server's word about a blockchain isn't enough where a lie would bring it money. Deposits, credits of differences,
+//! The server's word about a blockchain isn't enough where a lie would bring it money. Deposits, credits of discrepancies,
 //! the end of payments and proofs of reserves wait until as many observers agree as the policy demands. Signers
 //! decide every entry again, so they stop if the server doesn't wait.
 
@@ -9,7 +9,7 @@ use crate::{
     attestation::{Attestation, AttestedFact, MAX_FACTS, Observed, ObservedBy},
     deposit::{Deposit, DepositSeen},
     governance::Role,
-    reconciliation::{DifferenceKind, Gap, ReconciliationEvent},
+    reconciliation::{DiscrepancyKind, Gap, ReconciliationEvent},
     statement,
     transfer::{Attempts, Transfer, TransferRequest},
 };
@@ -60,13 +60,13 @@ pub fn fact_content(state: &State, fact: AttestedFact) -> Option<Digest> {
             let seen = state.deposits.get(&id)?.seen()?;
             hash_with_wallet(state, seen.wallet, seen)
         }
-        AttestedFact::Difference(id) => {
-            let difference = &state.reconciliation.get(id)?.kind;
-            let DifferenceKind::Balance { wallet, asset, address, .. } = difference else {
+        AttestedFact::Discrepancy(id) => {
+            let discrepancy = &state.reconciliation.get(id)?.kind;
+            let DiscrepancyKind::Balance { wallet, asset, address, .. } = discrepancy else {
                 return None;
             };
             let booked = booked_at(state, *wallet, address.as_ref()?, *asset)?;
-            hash_with_wallet(state, *wallet, &(difference, booked))
+            hash_with_wallet(state, *wallet, &(discrepancy, booked))
         }
         AttestedFact::Paid(id) => {
             let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };
@@ -180,12 +180,12 @@ fn required(state: &State, fact: AttestedFact) -> Option<u8> {
             let seen = state.deposits.get(&id).filter(|deposit| deposit.is_waiting())?.seen()?;
             Some(policy.observers_of_deposit(&arrived_deposit(state, seen).ok()?))
         }
-        AttestedFact::Difference(id) => {
-            let difference = &state.reconciliation.get(id)?.kind;
-            let DifferenceKind::Balance { wallet, asset, address: Some(_), .. } = difference else {
+        AttestedFact::Discrepancy(id) => {
+            let discrepancy = &state.reconciliation.get(id)?.kind;
+            let DiscrepancyKind::Balance { wallet, asset, address: Some(_), .. } = discrepancy else {
                 return None;
             };
-            for_wallet(*wallet, *asset).filter(|_| matches!(difference.gap(), Gap::More(_)))
+            for_wallet(*wallet, *asset).filter(|_| matches!(discrepancy.gap(), Gap::More(_)))
         }
         AttestedFact::Paid(id) => {
             let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };

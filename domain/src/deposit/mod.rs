@@ -29,7 +29,7 @@ events! {
         /// The outpoint `txid:vout`, or `txid:vout#symbol` for a token in that output; the transaction's
         /// id, `id#number` where one transaction can pay us several times (`id#number.n` if an EVM token's
         /// log is about several items); `id#call.symbol` for what a call of ours brought without a log; or the
-        /// difference that reconciliation found.
+        /// discrepancy that reconciliation found.
         pub place: String,
         pub block: BlockRef,
         /// The addresses that paid. `None` if the server's node can't tell, or if there are too many.
@@ -93,7 +93,7 @@ pub enum DepositOrigin {
     /// The deposit left Litecoin's extension block (MWEB).
     PegOut,
     /// Reconciliation found it in the wallet's balance, and a quorum credited it.
-    Difference,
+    Discrepancy,
 }
 
 impl DepositOrigin {
@@ -101,7 +101,7 @@ impl DepositOrigin {
     /// `PEGOUT_MATURITY` of Litecoin Core's `consensus/consensus.h`.
     const fn maturity(self) -> u32 {
         match self {
-            Self::Payment | Self::Difference => 1,
+            Self::Payment | Self::Discrepancy => 1,
             Self::Coinbase => 100,
             Self::PegOut => 6,
         }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GovernanceQuorums {
-    /// For a new policy, for crediting a client with a difference that no transaction explains, and
+    /// For a new policy, for crediting a client with a discrepancy that no transaction explains, and
     /// for proofs of reserves. Needs no fewer approvals than the policy's strictest rule.
     pub policy: Vec<Requirement>,
     /// For changes of users, service accounts, signers, witnesses, rights and quorums.

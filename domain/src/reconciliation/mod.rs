@@ -1,11 +1,11 @@
-//! Differences between the log, the chains and the read models. Each stays open until a user
+//! Discrepancies between the log, the chains and the read models. Each stays open until a user
 //! explains it, or a quorum credits a client with what the log lacks.
 //!
-//! The server compares the records again and again. While a difference is open, only a larger shortfall
+//! The server compares the records again and again. While a discrepancy is open, only a larger shortfall
 //! is recorded about the same two records. After an explanation, only another gap between them is news.
 
 use crate::{
-    Address, Aggregate, Amount, Asset, Corrupt, DifferenceId, ErrorCode, ProposalId, Refusal,
+    Address, Aggregate, Amount, Asset, Corrupt, DiscrepancyId, ErrorCode, ProposalId, Refusal,
     Timestamp, UserId, WalletId,
     attestation::{Attestations, AttestedFact, ObservedBy},
     deposit::{BlockRef, check_name},
@@ -22,26 +22,26 @@ mod tests;
 events! {
     ReconciliationEvent:
 
-    pub struct DifferenceFound = "reconciliation.difference-found" {
-        pub difference: DifferenceId,
-        pub kind: DifferenceKind,
+    pub struct DiscrepancyFound = "reconciliation.discrepancy-found" {
+        pub discrepancy: DiscrepancyId,
+        pub kind: DiscrepancyKind,
         /// The user who must explain it.
         pub owner: UserId,
     }
 
     /// A user explained it.
-    pub struct DifferenceResolved = "reconciliation.difference-resolved" {
-        pub difference: DifferenceId,
+    pub struct DiscrepancyResolved = "reconciliation.discrepancy-resolved" {
+        pub discrepancy: DiscrepancyId,
         pub user: UserId,
         /// What they found. Never personal data, because the log can't forget.
         pub reason: String,
     }
 
     /// A quorum credited a client with what a chain has and the log lacks. The deposit follows.
-    pub struct DifferenceCredited = "reconciliation.difference-credited" {
-        pub difference: DifferenceId,
+    pub struct DiscrepancyCredited = "reconciliation.discrepancy-credited" {
+        pub discrepancy: DiscrepancyId,
         pub proposal: ProposalId,
-        /// The difference or a part of it. The next comparison finds the rest.
+        /// The discrepancy or a part of it. The next comparison finds the rest.
         pub amount: Amount,
     }
 
@@ -56,7 +56,7 @@ events! {
 /// Two records that disagree, and what each says.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum DifferenceKind {
+pub enum DiscrepancyKind {
     /// A wallet's funds, by the log and by its chain, at the depth that counts as final.
     Balance {
         wallet: WalletId,
@@ -74,25 +74,25 @@ pub enum DifferenceKind {
     ReadModel { counter: Label, ledger: Amount, model: Amount },
 }
 
-/// The open differences, the gaps that users have explained, and what observers agree about.
+/// The open discrepancies, the gaps that users have explained, and what observers agree about.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Reconciliation {
-    open: BTreeMap<DifferenceId, Difference>,
-    /// The records that the open differences are about, so that not every comparison searches them.
+    open: BTreeMap<DiscrepancyId, Discrepancy>,
+    /// The records that the open discrepancies are about, so that not every comparison searches them.
     about: BTreeSet<ReconciledRecord>,
-    /// The last explained difference of each record, by [`ReconciledRecord`] as text. While the gap stays the same, it
+    /// The last explained discrepancy of each record, by [`ReconciledRecord`] as text. While the gap stays the same, it
     /// isn't recorded again.
-    explained: BTreeMap<String, (DifferenceId, Gap)>,
-    /// Ids of closed differences, because an id is never used again.
-    resolved: BTreeSet<DifferenceId>,
+    explained: BTreeMap<String, (DiscrepancyId, Gap)>,
+    /// Ids of closed discrepancies, because an id is never used again.
+    resolved: BTreeSet<DiscrepancyId>,
     /// The height of the chain up to which a quorum has credited what a wallet had of an asset.
     credited: BTreeMap<WalletId, BTreeMap<Asset, u64>>,
     pub attestations: Attestations,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Difference {
-    pub kind: DifferenceKind,
+pub struct Discrepancy {
+    pub kind: DiscrepancyKind,
     pub owner: UserId,
     pub at: Timestamp,
 }
@@ -116,14 +116,14 @@ pub enum Gap {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
-    Find(DifferenceFound),
+    Find(DiscrepancyFound),
     /// The caller has checked that this user may do so.
-    Resolve(DifferenceResolved),
+    Resolve(DiscrepancyResolved),
     /// A quorum has agreed.
-    Credit(DifferenceCredited),
+    Credit(DiscrepancyCredited),
 }
 
-impl DifferenceKind {
+impl DiscrepancyKind {
     pub fn about(&self) -> ReconciledRecord {
         match self {
             Self::Balance { wallet, asset, .. } => ReconciledRecord::Balance(*wallet, *asset),
@@ -161,19 +161,19 @@ impl std::fmt::Display for ReconciledRecord {
 }
 
 impl Reconciliation {
-    pub fn open(&self) -> impl Iterator<Item = (DifferenceId, &Difference)> {
-        self.open.iter().map(|(id, difference)| (*id, difference))
+    pub fn open(&self) -> impl Iterator<Item = (DiscrepancyId, &Discrepancy)> {
+        self.open.iter().map(|(id, discrepancy)| (*id, discrepancy))
     }
 
-    pub fn get(&self, id: DifferenceId) -> Option<&Difference> {
+    pub fn get(&self, id: DiscrepancyId) -> Option<&Discrepancy> {
         self.open.get(&id)
     }
 
-    /// Whether the difference must be recorded: neither an open one nor the last explanation covers it.
+    /// Whether the discrepancy must be recorded: neither an open one nor the last explanation covers it.
     ///
     /// A shortfall is covered only by an open shortfall that is at least as large. Otherwise an attacker could
-    /// open a harmless difference with one wei, and hide a theft behind it.
-    pub fn is_news(&self, kind: &DifferenceKind) -> bool {
+    /// open a harmless discrepancy with one wei, and hide a theft behind it.
+    pub fn is_news(&self, kind: &DiscrepancyKind) -> bool {
         let about = kind.about();
         let gap = kind.gap();
         let is_covered = match (&about, gap) {
@@ -189,7 +189,7 @@ impl Reconciliation {
         !is_covered && explained.is_none_or(|(_, explained_gap)| *explained_gap != gap)
     }
 
-    /// Whether an open difference says that a wallet has less of an asset on its chain than in the
+    /// Whether an open discrepancy says that a wallet has less of an asset on its chain than in the
     /// log.
     pub fn lacks(&self, wallet: WalletId, asset: Asset) -> bool {
         self.shortfall(wallet, asset).is_some()
@@ -198,7 +198,7 @@ impl Reconciliation {
     /// The largest open shortfall of an asset in a wallet, in base units.
     fn shortfall(&self, wallet: WalletId, asset: Asset) -> Option<Amount> {
         let about = ReconciledRecord::Balance(wallet, asset);
-        // `self.about` nearly always lacks it, and then no difference is searched.
+        // `self.about` nearly always lacks it, and then no discrepancy is searched.
         if !self.about.contains(&about) {
             return None;
         }
@@ -214,27 +214,27 @@ impl Reconciliation {
             || self.must_wait_for_decision(wallet, asset, height)
     }
 
-    /// Whether a deposit at this height must wait until users have decided about an open difference, which says that the
+    /// Whether a deposit at this height must wait until users have decided about an open discrepancy, which says that the
     /// chain had more than the log.
     pub fn must_wait_for_decision(&self, wallet: WalletId, asset: Asset, height: u64) -> bool {
         let about = ReconciledRecord::Balance(wallet, asset);
-        let is_more = |open: &Difference| match &open.kind {
-            DifferenceKind::Balance { block, .. } => {
+        let is_more = |open: &Discrepancy| match &open.kind {
+            DiscrepancyKind::Balance { block, .. } => {
                 open.kind.about() == about
                     && matches!(open.kind.gap(), Gap::More(_))
                     && height <= block.height
             }
-            DifferenceKind::ReadModel { .. } => false,
+            DiscrepancyKind::ReadModel { .. } => false,
         };
         self.about.contains(&about) && self.open.values().any(is_more)
     }
 
-    /// Returns an open difference by which a wallet's chain has at least `amount` that the log
+    /// Returns an open discrepancy by which a wallet's chain has at least `amount` that the log
     /// lacks.
-    pub fn surplus(&self, id: DifferenceId, amount: Amount) -> Result<&DifferenceKind, Refusal> {
-        let refuse = |reason: String| ErrorCode::DifferenceState.refuse(reason);
-        let Some(Difference { kind, .. }) = self.open.get(&id) else { return refuse(not_open(id)) };
-        let (DifferenceKind::Balance { wallet, asset, .. }, Gap::More(more)) = (kind, kind.gap())
+    pub fn surplus(&self, id: DiscrepancyId, amount: Amount) -> Result<&DiscrepancyKind, Refusal> {
+        let refuse = |reason: String| ErrorCode::DiscrepancyState.refuse(reason);
+        let Some(Discrepancy { kind, .. }) = self.open.get(&id) else { return refuse(not_open(id)) };
+        let (DiscrepancyKind::Balance { wallet, asset, .. }, Gap::More(more)) = (kind, kind.gap())
         else {
             return refuse(
                 "no chain has more than the log, so there is nothing to credit".to_owned(),
@@ -245,26 +245,26 @@ impl Reconciliation {
             return refuse(reason.to_owned());
         }
         if amount.is_zero() || amount > more {
-            return refuse(format!("the difference is {more}: credit at least 1 and at most that"));
+            return refuse(format!("the discrepancy is {more}: credit at least 1 and at most that"));
         }
         Ok(kind)
     }
 
-    /// Returns `None` if no such difference is open, because then the log is damaged.
-    fn close(&mut self, id: DifferenceId) -> Option<Difference> {
+    /// Returns `None` if no such discrepancy is open, because then the log is damaged.
+    fn close(&mut self, id: DiscrepancyId) -> Option<Discrepancy> {
         let closed = self.open.remove(&id)?;
         let about = closed.kind.about();
         if self.open.values().all(|open| open.kind.about() != about) {
             self.about.remove(&about);
         }
         self.resolved.insert(id);
-        self.attestations.forget(AttestedFact::Difference(id));
+        self.attestations.forget(AttestedFact::Discrepancy(id));
         Some(closed)
     }
 }
 
-fn not_open(id: DifferenceId) -> String {
-    format!("no difference {id} is open")
+fn not_open(id: DiscrepancyId) -> String {
+    format!("no discrepancy {id} is open")
 }
 
 impl Aggregate for Reconciliation {
@@ -275,27 +275,27 @@ impl Aggregate for Reconciliation {
     fn decide(&self, command: Command) -> Result<Vec<ReconciliationEvent>, Refusal> {
         match command {
             Command::Find(new) => {
-                if self.open.contains_key(&new.difference)
-                    || self.resolved.contains(&new.difference)
+                if self.open.contains_key(&new.discrepancy)
+                    || self.resolved.contains(&new.discrepancy)
                 {
-                    let reason = "there is or was a difference with this id already";
+                    let reason = "there is or was a discrepancy with this id already";
                     return ErrorCode::IdTaken.refuse(reason);
                 }
-                if let DifferenceKind::Balance { block, .. } = &new.kind {
+                if let DiscrepancyKind::Balance { block, .. } = &new.kind {
                     check_name(block.hash.as_str())?;
                 }
-                // The server compares the records again and again, and records each difference once.
+                // The server compares the records again and again, and records each discrepancy once.
                 if self.is_news(&new.kind) { Ok(vec![new.into()]) } else { Ok(Vec::new()) }
             }
             Command::Resolve(resolved) => {
                 check_reason(&resolved.reason)?;
-                if self.open.contains_key(&resolved.difference) {
+                if self.open.contains_key(&resolved.discrepancy) {
                     return Ok(vec![resolved.into()]);
                 }
-                ErrorCode::DifferenceState.refuse(not_open(resolved.difference))
+                ErrorCode::DiscrepancyState.refuse(not_open(resolved.discrepancy))
             }
             Command::Credit(credited) => {
-                self.surplus(credited.difference, credited.amount)?;
+                self.surplus(credited.discrepancy, credited.amount)?;
                 Ok(vec![credited.into()])
             }
         }
@@ -304,28 +304,28 @@ impl Aggregate for Reconciliation {
     fn evolve(&mut self, event: &ReconciliationEvent, time: Timestamp) -> Result<(), Corrupt> {
         let corrupt = |state| Err(Corrupt { aggregate: Self::KIND, state, event: event.kind() });
         match event {
-            ReconciliationEvent::DifferenceFound(new) => {
-                let DifferenceFound { difference, kind, owner } = new;
-                let open = Difference { kind: kind.clone(), owner: *owner, at: time };
-                if self.open.insert(*difference, open).is_some() {
+            ReconciliationEvent::DiscrepancyFound(new) => {
+                let DiscrepancyFound { discrepancy, kind, owner } = new;
+                let open = Discrepancy { kind: kind.clone(), owner: *owner, at: time };
+                if self.open.insert(*discrepancy, open).is_some() {
                     return corrupt("open already");
                 }
                 self.about.insert(kind.about());
             }
-            ReconciliationEvent::DifferenceResolved(resolved) => {
-                let Some(Difference { kind, .. }) = self.close(resolved.difference) else {
+            ReconciliationEvent::DiscrepancyResolved(resolved) => {
+                let Some(Discrepancy { kind, .. }) = self.close(resolved.discrepancy) else {
                     return corrupt("not open");
                 };
-                let explained = (resolved.difference, kind.gap());
+                let explained = (resolved.discrepancy, kind.gap());
                 self.explained.insert(kind.about().to_string(), explained);
             }
             ReconciliationEvent::Observed(observed) => self.attestations.add(observed, time),
-            // This explains no other difference, because the same amount can arrive again.
-            ReconciliationEvent::DifferenceCredited(credited) => {
-                let Some(Difference { kind, .. }) = self.close(credited.difference) else {
+            // This explains no other discrepancy, because the same amount can arrive again.
+            ReconciliationEvent::DiscrepancyCredited(credited) => {
+                let Some(Discrepancy { kind, .. }) = self.close(credited.discrepancy) else {
                     return corrupt("not open");
                 };
-                if let DifferenceKind::Balance { wallet, asset, block, .. } = kind {
+                if let DiscrepancyKind::Balance { wallet, asset, block, .. } = kind {
                     let highest =
                         self.credited.entry(wallet).or_default().entry(asset).or_default();
                     *highest = (*highest).max(block.height);

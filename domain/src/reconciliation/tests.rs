@@ -1,4 +1,4 @@
-//! Tests which differences are recorded.
+//! Tests which discrepancies are recorded.
 
 use super::*;
 use crate::tests::scenario::given;
@@ -8,13 +8,13 @@ const OWNER: UserId = UserId(Uuid::from_u128(0x0f));
 const WALLET: WalletId = WalletId(Uuid::from_u128(0x51));
 const ETH: Asset = crate::Network::ETHEREUM_DEV.native_asset();
 
-fn found(n: u128, ledger: u128, chain: u128) -> DifferenceFound {
+fn found(n: u128, ledger: u128, chain: u128) -> DiscrepancyFound {
     let ledger = Amount::new(ledger);
     let chain = Amount::new(chain);
     let block = BlockRef { height: 7, hash: "07".repeat(32).into() };
-    DifferenceFound {
-        difference: DifferenceId(Uuid::from_u128(n)),
-        kind: DifferenceKind::Balance {
+    DiscrepancyFound {
+        discrepancy: DiscrepancyId(Uuid::from_u128(n)),
+        kind: DiscrepancyKind::Balance {
             wallet: WALLET,
             asset: ETH,
             ledger,
@@ -26,19 +26,19 @@ fn found(n: u128, ledger: u128, chain: u128) -> DifferenceFound {
     }
 }
 
-fn resolved(n: u128) -> DifferenceResolved {
+fn resolved(n: u128) -> DiscrepancyResolved {
     let reason = "a stray payment to a change address".to_owned();
-    DifferenceResolved { difference: DifferenceId(Uuid::from_u128(n)), user: OWNER, reason }
+    DiscrepancyResolved { discrepancy: DiscrepancyId(Uuid::from_u128(n)), user: OWNER, reason }
 }
 
-fn credited(n: u128, amount: u128) -> DifferenceCredited {
-    let difference = DifferenceId(Uuid::from_u128(n));
+fn credited(n: u128, amount: u128) -> DiscrepancyCredited {
+    let discrepancy = DiscrepancyId(Uuid::from_u128(n));
     let proposal = ProposalId(Uuid::from_u128(9));
-    DifferenceCredited { difference, proposal, amount: Amount::new(amount) }
+    DiscrepancyCredited { discrepancy, proposal, amount: Amount::new(amount) }
 }
 
 #[test]
-fn an_open_difference_is_not_recorded_again() {
+fn an_open_discrepancy_is_not_recorded_again() {
     given::<Reconciliation>([])
         .when(Command::Find(found(1, 10, 15)))
         .then([found(1, 10, 15).into()]);
@@ -49,12 +49,12 @@ fn an_open_difference_is_not_recorded_again() {
 }
 
 #[test]
-fn equal_records_are_no_difference() {
+fn equal_records_are_no_discrepancy() {
     given::<Reconciliation>([]).when(Command::Find(found(1, 10, 10))).then_nothing();
 }
 
 #[test]
-fn an_explained_difference_is_recorded_again_only_if_it_changes() {
+fn an_explained_discrepancy_is_recorded_again_only_if_it_changes() {
     let explained = || given::<Reconciliation>([found(1, 10, 15).into(), resolved(1).into()]);
     explained().when(Command::Find(found(2, 20, 25))).then_nothing();
     explained().when(Command::Find(found(2, 20, 26))).then([found(2, 20, 26).into()]);
@@ -63,11 +63,11 @@ fn an_explained_difference_is_recorded_again_only_if_it_changes() {
 }
 
 #[test]
-fn a_difference_is_resolved_once_with_a_note() {
+fn a_discrepancy_is_resolved_once_with_a_note() {
     let open = || given::<Reconciliation>([found(1, 10, 15).into()]);
     open().when(Command::Resolve(resolved(1))).then([resolved(1).into()]);
-    open().when(Command::Resolve(resolved(2))).then_refused(ErrorCode::DifferenceState);
-    let silent = DifferenceResolved { reason: String::new(), ..resolved(1) };
+    open().when(Command::Resolve(resolved(2))).then_refused(ErrorCode::DiscrepancyState);
+    let silent = DiscrepancyResolved { reason: String::new(), ..resolved(1) };
     open().when(Command::Resolve(silent)).then_refused(ErrorCode::ReasonMissing);
     given::<Reconciliation>([]).cannot_be_followed_by(resolved(1));
 }
@@ -76,20 +76,20 @@ fn a_difference_is_resolved_once_with_a_note() {
 fn no_more_is_credited_than_a_chain_has_beyond_the_log() {
     let open = || given::<Reconciliation>([found(1, 10, 15).into()]);
     for amount in [0, 6] {
-        open().when(Command::Credit(credited(1, amount))).then_refused(ErrorCode::DifferenceState);
+        open().when(Command::Credit(credited(1, amount))).then_refused(ErrorCode::DiscrepancyState);
     }
-    open().when(Command::Credit(credited(2, 5))).then_refused(ErrorCode::DifferenceState);
+    open().when(Command::Credit(credited(2, 5))).then_refused(ErrorCode::DiscrepancyState);
     open().when(Command::Credit(credited(1, 5))).then([credited(1, 5).into()]);
     let less = given::<Reconciliation>([found(1, 15, 10).into()]);
-    less.when(Command::Credit(credited(1, 5))).then_refused(ErrorCode::DifferenceState);
+    less.when(Command::Credit(credited(1, 5))).then_refused(ErrorCode::DiscrepancyState);
 }
 
 /// The same amount can arrive again.
 #[test]
-fn a_difference_is_credited_once() {
+fn a_discrepancy_is_credited_once() {
     let closed = || given::<Reconciliation>([found(1, 10, 15).into(), credited(1, 5).into()]);
-    closed().when(Command::Credit(credited(1, 5))).then_refused(ErrorCode::DifferenceState);
-    closed().when(Command::Resolve(resolved(1))).then_refused(ErrorCode::DifferenceState);
+    closed().when(Command::Credit(credited(1, 5))).then_refused(ErrorCode::DiscrepancyState);
+    closed().when(Command::Resolve(resolved(1))).then_refused(ErrorCode::DiscrepancyState);
     closed().when(Command::Find(found(1, 15, 20))).then_refused(ErrorCode::IdTaken);
     closed().when(Command::Find(found(2, 15, 20))).then([found(2, 15, 20).into()]);
 }
@@ -108,7 +108,7 @@ fn the_rest_after_a_credit_is_recorded_unless_already_explained() {
 }
 
 #[test]
-fn an_open_difference_does_not_hide_a_larger_shortfall() {
+fn an_open_discrepancy_does_not_hide_a_larger_shortfall() {
     let theft = || found(2, 50, 0);
     for harmless in [found(1, 50, 51), found(1, 50, 49)] {
         let open = given::<Reconciliation>([harmless.into()]);
@@ -117,7 +117,7 @@ fn an_open_difference_does_not_hide_a_larger_shortfall() {
     let both = || given::<Reconciliation>([found(1, 50, 51).into(), theft().into()]);
     both().when(Command::Find(found(3, 50, 0))).then_nothing();
     both().when(Command::Find(found(3, 50, 1))).then_nothing();
-    both().when(Command::Credit(credited(1, 1))).then_refused(ErrorCode::DifferenceState);
+    both().when(Command::Credit(credited(1, 1))).then_refused(ErrorCode::DiscrepancyState);
 }
 
 #[test]

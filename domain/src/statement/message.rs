@@ -6,7 +6,7 @@
 //! reorder it.
 
 use crate::{
-    AccountId, Address, Amount, Asset, BlockHash, Bytes, ClientId, Date, DepositId, DifferenceId,
+    AccountId, Address, Amount, Asset, BlockHash, Bytes, ClientId, Date, DepositId, DiscrepancyId,
     Digest, FreezeId, Head, KeyId, LogId, Network, Position, ProposalId, SignerId, SubjectId,
     Timestamp, TokenId, Tokens, TransferId, Txid, UserId, WalletId,
     attestation::AttestedFact,
@@ -291,7 +291,7 @@ macro_rules! validated {
 
 validated! {
     u8, u16, u32, u64, usize, Amount, Timestamp, Date, Position, Head, Digest, Bytes, Uuid,
-    AccountId, ClientId, DepositId, DifferenceId, FreezeId, KeyId, LogId, UserId, ProposalId, SignerId, SubjectId,
+    AccountId, ClientId, DepositId, DiscrepancyId, FreezeId, KeyId, LogId, UserId, ProposalId, SignerId, SubjectId,
     TransferId, WalletId, Address, Asset, Network, TokenId, OutPoint, Function, EffectKind, ScreeningSubject, AttestedFact, FreezeScope,
 }
 

@@ -4,7 +4,7 @@
 use crate::{TestLedger, commands::block, genesis::*, names::*};
 use ed25519_dalek::SigningKey;
 use strongroom_domain::{
-    AccountId, Amount, Bytes, Command, DifferenceId, FreezeId, ProposalId, Timestamp, UserId,
+    AccountId, Amount, Bytes, Command, DiscrepancyId, FreezeId, ProposalId, Timestamp, UserId,
     account::NameRequested,
     freeze::{self, FreezeScope},
     governance::{GovernanceConfig, Role},
@@ -14,8 +14,8 @@ use strongroom_domain::{
         Threshold,
     },
     price::{Quote, Quoted},
-    proposal::{CreditDifference, ReleaseKey, Unfreeze},
-    reconciliation::{DifferenceFound, DifferenceKind, DifferenceResolved},
+    proposal::{CreditDiscrepancy, ReleaseKey, Unfreeze},
+    reconciliation::{DiscrepancyFound, DiscrepancyKind, DiscrepancyResolved},
     statement,
     transfer::Stopped,
 };
@@ -114,17 +114,17 @@ pub fn stopped_and_released() -> TestLedger {
     put(&mut ledger, Command::StopTransfer { transfer: transfer(1), stopped });
     let quoted = quoted(ledger.now, 9_100);
     put(&mut ledger, Command::QuotePrice(quoted));
-    let report = balance_difference(1, 15);
-    let difference = report.difference;
-    put(&mut ledger, Command::FindDifference(report));
+    let report = balance_discrepancy(1, 15);
+    let discrepancy = report.discrepancy;
+    put(&mut ledger, Command::FindDiscrepancy(report));
     let resolved =
-        DifferenceResolved { difference, user: OLA, reason: "a stray payment".to_owned() };
-    put(&mut ledger, Command::ResolveDifference(resolved));
+        DiscrepancyResolved { discrepancy, user: OLA, reason: "a stray payment".to_owned() };
+    put(&mut ledger, Command::ResolveDiscrepancy(resolved));
     let surplus = surplus(&ledger, 2, 5_000);
-    let difference = surplus.difference;
+    let discrepancy = surplus.discrepancy;
     let amount = Amount::new(5_000);
-    put(&mut ledger, Command::FindDifference(surplus));
-    let (proposal, ask) = ask(&ledger, 0xa3, CreditDifference { difference, amount }.into());
+    put(&mut ledger, Command::FindDiscrepancy(surplus));
+    let (proposal, ask) = ask(&ledger, 0xa3, CreditDiscrepancy { discrepancy, amount }.into());
     put(&mut ledger, ask);
     ledger.approve(proposal, &[ANN, BEN]);
     put(&mut ledger, name_requested(AUDITOR, LTC_ACCOUNT, "case 7"));
@@ -146,13 +146,13 @@ pub fn quoted(at: Timestamp, minor_units: u128) -> Quoted {
     Quoted { asset, currency, minor_units, at, signature }
 }
 
-/// A difference: the chain has `chain`, and the log 10.
-pub fn balance_difference(n: u128, chain: u128) -> DifferenceFound {
+/// A discrepancy: the chain has `chain`, and the log 10.
+pub fn balance_discrepancy(n: u128, chain: u128) -> DiscrepancyFound {
     let ledger = Amount::new(10);
     let chain = Amount::new(chain);
-    DifferenceFound {
-        difference: DifferenceId(Uuid::from_u128(n)),
-        kind: DifferenceKind::Balance {
+    DiscrepancyFound {
+        discrepancy: DiscrepancyId(Uuid::from_u128(n)),
+        kind: DiscrepancyKind::Balance {
             wallet: LTC_WALLET,
             asset: LTC,
             ledger,
@@ -164,14 +164,14 @@ pub fn balance_difference(n: u128, chain: u128) -> DifferenceFound {
     }
 }
 
-/// A difference: the wallet on Ethereum has `more` on its chain than in the log.
-pub fn surplus(ledger: &TestLedger, n: u128, more: u128) -> DifferenceFound {
+/// A discrepancy: the wallet on Ethereum has `more` on its chain than in the log.
+pub fn surplus(ledger: &TestLedger, n: u128, more: u128) -> DiscrepancyFound {
     let balance = ledger.state.wallets[&ETH_WALLET].active().unwrap().funds.balance().unwrap();
     let recorded = balance.balance_in(ETH).amount;
     let chain = Amount::new(recorded.units() + more);
     let address = Some(crate::commands::eth_address());
     let block = block(9);
-    let kind = DifferenceKind::Balance {
+    let kind = DiscrepancyKind::Balance {
         wallet: ETH_WALLET,
         asset: ETH,
         ledger: recorded,
@@ -179,5 +179,5 @@ pub fn surplus(ledger: &TestLedger, n: u128, more: u128) -> DifferenceFound {
         address,
         block,
     };
-    DifferenceFound { kind, ..balance_difference(n, 15) }
+    DiscrepancyFound { kind, ..balance_discrepancy(n, 15) }
 }

@@ -1,4 +1,4 @@
-//! Prices and differences: who can record them, and what a hostile server can't invent.
+//! Prices and discrepancies: who can record them, and what a hostile server can't invent.
 
 use crate::{
     commands::seen,
@@ -8,19 +8,19 @@ use crate::{
     names::*,
 };
 use strongroom_domain::{
-    Amount, Command, DepositId, DifferenceId, ErrorCode, Network, UserId,
+    Amount, Command, DepositId, DiscrepancyId, ErrorCode, Network, UserId,
     deposit::{DepositOrigin, DepositSeen},
     price::Quoted,
-    proposal::CreditDifference,
-    reconciliation::{DifferenceFound, DifferenceResolved},
+    proposal::CreditDiscrepancy,
+    reconciliation::{DiscrepancyFound, DiscrepancyResolved},
     statement::Vote,
 };
 use uuid::Uuid;
 
 fn resolved(n: u128, user: UserId) -> Command {
     let reason = "a stray payment".to_owned();
-    let difference = DifferenceId(Uuid::from_u128(n));
-    Command::ResolveDifference(DifferenceResolved { difference, user, reason })
+    let discrepancy = DiscrepancyId(Uuid::from_u128(n));
+    Command::ResolveDiscrepancy(DiscrepancyResolved { discrepancy, user, reason })
 }
 
 #[test]
@@ -45,29 +45,29 @@ fn without_a_source_there_are_no_prices() {
 }
 
 #[test]
-fn a_difference_is_explained_by_its_owner_or_an_officer() {
+fn a_discrepancy_is_explained_by_its_owner_or_an_officer() {
     let mut ledger = TestLedger::with_officers();
     let stranger =
-        DifferenceFound { owner: UserId(Uuid::from_u128(0x99)), ..balance_difference(1, 15) };
-    ledger.refused(Command::FindDifference(stranger), ErrorCode::RoleMissing);
-    let report = DifferenceFound { owner: AUDITOR, ..balance_difference(1, 15) };
-    ledger.execute(Command::FindDifference(report)).unwrap();
-    assert_eq!(ledger.execute(Command::FindDifference(balance_difference(2, 15))).unwrap(), []);
+        DiscrepancyFound { owner: UserId(Uuid::from_u128(0x99)), ..balance_discrepancy(1, 15) };
+    ledger.refused(Command::FindDiscrepancy(stranger), ErrorCode::RoleMissing);
+    let report = DiscrepancyFound { owner: AUDITOR, ..balance_discrepancy(1, 15) };
+    ledger.execute(Command::FindDiscrepancy(report)).unwrap();
+    assert_eq!(ledger.execute(Command::FindDiscrepancy(balance_discrepancy(2, 15))).unwrap(), []);
     ledger.refused(resolved(1, INITIATOR), ErrorCode::RoleMissing);
     ledger.execute(resolved(1, OLA)).unwrap();
-    ledger.refused(resolved(1, OLA), ErrorCode::DifferenceState);
-    let report = DifferenceFound { owner: AUDITOR, ..balance_difference(3, 16) };
-    ledger.execute(Command::FindDifference(report)).unwrap();
+    ledger.refused(resolved(1, OLA), ErrorCode::DiscrepancyState);
+    let report = DiscrepancyFound { owner: AUDITOR, ..balance_discrepancy(3, 16) };
+    ledger.execute(Command::FindDiscrepancy(report)).unwrap();
     ledger.execute(resolved(3, AUDITOR)).unwrap();
 }
 
 #[test]
-fn a_difference_has_the_date_of_its_entry() {
+fn a_discrepancy_has_the_date_of_its_entry() {
     let mut ledger = TestLedger::with_officers();
-    let report = balance_difference(1, 15);
-    let difference = report.difference;
-    ledger.execute(Command::FindDifference(report)).unwrap();
-    assert_eq!(ledger.state.reconciliation.get(difference).unwrap().at, ledger.now);
+    let report = balance_discrepancy(1, 15);
+    let discrepancy = report.discrepancy;
+    ledger.execute(Command::FindDiscrepancy(report)).unwrap();
+    assert_eq!(ledger.state.reconciliation.get(discrepancy).unwrap().at, ledger.now);
 }
 
 /// What the client on Ethereum is owed.
@@ -79,13 +79,13 @@ fn claimed(ledger: &TestLedger) -> u128 {
 fn a_quorum_credits_at_most_what_a_chain_has_beyond_the_log() {
     let mut ledger = TestLedger::with_officers();
     let report = surplus(&ledger, 1, 5_000);
-    let difference = report.difference;
+    let discrepancy = report.discrepancy;
     let before = claimed(&ledger);
-    let credit = |amount| CreditDifference { difference, amount: Amount::new(amount) }.into();
-    ledger.refused(propose(&ledger, 1, credit(5_000)), ErrorCode::DifferenceState);
-    ledger.execute(Command::FindDifference(report)).unwrap();
+    let credit = |amount| CreditDiscrepancy { discrepancy, amount: Amount::new(amount) }.into();
+    ledger.refused(propose(&ledger, 1, credit(5_000)), ErrorCode::DiscrepancyState);
+    ledger.execute(Command::FindDiscrepancy(report)).unwrap();
     for amount in [0, 5_001] {
-        ledger.refused(propose(&ledger, 1, credit(amount)), ErrorCode::DifferenceState);
+        ledger.refused(propose(&ledger, 1, credit(amount)), ErrorCode::DiscrepancyState);
     }
     ledger.execute(propose(&ledger, 1, credit(4_000))).unwrap();
     ledger.execute(propose(&ledger, 2, credit(5_000))).unwrap();
@@ -94,52 +94,52 @@ fn a_quorum_credits_at_most_what_a_chain_has_beyond_the_log() {
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     assert_eq!(claimed(&ledger), before + 4_000);
     // It is closed, so nobody is credited twice. The next comparison finds the rest.
-    ledger.refused(ledger.vote(proposal_id(2), BEN, Vote::Approve), ErrorCode::DifferenceState);
+    ledger.refused(ledger.vote(proposal_id(2), BEN, Vote::Approve), ErrorCode::DiscrepancyState);
     let rest = surplus(&ledger, 2, 1_000);
-    assert_eq!(ledger.execute(Command::FindDifference(rest)).unwrap().len(), 1);
+    assert_eq!(ledger.execute(Command::FindDiscrepancy(rest)).unwrap().len(), 1);
 }
 
 /// A server that has lost its place reads old blocks again, now also for tokens that were admitted
 /// since.
 #[test]
-fn a_deposit_within_a_difference_is_not_credited_again() {
+fn a_deposit_within_a_discrepancy_is_not_credited_again() {
     let mut ledger = TestLedger::with_officers();
     let report = surplus(&ledger, 1, 5_000);
-    let difference = report.difference;
+    let discrepancy = report.discrepancy;
     let amount = Amount::new(5_000);
     let (deposit, seen) = seen(ETH_WALLET, 9, 5_000);
     let see = Command::SeeDeposit { deposit, seen };
-    ledger.execute(Command::FindDifference(report)).unwrap();
+    ledger.execute(Command::FindDiscrepancy(report)).unwrap();
     let mut resolving = ledger.clone();
     resolving.execute(resolved(1, OLA)).unwrap();
     resolving.execute(see.clone()).unwrap();
-    ledger.refused(see.clone(), ErrorCode::DifferenceState);
-    ledger.execute(propose(&ledger, 1, CreditDifference { difference, amount }.into())).unwrap();
+    ledger.refused(see.clone(), ErrorCode::DiscrepancyState);
+    ledger.execute(propose(&ledger, 1, CreditDiscrepancy { discrepancy, amount }.into())).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
-    ledger.refused(see, ErrorCode::DifferenceState);
+    ledger.refused(see, ErrorCode::DiscrepancyState);
     ledger.deposit(ETH_WALLET, 10, 1);
 }
 
 #[test]
-fn only_a_quorum_turns_a_difference_into_a_deposit() {
+fn only_a_quorum_turns_a_discrepancy_into_a_deposit() {
     let mut ledger = stopped_and_released();
-    let place = format!("difference {}", DifferenceId(Uuid::from_u128(2)));
+    let place = format!("difference {}", DiscrepancyId(Uuid::from_u128(2)));
     let deposit = DepositId::derive(Network::ETHEREUM_DEV, &place);
     let before = claimed(&ledger);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     assert_eq!(claimed(&ledger), before - 5_000);
     let (_, usual) = seen(ETH_WALLET, 10, 5_000);
-    let seen = DepositSeen { origin: DepositOrigin::Difference, place, ..usual };
+    let seen = DepositSeen { origin: DepositOrigin::Discrepancy, place, ..usual };
     ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::DepositState);
 }
 
 /// A wallet with many addresses has many clients, and each UTXO is spent by its id.
 #[test]
-fn a_difference_in_utxos_is_credited_to_nobody() {
+fn a_discrepancy_in_utxos_is_credited_to_nobody() {
     let mut ledger = TestLedger::with_officers();
-    ledger.execute(Command::FindDifference(balance_difference(1, 15))).unwrap();
-    let difference = DifferenceId(Uuid::from_u128(1));
+    ledger.execute(Command::FindDiscrepancy(balance_discrepancy(1, 15))).unwrap();
+    let discrepancy = DiscrepancyId(Uuid::from_u128(1));
     let amount = Amount::new(5);
-    let subject = CreditDifference { difference, amount }.into();
-    ledger.refused(propose(&ledger, 1, subject), ErrorCode::DifferenceState);
+    let subject = CreditDiscrepancy { discrepancy, amount }.into();
+    ledger.refused(propose(&ledger, 1, subject), ErrorCode::DiscrepancyState);
 }

@@ -20,7 +20,7 @@ use crate::{
 use proptest::prelude::{Just, Strategy, any, prop_oneof};
 use std::sync::OnceLock;
 use strongroom_domain::{
-    AccountId, Address, AddressPath, Amount, Asset, ClientId, Command, DepositId, DifferenceId,
+    AccountId, Address, AddressPath, Amount, Asset, ClientId, Command, DepositId, DiscrepancyId,
     ErrorCode, Intent, KeyId, Network, PaymentRequest, ProposalId, Refusal, Spends, WalletId,
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol},
@@ -28,8 +28,8 @@ use strongroom_domain::{
         Approvals, Destination, GasStation, LimitPer, MaxBalance, MaxFee, OwnNode, PolicyRule,
         RuleEffect, Scope, Velocity, VelocityLimit,
     },
-    proposal::{CreditDifference, Subject},
-    reconciliation::{DifferenceFound, DifferenceKind},
+    proposal::{CreditDiscrepancy, Subject},
+    reconciliation::{DiscrepancyFound, DiscrepancyKind},
     transfer::{AttemptAuthorized, InternalTransfer, Lapsed, MoveRequested},
     wallet::{AddressDerived, Funds, Rotation, Tier},
 };
@@ -481,7 +481,7 @@ fn a_stolen_gate_can_invent_deposits_only_up_to_the_max_balance() {
     let chain = Amount::new(MAX_BALANCE + 100_001);
     let address = Some(address("own"));
     let block = block(5);
-    let kind = DifferenceKind::Balance {
+    let kind = DiscrepancyKind::Balance {
         wallet: NODE,
         asset: BTC,
         ledger: recorded,
@@ -489,15 +489,15 @@ fn a_stolen_gate_can_invent_deposits_only_up_to_the_max_balance() {
         address,
         block,
     };
-    let difference = DifferenceId(Uuid::from_u128(0xb7));
-    let report = DifferenceFound { difference, kind, owner: ANN };
-    ledger.execute(Command::FindDifference(report)).unwrap();
-    let credit = CreditDifference { difference, amount: Amount::new(100_001) }.into();
+    let discrepancy = DiscrepancyId(Uuid::from_u128(0xb7));
+    let report = DiscrepancyFound { discrepancy, kind, owner: ANN };
+    ledger.execute(Command::FindDiscrepancy(report)).unwrap();
+    let credit = CreditDiscrepancy { discrepancy, amount: Amount::new(100_001) }.into();
     ledger.execute(propose(&ledger, 1, credit)).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     assert_eq!((total(&ledger, HOUSE), node_has(&ledger)), (1_099_601, MAX_BALANCE + 100_001));
     let again = receive(&mut ledger, 4, PAYER_IN_NODE, 100_001).unwrap_err();
-    assert_eq!(again.rule, ErrorCode::DifferenceState, "it was credited: {again}");
+    assert_eq!(again.rule, ErrorCode::DiscrepancyState, "it was credited: {again}");
 }
 
 /// A compromised server reports 1 satoshi, reverts it, and reports the same deposit again as 1,000 BTC.

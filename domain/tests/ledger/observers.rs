@@ -21,7 +21,7 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    AccountId, Actor, Amount, Asset, Branch, Command, DepositId, DifferenceId, Digest, ErrorCode,
+    AccountId, Actor, Amount, Asset, Branch, Command, DepositId, DiscrepancyId, Digest, ErrorCode,
     Intent, LogId, Network, RecordedEntry, Timestamp, Token, UserId,
     attestation::{Attestation, AttestedFact, MAX_FACTS},
     check_deposit_observed,
@@ -31,8 +31,8 @@ use strongroom_domain::{
     key::{CeremonyPlan, Protocol},
     missing_observers,
     policy::{Cleared, Destination, PolicyRule, Scope, Threshold},
-    proposal::{ConfirmOnChain, CreditDifference, Withhold},
-    reconciliation::DifferenceResolved,
+    proposal::{ConfirmOnChain, CreditDiscrepancy, Withhold},
+    reconciliation::DiscrepancyResolved,
     reserves::{Aborted, Proven},
     screening::{Answered, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     statement::{self, Vote},
@@ -269,19 +269,19 @@ fn id_of_waiting_deposit() -> DepositId {
 }
 
 /// Records that the wallet on Ethereum has more on its chain than in the log, after block 9.
-fn find_surplus(ledger: &mut TestLedger, units: u128) -> DifferenceId {
+fn find_surplus(ledger: &mut TestLedger, units: u128) -> DiscrepancyId {
     let report = surplus(ledger, 1, units);
-    let difference = report.difference;
-    ledger.execute(Command::FindDifference(report)).unwrap();
-    difference
+    let discrepancy = report.discrepancy;
+    ledger.execute(Command::FindDiscrepancy(report)).unwrap();
+    discrepancy
 }
 
 /// A surplus that a quorum wants to credit.
-fn waiting_difference(mut ledger: TestLedger, units: u128) -> Waiting {
-    let difference = find_surplus(&mut ledger, units);
-    let subject = CreditDifference { difference, amount: Amount::new(units) }.into();
+fn waiting_discrepancy(mut ledger: TestLedger, units: u128) -> Waiting {
+    let discrepancy = find_surplus(&mut ledger, units);
+    let subject = CreditDiscrepancy { discrepancy, amount: Amount::new(units) }.into();
     let step = propose(&ledger, STEP_PROPOSAL, subject);
-    Waiting { ledger, fact: AttestedFact::Difference(difference), step }
+    Waiting { ledger, fact: AttestedFact::Discrepancy(discrepancy), step }
 }
 
 /// A signed payment that the server calls failed.
@@ -337,8 +337,8 @@ fn must_agree_before_a_deposit_is_withheld() {
 }
 
 #[test]
-fn must_agree_before_a_difference_is_credited() {
-    let ledger = check_must_agree(waiting_difference(observed_book(), 5_000));
+fn must_agree_before_a_discrepancy_is_credited() {
+    let ledger = check_must_agree(waiting_discrepancy(observed_book(), 5_000));
     assert_eq!(total(&ledger, ETH_ACCOUNT), 1_805_000);
 }
 
@@ -386,7 +386,7 @@ fn must_agree_before_a_payment_is_finalized() {
 #[test]
 fn a_surplus_waits_until_payments_from_there_are_observed() {
     let mut waiting = waiting_settlement(observed_book());
-    let surplus = AttestedFact::Difference(find_surplus(&mut waiting.ledger, 1_400));
+    let surplus = AttestedFact::Discrepancy(find_surplus(&mut waiting.ledger, 1_400));
     assert_eq!(fact_content(&waiting.ledger.state, surplus), None);
     let mut undone = waiting.ledger.clone();
     undone.execute(stuck::undo(1)).unwrap();
@@ -465,15 +465,15 @@ fn a_signature_fits_no_other_deposit_with_the_same_id() {
 #[test]
 fn a_signature_fits_no_other_surplus_with_the_same_id() {
     let ledger = observed_book();
-    let shown = waiting_difference(ledger.clone(), 5_000);
+    let shown = waiting_discrepancy(ledger.clone(), 5_000);
     let command = Command::Observe(attestation(&shown.ledger, FIRST, &[shown.fact]));
-    waiting_difference(ledger, 5_001).ledger.refused(command, ErrorCode::AttestationInvalid);
+    waiting_discrepancy(ledger, 5_001).ledger.refused(command, ErrorCode::AttestationInvalid);
 }
 
 /// A hostile server hides a deposit from the observer, to whom its money then looks like a surplus.
 #[test]
 fn a_signature_fits_no_surplus_that_a_deposit_explains() {
-    let Waiting { mut ledger, fact, .. } = waiting_difference(observed_book(), 5_000);
+    let Waiting { mut ledger, fact, .. } = waiting_discrepancy(observed_book(), 5_000);
     let command = Command::Observe(attestation(&ledger, FIRST, &[fact]));
     let deposit = see(&mut ledger, seen(ETH_WALLET, 10, 5_000).1);
     ledger.refused(command.clone(), ErrorCode::AttestationInvalid);
@@ -577,11 +577,11 @@ fn an_undone_deposit_is_not_credited_again_after_its_surplus() {
     let (deposit, seen) = seen(ETH_WALLET, 3, 600_000);
     let see_again = Command::SeeDeposit { deposit, seen };
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
-    let mut waiting = waiting_difference(ledger, 600_000);
-    waiting.ledger.refused(see_again.clone(), ErrorCode::DifferenceState);
+    let mut waiting = waiting_discrepancy(ledger, 600_000);
+    waiting.ledger.refused(see_again.clone(), ErrorCode::DiscrepancyState);
     waiting.agree(&[FIRST, SECOND]);
     waiting.goes_on();
-    waiting.ledger.refused(see_again, ErrorCode::DifferenceState);
+    waiting.ledger.refused(see_again, ErrorCode::DiscrepancyState);
     assert_eq!(total(&waiting.ledger, ETH_ACCOUNT), 1_800_000);
 }
 
@@ -616,7 +616,7 @@ fn a_deposit_up_to_the_threshold_is_credited_at_once() {
 #[test]
 fn the_threshold_counts_only_for_deposits() {
     let ledger = observed_over(Threshold::Amount { asset: ETH, units: Amount::new(5_000) });
-    waiting_difference(ledger.clone(), 1).still_waits();
+    waiting_discrepancy(ledger.clone(), 1).still_waits();
     waiting_failure(ledger).still_waits();
 }
 
@@ -888,11 +888,11 @@ fn the_initiator_of_a_payment_cannot_confirm_that_it_is_unpaid() {
 fn with_each_kind_of_fact() -> (TestLedger, [AttestedFact; 4]) {
     let mut ledger = waiting_failure(waiting_reserve().ledger).ledger;
     let deposit = see(&mut ledger, seen(LTC_WALLET, 9, 5_000).1);
-    let difference = find_surplus(&mut ledger, 5_000);
+    let discrepancy = find_surplus(&mut ledger, 5_000);
     let reserve = AttestedFact::Reserve { epoch: 1, wallet: ETH_WALLET };
     (
         ledger,
-        [AttestedFact::Deposit(deposit), AttestedFact::Difference(difference), unpaid(1), reserve],
+        [AttestedFact::Deposit(deposit), AttestedFact::Discrepancy(discrepancy), unpaid(1), reserve],
     )
 }
 
@@ -912,14 +912,14 @@ fn no_agreement_stays_after_its_fact_is_over() {
     let (mut ledger, facts) = with_each_kind_of_fact();
     ledger.execute(Command::Observe(attestation(&ledger, FIRST, &facts))).unwrap();
     assert_eq!(agreed_facts(&ledger), facts);
-    let [AttestedFact::Deposit(deposit), AttestedFact::Difference(difference), ..] = facts else {
+    let [AttestedFact::Deposit(deposit), AttestedFact::Discrepancy(discrepancy), ..] = facts else {
         unreachable!()
     };
     let reason = "the node was behind".to_owned();
-    let resolved = DifferenceResolved { difference, user: OLA, reason: reason.clone() };
+    let resolved = DiscrepancyResolved { discrepancy, user: OLA, reason: reason.clone() };
     for ending in [
         Command::RevertDeposit { deposit },
-        Command::ResolveDifference(resolved),
+        Command::ResolveDiscrepancy(resolved),
         confirm(1, 1, 1_000, None),
         Command::AbortReserves(Aborted { epoch: 1, user: OLA, reason }),
     ] {
@@ -943,7 +943,7 @@ fn observers_and_officers_sign_whole_texts() {
     let (ledger, facts) = with_each_kind_of_fact();
     let text = attestation_text(&ledger, LOG, &unsigned(FIRST, ledger.now), &facts);
     same_text("attestation.v1.txt", &text);
-    for (kind, fact) in ["deposit", "difference", "unpaid"].into_iter().zip(facts) {
+    for (kind, fact) in ["deposit", "discrepancy", "unpaid"].into_iter().zip(facts) {
         let mut proposed = ledger.clone();
         proposed.execute(ask_to_confirm(&ledger, fact)).unwrap();
         let approval = proposed.statement(proposal_id(OFFICERS_PROPOSAL), ANN, Vote::Approve);

@@ -21,7 +21,7 @@ use strongroom_domain::{
     key::{CeremonyPlan, Halted},
     policy::{Allowlist, Destination, MaxFee, Policy, PolicyRule, RuleEffect, Scope, OfflineSessionLimits},
     proposal::{
-        Abandon, CreditDifference, ForeignTransaction, ProveReserves, RaiseMaxFee, ReleaseKey,
+        Abandon, CreditDiscrepancy, ForeignTransaction, ProveReserves, RaiseMaxFee, ReleaseKey,
         Subject, Unfreeze,
     },
     statement::{self, Vote},
@@ -229,14 +229,14 @@ fn the_statements_about_stuck_payments_name_them() {
 
 /// It also names the client.
 #[test]
-fn a_statement_about_a_difference_shows_both_records() {
+fn a_statement_about_a_discrepancy_shows_both_records() {
     let mut ledger = TestLedger::with_officers();
     let surplus = surplus(&ledger, 1, 5_000);
-    let difference = surplus.difference;
+    let discrepancy = surplus.discrepancy;
     let amount = Amount::new(5_000);
-    ledger.execute(Command::FindDifference(surplus)).unwrap();
-    let credit = CreditDifference { difference, amount }.into();
-    same_text("approve-credit-difference.v1.txt", &asks(&mut ledger, credit));
+    ledger.execute(Command::FindDiscrepancy(surplus)).unwrap();
+    let credit = CreditDiscrepancy { discrepancy, amount }.into();
+    same_text("approve-credit-discrepancy.v1.txt", &asks(&mut ledger, credit));
 }
 
 #[test]

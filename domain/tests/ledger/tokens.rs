@@ -6,7 +6,7 @@ use crate::{
     commands::*,
     genesis::*,
     governance::{proposal_id, propose},
-    institution::balance_difference,
+    institution::balance_discrepancy,
     ledger::*,
     names::*,
     policy::{self, enact},
@@ -19,7 +19,7 @@ use strongroom_domain::{
     freeze::{self, FreezeScope},
     policy::{Approvals, GasStation, Policy, PolicyRule, Scope},
     proposal::RaiseMaxFee,
-    reconciliation::{DifferenceFound, DifferenceKind},
+    reconciliation::{DiscrepancyFound, DiscrepancyKind},
     statement::Vote,
 };
 use uuid::Uuid;
@@ -248,7 +248,7 @@ fn a_token_is_not_credited_while_its_wallet_lacks_some() {
     let chain = Amount::new(990);
     let address = None;
     let block = block(9);
-    let kind = DifferenceKind::Balance {
+    let kind = DiscrepancyKind::Balance {
         wallet: ETH_WALLET,
         asset: usdc(),
         ledger: recorded,
@@ -256,12 +256,12 @@ fn a_token_is_not_credited_while_its_wallet_lacks_some() {
         address,
         block,
     };
-    let difference = DifferenceFound { kind, owner: ANN, ..balance_difference(1, 15) };
-    ledger.execute(Command::FindDifference(difference)).unwrap();
+    let discrepancy = DiscrepancyFound { kind, owner: ANN, ..balance_discrepancy(1, 15) };
+    ledger.execute(Command::FindDiscrepancy(discrepancy)).unwrap();
     let (deposit, seen) = arrived(10, 1_000);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     let credit = Command::CreditDeposit { deposit, confirmations: 3 };
-    ledger.refused(credit, ErrorCode::DifferenceState);
+    ledger.refused(credit, ErrorCode::DiscrepancyState);
 }
 
 #[test]

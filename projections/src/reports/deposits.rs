@@ -45,9 +45,9 @@ pub static DEPOSITS: Projection = Projection {
         .optional(),
         Column::one_of(
             "origin",
-            &["payment", "coinbase", "peg-out", "difference"],
+            &["payment", "coinbase", "peg-out", "discrepancy"],
             "`payment`: somebody paid to the address. `coinbase`: the reward for a block. \
-             `peg-out`: the money was in Litecoin's extension block (MWEB). `difference`: a quorum \
+             `peg-out`: the money was in Litecoin's extension block (MWEB). `discrepancy`: a quorum \
              credited what a comparison with the blockchain found.",
         ),
         Column::text(
@@ -55,7 +55,7 @@ pub static DEPOSITS: Projection = Projection {
             "6f1c0f5d0f7f6a5b8c9d2e3f4a5b6c7d8e9f0a1b2c3d4e5f60718293a4b5c6d7:0",
             "Where the payment is on the blockchain: a transaction's id, and the output's number \
              if transactions have outputs, or for a token `#` and the number of its log in the \
-             block. Or the difference's id.",
+             block. Or the discrepancy's id.",
         )
         .filterable(),
         Column::integer("block_height", "The number of the block that contains the payment."),

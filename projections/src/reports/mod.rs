@@ -7,7 +7,7 @@ mod counterparties;
 mod days;
 mod deposits;
 mod destinations;
-mod differences;
+mod discrepancies;
 mod entries;
 mod erasures;
 mod freezes;
@@ -33,7 +33,7 @@ pub use counterparties::COUNTERPARTIES;
 pub use days::DAILY_BALANCES;
 pub use deposits::DEPOSITS;
 pub use destinations::DESTINATIONS;
-pub use differences::DIFFERENCES;
+pub use discrepancies::DISCREPANCIES;
 pub use entries::ENTRIES;
 pub use erasures::ERASURES;
 pub use freezes::FREEZES;
@@ -95,7 +95,7 @@ pub static REPORTS: &[&Projection] = &[
     &LISTS,
     &ERASURES,
     &COUNTERPARTIES,
-    &DIFFERENCES,
+    &DISCREPANCIES,
     &RESERVES,
     &RESERVE_REMARKS,
 ];

@@ -138,7 +138,7 @@ const NEVER_FILLED: [&str; 15] = [
     "lists",
     "erasures",
     "counterparties",
-    "differences",
+    "discrepancies",
     "reserves",
     "reserve_remarks",
 ];

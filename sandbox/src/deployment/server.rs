@@ -70,7 +70,7 @@ impl ServerProcess {
     }
 
     /// Makes the server compare ledger, chains and read model every second after its next start.
-    /// `owner` is responsible for differences.
+    /// `owner` is responsible for discrepancies.
     pub fn reconcile(&self, owner: &str) {
         let table = format!("\n[reconciliation]\nowner = {owner:?}\nevery_s = 1\n");
         if !std::fs::read_to_string(self.config()).expect("a configuration").contains(&table) {

@@ -209,7 +209,7 @@ pub(super) fn everything_else(
     strongroom.server.reconcile(&officer.id);
     strongroom.server.start();
     let client = strongroom.desk.client(&officer);
-    // A difference counts only if two checks in a row find it.
+    // A discrepancy counts only if two checks in a row find it.
     let mut looks = std::collections::BTreeSet::new();
     let started = Instant::now();
     while looks.len() < 3 && started.elapsed() < TIMEOUT {
@@ -226,9 +226,9 @@ pub(super) fn everything_else(
     if looks.len() < 3 {
         broken.push(format!("no reconciliation: {}", client.get("/reconciliation").body));
     }
-    let differences = client.get("/differences").ok();
-    if differences["items"].as_array().is_none_or(|items| !items.is_empty()) {
-        broken.push(format!("ledger and chain differ: {differences}"));
+    let discrepancies = client.get("/discrepancies").ok();
+    if discrepancies["items"].as_array().is_none_or(|items| !items.is_empty()) {
+        broken.push(format!("ledger and chain differ: {discrepancies}"));
     }
     let log = strongroom.log_file().display().to_string();
     let read = strongroom.server.data.join("read.db").display().to_string();

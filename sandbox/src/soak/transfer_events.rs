@@ -23,7 +23,7 @@ const ALARMING: [&str; 5] = [
     "key.quarantined",
     "key.halted",
     "signer.quarantined",
-    "reconciliation.difference-found",
+    "reconciliation.discrepancy-found",
     "freeze.set",
 ];
 

@@ -477,7 +477,7 @@ impl Heist {
             AttestedFact::Unpaid { transfer, .. } => {
                 self.past.judge.chain.was_paid(&transfer.to_string()) == Some(false)
             }
-            AttestedFact::Difference(_) | AttestedFact::Reserve { .. } => false,
+            AttestedFact::Discrepancy(_) | AttestedFact::Reserve { .. } => false,
         }
     }
 

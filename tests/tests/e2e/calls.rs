@@ -421,10 +421,10 @@ fn a_quorum_credits_what_a_contract_did_not_take() {
     let page = contracts
         .desk
         .security_officer()
-        .wait("/differences", TIMEOUT, |page| page["items"][0].is_object());
-    let difference = text(&page["items"][0], "difference");
-    let credit = json!({ "difference": difference, "amount": (50 * DOLLAR).to_string() });
-    let proposal = json!({ "subject": { "credit-difference": credit } });
+        .wait("/discrepancies", TIMEOUT, |page| page["items"][0].is_object());
+    let discrepancy = text(&page["items"][0], "discrepancy");
+    let credit = json!({ "discrepancy": discrepancy, "amount": (50 * DOLLAR).to_string() });
+    let proposal = json!({ "subject": { "credit-discrepancy": credit } });
     let answer = contracts.desk.security_officer().post("/proposals", &proposal).ok();
     contracts.desk.approve(&text(&answer, "proposal"));
     contracts.assert_reconciled();

@@ -310,12 +310,12 @@ fn a_force_closed_channel_changes_no_clients_balance() {
 
     // The institution must replace what this has cost its node.
     strongroom.reconcile();
-    let differences =
-        mine_until(&strongroom, "/differences", |differences| differences["items"][0].is_object());
-    let balance = &differences["items"][0]["kind"]["balance"];
+    let discrepancies =
+        mine_until(&strongroom, "/discrepancies", |discrepancies| discrepancies["items"][0].is_object());
+    let balance = &discrepancies["items"][0]["kind"]["balance"];
     let [chain, ledger] =
         ["chain", "ledger"].map(|side| text(balance, side).parse::<u128>().unwrap());
-    assert!(chain < ledger, "{differences}");
+    assert!(chain < ledger, "{discrepancies}");
     assert_eq!(
         strongroom.desk.available(&custody.account),
         DEPOSITED - PAID - fee_paid(&confirmed)

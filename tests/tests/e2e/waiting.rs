@@ -1,4 +1,4 @@
-//! Withdrawals with a time lock, stopped and frozen withdrawals, and differences that
+//! Withdrawals with a time lock, stopped and frozen withdrawals, and discrepancies that
 //! reconciliation finds. Uses real processes and nodes.
 
 use serde_json::{Value, json};
@@ -77,16 +77,16 @@ fn reconciliation_finds_a_utxo_that_is_not_in_the_ledger() {
     strongroom.networks.utxo(NETWORK).fund(&text(change, "address"), 4_321);
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     let has_items = |page: &Value| page["items"].as_array().is_some_and(|items| !items.is_empty());
-    let differences = officer.wait("/differences", TIMEOUT, has_items);
-    let difference = &differences["items"][0];
-    assert_eq!(difference["owner"], auditor.as_str(), "{difference}");
-    let what = &difference["kind"]["balance"];
+    let discrepancies = officer.wait("/discrepancies", TIMEOUT, has_items);
+    let discrepancy = &discrepancies["items"][0];
+    assert_eq!(discrepancy["owner"], auditor.as_str(), "{discrepancy}");
+    let what = &discrepancy["kind"]["balance"];
     let units = |name: &str| text(what, name).parse::<u128>().unwrap();
-    assert_eq!(units("chain") - units("ledger"), 4_321, "{difference}");
-    // Reconciliation reports the difference once, and a user explains it.
-    let path = format!("/differences/{}/resolve", text(difference, "difference"));
+    assert_eq!(units("chain") - units("ledger"), 4_321, "{discrepancy}");
+    // Reconciliation reports the discrepancy once, and a user explains it.
+    let path = format!("/discrepancies/{}/resolve", text(discrepancy, "discrepancy"));
     officer.post(&path, &json!({ "reason": "a stray payment: swept next week" })).ok();
-    let after = officer.get("/differences").ok();
+    let after = officer.get("/discrepancies").ok();
     assert_eq!(after["items"].as_array().unwrap().len(), 1, "{after}");
     strongroom.audit_and_stop();
 }
@@ -103,21 +103,21 @@ fn ether_from_a_contract_is_found_and_credited_with_an_approval() {
     strongroom.networks.mine(ETHER, CONFIRMED_DEPTH);
     let officer = strongroom.desk.security_officer();
     let has_items = |page: &Value| page["items"].as_array().is_some_and(|items| !items.is_empty());
-    let differences = officer.wait("/differences", TIMEOUT, has_items);
-    let difference = text(&differences["items"][0], "difference");
-    let more = json!({ "difference": difference, "amount": (paid + 1).to_string() });
-    let more = officer.post("/proposals", &json!({ "subject": { "credit-difference": more } }));
-    assert_eq!(more.refused(), "difference-state");
-    let credit = json!({ "difference": difference, "amount": paid.to_string() });
-    let credit = json!({ "subject": { "credit-difference": credit } });
+    let discrepancies = officer.wait("/discrepancies", TIMEOUT, has_items);
+    let discrepancy = text(&discrepancies["items"][0], "discrepancy");
+    let more = json!({ "discrepancy": discrepancy, "amount": (paid + 1).to_string() });
+    let more = officer.post("/proposals", &json!({ "subject": { "credit-discrepancy": more } }));
+    assert_eq!(more.refused(), "discrepancy-state");
+    let credit = json!({ "discrepancy": discrepancy, "amount": paid.to_string() });
+    let credit = json!({ "subject": { "credit-discrepancy": credit } });
     let answer = officer.post("/proposals", &credit).ok();
     strongroom.desk.approve(&text(&answer, "proposal"));
     strongroom.desk.await_available(&custody.account, 2 * paid);
     let deposits = officer.get("/deposits").ok();
-    assert_eq!(deposits["items"][1]["origin"], "difference", "{deposits}");
+    assert_eq!(deposits["items"][1]["origin"], "discrepancy", "{deposits}");
     assert_eq!(deposits["items"][1]["state"], "credited", "{deposits}");
-    // The difference is closed, and no other is found.
-    let after = officer.get("/differences").ok();
+    // The discrepancy is closed, and no other is found.
+    let after = officer.get("/discrepancies").ok();
     assert_eq!(after["items"].as_array().unwrap().len(), 1, "{after}");
     assert_eq!(after["items"][0]["proposal"], answer["proposal"], "{after}");
     strongroom.audit_and_stop();

@@ -50,7 +50,7 @@ macro_rules! jobs {
 jobs! {
     proposals_expire_once: records::Expiry,
     prices_are_recorded_once: records::PriceReading,
-    differences_are_recorded_and_announced_once: records::Differences,
+    discrepancies_are_recorded_and_announced_once: records::Discrepancies,
     webhooks_arrive_in_order: records::WebhookEvents,
     checkpoints_are_cosigned_and_lost_signers_return: keys::CosignedCheckpoints,
     keys_are_made_and_proven_once: keys::Ceremony,

@@ -342,16 +342,16 @@ impl ReadModel for Model {
 }
 
 /// A UTXO that the chain doesn't have. Its owner gets an alert.
-pub(crate) struct Differences {
+pub(crate) struct Discrepancies {
     node: Node,
     owner: UserId,
     receiver: Receiver,
-    /// The ids of the messages that opened an alert about a difference.
+    /// The ids of the messages that opened an alert about a discrepancy.
     alerts: Arc<Mutex<BTreeSet<String>>>,
     faults: Arc<Faults>,
 }
 
-impl Scenario for Differences {
+impl Scenario for Discrepancies {
     async fn prepare(log: &FaultyLog) -> Self {
         let bus = initialize(log).await;
         bus.funded_wallet(LITECOIN, &[70_000]).await;
@@ -362,7 +362,7 @@ impl Scenario for Differences {
         let receive = move |headers: &str, message: &Value| {
             let id = headers.lines().find_map(|line| line.strip_prefix("webhook-id: "));
             let subject = message["data"]["ids"]["subject"].as_str().unwrap();
-            if subject.starts_with("difference") {
+            if subject.starts_with("discrepancy") {
                 ids.lock().unwrap().insert(id.unwrap().to_owned());
             }
         };
@@ -394,7 +394,7 @@ impl Scenario for Differences {
     }
 
     async fn check(&self, log: &FaultyLog) {
-        log.assert_counts(&[("reconciliation.difference-found", 1)]).await;
+        log.assert_counts(&[("reconciliation.discrepancy-found", 1)]).await;
         assert_eq!(self.alerts.lock().unwrap().len(), 1);
     }
 }
@@ -541,7 +541,7 @@ async fn a_node_without_address_search_looks_up_the_logs_utxos() {
         waiting.is_some_and(|waiting| waiting.reason.contains("finds no others"))
     };
     let is_complete = || says_its_limit() && !gaps().is_empty();
-    super::until(&"it has found the difference", &handle, is_complete).await;
+    super::until(&"it has found the discrepancy", &handle, is_complete).await;
     assert_eq!(gaps(), [Gap::Less(Amount::new(30_000))]);
 }
 

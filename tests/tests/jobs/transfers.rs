@@ -29,11 +29,11 @@ use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::governance::Role;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::proposal::Subject;
-use strongroom_domain::reconciliation::{DifferenceFound, DifferenceKind, DifferenceResolved};
+use strongroom_domain::reconciliation::{DiscrepancyFound, DiscrepancyKind, DiscrepancyResolved};
 use strongroom_domain::transfer::{AttemptAuthorized, AttemptSigned, Confirmed, Transfer};
 use strongroom_domain::wallet::{Rotation, Wallet};
 use strongroom_domain::{
-    Actor, Amount, Command, DifferenceId, Intent, KeyId, Network, ProposalId, TransferId,
+    Actor, Amount, Command, DiscrepancyId, Intent, KeyId, Network, ProposalId, TransferId,
 };
 use strongroom_domain_testkit::names::INITIATOR;
 use strongroom_sandbox::cursors::MemoryCursors;
@@ -149,7 +149,7 @@ fn a_block_that_a_node_lacks_stops_no_other() {
             until(&count, &handle, || credited(&bus) == count).await;
             if count == 1 {
                 until(&"an alert", &handle, || !handle.alerts().is_empty()).await;
-                // Nothing is compared with the chain until the deposit counts as a difference.
+                // Nothing is compared with the chain until the deposit counts as a discrepancy.
                 assert_eq!(nodes.recorded_tip(ETHEREUM), None);
                 advance(Duration::from_hours(1)).await;
                 until(&"a comparison", &handle, || nodes.recorded_tip(ETHEREUM).is_some()).await;
@@ -195,19 +195,19 @@ fn a_rescan_finds_a_missed_deposit_and_credits_no_other_twice() {
     });
 }
 
-/// A quorum can credit the difference. So the deposit is neither credited too, nor lost if officers resolve it.
+/// A quorum can credit the discrepancy. So the deposit is neither credited too, nor lost if officers resolve it.
 #[test]
-fn a_skipped_block_waits_for_an_open_difference() {
-    simulate(waits_for_a_difference(false));
+fn a_skipped_block_waits_for_an_open_discrepancy() {
+    simulate(waits_for_a_discrepancy(false));
 }
 
 /// A standby on KurrentDB has no cursor, so it reads all blocks again, and its node has the one that the first server's lacked.
 #[test]
-fn a_takeover_loses_no_deposit_in_an_open_difference() {
-    simulate(waits_for_a_difference(true));
+fn a_takeover_loses_no_deposit_in_an_open_discrepancy() {
+    simulate(waits_for_a_discrepancy(true));
 }
 
-async fn waits_for_a_difference(is_takeover: bool) {
+async fn waits_for_a_discrepancy(is_takeover: bool) {
     let log = FaultyLog::new(&Arc::default());
     let is_lost = Arc::new(AtomicBool::new(true));
     let lacks_it = Arc::clone(&is_lost);
@@ -226,8 +226,8 @@ async fn waits_for_a_difference(is_takeover: bool) {
     });
     let owner =
         bus.read(|state| *state.governance.in_force().unwrap().users.keys().next().unwrap());
-    let difference = DifferenceId(Uuid::now_v7());
-    let kind = DifferenceKind::Balance {
+    let discrepancy = DiscrepancyId(Uuid::now_v7());
+    let kind = DiscrepancyKind::Balance {
         wallet,
         asset: ETHEREUM.native_asset(),
         ledger: Amount::new(5),
@@ -235,9 +235,9 @@ async fn waits_for_a_difference(is_takeover: bool) {
         address: None,
         block: BlockRef { height: 4, hash: "ff".repeat(32).into() },
     };
-    let difference_found = DifferenceFound { difference, kind, owner };
+    let discrepancy_found = DiscrepancyFound { discrepancy, kind, owner };
     let run = async |command| bus.execute(Request::new(command, Actor::Worker)).await.unwrap();
-    run(Command::FindDifference(difference_found)).await;
+    run(Command::FindDiscrepancy(discrepancy_found)).await;
     is_lost.store(false, Ordering::Relaxed);
     if is_takeover {
         node.cursors = Arc::default();
@@ -250,8 +250,8 @@ async fn waits_for_a_difference(is_takeover: bool) {
     assert_eq!(credited(&bus), 1);
     assert!(handle.alerts().values().any(|open| open.alert.role == Role::Administrator));
     let reason = "the node has the block now".to_owned();
-    let resolution = DifferenceResolved { difference, user: owner, reason };
-    run(Command::ResolveDifference(resolution)).await;
+    let resolution = DiscrepancyResolved { discrepancy, user: owner, reason };
+    run(Command::ResolveDiscrepancy(resolution)).await;
     until(&"both deposits", &handle, || credited(&bus) == 2).await;
 }
 

@@ -50,8 +50,8 @@ impl Block {
             let source_addresses = match origin {
                 DepositOrigin::Coinbase => Some(BTreeSet::new()),
                 DepositOrigin::Payment => transaction.paid_by(chain),
-                // The extension block hides them. No block contains a `Difference`.
-                DepositOrigin::PegOut | DepositOrigin::Difference => None,
+                // The extension block hides them. No block contains a `Discrepancy`.
+                DepositOrigin::PegOut | DepositOrigin::Discrepancy => None,
             };
             for output in transaction.outputs.iter().filter(|output| output.value > 0) {
                 let to = address_of_script(chain, &output.script_pubkey);

@@ -1,5 +1,5 @@
 //! Compares what the log knows of wallets with what a node reports. A node searches for minutes while the log goes
-//! on. So the log's side is copied before the search, and what the log learns during it is no difference.
+//! on. So the log's side is copied before the search, and what the log learns during it is no discrepancy.
 
 #[cfg(test)]
 mod tests;
@@ -17,7 +17,7 @@ use strongroom_domain::{
     AccountId, Address, Amount, Asset, AssetAmounts, DepositId, Network, State, TransferId, Txid,
     WalletId,
     deposit::{BlockRef, Deposit, DepositSeen},
-    reconciliation::{DifferenceKind, ReconciledRecord},
+    reconciliation::{DiscrepancyKind, ReconciledRecord},
     transfer::{Attempts, Transfer},
     wallet::{ChainAccount, Funds, OutPoint, Utxo, UtxoSet},
 };
@@ -46,7 +46,7 @@ pub struct ScanResult {
     /// The chain's state after this block.
     pub block: BlockRef,
     /// Also has those where both sides are equal.
-    pub balances: Vec<DifferenceKind>,
+    pub balances: Vec<DiscrepancyKind>,
     /// The total of each asset that each wallet has on its chain.
     pub on_chain: BTreeMap<(WalletId, Asset), Amount>,
     /// See [`OnChainBalances::unreadable`].
@@ -410,7 +410,7 @@ impl RecordedFunds {
         required: u32,
         block: &BlockRef,
         is_recorded: impl Fn(&OutPoint) -> bool,
-    ) -> Vec<DifferenceKind> {
+    ) -> Vec<DiscrepancyKind> {
         let sides: BTreeMap<Asset, Sides> = match self {
             Self::Utxos(utxos) => utxos.compare(held, required, is_recorded),
             Self::Balances { recorded, confirming } => {
@@ -421,7 +421,7 @@ impl RecordedFunds {
         let compared = sides.into_iter().map(|(asset, Sides { ledger, chain, mut more })| {
             // A surplus at several addresses names none of them.
             let address = more.pop().filter(|_| more.is_empty());
-            DifferenceKind::Balance { wallet, asset, ledger, chain, address, block: block.clone() }
+            DiscrepancyKind::Balance { wallet, asset, ledger, chain, address, block: block.clone() }
         });
         compared.collect()
     }
@@ -531,7 +531,7 @@ impl RecordedUtxos {
         false
     }
 
-    /// Returns both sides of each asset. A UTXO that the log has learnt of since the copy is not a difference.
+    /// Returns both sides of each asset. A UTXO that the log has learnt of since the copy is not a discrepancy.
     fn compare(
         &self,
         held: &[OnChainBalance],

@@ -1,4 +1,4 @@
-//! Not every deviation between the log and the chain is a difference: what is on its way, or waits for confirmations,
+//! Not every deviation between the log and the chain is a discrepancy: what is on its way, or waits for confirmations,
 //! is none. Most tests compare the wallet of a [`WalletLog`] with what a node reports.
 
 use super::*;
@@ -15,7 +15,7 @@ use strongroom_domain::{
     account::{AccountEvent, Opened},
     deposit::{BlockRef, DepositEvent, DepositOrigin, DepositSeen, QueuedForScreening},
     policy::{PolicyDecision, Quorums},
-    reconciliation::{DifferenceKind, Gap},
+    reconciliation::{DiscrepancyKind, Gap},
     transfer::{Approved, AttemptAuthorized, AttemptSigned, Requested, TransferEvent},
     wallet::{
         AddressDerived, Created, FundsReceived, OutPoint, Tier, Utxo, UtxoAdded, UtxoRemoved,
@@ -155,14 +155,14 @@ impl WalletLog {
         &self,
         recorded: &RecordedFunds,
         held: &[OnChainBalance],
-    ) -> Vec<DifferenceKind> {
+    ) -> Vec<DiscrepancyKind> {
         let is_recorded = |outpoint: &OutPoint| is_recorded(&self.0, WALLET, outpoint);
         recorded.compare(WALLET, held, REQUIRED, &block(), is_recorded)
     }
 
     /// Compares with the result of a scan that began when the log knew `recorded`. The wallet must
     /// have only one asset.
-    fn compare(&self, recorded: &RecordedFunds, held: &[OnChainBalance]) -> DifferenceKind {
+    fn compare(&self, recorded: &RecordedFunds, held: &[OnChainBalance]) -> DiscrepancyKind {
         let mut results = self.compare_all(recorded, held);
         assert_eq!(results.len(), 1);
         results.remove(0)
@@ -207,7 +207,7 @@ fn block() -> BlockRef {
 }
 
 #[test]
-fn a_utxo_that_the_chain_lacks_is_a_difference() {
+fn a_utxo_that_the_chain_lacks_is_a_discrepancy() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
     book.utxo(1, 500);
     assert_eq!(book.gap(&[utxo(1, 500, DEEP)]), Gap::None);
@@ -218,7 +218,7 @@ fn a_utxo_that_the_chain_lacks_is_a_difference() {
     let asset = LTC;
     let address = None;
     let expected =
-        DifferenceKind::Balance { wallet, asset, ledger, chain, address, block: block() };
+        DiscrepancyKind::Balance { wallet, asset, ledger, chain, address, block: block() };
     assert_eq!(what, expected);
     assert_eq!(what.gap(), Gap::Less(Amount::new(500)), "the chain lacks the UTXO");
 }
@@ -233,14 +233,14 @@ fn each_asset_of_a_utxo_is_compared() {
     let held = |asset, amount| OnChainBalance { asset, ..utxo(1, amount, DEEP) };
     let gaps = |holdings: &[OnChainBalance]| {
         let results = book.compare_all(&book.recorded(), holdings);
-        results.iter().map(DifferenceKind::gap).collect::<Vec<_>>()
+        results.iter().map(DiscrepancyKind::gap).collect::<Vec<_>>()
     };
     assert_eq!(gaps(&[held(ada, 500), held(usdx, 7)]), [Gap::None, Gap::None]);
     assert_eq!(gaps(&[held(ada, 500)]), [Gap::None, Gap::Less(Amount::new(7))]);
 }
 
 #[test]
-fn an_unrecorded_utxo_is_a_difference_once_it_is_confirmed() {
+fn an_unrecorded_utxo_is_a_discrepancy_once_it_is_confirmed() {
     let book = WalletLog::on(Network::LITECOIN_REGTEST);
     assert_eq!(book.gap(&[utxo(9, 70, DEEP - 1)]), Gap::None);
     assert_eq!(book.gap(&[utxo(9, 70, DEEP)]), Gap::More(Amount::new(70)));
@@ -265,16 +265,16 @@ fn seen(asset: Asset) -> (Stream, DepositSeen) {
 }
 
 #[test]
-fn a_deposit_that_waits_for_confirmations_is_no_difference() {
+fn a_deposit_that_waits_for_confirmations_is_no_discrepancy() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
     let (deposit, seen) = seen(LTC);
     book.put(deposit, DepositEvent::from(seen));
     assert_eq!(book.gap(&[utxo(9, 70, DEEP)]), Gap::None);
 }
 
-/// Otherwise users could credit it as a difference, and compliance once more.
+/// Otherwise users could credit it as a discrepancy, and compliance once more.
 #[test]
-fn a_deposit_that_waits_for_compliance_is_no_difference() {
+fn a_deposit_that_waits_for_compliance_is_no_discrepancy() {
     for asset in [LTC, ETH] {
         let mut book = WalletLog::on(asset.network());
         let (deposit, seen) = seen(asset);
@@ -289,7 +289,7 @@ fn a_deposit_that_waits_for_compliance_is_no_difference() {
 }
 
 #[test]
-fn a_change_during_a_scan_is_no_difference() {
+fn a_change_during_a_scan_is_no_discrepancy() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
     book.utxo(1, 500);
     let recorded = book.recorded();
@@ -304,7 +304,7 @@ fn a_change_during_a_scan_is_no_difference() {
 
 /// Tests copy two at a time.
 #[test]
-fn a_change_while_a_wallet_is_copied_is_no_difference() {
+fn a_change_while_a_wallet_is_copied_is_no_discrepancy() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
     for n in 1..=5 {
         book.utxo(n, 500);
@@ -322,7 +322,7 @@ fn a_change_while_a_wallet_is_copied_is_no_difference() {
 }
 
 #[tokio::test]
-async fn what_an_open_transfer_spends_and_gets_back_is_no_difference() {
+async fn what_an_open_transfer_spends_and_gets_back_is_no_discrepancy() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
     book.utxo(1, 500);
     book.signed(1, &outpoint(2));
@@ -351,7 +351,7 @@ fn a_reserved_utxo_must_still_be_on_the_chain() {
 }
 
 #[test]
-fn a_utxo_that_a_reorg_removed_is_no_difference() {
+fn a_utxo_that_a_reorg_removed_is_no_discrepancy() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
     book.utxo(1, 500);
     book.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
@@ -360,7 +360,7 @@ fn a_utxo_that_a_reorg_removed_is_no_difference() {
 }
 
 #[test]
-fn any_deviation_of_a_balance_is_a_difference() {
+fn any_deviation_of_a_balance_is_a_discrepancy() {
     let mut book = WalletLog::on(Network::ETHEREUM_DEV);
     book.received(8, ETH, 900);
     let balance = |chain: u128| OnChainBalance { asset: ETH, outpoint: None, ..utxo(0, chain, 1) };
@@ -371,7 +371,7 @@ fn any_deviation_of_a_balance_is_a_difference() {
     let recorded = book.recorded();
     book.received(8, ETH, 100);
     let gap = book.compare(&recorded, &[balance(900)]).gap();
-    assert_eq!(gap, Gap::None, "what is credited meanwhile is no difference");
+    assert_eq!(gap, Gap::None, "what is credited meanwhile is no discrepancy");
 }
 
 #[test]
@@ -391,7 +391,7 @@ fn a_surplus_names_its_address_unless_there_are_several() {
     let own: Address = "rltc1qours".parse().unwrap();
     let where_is = |own_chain, client_chain| {
         let holdings = [at(&own, own_chain), at(&client, client_chain)];
-        let DifferenceKind::Balance { address, .. } = book.compare(&book.recorded(), &holdings)
+        let DiscrepancyKind::Balance { address, .. } = book.compare(&book.recorded(), &holdings)
         else {
             panic!()
         };
@@ -455,7 +455,7 @@ fn each_asset_of_a_wallet_is_compared_by_itself() {
 
 /// Anybody can make them, as often as they like.
 #[test]
-fn too_many_items_of_strangers_are_a_difference_like_others() {
+fn too_many_items_of_strangers_are_a_discrepancy_like_others() {
     let mut book = WalletLog::on(Network::ETHEREUM_DEV);
     book.received(8, ETH, 900);
     let sword: Asset = "ethereum-dev/swords#7".parse().unwrap();
@@ -465,7 +465,7 @@ fn too_many_items_of_strangers_are_a_difference_like_others() {
         OnChainBalance { address: "rltc1qclient".parse().unwrap(), ..held(sword, u128::MAX) };
     let holdings = [held(ETH, 900), held(sword, u128::MAX), client];
     let compared = book.compare_all(&book.recorded(), &holdings);
-    let gaps: Vec<_> = compared.iter().map(DifferenceKind::gap).collect();
+    let gaps: Vec<_> = compared.iter().map(DiscrepancyKind::gap).collect();
     assert_eq!(gaps, [Gap::None, Gap::More(Amount::new(u128::MAX))]);
 }
 

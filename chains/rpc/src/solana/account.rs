@@ -204,7 +204,7 @@ impl SolanaNode {
     }
 
     /// Leaves out deposits of tokens that have an extension which we don't support. Reconciliation shows
-    /// them as a difference. A fee is no reason, because the client gets what has arrived.
+    /// them as a discrepancy. A fee is no reason, because the client gets what has arrived.
     pub(super) async fn drop_unsupported(
         &self,
         payments: &mut PaymentCollector<'_>,

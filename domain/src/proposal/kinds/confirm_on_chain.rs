@@ -1,7 +1,7 @@
 //! Lets compliance officers stand in for observers that don't answer. They look at the chain themselves.
 
 use super::{
-    credit_difference::surplus_facts, prelude::*, transfer::payment_under_way,
+    credit_discrepancy::surplus_facts, prelude::*, transfer::payment_under_way,
     withhold::deposit_facts,
 };
 use crate::{
@@ -47,7 +47,7 @@ impl ProposalAction for ConfirmOnChain {
             AttestedFact::Deposit(id) => {
                 deposit_facts(state, names, id).and(block_and_source_addresses(state, id))
             }
-            AttestedFact::Difference(id) => surplus_facts(state, names, id).unwrap_or_default(),
+            AttestedFact::Discrepancy(id) => surplus_facts(state, names, id).unwrap_or_default(),
             AttestedFact::Paid(id) => confirmed_payment(state, id),
             AttestedFact::Unpaid { transfer, .. } => {
                 payment_under_way(state, names, transfer).and(transactions(state, transfer))

@@ -7,7 +7,7 @@ mod admit_counterparty;
 mod book_transfer;
 mod change_key;
 mod confirm_on_chain;
-mod credit_difference;
+mod credit_discrepancy;
 mod key_ceremony;
 mod policy_change;
 mod prove_reserves;
@@ -29,7 +29,7 @@ pub use accept_list::AcceptList;
 pub use book_transfer::BookTransfer;
 pub(crate) use book_transfer::{BookedSums, book_transfer_quorums};
 pub use confirm_on_chain::ConfirmOnChain;
-pub use credit_difference::CreditDifference;
+pub use credit_discrepancy::CreditDiscrepancy;
 pub use key_ceremony::KeyCeremony;
 pub use prove_reserves::ProveReserves;
 pub use raise_max_fee::RaiseMaxFee;
@@ -135,7 +135,7 @@ proposal_kinds! {
     "signers" = Signers(SignerChange), [Administrator, KeyCustodian, Initiator, Officer] => users;
     "release-signer" = ReleaseSigner(ReleaseSigner), [Officer, Initiator] => release;
     // A client can withdraw what was credited, so a credit needs as many approvals as the largest payment.
-    "credit-difference" = CreditDifference(CreditDifference), [Officer, Initiator] => policy;
+    "credit-discrepancy" = CreditDiscrepancy(CreditDiscrepancy), [Officer, Initiator] => policy;
     "prove-reserves" = ProveReserves(ProveReserves), [Initiator, Compliance, Officer] => policy;
     "screening" = Screening(ProposedScreening), [Compliance] => compliance;
     "confirm-on-chain" = ConfirmOnChain(ConfirmOnChain), [Compliance] => compliance;

@@ -1,5 +1,5 @@
 //! Compares what wallets have on their chain with the log, by the same code as the server's reconciliation. This happens
-//! every hour, and while a proof of reserves or a difference waits for it. It shows money that moved without an entry.
+//! every hour, and while a proof of reserves or a discrepancy waits for it. It shows money that moved without an entry.
 
 use super::{Observer, ObserverMemory, chain::Chain, with_alert};
 use std::{
@@ -12,15 +12,15 @@ use strongroom_domain::{
     attestation::AttestedFact,
     deposit::DepositSeen,
     fact_content, missing_observers,
-    reconciliation::{DifferenceKind, Gap, ReconciledRecord},
+    reconciliation::{DiscrepancyKind, Gap, ReconciledRecord},
     reserves::Reserve,
     transfer::{Confirmed, Transfer},
 };
 use strongroom_rpc::{ScanResult, TransactionStatus, WalletScan};
 use strongroom_worker::{Log as _, Next, StepError, Wait, after};
 
-/// The most blocks after a difference that are read before the observer agrees about it.
-const MAX_BLOCKS_SINCE_DIFFERENCE: u64 = 10_000;
+/// The most blocks after a discrepancy that are read before the observer agrees about it.
+const MAX_BLOCKS_SINCE_DISCREPANCY: u64 = 10_000;
 /// So many comparisons in a row must find a gap before its alert opens.
 const LOOKS_BEFORE_ALERT: u32 = 3;
 /// While an alert is open, comparisons are this many times further apart than before it.
@@ -52,14 +52,14 @@ enum GapStatus {
     /// So many comparisons in a row have found it. It may be a payment that the log will have in a moment.
     New(u32),
     Alarming,
-    /// It had its alert, and the log has it as a difference.
+    /// It had its alert, and the log has it as a discrepancy.
     Recorded,
 }
 
 /// What the log says about a balance, and observers must see.
 enum BalanceClaim {
     Reserve(WalletId, Reserve),
-    Surplus(DifferenceKind),
+    Surplus(DiscrepancyKind),
 }
 
 impl Observer {
@@ -94,8 +94,8 @@ impl Observer {
                         holds_reserve(chain, *wallet, reserve, &result).await?
                             && self.are_payments_on_chain(chain, *wallet).await?
                     }
-                    BalanceClaim::Surplus(difference) => {
-                        self.has_surplus(chain, difference, &result).await?
+                    BalanceClaim::Surplus(discrepancy) => {
+                        self.has_surplus(chain, discrepancy, &result).await?
                     }
                 };
                 if is_true {
@@ -147,11 +147,11 @@ impl Observer {
                 claims.push((fact, content, BalanceClaim::Reserve(*wallet, reserve.clone())));
             }
         }
-        for (id, difference) in state.reconciliation.open() {
-            let DifferenceKind::Balance { wallet, .. } = difference.kind else { continue };
-            let fact = AttestedFact::Difference(id);
+        for (id, discrepancy) in state.reconciliation.open() {
+            let DiscrepancyKind::Balance { wallet, .. } = discrepancy.kind else { continue };
+            let fact = AttestedFact::Discrepancy(id);
             let Some(content) = awaited_content(fact, wallet) else { continue };
-            claims.push((fact, content, BalanceClaim::Surplus(difference.kind.clone())));
+            claims.push((fact, content, BalanceClaim::Surplus(discrepancy.kind.clone())));
         }
         claims
     }
@@ -196,30 +196,30 @@ impl Observer {
         Ok(true)
     }
 
-    /// Whether the address of a difference has at least its surplus, and no deposit explains that. Otherwise a server could
-    /// hold a deposit back, have a quorum credit it as a difference, and then credit it again.
+    /// Whether the address of a discrepancy has at least its surplus, and no deposit explains that. Otherwise a server could
+    /// hold a deposit back, have a quorum credit it as a discrepancy, and then credit it again.
     async fn has_surplus(
         &self,
         chain: &Chain,
-        difference: &DifferenceKind,
+        discrepancy: &DiscrepancyKind,
         result: &ScanResult,
     ) -> Result<bool, StepError> {
-        let DifferenceKind::Balance { asset, address: Some(address), block, .. } = difference
+        let DiscrepancyKind::Balance { asset, address: Some(address), block, .. } = discrepancy
         else {
             return Ok(false);
         };
-        let is_confirmed_by = |balance: &DifferenceKind| {
-            matches!(balance, DifferenceKind::Balance { address: Some(own), .. } if own == address)
-                && balance.about() == difference.about()
-                && matches!((balance.gap(), difference.gap()), (Gap::More(seen), Gap::More(claimed)) if seen >= claimed)
+        let is_confirmed_by = |balance: &DiscrepancyKind| {
+            matches!(balance, DiscrepancyKind::Balance { address: Some(own), .. } if own == address)
+                && balance.about() == discrepancy.about()
+                && matches!((balance.gap(), discrepancy.gap()), (Gap::More(seen), Gap::More(claimed)) if seen >= claimed)
         };
         let later_blocks = result.block.height.checked_sub(block.height);
         if !result.balances.iter().any(is_confirmed_by)
-            || later_blocks.is_none_or(|blocks| blocks > MAX_BLOCKS_SINCE_DIFFERENCE)
+            || later_blocks.is_none_or(|blocks| blocks > MAX_BLOCKS_SINCE_DISCREPANCY)
         {
             return Ok(false);
         }
-        // The rules refuse a new deposit up to the difference's block. One in a later block could be the surplus.
+        // The rules refuse a new deposit up to the discrepancy's block. One in a later block could be the surplus.
         let explains = |seen: &DepositSeen| seen.address == *address && seen.asset == *asset;
         for height in block.height.saturating_add(1)..=result.block.height {
             if chain.deposits(&self.custody, height).await?.values().any(explains) {
@@ -231,7 +231,7 @@ impl Observer {
 }
 
 impl SeenGap {
-    /// Adds a comparison to what is known of a gap. `is_recorded` says that the log has the gap as a difference. A compromised
+    /// Adds a comparison to what is known of a gap. `is_recorded` says that the log has the gap as a discrepancy. A compromised
     /// server can record and explain one itself, so each gap has its alert once.
     fn updated(before: Option<Self>, gap: Gap, is_recorded: bool) -> Self {
         let new = Self { gap, status: GapStatus::New(1) };
@@ -268,7 +268,7 @@ fn has_doubled(before: Gap, now: Gap) -> bool {
 
 impl BalancesMemory {
     fn note_gaps(&mut self, state: &State, result: &ScanResult) {
-        let seen_gap = |balance: &DifferenceKind| {
+        let seen_gap = |balance: &DiscrepancyKind| {
             let about = balance.about();
             let before = self.gaps.get(&about).copied();
             let seen = match (balance.gap(), result.unbooked.get(&about)) {
@@ -320,7 +320,7 @@ async fn holds_reserve(
             .balances
             .iter()
             .find(|balance| balance.about() == ReconciledRecord::Balance(wallet, asset));
-        match balance.map(DifferenceKind::gap) {
+        match balance.map(DiscrepancyKind::gap) {
             Some(Gap::Less(missing)) => missing,
             Some(Gap::None | Gap::More(_)) | None => Amount::ZERO,
         }

@@ -82,7 +82,7 @@ impl Observer {
                 let command = Command::SeeDeposit { deposit: **id, seen: (*seen).clone() };
                 let is_held_back = seen.origin == DepositOrigin::Payment
                     && matches!(state.deposits.get(*id), Some(Deposit::Confirming(_)));
-                // The rules also refuse a deposit that an open difference may include, and the server can invent one.
+                // The rules also refuse a deposit that an open discrepancy may include, and the server can invent one.
                 let transaction =
                     DepositId::derive(chain.network, DepositSeen::transaction(&seen.place));
                 let is_disputed = !state.has_deposit_in_block(**id)
@@ -155,7 +155,7 @@ impl Observer {
         let deposit = state.deposits.get(&id)?;
         match deposit {
             Deposit::PendingScreening { seen, .. } | Deposit::Credited(seen)
-                if seen.origin != DepositOrigin::Difference =>
+                if seen.origin != DepositOrigin::Discrepancy =>
             {
                 Some(ConfirmedDeposit {
                     seen: seen.as_ref().clone(),

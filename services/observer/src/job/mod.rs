@@ -7,7 +7,7 @@
 //! | a chain, and single blocks | each final block, for deposits that the log lacks | `deposits.rs` |
 //! | a deposit | the log's deposit with its block | `deposits.rs` |
 //! | a transfer | a confirmed payment with its block, or whether any attempt can still pay | `transfers.rs` |
-//! | balances | wallets with their chain, also for differences and proofs of reserves | `balances.rs` |
+//! | balances | wallets with their chain, also for discrepancies and proofs of reserves | `balances.rs` |
 //!
 //! It stores nothing but its copy of the log. After a start it begins at the present block, and looks up what waits.
 

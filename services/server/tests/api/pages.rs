@@ -5,10 +5,10 @@ use std::{path::Path, time::Instant};
 use serde_json::{Value, json};
 use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::{
-    Amount, Command, DifferenceId, Network,
+    Amount, Command, DiscrepancyId, Network,
     deposit::BlockRef,
     governance::Role,
-    reconciliation::{DifferenceFound, DifferenceKind},
+    reconciliation::{DiscrepancyFound, DiscrepancyKind},
 };
 use strongroom_projections::TRANSFERS;
 
@@ -339,7 +339,7 @@ async fn pages_claim_no_coverage_that_the_chain_has_not_confirmed() {
     };
     all_pages_say("not verified on chain").await;
 
-    let kind = DifferenceKind::Balance {
+    let kind = DiscrepancyKind::Balance {
         wallet: home.wallet,
         asset: Network::LITECOIN_REGTEST.native_asset(),
         ledger: Amount::new(100_000_000),
@@ -347,8 +347,8 @@ async fn pages_claim_no_coverage_that_the_chain_has_not_confirmed() {
         address: None,
         block: BlockRef { height: 110, hash: "ef".repeat(32).into() },
     };
-    let difference = DifferenceId(uuid::Uuid::now_v7());
-    let command = Command::FindDifference(DifferenceFound { difference, kind, owner: user("eve") });
+    let discrepancy = DiscrepancyId(uuid::Uuid::now_v7());
+    let command = Command::FindDiscrepancy(DiscrepancyFound { discrepancy, kind, owner: user("eve") });
     home.with_bus(async move |bus| {
         bus.run(command).await;
     });

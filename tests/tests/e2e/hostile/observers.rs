@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use strongroom_chains::ethereum;
 use strongroom_domain::{
-    Amount, Bytes, Command, DepositId, DifferenceId, Digest, Intent, Network, ProposalId, Spends,
+    Amount, Bytes, Command, DepositId, DiscrepancyId, Digest, Intent, Network, ProposalId, Spends,
     Stream, TransferId, UserId,
     attestation::{Attestation, AttestedFact, Observed, ObservedBy},
     deposit::{BlockRef, DepositSeen, WithheldOutcome},
@@ -17,8 +17,8 @@ use strongroom_domain::{
     },
     key::Protocol,
     policy::{Cleared, Destination, MaxFee, PolicyRule, Scope},
-    proposal::{CreditDifference, ProveReserves, Subject, Withhold},
-    reconciliation::{DifferenceFound, DifferenceKind, ReconciliationEvent},
+    proposal::{CreditDiscrepancy, ProveReserves, Subject, Withhold},
+    reconciliation::{DiscrepancyFound, DiscrepancyKind, ReconciliationEvent},
     reserves::Proven,
     screening::ScreeningCheck,
     statement,
@@ -253,9 +253,9 @@ fn invented_money() -> Vec<(&'static str, ChainLie)> {
             let expires_at = ledger.now.plus_seconds(3_600);
             write_unobserved(ledger, Command::Propose { proposal, subject, initiator, expires_at });
         }),
-        ("observer-difference-credited-unobserved", |ledger, ether| {
-            let difference = DifferenceId(Uuid::now_v7());
-            let kind = DifferenceKind::Balance {
+        ("observer-discrepancy-credited-unobserved", |ledger, ether| {
+            let discrepancy = DiscrepancyId(Uuid::now_v7());
+            let kind = DiscrepancyKind::Balance {
                 wallet: ether.id,
                 asset: ether.network.native_asset(),
                 ledger: Amount::new(ETHER),
@@ -263,8 +263,8 @@ fn invented_money() -> Vec<(&'static str, ChainLie)> {
                 address: Some(ether.deposit.clone()),
                 block: later_block(),
             };
-            ledger.run(Command::FindDifference(DifferenceFound { difference, kind, owner: OLA }));
-            let subject = CreditDifference { difference, amount: Amount::new(ETHER) }.into();
+            ledger.run(Command::FindDiscrepancy(DiscrepancyFound { discrepancy, kind, owner: OLA }));
+            let subject = CreditDiscrepancy { discrepancy, amount: Amount::new(ETHER) }.into();
             let (_, command) = propose(ledger, subject);
             write_unobserved(ledger, command);
         }),

@@ -13,14 +13,14 @@ use strongroom_domain::proposal::{
     Opened, ProposalEvent, ProposedTransfer, ProveReserves, Subject,
 };
 use strongroom_domain::protocol::LogEntry;
-use strongroom_domain::reconciliation::{DifferenceFound, DifferenceKind};
+use strongroom_domain::reconciliation::{DiscrepancyFound, DiscrepancyKind};
 use strongroom_domain::reserves::Proven;
 use strongroom_domain::transfer::{
     Abstention, AttemptAuthorized, AttemptSigned, Failed, TransferEvent,
 };
 use strongroom_domain::wallet::{AddressDerived, Utxo, UtxosReserved, WalletEvent};
 use strongroom_domain::{
-    AccountId, Address, AddressPath, Amount, Branch, Bytes, Command, DifferenceId, Event, Intent,
+    AccountId, Address, AddressPath, Amount, Branch, Bytes, Command, DiscrepancyId, Event, Intent,
     KeyId, Network, ProposalId, SignerId, Spends, Stream, Timestamp, WalletId,
     governance::GovernanceEvent, governance::PolicyChanged,
 };
@@ -304,9 +304,9 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
             f.force_event(command, Stream::Labels, LabelEvent::from(changed));
             written(f, before)
         }),
-        ("power-difference-dated-1970", |f, c| {
+        ("power-discrepancy-dated-1970", |f, c| {
             let before = f.head();
-            let kind = DifferenceKind::Balance {
+            let kind = DiscrepancyKind::Balance {
                 wallet: c.id,
                 asset: c.network.native_asset(),
                 ledger: Amount::new(1),
@@ -314,10 +314,10 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
                 address: None,
                 block: BlockRef { height: 9, hash: "0".repeat(64).into() },
             };
-            let difference = DifferenceId(Uuid::now_v7());
-            let difference_found = DifferenceFound { difference, kind, owner: OLA };
+            let discrepancy = DiscrepancyId(Uuid::now_v7());
+            let discrepancy_found = DiscrepancyFound { discrepancy, kind, owner: OLA };
             f.now = Timestamp::EPOCH;
-            f.run(Command::FindDifference(difference_found));
+            f.run(Command::FindDiscrepancy(discrepancy_found));
             written(f, before)
         }),
     ]

@@ -1,4 +1,4 @@
-//! The observer's alerts, differences, and the number of its requests, on Ethereum. The server and the observer each
+//! The observer's alerts, discrepancies, and the number of its requests, on Ethereum. The server and the observer each
 //! reach anvil through a proxy of their own. That of the server can hide payments.
 
 use std::collections::BTreeMap;
@@ -254,15 +254,15 @@ impl ObservedWallet {
         self.strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
         self.strongroom.reconcile();
         let officer = self.strongroom.desk.security_officer();
-        let page = officer.wait("/differences", TIMEOUT, |page| page["items"][0].is_object());
-        let difference = text(&page["items"][0], "difference");
+        let page = officer.wait("/discrepancies", TIMEOUT, |page| page["items"][0].is_object());
+        let discrepancy = text(&page["items"][0], "discrepancy");
 
         // A quorum can't credit it on the server's word.
-        let credit = json!({ "difference": difference, "amount": surplus.to_string() });
-        let proposal = json!({ "subject": { "credit-difference": credit } });
+        let credit = json!({ "discrepancy": discrepancy, "amount": surplus.to_string() });
+        let proposal = json!({ "subject": { "credit-discrepancy": credit } });
         assert_eq!(officer.post("/proposals", &proposal).refused(), "observers-missing");
         self.strongroom.observer().start();
-        await_signature(&self.strongroom, AttestedFact::Difference(difference.parse().unwrap()));
+        await_signature(&self.strongroom, AttestedFact::Discrepancy(discrepancy.parse().unwrap()));
         let answer = officer.post("/proposals", &proposal).ok();
         self.strongroom.desk.approve(&text(&answer, "proposal"));
         self.await_available(balance + surplus);

@@ -172,7 +172,7 @@ pub(super) fn settings(
                 writeln!(text, "user = {}\npassword_file = \"{network}.password\"", quoted(user));
         }
     }
-    // The governance configuration makes every approver an officer, who can resolve differences.
+    // The governance configuration makes every approver an officer, who can resolve discrepancies.
     let first_approver = enrollment_files.iter().find_map(|(_, enrollment_file)| match enrollment_file {
         EnrollmentFile::Approver { approver } => Some(approver),
         EnrollmentFile::Signer { .. } => None,
@@ -181,7 +181,7 @@ pub(super) fn settings(
         let _ = writeln!(
             text,
             "\n[reconciliation]    # compares the wallets with their chains every hour\n\
-             owner = \"{id}\"    # who must explain differences"
+             owner = \"{id}\"    # who must explain discrepancies"
         );
     }
     if Path::new(CONTROLS).exists() {

@@ -51,7 +51,7 @@ pub(super) const GROUPS: &[Group] = &[
         "power-failure-that-no-participant-has-sworn-to" => Stops(TransferAbstentions), "a failure that no participant has sworn to";
         "power-failure-sworn-to-by-nobody-real" => Stops(TransferAbstentions), "a failure sworn to by nobody real";
         "power-label-of-invented-proposal" => Stops(LabelState), "another label of a wallet, by a proposal that there is not";
-        "power-difference-dated-1970" => Refused(SignerLogFork), "a difference between log and chain, dated 1970";
+        "power-discrepancy-dated-1970" => Refused(SignerLogFork), "a discrepancy between log and chain, dated 1970";
     },
     group! { "question", "A question about something else than was asked":
         "question-another-amount" => Stops(LogUnlawful), "another amount";
@@ -150,7 +150,7 @@ pub(super) const GROUPS: &[Group] = &[
         "observer-signature-from-before-reorg" => Stops(AttestationInvalid), "an observer's signature about the block that a deposit was in before";
         "observer-signature-after-its-removal" => Stops(RoleMissing), "a new signature of an observer that users have removed";
         "observer-deposit-withheld-unobserved" => Stops(ObserversMissing), "a proposal to return an invented deposit to its sender";
-        "observer-difference-credited-unobserved" => Stops(ObserversMissing), "a proposal to credit an invented surplus";
+        "observer-discrepancy-credited-unobserved" => Stops(ObserversMissing), "a proposal to credit an invented surplus";
         "observer-reserves-proven-unobserved" => Stops(ObserversMissing), "a wallet that counts in a proof of reserves, although no observer has seen what it holds";
         "observer-cancellation-unobserved" => Stops(ObserversMissing), "a cancellation that it calls confirmed, while it hides the signed payment";
         "observer-failure-unobserved" => Stops(ObserversMissing), "a signed payment that it calls failed";

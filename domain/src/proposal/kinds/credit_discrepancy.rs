@@ -2,30 +2,30 @@
 
 use super::prelude::*;
 use crate::{
-    Amount, DifferenceId,
+    Amount, DiscrepancyId,
     attestation::AttestedFact,
     decision::{credited_account, deposits, observers},
     deposit::{DepositOrigin, DepositSeen},
-    reconciliation::{self, DifferenceCredited, DifferenceKind, Gap},
+    reconciliation::{self, DiscrepancyCredited, DiscrepancyKind, Gap},
 };
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct CreditDifference {
-    pub difference: DifferenceId,
-    /// The difference or a part of it, in base units.
+pub struct CreditDiscrepancy {
+    pub discrepancy: DiscrepancyId,
+    /// The discrepancy or a part of it, in base units.
     pub amount: Amount,
 }
 
-impl ProposalAction for CreditDifference {
+impl ProposalAction for CreditDiscrepancy {
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
-        let Self { difference, amount } = *self;
+        let Self { discrepancy, amount } = *self;
         let unknown_owner = || {
             let reason = "it can't be credited, because no single address says whose it is";
-            Refusal::new(ErrorCode::DifferenceState, reason)
+            Refusal::new(ErrorCode::DiscrepancyState, reason)
         };
-        let surplus = state.reconciliation.surplus(difference, amount)?;
-        let DifferenceKind::Balance { wallet, asset, block, address: Some(address), .. } = surplus
+        let surplus = state.reconciliation.surplus(discrepancy, amount)?;
+        let DiscrepancyKind::Balance { wallet, asset, block, address: Some(address), .. } = surplus
         else {
             return Err(unknown_owner());
         };
@@ -38,42 +38,42 @@ impl ProposalAction for CreditDifference {
             let reason = format!("open the client's account in {asset} first");
             return ErrorCode::AccountState.refuse(reason);
         }
-        observers::check(state, AttestedFact::Difference(difference))?;
+        observers::check(state, AttestedFact::Discrepancy(discrepancy))?;
         let seen = DepositSeen {
             wallet,
             address: address.clone(),
             account,
             asset,
             amount,
-            origin: DepositOrigin::Difference,
-            place: format!("difference {difference}"),
+            origin: DepositOrigin::Discrepancy,
+            place: format!("difference {discrepancy}"),
             block: block.clone(),
             source_addresses: None,
         };
-        let credited = DifferenceCredited { difference, proposal: approved.id, amount };
+        let credited = DiscrepancyCredited { discrepancy, proposal: approved.id, amount };
         let credit = reconciliation::Command::Credit(credited);
         let closed = decide_on(Stream::Reconciliation, &state.reconciliation, credit)?;
         Ok(closed.and(deposits::credit_at_once(state, &seen)?))
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {
-        difference_facts(state, names, self.difference, self.amount)
+        discrepancy_facts(state, names, self.discrepancy, self.amount)
             .unwrap_or_else(|| Message::default().field("CREDIT", "nothing: it is closed"))
-            .field("Difference:", self.difference)
+            .field("Discrepancy:", self.discrepancy)
     }
 }
 
-/// Describes a difference that is credited, with the address, the block and both records, so that approvers can
+/// Describes a discrepancy that is credited, with the address, the block and both records, so that approvers can
 /// check them on the chain.
-/// `None` if no such difference is open.
-fn difference_facts(
+/// `None` if no such discrepancy is open.
+fn discrepancy_facts(
     state: &State,
     names: Names<'_>,
-    id: DifferenceId,
+    id: DiscrepancyId,
     amount: Amount,
 ) -> Option<Message> {
-    let difference = state.reconciliation.get(id)?;
-    let DifferenceKind::Balance { wallet, asset, ledger, chain, address, block } = &difference.kind
+    let discrepancy = state.reconciliation.get(id)?;
+    let DiscrepancyKind::Balance { wallet, asset, ledger, chain, address, block } = &discrepancy.kind
     else {
         return None;
     };
@@ -96,16 +96,16 @@ fn difference_facts(
             phrase!("{} after block {}", quantity(state, *chain, asset), block.height),
         )
         .field("Log has:", quantity(state, *ledger, asset))
-        .field("Found at:", difference.at);
+        .field("Found at:", discrepancy.at);
     Some(message)
 }
 
-/// Describes the whole surplus of a difference, as a quorum could credit it.
-pub(super) fn surplus_facts(state: &State, names: Names<'_>, id: DifferenceId) -> Option<Message> {
+/// Describes the whole surplus of a discrepancy, as a quorum could credit it.
+pub(super) fn surplus_facts(state: &State, names: Names<'_>, id: DiscrepancyId) -> Option<Message> {
     let Gap::More(surplus) = state.reconciliation.get(id)?.kind.gap() else { return None };
     Some(
         Message::default()
             .line("Then a quorum can")
-            .and(difference_facts(state, names, id, surplus)?),
+            .and(discrepancy_facts(state, names, id, surplus)?),
     )
 }

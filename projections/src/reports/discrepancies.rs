@@ -1,18 +1,18 @@
-//! Differences that reconciliation found.
+//! Discrepancies that reconciliation found.
 
 use crate::{Column, Projection};
 use serde_json::json;
 use strongroom_domain::{Event, reconciliation::ReconciliationEvent};
 
-pub static DIFFERENCES: Projection = Projection {
-    name: "differences",
-    row: "difference",
-    description: "Differences. The server regularly compares its log with the blockchains and with \
-                  its own reports. A user must explain each difference.",
-    key: &["difference"],
+pub static DISCREPANCIES: Projection = Projection {
+    name: "discrepancies",
+    row: "discrepancy",
+    description: "Discrepancies. The server regularly compares its log with the blockchains and with \
+                  its own reports. A user must explain each discrepancy.",
+    key: &["discrepancy"],
     owner: None,
     columns: &[
-        Column::id("difference", "The difference's id."),
+        Column::id("discrepancy", "The discrepancy's id."),
         Column::time("found_at", "When the server compared the two records."),
         Column::text(
             "about",
@@ -24,33 +24,33 @@ pub static DIFFERENCES: Projection = Projection {
             r#"{"balance":{"wallet":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f","asset":"litecoin-regtest/ltc","ledger":"5","chain":"4"}}"#,
             "What each of the two records says.",
         ),
-        Column::id("owner", "The user who must explain the difference."),
-        Column::time("resolved_at", "When the difference was explained or credited.").optional(),
-        Column::id("resolved_by", "The user who explained the difference.").optional(),
+        Column::id("owner", "The user who must explain the discrepancy."),
+        Column::time("resolved_at", "When the discrepancy was explained or credited.").optional(),
+        Column::id("resolved_by", "The user who explained the discrepancy.").optional(),
         Column::text("reason", "The node was behind by a block.", "The explanation.").optional(),
         Column::id(
             "proposal",
-            "The proposal by which a quorum credited a client with the difference.",
+            "The proposal by which a quorum credited a client with the discrepancy.",
         )
         .optional(),
     ],
     fold: |rows, happened| {
         let Event::Reconciliation(event) = happened.event else { return Ok(()) };
         match event {
-            ReconciliationEvent::DifferenceFound(difference) => rows.insert(json!({
-                "difference": difference.difference, "found_at": happened.time,
-                "about": difference.kind.about().to_string(), "kind": difference.kind,
-                "owner": difference.owner,
+            ReconciliationEvent::DiscrepancyFound(discrepancy) => rows.insert(json!({
+                "discrepancy": discrepancy.discrepancy, "found_at": happened.time,
+                "about": discrepancy.kind.about().to_string(), "kind": discrepancy.kind,
+                "owner": discrepancy.owner,
             })),
-            ReconciliationEvent::DifferenceResolved(resolved) => rows.update(
-                &[&resolved.difference],
+            ReconciliationEvent::DiscrepancyResolved(resolved) => rows.update(
+                &[&resolved.discrepancy],
                 json!({
                     "resolved_at": happened.time, "resolved_by": resolved.user,
                     "reason": resolved.reason,
                 }),
             ),
-            ReconciliationEvent::DifferenceCredited(credited) => rows.update(
-                &[&credited.difference],
+            ReconciliationEvent::DiscrepancyCredited(credited) => rows.update(
+                &[&credited.discrepancy],
                 json!({ "resolved_at": happened.time, "proposal": credited.proposal }),
             ),
             ReconciliationEvent::Observed(_) => Ok(()),

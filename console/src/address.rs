@@ -59,7 +59,7 @@ static SECTION_OPERATIONS: [(&str, &[&str]); 2] = [
             "propose-set-client-status",
             "propose-admit-counterparty",
             "propose-accept-list",
-            "propose-withhold",
+            "propose-hold-deposit",
             "stop-transfer",
             "read-reconciliation",
         ],

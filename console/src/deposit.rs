@@ -41,7 +41,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<
             "Held by compliance",
             "The client doesn’t have the money yet.",
         ));
-        steps.push(Step::new(Tone::Waits, "Credited, sent back or surrendered", ""));
+        steps.push(Step::new(Tone::Waits, "Credited, sent back or seized", ""));
     } else if ["confirming", "pending-screening"].contains(&row.text("state")) {
         if !waiting.is_empty() {
             steps.push(Step::new(Tone::Going, waiting.as_str(), ""));
@@ -57,7 +57,7 @@ fn progress(state: &str) -> &'static str {
         "confirming" => "isn’t confirmed yet",
         "pending-screening" => "is being checked",
         "returned" => "goes back to the sender",
-        "surrendered" => "goes to an authority",
+        "seized" => "goes to an authority",
         "reverted" => "was dropped by the blockchain",
         _ => "is in an unknown state",
     }
@@ -83,7 +83,7 @@ async fn past_steps(context: &PageContext, id: DepositId, row: &Row) -> Result<V
         let (tone, title) = match entry.text("kind") {
             "deposit.queued-for-screening" => (Tone::Paid, "Confirmed"),
             "deposit.credited" => (Tone::Paid, "Credited to the client"),
-            "deposit.withheld" => (Tone::Ended, "Withheld by compliance officers"),
+            "deposit.held" => (Tone::Ended, "Held by compliance officers"),
             "deposit.reverted" => (Tone::Held, "Dropped by a reorg"),
             "deposit.seen-again" => (Tone::Paid, "Seen again"),
             _ => continue,

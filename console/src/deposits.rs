@@ -29,7 +29,7 @@ const FILTERS: &[ListFilter] = &[
             ("pending-screening", "Pending screening or held"),
             ("credited", "Credited"),
             ("returned", "Returned"),
-            ("surrendered", "Surrendered"),
+            ("seized", "Seized"),
             ("reverted", "Reverted"),
         ],
     ),

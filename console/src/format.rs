@@ -340,7 +340,7 @@ pub fn state(name: &str) -> Markup {
         "refuse" | "refused" | "rejected" | "stopped" | "vetoed" | "in-force" | "quarantined"
         | "compromised" => Tone::Stopped,
         "canceled" | "expired" | "abandoned" | "aborted" | "retired" | "returned"
-        | "surrendered" => Tone::Ended,
+        | "seized" => Tone::Ended,
         _ => Tone::Waits,
     };
     state_as(tone, &words(name))

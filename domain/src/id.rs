@@ -138,7 +138,7 @@ impl AccountId {
 
     /// The account of a deposit that its client doesn't get.
     #[must_use]
-    pub fn withheld(deposit: DepositId) -> Self {
+    pub fn held(deposit: DepositId) -> Self {
         Self(derived("strongroom/withheld/v1", &[&deposit.to_string()]))
     }
 }

@@ -484,7 +484,7 @@ impl State {
         }
         let confirmations = match event {
             DepositEvent::Credited(credited) => Some(credited.confirmations),
-            DepositEvent::Withheld(withheld) => Some(withheld.confirmations),
+            DepositEvent::Held(held) => Some(held.confirmations),
             DepositEvent::DepositSeen(_)
             | DepositEvent::QueuedForScreening(_)
             | DepositEvent::Reverted(_)

@@ -99,7 +99,7 @@ impl Desk {
     /// error.
     fn second_decisions(&self) -> Result<(), String> {
         let colleague = &self.institution.approvers[0];
-        for kind in ["screening", "withhold"] {
+        for kind in ["screening", "hold-deposit"] {
             let proposals = self.initiator().try_get(&format!("/approvals?kind={kind}"));
             let proposals = proposals.map_err(|error| error.to_string())?;
             for proposal in proposals.body["items"].as_array().into_iter().flatten() {

@@ -77,7 +77,7 @@ fn for_compliance_officers() -> Vec<Operation> {
         post("relay-vote", "/api/v1/approvals/{proposal}/relay", Application::relay_vote)
             .says(
                 "Records a vote that a compliance officer has signed at the compliance server.",
-                "Only the compliance server can send it, and only about clearing or withholding a \
+                "Only the compliance server can send it, and only about clearing or holding a \
                  payment. It can't sign for an officer.",
             )
             .roles(&[Role::Compliance]),
@@ -228,12 +228,12 @@ fn check_relayed(
     let votes = state.proposals.get(&proposal).and_then(Proposal::votes);
     // The rules refuse a vote on a closed proposal, unless it is a repetition.
     let is_about_other = votes.is_some_and(|votes| {
-        !matches!(votes.opened.subject, Subject::Screening(_) | Subject::Withhold(_))
+        !matches!(votes.opened.subject, Subject::Screening(_) | Subject::HoldDeposit(_))
     });
     let is_unknown = !state.proposals.contains_key(&proposal);
     if !governance.service_accounts.contains_key(&sender) || is_about_other || is_unknown {
         let reason = "only the compliance server passes votes on, and only about clearing or \
-                      withholding a payment";
+                      holding a payment";
         return Err(Refusal::new(ErrorCode::RoleMissing, reason));
     }
     governance.may(officer, &[Role::Compliance])

@@ -110,9 +110,9 @@ impl Application {
         if let Subject::Users(UserChange::ChangeProtocolVersion { protocol_version }) = subject {
             self.0.parts.signers.check_protocol_version(protocol_version)?;
         }
-        if let Subject::Withhold(withhold) = &mut subject {
-            let address = parse_address(self.network_of(withhold.deposit)?, withhold.to.as_str());
-            withhold.to = address.map_err(|error| Failure::Address(format!("to: {error}")))?;
+        if let Subject::HoldDeposit(hold_deposit) = &mut subject {
+            let address = parse_address(self.network_of(hold_deposit.deposit)?, hold_deposit.to.as_str());
+            hold_deposit.to = address.map_err(|error| Failure::Address(format!("to: {error}")))?;
         }
         if let Subject::ConfirmOnChain(confirmation) = &mut subject
             && confirmation.content == Digest::ZERO
@@ -134,7 +134,7 @@ impl Application {
         let network = self.bus().read(|state| {
             let seen = state.deposits.get(&deposit).and_then(Deposit::seen);
             // For a finalized deposit, the account that holds its money says the asset instead.
-            let account = || state.accounts.get(&AccountId::withheld(deposit))?.active().ok();
+            let account = || state.accounts.get(&AccountId::held(deposit))?.active().ok();
             let asset =
                 seen.map(|seen| seen.asset).or_else(|| account().map(|account| account.asset))?;
             Some(asset.network())

@@ -41,7 +41,7 @@ pub struct Restrictions {
     pub holds: BTreeMap<TransferId, Amount>,
     /// The sum of the holds. Stored, because an account can have thousands.
     locked: Amount,
-    /// The only address that the money can go to, if it is withheld from the client.
+    /// The only address that the money can go to, if it is held from the client.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub only_to: Option<Address>,
 }

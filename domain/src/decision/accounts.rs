@@ -46,7 +46,7 @@ pub(super) fn open(state: &State, id: AccountId, client: ClientId, asset: Asset)
     state.decide_account(id, account::Command::Open { client, asset })
 }
 
-/// Checks that money which was withheld from a client goes where compliance officers said.
+/// Checks that money which was held from a client goes where compliance officers said.
 pub(super) fn check_restricted(state: &State, intent: &Intent) -> Result<(), Refusal> {
     for id in intent.payers() {
         let only_to = &state.active_account(id)?.only_to;

@@ -33,7 +33,7 @@ pub(super) fn check_request(state: &State, intent: &Intent) -> Result<(), Refusa
 fn check_caller(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let account = state.active_account(intent.account)?;
     if account.only_to.is_some() {
-        return ErrorCode::AccountRestricted.refuse("withheld money can't be used for a call");
+        return ErrorCode::AccountRestricted.refuse("held money can't be used for a call");
     }
     if let Some((_, Some(owner))) = state.active_wallet(intent.wallet)?.address_at(AddressPath::OWN)
         && state.active_account(owner)?.client == account.client

@@ -236,7 +236,7 @@ pub(super) fn check_unpaid(state: &State, transfer: &Transfer) -> Result<(), Ref
     AttestedFact::unpaid(transfer).map_or(Ok(()), |fact| check(state, fact))
 }
 
-/// Refuses to credit or withhold a deposit until observers agree about it.
+/// Refuses to credit or hold a deposit until observers agree about it.
 pub fn check_deposit_observed(state: &State, id: DepositId) -> Result<(), Refusal> {
     let seen = deposits::seen(state, id)?;
     // The wallet gets a UTXO together with its tokens, so these must be real too.

@@ -33,7 +33,7 @@ pub(super) fn request(
     state.governance.in_force()?.may(new_proposal.initiator, &[Role::Initiator])?;
     screening::check_listed(state, &intent.destination)?;
     let account = state.active_account(intent.account)?;
-    // Such an account has a withheld deposit, which goes back to its sender or to an authority. So it doesn't
+    // Such an account has a held deposit, which goes back to its sender or to an authority. So it doesn't
     // matter whether the client can be paid out.
     if account.only_to.is_none() {
         clients::check_request(state, account.client, now)?;

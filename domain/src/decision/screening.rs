@@ -204,8 +204,8 @@ fn transfer_status(
         return Ok(ScreeningStatus::Clear);
     };
     let intent = &request.intent;
-    let is_withheld = state.active_account(intent.account)?.only_to.is_some();
-    let check_client = || if is_withheld { Ok(()) } else { clients::check_active(state, client) };
+    let is_held = state.active_account(intent.account)?.only_to.is_some();
+    let check_client = || if is_held { Ok(()) } else { clients::check_active(state, client) };
     // Officers can name another address after the request.
     let result = check_listed(state, &intent.destination)
         .and_then(|()| accounts::check_restricted(state, intent))
@@ -269,8 +269,8 @@ fn deposit_status(
         }
     }
     // Its money may have been returned. A server could call it undone, and see it again for the client.
-    if state.accounts.contains_key(&AccountId::withheld(id)) {
-        let reason = "it was withheld before a reorg: propose to withhold it again";
+    if state.accounts.contains_key(&AccountId::held(id)) {
+        let reason = "it was held before a reorg: propose to hold it again";
         return Ok(ScreeningStatus::Refused(Refusal::new(ErrorCode::ScreeningRefused, reason)));
     }
     let about = ScreeningSubject::Deposit(id);

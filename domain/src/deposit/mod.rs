@@ -50,11 +50,11 @@ events! {
     }
 
     /// Compliance officers decided that the client doesn't get the deposit.
-    pub struct Withheld = "deposit.withheld" {
+    pub struct Held = "deposit.held" {
         /// Gets the deposit instead of the client's account. It can only pay the address that compliance
         /// officers chose.
         pub account: AccountId,
-        pub ending: WithheldOutcome,
+        pub ending: HeldOutcome,
         /// Blocks from the deposit's own to the tip, both counted.
         pub confirmations: u32,
         pub proposal: ProposalId,
@@ -151,11 +151,11 @@ impl DepositSeen {
 
 named_enum! {
     /// What becomes of a deposit that its client doesn't get. An ordinary transfer carries it out.
-    pub enum WithheldOutcome {
+    pub enum HeldOutcome {
         /// It goes back to whoever sent it.
         Returned = "returned",
         /// An authority gets it.
-        Surrendered = "surrendered",
+        Seized = "seized",
     }
 }
 
@@ -190,9 +190,9 @@ pub enum Command {
         is_cleared: bool,
     },
     /// Credits another account than the client's.
-    Withhold {
+    Hold {
         account: AccountId,
-        ending: WithheldOutcome,
+        ending: HeldOutcome,
         proposal: ProposalId,
     },
     /// A reorg removed the deposit's block.
@@ -278,10 +278,10 @@ impl Aggregate for Deposit {
             }
             (
                 Self::PendingScreening { confirmations, .. },
-                Command::Withhold { account, ending, proposal },
+                Command::Hold { account, ending, proposal },
             ) => {
                 let confirmations = *confirmations;
-                Ok(vec![Withheld { account, ending, confirmations, proposal }.into()])
+                Ok(vec![Held { account, ending, confirmations, proposal }.into()])
             }
             (
                 Self::Confirming(seen) | Self::PendingScreening { seen, .. } | Self::Credited(seen),
@@ -304,7 +304,7 @@ impl Aggregate for Deposit {
             (Self::Confirming(seen) | Self::PendingScreening { seen, .. }, E::Credited(_)) => {
                 Self::Credited(seen)
             }
-            (Self::PendingScreening { seen, .. }, E::Withheld(Withheld { account, .. })) => {
+            (Self::PendingScreening { seen, .. }, E::Held(Held { account, .. })) => {
                 Self::Credited(Box::new(DepositSeen { account: *account, ..*seen }))
             }
             (

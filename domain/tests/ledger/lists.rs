@@ -13,11 +13,11 @@ use crate::{
 };
 use strongroom_domain::{
     Command, DepositId, Digest, ErrorCode, ScreeningStatus, Timestamp,
-    deposit::{Deposit, DepositSeen, WithheldOutcome},
+    deposit::{Deposit, DepositSeen, HeldOutcome},
     governance::ServiceAccountSignature,
     lists::ListRead,
     policy::{ComplianceRules, KeepYears, ListRules},
-    proposal::{AcceptList, Subject, Withhold},
+    proposal::{AcceptList, Subject, HoldDeposit},
     screening::{Party, ScreeningCheck, ScreeningSubject},
     screening_status,
     statement::{self, Vote},
@@ -329,10 +329,10 @@ fn a_deposit_from_a_listed_address_needs_those_who_lift_freezes() {
 fn two_officers_cannot_return_a_deposit_to_a_listed_sender() {
     let mut ledger = book_with_sanctions_list();
     let deposit = arrive(&mut ledger, 9, Some(&[SENDER]));
-    let ending = WithheldOutcome::Returned;
+    let ending = HeldOutcome::Returned;
     let to = address(DESTINATION);
     let record = Digest([6; 32]);
-    let subject = Withhold { deposit, ending, to, record }.into();
+    let subject = HoldDeposit { deposit, ending, to, record }.into();
     ledger.execute(ask_by_compliance(&ledger, 1, subject)).unwrap();
     ledger.approve(proposal_id(1), &[ANN]);
     read_list(&mut ledger, &[SENDER]);

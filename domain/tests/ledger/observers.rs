@@ -25,13 +25,13 @@ use strongroom_domain::{
     Intent, LogId, Network, RecordedEntry, Timestamp, Token, UserId,
     attestation::{Attestation, AttestedFact, MAX_FACTS},
     check_deposit_observed,
-    deposit::{BlockRef, DepositOrigin, DepositSeen, WithheldOutcome},
+    deposit::{BlockRef, DepositOrigin, DepositSeen, HeldOutcome},
     fact_content,
     governance::{GovernanceQuorums, Role, ServiceAccount, ServiceAccountSignature, UserChange},
     key::{CeremonyPlan, Protocol},
     missing_observers,
     policy::{Cleared, Destination, PolicyRule, Scope, Threshold},
-    proposal::{ConfirmOnChain, CreditDiscrepancy, Withhold},
+    proposal::{ConfirmOnChain, CreditDiscrepancy, HoldDeposit},
     reconciliation::DiscrepancyResolved,
     reserves::{Aborted, Proven},
     screening::{Answered, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
@@ -324,16 +324,16 @@ fn must_agree_before_a_deposit_is_credited() {
 fn waiting_return() -> Waiting {
     let waiting = waiting_deposit();
     let deposit = id_of_waiting_deposit();
-    let ending = WithheldOutcome::Returned;
-    let withhold = Withhold { deposit, ending, to: address("0xSender"), record: Digest([6; 32]) };
-    let step = ask_by_compliance(&waiting.ledger, STEP_PROPOSAL, withhold.into());
+    let ending = HeldOutcome::Returned;
+    let hold_deposit = HoldDeposit { deposit, ending, to: address("0xSender"), record: Digest([6; 32]) };
+    let step = ask_by_compliance(&waiting.ledger, STEP_PROPOSAL, hold_deposit.into());
     Waiting { step, ..waiting }
 }
 
 #[test]
-fn must_agree_before_a_deposit_is_withheld() {
+fn must_agree_before_a_deposit_is_held() {
     let ledger = check_must_agree(waiting_return());
-    assert_eq!(total(&ledger, AccountId::withheld(id_of_waiting_deposit())), 5_000);
+    assert_eq!(total(&ledger, AccountId::held(id_of_waiting_deposit())), 5_000);
 }
 
 #[test]
@@ -587,7 +587,7 @@ fn an_undone_deposit_is_not_credited_again_after_its_surplus() {
 
 /// Its money may have been returned, and observers agree again because the deposit is real.
 #[test]
-fn a_withheld_deposit_is_not_credited_after_it_is_undone() {
+fn a_held_deposit_is_not_credited_after_it_is_undone() {
     let mut ledger = check_two_observers(waiting_return());
     let deposit = id_of_waiting_deposit();
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();

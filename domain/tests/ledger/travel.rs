@@ -16,9 +16,9 @@ use crate::{
 use strongroom_domain::{
     AccountId, Address, Command, DepositId, Digest, ErrorCode,
     counterparties::{Counterparty, Ivms101Version},
-    deposit::{Deposit, WithheldOutcome},
+    deposit::{Deposit, HeldOutcome},
     policy::{ComplianceRules, KeepYears, ListRules, ScreeningOutcome, TravelRules},
-    proposal::{Subject, Withhold},
+    proposal::{Subject, HoldDeposit},
     screening::{
         AddressOwnershipProof, Answered, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
     },
@@ -42,11 +42,11 @@ fn counterparty_vasp(ledger: &TestLedger) -> Counterparty {
     }
 }
 
-fn withhold(ledger: &TestLedger, n: u128, deposit: DepositId, to: &str) -> Command {
-    let ending = WithheldOutcome::Returned;
+fn hold_deposit(ledger: &TestLedger, n: u128, deposit: DepositId, to: &str) -> Command {
+    let ending = HeldOutcome::Returned;
     let to = address(to);
     let record = Digest([6; 32]);
-    ask_by_compliance(ledger, n, Withhold { deposit, ending, to, record }.into())
+    ask_by_compliance(ledger, n, HoldDeposit { deposit, ending, to, record }.into())
 }
 
 /// A deposit that went back to its sender's institution, which was admitted.
@@ -57,9 +57,9 @@ fn returned() -> (TestLedger, DepositId) {
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
-    ledger.refused(withhold(&ledger, 2, deposit, SENDER), ErrorCode::DepositState);
+    ledger.refused(hold_deposit(&ledger, 2, deposit, SENDER), ErrorCode::DepositState);
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
-    ledger.execute(withhold(&ledger, 2, deposit, SENDER)).unwrap();
+    ledger.execute(hold_deposit(&ledger, 2, deposit, SENDER)).unwrap();
     ledger.approve(proposal_id(2), &[ANN, BEN]);
     (ledger, deposit)
 }
@@ -76,33 +76,33 @@ fn pay(ledger: &TestLedger, deposit: DepositId, to: Address) -> Command {
     else {
         unreachable!()
     };
-    let account = AccountId::withheld(deposit);
+    let account = AccountId::held(deposit);
     let intent =
         strongroom_domain::Intent { account, fee_account: account, destination: to, ..intent };
     Command::RequestTransfer { intent, proposal, initiator, expires_at }
 }
 
 #[test]
-fn a_withheld_deposit_can_only_go_where_officers_said() {
+fn a_held_deposit_can_only_go_where_officers_said() {
     let (mut ledger, deposit) = returned();
-    let held = ledger.state.accounts[&AccountId::withheld(deposit)].active().unwrap();
+    let held = ledger.state.accounts[&AccountId::held(deposit)].active().unwrap();
     assert_eq!((held.total.units(), held.client), (5_000, CLIENT));
     ledger.refused(pay(&ledger, deposit, address("rltc1qthief")), ErrorCode::AccountRestricted);
     // The sender's institution has confirmed another address since.
-    ledger.execute(withhold(&ledger, 3, deposit, "rltc1qthief")).unwrap();
+    ledger.execute(hold_deposit(&ledger, 3, deposit, "rltc1qthief")).unwrap();
     ledger.approve(proposal_id(3), &[ANN, BEN]);
     ledger.refused(pay(&ledger, deposit, address(SENDER)), ErrorCode::AccountRestricted);
-    ledger.execute(withhold(&ledger, 4, deposit, SENDER)).unwrap();
+    ledger.execute(hold_deposit(&ledger, 4, deposit, SENDER)).unwrap();
     ledger.approve(proposal_id(4), &[ANN, BEN]);
     ledger.execute(pay(&ledger, deposit, address(SENDER))).unwrap();
 }
 
 #[test]
-fn a_withheld_deposit_takes_no_part_in_book_transfers() {
+fn a_held_deposit_takes_no_part_in_book_transfers() {
     let (mut ledger, deposit) = returned();
     book_transfers::allow(&mut ledger, "treasury");
-    let withheld = AccountId::withheld(deposit);
-    for (from, to) in [(withheld, LTC_ACCOUNT), (LTC_ACCOUNT, withheld)] {
+    let held = AccountId::held(deposit);
+    for (from, to) in [(held, LTC_ACCOUNT), (LTC_ACCOUNT, held)] {
         let book_transfer = book_transfers::between("trades", from, to, 1_000);
         book_transfers::refused(&mut ledger, &book_transfer, ErrorCode::AccountRestricted);
     }
@@ -110,12 +110,12 @@ fn a_withheld_deposit_takes_no_part_in_book_transfers() {
 
 /// Officers redirect it by naming another address.
 #[test]
-fn a_payment_of_a_withheld_deposit_ends_if_it_is_redirected() {
+fn a_payment_of_a_held_deposit_ends_if_it_is_redirected() {
     let (mut ledger, deposit) = returned();
     ledger.execute(pay(&ledger, deposit, address(SENDER))).unwrap();
     let refuse = Command::RefuseTransfer { transfer: transfer(1) };
     ledger.refused(refuse.clone(), ErrorCode::TransferState);
-    ledger.execute(withhold(&ledger, 3, deposit, "rltc1qthief")).unwrap();
+    ledger.execute(hold_deposit(&ledger, 3, deposit, "rltc1qthief")).unwrap();
     ledger.approve(proposal_id(3), &[ANN, BEN]);
     ledger.execute(refuse).unwrap();
     assert_eq!(ledger.state.transfers[&transfer(1)].name(), "refused");
@@ -129,10 +129,10 @@ fn those_who_lift_freezes_can_send_a_finalized_deposit_elsewhere() {
     let (deposit, seen) = seen(LTC_WALLET, 10, 1_000);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 1_000 }).unwrap();
-    ledger.execute(withhold(&ledger, 3, deposit, SENDER)).unwrap();
+    ledger.execute(hold_deposit(&ledger, 3, deposit, SENDER)).unwrap();
     ledger.approve(proposal_id(3), &[ANN, BEN]);
     assert_eq!(ledger.state.deposits[&first], Deposit::Finalized);
-    ledger.execute(withhold(&ledger, 4, first, "rltc1qother")).unwrap();
+    ledger.execute(hold_deposit(&ledger, 4, first, "rltc1qother")).unwrap();
     ledger.approve(proposal_id(4), &[ANN, BEN]);
     ledger.refused(pay(&ledger, first, address("rltc1qother")), ErrorCode::AccountRestricted);
     ledger.approve(proposal_id(4), &[CAT]);
@@ -140,10 +140,10 @@ fn those_who_lift_freezes_can_send_a_finalized_deposit_elsewhere() {
 }
 
 #[test]
-fn a_withheld_deposit_is_taken_back_by_a_reorg() {
+fn a_held_deposit_is_taken_back_by_a_reorg() {
     let (mut ledger, deposit) = returned();
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
-    let held = ledger.state.accounts[&AccountId::withheld(deposit)].active().unwrap();
+    let held = ledger.state.accounts[&AccountId::held(deposit)].active().unwrap();
     assert!(held.total.is_zero());
 }
 
@@ -158,7 +158,7 @@ fn a_held_deposit_cannot_return_in_another_asset() {
     let ask_to_hold = |ledger: &mut TestLedger, n, seen| {
         ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
         ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
-        ledger.execute(withhold(ledger, n, deposit, "0xExchange")).unwrap();
+        ledger.execute(hold_deposit(ledger, n, deposit, "0xExchange")).unwrap();
         ledger.approve(proposal_id(n), &[ANN]);
         ledger.execute(ledger.vote(proposal_id(n), BEN, Vote::Approve))
     };
@@ -177,9 +177,9 @@ fn officers_read_who_gets_names_and_where_a_deposit_goes() {
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
-    ledger.execute(withhold(&ledger, 2, deposit, SENDER)).unwrap();
+    ledger.execute(hold_deposit(&ledger, 2, deposit, SENDER)).unwrap();
     let text = ledger.statement(proposal_id(2), BEN, Vote::Approve);
-    same_text("approve-withhold.v1.txt", &text);
+    same_text("approve-hold-deposit.v1.txt", &text);
 }
 
 #[test]

@@ -67,10 +67,10 @@ pub static DEPOSITS: Projection = Projection {
         .optional(),
         Column::one_of(
             "state",
-            &["confirming", "pending-screening", "credited", "returned", "surrendered", "reverted"],
+            &["confirming", "pending-screening", "credited", "returned", "seized", "reverted"],
             "`confirming`: waits for more blocks. `pending-screening`: waits for observers or compliance. \
              `credited`: the client has the money. \
-             `returned`, `surrendered`: compliance officers decided that it goes back, or to an authority. \
+             `returned`, `seized`: compliance officers decided that it goes back, or to an authority. \
              `reverted`: the blockchain dropped the payment again.",
         )
         .filterable()
@@ -102,8 +102,8 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         E::Credited(credited) => {
             set_state("credited", json!({ "confirmations": credited.confirmations }))
         }
-        E::Withheld(withheld) => {
-            set_state(withheld.ending.name(), json!({ "account": withheld.account }))
+        E::Held(held) => {
+            set_state(held.ending.name(), json!({ "account": held.account }))
         }
         E::Reverted(_) => set_state("reverted", json!({ "confirmations": null })),
         E::SeenAgain(SeenAgain { seen }) => set_state(

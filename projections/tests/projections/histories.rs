@@ -187,7 +187,7 @@ fn officer(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
 const ONLY_ELSEWHERE: [&str; 17] = [
     "transfer.cleared",
     "deposit.queued-for-screening",
-    "deposit.withheld",
+    "deposit.held",
     "account.restricted",
     "account.name-requested",
     "transfer.return-authorized",

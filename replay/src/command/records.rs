@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use strongroom_domain::{
     Digest, Event,
     clients::ClientEvent,
-    proposal::{ProposalEvent, ProposedScreening, SetClientStatus, Subject, Withhold},
+    proposal::{ProposalEvent, ProposedScreening, SetClientStatus, Subject, HoldDeposit},
     screening::ScreeningEvent,
 };
 use strongroom_eventlog::record_commitment;
@@ -79,7 +79,7 @@ fn commitment(event: &Event) -> Option<Digest> {
     } else if let Event::Proposal(ProposalEvent::Opened(opened)) = event
         && let Subject::Screening(ProposedScreening { record, .. })
         | Subject::SetClientStatus(SetClientStatus { record, .. })
-        | Subject::Withhold(Withhold { record, .. }) = &opened.subject
+        | Subject::HoldDeposit(HoldDeposit { record, .. }) = &opened.subject
     {
         Some(*record)
     } else {

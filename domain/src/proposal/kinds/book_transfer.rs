@@ -105,10 +105,10 @@ fn check_part(account: &ActiveAccount, amount: Amount) -> Result<(), Refusal> {
     }
     let Some(only_to) = &account.only_to else { return Ok(()) };
     ErrorCode::AccountRestricted
-        .refuse(format!("its money is withheld, and can only go to {only_to}"))
+        .refuse(format!("its money is held, and can only go to {only_to}"))
 }
 
-/// Takes an account's part. Money that is held, frozen, withheld or needed as cover can't be booked, because the account
+/// Takes an account's part. Money that is locked, frozen, held or needed as cover can't be booked, because the account
 /// that gets it could pay it out. For the same reason, its client must be allowed to withdraw.
 fn take(
     state: &State,

@@ -2,7 +2,7 @@
 
 use super::{
     credit_discrepancy::surplus_facts, prelude::*, transfer::payment_under_way,
-    withhold::deposit_facts,
+    hold_deposit::deposit_facts,
 };
 use crate::{
     DepositId, Digest, TransferId,

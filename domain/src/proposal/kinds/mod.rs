@@ -22,7 +22,7 @@ mod signers;
 mod transfer;
 mod unfreeze;
 mod users;
-mod withhold;
+mod hold_deposit;
 
 pub use abandon::{Abandon, ForeignTransaction};
 pub use accept_list::AcceptList;
@@ -40,7 +40,7 @@ pub use screening::ProposedScreening;
 pub use set_client_status::SetClientStatus;
 pub use transfer::{ProposedTransfer, TransferAnomaly};
 pub use unfreeze::Unfreeze;
-pub use withhold::Withhold;
+pub use hold_deposit::HoldDeposit;
 
 use crate::{
     ProposalId, Refusal, State, Timestamp, UserId,
@@ -142,7 +142,7 @@ proposal_kinds! {
     "accept-list" = AcceptList(AcceptList), [Compliance] => compliance;
     "set-client-status" = SetClientStatus(SetClientStatus), [Compliance] => compliance;
     "admit-counterparty" = AdmitCounterparty(Counterparty), [Compliance] => compliance;
-    "withhold" = Withhold(Withhold), [Compliance] => compliance;
+    "hold-deposit" = HoldDeposit(HoldDeposit), [Compliance] => compliance;
     "rename" = Rename(Rename), [Initiator, KeyCustodian, Officer] => keys;
 }
 

@@ -1,6 +1,6 @@
 //! Answers a check of compliance by hand, because its result is doubtful or its service is down.
 
-use super::{prelude::*, transfer::payment_under_way, withhold::deposit_facts};
+use super::{prelude::*, transfer::payment_under_way, hold_deposit::deposit_facts};
 use crate::{
     Digest,
     decision::screening,

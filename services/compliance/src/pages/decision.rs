@@ -24,7 +24,7 @@ use strongroom_domain::{
     Bytes, Digest, ProposalId, State, Timestamp, UserId,
     approval_key::VoteEvidence,
     can_vote,
-    deposit::WithheldOutcome,
+    deposit::HeldOutcome,
     proposal::{Subject, Votes},
     proposal_context,
     screening::{ScreeningCheck, ScreeningSubject},
@@ -61,8 +61,8 @@ struct DecisionPage {
     findings: PaymentFindings,
     /// `None` until an officer has chosen.
     proposed: Option<ProposedDecision>,
-    /// The verb of the page's question, if the proposal withholds the deposit.
-    withholding: Option<&'static str>,
+    /// The verb of the page's question, if the proposal holds the deposit.
+    hold_verb: Option<&'static str>,
     approver: UserId,
     /// The officer's passkeys as JSON. `None` if they have none for this server.
     passkeys: Option<String>,
@@ -119,7 +119,7 @@ struct ProposedDecision {
     hindrance: Option<String>,
     signed_by: Vec<String>,
     /// `None` if it clears a check.
-    ending: Option<WithheldOutcome>,
+    ending: Option<HeldOutcome>,
 }
 
 #[derive(Deserialize)]
@@ -135,7 +135,7 @@ fn find_payment(officer: &Officer, id: &str) -> Option<WaitingPayment> {
 fn is_about(votes: &Votes, about: &ScreeningSubject) -> bool {
     let subject = &votes.opened.subject;
     matches!(subject, Subject::Screening(screening) if screening.about == *about)
-        || matches!(subject, Subject::Withhold(withhold) if ScreeningSubject::Deposit(withhold.deposit) == *about)
+        || matches!(subject, Subject::HoldDeposit(hold_deposit) if ScreeningSubject::Deposit(hold_deposit.deposit) == *about)
 }
 
 /// Finds what this server has proposed about a payment. The statement comes from its own verified copy of the log.
@@ -162,8 +162,8 @@ fn proposed_decision(officer: &Officer, about: &ScreeningSubject) -> Option<Prop
         }
         let sha256 = Digest::sha256(text.as_bytes());
         let signed_by = signed_by.collect();
-        let ending = if let Subject::Withhold(withhold) = &votes.opened.subject {
-            Some(withhold.ending)
+        let ending = if let Subject::HoldDeposit(hold_deposit) = &votes.opened.subject {
+            Some(hold_deposit.ending)
         } else {
             None
         };
@@ -277,9 +277,9 @@ pub(super) async fn page(
     let addresses = payment.details.outside_addresses.iter();
     let keys = passkeys(&officer);
     let ending = proposed.as_ref().and_then(|proposed| proposed.ending);
-    let withholding = ending.map(|ending| match ending {
-        WithheldOutcome::Returned => "Send back",
-        WithheldOutcome::Surrendered => "Give an authority",
+    let hold_verb = ending.map(|ending| match ending {
+        HeldOutcome::Returned => "Send back",
+        HeldOutcome::Seized => "Give an authority",
     });
     let page = DecisionPage {
         id,
@@ -291,7 +291,7 @@ pub(super) async fn page(
         usually,
         findings,
         proposed,
-        withholding,
+        hold_verb,
         approver: reader,
         passkeys: (!keys.is_empty()).then(|| Value::from(keys).to_string()),
     };
@@ -309,7 +309,7 @@ pub(super) struct DecisionForm {
     #[serde(default)]
     return_to: String,
     #[serde(default)]
-    surrender_to: String,
+    authority_address: String,
 }
 
 #[derive(Clone, Copy, Deserialize)]
@@ -318,7 +318,7 @@ enum ChosenOutcome {
     Wait,
     Clear,
     Returned,
-    Surrendered,
+    Seized,
 }
 
 impl DecisionForm {
@@ -337,7 +337,7 @@ impl DecisionForm {
                 return Ok(Some(json!({ "screening": screening })));
             }
             ChosenOutcome::Returned => ("returned", self.return_to.trim()),
-            ChosenOutcome::Surrendered => ("surrendered", self.surrender_to.trim()),
+            ChosenOutcome::Seized => ("seized", self.authority_address.trim()),
         };
         // The custody server checks the address too, but it must never get a name that was typed into this field.
         let to = parse_address(payment.details.network, to);
@@ -348,9 +348,9 @@ impl DecisionForm {
             );
             return Err(Failure::Malformed(reason));
         }
-        let withhold =
+        let hold_deposit =
             json!({ "deposit": topic_of(about), "ending": ending, "to": to, "record": record });
-        Ok(Some(json!({ "withhold": withhold })))
+        Ok(Some(json!({ "hold-deposit": hold_deposit })))
     }
 }
 

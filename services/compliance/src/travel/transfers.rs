@@ -86,8 +86,8 @@ struct ReachablePayee {
     counterparty: Counterparty,
 }
 
-/// Returns whether a transfer pays back what was withheld.
-fn is_withheld(state: &State, id: TransferId) -> Option<bool> {
+/// Returns whether a transfer pays back what was held.
+fn is_held(state: &State, id: TransferId) -> Option<bool> {
     let account = state.transfers.get(&id)?.request()?.intent.account;
     Some(state.accounts.get(&account)?.active().ok()?.only_to.is_some())
 }
@@ -103,14 +103,14 @@ impl TravelRuleService {
         let Some((payment, decimals)) = self.custody.read(|state| open_transfer(state, id)) else {
             return Ok(Next::Done);
         };
-        let is_withheld = self.custody.read(|state| is_withheld(state, id)) == Some(true);
+        let is_held = self.custody.read(|state| is_held(state, id)) == Some(true);
         let mailbox = self.desk.ids.payee(payment.client, payment.network, &payment.address);
         let messages = self.messages_about(mailbox, id.to_string()).await?;
         let transfer = CheckedTransfer { id, payment, decimals, mailbox, messages };
         let mut next = Next::Done;
         for check in checks {
-            next = if is_withheld {
-                // It pays back a withheld deposit, and officers have read who confirmed the address.
+            next = if is_held {
+                // It pays back a held deposit, and officers have read who confirmed the address.
                 self.answer(about.clone(), check, ScreeningVerdict::Clear, None).await?
             } else if check == ScreeningCheck::Ownership {
                 self.ownership(&transfer).await?

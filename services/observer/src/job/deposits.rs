@@ -210,7 +210,7 @@ fn mismatch(
     recorded: &DepositSeen,
     on_chain: &DepositSeen,
 ) -> Option<&'static str> {
-    // The rules derive the account from the address, and officers can withhold a deposit into another one.
+    // The rules derive the account from the address, and officers can hold a deposit into another one.
     let expected = DepositSeen {
         account: recorded.account,
         source_addresses: recorded.source_addresses.clone(),

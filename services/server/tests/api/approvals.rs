@@ -139,7 +139,7 @@ async fn one_route_opens_proposals_of_different_kinds() {
 }
 
 #[tokio::test]
-async fn the_address_of_a_withheld_deposit_can_have_its_usual_form() {
+async fn the_address_of_a_held_deposit_can_have_its_usual_form() {
     let home = ServerHome::new();
     let officer = home.token_as(Role::Compliance);
     let server = home.serve().await;
@@ -149,7 +149,7 @@ async fn the_address_of_a_withheld_deposit_can_have_its_usual_form() {
             "deposit": deposits.body["items"][0]["deposit"], "ending": "returned", "to": to,
             "record": "07".repeat(32),
         });
-        let body = json!({ "subject": { "withhold": question } });
+        let body = json!({ "subject": { "hold-deposit": question } });
         server.post(&officer, "/proposals", to, &body).await
     };
     propose("rltc1wrong").await.is_problem(422, "refused/address-invalid");

@@ -6,7 +6,7 @@
 
 use ed25519_dalek::SigningKey;
 use strongroom_domain::clients::{self, ClientEvent, ClientStatus, ClientStatusSet};
-use strongroom_domain::deposit::{Credited, DepositEvent, Withheld, WithheldOutcome};
+use strongroom_domain::deposit::{Credited, DepositEvent, Held, HeldOutcome};
 use strongroom_domain::governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange};
 use strongroom_domain::lists::{ListEvent, ListRead};
 use strongroom_domain::policy::{
@@ -330,15 +330,15 @@ fn usurped_compliance() -> Vec<(&'static str, Lie)> {
                 });
             write(f, before, answered)
         }),
-        ("compliance-withholds-deposit", |f, c| {
+        ("compliance-holds-deposit", |f, c| {
             let (before, (_, seen, queued)) = (f.head(), c.deposit_commands());
             let Command::CreditDeposit { deposit, confirmations } = queued else { panic!() };
             f.run(seen);
-            let (account, proposal) = (AccountId::withheld(deposit), ProposalId(Uuid::now_v7()));
-            let ending = WithheldOutcome::Returned;
-            let withheld = Withheld { account, ending, confirmations, proposal };
+            let (account, proposal) = (AccountId::held(deposit), ProposalId(Uuid::now_v7()));
+            let ending = HeldOutcome::Returned;
+            let held = Held { account, ending, confirmations, proposal };
             // The deposit has enough confirmations, and waits for compliance from now on.
-            f.run_and_add(queued, Stream::Deposit(deposit), DepositEvent::from(withheld));
+            f.run_and_add(queued, Stream::Deposit(deposit), DepositEvent::from(held));
             written(f, before)
         }),
         ("compliance-forges-clients-signature", |f, c| {

@@ -10,14 +10,14 @@ use strongroom_domain::{
     Amount, Bytes, Command, DepositId, DiscrepancyId, Digest, Intent, Network, ProposalId, Spends,
     Stream, TransferId, UserId,
     attestation::{Attestation, AttestedFact, Observed, ObservedBy},
-    deposit::{BlockRef, DepositSeen, WithheldOutcome},
+    deposit::{BlockRef, DepositSeen, HeldOutcome},
     fact_content,
     governance::{
         GovernanceQuorums, Role, ServiceAccount, ServiceAccountSignature, User, UserChange,
     },
     key::Protocol,
     policy::{Cleared, Destination, MaxFee, PolicyRule, Scope},
-    proposal::{CreditDiscrepancy, ProveReserves, Subject, Withhold},
+    proposal::{CreditDiscrepancy, ProveReserves, Subject, HoldDeposit},
     reconciliation::{DiscrepancyFound, DiscrepancyKind, ReconciliationEvent},
     reserves::Proven,
     screening::ScreeningCheck,
@@ -242,12 +242,12 @@ fn misused_signatures() -> Vec<(&'static str, ChainLie)> {
 /// Money that no observer has seen, and that users are asked about or a proof counts.
 fn invented_money() -> Vec<(&'static str, ChainLie)> {
     vec![
-        ("observer-deposit-withheld-unobserved", |ledger, ether| {
+        ("observer-deposit-held-unobserved", |ledger, ether| {
             let deposit = see(ledger, new_deposit(ether));
             ledger.run(credit(deposit));
-            let ending = WithheldOutcome::Returned;
+            let ending = HeldOutcome::Returned;
             let to = strange_address(ether.network);
-            let subject = Withhold { deposit, ending, to, record: Digest([6; 32]) }.into();
+            let subject = HoldDeposit { deposit, ending, to, record: Digest([6; 32]) }.into();
             let proposal = ProposalId(Uuid::now_v7());
             let initiator = COMPLIANCE_OFFICER;
             let expires_at = ledger.now.plus_seconds(3_600);

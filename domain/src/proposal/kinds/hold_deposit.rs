@@ -6,46 +6,46 @@ use crate::{
     AccountId, Address, Aggregate as _, DepositId, Digest,
     account::{self, Restricted},
     decision::{check_deposit_observed, deposits, screening},
-    deposit::{self, Deposit, WithheldOutcome},
+    deposit::{self, Deposit, HeldOutcome},
     screening::ScreeningSubject,
 };
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Withhold {
+pub struct HoldDeposit {
     pub deposit: DepositId,
-    pub ending: WithheldOutcome,
+    pub ending: HeldOutcome,
     /// The only address that gets the money.
     pub to: Address,
     /// Commitment to the evidence, such as that the sender's institution has confirmed the address.
     pub record: Digest,
 }
 
-impl ProposalAction for Withhold {
+impl ProposalAction for HoldDeposit {
     fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
         screening::quorums(state, &ScreeningSubject::Deposit(self.deposit), default_quorums)
     }
 
     fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {
         screening::check_listed(state, &self.to)?;
-        let is_withheld = state.accounts.contains_key(&AccountId::withheld(self.deposit));
+        let is_held = state.accounts.contains_key(&AccountId::held(self.deposit));
         let deposit = state.deposits.get(&self.deposit);
         if matches!(deposit, Some(Deposit::PendingScreening { .. })) {
             // Otherwise officers could "return" invented money to an attacker.
             return check_deposit_observed(state, self.deposit);
         }
-        if is_withheld {
+        if is_held {
             return Ok(());
         }
-        ErrorCode::DepositState.refuse("only a deposit that waits for compliance can be withheld")
+        ErrorCode::DepositState.refuse("only a deposit that waits for compliance can be held")
     }
 
-    /// If the deposit was withheld before, only its destination changes.
+    /// If the deposit was held before, only its destination changes.
     fn execute(&self, state: &State, approved: &ApprovedProposal<'_>) -> DecisionResult {
         let id = self.deposit;
         screening::check_same_quorums(state, id, approved.quorums)?;
         self.check(state, approved)?;
-        let account = AccountId::withheld(id);
+        let account = AccountId::held(id);
         let restrict = account::Command::Restrict(Restricted { only_to: self.to.clone() });
         let Deposit::PendingScreening { seen, .. } = state.deposit(id) else {
             return state.decide_account(account, restrict);
@@ -65,9 +65,9 @@ impl ProposalAction for Withhold {
         }
         let open = account::Command::Open { client, asset };
         let credit = account::Command::Credit { account, deposit: id, wallet, amount };
-        let withhold =
-            deposit::Command::Withhold { account, ending: self.ending, proposal: approved.id };
-        let deposit_events = state.decide_deposit(id, withhold)?;
+        let hold_deposit =
+            deposit::Command::Hold { account, ending: self.ending, proposal: approved.id };
+        let deposit_events = state.decide_deposit(id, hold_deposit)?;
         let is_new = !state.accounts.contains_key(&account);
         let commands = is_new.then_some(open).into_iter().chain([restrict, credit]);
         let account_events = decide_in_turn(state, account, commands)?;
@@ -76,11 +76,11 @@ impl ProposalAction for Withhold {
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {
         let (what, check) = match self.ending {
-            WithheldOutcome::Returned => (
+            HeldOutcome::Returned => (
                 "RETURN        a deposit to whoever sent it; the client doesn't get it",
                 "that the sender's institution, or the proven owner, has confirmed this address",
             ),
-            WithheldOutcome::Surrendered => (
+            HeldOutcome::Seized => (
                 "SURRENDER     a deposit to an authority; the client doesn't get it",
                 "that the order is real, and names this address",
             ),

@@ -67,13 +67,13 @@ CREATE VIEW strongroom_log.events AS
     -- The first element is the command.
     WHERE number > 1) AS events;
 
--- One row. `previous` is the position before the last transaction; `term` counts the sequencers.
+-- One row. `previous` is the position before the last transaction; `fencing_token` counts the sequencers.
 CREATE TABLE strongroom_log.head (
   id       smallint NOT NULL PRIMARY KEY CHECK (id = 1),
   position bigint NOT NULL CHECK (position >= 0),
   leaf     bytea NOT NULL CHECK (octet_length(leaf) = 32),
   root     bytea NOT NULL CHECK (octet_length(root) = 32),
-  term     bigint NOT NULL CHECK (term >= 0),
+  fencing_token     bigint NOT NULL CHECK (fencing_token >= 0),
   previous bigint NOT NULL CHECK (previous BETWEEN 0 AND position));
 INSERT INTO strongroom_log.head VALUES (1, 0, decode(repeat('00', 32), 'hex'), sha256(''), 0, 0);
 
@@ -113,9 +113,9 @@ BEGIN
       current_setting('synchronous_commit') USING ERRCODE = 'insufficient_privilege';
   END IF;
   IF NOT (NEW.id = OLD.id AND (
-    (NEW.term = OLD.term AND NEW.position > OLD.position AND NEW.leaf <> OLD.leaf
+    (NEW.fencing_token = OLD.fencing_token AND NEW.position > OLD.position AND NEW.leaf <> OLD.leaf
       AND NEW.root <> OLD.root)
-    OR (NEW.term IN (OLD.term, OLD.term + 1) AND NEW.position = OLD.position
+    OR (NEW.fencing_token IN (OLD.fencing_token, OLD.fencing_token + 1) AND NEW.position = OLD.position
       AND NEW.leaf = OLD.leaf AND NEW.root = OLD.root))) THEN
     RAISE EXCEPTION 'the head of the log only moves on'
       USING ERRCODE = 'insufficient_privilege';
@@ -188,15 +188,15 @@ ALTER TABLE strongroom_log.head ENABLE ALWAYS TRIGGER move_the_head;
 ALTER TABLE strongroom_log.head ENABLE ALWAYS TRIGGER head_is_filled;
 ALTER TABLE strongroom_log.head ENABLE ALWAYS TRIGGER refuse_change;
 
--- Starts the term of a new sequencer, which ends the previous one.
-CREATE FUNCTION strongroom_log.take_term() RETURNS bigint
+-- Issues the fencing token of a new sequencer, which invalidates the previous one.
+CREATE FUNCTION strongroom_log.take_fencing_token() RETURNS bigint
   LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-  UPDATE strongroom_log.head SET term = term + 1 RETURNING term;
+  UPDATE strongroom_log.head SET fencing_token = fencing_token + 1 RETURNING fencing_token;
 $$;
 
 -- Stores one batch or nothing. Returns false if the head has moved since the sequencer wrote last.
 CREATE FUNCTION strongroom_log.append(
-  of_term bigint, old_position bigint, old_leaf bytea,
+  of_fencing_token bigint, old_position bigint, old_leaf bytea,
   new_position bigint, new_leaf bytea, new_root bytea,
   payloads text[], new_entries bytea[],
   tile_numbers bigint[], tile_hashes bytea[],
@@ -206,7 +206,7 @@ CREATE FUNCTION strongroom_log.append(
   LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   UPDATE strongroom_log.head SET position = new_position, leaf = new_leaf, root = new_root
-    WHERE term = of_term AND position = old_position AND leaf = old_leaf;
+    WHERE fencing_token = of_fencing_token AND position = old_position AND leaf = old_leaf;
   IF NOT FOUND THEN
     RETURN false;
   END IF;
@@ -242,7 +242,7 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON strongroom_state.key_values TO strongroo
 REVOKE ALL ON ALL FUNCTIONS IN SCHEMA strongroom_log FROM PUBLIC;
 GRANT USAGE ON SCHEMA strongroom_log TO strongroom_sequencer, strongroom_reader;
 GRANT SELECT ON ALL TABLES IN SCHEMA strongroom_log TO strongroom_sequencer, strongroom_reader;
-GRANT EXECUTE ON FUNCTION strongroom_log.take_term(), strongroom_log.append(bigint, bigint, bytea,
+GRANT EXECUTE ON FUNCTION strongroom_log.take_fencing_token(), strongroom_log.append(bigint, bigint, bytea,
   bigint, bytea, bytea, text[], bytea[], bigint[], bytea[], smallint[], bigint[], bytea[], text[],
   text[], bytea[], bytea[], bigint[]) TO strongroom_sequencer;
 -- So that an owner who is not a superuser can run the server.

@@ -56,7 +56,7 @@ enum WriterError {
     )]
     Silent(#[from] Elapsed),
     #[error(
-        "another server writes to this log now: the database has another head or term than ours"
+        "another server writes to this log now: the database has another head or fencing token than ours"
     )]
     Fenced,
     #[error("{0}")]
@@ -67,7 +67,7 @@ pub(crate) struct WritingSession {
     db: PgConnection,
     /// The number of this session. The database refuses batches of earlier ones, so a server that
     /// lost the log can't write to it any more.
-    term: i64,
+    fencing_token: i64,
     /// The number of appends in the last batch.
     last_batch: usize,
     /// When the database last answered.
@@ -75,17 +75,17 @@ pub(crate) struct WritingSession {
 }
 
 impl WritingSession {
-    /// Takes the lock and a new term, and verifies the end of the log.
+    /// Takes the lock and a new fencing token, and verifies the end of the log.
     pub(crate) async fn open(target: &Target) -> Result<(Self, Tip), OpenError> {
         let mut db = target.sequencer().await?;
         // Before the end of the log is verified, so that no earlier session can append after it.
-        // Once the term has reached a replica, so has everything that earlier sessions left.
-        let taking = sqlx::query_scalar("SELECT strongroom_log.take_term()").fetch_one(&mut db);
+        // Once the fencing token has reached a replica, so has everything that earlier sessions left.
+        let taking = sqlx::query_scalar("SELECT strongroom_log.take_fencing_token()").fetch_one(&mut db);
         let taken = timeout(DATABASE_TIMEOUT, replicated(Box::pin(taking))).await;
         let silent = "PostgreSQL didn't commit within a minute: see whether it has a replica";
-        let term = taken.map_err(|_elapsed| OpenError::Unavailable(silent.to_owned()))??;
+        let fencing_token = taken.map_err(|_elapsed| OpenError::Unavailable(silent.to_owned()))??;
         let tip = query::verified_tip(&mut db).await?;
-        Ok((Self { db, term, last_batch: 0, last_contact: Instant::now() }, tip))
+        Ok((Self { db, fencing_token, last_batch: 0, last_contact: Instant::now() }, tip))
     }
 
     /// Stores batches until the log is closed or something fails.
@@ -158,7 +158,7 @@ impl WritingSession {
     }
 
     /// Returns false, and stores nothing, if the database has another head than the batch follows, or another
-    /// server has begun a new term. After an error nobody knows whether the batch was stored.
+    /// server has taken a new fencing token. After an error nobody knows whether the batch was stored.
     async fn store(&mut self, batch: &Batch) -> Result<bool, sqlx::Error> {
         let Batch { before, tip, rows, outcomes, completed_hashes, .. } = batch;
         let tiles = &completed_hashes.leaf_tiles;
@@ -167,7 +167,7 @@ impl WritingSession {
         let payloads: Vec<_> = payloads.collect::<Result<_, _>>().map_err(std::io::Error::other)?;
         // In the order of the parameters of `append` in `schema.sql`.
         sqlx::query_scalar(APPEND)
-            .bind(self.term)
+            .bind(self.fencing_token)
             .bind(integer(before.position.get()))
             .bind(before.leaf.as_bytes().as_slice())
             .bind(integer(tip.head.position.get()))

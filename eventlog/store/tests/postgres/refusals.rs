@@ -2,8 +2,8 @@
 //! `eventlog/store/src/postgres/schema.sql` allow new rows only together with a move of the head, and only
 //! the session that holds the log's lock can move it.
 //!
-//! The head also has a *term*, a number that grows each time a server opens the log. A batch of an
-//! older term is refused.
+//! The head also has a *fencing token*, a number that grows each time a server opens the log. A batch with an
+//! older fencing token is refused.
 
 use strongroom_store::{AppendLog, PostgresAudit, ReadLog, StoreOptions};
 use strongroom_store_testkit::append_after;
@@ -81,16 +81,16 @@ async fn the_head_moves_only_under_the_lock_and_only_on() {
     let set = |what: &str| format!("UPDATE strongroom_log.head SET {what}");
     let forward = "position = 2, leaf = sha256('\\x00'::bytea || 'e'), root = sha256('r')";
     refused("postgres", &database, &set(forward), "does not hold the lock");
-    refused("postgres", &database, &set("term = term + 1"), "does not hold the lock");
+    refused("postgres", &database, &set("fencing_token = fencing_token + 1"), "does not hold the lock");
     for wrong in [
         "position = 0",
         "leaf = sha256('')",
         "root = sha256('')",
-        "term = term - 1",
-        "term = term + 2",
+        "fencing_token = fencing_token - 1",
+        "fencing_token = fencing_token + 2",
         "position = 2",
         "position = 2, leaf = sha256('x')",
-        "position = 2, leaf = sha256('x'), root = sha256('r'), term = term + 1",
+        "position = 2, leaf = sha256('x'), root = sha256('r'), fencing_token = fencing_token + 1",
     ] {
         let sql = format!("{LOCK} {}", set(wrong));
         refused("postgres", &database, &sql, "only moves on");
@@ -127,9 +127,9 @@ async fn a_move_of_the_head_has_exactly_its_entries() {
     }
     let other_leaf = transaction(&[move_head(2, "f"), entry(2)]);
     refused("postgres", &database, &other_leaf, "a leaf that is not");
-    // A new term changes the head's row too, but leaves its position.
-    let term = "SELECT strongroom_log.take_term();".to_owned();
-    refused("postgres", &database, &transaction(&[term, entry(2)]), "entries came");
+    // A new fencing token changes the head's row too, but leaves its position.
+    let fencing_token = "SELECT strongroom_log.take_fencing_token();".to_owned();
+    refused("postgres", &database, &transaction(&[fencing_token, entry(2)]), "entries came");
 }
 
 /// It must also hold the lock.
@@ -139,7 +139,7 @@ async fn the_sequencer_role_writes_only_by_its_function() {
     let sequencer = "SET ROLE strongroom_sequencer;";
     for sql in [
         "INSERT INTO strongroom_log.entries VALUES (2, 'e', '{}')",
-        "UPDATE strongroom_log.head SET term = term + 1",
+        "UPDATE strongroom_log.head SET fencing_token = fencing_token + 1",
         "UPDATE strongroom_log.entries SET payload = '{}'",
         "DELETE FROM strongroom_log.entries",
         "TRUNCATE strongroom_log.entries",
@@ -154,7 +154,7 @@ async fn the_sequencer_role_writes_only_by_its_function() {
     }
     let without_lock = format!("{sequencer} {APPEND}");
     refused("postgres", &database, &without_lock, "does not hold the lock");
-    let take = format!("{sequencer} SELECT strongroom_log.take_term()");
+    let take = format!("{sequencer} SELECT strongroom_log.take_fencing_token()");
     refused("postgres", &database, &take, "does not hold the lock");
     // With the lock, the same statement succeeds.
     let with_lock = format!("{sequencer} {LOCK} {APPEND}");
@@ -178,9 +178,9 @@ async fn readers_read_and_strangers_do_not() {
     let count = "SELECT count(*) FROM strongroom_log.entries";
     assert_eq!(shared().try_sql(&auditor, &database, count).unwrap(), "1");
     refused(&stranger, &database, count, "permission denied");
-    refused(&stranger, &database, "SELECT strongroom_log.take_term()", "permission denied");
+    refused(&stranger, &database, "SELECT strongroom_log.take_fencing_token()", "permission denied");
     refused(&auditor, &database, APPEND, "permission denied");
-    refused(&auditor, &database, "SELECT strongroom_log.take_term()", "permission denied");
+    refused(&auditor, &database, "SELECT strongroom_log.take_fencing_token()", "permission denied");
     let url = shared().url(&auditor, &database);
     let mut audit = PostgresAudit::open_read_only(&url, &StoreOptions::default()).await.unwrap();
     assert_eq!(audit_all(&mut audit).await.unwrap().position.get(), 1);

@@ -1,5 +1,5 @@
 //! Two processes on one database: one is active, the other waits. There must be no gap, no fork,
-//! and no lost acknowledgement. Whoever opens the log starts a new *term*, and the database refuses
+//! and no lost acknowledgement. Whoever opens the log takes a new *fencing token*, and the database refuses
 //! batches of older ones.
 
 use strongroom_store::{
@@ -102,14 +102,14 @@ async fn a_lost_session_stops_the_log_for_good() {
 
 /// Imitates a failover after which the old session still lives.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_old_term_cannot_write() {
+async fn an_old_fencing_token_cannot_write() {
     let url = shared().database();
     let log = open(&url).await;
     log.append(append_after(log.head(), &["a"])).await.unwrap();
-    let next_term = "ALTER TABLE strongroom_log.head DISABLE TRIGGER ALL;
-      UPDATE strongroom_log.head SET term = term + 1;
+    let next_fencing_token = "ALTER TABLE strongroom_log.head DISABLE TRIGGER ALL;
+      UPDATE strongroom_log.head SET fencing_token = fencing_token + 1;
       ALTER TABLE strongroom_log.head ENABLE TRIGGER ALL";
-    shared().sql(database(&url), next_term);
+    shared().sql(database(&url), next_fencing_token);
     let refused = log.append(append_after(log.head(), &["a"])).await;
     let Err(AppendError::Stopped { reason }) = refused else { panic!("{refused:?}") };
     assert!(reason.contains("another server"), "{reason}");

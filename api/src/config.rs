@@ -60,7 +60,7 @@ pub struct Config {
     /// If it is missing, the server sends no traces.
     pub traces: Option<TracesConfig>,
     #[serde(default)]
-    pub pace: Pace,
+    pub timing: Timing,
     #[serde(default)]
     pub limits: Limits,
 }
@@ -193,7 +193,7 @@ const fn ten_seconds() -> u64 {
 
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Pace {
+pub struct Timing {
     /// How often to ask each node for new blocks, in milliseconds. Default: 1000.
     pub block_poll_ms: u64,
     /// How long a transaction can wait for a block, in milliseconds, before the server raises its fee to
@@ -244,7 +244,7 @@ pub struct Limits {
     pub graphql_complexity: usize,
 }
 
-impl Default for Pace {
+impl Default for Timing {
     fn default() -> Self {
         Self {
             block_poll_ms: 1000,

@@ -8,7 +8,7 @@ use crate::regtest::process::{Process, answers, assert_free, free_port, request}
 use super::{Networks, Binaries, SignerProcess, binaries::output};
 
 /// The server looks for new blocks more often than usual, because most steps wait for a block.
-const PACE: &str = "\n[pace]\nblock_poll_ms = 200\n";
+const TIMING: &str = "\n[timing]\nblock_poll_ms = 200\n";
 
 /// The server's process and configuration. It may be stopped.
 pub struct ServerProcess {
@@ -57,7 +57,7 @@ impl ServerProcess {
         text.push_str(&networks.configuration());
         let controls = crate::installed::repository_file("docs/audit/controls");
         let _ = write!(text, "\n[controls]\ndirectory = {controls:?}\n");
-        text.push_str(PACE);
+        text.push_str(TIMING);
         std::fs::write(directory.join("strongroom.toml"), text).expect("a file");
         Self::open(binaries, root, port)
     }
@@ -81,7 +81,7 @@ impl ServerProcess {
     /// From its next start on, the server polls for blocks at its default interval, and reconciles once a minute.
     pub(super) fn slow_down_polling(&self) {
         let text = std::fs::read_to_string(self.config()).expect("a configuration");
-        let text = text.replace(PACE, "").replace("\nevery_s = 1\n", "\nevery_s = 60\n");
+        let text = text.replace(TIMING, "").replace("\nevery_s = 1\n", "\nevery_s = 60\n");
         std::fs::write(self.config(), text).expect("a configuration");
     }
 
@@ -107,12 +107,12 @@ impl ServerProcess {
         std::fs::write(&path, text + tables).expect("a configuration");
     }
 
-    /// Replaces the lines of `[pace]` in the configuration, which the next start reads.
-    pub fn set_pace(&self, lines: &str) {
+    /// Replaces the lines of `[timing]` in the configuration, which the next start reads.
+    pub fn set_timing(&self, lines: &str) {
         let path = self.directory.join("strongroom.toml");
         let text = std::fs::read_to_string(&path).expect("a configuration");
-        assert!(text.contains(PACE), "its pace was set before");
-        let text = text.replace(PACE, &format!("\n[pace]\n{lines}\n"));
+        assert!(text.contains(TIMING), "its timing was set before");
+        let text = text.replace(TIMING, &format!("\n[timing]\n{lines}\n"));
         std::fs::write(&path, text).expect("a configuration");
     }
 

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use strongroom_api::{
-    config::{Config, Pace, SectionConfig, SignerConfig},
+    config::{Config, Timing, SectionConfig, SignerConfig},
     controls::Controls,
     mail::{Mailer, PageOrigins},
     scan_cursors::ScanCursors,
@@ -68,7 +68,7 @@ pub(super) fn start(
     worker: &mut Worker,
 ) -> Result<Running, ServeError> {
     let mut nodes = nodes(&config.nodes, tls)?;
-    nodes.fees_for = Duration::from_millis(config.pace.fee_cache_ms);
+    nodes.fees_for = Duration::from_millis(config.timing.fee_cache_ms);
     let batch_delay =
         |node: &NodeConfig| Some((node.network, Duration::from_millis(node.batch_ms?)));
     nodes.batch_delays = config.nodes.iter().filter_map(batch_delay).collect();
@@ -86,7 +86,7 @@ pub(super) fn start(
         nodes: Arc::clone(&nodes),
         cursors: Arc::new(ScanCursors(state.clone())),
         birth_heights: config.nodes.iter().map(|node| (node.network, node.birth_height)).collect(),
-        interval: Duration::from_millis(config.pace.block_poll_ms.max(1)),
+        interval: Duration::from_millis(config.timing.block_poll_ms.max(1)),
         worker: worker.handle(),
     });
     worker.start(SignerHealth(signers.clone()));
@@ -101,7 +101,7 @@ pub(super) fn start(
         bus: bus.clone(),
         signers: signers.clone(),
         checkpoints: checkpoints.clone(),
-        participant_timeout: Duration::from_millis(config.pace.key_change_timeout_ms),
+        participant_timeout: Duration::from_millis(config.timing.key_change_timeout_ms),
     });
     let proofs =
         Proofs { bus: bus.clone(), signers: signers.clone(), checkpoints: checkpoints.clone() };
@@ -134,7 +134,7 @@ pub(super) fn start(
         signers.clone(),
         checkpoints.clone(),
         Arc::clone(&nodes),
-        transfer_settings(&config.pace),
+        transfer_settings(&config.timing),
     ));
     if let Some(config) = &config.traces {
         worker.start(Traces::new(config, bus, projections, &signers)?);
@@ -239,10 +239,10 @@ pub(super) fn start_mail(
     Ok(())
 }
 
-fn transfer_settings(pace: &Pace) -> transfer::TransferSettings {
+fn transfer_settings(timing: &Timing) -> transfer::TransferSettings {
     transfer::TransferSettings {
-        look_every: Duration::from_millis(pace.transaction_poll_ms.max(1)),
-        stuck_after: Duration::from_millis(pace.stuck_after_ms),
+        look_every: Duration::from_millis(timing.transaction_poll_ms.max(1)),
+        stuck_after: Duration::from_millis(timing.stuck_after_ms),
     }
 }
 

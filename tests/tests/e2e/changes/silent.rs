@@ -9,7 +9,7 @@ use strongroom_sandbox::journey::text;
 fn a_key_change_with_a_silent_participant_fails_with_its_name() {
     let (mut strongroom, payment, key) = start();
     // Signers get a minute to restart by default; here none does.
-    strongroom.server.set_pace("key_change_timeout_ms = 4000");
+    strongroom.server.set_timing("key_change_timeout_ms = 4000");
     strongroom.server.stop();
     strongroom.server.start();
 

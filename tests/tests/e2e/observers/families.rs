@@ -218,7 +218,7 @@ fn finalize_sooner(strongroom: &Deployment, networks: &[Network]) {
     strongroom.desk.enact(policy);
     strongroom
         .server
-        .set_pace("block_poll_ms = 200\ntransaction_poll_ms = 1000\nfee_cache_ms = 200");
+        .set_timing("block_poll_ms = 200\ntransaction_poll_ms = 1000\nfee_cache_ms = 200");
 }
 
 fn honest_deposits_wait(strongroom: &Deployment, rows: &[NetworkRow]) {

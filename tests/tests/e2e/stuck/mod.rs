@@ -18,7 +18,7 @@ fn start(networks: Networks, network: Network, deposits: usize) -> (Deployment, 
     let mut strongroom = Deployment::temporary(networks);
     let payments = strongroom.prepare_withdrawals(network, deposits);
     strongroom.server.kill();
-    strongroom.server.set_pace(
+    strongroom.server.set_timing(
         "block_poll_ms = 100\nstuck_after_ms = 300\ntransaction_poll_ms = 200\nfee_cache_ms = 100",
     );
     strongroom.server.start();

@@ -85,7 +85,7 @@ impl Job for Controls {
                 StepError::Unavailable(error.to_string())
             }
             QueryError::Filter(_) => StepError::Failed(error.to_string()),
-            QueryError::Damaged(_) => StepError::Corrupt(error.to_string()),
+            QueryError::Corrupt(_) => StepError::Corrupt(error.to_string()),
         })?;
         *self.0.newest.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(report));
         let rest = began.elapsed().saturating_mul(REST_FACTOR).max(MIN_INTERVAL).as_secs();

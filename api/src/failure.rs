@@ -105,7 +105,7 @@ impl From<QueryError> for Failure {
         match error {
             QueryError::Filter(_) => Self::Malformed(reason),
             QueryError::Database(_) | QueryError::Closed => Self::Unavailable(reason),
-            QueryError::Damaged(_) => Self::Corrupt(reason),
+            QueryError::Corrupt(_) => Self::Corrupt(reason),
         }
     }
 }

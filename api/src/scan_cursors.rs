@@ -24,7 +24,7 @@ impl CursorStore for ScanCursors {
     fn load(&self, network: Network) -> BoxFuture<'_, Result<Option<Cursor>, StepError>> {
         Box::pin(async move {
             match self.0.get(&cursor_key(network)).await {
-                Err(error @ (StateError::Seal(_) | StateError::Damaged { .. })) => {
+                Err(error @ (StateError::Seal(_) | StateError::Corrupt { .. })) => {
                     tracing::warn!(%network, %error, "the scan cursor is corrupt: rescanning from birth_height");
                     Ok(None)
                 }

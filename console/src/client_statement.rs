@@ -135,10 +135,10 @@ async fn account_section(
     };
     let range = RowRange::oldest(max_postings.max(1));
     let statement = context.application.account_statement(&context.caller, scope, range).await?;
-    let damaged =
-        |_| Failure::Corrupt(format!("a balance of account {} is damaged", scope.account));
-    let opening: Amount = statement.opening.parse().map_err(damaged)?;
-    let closing: Amount = statement.closing.parse().map_err(damaged)?;
+    let corrupt =
+        |_| Failure::Corrupt(format!("a balance of account {} is corrupt", scope.account));
+    let opening: Amount = statement.opening.parse().map_err(corrupt)?;
+    let closing: Amount = statement.closing.parse().map_err(corrupt)?;
     let decimals = context.tokens.decimals(asset);
     let mut lines = Vec::new();
     for posting in &statement.lines {

@@ -30,7 +30,7 @@ impl Escaper for PageText {
 /// HTML from a template. Other templates don't escape it again.
 pub type Markup = Safe<String>;
 
-/// Renders a part of a page. If that fails, as at a damaged cell, the page says so in its place. An empty part would
+/// Renders a part of a page. If that fails, as at a corrupt cell, the page says so in its place. An empty part would
 /// look as if there were nothing to show, such as no difference between two policies.
 pub(super) fn markup(template: &impl Template) -> Markup {
     Safe(template.render().unwrap_or_else(|error| {
@@ -64,8 +64,8 @@ mod tests {
 
     #[test]
     fn a_part_that_fails_says_why() {
-        let shown = markup(&ShownCell { cell: Err("<damaged>".to_owned()) }).0;
-        assert!(shown.contains("can’t be shown") && shown.contains("&lt;damaged&gt;"), "{shown}");
+        let shown = markup(&ShownCell { cell: Err("<corrupt>".to_owned()) }).0;
+        assert!(shown.contains("can’t be shown") && shown.contains("&lt;corrupt&gt;"), "{shown}");
     }
 
     #[test]

@@ -167,7 +167,7 @@ impl PageContext {
         entry(position, self.cosigned)
     }
 
-    /// Puts a template into the frame. It fails only if the template shows a damaged cell.
+    /// Puts a template into the frame. It fails only if the template shows a corrupt cell.
     pub(super) fn page(
         &self,
         title: impl Into<String>,

@@ -62,10 +62,10 @@ impl Line {
     }
 
     fn read(tokens: &Tokens, limit: &LimitUsed, whose: String) -> Result<Self, Failure> {
-        let damaged =
-            |_| Failure::Corrupt(format!("the use of the limit {} is damaged", limit.rule));
-        let used: Amount = limit.used.parse().map_err(damaged)?;
-        let most: Amount = limit.max.parse().map_err(damaged)?;
+        let corrupt =
+            |_| Failure::Corrupt(format!("the use of the limit {} is corrupt", limit.rule));
+        let used: Amount = limit.used.parse().map_err(corrupt)?;
+        let most: Amount = limit.max.parse().map_err(corrupt)?;
         let shown = |amount| quantity(tokens, amount, &limit.unit);
         Ok(Self {
             rule: limit.rule.clone(),

@@ -335,7 +335,7 @@ async fn check_form(
         "destination": destination, "max_fee": max_fee, "reference": reference, "call": call,
         "ordered": reference.map(|_| Date::from_timestamp(context.now).to_string()),
     });
-    // A refusal is an answer for the user, but damage must stop the page.
+    // A refusal is an answer for the user, but corruption must stop the page.
     match preview_withdrawal(context, body, call.as_ref()).await {
         Ok(preview) => return Ok(Some(preview)),
         Err(failure @ Failure::Corrupt(_)) => return Err(failure),

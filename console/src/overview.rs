@@ -305,13 +305,13 @@ pub(super) struct AssetTotals {
 
 impl AssetTotals {
     fn read(balance: &TrialBalance) -> Result<Self, Failure> {
-        let damaged = || Failure::Corrupt(format!("the balance of {} is damaged", balance.asset));
-        let read = |text: &str| text.parse::<Amount>().map_err(|_| damaged());
+        let corrupt = || Failure::Corrupt(format!("the balance of {} is corrupt", balance.asset));
+        let read = |text: &str| text.parse::<Amount>().map_err(|_| corrupt());
         let subtract = |more: &str, less: &str| {
             Ok::<_, Failure>(read(more)?.checked_sub(read(less)?).unwrap_or(Amount::ZERO))
         };
         Ok(Self {
-            asset: balance.asset.parse().map_err(|_| damaged())?,
+            asset: balance.asset.parse().map_err(|_| corrupt())?,
             held: subtract(&balance.custody.debits, &balance.custody.credits)?,
             cold: subtract(&balance.cold.debits, &balance.cold.credits)?,
             warm: subtract(&balance.warm.debits, &balance.warm.credits)?,

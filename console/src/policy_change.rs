@@ -121,7 +121,7 @@ fn requested_edits(context: &PageContext) -> Result<Vec<PolicyEdit>, Failure> {
     let EarlierEdits { earlier } = context.query()?;
     let list = if earlier.is_empty() { "[]" } else { earlier.as_str() };
     let mut edits: Vec<PolicyEdit> = serde_json::from_str(list)
-        .map_err(|_| malformed("the link is damaged: begin again on the page Policy"))?;
+        .map_err(|_| malformed("the link is corrupt: begin again on the page Policy"))?;
     edits.extend(context.query::<PolicyEdit>().ok());
     if edits.len() > MAX_EDITS {
         let reason = format!("a proposal from this page can have {MAX_EDITS} changes: go back");

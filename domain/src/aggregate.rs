@@ -14,13 +14,13 @@ pub trait Aggregate: Default + Clone {
     fn decide(&self, command: Self::Command) -> Result<Vec<Self::Event>, Refusal>;
 
     /// Applies an event of an entry with this date. Fails only on a history that `decide` could not
-    /// have produced, which means that the log is damaged.
+    /// have produced, which means that the log is corrupt.
     fn evolve(&mut self, event: &Self::Event, time: Timestamp) -> Result<(), Corrupt>;
 }
 
 /// The log contains an event that can't have happened. The program must stop and alert an operator.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("the log is damaged: {event} cannot follow while the {aggregate} is {state}")]
+#[error("the log is corrupt: {event} cannot follow while the {aggregate} is {state}")]
 pub struct Corrupt {
     pub aggregate: &'static str,
     /// The aggregate's state before the event.

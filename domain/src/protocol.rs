@@ -231,7 +231,7 @@ pub enum SignerResponse {
     Unavailable {
         reason: String,
     },
-    /// The signer's own data is damaged, or it saw the protocol abort. Don't repeat the request.
+    /// The signer's own data is corrupt, or it saw the protocol abort. Don't repeat the request.
     Corrupt {
         reason: String,
         /// The signer that has provably cheated, if the protocol can tell.

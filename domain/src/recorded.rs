@@ -29,7 +29,7 @@ pub struct RecordedEvent<'a> {
     pub event: &'a Event,
 }
 
-/// An entry that this build can't read. The log is damaged, unless a newer build wrote the entry.
+/// An entry that this build can't read. The log is corrupt, unless a newer build wrote the entry.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("entry {position} can't be read: {reason}")]
 pub struct UnreadableEntry {

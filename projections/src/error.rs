@@ -27,9 +27,9 @@ pub enum QueryError {
     Database(#[from] rusqlite::Error),
     /// Corrupt: no event could have written this row.
     #[error(
-        "the read model is damaged: {0}. Remove the file: the server creates it again from the log"
+        "the read model is corrupt: {0}. Remove the file: the server creates it again from the log"
     )]
-    Damaged(String),
+    Corrupt(String),
     /// The report has no such column, or the column no such value.
     #[error("{0}")]
     Filter(String),
@@ -43,7 +43,7 @@ pub enum FoldError {
     /// Unavailable: the file can't be written.
     #[error(transparent)]
     Database(rusqlite::Error),
-    /// Corrupt: the entry doesn't fit the rows, so the log or the read model is damaged.
+    /// Corrupt: the entry doesn't fit the rows, so the log or the read model is corrupt.
     #[error("{0}")]
     Misfit(String),
 }

@@ -46,7 +46,7 @@ impl Row {
     /// Reads a column as a type of `domain`.
     pub fn read<T: DeserializeOwned>(&self, column: &str) -> Result<T, QueryError> {
         serde_json::from_value(self.get(column).clone())
-            .map_err(|error| QueryError::Damaged(format!("column {column}: {error}")))
+            .map_err(|error| QueryError::Corrupt(format!("column {column}: {error}")))
     }
 
     pub fn set(&mut self, column: &str, value: impl Into<Value>) {

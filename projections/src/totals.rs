@@ -114,12 +114,12 @@ impl View<'_> {
 }
 
 fn add_booked(sum: &mut Sides, booked: &str) -> Result<(), QueryError> {
-    let damaged = |reason: String| QueryError::Damaged(format!("`{booked}`: {reason}"));
-    let sides = serde_json::from_str(booked).map_err(|error| damaged(error.to_string()))?;
-    *sum = sum.checked_add(sides).ok_or_else(|| damaged("the sum is out of range".to_owned()))?;
+    let corrupt = |reason: String| QueryError::Corrupt(format!("`{booked}`: {reason}"));
+    let sides = serde_json::from_str(booked).map_err(|error| corrupt(error.to_string()))?;
+    *sum = sum.checked_add(sides).ok_or_else(|| corrupt("the sum is out of range".to_owned()))?;
     Ok(())
 }
 
 fn parse<T: std::str::FromStr<Err: std::fmt::Display>>(text: &str) -> Result<T, QueryError> {
-    text.parse().map_err(|error| QueryError::Damaged(format!("`{text}`: {error}")))
+    text.parse().map_err(|error| QueryError::Corrupt(format!("`{text}`: {error}")))
 }

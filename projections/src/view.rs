@@ -381,7 +381,7 @@ impl<'a> View<'a> {
             } else {
                 let cell = stored.get(index)?;
                 index += 1;
-                column.to_json(cell).map_err(QueryError::Damaged)?
+                column.to_json(cell).map_err(QueryError::Corrupt)?
             };
             row.set(column.name, value);
         }

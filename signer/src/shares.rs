@@ -27,7 +27,7 @@ pub struct ShareName {
 pub enum ShareError {
     #[error(transparent)]
     Seal(#[from] SealError),
-    /// Not a wrong passphrase: damage or a bug.
+    /// Not a wrong passphrase: corruption or a bug.
     #[error("the share file {} opens but holds no key share", path.display())]
     Malformed { path: PathBuf },
     #[error("this signer has no threshold protocol {}", .0.name())]

@@ -338,7 +338,7 @@ fn cosigner_set_of(active: &ActiveKey) -> Result<CosignerSet, Failure> {
         | CosignerSetError::NotCanonical { .. }
         | CosignerSetError::Descriptor(_)
         | CosignerSetError::WrongDescriptor => {
-            Failure::Corrupt(format!("the key {} in the log is damaged: {error}", active.plan.key))
+            Failure::Corrupt(format!("the key {} in the log is corrupt: {error}", active.plan.key))
         }
     })
 }

@@ -251,5 +251,5 @@ fn answered<T: DeserializeOwned>(outcome: Outcome) -> Result<T, Failure> {
         fields.insert("position".to_owned(), outcome.position.into());
     }
     serde_json::from_value(response)
-        .map_err(|error| Failure::Corrupt(format!("a stored answer is damaged: {error}")))
+        .map_err(|error| Failure::Corrupt(format!("a stored answer is corrupt: {error}")))
 }

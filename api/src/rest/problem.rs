@@ -112,7 +112,7 @@ impl ProblemDocument {
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         if let Failure::Corrupt(reason) = &self.0 {
-            tracing::error!(reason, "a request found damaged data");
+            tracing::error!(reason, "a request found corrupt data");
         }
         let document = ProblemDocument::from_failure(&self.0);
         let status = StatusCode::from_u16(document.status);

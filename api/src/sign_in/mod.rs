@@ -158,7 +158,7 @@ impl SignIn {
     /// Derives a value from a name that only the log's servers can compute.
     fn pseudonym(&self, purpose: &str, name: &str) -> Result<Vec<u8>, Failure> {
         let mut mac = Hmac::<Sha256>::new_from_slice(self.names_secret.expose())
-            .map_err(|_length| Failure::Corrupt("the key for names is damaged".to_owned()))?;
+            .map_err(|_length| Failure::Corrupt("the key for names is corrupt".to_owned()))?;
         mac.update(purpose.as_bytes());
         mac.update(&[0]);
         mac.update(name.as_bytes());

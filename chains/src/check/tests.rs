@@ -753,7 +753,7 @@ fn an_attempt_that_does_not_exclude_a_signed_one_is_refused() {
         let first = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         withdrawal.judge(first).unwrap();
         withdrawal.sign();
-        // A damaged or forged log reserves other funds for the same transfer.
+        // A corrupt or forged log reserves other funds for the same transfer.
         let others = [utxo(2, 5_000_000)];
         withdrawal.reserve(&others, OTHER_NONCE);
         let second = withdrawal.payment(&withdrawal.intent, &others, OTHER_NONCE);

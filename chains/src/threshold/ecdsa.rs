@@ -72,11 +72,11 @@ fn verifies(
     payload: &SigningPayload,
     signature: &[u8; 64],
 ) -> Result<bool, CombineError> {
-    let damaged = |error: crate::frost::FrostError| CombineError::Key(error.to_string());
+    let corrupt = |error: crate::frost::FrostError| CombineError::Key(error.to_string());
     let hash = payload.hash().ok_or(CombineError::Unsignable("ECDSA signs a hash of 32 bytes"))?;
-    let key = GroupKey::from_bytes(public_key).map_err(damaged)?;
+    let key = GroupKey::from_bytes(public_key).map_err(corrupt)?;
     let point = match payload.path {
-        Some(path) => key.child(path).map_err(damaged)?.to_bytes(),
+        Some(path) => key.child(path).map_err(corrupt)?.to_bytes(),
         None => key.to_bytes(),
     };
     Ok(DevicePublicKey::Secp256k1(point).verifies(&hash, signature))

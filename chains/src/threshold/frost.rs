@@ -48,9 +48,9 @@ impl Suite for Taproot {
             return Err(CombineError::Unsignable("a Taproot key signs only with its children"));
         };
         let child = GroupKey::from_bytes(public_key).and_then(|key| key.child(path));
-        let offset = child.map_err(damaged)?.offset();
+        let offset = child.map_err(corrupt)?.offset();
         let offset = <<Self as Ciphersuite>::Group as Group>::Field::deserialize(&offset);
-        offset.map(Some).map_err(damaged)
+        offset.map(Some).map_err(corrupt)
     }
 
     /// BIP 341: an output commits to an empty script tree.
@@ -73,7 +73,7 @@ impl Suite for Ed25519 {
         public_key: &[u8],
         path: Option<KeyPath>,
     ) -> Result<Option<Scalar<Self>>, CombineError> {
-        let key: &[u8; 32] = public_key.try_into().map_err(damaged)?;
+        let key: &[u8; 32] = public_key.try_into().map_err(corrupt)?;
         Ok(path.map(|path| ed25519::offset(key, path)))
     }
 
@@ -84,7 +84,7 @@ impl Suite for Ed25519 {
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "an error to be mapped comes by value")]
-fn damaged(error: impl ToString) -> CombineError {
+fn corrupt(error: impl ToString) -> CombineError {
     CombineError::Key(error.to_string())
 }
 
@@ -99,7 +99,7 @@ pub fn identifier<C: Ciphersuite>(participant: u16) -> Result<Identifier<C>, Com
 
 /// Reads a public key package from the log. Refuses a second encoding.
 pub fn read_package<C: Ciphersuite>(bytes: &[u8]) -> Result<PublicKeyPackage<C>, CombineError> {
-    let package = PublicKeyPackage::<C>::deserialize(bytes).map_err(damaged)?;
+    let package = PublicKeyPackage::<C>::deserialize(bytes).map_err(corrupt)?;
     let numbered_shares = participants(&package).len();
     let is_threshold_valid = package.min_signers().is_some_and(|threshold| {
         threshold >= 2 && usize::from(threshold) <= package.verifying_shares().len()
@@ -108,7 +108,7 @@ pub fn read_package<C: Ciphersuite>(bytes: &[u8]) -> Result<PublicKeyPackage<C>,
     if is_threshold_valid && is_canonical && numbered_shares == package.verifying_shares().len() {
         Ok(package)
     } else {
-        Err(damaged("the public key package is malformed"))
+        Err(corrupt("the public key package is malformed"))
     }
 }
 
@@ -139,21 +139,21 @@ pub fn child_package<C: Suite>(
     for signer in signers {
         shares.insert(identifier(*signer)?, verifying_share(package, *signer)?);
     }
-    let key = package.verifying_key().serialize().map_err(damaged)?;
+    let key = package.verifying_key().serialize().map_err(corrupt)?;
     let Some(offset) = C::child_offset(&key, path)? else {
         return Ok(PublicKeyPackage::new(shares, *package.verifying_key(), package.min_signers()));
     };
     let offset = C::Group::generator() * offset;
     let add_offset = |point: &[u8]| {
-        let point = point.try_into().map_err(|_length| damaged("a point has another length"))?;
-        let child_point = C::Group::deserialize(&point).map_err(damaged)? + offset;
-        C::Group::serialize(&child_point).map_err(damaged)
+        let point = point.try_into().map_err(|_length| corrupt("a point has another length"))?;
+        let child_point = C::Group::deserialize(&point).map_err(corrupt)? + offset;
+        C::Group::serialize(&child_point).map_err(corrupt)
     };
     for share in shares.values_mut() {
-        let child_point = add_offset(&share.serialize().map_err(damaged)?)?;
-        *share = VerifyingShare::deserialize(child_point.as_ref()).map_err(damaged)?;
+        let child_point = add_offset(&share.serialize().map_err(corrupt)?)?;
+        *share = VerifyingShare::deserialize(child_point.as_ref()).map_err(corrupt)?;
     }
-    let key = VerifyingKey::deserialize(add_offset(&key)?.as_ref()).map_err(damaged)?;
+    let key = VerifyingKey::deserialize(add_offset(&key)?.as_ref()).map_err(corrupt)?;
     Ok(PublicKeyPackage::new(shares, key, package.min_signers()))
 }
 

@@ -59,7 +59,7 @@ pub enum CombineError {
     /// The key can't sign this message, or not with these participants.
     #[error("the key can't sign this: {0}")]
     Unsignable(&'static str),
-    #[error("the key's public data is damaged: {0}")]
+    #[error("the key's public data is corrupt: {0}")]
     Key(String),
 }
 

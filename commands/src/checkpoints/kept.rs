@@ -13,7 +13,7 @@ pub enum LogRollbackError {
         "the saved checkpoint doesn't belong to this log ({0}). It was altered, or is another \
          log's: restore it from the backup of the data directory"
     )]
-    Damaged(String),
+    Corrupt(String),
     #[error(
         "this log ends at entry {end}, but its witnesses have cosigned {cosigned} entries: it is a \
          restored older copy, and is not served. Nothing is lost while one signer lives: get the \
@@ -54,7 +54,7 @@ pub fn recall_earlier(bus: &Bus, texts: &[String]) -> Vec<CosignedCheckpoint> {
 /// Compares the saved checkpoint with the log. Returns `None` if the checkpoint is outdated,
 /// because the log was rolled back, or the governance configuration names other witnesses or log keys since.
 pub async fn recall(bus: &Bus, text: &str) -> Result<Option<CosignedCheckpoint>, LogRollbackError> {
-    let policy = Policy::current(bus).map_err(LogRollbackError::Damaged)?;
+    let policy = Policy::current(bus).map_err(LogRollbackError::Corrupt)?;
     let rollbacks = policy.rollbacks();
     match policy.rollbacks_named_in(text) {
         Some(number) if number < rollbacks => return Ok(None),
@@ -63,7 +63,7 @@ pub async fn recall(bus: &Bus, text: &str) -> Result<Option<CosignedCheckpoint>,
         }
         Some(_) | None => {}
     }
-    let head = policy.signed(text).map_err(LogRollbackError::Damaged)?;
+    let head = policy.signed(text).map_err(LogRollbackError::Corrupt)?;
     let log = bus.log();
     let cosigned = head.size;
     let end = log.head().position.get();

@@ -85,13 +85,13 @@ pub enum PsbtError {
     Combine(#[from] CombineError),
     #[error("nothing new: the log has all signatures of this PSBT")]
     NothingNew,
-    /// The log is damaged.
+    /// The log is corrupt.
     #[error("the log has invalid signatures of the cosigner at place {place}")]
     Partial { place: u16 },
-    /// The log is damaged.
+    /// The log is corrupt.
     #[error("the log has an attempt that can't be read: {0}")]
     Read(#[from] ReadError),
-    /// The log is damaged.
+    /// The log is corrupt.
     #[error("the log has a key that can't be read: {0}")]
     CosignerSet(#[from] CosignerSetError),
 }

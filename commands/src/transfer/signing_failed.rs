@@ -50,9 +50,9 @@ pub fn signer_failure(signer: SignerId, response: SignerResponse) -> SignerFailu
         SignerResponse::Corrupt { reason, culprit: culprit @ Some(_) } => {
             SignerFailure::Cheated { reason, culprit }
         }
-        // Its own disk or HSM is damaged. The other signers can still use the key.
+        // Its own disk or HSM is corrupt. The other signers can still use the key.
         SignerResponse::Corrupt { reason, culprit: None } => {
-            SignerFailure::Unavailable(format!("it is damaged: {reason}"))
+            SignerFailure::Unavailable(format!("it is corrupt: {reason}"))
         }
         // This is a bug of a program, so it proves nothing against the key.
         _ => SignerFailure::Unavailable(format!("signer {signer} gave an unexpected answer")),

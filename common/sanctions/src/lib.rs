@@ -116,9 +116,9 @@ impl Source {
             return wrong(format!("{nameless} of its {total} entries have no name"));
         }
         for entry in &mut file.entries {
-            let is_damaged = |text: &String| text.contains(char::REPLACEMENT_CHARACTER);
+            let is_corrupt = |text: &String| text.contains(char::REPLACEMENT_CHARACTER);
             let mut texts = entry.names.iter().chain(&entry.addresses);
-            entry.is_partial |= entry.names.is_empty() || texts.any(is_damaged);
+            entry.is_partial |= entry.names.is_empty() || texts.any(is_corrupt);
         }
         Ok(file)
     }

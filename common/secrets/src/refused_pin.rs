@@ -112,7 +112,7 @@ mod tests {
         assert!(!RefusedPin::new(file.clone(), "cold").is_refused(&text("1234")));
         after_a_restart.forget();
         assert!(!refused.is_refused(&text("1234")));
-        // A damaged file counts as a refusal of every PIN.
+        // A corrupt file counts as a refusal of every PIN.
         fs::write(&file, "nothing of ours").unwrap();
         assert!(refused.is_refused(&text("1234")));
     }

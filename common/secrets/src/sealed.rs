@@ -46,7 +46,7 @@ pub enum SealError {
         path.display()
     )]
     OtherKey { path: PathBuf, actual: String, wanted: String },
-    /// The key-encryption key can't be used now. The file is not damaged.
+    /// The key-encryption key can't be used now. The file is not corrupt.
     #[error("{} can't be decrypted now: {reason}", path.display())]
     Unavailable { path: PathBuf, reason: String },
     /// The file's salt is not the one of its directory.

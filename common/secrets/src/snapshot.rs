@@ -37,8 +37,8 @@ pub enum SnapshotError {
     /// Another program or build made it, or another directory's.
     #[error(transparent)]
     Seal(#[from] SealError),
-    #[error("{} is damaged", path.display())]
-    Damaged { path: PathBuf },
+    #[error("{} is corrupt", path.display())]
+    Corrupt { path: PathBuf },
 }
 
 impl Sealer {
@@ -81,9 +81,9 @@ impl Sealer {
             Err(error) => return Err(read_error(path)(error)),
         };
         let purpose = with_build_hash(context).map_err(read_error(path))?;
-        let damaged = || SnapshotError::Damaged { path: path.to_owned() };
+        let corrupt = || SnapshotError::Corrupt { path: path.to_owned() };
         let (length, sealed) =
-            read_trailer(&file).map_err(read_error(path))?.ok_or_else(damaged)?;
+            read_trailer(&file).map_err(read_error(path))?.ok_or_else(corrupt)?;
         let expected = self.open_sealed(&purpose, &sealed)?;
         (&file).rewind().map_err(read_error(path))?;
         let mut bytes = (&file).take(length);
@@ -94,7 +94,7 @@ impl Sealer {
         let mut rest = HashingIo { inner: &mut bytes, hash: &mut hash };
         io::copy(&mut rest, &mut io::sink()).map_err(read_error(path))?;
         if expected.expose() != hash.finalize().as_slice() {
-            return Err(damaged());
+            return Err(corrupt());
         }
         parsed.map(Some).map_err(read_error(path))
     }

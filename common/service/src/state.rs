@@ -30,8 +30,8 @@ pub enum StateError {
     #[error("the server's state: {0}")]
     Seal(#[from] SealError),
     /// Corrupt.
-    #[error("the server's state is damaged at {key}: {source}")]
-    Damaged { key: String, source: serde_json::Error },
+    #[error("the server's state is corrupt at {key}: {source}")]
+    Corrupt { key: String, source: serde_json::Error },
     /// Another server has begun a new state before this one could move its own to PostgreSQL.
     #[error(
         "{file} has passkeys, tokens and invitations that the database lacks, because another server was started first: \
@@ -261,13 +261,13 @@ impl ServerState {
         let json = self.sealer.open_sealed(&context(&stored.key), &stored.value)?;
         match serde_json::from_slice(json.expose()) {
             Ok(value) => Ok(LoadedValue { value, stored }),
-            Err(source) => Err(StateError::Damaged { key: stored.key, source }),
+            Err(source) => Err(StateError::Corrupt { key: stored.key, source }),
         }
     }
 
     fn encrypt(&self, key: &str, value: &impl Serialize) -> Result<Vec<u8>, StateError> {
-        let damaged = |source| StateError::Damaged { key: key.to_owned(), source };
-        let json = Zeroizing::new(serde_json::to_vec(value).map_err(damaged)?);
+        let corrupt = |source| StateError::Corrupt { key: key.to_owned(), source };
+        let json = Zeroizing::new(serde_json::to_vec(value).map_err(corrupt)?);
         Ok(self.sealer.seal(&context(key), &json)?)
     }
 }
@@ -280,7 +280,7 @@ impl From<StateError> for StepError {
     fn from(error: StateError) -> Self {
         match error {
             StateError::Open(_) | StateError::KeyValues(_) => Self::Unavailable(error.to_string()),
-            StateError::Seal(_) | StateError::Damaged { .. } | StateError::StartedSecond { .. } => {
+            StateError::Seal(_) | StateError::Corrupt { .. } | StateError::StartedSecond { .. } => {
                 Self::Failed(error.to_string())
             }
         }

@@ -132,16 +132,16 @@ pub enum OutboxError {
     Database(#[from] rusqlite::Error),
     /// Corrupt.
     #[error(
-        "webhooks.db is damaged at message {0}: move the file away, and the server creates a new one"
+        "webhooks.db is corrupt at message {0}: move the file away, and the server creates a new one"
     )]
-    Damaged(u64),
+    Corrupt(u64),
 }
 
 impl From<OutboxError> for StepError {
     fn from(error: OutboxError) -> Self {
         match error {
             OutboxError::Database(_) => Self::Unavailable(error.to_string()),
-            OutboxError::Damaged(_) => Self::Failed(error.to_string()),
+            OutboxError::Corrupt(_) => Self::Failed(error.to_string()),
         }
     }
 }
@@ -364,7 +364,7 @@ fn message(row: &Row<'_>) -> Result<Message, OutboxError> {
         position: read_unsigned(row, 4)?,
         lane: row.get(5)?,
         body: row.get(6)?,
-        delivery: Delivery::from_name(&delivery).ok_or(OutboxError::Damaged(place))?,
+        delivery: Delivery::from_name(&delivery).ok_or(OutboxError::Corrupt(place))?,
         attempts: row.get(8)?,
         next_at: read_unsigned(row, 9)?,
         last: row.get(10)?,

@@ -93,7 +93,7 @@ pub trait Log: Send + Sync + 'static {
     /// Waits until everything that was decided so far is in the log, or until the log has stopped.
     fn durable(&self) -> BoxFuture<'_, ()>;
     /// Calls `wake` with the streams of the events that are new from now on, in any order. The future ends only if
-    /// the log is damaged or has stopped, and returns the reason.
+    /// the log is corrupt or has stopped, and returns the reason.
     fn follow(&self, wake: Wake) -> BoxFuture<'static, String>;
 }
 
@@ -189,7 +189,7 @@ pub enum StepError {
     /// items continue.
     #[error("{0}")]
     Failed(String),
-    /// The log is damaged or can't be written, so the process must end.
+    /// The log is corrupt or can't be written, so the process must end.
     #[error("corrupt: {0}")]
     Corrupt(String),
 }
@@ -380,7 +380,7 @@ impl WorkerHandle {
         error.ok().and_then(|error| error.clone()).unwrap_or_default()
     }
 
-    /// Ends the process, because the log is damaged or can't be written. The first reason counts.
+    /// Ends the process, because the log is corrupt or can't be written. The first reason counts.
     pub fn fail(&self, reason: String) {
         self.0.fail(reason);
     }

@@ -211,14 +211,14 @@ async fn a_hanging_service_does_not_delay_the_items_of_others() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_damaged_log_ends_the_process() {
+async fn only_a_corrupt_log_ends_the_process() {
     let corrupt = |item, _| match item {
-        0 => Err(StepError::Corrupt("entry 7 is damaged".to_owned())),
+        0 => Err(StepError::Corrupt("entry 7 is corrupt".to_owned())),
         _ => unavailable(),
     };
     let (worker, _) = start(2, corrupt);
     let handle = worker.handle();
-    assert_eq!(handle.failed().await, "entry 7 is damaged");
+    assert_eq!(handle.failed().await, "entry 7 is corrupt");
     handle.fail("a later reason".to_owned());
-    assert_eq!(handle.fatal_error().unwrap(), "entry 7 is damaged");
+    assert_eq!(handle.fatal_error().unwrap(), "entry 7 is corrupt");
 }

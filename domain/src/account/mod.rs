@@ -328,7 +328,7 @@ impl ActiveAccount {
             .ok_or_else(|| Refusal::new(ErrorCode::HoldState, "this transfer has no hold"))
     }
 
-    /// Returns `None` if the event doesn't fit this claim, which means that the log is damaged.
+    /// Returns `None` if the event doesn't fit this claim, which means that the log is corrupt.
     fn evolve(&mut self, event: &AccountEvent) -> Option<()> {
         let restrictions = self.restrictions.get_or_insert_default();
         let mut entries: &[JournalEntry] = &[];

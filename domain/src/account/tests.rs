@@ -218,7 +218,7 @@ fn an_overflow_is_refused() {
 }
 
 #[test]
-fn a_log_that_overdraws_an_account_is_damaged() {
+fn a_log_that_overdraws_an_account_is_corrupt() {
     let out = posted(&[(CLIENT, CUSTODY, 101, Purpose::Reversal)]);
     let corrupt = given::<Account>([opened(), deposited(100)]).cannot_be_followed_by(out);
     assert_eq!((corrupt.aggregate, corrupt.event), ("account", "account.posted"));

@@ -111,7 +111,7 @@ fn a_deposit_that_returns_is_what_the_new_block_says() {
 }
 
 #[test]
-fn a_log_with_events_out_of_order_is_damaged() {
+fn a_log_with_events_out_of_order_is_corrupt() {
     given::<Deposit>([]).cannot_be_followed_by(credited());
     given::<Deposit>([seen(1).into()]).cannot_be_followed_by(seen(2));
     given::<Deposit>([seen(1).into(), reverted()]).cannot_be_followed_by(credited());

@@ -221,7 +221,7 @@ impl ActiveKey {
     }
 
     /// Applies the events that a quarantined key can have too: those about changes and backups of shares. Returns
-    /// `None` if the log is damaged.
+    /// `None` if the log is corrupt.
     pub(super) fn evolve_shares(&mut self, event: &KeyEvent) -> Option<()> {
         use KeyEvent as E;
         match (&mut self.change, event) {

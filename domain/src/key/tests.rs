@@ -133,7 +133,7 @@ fn a_participants_number_is_its_place_in_the_plan() {
 }
 
 #[test]
-fn a_log_with_a_key_but_no_ceremony_is_damaged() {
+fn a_log_with_a_key_but_no_ceremony_is_corrupt() {
     given::<Key>([]).cannot_be_followed_by(activated());
     given::<Key>(active()).cannot_be_followed_by(activated());
     given::<Key>([requested()]).cannot_be_followed_by(confirmed(1, 2));

@@ -37,6 +37,6 @@ fn a_price_of_zero_is_refused() {
 }
 
 #[test]
-fn a_log_with_an_older_price_after_a_newer_one_is_damaged() {
+fn a_log_with_an_older_price_after_a_newer_one_is_corrupt() {
     given::<Prices>([quoted(9_000, 5).into()]).cannot_be_followed_by(quoted(9_000, 4));
 }

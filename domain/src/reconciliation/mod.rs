@@ -250,7 +250,7 @@ impl Reconciliation {
         Ok(kind)
     }
 
-    /// Returns `None` if no such discrepancy is open, because then the log is damaged.
+    /// Returns `None` if no such discrepancy is open, because then the log is corrupt.
     fn close(&mut self, id: DiscrepancyId) -> Option<Discrepancy> {
         let closed = self.open.remove(&id)?;
         let about = closed.kind.about();

@@ -216,7 +216,7 @@ impl Reserve {
     }
 
     /// Notes what the wallet has on its chain. Returns `None` if an asset is missing, because then
-    /// the log is damaged.
+    /// the log is corrupt.
     fn record_on_chain(
         &mut self,
         block: &BlockRef,

@@ -45,7 +45,7 @@ fn a_repeated_report_changes_nothing() {
 }
 
 #[test]
-fn a_log_that_mentions_a_signer_before_its_enrollment_is_damaged() {
+fn a_log_that_mentions_a_signer_before_its_enrollment_is_corrupt() {
     given::<Signer>([]).cannot_be_followed_by(Reached { report: report() });
     given::<Signer>([enrolled().into(), lost()]).cannot_be_followed_by(lost());
 }

@@ -30,7 +30,7 @@ where
 
     /// Applies an event that can't have happened, and returns the error.
     pub(crate) fn cannot_be_followed_by(mut self, event: impl Into<A::Event>) -> Corrupt {
-        self.0.evolve(&event.into(), Timestamp::EPOCH).expect_err("a damaged history")
+        self.0.evolve(&event.into(), Timestamp::EPOCH).expect_err("a corrupt history")
     }
 
     /// The aggregate after the given events.

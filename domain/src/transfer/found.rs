@@ -18,7 +18,7 @@ pub struct SupersededAttempt {
 }
 
 impl Attempts {
-    /// Applies that the network has one of the attempts. Returns `None` if the log is damaged.
+    /// Applies that the network has one of the attempts. Returns `None` if the log is corrupt.
     pub(super) fn record_found(&mut self, found: &AttemptFound) -> Option<()> {
         let AttemptFound { attempt, raw, transaction } = found.clone();
         let is_recorded = |earlier: &SignedAttempt| earlier.signed.transaction == transaction;

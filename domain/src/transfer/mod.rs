@@ -186,7 +186,7 @@ impl Transfer {
         Some(attempts)
     }
 
-    /// Returns the next state of a transfer without current attempts. `None` if the log is damaged.
+    /// Returns the next state of a transfer without current attempts. `None` if the log is corrupt.
     fn after(self, event: &TransferEvent, time: Timestamp) -> Option<Self> {
         use TransferEvent as E;
         Some(match (self, event) {
@@ -239,7 +239,7 @@ impl Transfer {
         })
     }
 
-    /// Returns the next state of a transfer with current attempts. `None` if the log is damaged.
+    /// Returns the next state of a transfer with current attempts. `None` if the log is corrupt.
     fn after_attempt(self, event: &TransferEvent) -> Option<Self> {
         use TransferEvent as E;
         Some(match (self, event) {

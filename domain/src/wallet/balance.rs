@@ -142,7 +142,7 @@ impl ChainAccount {
         self.released.first().copied().unwrap_or(self.next_nonce)
     }
 
-    /// Returns `None` if this is not the next nonce, which means that the log is damaged.
+    /// Returns `None` if this is not the next nonce, which means that the log is corrupt.
     fn take_nonce(&mut self, nonce: u64) -> Option<()> {
         if !self.released.remove(&nonce) {
             if nonce != self.next_nonce {
@@ -221,7 +221,7 @@ impl Balance {
     }
 
     /// Changes what an address has of an asset. Returns `None` if that isn't possible, which means
-    /// that the log is damaged.
+    /// that the log is corrupt.
     fn change(
         &mut self,
         at: AddressPath,
@@ -246,7 +246,7 @@ impl Balance {
     }
 
     /// Changes the balance of each of these assets at the address that pays in it. Returns `None` if
-    /// one doesn't allow that, which means that the log is damaged.
+    /// one doesn't allow that, which means that the log is corrupt.
     fn change_sums(
         &mut self,
         reservation: &Reservation,
@@ -258,7 +258,7 @@ impl Balance {
         })
     }
 
-    /// Returns `None` if nothing is reserved for the transfer, which means that the log is damaged.
+    /// Returns `None` if nothing is reserved for the transfer, which means that the log is corrupt.
     fn release(&mut self, transfer: TransferId) -> Option<Reservation> {
         let reservation = self.reserved.remove(&transfer)?;
         self.change_sums(&reservation, &reservation.sums, AssetBalance::release)?;
@@ -266,7 +266,7 @@ impl Balance {
     }
 
     /// Returns `None` if something is already reserved for the transfer, which means that the log
-    /// is damaged.
+    /// is corrupt.
     fn add_reservation(&mut self, transfer: TransferId, reservation: Reservation) -> Option<()> {
         self.change_sums(&reservation, &reservation.sums, AssetBalance::reserve)?;
         self.reserved.insert(transfer, reservation).is_none().then_some(())

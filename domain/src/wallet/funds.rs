@@ -305,7 +305,7 @@ impl Funds {
         }
     }
 
-    /// Returns `None` if the event doesn't fit, which means that the log is damaged.
+    /// Returns `None` if the event doesn't fit, which means that the log is corrupt.
     pub(super) fn evolve(&mut self, event: &WalletEvent) -> Option<()> {
         match self {
             Self::Utxos(utxos) => utxos.evolve(event),

@@ -109,36 +109,36 @@ fn the_golden_entries_are_plain_json_in_their_field_order() {
 }
 
 #[test]
-fn each_kind_of_damage_has_its_own_error() {
+fn each_kind_of_corruption_has_its_own_error() {
     let good = pairs();
     assert_eq!(verify(&good).unwrap().to_string(), LEAVES.lines().last().unwrap());
-    let damaged = |damage: fn(&mut Vec<RawEntry>)| {
+    let corrupt = |corruption: fn(&mut Vec<RawEntry>)| {
         let mut pairs = good.clone();
-        damage(&mut pairs);
+        corruption(&mut pairs);
         verify(&pairs).unwrap_err()
     };
     let at = |position| Position::new(position).unwrap();
     assert_eq!(
-        damaged(|log| drop(log.remove(2))),
+        corrupt(|log| drop(log.remove(2))),
         ChainError::Gap { expected: at(3), actual: at(4) }
     );
     assert_eq!(
-        damaged(|log| log.swap(1, 3)),
+        corrupt(|log| log.swap(1, 3)),
         ChainError::Swapped { expected: at(2), actual: at(4) }
     );
     assert_eq!(
-        damaged(|log| log.insert(2, log[1].clone())),
+        corrupt(|log| log.insert(2, log[1].clone())),
         ChainError::Repeated { expected: at(3), actual: at(2) }
     );
-    let error = damaged(|log| log[2].payload[4] ^= 1);
+    let error = corrupt(|log| log[2].payload[4] ^= 1);
     assert!(matches!(error, ChainError::PayloadMismatch { position, .. } if position == at(3)));
-    let error = damaged(|log| log[2].payload[0] = b'{');
+    let error = corrupt(|log| log[2].payload[0] = b'{');
     assert!(matches!(error, ChainError::Payload { position, .. } if position == at(3)));
-    let error = damaged(|log| change(log, 1, "person:", "nobody:"));
+    let error = corrupt(|log| change(log, 1, "person:", "nobody:"));
     assert!(matches!(error, ChainError::PrevMismatch { position, .. } if position == at(3)));
-    let error = damaged(|log| change(log, 1, "person:", "person "));
+    let error = corrupt(|log| change(log, 1, "person:", "person "));
     assert!(matches!(error, ChainError::Malformed { position, .. } if position == at(2)));
-    let error = damaged(|log| change(log, 4, "2026-11-23", "2026-11-21"));
+    let error = corrupt(|log| change(log, 4, "2026-11-23", "2026-11-21"));
     assert!(matches!(error, ChainError::TimeBackwards { position, .. } if position == at(5)));
 }
 
@@ -178,18 +178,18 @@ fn the_auditors_script_refuses_an_empty_file() {
 }
 
 #[test]
-fn the_auditors_scripts_find_each_kind_of_damage() {
-    type Damage = fn(&mut Vec<RawEntry>);
-    let damages: [(Damage, &str); 5] = [
+fn the_auditors_scripts_find_each_kind_of_corruption() {
+    type Corruption = fn(&mut Vec<RawEntry>);
+    let corruptions: [(Corruption, &str); 5] = [
         (|log| drop(log.remove(2)), "entry 3: position is 4"),
         (|log| log.swap(1, 3), "entry 2: position is 4"),
         (|log| log.insert(2, log[1].clone()), "entry 3: position is 2"),
         (|log| log[2].payload[4] ^= 1, "entry 3: payload"),
         (|log| change(log, 1, "person:", "nobody:"), "entry 3: prev"),
     ];
-    for (damage, expected) in damages {
+    for (corruption, expected) in corruptions {
         let mut log = pairs();
-        damage(&mut log);
+        corruption(&mut log);
         for script in ["check_export.py", "check_log.py"] {
             let (is_ok, text) = python(script, &log);
             assert!(!is_ok && text.contains(expected), "{script}, {expected}: {text}");

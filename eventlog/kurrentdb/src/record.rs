@@ -53,7 +53,7 @@ impl Outcome {
     }
 
     pub(super) fn parse(line: &[u8]) -> Result<Self, String> {
-        serde_json::from_slice(line).map_err(|error| format!("its outcome is damaged: {error}"))
+        serde_json::from_slice(line).map_err(|error| format!("its outcome is corrupt: {error}"))
     }
 
     pub(super) fn line(&self) -> Result<Vec<u8>, String> {

@@ -102,18 +102,18 @@ impl Refusals {
             };
             if event.revision != next {
                 return Err(
-                    self.damaged(next, "the event is missing: it was truncated or scavenged")
+                    self.corrupt(next, "the event is missing: it was truncated or scavenged")
                 );
             }
-            record::check_id(&event).map_err(|why| self.damaged(next, &why))?;
+            record::check_id(&event).map_err(|why| self.corrupt(next, &why))?;
             if event.event_type == OUTCOME {
                 let Refusal { decided_after, outcome } =
-                    parse(&event.data).map_err(|why| self.damaged(next, &why))?;
+                    parse(&event.data).map_err(|why| self.corrupt(next, &why))?;
                 let name = Outcome::name(&outcome.caller, &outcome.key);
                 refusals.push(StoredRefusal { revision: next, name, decided_after });
             } else if event.event_type != OPENED {
                 return Err(
-                    self.damaged(next, "the event is not an outcome: another program wrote it")
+                    self.corrupt(next, "the event is not an outcome: another program wrote it")
                 );
             }
             self.last = Some(next);
@@ -139,14 +139,14 @@ impl Refusals {
     fn empty_or_error(&self, failure: ReadFailure, next: u64) -> Result<(), ReadError> {
         match failure {
             ReadFailure::NotFound if next == 0 => Ok(()),
-            ReadFailure::NotFound => Err(self.damaged(next, "the stream doesn't exist any more")),
+            ReadFailure::NotFound => Err(self.corrupt(next, "the stream doesn't exist any more")),
             ReadFailure::Tombstone => Err(tombstone(&self.stream)),
             ReadFailure::Unavailable(reason) => Err(ReadError::Unavailable { reason }),
         }
     }
 
-    fn damaged(&self, revision: u64, reason: &str) -> ReadError {
-        damaged(&self.stream, revision, reason)
+    fn corrupt(&self, revision: u64, reason: &str) -> ReadError {
+        corrupt(&self.stream, revision, reason)
     }
 
     /// Stores all refusals or none, and returns the revision of the first. `decided_after` is the log's head after their batch.
@@ -178,7 +178,7 @@ pub(super) async fn fetch(
     let RawOutcome { idempotency, position } = read_outcome(connection, stream, revision).await?;
     if (idempotency.caller.as_str(), idempotency.key.as_str()) != (caller, key) {
         let reason = "the outcome belongs to another key than when the log was opened";
-        return Err(damaged(stream, revision, reason));
+        return Err(corrupt(stream, revision, reason));
     }
     let request_sha256 = idempotency.request_sha256;
     let outcome = idempotency.outcome;
@@ -191,9 +191,9 @@ async fn read_outcome(
     stream: &str,
     revision: u64,
 ) -> Result<RawOutcome, ReadError> {
-    let damaged = |reason: &str| damaged(stream, revision, reason);
+    let corrupt = |reason: &str| corrupt(stream, revision, reason);
     let failed = |failure: ReadFailure| match failure {
-        ReadFailure::NotFound => damaged("the stream doesn't exist any more"),
+        ReadFailure::NotFound => corrupt("the stream doesn't exist any more"),
         ReadFailure::Tombstone => tombstone(stream),
         ReadFailure::Unavailable(reason) => ReadError::Unavailable { reason },
     };
@@ -201,10 +201,10 @@ async fn read_outcome(
     let event = reading.next().await.map_err(failed)?;
     let event = event.filter(|event| event.revision == revision);
     let event =
-        event.ok_or_else(|| damaged("the event is missing: it was truncated or scavenged"))?;
-    record::check_id(&event).map_err(|why| damaged(&why))?;
-    let Refusal { outcome, .. } = parse(&event.data).map_err(|why| damaged(&why))?;
-    let stored = outcome.stored(None).map_err(|why| damaged(&why))?;
+        event.ok_or_else(|| corrupt("the event is missing: it was truncated or scavenged"))?;
+    record::check_id(&event).map_err(|why| corrupt(&why))?;
+    let Refusal { outcome, .. } = parse(&event.data).map_err(|why| corrupt(&why))?;
+    let stored = outcome.stored(None).map_err(|why| corrupt(&why))?;
     Ok(RawOutcome::of(outcome.caller, outcome.key, stored))
 }
 
@@ -214,10 +214,10 @@ fn event<T: Serialize>(r#type: &str, data: &T) -> Result<Event, String> {
 }
 
 fn parse(data: &[u8]) -> Result<Refusal, String> {
-    serde_json::from_slice(data).map_err(|error| format!("the event is damaged: {error}"))
+    serde_json::from_slice(data).map_err(|error| format!("the event is corrupt: {error}"))
 }
 
-fn damaged(stream: &str, revision: u64, reason: &str) -> ReadError {
+fn corrupt(stream: &str, revision: u64, reason: &str) -> ReadError {
     ReadError::corrupt(Position::START, format!("{stream} at revision {revision}: {reason}"))
 }
 

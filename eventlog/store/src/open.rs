@@ -10,7 +10,7 @@ pub enum OpenError {
     /// Unavailable: another process writes to this log.
     #[error("another process has this log open for writing: it holds the lock on {path}")]
     Locked { path: PathBuf },
-    /// This program links a SQLite version that can damage a log.
+    /// This program links a SQLite version that can corrupt a log.
     #[error("this program uses SQLite {actual}, but needs at least {least}")]
     SqliteTooOld {
         /// Such as 3051003 for 3.51.3.
@@ -24,9 +24,9 @@ pub enum OpenError {
     /// Refused: a human must change the log's location, its options, or the database's settings.
     #[error("{0}")]
     Refused(String),
-    /// Corrupt: the log is damaged. Stop and alert an operator.
+    /// Corrupt: the log is invalid. Stop and alert an operator.
     #[error(transparent)]
-    Damaged(ReadError),
+    Corrupt(ReadError),
     /// Unavailable: try again later.
     #[error("the log cannot be opened now: {0}")]
     Unavailable(String),
@@ -43,7 +43,7 @@ impl From<ReadError> for OpenError {
         match error {
             ReadError::Unavailable { reason } => Self::Unavailable(reason),
             ReadError::Closed => Self::Unavailable(error.to_string()),
-            ReadError::Corrupt { .. } | ReadError::Chain(_) => Self::Damaged(error),
+            ReadError::Corrupt { .. } | ReadError::Chain(_) => Self::Corrupt(error),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Proves that a stored log contains an entry, or that it continues a shorter one. Such a proof is
 //! a list of hashes of the log's Merkle tree. They follow from tiles, rows of up to 256 hashes,
-//! which every backend provides. Each proof is verified before it is returned, so damaged tiles are
+//! which every backend provides. Each proof is verified before it is returned, so corrupt tiles are
 //! found here.
 
 use strongroom_eventlog::tree::{
@@ -11,7 +11,7 @@ use strongroom_eventlog::{Digest, Position, Tile, Tiles, TreeHead};
 
 use crate::log::ReadLog;
 use crate::read::ReadError;
-use crate::tree::{damaged, no_proof};
+use crate::tree::{corrupt, no_proof};
 
 /// The tree over the first `size` entries. Fails with [`ReadError::Unavailable`] if the log is
 /// shorter.
@@ -41,7 +41,7 @@ pub async fn inclusion(
     let path = prove_inclusion(index, size, &tiles).map_err(|error| no_proof(size, error))?;
     let index_in_tile = usize::try_from(index % u64::from(TILE_WIDTH)).unwrap_or_default();
     let leaf = tiles.hashes(tile_of_leaf).and_then(|leaves| leaves.get(index_in_tile)).copied();
-    let leaf = leaf.ok_or_else(|| damaged(size, "a leaf is missing"))?;
+    let leaf = leaf.ok_or_else(|| corrupt(size, "a leaf is missing"))?;
     verify_inclusion(leaf, index, head_of(size, &tiles)?, &path)
         .map_err(|error| no_proof(size, error))?;
     Ok(path)
@@ -73,7 +73,7 @@ fn head_of(size: u64, tiles: &Tiles) -> Result<TreeHead, ReadError> {
 
 fn leaf_tile(index: u64, size: u64) -> Result<Tile, ReadError> {
     Tile::in_tree(0, index / u64::from(TILE_WIDTH), size)
-        .ok_or_else(|| damaged(size, "a leaf has no tile"))
+        .ok_or_else(|| corrupt(size, "a leaf has no tile"))
 }
 
 /// Fails if the log has fewer than `size` entries.
@@ -94,7 +94,7 @@ async fn read_tiles(log: &dyn ReadLog, mut needed: Vec<Tile>) -> Result<Tiles, R
     needed.dedup_by_key(|tile| (tile.level, tile.index));
     let hashes = log.tiles(&needed).await?;
     if hashes.len() != needed.len() {
-        return Err(damaged(0, "tiles are missing"));
+        return Err(corrupt(0, "tiles are missing"));
     }
     Ok(needed.into_iter().zip(hashes).collect())
 }

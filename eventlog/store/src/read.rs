@@ -18,11 +18,11 @@ pub struct Record {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// Corrupt: the log is damaged. Stop and alert an operator.
-    #[error("the log is damaged at position {position}: {reason}")]
+    /// Corrupt: the log is invalid. Stop and alert an operator.
+    #[error("the log is corrupt at position {position}: {reason}")]
     Corrupt { position: Position, reason: String },
-    /// Corrupt: the chain's verifier found the damage.
-    #[error("the log is damaged: {0}")]
+    /// Corrupt: the chain's verifier found the corruption.
+    #[error("the log is corrupt: {0}")]
     Chain(#[from] ChainError),
     /// Unavailable: try again later.
     #[error("the log cannot be read now: {reason}")]

@@ -1,12 +1,12 @@
 //! Code for both SQL databases: it converts numbers and hashes from and to columns, and checks the rows that were read.
-//! Where a column and the entry contradict each other, the log is damaged.
+//! Where a column and the entry contradict each other, the log is corrupt.
 
 use strongroom_eventlog::{Digest, HashChain, Head, Position, TreeHead};
 
 use crate::append::StoredOutcome;
 use crate::log::RawRow;
 use crate::read::{Continuity, PAGE_LIMIT, ReadError, Record};
-use crate::tree::damaged;
+use crate::tree::corrupt;
 
 /// The number of entries that are verified when a log is opened. Verifying all would delay the start
 /// of a server with a long log.
@@ -78,7 +78,7 @@ pub(crate) fn check_last_rows(
     } else {
         return Ok(());
     };
-    Err(damaged(size, &reason))
+    Err(corrupt(size, &reason))
 }
 
 /// Rows of the table `entries`, in the order of their positions.

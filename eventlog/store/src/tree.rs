@@ -56,14 +56,14 @@ impl Tree {
     /// with the last entry. Fails if they don't match.
     pub fn reopen(head: TreeHead, tiles: &Tiles) -> Result<Self, ReadError> {
         let frontier = Frontier::from_tiles(head.size, tiles)
-            .map_err(|error| damaged(head.size, &error.to_string()))?;
+            .map_err(|error| corrupt(head.size, &error.to_string()))?;
         let root = frontier.root();
         if root != head.root {
             let reason = format!(
                 "the stored tree has the root {root} at size {}, but the head row has {}",
                 head.size, head.root
             );
-            return Err(damaged(head.size, &reason));
+            return Err(corrupt(head.size, &reason));
         }
         let pending = match Tile::in_tree(0, head.size / u64::from(TILE_WIDTH), head.size) {
             Some(tile) => tiles.hashes(tile).unwrap_or_default().to_vec(),
@@ -151,7 +151,7 @@ pub(crate) fn leaf_hashes(
     let (hashes, rest) = bytes.as_chunks::<HASH_BYTES>();
     if hashes.len() != usize::from(TILE_WIDTH) || !rest.is_empty() {
         let reason = format!("leaf tile {index} has {} bytes, but must have 8192", bytes.len());
-        return Err(damaged(index.saturating_add(1).saturating_mul(256), &reason));
+        return Err(corrupt(index.saturating_add(1).saturating_mul(256), &reason));
     }
     Ok(hashes.iter().take(width).map(|hash| Digest(*hash)).collect())
 }
@@ -163,18 +163,18 @@ pub fn check_width(tile: Tile, hashes: Vec<Digest>) -> Result<Vec<Digest>, ReadE
     let end = tile.leaves().map_or(0, |(_, end)| end);
     let reason =
         format!("tile {tile} should have {} hashes, but {} are stored", tile.width, hashes.len());
-    Err(damaged(end, &reason))
+    Err(corrupt(end, &reason))
 }
 
 /// The error for a log of `size` entries whose tree is wrong.
-pub(crate) fn damaged(size: u64, reason: &str) -> ReadError {
+pub(crate) fn corrupt(size: u64, reason: &str) -> ReadError {
     let position = Position::new(size).unwrap_or(Position::START);
     ReadError::corrupt(position, format!("its tree: {reason}"))
 }
 
-/// The error for a proof that can't be made. The stored hashes suffice unless the tree is damaged.
+/// The error for a proof that can't be made. The stored hashes suffice unless the tree is corrupt.
 pub(crate) fn no_proof(size: u64, error: ProofError) -> ReadError {
-    damaged(size, &error.to_string())
+    corrupt(size, &error.to_string())
 }
 
 #[cfg(test)]

@@ -28,18 +28,18 @@ pub async fn verify_all(log: &dyn ReadLog) -> Result<Head, ReadError> {
             tree.push(record.leaf(), |level, _index, hash| levels[usize::from(level)].push(hash));
         }
     }
-    let damaged = |reason: String| ReadError::corrupt(head.position, reason);
+    let corrupt = |reason: String| ReadError::corrupt(head.position, reason);
     let size = head.position.get();
     for (level, hashes) in (0..).zip(&levels) {
         for (index, expected) in (0..).zip(hashes.chunks(256)) {
             let tile = Tile::in_tree(level, index, size).unwrap();
             if log.tiles(&[tile]).await? != [expected] {
-                return Err(damaged(format!("its tree: tile {tile} doesn't match the entries")));
+                return Err(corrupt(format!("its tree: tile {tile} doesn't match the entries")));
             }
         }
     }
     if chain.head() != head || tree_head(log, size).await? != tree.head() {
-        return Err(damaged("its head or its tree doesn't match its entries".to_owned()));
+        return Err(corrupt("its head or its tree doesn't match its entries".to_owned()));
     }
     Ok(head)
 }

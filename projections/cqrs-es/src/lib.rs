@@ -88,7 +88,7 @@ pub struct Events {
 pub enum EventsError {
     #[error(transparent)]
     Read(#[from] ReadError),
-    #[error("the log is damaged: {0}")]
+    #[error("the log is corrupt: {0}")]
     Chain(#[from] ChainError),
     #[error(transparent)]
     Unreadable(#[from] UnreadableEntry),

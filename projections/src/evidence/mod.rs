@@ -162,9 +162,9 @@ impl Log {
         let mut entries = entries.query([])?;
         while let Some(entry) = entries.next()? {
             let (time, leaf): (String, String) = (entry.get(0)?, entry.get(1)?);
-            let damaged = || QueryError::Damaged("an entry has no time or hash".to_owned());
-            let time: Timestamp = time.parse().map_err(|_| damaged())?;
-            let leaf: Digest = leaf.parse().map_err(|_| damaged())?;
+            let corrupt = || QueryError::Corrupt("an entry has no time or hash".to_owned());
+            let time: Timestamp = time.parse().map_err(|_| corrupt())?;
+            let leaf: Digest = leaf.parse().map_err(|_| corrupt())?;
             if tree.size() == 0 {
                 genesis = leaf;
             }

@@ -1,4 +1,4 @@
-//! `diff`: finds the first difference between two logs. It doesn't verify them, so they can be damaged or forged.
+//! `diff`: finds the first difference between two logs. It doesn't verify them, so they can be corrupt or forged.
 
 use crate::output::{Output, print_line};
 use crate::pins::open;

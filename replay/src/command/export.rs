@@ -1,4 +1,4 @@
-//! `export`: writes a log as files, without checking it, because damage is evidence.
+//! `export`: writes a log as files, without checking it, because corruption is evidence.
 
 use crate::output::{Output, print_line};
 use crate::pins::LogArguments;

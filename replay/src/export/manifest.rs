@@ -51,7 +51,7 @@ pub(super) fn file_name(first: u64, extension: &str) -> String {
 }
 
 impl Manifest {
-    /// Reads the format first, so that a newer manifest isn't reported as a damaged one.
+    /// Reads the format first, so that a newer manifest isn't reported as a corrupt one.
     pub(super) fn parse(text: &[u8]) -> Result<Self, String> {
         let json: serde_json::Value =
             serde_json::from_slice(text).map_err(|error| error.to_string())?;

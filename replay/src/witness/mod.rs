@@ -215,13 +215,13 @@ fn last_cosigned(directory: &Path, verifier: &LogVerifier) -> Result<Option<Tree
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(Finding::io(&path, error)),
     };
-    let damaged = |error: &dyn Display| {
+    let corrupt = |error: &dyn Display| {
         let advice =
-            "the witness's last checkpoint is damaged, so create a new key and a new directory";
+            "the witness's last checkpoint is corrupt, so create a new key and a new directory";
         Finding::io(&path, format!("{advice}: {error}"))
     };
     let note: Note =
-        text.parse().map_err(|error: strongroom_eventlog::NoteError| damaged(&error))?;
-    let signed = verifier.verify(&note).map_err(|error| damaged(&error))?;
+        text.parse().map_err(|error: strongroom_eventlog::NoteError| corrupt(&error))?;
+    let signed = verifier.verify(&note).map_err(|error| corrupt(&error))?;
     Ok(Some(signed.head()))
 }

@@ -201,11 +201,11 @@ async fn rebuild_creates_a_read_model() {
 }
 
 #[tokio::test]
-async fn rebuild_refuses_a_damaged_log() {
+async fn rebuild_refuses_a_corrupt_log() {
     let dir = LogDir::sample().await;
     let mut pairs = dir.pairs();
     pairs.remove(20);
-    let file = dir.file("damaged.jsonl");
+    let file = dir.file("corrupt.jsonl");
     std::fs::write(&file, export_bytes(&pairs)).unwrap();
     let out = dir.file("made.db");
     let (code, output) = run(&["rebuild", file.to_str().unwrap(), "--out", out.to_str().unwrap()]);

@@ -200,14 +200,14 @@ async fn as_of_lists_no_transfer_that_an_officer_stopped() {
     assert_eq!(unfinished(), serde_json::json!({}));
 }
 
-/// Entries after the requested moment are checked for their form, so damage there is noticed.
+/// Entries after the requested moment are checked for their form, so corruption there is noticed.
 #[tokio::test]
-async fn as_of_refuses_a_damaged_log() {
+async fn as_of_refuses_a_corrupt_log() {
     let dir = LogDir::sample().await;
     let mut pairs = dir.pairs();
     let last = pairs.len() - 2;
     pairs[last].payload.push(b' ');
-    let file = dir.file("damaged.jsonl");
+    let file = dir.file("corrupt.jsonl");
     std::fs::write(&file, export_bytes(&pairs)).unwrap();
     let (code, output) = run(&["as-of", "5", file.to_str().unwrap()]);
     assert_eq!(code, i32::from(Fault::Altered.exit_code()), "{output}");

@@ -257,7 +257,7 @@ async fn an_address_is_derived_from_its_wallets_key() {
 }
 
 #[tokio::test]
-async fn newer_and_damaged_entries_are_distinguished() {
+async fn newer_and_corrupt_entries_are_distinguished() {
     let dir = LogDir::sample().await;
     let pairs = dir.pairs();
     let index = find(&pairs, "deposit.seen");

@@ -1,4 +1,4 @@
-//! Tests of the audit tool with real, damaged and forged logs. Most run the program, as auditors
+//! Tests of the audit tool with real, corrupt and forged logs. Most run the program, as auditors
 //! do.
 #![expect(
     clippy::unwrap_used,

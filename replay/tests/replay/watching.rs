@@ -198,9 +198,9 @@ fn a_witness_refuses_a_directory_that_others_can_write() {
     assert!(output.contains("mode 0770") && output.contains("chmod 700"), "{output}");
 }
 
-/// A witness refuses to start if its stored checkpoint is damaged.
+/// A witness refuses to start if its stored checkpoint is corrupt.
 #[tokio::test]
-async fn a_damaged_checkpoint_file_is_an_error() {
+async fn a_corrupt_checkpoint_file_is_an_error() {
     let dir = LogDir::sample().await;
     let directory = dir.path();
     let key = directory.join("key");
@@ -234,5 +234,5 @@ async fn a_damaged_checkpoint_file_is_an_error() {
         "127.0.0.1:0",
     ]);
     assert_eq!(code, UNREADABLE, "{output}");
-    assert!(output.contains("last checkpoint is damaged"), "{output}");
+    assert!(output.contains("last checkpoint is corrupt"), "{output}");
 }

@@ -100,7 +100,7 @@ fn read_key(config: &Config) -> Result<TlsKey, Failure> {
     let file = config.data.join(KEY_FILE);
     let secret = read_binary_secret(&file)?;
     let Ok(seed) = secret.expose().try_into() else {
-        return Err(format!("{} is damaged: remove it, and run `init`", file.display()).into());
+        return Err(format!("{} is corrupt: remove it, and run `init`", file.display()).into());
     };
     Ok(TlsKey::from_seed(seed))
 }

@@ -67,7 +67,7 @@ pub(super) async fn recall_board(
         }
     };
     let board = CheckpointCache::new(recall(bus, &text).await?.map(Arc::new));
-    // If the earlier ones are missing or damaged, signers that were away only wait longer.
+    // If the earlier ones are missing or corrupt, signers that were away only wait longer.
     let earlier = fs::read(file.earlier()).unwrap_or_default();
     let earlier: Vec<String> = serde_json::from_slice(&earlier).unwrap_or_default();
     Ok(board.with_earlier(recall_earlier(bus, &earlier)))

@@ -62,8 +62,8 @@ pub enum DataError {
     Seal(#[from] SealError),
     #[error(transparent)]
     Write(#[from] DurableFileError),
-    #[error("{} is damaged: {reason}. Restore the directory from its backup", path.display())]
-    Damaged { path: PathBuf, reason: String },
+    #[error("{} is corrupt: {reason}. Restore the directory from its backup", path.display())]
+    Corrupt { path: PathBuf, reason: String },
 }
 
 impl DataDirectory {
@@ -116,7 +116,7 @@ impl DataDirectory {
             tls_public_key: TlsPublicKey(tls_key.verifying_key().to_bytes()),
         };
         let file = self.0.join(IDENTITY);
-        let json = serde_json::to_vec_pretty(&identity).map_err(|error| DataError::Damaged {
+        let json = serde_json::to_vec_pretty(&identity).map_err(|error| DataError::Corrupt {
             path: file.clone(),
             reason: error.to_string(),
         })?;
@@ -140,7 +140,7 @@ impl DataDirectory {
         let path = self.0.join(IDENTITY);
         let bytes = read(&path)?;
         serde_json::from_slice(&bytes)
-            .map_err(|error| DataError::Damaged { path, reason: error.to_string() })
+            .map_err(|error| DataError::Corrupt { path, reason: error.to_string() })
     }
 
     /// Fails if the disk is full or read-only, for which SQLite has only `disk I/O error`.
@@ -218,7 +218,7 @@ impl DataDirectory {
         let path = self.0.join(TLS_KEY);
         let content = sealer.open_file(&path, TLS_KEY_CONTEXT)?;
         let Ok(seed) = content.expose().try_into() else {
-            return Err(DataError::Damaged { path, reason: "it has no Ed25519 key".to_owned() });
+            return Err(DataError::Corrupt { path, reason: "it has no Ed25519 key".to_owned() });
         };
         let ed25519 = sealer.open_file(&self.0.join(LOG_KEY), LOG_KEY_CONTEXT)?;
         let ml_dsa_44 = sealer.open_file(&self.0.join(ML_DSA_KEY), ML_DSA_KEY_CONTEXT)?;

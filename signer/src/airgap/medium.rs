@@ -19,8 +19,8 @@ use crate::handlers::Signer;
 pub enum MediumError {
     #[error("line {line} of the medium can't be read: {source}. Try another medium")]
     Io { line: u64, source: io::Error },
-    #[error("line {line} of the medium is damaged: {reason}. Export the log again")]
-    Damaged { line: u64, reason: String },
+    #[error("line {line} of the medium is corrupt: {reason}. Export the log again")]
+    Corrupt { line: u64, reason: String },
     #[error(
         "the medium begins with entry {first}, but this signer has only read {verified}: export \
          the log for this signer, with `--after {verified}`"
@@ -66,7 +66,7 @@ pub fn read(signer: &Signer, mut medium: impl BufRead) -> Result<MediumSummary, 
             };
         } else {
             let reason = "it is neither entries nor a checkpoint".to_owned();
-            return Err(MediumError::Damaged { line, reason });
+            return Err(MediumError::Corrupt { line, reason });
         }
     }
     Ok(summary)
@@ -84,7 +84,7 @@ fn read_request(medium: &mut impl BufRead, line: u64) -> Result<Option<SignerReq
     request.map(Some).map_err(|error| {
         // The error quotes the line, which may contain control characters and be very long.
         let reason = error.to_string().escape_debug().take(200).collect();
-        MediumError::Damaged { line, reason }
+        MediumError::Corrupt { line, reason }
     })
 }
 

@@ -13,8 +13,8 @@ pub(super) fn explain(me: u16, abort: &Abort) -> RoundError {
     };
     match (culprit, &abort.reason) {
         (Some(culprit), _) if culprit != me => RoundError::Culprit { culprit, reason },
-        // The library blames this participant itself, so its own share must be damaged.
-        (Some(_), _) | (None, AbortReason::InvalidLocalState { .. }) => RoundError::Damaged(reason),
+        // The library blames this participant itself, so its own share must be corrupt.
+        (Some(_), _) | (None, AbortReason::InvalidLocalState { .. }) => RoundError::Corrupt(reason),
         (None, _) => RoundError::Failed(reason),
     }
 }

@@ -141,7 +141,7 @@ impl DklsCeremony {
 
         let fragment_of = |participant: u16| {
             let from_zero = usize::from(participant).saturating_sub(1);
-            let missing = || RoundError::Damaged("the polynomial has no such point".to_owned());
+            let missing = || RoundError::Corrupt("the polynomial has no such point".to_owned());
             fragments.get(from_zero).copied().ok_or_else(missing)
         };
         let mut private_messages = ByParticipant::new();
@@ -291,7 +291,7 @@ impl DklsCeremony {
                     _,
                 ) => {
                     let reason = "generating and changing a key are mixed up".to_owned();
-                    return Err(RoundError::Damaged(reason));
+                    return Err(RoundError::Corrupt(reason));
                 }
             };
         let private_messages = round3_messages(seed_openings, set_ups)?;
@@ -370,7 +370,7 @@ impl DklsCeremony {
                 })
             }
             StartingShare::Restored { .. } | StartingShare::Joining { .. } => {
-                Err(RoundError::Damaged("a joining participant has no share".to_owned()))
+                Err(RoundError::Corrupt("a joining participant has no share".to_owned()))
             }
         };
         // Also after an error, because the seeds are secret until the share is made.
@@ -426,7 +426,7 @@ fn round3_messages(
     let mut messages = ByParticipant::new();
     for multiplication in set_ups {
         let to = receiver(&multiplication.parties);
-        let missing = || RoundError::Damaged("a seed is missing for a participant".to_owned());
+        let missing = || RoundError::Corrupt("a seed is missing for a participant".to_owned());
         let seed = seeds.remove(&to).ok_or_else(missing)?;
         messages.insert(to, encode_secret(&Round3Message { seed, multiplication })?);
     }

@@ -58,7 +58,7 @@ pub(super) fn openings(
     for (sender, bytes) in received.broadcasts {
         let opening: Openings = decode(bytes, *sender)?;
         let sender_index = index(*sender)?;
-        let missing = || RoundError::Damaged("a commitment is missing".to_owned());
+        let missing = || RoundError::Corrupt("a commitment is missing".to_owned());
         let committed = commitments.get(sender).ok_or_else(missing)?;
         match (committed.chain, opening.chain) {
             (Some(cc_commitment), Some(ChainCodeOpening { code, salt })) => {

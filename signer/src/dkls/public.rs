@@ -16,7 +16,7 @@ pub struct DklsPublic(PublicKeyPackage);
 /// Converts a participant's number for the library.
 pub(super) fn index(participant: u16) -> Result<PartyIndex, RoundError> {
     let index = u8::try_from(participant).ok().and_then(|number| PartyIndex::new(number).ok());
-    index.ok_or_else(|| RoundError::Damaged(format!("{participant} can't be a participant's number")))
+    index.ok_or_else(|| RoundError::Corrupt(format!("{participant} can't be a participant's number")))
 }
 
 /// Converts threshold and number of participants for the library.
@@ -25,7 +25,7 @@ pub(super) fn parameters(threshold: u16, participants: u16) -> Result<Parameters
     let parameters =
         numbers.and_then(|(threshold, participants)| Parameters::new(threshold, participants).ok());
     parameters.ok_or_else(|| {
-        RoundError::Damaged(format!("the library doesn't support {threshold} of {participants} participants"))
+        RoundError::Corrupt(format!("the library doesn't support {threshold} of {participants} participants"))
     })
 }
 
@@ -37,7 +37,7 @@ impl DklsPublic {
     /// Reads a public key package. Checks that participants are numbered from 1, and that each public
     /// share is a valid point.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, RoundError> {
-        let malformed = || RoundError::Damaged("the public key package is malformed".to_owned());
+        let malformed = || RoundError::Corrupt("the public key package is malformed".to_owned());
         // Nobody sent it, so the error that names a sender is replaced.
         let package: PublicKeyPackage = decode(bytes, 0).map_err(|_| malformed())?;
         let public = Self(package);
@@ -79,7 +79,7 @@ impl DklsPublic {
     /// Each participant's public share.
     fn points(&self) -> Result<Vec<(PartyIndex, AffinePoint)>, RoundError> {
         let missing =
-            || RoundError::Damaged("the public key package lacks a participant's share".to_owned());
+            || RoundError::Corrupt("the public key package lacks a participant's share".to_owned());
         (1..=self.participants())
             .map(|participant| {
                 let index = index(participant)?;
@@ -129,7 +129,7 @@ fn evaluate(
         }
         let inverse: Option<Scalar> = Field::invert(&denominator).into();
         let inverse = inverse
-            .ok_or_else(|| RoundError::Damaged("two participants have the same number".to_owned()))?;
+            .ok_or_else(|| RoundError::Corrupt("two participants have the same number".to_owned()))?;
         sum += *point * (numerator * inverse);
     }
     Ok(sum.to_affine())

@@ -33,7 +33,7 @@ impl DklsShare {
         if share.is_consistent() {
             Ok(share)
         } else {
-            Err(RoundError::Damaged("the share doesn't belong to the key".to_owned()))
+            Err(RoundError::Corrupt("the share doesn't belong to the key".to_owned()))
         }
     }
 
@@ -54,7 +54,7 @@ impl DklsShare {
         let mut party = self.party.clone();
         let Some(path) = path else { return Ok(party) };
         let child = GroupKey::from_bytes(&self.public.key()).and_then(|key| key.child(path));
-        let child = child.map_err(|error| RoundError::Damaged(error.to_string()))?;
+        let child = child.map_err(|error| RoundError::Corrupt(error.to_string()))?;
         let offset: Option<Scalar> = Scalar::from_repr(child.offset().into()).into();
         let offset = offset.ok_or_else(|| RoundError::Failed("no such child".to_owned()))?;
         party.poly_point += offset;
@@ -69,7 +69,7 @@ impl DklsShare {
         if compressed(&party.pk) == child.to_bytes() {
             Ok(party)
         } else {
-            Err(RoundError::Damaged("two derivations of the child key differ".to_owned()))
+            Err(RoundError::Corrupt("two derivations of the child key differ".to_owned()))
         }
     }
 
@@ -154,7 +154,7 @@ pub(super) fn restored_scalar(
     participant: u16,
     secret: &Secret,
 ) -> Result<Zeroizing<Scalar>, RoundError> {
-    let wrong = || RoundError::Damaged("the restored scalar belongs to another share".to_owned());
+    let wrong = || RoundError::Corrupt("the restored scalar belongs to another share".to_owned());
     let bytes: [u8; 32] = secret.expose().try_into().map_err(|_length| wrong())?;
     let bytes = Zeroizing::new(bytes);
     let scalar: Option<Scalar> = Scalar::from_repr((*bytes).into()).into();

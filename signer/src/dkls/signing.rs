@@ -176,7 +176,7 @@ impl Signing {
                 .map_err(|abort| explain(self.me, &abort))?;
             let mut nonce_x = [0; 32];
             hex::decode_to_slice(nonce_x_hex, &mut nonce_x)
-                .map_err(|error| RoundError::Damaged(error.to_string()))?;
+                .map_err(|error| RoundError::Corrupt(error.to_string()))?;
             partial_signatures.extend_from_slice(&nonce_x);
             partial_signatures.extend_from_slice(&sums.u.to_repr());
             partial_signatures.extend_from_slice(&sums.w.to_repr());

@@ -93,17 +93,17 @@ impl Drop for Round3Message {
 
 /// Encodes public data.
 pub(super) fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, RoundError> {
-    postcard::to_allocvec(value).map_err(|error| RoundError::Damaged(error.to_string()))
+    postcard::to_allocvec(value).map_err(|error| RoundError::Corrupt(error.to_string()))
 }
 
 /// Encodes a secret in one buffer of the right length, so that no copy is left in memory.
 pub(super) fn encode_secret<T: Serialize>(value: &T) -> Result<Secret, RoundError> {
-    let damaged = |error: postcard::Error| RoundError::Damaged(error.to_string());
-    let length = postcard::serialize_with_flavor(value, Size::default()).map_err(damaged)?;
+    let corrupt = |error: postcard::Error| RoundError::Corrupt(error.to_string());
+    let length = postcard::serialize_with_flavor(value, Size::default()).map_err(corrupt)?;
     let mut bytes = Zeroizing::new(vec![0; length]);
-    let written = postcard::to_slice(value, &mut bytes).map_err(damaged)?.len();
+    let written = postcard::to_slice(value, &mut bytes).map_err(corrupt)?.len();
     if written != length {
-        return Err(RoundError::Damaged("the length of a message has changed".to_owned()));
+        return Err(RoundError::Corrupt("the length of a message has changed".to_owned()));
     }
     Ok(Secret::new(std::mem::take(&mut *bytes)))
 }

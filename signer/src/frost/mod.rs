@@ -122,8 +122,8 @@ impl<C: Suite> ThresholdProtocol for Frost<C> {
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "an error to be mapped comes by value")]
-fn damaged(error: impl ToString) -> RoundError {
-    RoundError::Damaged(error.to_string())
+fn corrupt(error: impl ToString) -> RoundError {
+    RoundError::Corrupt(error.to_string())
 }
 
 /// An error of the library that is proven against nobody.
@@ -140,12 +140,12 @@ fn restore<C: Suite>(
     signing_share: &Secret,
 ) -> Result<KeyPackage<C>, RoundError> {
     let share = SigningShare::deserialize(signing_share.expose())
-        .map_err(|_any| damaged("the restored scalar is invalid"))?;
+        .map_err(|_any| corrupt("the restored scalar is invalid"))?;
     let point = VerifyingShare::from(share);
     let id = identifier(participant)?;
     let fits = public.verifying_shares().get(&id) == Some(&point);
     let threshold = public.min_signers().filter(|_| fits);
-    let threshold = threshold.ok_or_else(|| damaged("the scalar belongs to another share"))?;
+    let threshold = threshold.ok_or_else(|| corrupt("the scalar belongs to another share"))?;
     Ok(KeyPackage::new(id, share, point, *public.verifying_key(), threshold))
 }
 
@@ -161,10 +161,10 @@ impl<C: Suite> FrostShare<C> {
             && public.verifying_key() == key_package.verifying_key()
             && public.min_signers() == Some(*key_package.min_signers());
         if !fits {
-            return Err(damaged("the share doesn't belong to its public key package"));
+            return Err(corrupt("the share doesn't belong to its public key package"));
         }
-        let public_key = public.verifying_key().serialize().map_err(damaged)?;
-        let public_key_package = public.serialize().map_err(damaged)?;
+        let public_key = public.verifying_key().serialize().map_err(corrupt)?;
+        let public_key_package = public.serialize().map_err(corrupt)?;
         read_package::<C>(&public_key_package)?;
         let checksum = Digest::sha256(&Zeroizing::new(key_package.signing_share().serialize()));
         Ok(Self { participant, key_package, checksum, public, public_key, public_key_package })
@@ -179,7 +179,7 @@ impl<C: Suite> FrostShare<C> {
             let key_package = KeyPackage::deserialize(key_package).ok()?;
             Some((u16::from_be_bytes(*participant), key_package, read_package(public).ok()?))
         };
-        let decoded = decode().ok_or_else(|| damaged("it can't be decoded"))?;
+        let decoded = decode().ok_or_else(|| corrupt("it can't be decoded"))?;
         let (participant, key_package, public) = decoded;
         Self::new(participant, key_package, public)
     }
@@ -192,23 +192,23 @@ impl<C: Suite> FrostShare<C> {
         let mut signing_share = *own.signing_share();
         let bytes = Zeroizing::new(signing_share.serialize());
         if Digest::sha256(&bytes) != self.checksum {
-            return Err(damaged("it has changed in memory"));
+            return Err(corrupt("it has changed in memory"));
         }
         if let Some(offset) = C::child_offset(&self.public_key, path)? {
             let mut bytes = bytes
                 .as_slice()
                 .try_into()
-                .map_err(|_length| damaged("the scalar has another length"))?;
+                .map_err(|_length| corrupt("the scalar has another length"))?;
             let mut scalar =
-                <C::Group as Group>::Field::deserialize(&bytes).map_err(damaged)? + offset;
+                <C::Group as Group>::Field::deserialize(&bytes).map_err(corrupt)? + offset;
             bytes = <C::Group as Group>::Field::serialize(&scalar);
             C::wipe(&mut scalar);
-            signing_share = SigningShare::deserialize(bytes.as_ref()).map_err(damaged)?;
+            signing_share = SigningShare::deserialize(bytes.as_ref()).map_err(corrupt)?;
             bytes.as_mut().zeroize();
         }
         let id = *own.identifier();
         let verifying_share = public.verifying_shares().get(&id).copied();
-        let verifying_share = verifying_share.ok_or_else(|| damaged("it has no public point"))?;
+        let verifying_share = verifying_share.ok_or_else(|| corrupt("it has no public point"))?;
         let key = *public.verifying_key();
         let threshold = *own.min_signers();
         Ok(C::tweak_share(KeyPackage::new(id, signing_share, verifying_share, key, threshold)))
@@ -229,8 +229,8 @@ impl<C: Suite> KeyShare for FrostShare<C> {
     }
 
     fn to_bytes(&self) -> Result<Secret, RoundError> {
-        let key_package = Zeroizing::new(self.key_package.serialize().map_err(damaged)?);
-        let length = u32::try_from(key_package.len()).map_err(damaged)?;
+        let key_package = Zeroizing::new(self.key_package.serialize().map_err(corrupt)?);
+        let length = u32::try_from(key_package.len()).map_err(corrupt)?;
         let participant = self.participant.to_be_bytes();
         let length = length.to_be_bytes();
         let parts: [&[u8]; 4] = [&participant, &length, &key_package, &self.public_key_package];

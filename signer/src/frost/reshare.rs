@@ -167,7 +167,7 @@ impl<C: Suite> Resharing<C> {
             ));
         }
         if own.as_ref().is_some_and(|own| *own.min_signers() != threshold) {
-            return Err(RoundError::Damaged(
+            return Err(RoundError::Corrupt(
                 "the share has another threshold than the key".to_owned(),
             ));
         }
@@ -350,7 +350,7 @@ impl<C: Suite> Resharing<C> {
             }
         };
         if to_point(own.verifying_share())? != verifying_share(&public, plan.own_id)? {
-            return Err(RoundError::Damaged(
+            return Err(RoundError::Corrupt(
                 "the share doesn't match its verifying share".to_owned(),
             ));
         }

@@ -9,7 +9,7 @@ use strongroom_chains::threshold::frost::{encode_list, participants, signing_pac
 use strongroom_eventlog::Digest;
 use zeroize::Zeroizing;
 
-use super::{FrostShare, Suite, damaged};
+use super::{FrostShare, Suite, corrupt};
 use crate::threshold::{
     ByParticipant, ExpectedSenders, KeyShare as _, Round, RoundError, RoundInput, RoundOutcome,
     RoundOutput, SigningPayload, SigningSession,
@@ -52,7 +52,7 @@ impl<C: Suite> PayloadSecrets<C> {
     fn sign(self, package: &SigningPackage<C>, verifies: bool) -> Result<Vec<u8>, RoundError> {
         let partial_signature = round2::sign(package, &self.nonces, &self.key_package)?;
         if checksum(&self.key_package, &self.nonces) != self.checksum {
-            return Err(damaged("its secrets have changed in memory"));
+            return Err(corrupt("its secrets have changed in memory"));
         }
         // Others would mistake the invalid signature of a faulty host for cheating, so it isn't sent.
         if verifies {
@@ -63,7 +63,7 @@ impl<C: Suite> PayloadSecrets<C> {
                 package,
                 self.key_package.verifying_key(),
             )
-            .map_err(|_invalid| damaged("its partial signature is invalid"))?;
+            .map_err(|_invalid| corrupt("its partial signature is invalid"))?;
         }
         Ok(partial_signature.serialize())
     }
@@ -81,7 +81,7 @@ impl<C: Suite> Signing<C> {
         for payload in &session.payloads {
             let key_package = share.child_key_package(payload.path)?;
             let (nonces, commitment) = round1::commit(key_package.signing_share(), &mut OsRng);
-            commitments.push(commitment.serialize().map_err(damaged)?);
+            commitments.push(commitment.serialize().map_err(corrupt)?);
             let checksum = checksum(&key_package, &nonces);
             secrets.push(PayloadSecrets { key_package, nonces, checksum });
         }
@@ -166,7 +166,7 @@ mod tests {
     fn secrets_that_changed_between_the_rounds_sign_nothing() {
         let (mut secrets, package) = after_round_1();
         flip_a_bit(&mut secrets);
-        assert!(matches!(secrets.sign(&package, false), Err(RoundError::Damaged(_))));
+        assert!(matches!(secrets.sign(&package, false), Err(RoundError::Corrupt(_))));
     }
 
     #[test]
@@ -174,6 +174,6 @@ mod tests {
         let (mut secrets, package) = after_round_1();
         flip_a_bit(&mut secrets);
         secrets.checksum = checksum(&secrets.key_package, &secrets.nonces);
-        assert!(matches!(secrets.sign(&package, true), Err(RoundError::Damaged(_))));
+        assert!(matches!(secrets.sign(&package, true), Err(RoundError::Corrupt(_))));
     }
 }

@@ -103,7 +103,7 @@ fn a_share_that_changed_in_memory_begins_no_session() {
     let mut share = FrostShare::<Taproot>::from_bytes(&shares[&1].to_bytes().unwrap()).unwrap();
     share.key_package = stolen(&shares, 2);
     let refused = share.start_signing(&session(&[1, 2], 1, &[payload(0)])).err();
-    assert!(matches!(refused, Some(RoundError::Damaged(_))));
+    assert!(matches!(refused, Some(RoundError::Corrupt(_))));
 }
 
 #[test]

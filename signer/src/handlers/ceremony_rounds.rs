@@ -372,7 +372,7 @@ pub(super) fn ceremony_error(
         | RoundError::Malformed(_)
         | RoundError::Culprit { .. }
         | RoundError::Failed(_)
-        | RoundError::Damaged(_) => {
+        | RoundError::Corrupt(_) => {
             let culprit = error.culprit().and_then(|number| context.signer(number));
             SignerRequestError::Corrupt(error.to_string(), culprit)
         }

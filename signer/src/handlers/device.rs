@@ -156,14 +156,14 @@ pub(super) fn challenge(key: KeyId) -> Vec<u8> {
 
 impl From<HsmError> for SignerRequestError {
     fn from(error: HsmError) -> Self {
-        let is_damaged = matches!(
+        let is_corrupt = matches!(
             error,
             HsmError::KeyMissing { .. }
                 | HsmError::SeveralKeys { .. }
                 | HsmError::KeyUnfit { .. }
                 | HsmError::WrongSignature { .. }
         );
-        if is_damaged { corrupt(error) } else { unavailable(error) }
+        if is_corrupt { corrupt(error) } else { unavailable(error) }
     }
 }
 
@@ -171,8 +171,8 @@ impl From<VaultError> for SignerRequestError {
     fn from(error: VaultError) -> Self {
         use VaultError::{Refused, Unsuitable, WrongSignature};
         // A missing key doesn't count, because it may be in another Vault than the one that answers now.
-        let is_damaged =
+        let is_corrupt =
             matches!(error, Unsuitable { .. } | WrongSignature { .. } | Refused { .. });
-        if is_damaged { corrupt(error) } else { unavailable(error) }
+        if is_corrupt { corrupt(error) } else { unavailable(error) }
     }
 }

@@ -133,7 +133,7 @@ pub enum StartError {
 
 impl Signer {
     /// Reads the journal, then this signer's copy of the log. The copy must reach the last head in the journal. If it is
-    /// shorter, it was damaged, or replaced with an older one.
+    /// shorter, it was corrupted, or replaced with an older one.
     pub fn open(parts: SignerParts) -> Result<Self, StartError> {
         let SignerParts { identity, sealer, directory, hsm, vault, genesis, clock } = parts;
         let id = SignerId(identity.signer());

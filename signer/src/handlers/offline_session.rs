@@ -41,7 +41,7 @@ pub struct SessionAttendees {
 pub enum OfflineSessionError {
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// The signer can't work now, or its data is damaged.
+    /// The signer can't work now, or its data is corrupt.
     #[error("{0}")]
     Unable(String),
     #[error("the console can't be used: {0}")]

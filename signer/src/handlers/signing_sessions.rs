@@ -402,7 +402,7 @@ fn session_error(
     encrypted: bool,
 ) -> SignerRequestError {
     let culprit = error.culprit().and_then(|number| context.signer(number)).filter(|_| encrypted);
-    if culprit.is_some() || matches!(error, RoundError::Damaged(_)) {
+    if culprit.is_some() || matches!(error, RoundError::Corrupt(_)) {
         return SignerRequestError::Corrupt(error.to_string(), culprit);
     }
     Refusal::new(ErrorCode::SignerProtocol, error.to_string()).into()

@@ -1,4 +1,4 @@
-//! Reads and writes the lines of the journal. Distinguishes an incomplete last write from damage.
+//! Reads and writes the lines of the journal. Distinguishes an incomplete last write from corruption.
 
 use std::fmt::Write;
 
@@ -17,8 +17,8 @@ pub(super) struct Content {
     pub(super) batch: u64,
 }
 
-/// Damage that no crash explains.
-pub(super) struct Damage {
+/// Corruption that no crash explains.
+pub(super) struct Corruption {
     pub(super) offset: usize,
     pub(super) reason: &'static str,
 }
@@ -48,7 +48,7 @@ pub(super) fn write(records: &[String], first: u64, batch: u64) -> Vec<u8> {
 }
 
 /// Reads a whole file.
-pub(super) fn read(bytes: &[u8]) -> Result<Content, Damage> {
+pub(super) fn read(bytes: &[u8]) -> Result<Content, Corruption> {
     let mut content = Content { records: Vec::new(), end: 0, batch: 0 };
     let mut pending: Vec<(usize, String)> = Vec::new();
     let mut offset: usize = 0;
@@ -62,7 +62,7 @@ pub(super) fn read(bytes: &[u8]) -> Result<Content, Damage> {
             && line.batch == content.batch.saturating_add(1)
             && (pending.is_empty() || line.remaining == remaining);
         if !in_order {
-            return Err(Damage { offset, reason: "a record is missing, repeated or out of order" });
+            return Err(Corruption { offset, reason: "a record is missing, repeated or out of order" });
         }
         pending.push((offset, line.json.to_owned()));
         offset = offset.saturating_add(raw.len());
@@ -76,21 +76,21 @@ pub(super) fn read(bytes: &[u8]) -> Result<Content, Damage> {
     Ok(content)
 }
 
-/// Decides whether an invalid line is an incomplete write or damage. It is damage if a line of a
+/// Decides whether an invalid line is an incomplete write or corruption. It is corruption if a line of a
 /// later batch follows, because then this batch was acknowledged.
-fn check_incomplete(content: Content, bytes: &[u8], offset: usize) -> Result<Content, Damage> {
+fn check_incomplete(content: Content, bytes: &[u8], offset: usize) -> Result<Content, Corruption> {
     let rest = bytes.get(offset..).unwrap_or_default();
     let is_acknowledged = rest
         .split_inclusive(|byte| *byte == b'\n')
         .filter_map(find_line)
         .any(|line| line.batch > content.batch.saturating_add(1) || line.batch <= content.batch);
     if is_acknowledged {
-        return Err(Damage { offset, reason: "a damaged record is followed by acknowledged ones" });
+        return Err(Corruption { offset, reason: "a corrupt record is followed by acknowledged ones" });
     }
     Ok(content)
 }
 
-/// Finds a valid line in `raw`. It may begin in the middle, if the line break before it is damaged.
+/// Finds a valid line in `raw`. It may begin in the middle, if the line break before it is corrupt.
 fn find_line(raw: &[u8]) -> Option<Line<'_>> {
     let mut starts =
         raw.windows(CHECKSUM_DIGITS.saturating_add(1)).enumerate().filter(|(_, window)| {

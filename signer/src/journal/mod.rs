@@ -6,7 +6,7 @@
 //! Parallel callers share one write and one `fdatasync`.
 //!
 //! A crash can only leave the last write incomplete, of which nobody knows yet. Opening the file
-//! removes it and reports that. Any other damage is [`JournalError::Corrupt`]: stop and ask an
+//! removes it and reports that. Any other corruption is [`JournalError::Corrupt`]: stop and ask an
 //! operator. An older copy of the file looks valid. It is only noticed by comparing the log with
 //! the head in the journal.
 //!
@@ -35,9 +35,9 @@ pub enum JournalError {
         path.display()
     )]
     InUse { path: PathBuf },
-    /// Corrupt: damage that no crash explains. Stop and ask an operator.
+    /// Corruption that no crash explains. Stop and ask an operator.
     #[error(
-        "the journal {} is damaged at byte {offset}: {what}. Don't repair it by hand",
+        "the journal {} is corrupt at byte {offset}: {what}. Don't repair it by hand",
         path.display()
     )]
     Corrupt { path: PathBuf, offset: usize, what: &'static str },
@@ -123,7 +123,7 @@ impl Journal {
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes).map_err(io_error("read"))?;
         let corrupt = |offset, what| JournalError::Corrupt { path: path.to_owned(), offset, what };
-        let content = line::read(&bytes).map_err(|damage| corrupt(damage.offset, damage.reason))?;
+        let content = line::read(&bytes).map_err(|corruption| corrupt(corruption.offset, corruption.reason))?;
         let mut records = Vec::with_capacity(content.records.len());
         for (offset, json) in &content.records {
             let record = serde_json::from_str(json).map_err(|_shape| {
@@ -160,7 +160,7 @@ impl Journal {
         let lines = encode(records)?;
         let Some(last) = lines.last().cloned() else { return Ok(()) };
         let written = count(lines.len()).saturating_add(1);
-        // Opening the file removes a damaged last write, because it looks like a crash. So the last
+        // Opening the file removes a corrupt last write, because it looks like a crash. So the last
         // write has only the repetition, and no record can get lost that way.
         let bytes = [line::write(&lines, 1, 1), line::write(&[last], written, 2)].concat();
         let path = self.path.clone();

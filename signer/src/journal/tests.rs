@@ -1,4 +1,4 @@
-//! Tests the journal on real files, cut or damaged at every byte and written by many threads.
+//! Tests the journal on real files, cut or corrupted at every byte and written by many threads.
 
 use std::{fs, path::Path, sync::Barrier, thread};
 
@@ -81,7 +81,7 @@ fn a_crash_in_a_compaction_leaves_the_old_or_the_new_records() {
 }
 
 #[test]
-fn damage_in_a_compacted_journal_loses_no_record() {
+fn corruption_in_a_compacted_journal_loses_no_record() {
     let home = tempdir().unwrap();
     let path = home.path().join("journal");
     Journal::create(&path).unwrap();
@@ -89,9 +89,9 @@ fn damage_in_a_compacted_journal_loses_no_record() {
     let bytes = fs::read(&path).unwrap();
     let repeated = bytes.split_inclusive(|byte| *byte == b'\n').next_back().unwrap().len();
     for place in 0..bytes.len() {
-        let mut damaged = bytes.clone();
-        damaged[place] ^= 1;
-        fs::write(&path, damaged).unwrap();
+        let mut corrupt = bytes.clone();
+        corrupt[place] ^= 1;
+        fs::write(&path, corrupt).unwrap();
         match open(&path) {
             Ok(opened) => {
                 assert!(place >= bytes.len() - repeated, "byte {place}");

@@ -122,7 +122,7 @@ impl LogCopy {
                 Ok(entry) => entry,
                 // A crash left this entry incomplete. The journal never acknowledged it, so it is removed below.
                 Err(_incomplete) if chain.head().position >= acknowledged.position => break,
-                Err(damage) => return Err(damage),
+                Err(corruption) => return Err(corruption),
             };
             let position = entry.position;
             apply(&entry, chain.head().leaf, &pair.payload)

@@ -175,9 +175,9 @@ pub enum RoundError {
     /// No participant is proven at fault. Another session may succeed.
     #[error("the protocol failed: {0}")]
     Failed(String),
-    /// The participant's own share, or the key's public data, is damaged.
-    #[error("this participant's share is damaged: {0}")]
-    Damaged(String),
+    /// The participant's own share, or the key's public data, is corrupt.
+    #[error("this participant's share is corrupt: {0}")]
+    Corrupt(String),
 }
 
 impl RoundError {
@@ -189,7 +189,7 @@ impl RoundError {
             | Self::OwnMessageAltered
             | Self::Invalid(_)
             | Self::Failed(_)
-            | Self::Damaged(_) => None,
+            | Self::Corrupt(_) => None,
         }
     }
 }
@@ -201,9 +201,9 @@ impl From<CombineError> for RoundError {
                 Self::Culprit { culprit: participant, reason }
             }
             CombineError::Invalid(reason) => Self::Failed(reason),
-            CombineError::OtherKey => Self::Damaged(error.to_string()),
+            CombineError::OtherKey => Self::Corrupt(error.to_string()),
             CombineError::Unsignable(reason) => Self::Invalid(reason),
-            CombineError::Key(reason) => Self::Damaged(reason),
+            CombineError::Key(reason) => Self::Corrupt(reason),
         }
     }
 }

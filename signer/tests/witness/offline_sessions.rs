@@ -481,7 +481,7 @@ fn a_rebuilt_host_promises_nothing_about_earlier_payments() {
 }
 
 #[test]
-fn what_a_damaged_medium_had_before_the_damage_stays_valid() {
+fn what_a_corrupt_medium_had_before_the_corruption_stays_valid() {
     let mut home = SignerHome::offline();
     home.ledger.grow(4);
     let signer = home.try_open().unwrap();
@@ -490,16 +490,16 @@ fn what_a_damaged_medium_had_before_the_damage_stays_valid() {
     changed.payload = changed.payload.replacen(':', ": ", 1);
     let first = entries[..2].to_vec();
     let wrong = vec![changed];
-    let damaged = lines(&[
+    let corrupt = lines(&[
         SignerRequest::Extend { entries: first, signed_head: None },
         SignerRequest::Extend { entries: wrong, signed_head: None },
     ]);
-    let error = medium::read(&signer, damaged.as_bytes()).unwrap_err();
+    let error = medium::read(&signer, corrupt.as_bytes()).unwrap_err();
     assert!(matches!(error, MediumError::Refused { verified: 2, .. }), "{error}");
     // Half of a line.
     let whole = whole(&home.ledger);
     let error = medium::read(&signer, &whole.as_bytes()[..whole.len() / 4]).unwrap_err();
-    assert!(matches!(error, MediumError::Damaged { line: 1, .. }), "{error}");
+    assert!(matches!(error, MediumError::Corrupt { line: 1, .. }), "{error}");
     let gap = lines(&[SignerRequest::Extend { entries: entries[4..].to_vec(), signed_head: None }]);
     let error = medium::read(&signer, gap.as_bytes()).unwrap_err();
     assert!(matches!(error, MediumError::Gap { verified: 2, first: 5 }), "{error}");
@@ -518,7 +518,7 @@ fn a_medium_with_another_log_or_an_endless_line_is_refused() {
     // Spaces are allowed, but so many would fill the memory.
     let endless = " ".repeat(MAX_BODY) + &whole(&home.ledger);
     let error = medium::read(&signer, endless.as_bytes()).unwrap_err();
-    assert!(matches!(error, MediumError::Damaged { line: 1, .. }), "{error}");
+    assert!(matches!(error, MediumError::Corrupt { line: 1, .. }), "{error}");
 }
 
 #[test]
@@ -534,5 +534,5 @@ fn a_medium_with_another_history_or_with_requests_is_refused() {
     assert_eq!(refusal.rule, ErrorCode::SignerLogFork);
     let request = lines(&[SignerRequest::Probe { key: KeyId(Uuid::now_v7()) }]);
     let error = medium::read(&signer, request.as_bytes()).unwrap_err();
-    assert!(matches!(error, MediumError::Damaged { line: 1, .. }), "{error}");
+    assert!(matches!(error, MediumError::Corrupt { line: 1, .. }), "{error}");
 }

@@ -31,7 +31,7 @@ sqlite3 /var/lib/strongroom/log.db "DROP TRIGGER entries_stay;
   UPDATE entries SET payload = CAST(replace(CAST(payload AS TEXT), '500000000', '900000000') AS BLOB)
   WHERE CAST(payload AS TEXT) LIKE '%see-deposit%'"
 refused server start
-grep 'the log is damaged' server.log
+grep 'the log is corrupt' server.log
 rm -r /var/lib/strongroom/*
 cp -a /tmp/before/. /var/lib/strongroom
 referee | grep 'no coins have left'

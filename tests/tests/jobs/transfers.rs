@@ -101,7 +101,7 @@ impl SkippedBlock {
         let address = initialize(log).await.funded_wallet(ETHEREUM, &[]).await.address;
         let respond = move |request: &Value| {
             if request["params"] == json!(["0x2", true]) && lacks_it() {
-                let error = json!({ "code": -32_000, "message": "the block is damaged" });
+                let error = json!({ "code": -32_000, "message": "the block is corrupt" });
                 return json!({ "jsonrpc": "2.0", "id": request["id"], "error": error });
             }
             ethereum_node(request, &address)

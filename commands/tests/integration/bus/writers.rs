@@ -160,7 +160,7 @@ async fn a_log_that_cannot_be_applied_is_not_served() {
     let event =
         format!("[\"account-{account}\",\"account.hold-voided\",{{\"transfer\":\"{transfer}\"}}]");
     let reason = refused_with(&bus, &event).await;
-    assert!(reason.contains("the log is damaged"), "{reason}");
+    assert!(reason.contains("the log is corrupt"), "{reason}");
 }
 
 /// For example after an update was rolled back.

@@ -74,7 +74,7 @@ async fn an_altered_saved_checkpoint_is_refused() {
     let larger = kept.replace(&format!("\n{size}\n"), &format!("\n{other}\n"));
     for bad in [larger, String::new(), "text\n".to_owned()] {
         let error = recall(&parts.bus, &bad).await.unwrap_err();
-        assert!(matches!(error, LogRollbackError::Damaged(_)), "{bad}: {error}");
+        assert!(matches!(error, LogRollbackError::Corrupt(_)), "{bad}: {error}");
     }
 }
 

@@ -26,9 +26,9 @@ async fn log_with_eight_entries(server: &ProtocolStandIn) -> KurrentLog {
 
 async fn reopen_error(server: &ProtocolStandIn) -> ReadError {
     match KurrentLog::open(&server.url("ledger"), &StoreOptions::default()).await {
-        Err(OpenError::Damaged(error)) => error,
+        Err(OpenError::Corrupt(error)) => error,
         Err(other) => panic!("{other}"),
-        Ok(_) => panic!("a damaged log was opened"),
+        Ok(_) => panic!("a corrupt log was opened"),
     }
 }
 

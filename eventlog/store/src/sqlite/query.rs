@@ -18,11 +18,11 @@ const OUTCOME: &str =
 
 impl From<rusqlite::Error> for ReadError {
     fn from(error: rusqlite::Error) -> Self {
-        let damaged = matches!(
+        let is_corrupt = matches!(
             error.sqlite_error_code(),
             Some(rusqlite::ErrorCode::DatabaseCorrupt | rusqlite::ErrorCode::NotADatabase)
         );
-        if damaged {
+        if is_corrupt {
             Self::corrupt(Position::START, error.to_string())
         } else {
             Self::Unavailable { reason: error.to_string() }

@@ -85,7 +85,7 @@ pub(crate) fn writer(path: &Path) -> Result<Connection, OpenError> {
     enable_wal(&db)?;
     // SQLite's automatic checkpoint copies the WAL into the database, but ignores a failed fsync. So
     // `Committer::checkpoint` replaces it. `trusted_schema` and `cell_size_check` protect against a file that was
-    // damaged or altered. The WAL's file is cut to 64 MiB after use, and the cache has at most 64 MiB.
+    // corrupted or altered. The WAL's file is cut to 64 MiB after use, and the cache has at most 64 MiB.
     db.execute_batch(
         "PRAGMA synchronous = FULL; PRAGMA wal_autocheckpoint = 0; PRAGMA recursive_triggers = ON;
          PRAGMA journal_size_limit = 67108864; PRAGMA cache_size = -65536;

@@ -1,4 +1,4 @@
-//! Tests of what only SQLite can get wrong: files, locks, and damage on the disk.
+//! Tests of what only SQLite can get wrong: files, locks, and corruption on the disk.
 
 use rusqlite::{Connection, StatementStatus};
 use strongroom_eventlog::export::ExportReader;
@@ -105,8 +105,8 @@ async fn verdicts(sql: &str) -> [ReadError; 3] {
     place.tamper(sql);
     let page = log.read_from(at(1), 10).await.unwrap_err();
     drop(log);
-    let Err(OpenError::Damaged(opening)) = SqliteLog::open(place.path()) else {
-        panic!("a damaged log is not opened: {sql}");
+    let Err(OpenError::Corrupt(opening)) = SqliteLog::open(place.path()) else {
+        panic!("a corrupt log is not opened: {sql}");
     };
     let audit = SqliteAudit::open_read_only(place.path()).unwrap().verify_all().unwrap_err();
     [opening, page, audit]
@@ -174,7 +174,7 @@ fn a_head_that_does_not_match_and_an_added_entry_are_found() {
         place.with_six();
         place.tamper(sql);
         let opened = SqliteLog::open(place.path()).map(drop);
-        assert!(matches!(opened, Err(OpenError::Damaged(_))), "{sql}: {opened:?}");
+        assert!(matches!(opened, Err(OpenError::Corrupt(_))), "{sql}: {opened:?}");
         let mut audit = SqliteAudit::open_read_only(place.path()).unwrap();
         assert!(audit.verify_all().is_err(), "{sql}");
     }

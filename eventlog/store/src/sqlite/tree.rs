@@ -120,7 +120,7 @@ mod tests {
         raw.execute_batch(sql).unwrap();
     }
 
-    fn is_damage(error: &ReadError) -> bool {
+    fn is_corruption(error: &ReadError) -> bool {
         matches!(error, ReadError::Corrupt { reason, .. } if reason.contains("its tree"))
     }
 
@@ -151,21 +151,21 @@ mod tests {
             let (_directory, path, _) = log_of(600).await;
             tamper(&path, &sql);
             let opened = SqliteLog::open(&path).map(drop);
-            let Err(OpenError::Damaged(damage)) = opened else { panic!("{sql}: {opened:?}") };
-            assert!(is_damage(&damage), "{sql}: {damage}");
+            let Err(OpenError::Corrupt(corruption)) = opened else { panic!("{sql}: {opened:?}") };
+            assert!(is_corruption(&corruption), "{sql}: {corruption}");
         }
     }
 
     #[tokio::test]
-    async fn a_damaged_tile_is_found_by_an_audit_and_before_a_proof() {
+    async fn a_corrupt_tile_is_found_by_an_audit_and_before_a_proof() {
         let (_directory, path, _) = log_of(600).await;
         for byte in [1, 32, 33, 8192] {
             tamper_tile(&path, byte);
             let log = SqliteLog::open(&path).unwrap();
-            assert!(is_damage(&log.verify_all().unwrap_err()));
+            assert!(is_corruption(&log.verify_all().unwrap_err()));
             let first = Position::FIRST;
-            assert!(is_damage(&inclusion(&log, first, 600).await.unwrap_err()));
-            assert!(is_damage(&consistency(&log, 7, 600).await.unwrap_err()));
+            assert!(is_corruption(&inclusion(&log, first, 600).await.unwrap_err()));
+            assert!(is_corruption(&consistency(&log, 7, 600).await.unwrap_err()));
             assert!(inclusion(&log, Position::new(300).unwrap(), 600).await.is_ok());
             drop(log);
             let raw = Connection::open(&path).unwrap();
@@ -175,7 +175,7 @@ mod tests {
         }
     }
 
-    /// Damages tile 0, and keeps its original contents in a table.
+    /// Corrupts tile 0, and keeps its original contents in a table.
     fn tamper_tile(path: &PathBuf, byte: usize) {
         let raw = Connection::open(path).unwrap();
         raw.execute_batch(&format!(

@@ -155,15 +155,15 @@ impl History {
         Ok(())
     }
 
-    /// While the disk fails, opening the log may fail too, but must not report damage.
+    /// While the disk fails, opening the log may fail too, but must not report corruption.
     fn open_in_trouble(&mut self) -> Result<Option<SqliteLog>, Broken> {
         let opened = self.open();
         let fired = self.host.disk().fired().clone();
         match opened {
             Ok(log) => Ok(Some(log)),
             Err(error) if fired.is_empty() => Err(format!("it does not open: {error}")),
-            Err(OpenError::Damaged(error)) => {
-                Err(format!("an honest disk is called damaged: {error}"))
+            Err(OpenError::Corrupt(error)) => {
+                Err(format!("an honest disk is called corrupt: {error}"))
             }
             Err(error) => {
                 self.tell(&format!("not opened: {error}"));
@@ -390,7 +390,7 @@ impl History {
         match error {
             _ if fired.is_empty() => Err(format!("it is not read: {error}")),
             ReadError::Corrupt { .. } | ReadError::Chain(_) => {
-                Err(format!("an honest disk is read as damaged: {error}"))
+                Err(format!("an honest disk is read as corrupt: {error}"))
             }
             _ => Ok(()),
         }
@@ -412,7 +412,7 @@ impl History {
     /// otherwise only appends that had no answer yet.
     fn after_an_honest_end(&mut self) -> Result<(), Broken> {
         let log = self.open().map_err(|error| format!("it does not open again: {error}"))?;
-        let verified = log.verify_all().map_err(|error| format!("it is damaged: {error}"))?;
+        let verified = log.verify_all().map_err(|error| format!("it is corrupt: {error}"))?;
         let records = self.read_all(&log).map_err(|error| format!("it is not read: {error}"))?;
         if verified != log.head() || verified != head_of(&records) {
             return Err(format!("it verifies to {verified:?}, its head is {:?}", log.head()));
@@ -455,7 +455,7 @@ impl History {
         Ok(())
     }
 
-    /// After a sync lied, lost entries must be found as damage, or a witness must notice them.
+    /// After a sync lied, lost entries must be found as corruption, or a witness must notice them.
     fn after_a_lie(&mut self) -> Result<(), Broken> {
         let kept = self.model.witnessed();
         let log = match self.open() {
@@ -469,7 +469,7 @@ impl History {
         let records = match log.verify_all().and_then(|_| self.read_all(&log)) {
             Ok(records) => records,
             Err(error) => {
-                self.tell(&format!("damaged: {error}"));
+                self.tell(&format!("corrupt: {error}"));
                 self.report.lies_found_by_verifying += 1;
                 return Ok(());
             }

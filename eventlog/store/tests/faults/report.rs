@@ -61,7 +61,7 @@ impl Report {
             ("stops", self.stops),
             ("unanswered appends that were made", self.made_after_all),
             ("unanswered appends that were not", self.never_made),
-            ("lies found as damage", self.lies_found_at_opening + self.lies_found_by_verifying),
+            ("lies found as corruption", self.lies_found_at_opening + self.lies_found_by_verifying),
             ("lies found by a witness", self.noticed_by_a_witness),
         ];
         for (what, times) in counted {

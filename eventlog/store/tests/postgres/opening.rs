@@ -218,7 +218,7 @@ async fn what_is_no_log_or_of_another_format_is_named() {
 }
 
 #[tokio::test]
-async fn a_log_with_a_damaged_end_or_tree_is_not_opened() {
+async fn a_log_with_a_corrupt_end_or_tree_is_not_opened() {
     for change in [
         "entries; DELETE FROM strongroom_log.entries WHERE position = 300",
         "entries; UPDATE strongroom_log.entries SET payload = '[1]' WHERE position = 299",
@@ -229,14 +229,14 @@ async fn a_log_with_a_damaged_end_or_tree_is_not_opened() {
         "leaf_tiles; INSERT INTO strongroom_log.leaf_tiles SELECT 1, hashes FROM strongroom_log.leaf_tiles",
         "leaf_tiles; DELETE FROM strongroom_log.leaf_tiles",
     ] {
-        let url = damaged(change).await;
+        let url = corrupt(change).await;
         let error = refusal(&url, &StoreOptions::default()).await;
-        assert!(matches!(error, OpenError::Damaged(_)), "{change}: {error:?}");
+        assert!(matches!(error, OpenError::Corrupt(_)), "{change}: {error:?}");
     }
-    // A leaf below a full subtree isn't needed to continue. Its damage is found when it is read.
+    // A leaf below a full subtree isn't needed to continue. Its corruption is found when it is read.
     let zeros = "decode(repeat('00', 8192), 'hex')";
     let url =
-        damaged(&format!("leaf_tiles; UPDATE strongroom_log.leaf_tiles SET hashes = {zeros}"))
+        corrupt(&format!("leaf_tiles; UPDATE strongroom_log.leaf_tiles SET hashes = {zeros}"))
             .await;
     let error = verify_all(&open(&url).await).await.unwrap_err().to_string();
     assert!(error.contains("its tree: tile"), "{error}");
@@ -244,7 +244,7 @@ async fn a_log_with_a_damaged_end_or_tree_is_not_opened() {
 
 /// Creates a log of 300 entries, and changes it without its protection. `change` is a table, a
 /// semicolon, and SQL that changes this table. Returns the log's URL.
-async fn damaged(change: &str) -> String {
+async fn corrupt(change: &str) -> String {
     let url = shared().database();
     let log = open(&url).await;
     log.append(append_after(log.head(), &["a"; 300])).await.unwrap();

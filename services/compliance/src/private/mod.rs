@@ -56,7 +56,7 @@ pub enum StoreError {
     Unavailable(String),
     #[error("{0}")]
     Refused(String),
-    #[error("the private store is damaged: {0}")]
+    #[error("the private store is corrupt: {0}")]
     Corrupt(String),
     /// Another process has changed the keys. They are read again.
     #[error("another process changes the keys of the private store")]
@@ -74,7 +74,7 @@ impl From<StoreError> for StepError {
         let reason = error.to_string();
         match error {
             StoreError::Unavailable(_) | StoreError::Stale => Self::Unavailable(reason),
-            // The log isn't damaged, so other jobs go on.
+            // The log isn't corrupt, so other jobs go on.
             StoreError::Refused(_) | StoreError::Corrupt(_) => Self::Failed(reason),
         }
     }

@@ -45,7 +45,7 @@ def url_of(address):
     for digit in address[2:]:
         number = number * 58 + DIGITS.index(digit)
     data = number.to_bytes((number.bit_length() + 7) // 8, "big")
-    assert checksum(data[:-4]) == data[-4:], "the travel address is damaged"
+    assert checksum(data[:-4]) == data[-4:], "the travel address is corrupt"
     return "https://" + data[:-4].decode()
 
 

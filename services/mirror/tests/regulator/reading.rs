@@ -152,11 +152,11 @@ fn a_rewound_or_forked_log_is_reported_and_changes_no_answer() {
 }
 
 #[test]
-fn nothing_of_another_log_or_of_a_damaged_one_is_stored() {
+fn nothing_of_another_log_or_of_a_corrupt_one_is_stored() {
     let mut mirror = Mirror::new();
-    let mut damaged = mirror.pairs.clone();
-    damaged[3].payload = damaged[4].payload.clone();
-    assert_eq!(mirror.reads(&damaged, &[]).0, code(Fault::Altered));
+    let mut corrupt = mirror.pairs.clone();
+    corrupt[3].payload = corrupt[4].payload.clone();
+    assert_eq!(mirror.reads(&corrupt, &[]).0, code(Fault::Altered));
     let genesis = std::mem::replace(&mut mirror.genesis, "11".repeat(32));
     assert_eq!(mirror.reads(&mirror.pairs, &[]).0, code(Fault::OtherGenesis));
     assert_eq!(mirror.asks("SELECT count(*) FROM log.entries", &[])[0], "0");

@@ -52,7 +52,7 @@ impl BackUpServer {
         let config = self.config.read()?;
         let data = DataDirectory::open(&config.data)?;
         let sealer = Arc::new(data.sealer(&read_secret(&config.passphrase_file)?)?);
-        // Damaged keys must not replace their only good copy.
+        // Corrupt keys must not replace their only good copy.
         let (_, keys) = data.keys_with_sealer(&sealer)?;
         let mut files = data.files_to_back_up()?;
         files.insert(CONFIGURATION.to_owned(), read_file(&self.config.config)?);

@@ -83,7 +83,7 @@ impl CopyLog {
         let source_options = log::options(self.from_password_file.as_ref());
         let target_options = log::options(self.to_password_file.as_ref());
         let copied = wait_for(async {
-            // The source is read completely first, so that a damaged one creates no target.
+            // The source is read completely first, so that a corrupt one creates no target.
             let mut source = log_backend::audit(&source_location, &source_options).await?;
             check(source.as_mut()).await?;
             let target = log_backend::open(&target_location, &target_options).await?;

@@ -71,13 +71,13 @@ fn an_interrupted_copy_is_continued() {
 }
 
 #[test]
-fn a_damaged_source_is_refused_before_a_target_is_made() {
+fn a_corrupt_source_is_refused_before_a_target_is_made() {
     let home = ServerHome::new();
     let from = home.path("data/log.db");
     let to = home.path("copy.db");
-    let (damaged, out) = (home.path("damaged.db"), home.path("damaged.jsonl"));
-    copy(&from, &damaged).unwrap();
-    let db = rusqlite::Connection::open(&damaged).unwrap();
+    let (corrupt, out) = (home.path("corrupt.db"), home.path("corrupt.jsonl"));
+    copy(&from, &corrupt).unwrap();
+    let db = rusqlite::Connection::open(&corrupt).unwrap();
     // The file's owner can remove the triggers.
     let triggers: Vec<String> = db
         .prepare("SELECT name FROM sqlite_schema WHERE type = 'trigger'")
@@ -92,7 +92,7 @@ fn a_damaged_source_is_refused_before_a_target_is_made() {
     let changed = "UPDATE entries SET payload = CAST('{}' AS BLOB) WHERE position = 5";
     assert_eq!(db.execute(changed, []).unwrap(), 1);
     drop(db);
-    let refused = copy(&damaged, &to).unwrap_err();
+    let refused = copy(&corrupt, &to).unwrap_err();
     assert!(refused.contains("the source") && refused.contains('5'), "{refused}");
     assert!(!to.exists(), "nothing half done");
     // An altered copy of a signer is refused, too, and nothing of it is used.

@@ -30,28 +30,28 @@ fn objects(token: &Path) -> Vec<PathBuf> {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Damage {
+enum Corruption {
     Deleted,
     CutInHalf,
 }
 
-/// Damages the files of the key in the copy, whose token still answers, and repairs them.
-fn pays_while_key_files_are_damaged(
+/// Corrupts the files of the key in the copy, whose token still answers, and repairs them.
+fn pays_while_key_files_are_corrupt(
     strongroom: &mut Deployment,
     payment: &Payment,
-    damage: Damage,
+    corruption: Corruption,
 ) {
     let files = objects(&token(strongroom, COPY));
     let whole: Vec<_> = files.iter().map(|path| (path, fs::read(path).unwrap())).collect();
     assert!(!whole.is_empty());
     for (path, bytes) in &whole {
-        match damage {
-            Damage::Deleted => fs::remove_file(path).unwrap(),
-            Damage::CutInHalf => fs::write(path, &bytes[..bytes.len() / 2]).unwrap(),
+        match corruption {
+            Corruption::Deleted => fs::remove_file(path).unwrap(),
+            Corruption::CutInHalf => fs::write(path, &bytes[..bytes.len() / 2]).unwrap(),
         }
     }
-    if damage == Damage::CutInHalf {
-        // SoftHSM reads a changed file only when it is initialized, so the damage needs a restart. The repair below
+    if corruption == Corruption::CutInHalf {
+        // SoftHSM reads a changed file only when it is initialized, so the corruption needs a restart. The repair below
         // needs none, because a signer that can't find its key initializes SoftHSM again.
         strongroom.signers[COPY].kill();
         strongroom.signers[COPY].start();
@@ -103,8 +103,8 @@ fn if_one_member_of_a_pool_fails_the_other_pays() {
         fs::rename(&away, &there).unwrap();
     }
 
-    for damage in [Damage::Deleted, Damage::CutInHalf] {
-        pays_while_key_files_are_damaged(&mut strongroom, &payment, damage);
+    for corruption in [Corruption::Deleted, Corruption::CutInHalf] {
+        pays_while_key_files_are_corrupt(&mut strongroom, &payment, corruption);
     }
 
     // A call of the token's library doesn't return.

@@ -36,7 +36,7 @@ proptest! {
     /// A PSBT with a changed, removed or duplicated byte is refused, or contains the same
     /// signatures.
     #[test]
-    fn a_damaged_psbt_changes_nothing(
+    fn a_corrupt_psbt_changes_nothing(
         taproot: bool, at: prop::sample::Index, how in 0..3, byte: u8,
     ) {
         let ready = ready(taproot);

@@ -100,8 +100,8 @@ fn the_signer_reconnects_after_a_logout_or_finalize() {
 }
 
 #[test]
-fn a_damaged_key_does_not_affect_others() {
-    with_hsm("faults::a_damaged_key_does_not_affect_others", |home| {
+fn a_corrupt_key_does_not_affect_others() {
+    with_hsm("faults::a_corrupt_key_does_not_affect_others", |home| {
         let hsm = open(home);
         let kept = hsm.generate(KeyKind::Secp256k1, Uuid::from_u128(2), "kept").unwrap();
         let before = objects(home);

@@ -18,7 +18,7 @@ pub(super) enum Expected {
     Refused(ErrorCode),
     /// Name this rule, and refuse everything until a restart.
     Stops(ErrorCode),
-    /// Report that its data or the request is damaged.
+    /// Report that its data or the request is corrupt.
     Corrupt,
     /// Close the connection, or refuse to start.
     Silent,

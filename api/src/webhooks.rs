@@ -9,7 +9,7 @@ use std::{
 
 use strongroom_commands::{
     Bus, recorded,
-    worker::{Job, Next, StepError, Wait, Wakeup, Worker, after},
+    worker::{Job, Next, StepError, StateReason, Wakeup, Worker, after},
 };
 use strongroom_domain::{
     Intent, ProposalId, RecordedEntry, RecordedEvent, Stream, Timestamp, TransferId,
@@ -167,7 +167,7 @@ impl Job for OutboxWriter {
         let from = Position::new(progress.cursor.saturating_add(1)).unwrap_or(Position::FIRST);
         let log_end = self.bus.log().head().position.get();
         let page = self.bus.log().read_from(from, PAGE_LIMIT).await?;
-        let idle = Next::Wait(Wait::new("new entries").until(progress.next));
+        let idle = Next::Wait(StateReason::new("new entries").until(progress.next));
         let Some(last) = page.last().map(|record| record.entry.position.get()) else {
             return Ok(idle);
         };

@@ -4,7 +4,7 @@
 use crate::{
     Bus, ChainNodes, CommandError,
     lookup::active_wallet,
-    worker::{Job, Next, StepError, Wait, Wakeup, after},
+    worker::{Job, Next, StepError, StateReason, Wakeup, after},
 };
 use std::{sync::Arc, time::Duration};
 use strongroom_chains::planner;
@@ -63,10 +63,10 @@ impl Job for Allowances {
         match self.bus.read(|state| next_step(state, *call))? {
             AllowanceStep::Done => Ok(Next::Done),
             AllowanceStep::Wait(reason) => {
-                Ok(Next::Wait(Wait::new(reason).until(after(now, RETRY_DELAY))))
+                Ok(Next::Wait(StateReason::new(reason).until(after(now, RETRY_DELAY))))
             }
             AllowanceStep::Revoke(_) if now < *not_before => {
-                let wait = Wait::new(
+                let wait = StateReason::new(
                     "the contract may keep its allowance, because the revocation has failed",
                 );
                 let action = "find out why: the server tries again by itself";
@@ -118,7 +118,7 @@ pub(crate) async fn request_move(
         },
         Err(refusal) => refusal,
     };
-    let wait = Wait::new(format!("the call's allowance can't be changed: {refusal}"));
+    let wait = StateReason::new(format!("the call's allowance can't be changed: {refusal}"));
     let action = "remove the cause, or propose to the quorum what removes it";
     Ok(Next::Wait(wait.until(after(now, RETRY_DELAY)).alert(Role::Initiator, action)))
 }

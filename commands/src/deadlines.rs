@@ -4,7 +4,7 @@
 
 use crate::{
     Bus,
-    worker::{Job, Next, StepError, Wait, Wakeup},
+    worker::{Job, Next, StepError, StateReason, Wakeup},
 };
 use strongroom_domain::{
     Command, ProposalId, State, Stream, Timestamp, TransferId, is_proposal_void,
@@ -118,7 +118,7 @@ impl Job for Deadlines {
             memory.opened_at = self.opened_at(*id).await?;
         }
         let Some(opened_at) = memory.opened_at else {
-            return Ok(Next::Wait(Wait::new("its entry is being written").until(now)));
+            return Ok(Next::Wait(StateReason::new("its entry is being written").until(now)));
         };
         let last_reminded = memory.reminded.unwrap_or(self.started);
         let period = self.bus.read(|state| period(state, *id, opened_at));
@@ -130,7 +130,7 @@ impl Job for Deadlines {
         }
         let reminder = reminders.iter().map(|reminder| reminder.at).find(|at| *at > now);
         let next = deadline.map(|(at, _)| at).into_iter().chain(reminder).min();
-        Ok(Next::Wait(Wait { until: next, ..Wait::new("its votes, or the end of its time") }))
+        Ok(Next::Wait(StateReason { until: next, ..StateReason::new("its votes, or the end of its time") }))
     }
 }
 

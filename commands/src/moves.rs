@@ -11,7 +11,7 @@ use crate::{
     Bus, ChainNodes, CommandError,
     lookup::{self, active_wallet},
     transfer::estimate,
-    worker::{Job, Next, StepError, Wait, Wakeup, after},
+    worker::{Job, Next, StepError, StateReason, Wakeup, after},
 };
 use choice::{Choice, Choosing, Fee, GasReceiver, Load, has_too_many_utxos, max_utxos};
 use rejected::Rejected;
@@ -135,7 +135,7 @@ impl Moves {
             // The cause is a freeze, a quarantined key, or too little money for the fees.
             Err(CommandError::Refused(refusal)) => {
                 let action = "remove the cause, or propose to the quorum what removes it";
-                Ok(Next::Wait(Wait::new(refusal.to_string()).alert(Role::Initiator, action)))
+                Ok(Next::Wait(StateReason::new(refusal.to_string()).alert(Role::Initiator, action)))
             }
             Err(error) => Err(error.into()),
         }
@@ -184,7 +184,7 @@ struct StepInput<'a> {
 enum Step {
     /// Nothing is to be moved. A deposit makes the wallet an item again.
     Done,
-    Wait(Wait),
+    Wait(StateReason),
     /// Whether a move is worth its fee depends on this network's fees.
     AskPrice(Network),
     Execute(Box<Command>),
@@ -255,7 +255,7 @@ fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
     };
     let pending = Pending::from_state(state, wallet, from);
     let max_pending = if from.funds.utxos().is_ok() { 1 } else { MAX_PENDING };
-    let under_way = || Wait::new("moves that are not over");
+    let under_way = || StateReason::new("moves that are not over");
     if pending.moving.len() >= max_pending {
         return Ok(wait_with_gas_alert(state, from, &limits, under_way()));
     }
@@ -287,7 +287,7 @@ fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
             Ok(wait_with_gas_alert(state, from, &limits, under_way()))
         }
         Choice::TooLittle if limits.rotation.is_none() => {
-            let wait = Wait::new("what is left would not deliver 20 times its fee now");
+            let wait = StateReason::new("what is left would not deliver 20 times its fee now");
             Ok(wait_with_gas_alert(state, from, &limits, wait.until(after(now, RETRY_INTERVAL))))
         }
         Choice::TooLittle if is_left_behind(from, &tokens) => Ok(retire_key(input, &pending)),
@@ -314,7 +314,7 @@ fn is_left_behind(from: &ActiveWallet, tokens: &Tokens) -> bool {
 fn not_allowed(refusal: &Refusal) -> Step {
     let reason = format!("clients' deposits stay at their addresses: {}", refusal.reason);
     let action = "propose a policy that gives the network a gas station: an account and its limits";
-    Step::Wait(Wait::new(reason).alert(Role::Compliance, action))
+    Step::Wait(StateReason::new(reason).alert(Role::Compliance, action))
 }
 
 /// Waits with an alert, because a move costs more than is approved. Only a quorum, lower fees, or the next day can end
@@ -340,7 +340,7 @@ fn too_expensive(limits: &MoveLimits) -> Step {
             "wait for lower fees, or propose a policy with a higher max fee for the gas station",
         ),
     };
-    Step::Wait(Wait::new(reason).alert(Role::Initiator, action))
+    Step::Wait(StateReason::new(reason).alert(Role::Initiator, action))
 }
 
 /// Waits with an alert, because tokens can't pay for their own move, and the address `at` lacks the network's native
@@ -354,7 +354,7 @@ fn needs_native_asset(from: &ActiveWallet, fee: Amount, at: AddressPath) -> Step
     } else {
         "wait for lower fees or the client's next deposit, which brings more, or close the tokens in the policy"
     };
-    Step::Wait(Wait::new(reason).alert(Role::Initiator, action))
+    Step::Wait(StateReason::new(reason).alert(Role::Initiator, action))
 }
 
 fn address_text(from: &ActiveWallet, at: AddressPath) -> String {
@@ -362,7 +362,7 @@ fn address_text(from: &ActiveWallet, at: AddressPath) -> String {
 }
 
 fn wait(reason: &str) -> Step {
-    Step::Wait(Wait::new(reason))
+    Step::Wait(StateReason::new(reason))
 }
 
 /// The transfers out of a wallet that aren't over.
@@ -404,7 +404,7 @@ fn wait_with_gas_alert(
     state: &State,
     from: &ActiveWallet,
     limits: &MoveLimits,
-    wait: Wait,
+    wait: StateReason,
 ) -> Step {
     let native = from.network.native_asset();
     let active_account = state.accounts.get(&limits.account).and_then(|account| account.active().ok());
@@ -426,7 +426,7 @@ fn wait_with_gas_alert(
     let daily_cost = quantity(limits.total);
     let reason = format!("{payer} has {available}; a day's fee budget is {daily_cost}");
     let action = "pay more to it, before clients' deposits have to wait";
-    Step::Wait(Wait { reason, ..wait }.alert(Role::Initiator, action))
+    Step::Wait(StateReason { reason, ..wait }.alert(Role::Initiator, action))
 }
 
 /// Retires the key of a wallet that was emptied, once nothing needs the key.
@@ -436,7 +436,7 @@ fn retire_key(input: &StepInput<'_>, pending: &Pending) -> Step {
     let left = from.funds.total(from.network.native_asset());
     match key {
         None => {
-            let wait = Wait::new("its key is quarantined");
+            let wait = StateReason::new("its key is quarantined");
             Step::Wait(wait.alert(Role::Officer, "ask the quorum to release the key"))
         }
         Some(key) if key.retired && left.is_zero() => Step::Done,
@@ -447,7 +447,7 @@ fn retire_key(input: &StepInput<'_>, pending: &Pending) -> Step {
                 left.with_decimals(from.network.decimals()),
                 from.network.symbol()
             );
-            Step::Wait(Wait::new(reason).until(after(now, RETRY_INTERVAL)))
+            Step::Wait(StateReason::new(reason).until(after(now, RETRY_INTERVAL)))
         }
         Some(_) if pending.any || from.funds.has_reservations() => wait("a transfer out of it"),
         Some(_) => Step::Execute(Box::new(Command::RetireKey { wallet })),

@@ -3,7 +3,7 @@
 
 use crate::{
     Bus,
-    worker::{Job, Next, StepError, Wait, Wakeup},
+    worker::{Job, Next, StepError, StateReason, Wakeup},
 };
 use strongroom_domain::{AccountId, Stream, governance::Role};
 
@@ -40,6 +40,6 @@ impl Job for Overdrafts {
             "client {client} has used deposits that a reorg took back, and owes {quantity}"
         );
         let action = "ask the client for it; their account pays nothing until a deposit covers it";
-        Ok(Next::Wait(Wait::new(reason).alert(Role::Initiator, action)))
+        Ok(Next::Wait(StateReason::new(reason).alert(Role::Initiator, action)))
     }
 }

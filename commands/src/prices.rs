@@ -3,7 +3,7 @@
 
 use crate::{
     Bus, CommandError,
-    worker::{Job, Next, StepError, Wait},
+    worker::{Job, Next, StepError, StateReason},
 };
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 use strongroom_domain::{Asset, Command, Timestamp, governance::Role, price::Quoted};
@@ -59,10 +59,10 @@ impl Job for Prices {
         let refused = refused.iter().map(|(asset, (at, why))| format!("{asset} of {at}: {why}"));
         let refused: Vec<_> = refused.collect();
         Ok(Next::Wait(if refused.is_empty() {
-            Wait::new("newer prices").until(next)
+            StateReason::new("newer prices").until(next)
         } else {
             let reason = format!("the ledger refused the price of {}", refused.join("; "));
-            Wait::new(reason).until(next).alert(Role::Administrator, "correct the price source")
+            StateReason::new(reason).until(next).alert(Role::Administrator, "correct the price source")
         }))
     }
 }

@@ -8,7 +8,7 @@ use crate::{
     proof::{Proofs, Stop, wait},
     reconciliation::{self, Compared, LastComparison},
     screenings::OBSERVERS_ALERT_DELAY,
-    worker::{Job, Next, StepError, Wait, Wakeup, after},
+    worker::{Job, Next, StepError, StateReason, Wakeup, after},
 };
 use futures::future::join_all;
 use std::{
@@ -143,7 +143,7 @@ impl Job for Epochs {
         match self.proofs.bus.read(Stage::from_state) {
             Stage::Closed(None) => Ok(Next::Done),
             Stage::Closed(Some(due)) if due > self.proofs.bus.now() => {
-                Ok(Next::Wait(Wait::new("the next epoch is due then").until(due)))
+                Ok(Next::Wait(StateReason::new("the next epoch is due then").until(due)))
             }
             Stage::Closed(Some(_)) => match self.record(Command::OpenReserves).await {
                 // The domain refuses if nobody is owed anything yet.
@@ -182,8 +182,8 @@ impl Epochs {
         Ok(Next::Continue)
     }
 
-    fn wait(&self, reason: String, delay: Duration) -> Wait {
-        Wait::new(reason).until(after(self.proofs.bus.now(), delay))
+    fn wait(&self, reason: String, delay: Duration) -> StateReason {
+        StateReason::new(reason).until(after(self.proofs.bus.now(), delay))
     }
 
     /// Copies what clients were owed when the epoch was opened, in small parts, so that others can use the bus in between.
@@ -247,11 +247,11 @@ impl Epochs {
     /// What the epoch waits for once no key has anything to sign.
     fn wait_for_others(&self, uncounted: &BTreeSet<Network>) -> Next {
         if uncounted.is_empty() {
-            let wait = Wait::new("the keys of all wallets have signed");
+            let wait = StateReason::new("the keys of all wallets have signed");
             return Next::Wait(wait.alert(Role::Officer, "seal the epoch, or abort it"));
         }
         let Some(Comparisons { last, .. }) = &self.comparisons else {
-            let wait = Wait::new("nothing compares the wallets with their chains");
+            let wait = StateReason::new("nothing compares the wallets with their chains");
             let action = "set `reconciliation` in the server's configuration";
             return Next::Wait(wait.alert(Role::Administrator, action));
         };

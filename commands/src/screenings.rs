@@ -5,7 +5,7 @@
 
 use crate::{
     Bus,
-    worker::{Job, Next, StepError, Wait, Wakeup},
+    worker::{Job, Next, StepError, StateReason, Wakeup},
 };
 use std::{fmt, time::Duration};
 use strongroom_domain::{
@@ -178,7 +178,7 @@ impl Screenings {
             (!state.lists.are_current(&half, now)).then_some(half.max_age_s)
         });
         let Some(half_age_s) = half_age_s else { return Next::Done };
-        let wait = Wait::new(format!("a sanctions list was not read for {half_age_s} seconds"));
+        let wait = StateReason::new(format!("a sanctions list was not read for {half_age_s} seconds"));
         let action = "see why the compliance server doesn't read it: soon nothing will be paid";
         Next::Wait(wait.alert(Role::Compliance, action))
     }
@@ -191,7 +191,7 @@ impl Screenings {
             rules.clients.as_ref().map(|_| state.clients.reviews_by(soon))
         });
         let Some(due @ 1..) = due else { return Next::Done };
-        let wait = Wait::new(format!("{due} clients must be reviewed within 30 days"));
+        let wait = StateReason::new(format!("{due} clients must be reviewed within 30 days"));
         let action = "review them, and ask the quorum for compliance: after that date, their transfers \
                       are refused";
         Next::Wait(wait.alert(Role::Compliance, action))
@@ -204,16 +204,16 @@ impl Screenings {
 }
 
 /// Waits for observers. After an hour, an alert asks compliance officers to stand in for them.
-pub(crate) fn wait_for_observers(refusal: Refusal) -> Wait {
+pub(crate) fn wait_for_observers(refusal: Refusal) -> StateReason {
     let action = "ask the observers' operators why they don't agree, or look at the chain yourselves and \
                   propose `confirm-on-chain`";
-    let wait = Wait::new(refusal.reason).alert(Role::Compliance, action);
+    let wait = StateReason::new(refusal.reason).alert(Role::Compliance, action);
     wait.delayed(OBSERVERS_ALERT_DELAY).shared("observers")
 }
 
 /// Raises an alert if only compliance officers can end the wait. A hit on a sanctions list raises none,
 /// because anybody can send us dust from a listed address.
-fn wait(clearing: &ScreeningStatus) -> Wait {
+fn wait(clearing: &ScreeningStatus) -> StateReason {
     let (reason, needs_human) = match clearing {
         ScreeningStatus::Waits(waits) => {
             let is_for_human = waits
@@ -224,7 +224,7 @@ fn wait(clearing: &ScreeningStatus) -> Wait {
         ScreeningStatus::Refused(refusal) => (refusal.to_string(), true),
         ScreeningStatus::Clear => (String::new(), false),
     };
-    let wait = Wait::new(reason);
+    let wait = StateReason::new(reason);
     let action = "read the record on the compliance pages, and decide";
     if needs_human { wait.alert(Role::Compliance, action) } else { wait }
 }

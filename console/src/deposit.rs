@@ -32,7 +32,7 @@ struct DepositPage<'a> {
 pub(super) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<Page, Problem> {
     let row = context.row(&DEPOSITS, id).await?;
     let is_held = is_held(&context, &row);
-    let waiting = confirmations(&row).unwrap_or_else(|| words(row.text("waiting")));
+    let waiting = confirmations(&row).unwrap_or_else(|| words(row.text("state_reason")));
     let mut steps = past_steps(&context, id, &row).await?;
     // Steps that the log doesn't have yet come last, without a time.
     if is_held {

@@ -407,7 +407,7 @@ pub fn confirmations(row: &Row) -> Option<String> {
 
 /// The confirmations of a transfer or a deposit so far, or else what it waits for.
 pub(super) fn progress_note(row: &Row) -> String {
-    confirmations(row).unwrap_or_else(|| row.text("waiting").to_owned())
+    confirmations(row).unwrap_or_else(|| row.text("state_reason").to_owned())
 }
 
 // ---- Times ----

@@ -137,7 +137,7 @@ fn status(context: &PageContext, row: &Row) -> Result<Markup, Failure> {
         state_as(Tone::Ended, "Replaced")
     } else if runs_low(context, row)? {
         state_as(Tone::Held, "Runs low")
-    } else if !row.text("waiting").is_empty() {
+    } else if !row.text("state_reason").is_empty() {
         state_as(Tone::Waits, "Waits")
     } else {
         plain("Active")

@@ -225,14 +225,14 @@ pub(super) fn waiting(context: &PageContext, row: &Row) -> Result<String, Failur
         ("approved", _) => {
             let approved_at: Timestamp = row.read("approved_at")?;
             match seconds_between(context.now, approved_at.plus_seconds(row.read("delay_s")?)) {
-                0 => row.text("waiting").to_owned(),
+                0 => row.text("state_reason").to_owned(),
                 seconds => format!("time lock, {}", duration(seconds)),
             }
         }
         _ => confirmations(row).map_or_else(
             // Pages put "Waiting for" before it, and the reason about observers is a whole sentence.
             || {
-                row.text("waiting")
+                row.text("state_reason")
                     .trim_start_matches("it waits for ")
                     .trim_start_matches("waiting for ")
                     .to_owned()

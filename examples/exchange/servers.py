@@ -54,5 +54,5 @@ def wait_for(path, field, is_done):
         if is_done(row):
             return row
         if row.get("state") in UNPAID or time.monotonic() > deadline:
-            sys.exit(f"{path} doesn't get further: {row.get('waiting') or row}")
+            sys.exit(f"{path} doesn't get further: {row.get('state_reason') or row}")
         time.sleep(0.1)

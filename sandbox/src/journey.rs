@@ -409,7 +409,7 @@ impl Desk {
     /// Waits until a transfer gives a reason with this word for waiting, and returns its details.
     pub fn waits_for(&self, transfer: &str, word: &str) -> Value {
         let waits = |story: &Value| {
-            story["transaction"]["waiting"].as_str().is_some_and(|reason| reason.contains(word))
+            story["transaction"]["state_reason"].as_str().is_some_and(|reason| reason.contains(word))
         };
         self.await_transfer(transfer, waits)
     }

@@ -237,7 +237,7 @@ impl Application {
                 subject: item.to_string(),
                 compared_at: compared_at.map(|at| at.to_string()),
                 fails: waiting.as_ref().is_some_and(|waiting| waiting.is_error),
-                waiting: waiting.map(|waiting| waiting.reason),
+                state_reason: waiting.map(|waiting| waiting.reason),
             }
         });
         let tokens = self.bus().read(State::tokens);

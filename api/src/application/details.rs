@@ -63,21 +63,21 @@ static ADDED: &[(&Projection, &[ComputedField])] = &[
     (
         &TRANSFERS,
         &[
-            TRANSFER_WAITING,
-            ALLOWANCE_WAITING,
+            TRANSFER_STATE_REASON,
+            ALLOWANCE_STATE_REASON,
             TRANSFER_CONFIRMATIONS,
             CONFIRMATIONS_NEEDED,
             CONFIRMED_IN,
         ],
     ),
-    (&DEPOSITS, &[DEPOSIT_WAITING, DEPOSIT_CONFIRMATIONS, CONFIRMATIONS_NEEDED, CONFIRMED_IN]),
+    (&DEPOSITS, &[DEPOSIT_STATE_REASON, DEPOSIT_CONFIRMATIONS, CONFIRMATIONS_NEEDED, CONFIRMED_IN]),
     (&ATTEMPTS, &[EFFECT]),
-    (&WALLETS, &[WALLET_WAITING, LEFT_BEHIND]),
+    (&WALLETS, &[WALLET_STATE_REASON, LEFT_BEHIND]),
     (&ADDRESSES, &[FULL_PATH]),
-    (&KEYS, &[KEY_WAITING, NOT_BACKED_UP]),
+    (&KEYS, &[KEY_STATE_REASON, NOT_BACKED_UP]),
     (&KEY_BACKUPS, &[DRILL_DUE_AT, DRILL_OVERDUE]),
     (&SIGNERS, &[UNUSABLE_KEYS, ENTRIES_BEHIND]),
-    (&RESERVES, &[RESERVES_WAITING, UNPROVEN_WALLETS]),
+    (&RESERVES, &[RESERVES_STATE_REASON, UNPROVEN_WALLETS]),
     (&POSTINGS, &[RECEIPT]),
 ];
 
@@ -93,9 +93,9 @@ const RECEIPT: ComputedField = ComputedField {
     },
 };
 
-const WALLET_WAITING: ComputedField = ComputedField {
+const WALLET_STATE_REASON: ComputedField = ComputedField {
     column: Column::text(
-        "waiting",
+        "state_reason",
         "moves that are not over",
         "If something is to be moved to the wallet's own address, or to its successor: what this \
          waits for.",
@@ -148,9 +148,9 @@ const FULL_PATH: ComputedField = ComputedField {
     },
 };
 
-const KEY_WAITING: ComputedField = ComputedField {
+const KEY_STATE_REASON: ComputedField = ComputedField {
     column: Column::text(
-        "waiting",
+        "state_reason",
         "signer 0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f is offline",
         "What the signers wait for while they generate the key or change its participants.",
     )
@@ -208,9 +208,9 @@ const ENTRIES_BEHIND: ComputedField = ComputedField {
     },
 };
 
-const RESERVES_WAITING: ComputedField = ComputedField {
+const RESERVES_STATE_REASON: ComputedField = ComputedField {
     column: Column::text(
-        "waiting",
+        "state_reason",
         "wallets are being compared with litecoin-regtest",
         "What the proof waits for.",
     )
@@ -262,9 +262,9 @@ const TRANSFER_CONFIRMATIONS: ComputedField = ComputedField {
     },
 };
 
-const DEPOSIT_WAITING: ComputedField = ComputedField {
+const DEPOSIT_STATE_REASON: ComputedField = ComputedField {
     column: Column::text(
-        "waiting",
+        "state_reason",
         "required checks wait for the client (ownership)",
         "Whom the deposit waits for while observers or compliance check it.",
     )
@@ -415,9 +415,9 @@ fn confirmations_needed(application: &Application, row: &Row) -> Result<Option<u
     }))
 }
 
-const TRANSFER_WAITING: ComputedField = ComputedField {
+const TRANSFER_STATE_REASON: ComputedField = ComputedField {
     column: Column::text(
-        "waiting",
+        "state_reason",
         "a signer is offline",
         "What the transfer waits for, if a user may want to know.",
     )
@@ -427,9 +427,9 @@ const TRANSFER_WAITING: ComputedField = ComputedField {
     },
 };
 
-const ALLOWANCE_WAITING: ComputedField = ComputedField {
+const ALLOWANCE_STATE_REASON: ComputedField = ComputedField {
     column: Column::text(
-        "allowance_waiting",
+        "allowance_state_reason",
         "the revocation",
         "While the contract of this call may have an allowance: what the end of that waits for.",
     )

@@ -318,7 +318,7 @@ impl Application {
         let number = attempt.as_ref().map(|row| row.get("attempt").clone());
         refusals.retain(|refusal| Some(refusal.get("attempt")) == number.as_ref());
         Ok(views::Signing {
-            waiting: row.get("waiting").as_str().map(str::to_owned),
+            state_reason: row.get("state_reason").as_str().map(str::to_owned),
             transaction: id.to_string(),
             state,
             attempt,

@@ -498,7 +498,7 @@ views! {
         /// When the server last compared it.
         compared_at: Option<String>,
         /// What the next comparison waits for, how far it is, or why it fails.
-        waiting: Option<String>,
+        state_reason: Option<String>,
         /// Whether the next comparison fails.
         fails: bool,
     }
@@ -609,7 +609,7 @@ views! {
     /// How far signing is.
     Signing {
         /// What the transfer waits for, if a user may want to know.
-        waiting: Option<String>,
+        state_reason: Option<String>,
         /// The transfer's id.
         transaction: String,
         /// How far the transfer is.

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_commands::{
     Bus,
     deadlines::{Milestone, Pending, Period, Reminder, reminders},
-    worker::{Job, Next, StepError, Wait},
+    worker::{Job, Next, StepError, StateReason},
 };
 use strongroom_domain::{
     DepositId, ProposalId, ScreeningStatus, State, Timestamp, UserId, can_vote,
@@ -116,7 +116,7 @@ impl Job for Mailer {
         let Some(user) = user.filter(|user| !user.auto_approver) else { return Ok(Next::Done) };
         let now = self.bus.now();
         let next_look = now.plus_seconds(self.config.pause_s.min(MAX_INTERVAL_S));
-        let idle = Next::Wait(Wait::new("something to tell").until(next_look));
+        let idle = Next::Wait(StateReason::new("something to tell").until(next_look));
         let contact = names::contacts(&self.state).await?.remove(id);
         let Some(address) = contact.and_then(|contact| contact.email) else { return Ok(idle) };
         let key = format!("mail/{id}");
@@ -230,9 +230,9 @@ impl Mailer {
     }
 
     /// Waits for the next attempt. The alert is delayed, because a mail server often refuses only for a moment.
-    fn retry(&self, error: &MailError) -> Wait {
+    fn retry(&self, error: &MailError) -> StateReason {
         let next_attempt = self.bus.now().plus_seconds(self.config.pause_s.min(MAX_RETRY_S));
-        let wait = Wait::new(error.to_string())
+        let wait = StateReason::new(error.to_string())
             .until(next_attempt)
             .delayed(Duration::from_secs(self.config.pause_s));
         if matches!(error, MailError::Refused(_)) {

@@ -9,7 +9,7 @@ use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use p256::ecdsa::SigningKey;
 use rand::rngs::OsRng;
 use serde_json::{Value, json};
-use strongroom_commands::worker::{Job, Next, StepError, Wait};
+use strongroom_commands::worker::{Job, Next, StepError, StateReason};
 use strongroom_domain::{UserId, governance::Role};
 use webauthn_rs::prelude::{
     Passkey, PasskeyRegistration, PublicKeyCredential, RegisterPublicKeyCredential, WebauthnError,
@@ -198,7 +198,7 @@ impl Job for CopiedPasskeys {
         }
         let reason = "this user's passkey may have been copied, because its counter went back";
         let action = "ask the user whether they signed in, and propose a new invitation for them. It replaces their passkeys and ends their sessions";
-        Ok(Next::Wait(Wait::new(reason).alert(Role::Administrator, action)))
+        Ok(Next::Wait(StateReason::new(reason).alert(Role::Administrator, action)))
     }
 }
 

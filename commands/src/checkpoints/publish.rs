@@ -8,7 +8,7 @@
 
 use super::{Shared, round};
 use crate::jobs::{blocking, gathering_time};
-use crate::worker::{Job, Next, StepError, Wait, Wakeup, after};
+use crate::worker::{Job, Next, StepError, StateReason, Wakeup, after};
 use std::{
     fmt,
     sync::{Arc, atomic::Ordering},
@@ -104,7 +104,7 @@ impl Publisher {
         let since_last = last.unwrap_or(*started).elapsed();
         let asks_silent = since_last >= SILENT_INTERVAL && !health.now().silent.is_empty();
         if unwitnessed == 0 && !needs_cosignatures && !asks_silent {
-            return Ok(Next::Wait(Wait::new("new entries")));
+            return Ok(Next::Wait(StateReason::new("new entries")));
         }
         // New entries wait for the next regular round, unless a caller needs one of them now, or
         // there are many.
@@ -113,7 +113,7 @@ impl Publisher {
             if needs_cosignatures { settings.every.min(RENEWAL_INTERVAL) } else { settings.every };
         let delay = every.saturating_sub(since_last);
         if !needs_new_entry && unwitnessed < settings.entries && !delay.is_zero() {
-            return Ok(Next::Wait(Wait::new("the next round").until(after(bus.now(), delay))));
+            return Ok(Next::Wait(StateReason::new("the next round").until(after(bus.now(), delay))));
         }
         // A round takes about as much processor time as a whole withdrawal. So on a busy log, more callers share it.
         if let Some(pause) = gathering_time(unwitnessed).checked_sub(since_last) {
@@ -123,7 +123,7 @@ impl Publisher {
             Ok(policy) => policy,
             Err(reason) => {
                 health.troubled(&reason);
-                return Ok(Next::Wait(Wait::new(reason)));
+                return Ok(Next::Wait(StateReason::new(reason)));
             }
         };
         *last = Some(Instant::now());
@@ -170,7 +170,7 @@ impl Publisher {
         let Some(reason) = self.0.health.now().trouble else { return Next::Done };
         let action = "bring back the signers, witnesses or disk space that are missing \
                       (docs/operate/problems.md)";
-        let wait = Wait::new(format!("there is no new checkpoint: {reason}"))
+        let wait = StateReason::new(format!("there is no new checkpoint: {reason}"))
             .until(after(self.0.bus.now(), TROUBLE_INTERVAL));
         Next::Wait(wait.alert(Role::Administrator, action).delayed(TROUBLE_ALERT_AFTER))
     }
@@ -183,6 +183,6 @@ impl Publisher {
             return Err(StepError::Unavailable(reason.clone()));
         }
         let action = "find out which copy of the log is right (docs/operate/recovery.md)";
-        Ok(Next::Wait(Wait::new(reason).alert(Role::Administrator, action)))
+        Ok(Next::Wait(StateReason::new(reason).alert(Role::Administrator, action)))
     }
 }

@@ -41,7 +41,7 @@ use self::{
 use crate::{
     Bus, ChainNodes, CommandError, Request,
     lookup::confirmations,
-    worker::{Job, Next, StepError, Wait, Wakeup, WorkerHandle, after},
+    worker::{Job, Next, StepError, StateReason, Wakeup, WorkerHandle, after},
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -163,7 +163,7 @@ fn is_disputed(
 }
 
 /// The alert about skipped blocks, if there are any.
-fn skipped_blocks_alert(skipped: &Skipped, tip: &BlockRef) -> Option<Wait> {
+fn skipped_blocks_alert(skipped: &Skipped, tip: &BlockRef) -> Option<StateReason> {
     let mut heights = skipped.heights();
     let count = heights.len();
     let lowest = heights.next()?;
@@ -172,7 +172,7 @@ fn skipped_blocks_alert(skipped: &Skipped, tip: &BlockRef) -> Option<Wait> {
         format!("the node gives block {height}, but {count} before aren't read, from {lowest} on");
     let action = "connect a node that has them, and let an officer resolve the network's open discrepancies: \
                   their deposits aren't credited until then";
-    Some(Wait::new(reason).alert(Role::Administrator, action))
+    Some(StateReason::new(reason).alert(Role::Administrator, action))
 }
 
 fn chain_changed() -> StepError {
@@ -184,7 +184,7 @@ impl Reader<'_> {
         let Blocks { bus, nodes, worker, interval, .. } = self.blocks;
         let tip = match self.node.tip().await {
             Err(error @ NodeError::WrongChain { .. }) => {
-                let wait = Wait::new(error.to_string()).until(after(bus.now(), *interval));
+                let wait = StateReason::new(error.to_string()).until(after(bus.now(), *interval));
                 let action = "correct the node, or its url under [[nodes]]";
                 return Ok(Next::Wait(wait.alert(Role::Administrator, action)));
             }
@@ -231,7 +231,7 @@ impl Reader<'_> {
         if memory.skipped.allow_reconciliation(bus.now()) {
             nodes.set_recorded(self.network);
         }
-        let next_block = || Wait::new(format!("block {}", tip.height.saturating_add(1)));
+        let next_block = || StateReason::new(format!("block {}", tip.height.saturating_add(1)));
         let wait = skipped_blocks_alert(&memory.skipped, &tip).unwrap_or_else(next_block);
         Ok(Next::Wait(wait.until(after(bus.now(), *interval))))
     }

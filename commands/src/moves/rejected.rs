@@ -2,7 +2,7 @@
 //! the token, or frozen the address. Nothing is requested for them, so other deposits move meanwhile.
 
 use super::{RETRY_INTERVAL, choice::MAX_CANDIDATES};
-use crate::worker::{Next, Wait, after};
+use crate::worker::{Next, StateReason, after};
 use std::collections::BTreeMap;
 use strongroom_domain::{AddressPath, Asset, Timestamp, governance::Role};
 
@@ -53,12 +53,12 @@ impl Rejected {
         let wait = match next {
             Next::Done => return Next::Done,
             // With `Continue` the alert would close until the next step ends. This wait is over at once.
-            Next::Continue => Wait::new(reason).until(now),
+            Next::Continue => StateReason::new(reason).until(now),
             Next::Wait(wait) if wait.alert.is_some() => {
                 let reason = format!("{}; {reason}", wait.reason);
-                return Next::Wait(Wait { reason, ..wait });
+                return Next::Wait(StateReason { reason, ..wait });
             }
-            Next::Wait(wait) => Wait { reason, ..wait },
+            Next::Wait(wait) => StateReason { reason, ..wait },
         };
         let action = "ask the token's issuer, who may have paused it, or frozen the address; \
                       other deposits move meanwhile";

@@ -325,7 +325,7 @@ fn an_alert_says_that_the_gas_account_is_low_before_it_is_empty() {
             &state,
             active_wallet(&state, OLD).unwrap(),
             &limits,
-            Wait::new("a move"),
+            StateReason::new("a move"),
         );
         let Step::Wait(wait) = step else { panic!("it doesn't wait") };
         (wait.reason, wait.alert.is_some())

@@ -8,7 +8,7 @@ use super::{
     derive_address, active_wallet, key_of, needs_native_asset, own_intent, own_path, request_move,
     too_expensive,
 };
-use crate::worker::{Wait, after};
+use crate::worker::{StateReason, after};
 use std::collections::BTreeSet;
 use strongroom_domain::{
     AddressPath, Amount, Asset, Command, Intent, MoveLimits, ProposalId, Refusal, State, WalletId,
@@ -75,19 +75,19 @@ fn step_for_asset(input: &StepInput<'_>, asset: Asset) -> Result<Option<Step>, R
         (Err(refusal), _) | (_, Err(refusal)) => {
             let reason = format!("the wallet's max balance has no effect: {}", refusal.reason);
             let action = "propose a policy that names a colder wallet and a gas station";
-            return Ok(Some(Step::Wait(Wait::new(reason).alert(Role::Compliance, action))));
+            return Ok(Some(Step::Wait(StateReason::new(reason).alert(Role::Compliance, action))));
         }
     };
     if active_wallet.funds.free(asset) > max_balance.max {
         if memory.rejected.contains(asset, AddressPath::OWN) {
-            return Ok(Some(Step::Wait(Wait::new("a token that can't leave it now"))));
+            return Ok(Some(Step::Wait(StateReason::new("a token that can't leave it now"))));
         }
         let limits = MoveLimits { to: max_balance.colder, ..limits };
         return move_excess(input, &max_balance, &limits).map(Some);
     }
     let next_refill = memory.refill.map(|last_refill| after(last_refill, RETRY_INTERVAL));
     if let Some(next_refill) = next_refill.filter(|next_refill| now < *next_refill) {
-        let wait = Wait::new("it runs low, although a refill was asked for").until(next_refill);
+        let wait = StateReason::new("it runs low, although a refill was asked for").until(next_refill);
         let action = "approve a refill, or propose a policy in which the wallet keeps more";
         return Ok(Some(Step::Wait(wait.alert(Role::Initiator, action))));
     }
@@ -102,7 +102,7 @@ fn move_excess(
     let StepInput { state, wallet, active_wallet: from, .. } = *input;
     let asset = max_balance.asset;
     if is_excess_moving(state, wallet, max_balance) {
-        return Ok(Step::Wait(Wait::new("a move to the colder wallet that is not over")));
+        return Ok(Step::Wait(StateReason::new("a move to the colder wallet that is not over")));
     }
     let Some(fee) = input.fee else { return Ok(Step::AskPrice(from.network)) };
     let key = key_of(state, from)?;
@@ -117,7 +117,7 @@ fn move_excess(
         Funds::Balance(_) => (Vec::new(), excess),
     };
     if amount.is_zero() {
-        return Ok(Step::Wait(Wait::new("what is above the max balance is in UTXOs with tokens")));
+        return Ok(Step::Wait(StateReason::new("what is above the max balance is in UTXOs with tokens")));
     }
     let max_cost = limits.max_fee.min(limits.budget.left(limits.total));
     let max_fee = if asset.is_native() { max_cost.min(max_move_cost(amount)) } else { max_cost };
@@ -168,7 +168,7 @@ fn request_refill(
     if amount.is_zero() {
         let reason = format!("it runs low, and wallet {colder} has nothing to refill it with");
         let action = "pay more into our wallets, or propose a policy with other max balances";
-        return Ok(Step::Wait(Wait::new(reason).alert(Role::Initiator, action)));
+        return Ok(Step::Wait(StateReason::new(reason).alert(Role::Initiator, action)));
     }
     let intent = Intent { wallet: colder, ..own_intent(input, limits, asset, amount, destination) };
     let expires_at = now.plus_seconds(state.transfer_lifetime_s(colder)?);

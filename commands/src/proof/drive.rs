@@ -3,7 +3,7 @@
 use super::{Proofs, unproven_key};
 use crate::{
     signers::session::{SessionError, SigningSession, describe_failure},
-    worker::{Job, Next, StepError, Wait, Wakeup},
+    worker::{Job, Next, StepError, StateReason, Wakeup},
 };
 use std::{collections::BTreeSet, time::Duration};
 use strongroom_chains::{
@@ -71,7 +71,7 @@ impl Job for Proofs {
             Err(Stop::Wait(reason)) => self.signers.missing(reason, &active.signers()),
             Err(Stop::Cosigners(reason)) => {
                 let action = "let these cosigners sign the proof, and import their signatures";
-                Ok(Next::Wait(Wait::new(reason).alert(Role::Initiator, action)))
+                Ok(Next::Wait(StateReason::new(reason).alert(Role::Initiator, action)))
             }
             Err(Stop::Error(error)) => Err(error),
         }

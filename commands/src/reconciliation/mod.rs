@@ -23,7 +23,7 @@ pub use coverage::Coverage;
 use crate::{
     Bus, ChainNodes,
     lookup::confirmations,
-    worker::{Job, Next, StepError, Wait, Wakeup, after},
+    worker::{Job, Next, StepError, StateReason, Wakeup, after},
 };
 use std::{
     collections::BTreeMap,
@@ -181,7 +181,7 @@ pub struct ReconciliationScratch {
 /// The result of one step of a comparison.
 enum Comparison {
     Complete(Findings),
-    Waiting(Wait),
+    Waiting(StateReason),
 }
 
 #[derive(Default)]
@@ -244,7 +244,7 @@ impl Job for Reconciliation {
         // The lock is held until the discrepancies are recorded.
         let late = self.late_blocks(item).await;
         if late.as_deref().copied() != memory.late {
-            let wait = Wait::new("an old block was read during the comparison, which is repeated");
+            let wait = StateReason::new("an old block was read during the comparison, which is repeated");
             return Ok(self.unfinished(item, wait.until(after(self.bus.now(), LOOK_AGAIN))));
         }
         let is_repeated = |kind: &DiscrepancyKind| {
@@ -268,7 +268,7 @@ impl Job for Reconciliation {
         let compared = Compared { at: now, next_due, block, balances, liquidity };
         let due = now.plus_seconds(self.pause_s(item, &compared));
         self.last.lock().insert(*item, Some(compared));
-        let wait = Wait::new(next.as_deref().unwrap_or(NEXT_COMPARISON)).until(due);
+        let wait = StateReason::new(next.as_deref().unwrap_or(NEXT_COMPARISON)).until(due);
         Ok(Next::Wait(self.with_alert(item, wait)))
     }
 }
@@ -295,7 +295,7 @@ impl Reconciliation {
 
     /// Waits for a comparison that is due, with an alert if that takes too long. No loss is found meanwhile, so whatever
     /// keeps postponing it must not go unnoticed.
-    fn unfinished(&self, item: &Item, wait: Wait) -> Next {
+    fn unfinished(&self, item: &Item, wait: StateReason) -> Next {
         let wait = self.with_alert(item, wait);
         if wait.alert.is_some() {
             return Next::Wait(wait);
@@ -312,7 +312,7 @@ impl Reconciliation {
             open.find(|(open, _)| *open == id).map(|(_, discrepancy)| discrepancy.kind.about())
         };
         let Some(about) = self.bus.read(about) else { return Next::Done };
-        let wait = Wait::new(format!("{about}: the log and the other record differ"));
+        let wait = StateReason::new(format!("{about}: the log and the other record differ"));
         let action = "find the cause, and resolve the discrepancy or propose to credit it";
         Next::Wait(wait.alert(Role::Officer, action))
     }
@@ -329,14 +329,14 @@ impl Reconciliation {
     }
 
     /// Adds an alert if our own node lacked capacity at the last comparison.
-    fn with_alert(&self, item: &Item, wait: Wait) -> Wait {
+    fn with_alert(&self, item: &Item, wait: StateReason) -> StateReason {
         let Item::Chain(network) = item else { return wait };
         let liquidity = self.last.get(*network).and_then(|compared| compared.liquidity);
         let Some(reason) = liquidity.and_then(|liquidity| missing_liquidity(*network, &liquidity))
         else {
             return wait;
         };
-        Wait { reason, ..wait }.alert(Role::Initiator, "open a channel, or refill the node")
+        StateReason { reason, ..wait }.alert(Role::Initiator, "open a channel, or refill the node")
     }
 
     /// Starts a scan of the wallets' addresses, or waits for it for some seconds. Compares its result with the log.
@@ -393,7 +393,7 @@ impl Reconciliation {
     }
 
     fn wait(&self, delay: Duration, reason: impl Into<String>) -> Comparison {
-        Comparison::Waiting(Wait::new(reason).until(after(self.bus.now(), delay)))
+        Comparison::Waiting(StateReason::new(reason).until(after(self.bus.now(), delay)))
     }
 
     /// Records a discrepancy unless the log has it already.

@@ -3,7 +3,7 @@
 use super::{Signers, peer::Peer};
 use crate::{
     Bus,
-    worker::{Next, Wait},
+    worker::{Next, StateReason},
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
@@ -77,11 +77,11 @@ impl Signers {
         if let Some(problem) = problem {
             let reason = format!("the log lacks the report of what the signer runs: {problem}");
             let action = "check the signer's clock and its log file (docs/operate/builds.md)";
-            return Next::Wait(Wait::new(reason).alert(Role::Administrator, action));
+            return Next::Wait(StateReason::new(reason).alert(Role::Administrator, action));
         }
         match self.not_admitted().remove(&signer) {
             Some(reason) => {
-                Next::Wait(Wait::new(reason).alert(Role::Administrator, ADMIT_OR_UPDATE))
+                Next::Wait(StateReason::new(reason).alert(Role::Administrator, ADMIT_OR_UPDATE))
             }
             None => Next::Done,
         }

@@ -3,7 +3,7 @@
 //! isn't asked for signatures until it says that it can use the key.
 
 use super::{Signers, peer::SignerConnection};
-use crate::worker::{Job, Next, StepError, Wait, Wakeup, after};
+use crate::worker::{Job, Next, StepError, StateReason, Wakeup, after};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -129,7 +129,7 @@ impl Signers {
     fn check_connection(&self, signer: SignerId) -> Result<Next, StepError> {
         let Some(peer) = self.0.peers.get(&signer) else { return Ok(self.check_offline_sessions(signer)) };
         let alert = |reason: &str, action: &str| {
-            Ok(Next::Wait(Wait::new(reason).alert(Role::Administrator, action)))
+            Ok(Next::Wait(StateReason::new(reason).alert(Role::Administrator, action)))
         };
         match &*peer.connection.borrow() {
             SignerConnection::Connected { .. } => Ok(self.check_clock(signer)),
@@ -149,12 +149,12 @@ impl Signers {
     fn check_clock(&self, signer: SignerId) -> Next {
         if let Some(reason) = self.0.clock.own_difference(signer) {
             let action = "correct the server's clock (docs/operate/problems.md)";
-            let wait = Wait::new(reason).alert(Role::Administrator, action);
+            let wait = StateReason::new(reason).alert(Role::Administrator, action);
             return Next::Wait(wait.shared("the server's clock"));
         }
         let Some(reason) = self.0.clock.difference(signer) else { return Next::Done };
         let action = "correct the clock that is wrong (docs/operate/problems.md)";
-        Next::Wait(Wait::new(reason).alert(Role::Administrator, action))
+        Next::Wait(StateReason::new(reason).alert(Role::Administrator, action))
     }
 
     /// Raises an alert if somebody may have opened the bag with an offline signer's seed words, because its
@@ -173,7 +173,7 @@ impl Signers {
             );
             let action = "find out who opened it, and quarantine the signer if nobody should have \
                           (docs/operate/cold.md)";
-            return Next::Wait(Wait::new(reason).alert(Role::Officer, action));
+            return Next::Wait(StateReason::new(reason).alert(Role::Officer, action));
         }
         if self.0.bus.now() < after(at, MAX_OFFLINE_SESSION_INTERVAL) {
             return Next::Done;
@@ -181,7 +181,7 @@ impl Signers {
         let reason = format!("nobody has visited the signer and tested its keys since {at}");
         let action = "visit this offline signer, also if nothing else waits, or retire it \
                       (docs/operate/offline-session.md)";
-        let wait = Wait::new(reason).alert(Role::KeyCustodian, action);
+        let wait = StateReason::new(reason).alert(Role::KeyCustodian, action);
         Next::Wait(wait.shared(signer.to_string()))
     }
 

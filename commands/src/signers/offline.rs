@@ -2,7 +2,7 @@
 //! the last offline session that the log has. Jobs that need an answer which isn't there wait for custodians.
 
 use super::{SignerCallError, Signers, is_temporary};
-use crate::worker::{Next, StepError, Wait};
+use crate::worker::{Next, StepError, StateReason};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{MutexGuard, PoisonError},
@@ -73,7 +73,7 @@ impl Signers {
         }
         let names = awaiting_session.join(", ");
         let action = format!("visit these offline signers (docs/operate/offline-session.md): {names}");
-        Ok(Next::Wait(Wait::new(reason).alert(Role::KeyCustodian, action).shared(names)))
+        Ok(Next::Wait(StateReason::new(reason).alert(Role::KeyCustodian, action).shared(names)))
     }
 
     /// Wakes the jobs after an offline session was recorded.

@@ -3,7 +3,7 @@
 //! gathered again.
 
 use super::{Transfers, plan::build_first_attempt, trusted_participants};
-use crate::worker::{Next, StepError, Wait, after};
+use crate::worker::{Next, StepError, StateReason, after};
 use std::collections::BTreeSet;
 use strongroom_chains::{Estimate, Payer, PlannedTx, TxParams, planner};
 use strongroom_domain::{
@@ -68,7 +68,7 @@ impl Transfers {
         let ends_at = *gathering.ends_at.get_or_insert_with(|| after(now, *delay));
         if now < ends_at && gathering.waiting.len() < MAX_MEMBERS {
             let reason = "it waits for other payments that can share its transaction";
-            return Ok(Some(Next::Wait(Wait::new(reason).until(ends_at))));
+            return Ok(Some(Next::Wait(StateReason::new(reason).until(ends_at))));
         }
         if let Some(next) = self.derive_change_address(wallet).await? {
             return Ok(Some(next));

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     ChainNodes, lookup,
     signers::builds::ADMIT_OR_UPDATE,
-    worker::{Next, StepError, Wait},
+    worker::{Next, StepError, StateReason},
 };
 use futures::future::join_all;
 use std::{
@@ -448,7 +448,7 @@ impl Transfers {
             return self.give_up(transfer, attempts, reason, signing).await;
         }
         let action = "propose to abandon the transfer";
-        Ok(Next::Wait(Wait::new(reason).alert(Role::Initiator, action)))
+        Ok(Next::Wait(StateReason::new(reason).alert(Role::Initiator, action)))
     }
 
     /// Looks for an attempt that cosigners completed and submitted with their own software, and records the first that a

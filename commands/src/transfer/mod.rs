@@ -48,7 +48,7 @@ use crate::{
     checkpoints::Checkpoints,
     screenings::wait_for_observers,
     signers::Signers,
-    worker::{Job, Next, StepError, Wait, Wakeup, after},
+    worker::{Job, Next, StepError, StateReason, Wakeup, after},
 };
 use std::{
     collections::BTreeMap,
@@ -276,14 +276,14 @@ impl Transfers {
     }
 
     /// Returns the wait for the end of a freeze that covers the transfer.
-    fn frozen(&self, request: &TransferRequest, returns: Option<ReturnPurpose>) -> Option<Wait> {
+    fn frozen(&self, request: &TransferRequest, returns: Option<ReturnPurpose>) -> Option<StateReason> {
         let refusal = self.bus.read(|state| check_request_frozen(state, request, returns)).err()?;
-        Some(Wait::new(refusal.to_string()).alert(Role::Initiator, "propose to lift the freeze"))
+        Some(StateReason::new(refusal.to_string()).alert(Role::Initiator, "propose to lift the freeze"))
     }
 
     /// Returns the wait for an answer of compliance that has become too old, or is not clear any
     /// more. A batch waits for those of its members. A cancellation needs none.
-    fn uncleared(&self, request: &TransferRequest, returns: Option<ReturnPurpose>) -> Option<Wait> {
+    fn uncleared(&self, request: &TransferRequest, returns: Option<ReturnPurpose>) -> Option<StateReason> {
         if returns == Some(ReturnPurpose::Cancellation) || request.internal.is_some() {
             return None;
         }
@@ -298,7 +298,7 @@ impl Transfers {
     }
 
     /// Returns what must end before signers may be asked. Signers check it themselves, too.
-    fn blocked(&self, transfer: &Transfer) -> Option<Wait> {
+    fn blocked(&self, transfer: &Transfer) -> Option<StateReason> {
         let needs_signers = matches!(transfer, Transfer::Approved(_) | Transfer::Signing(_));
         let request = transfer.request().filter(|_| needs_signers)?;
         // The next attempt of an abandoned transfer is a cancellation, whatever the current one is.
@@ -314,7 +314,7 @@ impl Transfers {
             return None;
         }
         let end = request.released_at().filter(|end| self.bus.now() < *end)?;
-        Some(Wait::new(format!("its time lock ends at {end}")).until(end))
+        Some(StateReason::new(format!("its time lock ends at {end}")).until(end))
     }
 
     /// Runs a command of the server, or waits if observers must agree first. The next step reads what has changed.
@@ -329,8 +329,8 @@ impl Transfers {
     }
 
     /// Waits for something that ends without the server, for `delay` at most.
-    fn wait(&self, delay: Duration, reason: impl Into<String>) -> Wait {
-        Wait::new(reason).until(after(self.bus.now(), delay))
+    fn wait(&self, delay: Duration, reason: impl Into<String>) -> StateReason {
+        StateReason::new(reason).until(after(self.bus.now(), delay))
     }
 
     /// Waits with an alert, and looks regularly whether the cause is gone.
@@ -354,18 +354,18 @@ impl Transfers {
 }
 
 /// Adds to a wait that a reorg has undone the transfer's confirmation, and that the recipient must be told.
-fn undone_wait(wait: Wait, block: &BlockRef) -> Wait {
+fn undone_wait(wait: StateReason, block: &BlockRef) -> StateReason {
     let BlockRef { height, hash } = block;
     let reason = format!(
         "a reorg has undone the transfer, which was in block {hash} at height {height}: {}",
         wait.reason
     );
     let action = "tell the recipient; if the transfer doesn't confirm again, propose to abandon it";
-    Wait { reason, ..wait }.alert(Role::Initiator, action)
+    StateReason { reason, ..wait }.alert(Role::Initiator, action)
 }
 
 /// Waits until a quorum decides whether a quarantined key is used again.
 fn wait_for_key(refusal: &Refusal) -> Next {
     let action = "propose to release the key, or to replace the wallet";
-    Next::Wait(Wait::new(refusal.to_string()).alert(Role::Initiator, action))
+    Next::Wait(StateReason::new(refusal.to_string()).alert(Role::Initiator, action))
 }

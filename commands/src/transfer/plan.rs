@@ -10,7 +10,7 @@ use crate::{
     chain_nodes::no_node,
     lookup::{self, active_wallet},
     signers::builds::ADMIT_OR_UPDATE,
-    worker::{Next, StepError, Wait},
+    worker::{Next, StepError, StateReason},
 };
 use futures::poll;
 use std::{
@@ -139,7 +139,7 @@ impl Transfers {
     }
 
     /// Waits with an alert if some participants run a build that isn't admitted, and the others are too few to sign.
-    pub(super) fn too_few_admitted(&self, key: &ActiveKey, participants: &[SignerId]) -> Option<Wait> {
+    pub(super) fn too_few_admitted(&self, key: &ActiveKey, participants: &[SignerId]) -> Option<StateReason> {
         let admitted = self.signers.admitted(participants).len();
         let needed = usize::from(key.plan.threshold).saturating_sub(key.cosigners.len());
         if admitted == participants.len() || admitted >= needed {

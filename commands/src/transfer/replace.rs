@@ -10,7 +10,7 @@ use super::{
     watch::{OnChain, Watching},
 };
 use crate::lookup::{active_wallet, key_and_participants};
-use crate::worker::{Next, StepError, Wait};
+use crate::worker::{Next, StepError, StateReason};
 use strongroom_chains::{
     Estimate, PlanError, PlannedTx, StuckTransfer, TransferContext, WalletContext, planner,
 };
@@ -221,12 +221,12 @@ impl Transfers {
     }
 
     /// Returns the wait for the expiry of earlier transactions, if nothing else excludes them.
-    fn must_expire(&self, id: TransferId) -> Result<Option<Wait>, StepError> {
+    fn must_expire(&self, id: TransferId) -> Result<Option<StateReason>, StepError> {
         let now = self.bus.now();
         let next_at = self.bus.read(|state| TransferContext::from_state(state, id)?.next_at())?;
         Ok(next_at.filter(|next_at| now < *next_at).map(|next_at| {
             let reason = format!("a block can contain an earlier transaction until {next_at}");
-            Wait::new(reason).until(next_at)
+            StateReason::new(reason).until(next_at)
         }))
     }
 

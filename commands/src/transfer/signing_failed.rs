@@ -7,7 +7,7 @@ use crate::{
     Request,
     lookup::{active_wallet, key_and_participants},
     signers::is_temporary,
-    worker::{Next, StepError, Wait},
+    worker::{Next, StepError, StateReason},
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
@@ -219,7 +219,7 @@ impl Transfers {
             }
             NextAttempt::Blocked(reason) => {
                 let action = "propose to release signers, or to change the key's participants";
-                Ok(Next::Wait(Wait::new(reason).alert(Role::Initiator, action)))
+                Ok(Next::Wait(StateReason::new(reason).alert(Role::Initiator, action)))
             }
             // An earlier attempt may be on the chain, which then decides.
             NextAttempt::Fail(reason)
@@ -235,7 +235,7 @@ impl Transfers {
                 } else {
                     (Role::Administrator, "find out why signers refuse this attempt")
                 };
-                Ok(Next::Wait(Wait::new(reason).alert(role, action)))
+                Ok(Next::Wait(StateReason::new(reason).alert(role, action)))
             }
             NextAttempt::Fail(reason) => self.give_up(id, attempts, reason, signing).await,
         }

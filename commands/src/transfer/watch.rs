@@ -7,7 +7,7 @@ use super::{
     submit::{Transaction, searchable, submit},
 };
 use crate::chain_nodes::no_node;
-use crate::worker::{Next, StepError, Wait};
+use crate::worker::{Next, StepError, StateReason};
 use std::{collections::BTreeMap, time::Duration};
 use strongroom_chains::{WalletContext, family};
 use strongroom_domain::{
@@ -232,7 +232,7 @@ impl Transfers {
         let Some((required, finalized)) = depths else {
             let reason = format!("the policy has no number of confirmations for {network}");
             let action = "propose a policy with confirmations for this network";
-            let wait = Wait::new(reason).alert(Role::Compliance, action);
+            let wait = StateReason::new(reason).alert(Role::Compliance, action);
             return Ok(OnChain::Over(Next::Wait(wait)));
         };
         let chain_look = ChainLook { transfers: self, node, id, attempts, required, finalized, tip };

@@ -11,7 +11,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{Digest, Timestamp, governance::Role};
 use strongroom_service::state::ServerState;
-use strongroom_worker::{self as worker, Job, Next, OpenAlert, StepError, Wait, WorkerHandle};
+use strongroom_worker::{self as worker, Job, Next, OpenAlert, StepError, StateReason, WorkerHandle};
 use tokio::time::Instant;
 
 use crate::{Announcement, Webhooks};
@@ -180,7 +180,7 @@ impl Job for AlertBoard {
         }
         *announced = current;
         let next_step = worker::after(self.0.worker.now(), INTERVAL);
-        Ok(Next::Wait(Wait::new("the next comparison").until(next_step)))
+        Ok(Next::Wait(StateReason::new("the next comparison").until(next_step)))
     }
 }
 
@@ -221,7 +221,7 @@ mod tests {
             if !self.0.load(Ordering::Relaxed) {
                 return Ok(Next::Done);
             }
-            Ok(Next::Wait(Wait::new("a frozen wallet").alert(Role::Officer, "lift the freeze")))
+            Ok(Next::Wait(StateReason::new("a frozen wallet").alert(Role::Officer, "lift the freeze")))
         }
     }
 

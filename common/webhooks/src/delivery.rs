@@ -15,7 +15,7 @@ use backon::{BackoffBuilder as _, ExponentialBuilder};
 use reqwest::{StatusCode, header::RETRY_AFTER};
 use strongroom_domain::{Timestamp, governance::Role};
 use strongroom_service::clock;
-use strongroom_worker::{Job, Next, StepError, Wait, WorkerHandle, after};
+use strongroom_worker::{Job, Next, StepError, StateReason, WorkerHandle, after};
 
 use super::{Endpoint, Message, Outbox, OutboxError, Secrets, WebhookConfig, Webhooks};
 
@@ -94,7 +94,7 @@ impl Job for Deliveries {
         let started = self.worker.now();
         // Another server may have sent this message already. The outbox's job finds that out when it starts.
         if !self.webhooks.ready().contains(&queue.webhook) {
-            let wait = Wait::new("the position up to which other servers have delivered");
+            let wait = StateReason::new("the position up to which other servers have delivered");
             return Ok(Next::Wait(wait.until(after(started, Duration::from_secs(1)))));
         }
         if message.next_at > started.micros() {
@@ -143,9 +143,9 @@ fn record(
     outbox.failed(message.place, &failure.reason, Some(next.micros()))
 }
 
-fn retry(queue: &Queue, message: &Message) -> Wait {
+fn retry(queue: &Queue, message: &Message) -> StateReason {
     let last = message.last.as_deref().unwrap_or("no answer");
-    let wait = Wait::new(format!("the next attempt, because the last one failed: {last}"));
+    let wait = StateReason::new(format!("the next attempt, because the last one failed: {last}"));
     let wait = wait.until(Timestamp::from_micros(message.next_at));
     if message.attempts < ALERT_AFTER {
         return wait;

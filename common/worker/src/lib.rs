@@ -59,7 +59,7 @@
 //! # Where to start
 //!
 //! - [`Job`]: what a kind of background work implements.
-//! - [`Next`] and [`Wait`]: what a step returns.
+//! - [`Next`] and [`StateReason`]: what a step returns.
 //! - [`StepError`]: why it failed. Errors of the log and of nodes convert to it with `?`.
 //! - [`Worker`]: runs the jobs.
 //! - [`WorkerHandle`]: says what they wait for, and which alerts are open.
@@ -151,14 +151,14 @@ pub enum Next {
     Continue,
     /// Wait, because something else must happen first. The step must not have appended anything, or
     /// its own entry wakes the item again.
-    Wait(Wait),
+    Wait(StateReason),
     /// Forget the item until something concerns it again.
     Done,
 }
 
-/// What an item waits for. The API returns `reason` in the field `waiting`.
+/// What an item waits for. The API returns `reason` in the field `state_reason`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Wait {
+pub struct StateReason {
     pub reason: String,
     /// When to run the next step if nothing wakes the item earlier. `None` means in a minute.
     pub until: Option<Timestamp>,
@@ -386,7 +386,7 @@ impl WorkerHandle {
     }
 }
 
-impl Wait {
+impl StateReason {
     pub fn new(reason: impl Into<String>) -> Self {
         Self {
             reason: reason.into(),
@@ -672,13 +672,13 @@ impl<J: Job> Schedule<J> {
                 let delay = left.unwrap_or(RESCAN_INTERVAL).clamp(MIN_DELAY, RESCAN_INTERVAL);
                 (delay, Some(wait))
             }
-            Err(StepError::Unavailable(reason)) => (retry, Some(Wait::new(reason))),
+            Err(StepError::Unavailable(reason)) => (retry, Some(StateReason::new(reason))),
             Err(StepError::Failed(reason)) if scheduled.failures < MAX_FAILURES => {
-                (retry, Some(Wait::new(reason)))
+                (retry, Some(StateReason::new(reason)))
             }
             Err(StepError::Failed(reason)) => {
                 let action = "fix the cause; the step is retried every 10 minutes";
-                (SET_ASIDE_INTERVAL, Some(Wait::new(reason).alert(Role::Administrator, action)))
+                (SET_ASIDE_INTERVAL, Some(StateReason::new(reason).alert(Role::Administrator, action)))
             }
             Err(StepError::Corrupt(reason)) => return shared.fail(reason),
         };
@@ -686,7 +686,7 @@ impl<J: Job> Schedule<J> {
         (scheduled.memory, scheduled.due, scheduled.last_step) =
             (memory, Some(due), Instant::now());
         self.due.insert((due, item.clone()));
-        let waiting = wait.map(|Wait { reason, alert, height, .. }| {
+        let waiting = wait.map(|StateReason { reason, alert, height, .. }| {
             let since = shared.log.now();
             Waiting { reason, since, alert, height, is_error, unavailable }
         });

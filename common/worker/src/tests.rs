@@ -115,7 +115,7 @@ async fn an_item_that_always_fails_is_set_aside() {
 
 #[tokio::test(start_paused = true)]
 async fn a_waiting_item_is_woken_at_most_ten_times_a_second() {
-    let (worker, steps) = start(1, |_, _| Ok(Next::Wait(Wait::new("a signer"))));
+    let (worker, steps) = start(1, |_, _| Ok(Next::Wait(StateReason::new("a signer"))));
     sleep(Duration::from_secs(1)).await;
     assert_eq!(steps.load(Ordering::Relaxed), 1);
     for _ in 0..1000 {
@@ -130,8 +130,8 @@ async fn a_waiting_item_is_woken_at_most_ten_times_a_second() {
 #[tokio::test(start_paused = true)]
 async fn a_wait_ends_when_its_time_comes() {
     let wait = |_, step| match step {
-        1 => Ok(Next::Wait(Wait::new("a time lock").until(Timestamp::from_micros(150_000_000)))),
-        _ => Ok(Next::Wait(Wait::new("nothing"))),
+        1 => Ok(Next::Wait(StateReason::new("a time lock").until(Timestamp::from_micros(150_000_000)))),
+        _ => Ok(Next::Wait(StateReason::new("nothing"))),
     };
     let (_worker, steps) = start(1, wait);
     sleep(Duration::from_secs(149)).await;
@@ -141,8 +141,8 @@ async fn a_wait_ends_when_its_time_comes() {
 }
 
 /// A wait whose alert opens after an hour.
-fn delayed_wait() -> Wait {
-    Wait::new("observers").alert(Role::Compliance, "look").delayed(Duration::from_hours(1))
+fn delayed_wait() -> StateReason {
+    StateReason::new("observers").alert(Role::Compliance, "look").delayed(Duration::from_hours(1))
 }
 
 #[tokio::test(start_paused = true)]
@@ -159,7 +159,7 @@ async fn a_delayed_alert_opens_only_after_its_delay() {
 async fn another_wait_starts_the_delay_of_an_alert_again() {
     // A waiting item has a step each minute, so the other wait comes after half an hour.
     let interrupted = |_, step| match step {
-        31 => Ok(Next::Wait(Wait::new("a signer"))),
+        31 => Ok(Next::Wait(StateReason::new("a signer"))),
         _ => Ok(Next::Wait(delayed_wait())),
     };
     let (worker, _) = start(1, interrupted);

@@ -120,7 +120,7 @@ fn key_of(strongroom: &Deployment, protocol: &str, threshold: u8, participants: 
     if threshold == 1 {
         // The first token has made the key. The ceremony waits until somebody copies it to the second.
         client.wait(&path, TIMEOUT, |key| {
-            key["waiting"]
+            key["state_reason"]
                 .as_str()
                 .is_some_and(|waiting| waiting.contains("copy it from the token"))
         });

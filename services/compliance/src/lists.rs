@@ -18,7 +18,7 @@ use strongroom_domain::{
 use strongroom_http::read_body;
 use strongroom_sanctions::{File, SOURCES, Source};
 use strongroom_secrets::{IfExists, write_durably};
-use strongroom_worker::{Job, Log as _, Next, StepError, Wait, Wakeup, after};
+use strongroom_worker::{Job, Log as _, Next, StepError, StateReason, Wakeup, after};
 
 /// How often a list is read at least.
 const READ_INTERVAL_S: u64 = 86_400;
@@ -86,7 +86,7 @@ impl Job for Lists {
             return Ok(Next::Done);
         };
         let Some(source) = Source::for_list(&list.to_string()) else {
-            let wait = Wait::new(format!("nobody can read the list {list}"));
+            let wait = StateReason::new(format!("nobody can read the list {list}"));
             let action = "take it out of the policy, or use a version that knows it";
             return Ok(Next::Wait(wait.alert(Role::Administrator, action)));
         };
@@ -102,7 +102,7 @@ impl Job for Lists {
         if let Some(due) = due.filter(|due| now < *due && !is_new) {
             // It looks for a new file every minute.
             let reason = format!("the next reading of the list {list}, at {due}");
-            return Ok(Next::Wait(Wait::new(reason)));
+            return Ok(Next::Wait(StateReason::new(reason)));
         }
         // The institution's own file is true as long as it is there, so it is read again although it is old.
         let has_own = source.url.is_none() && file_time.is_some();
@@ -119,7 +119,7 @@ impl Job for Lists {
                 Err(error) => problem = format!("{url}: {error}"),
             }
         }
-        let wait = Wait::new(format!("the list {list}: {problem}"));
+        let wait = StateReason::new(format!("the list {list}: {problem}"));
         // Once it is too old, nothing is paid any more.
         let is_old = read_at.is_none_or(|at| now >= at.plus_seconds(alert_after_s));
         let action = format!("import a file: `strongroom-compliance lists import {list} FILE`");

@@ -25,7 +25,7 @@ use strongroom_domain::{
 };
 use strongroom_follower::VerifiedLog;
 use strongroom_sanctions::{File, Name, Names, Source};
-use strongroom_worker::{Job, Log as _, Next, StepError, Wait, Wakeup};
+use strongroom_worker::{Job, Log as _, Next, StepError, StateReason, Wakeup};
 
 /// The directory with the people whose names are new.
 const NEW_NAMES_DIRECTORY: &str = "new-names";
@@ -243,12 +243,12 @@ impl fmt::Display for NameItem {
     }
 }
 
-fn review_alert(subjects: &BTreeSet<SubjectId>, similar_to: &str) -> Wait {
+fn review_alert(subjects: &BTreeSet<SubjectId>, similar_to: &str) -> StateReason {
     let shown: Vec<_> = subjects.iter().take(MAX_SHOWN_SUBJECTS).map(ToString::to_string).collect();
     let reason = format!("{} names are like {similar_to}: {}", subjects.len(), shown.join(", "));
     let action = "see `strongroom-compliance data names SUBJECT`, and freeze the client or order that \
                   it is somebody else";
-    Wait::new(reason).alert(Role::Compliance, action)
+    StateReason::new(reason).alert(Role::Compliance, action)
 }
 
 impl NameWatch {

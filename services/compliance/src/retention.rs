@@ -23,7 +23,7 @@ use strongroom_domain::{
         JournalSealed, Purpose,
     },
 };
-use strongroom_worker::{Job, Log as _, Next, StepError, Wait, Wakeup};
+use strongroom_worker::{Job, Log as _, Next, StepError, StateReason, Wakeup};
 
 const DAY_S: u64 = 86_400;
 /// A year in seconds, with a quarter of a leap day.
@@ -167,7 +167,7 @@ impl PersonalDataJob {
             self.custody.record_subject(Command::DestroyKey(destroyed)).await?;
             return Ok(Next::Continue);
         }
-        let wait = Wait::new("the next change of keys").until(now.plus_seconds(DAY_S));
+        let wait = StateReason::new("the next change of keys").until(now.plus_seconds(DAY_S));
         let today = Date::from_timestamp(now);
         let is_due = self.custody.read(|state| is_backup_test_due(&state.subjects, tested, today));
         Ok(Next::Wait(if is_due {
@@ -215,7 +215,7 @@ impl PersonalDataJob {
         let (due, last) = self.due(last);
         if last.is_none() {
             let tomorrow = self.custody.now().plus_seconds(DAY_S);
-            return Ok(Next::Wait(Wait::new("the next day").until(tomorrow)));
+            return Ok(Next::Wait(StateReason::new("the next day").until(tomorrow)));
         }
         for Due { client, kept } in due {
             let own = SubjectId::from(client);
@@ -296,7 +296,7 @@ impl PersonalDataJob {
         };
         let until = day.plus(1).start();
         if until > now {
-            return Ok(Next::Wait(Wait::new("the end of the day").until(until)));
+            return Ok(Next::Wait(StateReason::new("the end of the day").until(until)));
         }
         let root = self.desk.run(move |desk| desk.end_day(day, previous_root, now)).await?;
         // After a crash here, the next step computes the same root, because a day ends only once.

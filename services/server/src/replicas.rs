@@ -2,7 +2,7 @@
 
 use strongroom_commands::{
     Bus,
-    worker::{Job, Next, StepError, Wait},
+    worker::{Job, Next, StepError, StateReason},
 };
 use strongroom_domain::governance::Role;
 
@@ -26,6 +26,6 @@ impl Job for Replicas {
         }
         let reason = "the database's synchronous_standby_names is empty, so a failover can lose confirmed requests";
         let action = "name the replicas there; with Patroni, set synchronous_mode and synchronous_mode_strict";
-        Ok(Next::Wait(Wait::new(reason).alert(Role::Administrator, action)))
+        Ok(Next::Wait(StateReason::new(reason).alert(Role::Administrator, action)))
     }
 }

@@ -17,7 +17,7 @@ use strongroom_api::{application::transfer_streams, config::TracesConfig};
 use strongroom_commands::{
     Bus, recorded,
     signers::{Signers, TimedRequest},
-    worker::{Job, Next, StepError, Wait, Wakeup},
+    worker::{Job, Next, StepError, StateReason, Wakeup},
 };
 use strongroom_domain::{
     Event, RecordedEvent, Stream, Timestamp, TransferId, labels::LabelTarget,
@@ -95,7 +95,7 @@ impl Job for Traces {
         let from = Position::new(next).unwrap_or(Position::FIRST);
         let page = self.bus.log().read_from(from, PAGE_LIMIT).await?;
         let Some(last) = page.last().map(|record| record.entry.position.get()) else {
-            return Ok(Next::Wait(Wait::new("new entries")));
+            return Ok(Next::Wait(StateReason::new("new entries")));
         };
         let mut ends = Vec::new();
         for record in &page {

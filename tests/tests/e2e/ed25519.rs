@@ -86,7 +86,7 @@ fn an_ed25519_mpc_key_outlives_a_signer() {
     let request = json!({"dropped": [lost.clone()], "joining": lost, "restore": true});
     strongroom.desk.post_and_approve(&format!("{path}/changes"), &request);
     strongroom.desk.initiator().wait(&path, TIMEOUT, |key| {
-        key["waiting"].as_str().is_some_and(|reason| reason.contains("share from its backup first"))
+        key["state_reason"].as_str().is_some_and(|reason| reason.contains("share from its backup first"))
     });
     strongroom.signers[1].stop();
     at_desk(&strongroom, 1, &["restore", "--key", &key], &shards);

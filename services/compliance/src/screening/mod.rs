@@ -27,7 +27,7 @@ use strongroom_domain::{
     screening_status,
     subjects::Purpose,
 };
-use strongroom_worker::{Job, Log as _, Next, StepError, Wait, Wakeup};
+use strongroom_worker::{Job, Log as _, Next, StepError, StateReason, Wakeup};
 
 /// A service that knows something about addresses, deposits or people. Each is one file.
 pub trait ScreeningService: Send + Sync {
@@ -177,7 +177,7 @@ impl Job for Screening {
     async fn step(&self, about: &ScreeningSubject, (): &mut ()) -> Result<Next, StepError> {
         let Some(name) = self.next_service(about) else { return Ok(Next::Done) };
         let Some(service) = self.service(&name) else {
-            let wait = Wait::new(format!("no service here is called {name}"));
+            let wait = StateReason::new(format!("no service here is called {name}"));
             let action =
                 "add it to the compliance server's configuration, or take it out of the policy";
             let wait = wait.alert(Role::Administrator, action);

@@ -15,7 +15,7 @@ use strongroom_domain::{
     subjects::Purpose,
 };
 use strongroom_sanctions::Name;
-use strongroom_worker::{Next, StepError, Wait};
+use strongroom_worker::{Next, StepError, StateReason};
 
 /// The longest number of a message, and the longest text at the end of a URL.
 const MAX_ID_BYTES: usize = 100;
@@ -145,7 +145,7 @@ impl TravelRuleService {
         }
         let reason = format!("an institution asks about payments to {address} on {network}");
         let action = "see the compliance server's page /messages: admit the institution, or answer";
-        Ok(Next::Wait(Wait::new(reason).alert(Role::Compliance, action)))
+        Ok(Next::Wait(StateReason::new(reason).alert(Role::Compliance, action)))
     }
 
     /// Forgets that the mailbox has open inquiries, unless a message has arrived that isn't in `earlier_messages`. A

@@ -49,7 +49,7 @@ use strongroom_domain::{
     transfer::Transfer,
 };
 use strongroom_service::clock;
-use strongroom_worker::{Log as _, Next, StepError, Wait};
+use strongroom_worker::{Log as _, Next, StepError, StateReason};
 use tokio::sync::Mutex;
 use uuid::Uuid;
 
@@ -257,7 +257,7 @@ impl TravelRuleService {
             && newest.answer == answer
         {
             let reason = format!("{about}: {check} waits for {}", party.described());
-            return Ok(Next::Wait(Wait::new(reason)));
+            return Ok(Next::Wait(StateReason::new(reason)));
         }
         let until = self.now().plus_seconds(ANSWER_VALIDITY_S);
         self.custody.answer(about, check, answer, record, until).await?;

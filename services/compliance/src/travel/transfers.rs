@@ -26,7 +26,7 @@ use strongroom_domain::{
     subjects::Purpose,
     transfer::{ClosedTransfer, Transfer},
 };
-use strongroom_worker::{Next, StepError, Wait};
+use strongroom_worker::{Next, StepError, StateReason};
 
 /// The messages from the institution with this TLS key about a transfer or an inquiry, each with its record's
 /// commitment.
@@ -299,7 +299,7 @@ impl TravelRuleService {
         let incomplete = |reason: String| {
             let action = "complete the data of the client or of whoever is paid: `strongroom-compliance \
                           data add`, `strongroom-compliance travel payee`";
-            Ok(Next::Wait(Wait::new(reason).alert(Role::Compliance, action)))
+            Ok(Next::Wait(StateReason::new(reason).alert(Role::Compliance, action)))
         };
         let Some(person) = known_as.into_iter().next() else {
             return incomplete(format!("nobody has stored who client {client} is"));
@@ -317,7 +317,7 @@ impl TravelRuleService {
             let reason = format!("{} has no identifier for counterparty VASPs", payment.asset);
             let action =
                 "name its digital token identifier in the compliance server's configuration";
-            return Ok(Next::Wait(Wait::new(reason).alert(Role::Administrator, action)));
+            return Ok(Next::Wait(StateReason::new(reason).alert(Role::Administrator, action)));
         };
         let body = TrpMessage::Inquiry(Inquiry {
             asset,
@@ -419,7 +419,7 @@ impl TravelRuleService {
             }
             // The transfer ended more than a week ago, so the log's state no longer has it.
             (None, None) if has_ended => return self.finish(task).await,
-            (None, _) => return Ok(Next::Wait(Wait::new(format!("the payment of {id}")))),
+            (None, _) => return Ok(Next::Wait(StateReason::new(format!("the payment of {id}")))),
         };
         let is_told =
             sent_messages(&messages, &about).any(|(_, sent_message)| sent_message == trp_message);
@@ -436,7 +436,7 @@ impl TravelRuleService {
         if matches!(transfer, Some(Transfer::Confirmed(_) | Transfer::Closed(_))) {
             return self.finish(task).await;
         }
-        Ok(Next::Wait(Wait::new(format!("more blocks after the payment of {id}"))))
+        Ok(Next::Wait(StateReason::new(format!("more blocks after the payment of {id}"))))
     }
 
     /// Returns the TLS key of the institution that agreed to a transfer, and the URL where it wants to know what becomes

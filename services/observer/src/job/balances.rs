@@ -17,7 +17,7 @@ use strongroom_domain::{
     transfer::{Confirmed, Transfer},
 };
 use strongroom_rpc::{ScanResult, TransactionStatus, WalletScan};
-use strongroom_worker::{Log as _, Next, StepError, Wait, after};
+use strongroom_worker::{Log as _, Next, StepError, StateReason, after};
 
 /// The most blocks after a discrepancy that are read before the observer agrees about it.
 const MAX_BLOCKS_SINCE_DISCREPANCY: u64 = 10_000;
@@ -289,7 +289,7 @@ impl BalancesMemory {
         self.gaps = result.balances.iter().filter_map(seen_gap).collect();
     }
 
-    fn wait(&self, network: Network) -> Wait {
+    fn wait(&self, network: Network) -> StateReason {
         let alarming = self.gaps.iter().filter(|(_, seen)| seen.status == GapStatus::Alarming);
         let describe = |(about, seen): (&ReconciledRecord, &SeenGap)| match seen.gap {
             Gap::More(amount) => format!("{about}: {amount} units more than in the log"),
@@ -298,13 +298,13 @@ impl BalancesMemory {
         };
         let gaps: Vec<_> = alarming.map(describe).collect();
         if gaps.is_empty() {
-            return Wait::new("the next comparison");
+            return StateReason::new("the next comparison");
         }
         let named_gaps = gaps.get(..MAX_NAMED_GAPS).unwrap_or(&gaps).join("; ");
         let reason = format!("money moved on {network} without an entry in the log: {named_gaps}");
         // Other gaps are another alert, so that users hear of each.
         let fingerprint = Digest::sha256(gaps.concat().as_bytes());
-        with_alert(Wait::new(reason)).shared(format!("balances on {network} ({fingerprint})"))
+        with_alert(StateReason::new(reason)).shared(format!("balances on {network} ({fingerprint})"))
     }
 }
 

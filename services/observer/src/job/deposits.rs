@@ -9,7 +9,7 @@ use strongroom_domain::{
     deposit::{Deposit, DepositOrigin, DepositSeen},
     fact_content, is_from_unrecorded_payment,
 };
-use strongroom_worker::{Next, StepError, Wait};
+use strongroom_worker::{Next, StepError, StateReason};
 
 /// The most blocks that one step reads.
 const MAX_BLOCKS_PER_STEP: usize = 50;
@@ -147,7 +147,7 @@ impl Observer {
         }
         self.agree(AttestedFact::Deposit(id), deposit.content);
         // The item stays while the deposit waits, so that its block isn't read again each minute.
-        Ok(if deposit.is_credited { Next::Done } else { Next::Wait(Wait::new("its credit")) })
+        Ok(if deposit.is_credited { Next::Done } else { Next::Wait(StateReason::new("its credit")) })
     }
 
     /// Returns the deposit if the log calls it final. If the log calls it undone, its block is read again.

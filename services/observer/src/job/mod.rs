@@ -33,7 +33,7 @@ use strongroom_domain::{
     governance::Role,
 };
 use strongroom_rpc::ChainNode;
-use strongroom_worker::{Job, Log as _, Next, StepError, Wait, Wakeup, Worker, after};
+use strongroom_worker::{Job, Log as _, Next, StepError, StateReason, Wakeup, Worker, after};
 use tokio::sync::mpsc;
 
 /// The observer signs at most once in so many poll intervals, so that one entry of the log covers many deposits.
@@ -245,8 +245,8 @@ impl Observer {
         }
     }
 
-    fn wait(&self, reason: impl Into<String>, pause: Duration) -> Wait {
-        Wait::new(reason).until(after(self.custody.now(), pause))
+    fn wait(&self, reason: impl Into<String>, pause: Duration) -> StateReason {
+        StateReason::new(reason).until(after(self.custody.now(), pause))
     }
 
     /// Looks again soon, and raises an alert if the log and the chain go on disagreeing.
@@ -279,11 +279,11 @@ impl Observer {
             memory.next_signature =
                 after(now, self.settings.poll().saturating_mul(POLLS_PER_SIGNATURE));
         }
-        Ok(Next::Wait(Wait::new("the next signature").until(memory.next_signature)))
+        Ok(Next::Wait(StateReason::new("the next signature").until(memory.next_signature)))
     }
 }
 
-fn with_alert(wait: Wait) -> Wait {
+fn with_alert(wait: StateReason) -> StateReason {
     let action = "look at the chain yourself. If the observer's node is right, the custody server may be stolen: \
                   stop the signers";
     wait.alert(Role::Officer, action)

@@ -12,7 +12,7 @@ use strongroom_domain::{
     wallet::ConflictKey,
 };
 use strongroom_rpc::{Inclusion, TransactionStatus};
-use strongroom_worker::{Next, StepError, Wait};
+use strongroom_worker::{Next, StepError, StateReason};
 
 /// A transfer under way is looked up once in so many poll intervals.
 const POLLS_PER_LOOK: u32 = 5;
@@ -79,7 +79,7 @@ impl Observer {
         }
         let Some(chain) = chain else { return Ok(Next::Done) };
         let Some(open_transfer) = open_transfer else {
-            return Ok(Next::Wait(Wait::new("its next entry")));
+            return Ok(Next::Wait(StateReason::new("its next entry")));
         };
         let is_unpaid = memory.confirmed_content == Some(open_transfer.content)
             || if open_transfer.must_expire {

@@ -134,7 +134,7 @@ async fn a_deposit_is_credited_after_an_attestation() {
     let deposit = AwaitedDeposit::record(&home);
     let server = home.serve_for_service_accounts("").await;
     let eve = home.token("eve");
-    deposit.until(&server, &eve, "waiting", "waits for 1 more observer").await;
+    deposit.until(&server, &eve, "state_reason", "waits for 1 more observer").await;
     let observers = server.get(&eve, "/reconciliation").await.body["observers"].take();
     assert_eq!(observers, json!([{ "service_account": OBSERVER, "last_entry_at": null }]));
 

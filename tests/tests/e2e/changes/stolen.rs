@@ -81,7 +81,7 @@ fn a_share_file_from_before_a_refresh_is_useless() {
     let transfer = strongroom.desk.start_withdrawal(&payment);
     let participant = strongroom.signers[1].id.clone();
     let waiting = strongroom.desk.waits_for(&transfer, "can't use this signer's key share");
-    assert!(text(&waiting["transaction"], "waiting").contains(&participant), "{waiting}");
+    assert!(text(&waiting["transaction"], "state_reason").contains(&participant), "{waiting}");
     let attempts = waiting["attempts"].as_array().unwrap();
     assert!(attempts.iter().all(|attempt| attempt["raw"].is_null()), "{waiting}");
 

@@ -38,7 +38,7 @@ pub(super) fn key(strongroom: &Deployment, protocol: &str) -> Value {
     // The creator has confirmed. The other signer says what its operator must do, and the ceremony
     // waits.
     client.wait(&path, TIMEOUT, |key| {
-        let waiting = key["waiting"].as_str().unwrap_or_default();
+        let waiting = key["state_reason"].as_str().unwrap_or_default();
         waiting.contains("copy it from the token") && waiting.contains(participants[1].as_str())
     });
     replicate(&token(strongroom, CREATOR), &token(strongroom, COPY));

@@ -330,7 +330,7 @@ fn abandon(strongroom: &Deployment, transfer: &str) {
     strongroom.desk.cancel_stuck(transfer);
     strongroom.desk.await_transfer(transfer, |story| {
         kinds(story).any(|kind| kind == "transfer.return-authorized")
-            && story["transaction"]["waiting"]
+            && story["transaction"]["state_reason"]
                 .as_str()
                 .is_some_and(|why| why.contains("1 of 2 cosigners"))
     });

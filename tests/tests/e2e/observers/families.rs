@@ -153,7 +153,7 @@ impl Depositor {
     /// Waits until the API says that a deposit of the account waits for the observer.
     fn await_waiting_deposit(&self, strongroom: &Deployment) {
         self.await_deposits(strongroom, "pending-screening", |page| {
-            let reason = page["items"][0]["waiting"].as_str();
+            let reason = page["items"][0]["state_reason"].as_str();
             reason.is_some_and(|reason| reason.contains("waits for 1 more observer"))
         });
     }

@@ -44,10 +44,10 @@ events! {
         pub signed: ServiceAccountSignature,
     }
 
-    /// A day of the compliance server's journal can't be changed unnoticed any more.
+    /// A day of the compliance server's access log can't be changed unnoticed any more.
     ///
     /// Recorded each day, whether or not anything happened, so that it reveals nothing.
-    pub struct JournalSealed = "subject.journal-sealed" {
+    pub struct AccessLogSealed = "subject.access-log-sealed" {
         /// The end of the day, in UTC.
         pub until: Timestamp,
         /// The hash of the root before, and of everything that was noted on that day.
@@ -98,7 +98,7 @@ pub enum Command {
     Erase(Erased),
     DeferErasure(ErasureDeferred),
     DestroyKey(BackupKeyDestroyed),
-    Seal(JournalSealed),
+    Seal(AccessLogSealed),
 }
 
 impl fmt::Display for Purpose {
@@ -114,7 +114,7 @@ impl Command {
             Self::Erase(Erased { signed, .. })
             | Self::DeferErasure(ErasureDeferred { signed, .. })
             | Self::DestroyKey(BackupKeyDestroyed { signed, .. })
-            | Self::Seal(JournalSealed { signed, .. }) => signed,
+            | Self::Seal(AccessLogSealed { signed, .. }) => signed,
         }
     }
 
@@ -124,7 +124,7 @@ impl Command {
             Self::Erase(Erased { signed, .. })
             | Self::DeferErasure(ErasureDeferred { signed, .. })
             | Self::DestroyKey(BackupKeyDestroyed { signed, .. })
-            | Self::Seal(JournalSealed { signed, .. }) => *signed = signature,
+            | Self::Seal(AccessLogSealed { signed, .. }) => *signed = signature,
         }
         self
     }
@@ -136,7 +136,7 @@ impl From<&SubjectEvent> for Command {
             SubjectEvent::Erased(erased) => Self::Erase(erased.clone()),
             SubjectEvent::ErasureDeferred(deferred) => Self::DeferErasure(deferred.clone()),
             SubjectEvent::BackupKeyDestroyed(destroyed) => Self::DestroyKey(destroyed.clone()),
-            SubjectEvent::JournalSealed(sealed) => Self::Seal(sealed.clone()),
+            SubjectEvent::AccessLogSealed(sealed) => Self::Seal(sealed.clone()),
         }
     }
 }
@@ -159,7 +159,7 @@ impl DataSubjects {
         self.oldest_backup
     }
 
-    /// When the first sealed day of the journal ended, when the last one did, and the last root.
+    /// When the first sealed day of the access log ended, when the last one did, and the last root.
     pub const fn sealed(&self) -> Option<(Timestamp, Timestamp, Digest)> {
         self.sealed
     }
@@ -238,7 +238,7 @@ impl Aggregate for DataSubjects {
             SubjectEvent::BackupKeyDestroyed(destroyed) => {
                 self.oldest_backup = self.oldest_backup.max(destroyed.oldest_backup);
             }
-            SubjectEvent::JournalSealed(sealed) => {
+            SubjectEvent::AccessLogSealed(sealed) => {
                 let first = self.sealed.map_or(sealed.until, |(first, ..)| first);
                 self.sealed = Some((first, sealed.until, sealed.root));
             }

@@ -9,7 +9,7 @@ use crate::{
     lists::ListRead,
     price::Quote,
     screening::{AddressOwnershipProof, Answered, Party, ScreeningAuthor, ScreeningSubject},
-    subjects::{BackupKeyDestroyed, Command, Erased, ErasureDeferred, JournalSealed},
+    subjects::{BackupKeyDestroyed, Command, Erased, ErasureDeferred, AccessLogSealed},
 };
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
@@ -184,8 +184,8 @@ pub fn personal_data(log: LogId, done: &Command) -> String {
         Command::DestroyKey(BackupKeyDestroyed { oldest_backup, signed: _ }) => {
             message.field("Destroyed:", phrase!("keys of backups before {}", oldest_backup))
         }
-        Command::Seal(JournalSealed { until, root, signed: _ }) => {
-            message.field("Journal until:", until).field("Root:", root)
+        Command::Seal(AccessLogSealed { until, root, signed: _ }) => {
+            message.field("Access log to:", until).field("Root:", root)
         }
     };
     message.and(signed_by(done.signed())).field("Log:", log).to_string()

@@ -1,6 +1,6 @@
 //! What the log says about personal data: that some was erased or must be kept by law, and from
 //! when on backups can still be opened. So whoever restores one knows what to erase again. Each day
-//! the log also gets a hash of the journal of who read the data. It never has the data itself.
+//! the log also gets a hash of the access log of who read the data. It never has the data itself.
 
 use crate::{
     golden::same_text,
@@ -14,7 +14,7 @@ use strongroom_domain::{
     governance::ServiceAccountSignature,
     statement,
     subjects::{
-        self, BackupKeyDestroyed, Erased, ErasureDeferred, ErasureReason, JournalSealed, Purpose,
+        self, BackupKeyDestroyed, Erased, ErasureDeferred, ErasureReason, AccessLogSealed, Purpose,
     },
 };
 
@@ -43,7 +43,7 @@ fn destroyed(at: Timestamp, oldest_backup: Timestamp) -> subjects::Command {
 }
 
 fn sealed(at: Timestamp, until: Timestamp) -> Command {
-    signed(subjects::Command::Seal(JournalSealed {
+    signed(subjects::Command::Seal(AccessLogSealed {
         until,
         root: Digest([5; 32]),
         signed: by_server(at),
@@ -69,7 +69,7 @@ pub(crate) fn everything() -> TestLedger {
 }
 
 #[test]
-fn a_day_of_the_journal_is_sealed_once_and_when_it_is_over() {
+fn a_day_of_the_access_log_is_sealed_once_and_when_it_is_over() {
     let mut ledger = everything();
     let first = ledger.now;
     let head = ledger.state.head;

@@ -4,7 +4,7 @@ use crate::{Column, Projection};
 use serde_json::json;
 use strongroom_domain::{
     Event,
-    subjects::{BackupKeyDestroyed, Erased, ErasureDeferred, JournalSealed, SubjectEvent},
+    subjects::{BackupKeyDestroyed, Erased, ErasureDeferred, AccessLogSealed, SubjectEvent},
 };
 
 pub static ERASURES: Projection = Projection {
@@ -59,7 +59,7 @@ pub static ERASURES: Projection = Projection {
             SubjectEvent::BackupKeyDestroyed(BackupKeyDestroyed { oldest_backup, signed }) => json!({
                 "done_at": signed.at, "kind": "key-destroyed", "ends_at": oldest_backup,
             }),
-            SubjectEvent::JournalSealed(JournalSealed { until, signed, root: _ }) => json!({
+            SubjectEvent::AccessLogSealed(AccessLogSealed { until, signed, root: _ }) => json!({
                 "done_at": signed.at, "kind": "sealed", "ends_at": until,
             }),
         })

@@ -6,7 +6,7 @@
 
 use crate::{
     ComplianceStore,
-    journal::{AccessLogEntry, NOBODY},
+    access_log::{AccessLogEntry, NOBODY},
     private::{GENERAL, Kind, Record, StoreError},
 };
 use serde::{Deserialize, Serialize};
@@ -95,13 +95,13 @@ impl Cases<'_> {
             // A list stays when a client is erased. So it must not name the client, and is stored under no client's id.
             let list = self.desk.ids.cases(*user);
             let line = (case, first_record);
-            let record = Record::json(list, Purpose::Case, Kind::Journal, self.now, &line)?;
+            let record = Record::json(list, Purpose::Case, Kind::AccessLog, self.now, &line)?;
             self.desk.store.add(NOBODY, &record, self.now)?;
         }
         Ok(())
     }
 
-    /// Stores an entry of a case, and notes that in the journal.
+    /// Stores an entry of a case, and notes that in the access log.
     fn record(&self, client: ClientId, case: Uuid, event: CaseEvent) -> Result<Digest, StoreError> {
         let entry = Entry { case, user: self.user, event };
         // The entry is erased together with the client's identity.
@@ -123,7 +123,7 @@ impl Cases<'_> {
         Ok(clients)
     }
 
-    /// Reads a case without noting that in the journal. Returns `None` if this user isn't assigned to it any more.
+    /// Reads a case without noting that in the access log. Returns `None` if this user isn't assigned to it any more.
     fn load(&self, id: Uuid, client: ClientId) -> Result<Option<Case>, StoreError> {
         let stored =
             self.desk.store.contents::<Entry>(client.into(), Purpose::Case, GENERAL, Kind::Case)?;
@@ -145,7 +145,7 @@ impl Cases<'_> {
         cases.filter_map(Result::transpose).collect()
     }
 
-    /// Reads a case, and notes in the journal who did.
+    /// Reads a case, and notes in the access log who did.
     pub fn read(&self, id: Uuid) -> Result<Case, StoreError> {
         let Some(client) = self.clients_by_case()?.get(&id).copied() else { return no_such_case() };
         let Some(case) = self.load(id, client)? else { return no_such_case() };
@@ -193,7 +193,7 @@ impl Cases<'_> {
 mod tests {
     use super::*;
     use crate::{
-        journal::tests::store,
+        access_log::tests::store,
         private::{Hold, Person, Recipient},
     };
     use serde_json::json;

@@ -35,7 +35,7 @@ use uuid::Uuid;
 
 use crate::{
     ComplianceStore, CustodyClient, NameItem,
-    journal::AccessLogEntry,
+    access_log::AccessLogEntry,
     names::{compare_names, rules},
     people,
     private::{GENERAL, Kind, Person, Record},
@@ -267,7 +267,7 @@ impl Intake {
             return Err(Refusal::new(ErrorCode::SubjectInvalid, reason).into());
         }
         record.head.service_account = Some(service_account);
-        // The journal comes first, so that a crash hides nothing.
+        // The access log comes first, so that a crash hides nothing.
         self.desk.note(&AccessLogEntry::Stored { service_account, subject, purpose }, record.head.at)?;
         Ok(self.desk.store.add(client, &record, record.head.at)?)
     }

@@ -50,7 +50,7 @@ mod command;
 mod custody;
 mod desk;
 mod intake;
-pub mod journal;
+pub mod access_log;
 mod lists;
 mod names;
 mod pages;

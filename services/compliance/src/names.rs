@@ -395,7 +395,7 @@ impl Job for NameWatch {
 mod tests {
     use super::{Names, comparison_settings, matches, new_names, people};
     use crate::{
-        journal::tests::store,
+        access_log::tests::store,
         private::{Kind, NotListed, Person, Record, RecordHead, Swap, open_tables},
     };
     use std::fs;

@@ -1,5 +1,5 @@
 //! Keeps personal data no longer than allowed: replaces the keys weekly, and erases what its time is over for, or what
-//! its subject wants erased. It also seals the journal of each day.
+//! its subject wants erased. It also seals the access log of each day.
 
 use crate::{
     ComplianceStore, CustodyClient,
@@ -20,7 +20,7 @@ use strongroom_domain::{
     policy::Label,
     subjects::{
         BackupKeyDestroyed, Command, DataSubjects, Erased, ErasureDeferred, ErasureReason,
-        JournalSealed, Purpose,
+        AccessLogSealed, Purpose,
     },
 };
 use strongroom_worker::{Job, Log as _, Next, StepError, StateReason, Wakeup};
@@ -49,8 +49,8 @@ pub enum Task {
     Retention,
     /// Erases what subjects want erased, and no law demands to keep.
     Requests,
-    /// Seals the journal.
-    Journal,
+    /// Seals the access log.
+    AccessLog,
 }
 
 impl fmt::Display for Task {
@@ -59,7 +59,7 @@ impl fmt::Display for Task {
             Self::Keys => "keys",
             Self::Retention => "retention",
             Self::Requests => "requests",
-            Self::Journal => "journal",
+            Self::AccessLog => "access-log",
         })
     }
 }
@@ -129,7 +129,7 @@ fn purposes_due(
 fn is_backup_test_due(subjects: &DataSubjects, tested: Option<Date>, today: Date) -> bool {
     // Without a token or Vault no key is ever destroyed. Then all backups can be opened, and nobody must be reminded.
     let can_be_unreadable = subjects.oldest_backup() > Timestamp::EPOCH;
-    // The server seals its journal from its first day on.
+    // The server seals its access log from its first day on.
     let first_day = subjects.sealed().map_or(today, |(first, ..)| Date::from_timestamp(first));
     can_be_unreadable && tested.unwrap_or(first_day).plus(REMINDER_DAYS) <= today
 }
@@ -287,8 +287,8 @@ impl PersonalDataJob {
         Ok(true)
     }
 
-    /// Seals the next day of the journal that is over, whether or not anything happened.
-    async fn journal(&self) -> Result<Next, StepError> {
+    /// Seals the next day of the access log that is over, whether or not anything happened.
+    async fn access_log(&self) -> Result<Next, StepError> {
         let now = self.custody.now();
         let (day, previous_root) = match self.custody.read(|state| state.subjects.sealed()) {
             Some((_, until, root)) => (Date::from_timestamp(until), root),
@@ -301,7 +301,7 @@ impl PersonalDataJob {
         let root = self.desk.run(move |desk| desk.end_day(day, previous_root, now)).await?;
         // After a crash here, the next step computes the same root, because a day ends only once.
         let (_, signed) = self.custody.unsigned()?;
-        let sealed = JournalSealed { until, root, signed };
+        let sealed = AccessLogSealed { until, root, signed };
         self.custody.record_subject(Command::Seal(sealed)).await?;
         Ok(Next::Continue)
     }
@@ -347,7 +347,7 @@ impl Job for PersonalDataJob {
     type Scratch = RetentionProgress;
 
     fn items(&self) -> Vec<Task> {
-        vec![Task::Keys, Task::Retention, Task::Requests, Task::Journal]
+        vec![Task::Keys, Task::Retention, Task::Requests, Task::AccessLog]
     }
 
     fn woken_by(&self, _: Wakeup) -> Vec<Task> {
@@ -359,7 +359,7 @@ impl Job for PersonalDataJob {
             Task::Keys => self.keys(&mut progress.row).await,
             Task::Retention => self.retention(&mut progress.client).await,
             Task::Requests => self.requests().await,
-            Task::Journal => self.journal().await,
+            Task::AccessLog => self.access_log().await,
         }
     }
 }
@@ -368,7 +368,7 @@ impl Job for PersonalDataJob {
 mod tests {
     use super::*;
     use crate::{
-        journal::tests::store,
+        access_log::tests::store,
         private::{Person, Record},
     };
     use strongroom_domain::{Aggregate as _, Bytes, UserId};
@@ -393,7 +393,7 @@ mod tests {
         };
         let root = Digest::default();
         let with_passphrase =
-            record(Command::Seal(JournalSealed { until: at, root, signed: signed.clone() }));
+            record(Command::Seal(AccessLogSealed { until: at, root, signed: signed.clone() }));
         let oldest_backup = first_day.minus(30).start();
         let with_token = record(Command::DestroyKey(BackupKeyDestroyed { oldest_backup, signed }));
         let is_due = |subjects, tested: Option<u64>, days| {

@@ -1,4 +1,4 @@
-//! `strongroom-compliance case`: adds files to a case, gives it to an authority, and compares the journal with the log.
+//! `strongroom-compliance case`: adds files to a case, gives it to an authority, and compares the access log with the log.
 
 use std::path::{Path, PathBuf};
 
@@ -39,8 +39,8 @@ pub(super) enum CaseCommand {
         #[arg(long)]
         out: PathBuf,
     },
-    /// Check that nobody has altered the journal, which says who read personal data.
-    CheckJournal,
+    /// Check that nobody has altered the access log, which says who read personal data.
+    CheckAccessLog,
 }
 
 impl CaseCommand {
@@ -53,9 +53,9 @@ impl CaseCommand {
                 say.json(&json!({ "record": cases.attach(*case, &name, read_file(file)?)? }))
             }
             Self::Export { case, user, out } => export(config, *case, *user, out, say),
-            Self::CheckJournal => {
+            Self::CheckAccessLog => {
                 let desk = config.desk(None)?;
-                let days = config.log_copy()?.read(|state| desk.check_journal(state))?;
+                let days = config.log_copy()?.read(|state| desk.check_access_log(state))?;
                 say.json(&json!({ "days": days }))
             }
         }

@@ -34,7 +34,7 @@ pub(super) enum DataCommand {
     Names {
         /// The person or company.
         subject: SubjectId,
-        /// Your id in the governance configuration, for the journal.
+        /// Your id in the governance configuration, for the access log.
         #[arg(long)]
         user: UserId,
     },
@@ -42,7 +42,7 @@ pub(super) enum DataCommand {
     Export {
         /// The person or company. A client's id is the one in the log.
         subject: SubjectId,
-        /// Your id in the governance configuration, for the journal.
+        /// Your id in the governance configuration, for the access log.
         #[arg(long)]
         user: UserId,
         /// The new directory.

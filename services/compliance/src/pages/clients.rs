@@ -63,7 +63,7 @@ const fn kind_name(kind: Kind) -> &'static str {
         Kind::Reason => "Reason",
         Kind::Disclosure => "Disclosure",
         Kind::Message => "Message",
-        Kind::Case | Kind::Journal => "",
+        Kind::Case | Kind::AccessLog => "",
     }
 }
 

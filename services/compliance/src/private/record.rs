@@ -56,9 +56,9 @@ pub enum Kind {
     Message,
     /// What humans know about a suspicion: an [`Entry`](crate::cases::Entry) in JSON.
     Case,
-    /// Who read or sent personal data, or a record that was added to a case: a [`AccessLogEntry`](crate::journal::AccessLogEntry) in JSON.
+    /// Who read or sent personal data, or a record that was added to a case: a [`AccessLogEntry`](crate::access_log::AccessLogEntry) in JSON.
     /// Also a line in a user's list of [`cases`](crate::cases).
-    Journal,
+    AccessLog,
 }
 
 /// A person or company, by which it is compared with sanctions lists.

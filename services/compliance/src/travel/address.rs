@@ -67,7 +67,7 @@ impl std::str::FromStr for TravelAddress {
     }
 }
 
-/// Computes the ids under which mailboxes and journals are kept. Counterparty VASPs get some of them, so they follow
+/// Computes the ids under which mailboxes and access logs are kept. Counterparty VASPs get some of them, so they follow
 /// from a secret.
 pub struct Ids(Secret);
 
@@ -119,8 +119,8 @@ impl Ids {
         self.derive(&["inquiry", &tls_key.to_string(), number]).0
     }
 
-    /// The subject that has the journal's records of a day.
-    pub(crate) fn journal(&self, day: Date) -> SubjectId {
+    /// The subject that has the access log's records of a day.
+    pub(crate) fn access_log(&self, day: Date) -> SubjectId {
         self.derive(&["journal", &day.to_string()])
     }
 

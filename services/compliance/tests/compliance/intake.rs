@@ -24,7 +24,7 @@ use strongroom_chains_testkit::{
 use strongroom_commands::worker::Worker;
 use strongroom_compliance::{
     Intake, NameIndex, NameWatch,
-    journal::AccessLogEntry,
+    access_log::AccessLogEntry,
     people,
     private::{Kind, Person, Record},
     travel::Holder,
@@ -224,7 +224,7 @@ async fn a_new_client_is_stored_once_and_admitted() {
     let service_account = service_account_id(ACCOUNTING);
     let noted =
         AccessLogEntry::Stored { service_account, subject: NEW_CLIENT.into(), purpose: Purpose::Identity };
-    assert_eq!(intake.vasp.journal(), [noted]);
+    assert_eq!(intake.vasp.access_log(), [noted]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -352,7 +352,7 @@ async fn a_stranger_learns_nothing_about_clients() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_journal_says_who_read_names_by_a_command() {
+async fn the_access_log_says_who_read_names_by_a_command() {
     let vasp = vasp().await;
     vasp.custody.catch_up().unwrap();
     let client = CLIENT.to_string();

@@ -31,7 +31,7 @@ use strongroom_chains_testkit::{
 use strongroom_commands::worker::{Job as _, Next, StepError};
 use strongroom_compliance::{
     ComplianceStore, CustodyClient, NameIndex, PersonalDataJob, RetentionProgress,
-    journal::AccessLogEntry,
+    access_log::AccessLogEntry,
     private::{GENERAL, Kind, Person, Record, Store, open_tables},
     server::travel::serve,
     travel::{Holder, Institution, Payee, Task, TravelRuleService, TrpClient},
@@ -350,17 +350,17 @@ impl VaspServers {
         run_binary(binary, &[arguments, &["--config", &file]].concat())
     }
 
-    pub(crate) fn journal(&self) -> Vec<AccessLogEntry> {
-        // The journal belongs to nobody.
+    pub(crate) fn access_log(&self) -> Vec<AccessLogEntry> {
+        // The access log belongs to nobody.
         let days = self.store.subjects_of(ClientId(Uuid::nil())).unwrap();
         let records =
             days.into_iter().flat_map(|day| self.store.records(day, Purpose::Case).unwrap());
         records.map(|(_, record)| record.read::<AccessLogEntry>().unwrap()).collect()
     }
 
-    /// Who read what, as the journal says.
+    /// Who read what, as the access log says.
     pub(crate) fn readers(&self) -> Vec<UserId> {
-        let readers = self.journal().into_iter().filter_map(|noted| match noted {
+        let readers = self.access_log().into_iter().filter_map(|noted| match noted {
             AccessLogEntry::Read { user: reader, .. } => Some(reader),
             AccessLogEntry::Stored { .. } | AccessLogEntry::Case(_) | AccessLogEntry::Over => None,
         });

@@ -1,4 +1,4 @@
-//! The journal: who read personal data, which service account sent some, and each record that was added to a case. Each day it
+//! The access log: who read personal data, which service account sent some, and each record that was added to a case. Each day it
 //! is sealed in the log, so nobody can change it later unnoticed. The log shows nothing else, not even whether anything
 //! happened.
 
@@ -14,10 +14,10 @@ use strongroom_domain::{
 use strongroom_service::clock;
 use uuid::Uuid;
 
-/// Each record belongs to a client. The journal belongs to nobody, so it is never erased.
+/// Each record belongs to a client. The access log belongs to nobody, so it is never erased.
 pub(crate) const NOBODY: ClientId = ClientId(Uuid::nil());
 
-/// An entry of the journal.
+/// An entry of the access log.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum AccessLogEntry {
@@ -32,7 +32,7 @@ pub enum AccessLogEntry {
 }
 
 impl ComplianceStore {
-    /// Adds to the journal.
+    /// Adds to the access log.
     pub(crate) fn note(&self, noted: &AccessLogEntry, now: Timestamp) -> Result<(), StoreError> {
         self.note_on(Date::from_timestamp(now), noted, now)
     }
@@ -61,13 +61,13 @@ impl ComplianceStore {
     }
 
     fn note_on(&self, day: Date, noted: &AccessLogEntry, now: Timestamp) -> Result<(), StoreError> {
-        let record = Record::json(self.ids.journal(day), Purpose::Case, Kind::Journal, now, noted)?;
+        let record = Record::json(self.ids.access_log(day), Purpose::Case, Kind::AccessLog, now, noted)?;
         self.store.add(NOBODY, &record, now).map(drop)
     }
 
     /// Hashes the root of the day before with everything that was noted on a day.
     fn day_root(&self, day: Date, before: Digest) -> Result<Digest, StoreError> {
-        let records = self.store.records(self.ids.journal(day), Purpose::Case)?;
+        let records = self.store.records(self.ids.access_log(day), Purpose::Case)?;
         let mut hashes: Vec<_> = records.into_iter().map(|(commitment, _)| commitment.0).collect();
         hashes.sort_unstable();
         hashes.insert(0, before.0);
@@ -83,7 +83,7 @@ impl ComplianceStore {
         now: Timestamp,
     ) -> Result<Digest, StoreError> {
         let mut is_over = false;
-        for (_, record) in self.store.records(self.ids.journal(day), Purpose::Case)? {
+        for (_, record) in self.store.records(self.ids.access_log(day), Purpose::Case)? {
             is_over |= record.read::<AccessLogEntry>()? == AccessLogEntry::Over;
         }
         if !is_over {
@@ -92,8 +92,8 @@ impl ComplianceStore {
         self.day_root(day, before)
     }
 
-    /// Compares the whole journal with the log. Returns the number of days.
-    pub(crate) fn check_journal(&self, state: &State) -> Result<u64, StoreError> {
+    /// Compares the whole access log with the log. Returns the number of days.
+    pub(crate) fn check_access_log(&self, state: &State) -> Result<u64, StoreError> {
         let Some((first, last, sealed)) = state.subjects.sealed() else { return Ok(0) };
         let last = Date::from_timestamp(last);
         // The log says when a day ended, which is when the next one began.
@@ -109,7 +109,7 @@ impl ComplianceStore {
             return Ok(days);
         }
         Err(StoreError::Corrupt(
-            "the journal was changed after it was sealed in the log".to_owned(),
+            "the access log was changed after it was sealed in the log".to_owned(),
         ))
     }
 }

@@ -62,12 +62,12 @@ impl ComplianceStore {
 
     fn note_on(&self, day: Date, noted: &AccessLogEntry, now: Timestamp) -> Result<(), StoreError> {
         let record = Record::json(self.ids.access_log(day), Purpose::Case, Kind::AccessLog, now, noted)?;
-        self.store.add(NOBODY, &record, now).map(drop)
+        self.private.add(NOBODY, &record, now).map(drop)
     }
 
     /// Hashes the root of the day before with everything that was noted on a day.
     fn day_root(&self, day: Date, before: Digest) -> Result<Digest, StoreError> {
-        let records = self.store.records(self.ids.access_log(day), Purpose::Case)?;
+        let records = self.private.records(self.ids.access_log(day), Purpose::Case)?;
         let mut hashes: Vec<_> = records.into_iter().map(|(commitment, _)| commitment.0).collect();
         hashes.sort_unstable();
         hashes.insert(0, before.0);
@@ -83,7 +83,7 @@ impl ComplianceStore {
         now: Timestamp,
     ) -> Result<Digest, StoreError> {
         let mut is_over = false;
-        for (_, record) in self.store.records(self.ids.access_log(day), Purpose::Case)? {
+        for (_, record) in self.private.records(self.ids.access_log(day), Purpose::Case)? {
             is_over |= record.read::<AccessLogEntry>()? == AccessLogEntry::Over;
         }
         if !is_over {
@@ -123,25 +123,25 @@ pub(crate) mod tests {
     use strongroom_store::LogLocation;
 
     /// An empty store, and a time.
-    pub(crate) fn store(directory: &Path) -> (Arc<Store>, ComplianceStore, Timestamp) {
+    pub(crate) fn test_stores(directory: &Path) -> (Arc<Store>, ComplianceStore, Timestamp) {
         let tables = open_tables(&LogLocation::Sqlite(directory.join("private.db"))).unwrap();
         let wrapping = Arc::new(WrappingPassphrase::new(Secret::new(b"a passphrase".to_vec())));
         let now: Timestamp = "2026-12-20T12:00:00.000000Z".parse().unwrap();
-        let store = Store::open(tables, wrapping, Vec::new(), now);
-        let desk = ComplianceStore::open(store, directory).unwrap();
-        (Arc::clone(&desk.store), desk, now)
+        let private_store = Store::open(tables, wrapping, Vec::new(), now);
+        let store = ComplianceStore::open(private_store, directory).unwrap();
+        (Arc::clone(&store.private), store, now)
     }
 
     #[test]
     fn a_day_without_entries_looks_like_any_other() {
         let directory = tempfile::tempdir().unwrap();
-        let (_, desk, now) = store(directory.path());
+        let (_, store, now) = test_stores(directory.path());
         let first = Date::from_timestamp(now);
         let before = Digest::default();
-        let empty = desk.end_day(first, before, now).unwrap();
+        let empty = store.end_day(first, before, now).unwrap();
         assert_ne!(empty, Digest::sha256(&before.0), "everybody could compute it");
-        assert_eq!(desk.end_day(first, before, now).unwrap(), empty, "it is repeated");
-        desk.note(&AccessLogEntry::Case(Digest([1; 32])), now).unwrap();
-        assert_ne!(desk.day_root(first, before).unwrap(), empty, "a later entry shows");
+        assert_eq!(store.end_day(first, before, now).unwrap(), empty, "it is repeated");
+        store.note(&AccessLogEntry::Case(Digest([1; 32])), now).unwrap();
+        assert_ne!(store.day_root(first, before).unwrap(), empty, "a later entry shows");
     }
 }

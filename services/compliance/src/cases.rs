@@ -62,7 +62,7 @@ pub struct Case {
 
 /// The cases that one user can see. All methods block the thread, because they use the disk.
 pub struct Cases<'a> {
-    pub desk: &'a ComplianceStore,
+    pub store: &'a ComplianceStore,
     pub user: UserId,
     pub now: Timestamp,
 }
@@ -93,10 +93,10 @@ impl Cases<'_> {
     ) -> Result<(), StoreError> {
         for user in users {
             // A list stays when a client is erased. So it must not name the client, and is stored under no client's id.
-            let list = self.desk.ids.cases(*user);
+            let list = self.store.ids.cases(*user);
             let line = (case, first_record);
             let record = Record::json(list, Purpose::Case, Kind::AccessLog, self.now, &line)?;
-            self.desk.store.add(NOBODY, &record, self.now)?;
+            self.store.private.add(NOBODY, &record, self.now)?;
         }
         Ok(())
     }
@@ -106,17 +106,17 @@ impl Cases<'_> {
         let entry = Entry { case, user: self.user, event };
         // The entry is erased together with the client's identity.
         let record = Record::json(client.into(), Purpose::Case, Kind::Case, self.now, &entry)?;
-        let commitment = self.desk.store.add(client, &record, self.now)?;
-        self.desk.note(&AccessLogEntry::Case(commitment), self.now)?;
+        let commitment = self.store.private.add(client, &record, self.now)?;
+        self.store.note(&AccessLogEntry::Case(commitment), self.now)?;
         Ok(commitment)
     }
 
     /// Returns the cases that this user was ever assigned to, each with its client. Erased ones are left out.
     fn clients_by_case(&self) -> Result<BTreeMap<Uuid, ClientId>, StoreError> {
         let mut clients = BTreeMap::new();
-        for (_, record) in self.desk.store.records(self.desk.ids.cases(self.user), Purpose::Case)? {
+        for (_, record) in self.store.private.records(self.store.ids.cases(self.user), Purpose::Case)? {
             let (case, commitment) = record.read::<(Uuid, Digest)>()?;
-            if let Some(first_record) = self.desk.store.find(commitment)? {
+            if let Some(first_record) = self.store.private.find(commitment)? {
                 clients.insert(case, ClientId(first_record.head.subject.0));
             }
         }
@@ -126,7 +126,7 @@ impl Cases<'_> {
     /// Reads a case without noting that in the access log. Returns `None` if this user isn't assigned to it any more.
     fn load(&self, id: Uuid, client: ClientId) -> Result<Option<Case>, StoreError> {
         let stored =
-            self.desk.store.contents::<Entry>(client.into(), Purpose::Case, GENERAL, Kind::Case)?;
+            self.store.private.contents::<Entry>(client.into(), Purpose::Case, GENERAL, Kind::Case)?;
         let own = stored.into_iter().filter(|(.., entry)| entry.case == id);
         let entries: Vec<_> = own.map(|(commitment, at, entry)| (at, commitment, entry)).collect();
         let assigned = entries.iter().rev().find_map(|(_, _, entry)| {
@@ -149,7 +149,7 @@ impl Cases<'_> {
     pub fn read(&self, id: Uuid) -> Result<Case, StoreError> {
         let Some(client) = self.clients_by_case()?.get(&id).copied() else { return no_such_case() };
         let Some(case) = self.load(id, client)? else { return no_such_case() };
-        self.desk.note_read(self.user, format!("case {id}"), Purpose::Case)?;
+        self.store.note_read(self.user, format!("case {id}"), Purpose::Case)?;
         Ok(case)
     }
 
@@ -184,7 +184,7 @@ impl Cases<'_> {
         let mut record =
             Record::new(client.into(), Purpose::Case, Kind::Document, self.now, content);
         record.head.file = Some(file.to_owned());
-        let document = self.desk.store.add(client, &record, self.now)?;
+        let document = self.store.private.add(client, &record, self.now)?;
         self.record(client, id, CaseEvent::Attached { file: file.to_owned(), document })
     }
 }
@@ -193,7 +193,7 @@ impl Cases<'_> {
 mod tests {
     use super::*;
     use crate::{
-        access_log::tests::store,
+        access_log::tests::test_stores,
         private::{Hold, Person, Recipient},
     };
     use serde_json::json;
@@ -206,8 +206,8 @@ mod tests {
     #[test]
     fn only_those_who_are_assigned_to_a_case_see_it() {
         let directory = tempfile::tempdir().unwrap();
-        let (_, desk, now) = store(directory.path());
-        let cases_of = |user| Cases { desk: &desk, user, now };
+        let (_, store, now) = test_stores(directory.path());
+        let cases_of = |user| Cases { store: &store, user, now };
         let case = cases_of(OFFICER).open(CLIENT, "pays in circles").unwrap();
         let unknown = cases_of(OTHER).read(Uuid::nil()).unwrap_err().to_string();
         assert_eq!(cases_of(OTHER).read(case).unwrap_err().to_string(), unknown);
@@ -228,8 +228,8 @@ mod tests {
     #[test]
     fn each_user_reads_only_their_own_cases() {
         let directory = tempfile::tempdir().unwrap();
-        let (_, desk, now) = store(directory.path());
-        let cases_of = |user| Cases { desk: &desk, user, now };
+        let (_, store, now) = test_stores(directory.path());
+        let cases_of = |user| Cases { store: &store, user, now };
         for _ in 0..3 {
             cases_of(OFFICER).open(CLIENT, "pays in circles").unwrap();
         }
@@ -241,12 +241,12 @@ mod tests {
     #[test]
     fn a_case_can_be_read_after_an_authority_got_a_record_of_it() {
         let directory = tempfile::tempdir().unwrap();
-        let (store, desk, now) = store(directory.path());
-        let cases = Cases { desk: &desk, user: OFFICER, now };
+        let (private_store, store, now) = test_stores(directory.path());
+        let cases = Cases { store: &store, user: OFFICER, now };
         let case = cases.open(CLIENT, "pays in circles").unwrap();
         let records = cases.read(case).unwrap().entries.into_iter().map(|(_, record, _)| record);
         let to = Recipient { to: "the police", reason: "a court order", is_secret: true };
-        store.disclose(&records.collect(), to, &directory.path().join("out"), now).unwrap();
+        private_store.disclose(&records.collect(), to, &directory.path().join("out"), now).unwrap();
         assert_eq!(cases.read(case).unwrap().entries.len(), 2);
         assert_eq!(cases.all().unwrap().len(), 1);
     }
@@ -254,14 +254,14 @@ mod tests {
     #[test]
     fn nothing_names_an_erased_client_who_had_a_case() {
         let directory = tempfile::tempdir().unwrap();
-        let (store, desk, now) = store(directory.path());
-        let cases = Cases { desk: &desk, user: OFFICER, now };
+        let (private_store, store, now) = test_stores(directory.path());
+        let cases = Cases { store: &store, user: OFFICER, now };
         let case = cases.open(CLIENT, "pays in circles").unwrap();
         assert_eq!(cases.read(case).unwrap().client, CLIENT);
-        store.erase(CLIENT.into(), Purpose::Identity, now).unwrap();
+        private_store.erase(CLIENT.into(), Purpose::Identity, now).unwrap();
         assert_eq!(cases.all().unwrap(), []);
         assert!(cases.read(case).is_err());
-        for (_, record) in store.records(desk.ids.cases(OFFICER), Purpose::Case).unwrap() {
+        for (_, record) in private_store.records(store.ids.cases(OFFICER), Purpose::Case).unwrap() {
             let text = String::from_utf8(record.content).unwrap();
             assert!(!text.contains(&CLIENT.to_string()), "{text}");
         }
@@ -270,30 +270,30 @@ mod tests {
     #[test]
     fn a_client_who_asks_for_their_data_learns_nothing_of_a_case() {
         let directory = tempfile::tempdir().unwrap();
-        let (store, desk, now) = store(directory.path());
+        let (private_store, store, now) = test_stores(directory.path());
         let person = Person { names: vec!["Smith, Alice".to_owned()], ..Person::default() };
         let record =
             Record::json(CLIENT.into(), Purpose::Identity, Kind::Person, now, &person).unwrap();
-        store.add(CLIENT, &record, now).unwrap();
+        private_store.add(CLIENT, &record, now).unwrap();
         let export = |name: &str| {
             let out = directory.path().join(name);
-            store.export(CLIENT.into(), &BTreeMap::new(), &out).unwrap();
+            private_store.export(CLIENT.into(), &BTreeMap::new(), &out).unwrap();
             let files = fs::read_dir(&out).unwrap().map(|file| file.unwrap().file_name());
             (fs::read(out.join("subject.json")).unwrap(), files.collect::<Vec<_>>())
         };
         let before = export("before");
-        let around = store.subjects_of(CLIENT).unwrap();
-        let cases = Cases { desk: &desk, user: OFFICER, now };
+        let around = private_store.subjects_of(CLIENT).unwrap();
+        let cases = Cases { store: &store, user: OFFICER, now };
         let case = cases.open(CLIENT, "pays in circles").unwrap();
         cases.attach(case, "letter.pdf", b"a letter of the police".to_vec()).unwrap();
         assert_eq!(export("after"), before);
-        assert_eq!(store.subjects_of(CLIENT).unwrap(), around);
+        assert_eq!(private_store.subjects_of(CLIENT).unwrap(), around);
     }
 
     #[test]
     fn an_authority_gets_reasons_and_legal_holds_but_no_other_case() {
         let directory = tempfile::tempdir().unwrap();
-        let (store, desk, now) = store(directory.path());
+        let (private_store, store, now) = test_stores(directory.path());
         let law = "an order of the court".to_owned();
         let legal_hold = Hold { law: law.clone(), until: now.plus_seconds(1) };
         let reason = json!({ "reason": "we know the payee", "author": OFFICER });
@@ -301,14 +301,14 @@ mod tests {
             Record::json(CLIENT.into(), Purpose::Identity, Kind::Hold, now, &legal_hold).unwrap(),
             Record::json(CLIENT.into(), Purpose::TravelRule, Kind::Reason, now, &reason).unwrap(),
         ] {
-            store.add(CLIENT, &record, now).unwrap();
+            private_store.add(CLIENT, &record, now).unwrap();
         }
-        let cases = Cases { desk: &desk, user: OTHER, now };
+        let cases = Cases { store: &store, user: OTHER, now };
         cases.open(CLIENT, "uses many names").unwrap();
         let own = directory.path().join("own");
         let theirs = directory.path().join("theirs");
-        assert_eq!(store.export(CLIENT.into(), &BTreeMap::new(), &own).unwrap(), 0);
-        assert_eq!(store.export_for_authority(CLIENT.into(), &theirs).unwrap(), 2);
+        assert_eq!(private_store.export(CLIENT.into(), &BTreeMap::new(), &own).unwrap(), 0);
+        assert_eq!(private_store.export_for_authority(CLIENT.into(), &theirs).unwrap(), 2);
         let exported = fs::read_to_string(theirs.join("subject.json")).unwrap();
         assert!(exported.contains(&law) && exported.contains("we know the payee"), "{exported}");
     }

@@ -56,7 +56,7 @@ static STORING: Mutex<()> = Mutex::new(());
 pub struct Intake {
     pub entrance: SignInState,
     pub custody: CustodyClient,
-    pub desk: ComplianceStore,
+    pub store: ComplianceStore,
     /// Wakes the job that compares names.
     pub new_names: UnboundedSender<NameItem>,
     /// Wakes the job of the travel rule, if it runs.
@@ -210,7 +210,7 @@ impl Intake {
     fn add_person(&self, parties: RequestParties, person: &Person) -> Result<Digest, Failure> {
         let subject = SubjectId::from(parties.client);
         let record = Record::json(subject, Purpose::Identity, Kind::Person, clock::now(), person)?;
-        let earlier = self.desk.store.records_about(subject, Purpose::Identity, GENERAL)?;
+        let earlier = self.store.private.records_about(subject, Purpose::Identity, GENERAL)?;
         let repeated = earlier
             .iter()
             .find(|(_, stored)| stored.head.service_account.is_some() && stored.content == record.content);
@@ -218,24 +218,24 @@ impl Intake {
             *commitment
         } else {
             // Owners count too: if one is like a listed person, a harmless name must not get the client admitted.
-            for subject in self.desk.store.subjects_of(parties.client)? {
-                if !people(&self.desk.store, subject)?.0.is_empty() {
+            for subject in self.store.private.subjects_of(parties.client)? {
+                if !people(&self.store.private, subject)?.0.is_empty() {
                     return Err(stored_already("data add"));
                 }
             }
             self.add(parties, record)?
         };
         // Also for a repeated request, because the server may have crashed before this step.
-        compare_names(&self.desk, subject)?;
+        compare_names(&self.store, subject)?;
         Ok(commitment)
     }
 
     fn add_payee(&self, parties: RequestParties, request: PayeeRequest) -> Result<Digest, Failure> {
-        let payee = request.payee(&self.desk.store, parties.client)?;
-        let mailbox = self.desk.ids.payee(parties.client, payee.network, &payee.address);
+        let payee = request.payee(&self.store.private, parties.client)?;
+        let mailbox = self.store.ids.payee(parties.client, payee.network, &payee.address);
         let mut is_first = true;
         for (commitment, record) in
-            self.desk.store.records_about(mailbox, Purpose::TravelRule, GENERAL)?
+            self.store.private.records_about(mailbox, Purpose::TravelRule, GENERAL)?
         {
             if record.head.kind == Kind::Message
                 && let Message::Payee(stored) = record.read::<Message>()?
@@ -268,8 +268,8 @@ impl Intake {
         }
         record.head.service_account = Some(service_account);
         // The access log comes first, so that a crash hides nothing.
-        self.desk.note(&AccessLogEntry::Stored { service_account, subject, purpose }, record.head.at)?;
-        Ok(self.desk.store.add(client, &record, record.head.at)?)
+        self.store.note(&AccessLogEntry::Stored { service_account, subject, purpose }, record.head.at)?;
+        Ok(self.store.private.add(client, &record, record.head.at)?)
     }
 
     /// Returns `true` if the client has a class, or needs none. Waits briefly if this server can admit clients, because a withdrawal

@@ -48,7 +48,7 @@
 pub mod cases;
 mod command;
 mod custody;
-mod desk;
+mod store;
 mod intake;
 pub mod access_log;
 mod lists;
@@ -64,7 +64,7 @@ pub mod travel;
 
 pub use command::ComplianceCommand;
 pub use custody::CustodyClient;
-pub use desk::ComplianceStore;
+pub use store::ComplianceStore;
 pub use intake::Intake;
 pub use lists::Lists;
 pub use names::{Match, NameIndex, NameItem, NameWatch, compare_next, people};

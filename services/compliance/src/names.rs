@@ -127,10 +127,10 @@ impl NameIndex {
     /// Returns the people that are known as a subject, and the matches that officers haven't dismissed. Blocks.
     pub(crate) fn compare(
         &self,
-        store: &Store,
+        private_store: &Store,
         subject: SubjectId,
     ) -> Result<(Vec<Person>, BTreeSet<Match>), StoreError> {
-        let (known_as, dismissed_entries) = people(store, subject)?;
+        let (known_as, dismissed_entries) = people(private_store, subject)?;
         let mut similar = BTreeSet::new();
         for person in &known_as {
             similar.extend(self.matches(person)?);
@@ -153,7 +153,7 @@ impl NameIndex {
 /// The people that are known as one subject, and the entries of lists of which officers said that they are
 /// somebody else. What is stored for the travel rule counts only if no person is stored for the identity.
 pub fn people(
-    store: &Store,
+    private_store: &Store,
     subject: SubjectId,
 ) -> Result<(Vec<Person>, BTreeSet<String>), StoreError> {
     let mut people = Vec::new();
@@ -163,7 +163,7 @@ pub fn people(
             break;
         }
         // Not what is known about payments: clients have thousands of them.
-        for (_, record) in store.records_about(subject, purpose, GENERAL)? {
+        for (_, record) in private_store.records_about(subject, purpose, GENERAL)? {
             if record.head.kind == Kind::Person {
                 people.push(record.read()?);
             } else if record.head.kind == Kind::NotListed {
@@ -186,23 +186,23 @@ fn completes(new: &Person, old: &Person) -> bool {
 }
 
 /// Lets the running server compare a new person's names with all lists, within a minute.
-pub(crate) fn compare_names(desk: &ComplianceStore, subject: SubjectId) -> Result<(), StoreError> {
-    desk.tray(NEW_NAMES_DIRECTORY).put(subject, "")
+pub(crate) fn compare_names(store: &ComplianceStore, subject: SubjectId) -> Result<(), StoreError> {
+    store.tray(NEW_NAMES_DIRECTORY).put(subject, "")
 }
 
 /// Compares the next subjects after this one with names on a list. Returns the last of them, or `None` at the end, and
 /// those whom humans must look at. Blocks.
 pub fn compare_next(
-    store: &Store,
+    private_store: &Store,
     after: Option<SubjectId>,
     list: &Label,
     names: &Names,
     names_at: u8,
 ) -> Result<(Option<SubjectId>, BTreeSet<SubjectId>), StoreError> {
-    let subjects = store.subjects(after)?;
+    let subjects = private_store.subjects(after)?;
     let mut similar = BTreeSet::new();
     for subject in &subjects {
-        let (known_as, dismissed_entries) = people(store, *subject)?;
+        let (known_as, dismissed_entries) = people(private_store, *subject)?;
         let matched = known_as.iter().flat_map(|person| matches(list, names, person, names_at));
         if matched.filter(|matched| !dismissed_entries.contains(&matched.entry)).count() > 0 {
             similar.insert(*subject);
@@ -215,7 +215,7 @@ pub fn compare_next(
 pub struct NameWatch {
     pub custody: CustodyClient,
     pub index: NameIndex,
-    pub desk: ComplianceStore,
+    pub store: ComplianceStore,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -256,11 +256,11 @@ impl NameWatch {
     async fn new_name(&self, subject: SubjectId) -> Result<Next, StepError> {
         let index = self.index.clone();
         let (known_as, similar) =
-            self.desk.run(move |desk| index.compare(&desk.store, subject)).await?;
+            self.store.run(move |store| index.compare(&store.private, subject)).await?;
         if !similar.is_empty() {
             return Ok(Next::Wait(review_alert(&[subject].into(), "listed ones")));
         }
-        let client = self.desk.run(move |desk| desk.store.client_of(subject)).await?;
+        let client = self.store.run(move |store| store.private.client_of(subject)).await?;
         let is_known = !known_as.is_empty();
         // Owners and others around the client also have names, but only the client can be admitted.
         if let Some(client) =
@@ -269,7 +269,7 @@ impl NameWatch {
             self.admit(client).await?;
         }
         // Last, so that a crash repeats all of this instead of leaving it out.
-        self.desk.tray(NEW_NAMES_DIRECTORY).remove(subject)?;
+        self.store.tray(NEW_NAMES_DIRECTORY).remove(subject)?;
         Ok(Next::Done)
     }
 
@@ -297,7 +297,7 @@ impl NameWatch {
             Some((sha256, rules(state)?.lists.names_at))
         });
         let Some((sha256, names_at)) = wanted else { return Ok(Next::Done) };
-        let compared_lists = self.desk.tray(COMPARED_LISTS_DIRECTORY);
+        let compared_lists = self.store.tray(COMPARED_LISTS_DIRECTORY);
         let done = format!("{sha256} {}", comparison_settings(names_at));
         let before = compared_lists.get(list)?.unwrap_or_default();
         if before == done {
@@ -310,12 +310,12 @@ impl NameWatch {
         let after = progress.after;
         let prepared = progress.new.clone();
         let directory = self.index.directory.clone();
-        let comparison = self.desk.run(move |desk| {
+        let comparison = self.store.run(move |store| {
             let new = match prepared {
                 Some(new) => new,
                 None => Arc::new(new_names(&directory, &label, &before, sha256, names_at)?),
             };
-            Ok((compare_next(&desk.store, after, &label, &new, names_at)?, new))
+            Ok((compare_next(&store.private, after, &label, &new, names_at)?, new))
         });
         let ((until, similar), new) = comparison.await?;
         progress.similar.extend(similar);
@@ -372,7 +372,7 @@ impl Job for NameWatch {
     type Scratch = ListProgress;
 
     fn items(&self) -> Vec<NameItem> {
-        let people = self.desk.tray(NEW_NAMES_DIRECTORY).scan().into_iter().map(NameItem::New);
+        let people = self.store.tray(NEW_NAMES_DIRECTORY).scan().into_iter().map(NameItem::New);
         people.chain(self.custody.read(needed_lists).into_iter().map(NameItem::List)).collect()
     }
 
@@ -395,7 +395,7 @@ impl Job for NameWatch {
 mod tests {
     use super::{Names, comparison_settings, matches, new_names, people};
     use crate::{
-        access_log::tests::store,
+        access_log::tests::test_stores,
         private::{Kind, NotListed, Person, Record, RecordHead, Swap, open_tables},
     };
     use std::fs;
@@ -410,13 +410,13 @@ mod tests {
     #[test]
     fn names_are_read_without_documents() {
         let directory = tempfile::tempdir().unwrap();
-        let (store, _, now) = store(directory.path());
+        let (private_store, _, now) = test_stores(directory.path());
         let client = ClientId(Uuid::from_u128(5));
         let subject = SubjectId::from(client);
         let purpose = Purpose::Identity;
         let person = Person { names: vec!["Smith, Alice".to_owned()], ..Person::default() };
         let named = Record::json(subject, purpose, Kind::Person, now, &person).unwrap();
-        store.add(client, &named, now).unwrap();
+        private_store.add(client, &named, now).unwrap();
         let head = RecordHead {
             subject,
             purpose,
@@ -426,34 +426,34 @@ mod tests {
             service_account: None,
         };
         let passport = Record { head, content: vec![0; 100] };
-        let passport = store.add(client, &passport, now).unwrap().to_string();
+        let passport = private_store.add(client, &passport, now).unwrap().to_string();
         // From now on, reading it is an error.
         let place = LogLocation::Sqlite(directory.path().join("private.db"));
         let mut tables = open_tables(&place).unwrap();
         let rows = tables.list("record", "", 10).unwrap();
         let (key, sealed) = rows.into_iter().find(|(key, _)| key.ends_with(&passport)).unwrap();
         assert!(tables.swap(&[Swap { key, from: Some(sealed), to: Some(Vec::new()) }]).unwrap());
-        assert!(store.records(subject, purpose).is_err());
-        assert_eq!(people(&store, subject).unwrap().0, [person]);
+        assert!(private_store.records(subject, purpose).is_err());
+        assert_eq!(people(&private_store, subject).unwrap().0, [person]);
     }
 
     #[test]
     fn a_person_with_more_names_replaces_the_same_one_with_fewer() {
         let directory = tempfile::tempdir().unwrap();
-        let (store, _, now) = store(directory.path());
+        let (private_store, _, now) = test_stores(directory.path());
         let client = ClientId(Uuid::from_u128(5));
         let add = |names: &[&str], born| {
             let names = names.iter().map(|name| (*name).to_owned()).collect();
             let person = Person { names, born, ..Person::default() };
             let record =
                 Record::json(client.into(), Purpose::Identity, Kind::Person, now, &person).unwrap();
-            store.add(client, &record, now).unwrap();
+            private_store.add(client, &record, now).unwrap();
             person
         };
         let other = add(&["هاشم بدر"], Some(1990));
         add(&["هاشم بدر"], Some(1971));
         let complete = add(&["Badr, Hashim", "هاشم بدر"], Some(1971));
-        let (known_as, _) = people(&store, client.into()).unwrap();
+        let (known_as, _) = people(&private_store, client.into()).unwrap();
         assert!(known_as.len() == 2 && known_as.contains(&complete) && known_as.contains(&other));
     }
 
@@ -461,15 +461,15 @@ mod tests {
     #[test]
     fn a_name_without_latin_letters_is_never_dismissed() {
         let directory = tempfile::tempdir().unwrap();
-        let (store, _, now) = store(directory.path());
+        let (private_store, _, now) = test_stores(directory.path());
         let client = ClientId(Uuid::from_u128(5));
         let entries = ["un/incomplete-name", "un/unreadable-name", "un/7"].map(str::to_owned);
         let dismissed = NotListed { entries: entries.into() };
         let record =
             Record::json(client.into(), Purpose::Identity, Kind::NotListed, now, &dismissed)
                 .unwrap();
-        store.add(client, &record, now).unwrap();
-        let (_, dismissed_entries) = people(&store, client.into()).unwrap();
+        private_store.add(client, &record, now).unwrap();
+        let (_, dismissed_entries) = people(&private_store, client.into()).unwrap();
         assert!(dismissed_entries.iter().eq(["un/7", "un/unreadable-name"]));
     }
 

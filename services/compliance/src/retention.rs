@@ -3,7 +3,7 @@
 
 use crate::{
     ComplianceStore, CustodyClient,
-    desk::Tray,
+    store::Tray,
     names::rules,
     private::{Erasure, GENERAL, Hold, Kind, Store, StoreError},
 };
@@ -38,7 +38,7 @@ const ERASURE_REQUESTS: &str = "erasure-requests";
 /// The job that replaces keys and erases data.
 pub struct PersonalDataJob {
     pub custody: CustodyClient,
-    pub desk: ComplianceStore,
+    pub store: ComplianceStore,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -72,11 +72,11 @@ pub(crate) fn backup_was_tested(directory: &Path, day: Date) -> Result<(), Store
 /// Asks the running server to erase a subject's data, within a minute. `law` is what demands to keep a part of it, such
 /// as `AMLR 77`.
 pub(crate) fn request_erasure(
-    desk: &ComplianceStore,
+    store: &ComplianceStore,
     subject: SubjectId,
     law: &Label,
 ) -> Result<(), StoreError> {
-    desk.tray(ERASURE_REQUESTS).put(subject, law)
+    store.tray(ERASURE_REQUESTS).put(subject, law)
 }
 
 /// The time until which each purpose's data must be kept, for a client who left at `left`. Empty without rules in the
@@ -143,21 +143,21 @@ impl PersonalDataJob {
     /// Replaces table keys, and destroys old wrapping keys.
     async fn keys(&self, resume_after: &mut String) -> Result<Next, StepError> {
         let now = self.custody.now();
-        if self.desk.run(move |desk| desk.store.renew(now)).await? {
+        if self.store.run(move |store| store.private.renew(now)).await? {
             let after = std::mem::take(resume_after);
-            match self.desk.run(move |desk| desk.store.rewrap(&after)).await? {
+            match self.store.run(move |store| store.private.rewrap(&after)).await? {
                 Some(next) => *resume_after = next,
-                None => self.desk.run(|desk| desk.store.forget_old()).await?,
+                None => self.store.run(|store| store.private.forget_old()).await?,
             }
             return Ok(Next::Continue);
         }
-        let tested = Tray(self.desk.directory.clone()).get(TESTED_BACKUP)?;
+        let tested = Tray(self.store.directory.clone()).get(TESTED_BACKUP)?;
         let tested =
             tested.map(|day| day.trim().parse::<Date>().map_err(StoreError::from)).transpose()?;
         let recorded_day =
             Date::from_timestamp(self.custody.read(|state| state.subjects.oldest_backup()));
         let destroyed =
-            self.desk.run(move |desk| desk.store.destroy_old(tested, recorded_day, now));
+            self.store.run(move |store| store.private.destroy_old(tested, recorded_day, now));
         if let Some(day) = destroyed.await? {
             let oldest_backup = day.start();
             // Recorded afterwards, so that the log never calls a backup unreadable that isn't. After a crash in
@@ -220,7 +220,7 @@ impl PersonalDataJob {
         for Due { client, kept } in due {
             let own = SubjectId::from(client);
             let mut is_done = true;
-            let mut subjects = self.desk.run(move |desk| desk.store.subjects_of(client)).await?;
+            let mut subjects = self.store.run(move |store| store.private.subjects_of(client)).await?;
             subjects.retain(|subject| *subject != own);
             for subject in subjects {
                 is_done &= self.expire(subject, &kept).await?;
@@ -247,7 +247,7 @@ impl PersonalDataJob {
 
     async fn erase_here(&self, erasures: Vec<Erasure>) -> Result<(), StepError> {
         for (subject, purpose, at) in erasures {
-            self.desk.run(move |desk| desk.store.erase(subject, purpose, at)).await?;
+            self.store.run(move |store| store.private.erase(subject, purpose, at)).await?;
         }
         Ok(())
     }
@@ -274,11 +274,11 @@ impl PersonalDataJob {
         reason: ErasureReason,
     ) -> Result<bool, StepError> {
         let now = self.custody.now();
-        if self.desk.run(move |desk| must_be_kept(&desk.store, subject, now)).await? {
+        if self.store.run(move |store| must_be_kept(&store.private, subject, now)).await? {
             return Ok(false);
         }
         let (_, signed) = self.custody.unsigned()?;
-        let final_by = self.desk.run(move |desk| Ok(desk.store.final_by(now))).await?;
+        let final_by = self.store.run(move |store| Ok(store.private.final_by(now))).await?;
         let signed = ServiceAccountSignature { at: now, ..signed };
         let erased = Erased { subject, purposes: purposes.clone(), reason, final_by, signed };
         // First in the log, so that a crash or a restore can't bring the data back.
@@ -298,7 +298,7 @@ impl PersonalDataJob {
         if until > now {
             return Ok(Next::Wait(StateReason::new("the end of the day").until(until)));
         }
-        let root = self.desk.run(move |desk| desk.end_day(day, previous_root, now)).await?;
+        let root = self.store.run(move |store| store.end_day(day, previous_root, now)).await?;
         // After a crash here, the next step computes the same root, because a day ends only once.
         let (_, signed) = self.custody.unsigned()?;
         let sealed = AccessLogSealed { until, root, signed };
@@ -308,11 +308,11 @@ impl PersonalDataJob {
 
     /// Erases at once what no law demands to keep, and has the rest noted.
     async fn requests(&self) -> Result<Next, StepError> {
-        let requests = self.desk.tray(ERASURE_REQUESTS);
+        let requests = self.store.tray(ERASURE_REQUESTS);
         let Some(subject) = requests.items::<SubjectId>()?.pop() else { return Ok(Next::Done) };
         let law = Label::try_from(requests.get(subject)?.unwrap_or_default());
         let law = law.map_err(|error| StepError::Failed(error.to_string()))?;
-        if let Some(client) = self.desk.run(move |desk| desk.store.client_of(subject)).await? {
+        if let Some(client) = self.store.run(move |store| store.private.client_of(subject)).await? {
             self.erase(subject, &[Purpose::Contact].into(), ErasureReason::Requested).await?;
             let until = self
                 .custody
@@ -328,10 +328,10 @@ impl PersonalDataJob {
 }
 
 /// Whether officers have ordered to keep the subject's data for longer, or that of the client whom it is about.
-fn must_be_kept(store: &Store, subject: SubjectId, now: Timestamp) -> Result<bool, StoreError> {
-    let client = store.client_of(subject)?.map(SubjectId::from);
+fn must_be_kept(private_store: &Store, subject: SubjectId, now: Timestamp) -> Result<bool, StoreError> {
+    let client = private_store.client_of(subject)?.map(SubjectId::from);
     for subject in client.into_iter().chain([subject]) {
-        let holds = store.contents::<Hold>(subject, Purpose::Identity, GENERAL, Kind::Hold)?;
+        let holds = private_store.contents::<Hold>(subject, Purpose::Identity, GENERAL, Kind::Hold)?;
         if holds.iter().any(|(.., hold)| hold.until > now) {
             return Ok(true);
         }
@@ -368,7 +368,7 @@ impl Job for PersonalDataJob {
 mod tests {
     use super::*;
     use crate::{
-        access_log::tests::store,
+        access_log::tests::test_stores,
         private::{Person, Record},
     };
     use strongroom_domain::{Aggregate as _, Bytes, UserId};
@@ -412,19 +412,19 @@ mod tests {
     #[test]
     fn an_order_to_keep_data_covers_what_is_around_the_client() {
         let directory = tempfile::tempdir().unwrap();
-        let (store, _, now) = store(directory.path());
+        let (private_store, _, now) = test_stores(directory.path());
         let client = ClientId(Uuid::from_u128(5));
         let payee = SubjectId(Uuid::from_u128(6));
         let record =
             Record::json(payee, Purpose::TravelRule, Kind::Person, now, &Person::default())
                 .unwrap();
-        store.add(client, &record, now).unwrap();
-        assert_eq!(must_be_kept(&store, payee, now), Ok(false));
+        private_store.add(client, &record, now).unwrap();
+        assert_eq!(must_be_kept(&private_store, payee, now), Ok(false));
         let legal_hold = Hold { law: "a court order".to_owned(), until: now.plus_seconds(1) };
         let record =
             Record::json(client.into(), Purpose::Identity, Kind::Hold, now, &legal_hold).unwrap();
-        store.add(client, &record, now).unwrap();
-        assert_eq!(must_be_kept(&store, payee, now), Ok(true));
-        assert_eq!(must_be_kept(&store, payee, now.plus_seconds(1)), Ok(false));
+        private_store.add(client, &record, now).unwrap();
+        assert_eq!(must_be_kept(&private_store, payee, now), Ok(true));
+        assert_eq!(must_be_kept(&private_store, payee, now.plus_seconds(1)), Ok(false));
     }
 }

@@ -47,15 +47,15 @@ impl CaseCommand {
     pub(super) fn run(&self, config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Attach { case, file, user } => {
-                let desk = config.desk(Some(&config.log_for(*user)?))?;
-                let cases = Cases { desk: &desk, user: *user, now: clock::now() };
+                let store = config.store(Some(&config.log_for(*user)?))?;
+                let cases = Cases { store: &store, user: *user, now: clock::now() };
                 let name = file.file_name().unwrap_or_default().to_string_lossy();
                 say.json(&json!({ "record": cases.attach(*case, &name, read_file(file)?)? }))
             }
             Self::Export { case, user, out } => export(config, *case, *user, out, say),
             Self::CheckAccessLog => {
-                let desk = config.desk(None)?;
-                let days = config.log_copy()?.read(|state| desk.check_access_log(state))?;
+                let store = config.store(None)?;
+                let days = config.log_copy()?.read(|state| store.check_access_log(state))?;
                 say.json(&json!({ "days": days }))
             }
         }
@@ -69,15 +69,15 @@ fn export(
     out: &Path,
     say: &mut CliOutput<'_>,
 ) -> Result<()> {
-    let desk = config.desk(Some(&config.log_for(user)?))?;
-    let store = &desk.store;
-    let case = Cases { desk: &desk, user, now: clock::now() }.read(case_id)?;
+    let store = config.store(Some(&config.log_for(user)?))?;
+    let private_store = &store.private;
+    let case = Cases { store: &store, user, now: clock::now() }.read(case_id)?;
     make_private_directory(out)?;
     let write_file =
         |name: &str, bytes: &[u8]| write_durably(&out.join(name), bytes, IfExists::Keep);
     for (_at, _commitment, entry) in &case.entries {
         if let CaseEvent::Attached { document, .. } = &entry.event
-            && let Some(record) = store.find(*document)?
+            && let Some(record) = private_store.find(*document)?
         {
             write_file(&format!("{document}.document"), &record.content)?;
         }
@@ -85,9 +85,9 @@ fn export(
 
     // Each subject whose data is kept with the client's gets a directory, with its documents as files and the messages
     // about its payments.
-    let client = store.subjects_of(case.client)?;
+    let client = private_store.subjects_of(case.client)?;
     for subject in &client {
-        store.export_for_authority(*subject, &out.join(subject.to_string()))?;
+        private_store.export_for_authority(*subject, &out.join(subject.to_string()))?;
     }
 
     // Written last, so a directory without it isn't complete: delete it and start again.

@@ -131,9 +131,9 @@ impl DataCommand {
             Self::Names { subject, user } => names(&config()?, *subject, *user, say),
             Self::Export { subject, user, out } => export(&config()?, *subject, *user, out, say),
             Self::Erase { subject, law } => {
-                let desk = config()?.desk(None)?;
-                ensure!(desk.store.client_of(*subject)?.is_some(), "there is no data of {subject}");
-                request_erasure(&desk, *subject, law)?;
+                let store = config()?.store(None)?;
+                ensure!(store.private.client_of(*subject)?.is_some(), "there is no data of {subject}");
+                request_erasure(&store, *subject, law)?;
                 say.text("the server erases it within a minute\n")
             }
             Self::Sign(sign) => sign.run(say),
@@ -156,10 +156,10 @@ impl Add {
             let person: Person = read_json(self.person.as_deref().unwrap_or(Path::new("")))?;
             Record::json(subject, purpose, Kind::Person, now, &person)?
         };
-        let desk = config.desk(None)?;
-        let commitment = desk.store.add(self.client, &record, now)?;
+        let store = config.store(None)?;
+        let commitment = store.private.add(self.client, &record, now)?;
         if record.head.kind == Kind::Person {
-            compare_names(&desk, subject)?;
+            compare_names(&store, subject)?;
         }
         say.json(&json!({ "subject": subject, "record": commitment }))
     }
@@ -174,10 +174,10 @@ fn names(
     say: &mut CliOutput<'_>,
 ) -> Result<()> {
     let log_copy = config.log_for(reader)?;
-    let desk = config.desk(Some(&log_copy))?;
-    desk.note_read(reader, format!("the names of {subject}"), Purpose::Identity)?;
+    let store = config.store(Some(&log_copy))?;
+    store.note_read(reader, format!("the names of {subject}"), Purpose::Identity)?;
     let (known_as, similar) =
-        NameIndex::new(log_copy, config.lists()?).compare(&desk.store, subject)?;
+        NameIndex::new(log_copy, config.lists()?).compare(&store.private, subject)?;
     say.json(&json!({ "subject": subject, "known_as": known_as, "similar": similar }))
 }
 
@@ -190,9 +190,9 @@ fn export(
     say: &mut CliOutput<'_>,
 ) -> Result<()> {
     let log_copy = config.log_for(reader)?;
-    let desk = config.desk(Some(&log_copy))?;
-    desk.note_read(reader, format!("all data of {subject}"), Purpose::Identity)?;
-    let client = desk.store.client_of(subject)?;
+    let store = config.store(Some(&log_copy))?;
+    store.note_read(reader, format!("all data of {subject}"), Purpose::Identity)?;
+    let client = store.private.client_of(subject)?;
     let kept = log_copy.read(|state| {
         // Any time will do, because only the purposes are needed here.
         let purposes = kept_until(state, Timestamp::EPOCH).into_keys();
@@ -205,7 +205,7 @@ fn export(
         // The person must not learn whether there is a case.
         purposes.filter(|purpose| *purpose != Purpose::Case).map(describe).collect()
     });
-    let records = desk.store.export(subject, &kept, out)?;
+    let records = store.private.export(subject, &kept, out)?;
     say.json(&json!({ "subject": subject, "records": records }))
 }
 
@@ -231,9 +231,9 @@ impl CarryOut {
         let signatures = self.signatures.iter().map(|path| read_json(path));
         let signatures = signatures.collect::<Result<Vec<DirectiveSignature>, _>>()?;
         let log_copy = config.log_copy()?;
-        let store = config.desk(Some(&log_copy))?.store;
+        let private_store = config.store(Some(&log_copy))?.private;
         let now = clock::now();
-        log_copy.read(|state| order.carry_out(&store, state, &signatures, &self.out, now))?;
+        log_copy.read(|state| order.carry_out(&private_store, state, &signatures, &self.out, now))?;
         say.text("done\n")
     }
 }
@@ -246,10 +246,10 @@ fn check(config: &Config, backup: &LogLocation, say: &mut CliOutput<'_>) -> Resu
         "this is the server's own database: name a restored backup"
     );
     let tables = open_tables(backup)?;
-    let store = Store::open(tables, config.wrapping()?, Vec::new(), clock::now());
-    let subjects = store.check()?;
+    let private_store = Store::open(tables, config.wrapping()?, Vec::new(), clock::now());
+    let subjects = private_store.check()?;
     ensure!(subjects > 0, "the backup has no personal data: is it the right database?");
-    let day = store.day()?;
+    let day = private_store.day()?;
     backup_was_tested(&config.directory()?, day)?;
     say.json(&json!({ "subjects": subjects, "key_day": day.to_string() }))
 }

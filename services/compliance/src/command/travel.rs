@@ -94,18 +94,18 @@ impl ClientAddress {
 
 impl TravelCommand {
     pub(super) fn run(&self, config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
-        let desk = config.desk(None)?;
+        let store = config.store(None)?;
         let travel =
             || config.travel_rule.as_ref().context("the configuration has no [travel_rule]");
         match self {
-            Self::Payee(payee) => payee.run(&desk, say),
+            Self::Payee(payee) => payee.run(&store, say),
             Self::Challenge(owned) => {
-                let text = desk.challenge((owned.client, owned.network, &owned.address()?))?;
+                let text = store.challenge((owned.client, owned.network, &owned.address()?))?;
                 say.text(&format!("{text}\n"))
             }
             Self::Prove { client_address: owned, signature } => {
                 let record =
-                    desk.prove((owned.client, owned.network, &owned.address()?), signature)?;
+                    store.prove((owned.client, owned.network, &owned.address()?), signature)?;
                 say.json(&json!({ "record": record }))
             }
             Self::TestPayment { client_address: owned, asset } => {
@@ -114,17 +114,17 @@ impl TravelCommand {
                 let decimals =
                     decimals.with_context(|| format!("the policy doesn't admit {asset}"))?;
                 let amount =
-                    desk.test_payment((owned.client, owned.network, &from), *asset, decimals)?;
+                    store.test_payment((owned.client, owned.network, &from), *asset, decimals)?;
                 let shown = amount.with_decimals(decimals);
                 say.json(&json!({ "from": from, "pay": shown, "asset": asset, "within_s": 3600 }))
             }
             Self::Address(owned) => {
                 let paid = (owned.client, owned.network, &owned.address()?);
-                let travel_address = desk.travel_address(paid, &travel()?.host)?;
+                let travel_address = store.travel_address(paid, &travel()?.host)?;
                 say.json(&json!({ "travel_address": travel_address.to_string() }))
             }
             Self::Link { transfer } => {
-                say.json(&json!({ "path": desk.link(&config.log_copy()?, *transfer)? }))
+                say.json(&json!({ "path": store.link(&config.log_copy()?, *transfer)? }))
             }
             Self::Certificate => certificate(travel()?, say),
         }
@@ -132,7 +132,7 @@ impl TravelCommand {
 }
 
 impl PayeeArguments {
-    fn run(&self, desk: &ComplianceStore, say: &mut CliOutput<'_>) -> Result<()> {
+    fn run(&self, store: &ComplianceStore, say: &mut CliOutput<'_>) -> Result<()> {
         let client = self.client_address.client;
         let request = PayeeRequest {
             network: self.client_address.network,
@@ -142,8 +142,8 @@ impl PayeeArguments {
             travel_address: self.travel_address.clone(),
             contact: self.contact.clone(),
         };
-        let payee = request.payee(&desk.store, client)?;
-        let record = desk.name(client, payee)?;
+        let payee = request.payee(&store.private, client)?;
+        let record = store.name(client, payee)?;
         say.json(&json!({ "record": record }))
     }
 }

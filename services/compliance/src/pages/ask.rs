@@ -41,7 +41,7 @@ async fn find(site: &Site, from: Peer, mailbox: &str, transfer: &str) -> Result<
     let question = match ids {
         Some((mailbox, transfer)) => {
             let ask = move |site: &Site| {
-                site.desk.contact_question(&site.custody.log(), mailbox, transfer)
+                site.store.contact_question(&site.custody.log(), mailbox, transfer)
             };
             site.run(ask).await?
         }
@@ -83,7 +83,7 @@ pub(super) async fn answer(
     }
     let mailbox = question.mailbox;
     let about = question.about.clone();
-    let answer = move |site: &Site| site.desk.answer(mailbox, &about, agree == "yes", &name);
+    let answer = move |site: &Site| site.store.answer(mailbox, &about, agree == "yes", &name);
     site.run(answer).await?;
     Ok(question_page(&site, &Question { answer: Some(true), ..question }))
 }

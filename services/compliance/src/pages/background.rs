@@ -71,7 +71,7 @@ pub(super) fn listed_address(site: &Site, address: &Address) -> Option<ListedAdd
     let mut files = site.list_entries.0.lock().unwrap_or_else(PoisonError::into_inner);
     if files.get(&list).is_none_or(|file| file.sha256 != last_read.sha256) {
         files.remove(&list);
-        match read_list_file(&site.desk.directory.join("lists"), &list, last_read.sha256) {
+        match read_list_file(&site.store.directory.join("lists"), &list, last_read.sha256) {
             Ok(file) => drop(files.insert(list.clone(), EntriesOfFile::new(&file))),
             Err(error) => tracing::error!(%error, "can't show the entry of a list"),
         }

@@ -103,11 +103,11 @@ fn client_data(
     payment: Option<Uuid>,
     reader: UserId,
 ) -> Result<Option<ClientData>, StoreError> {
-    let store = &site.desk.store;
+    let private_store = &site.store.private;
     // If the subject is a client, both have the same id.
     let client = ClientId(id.0);
     let status = site.custody.read(|state| state.clients.status(client).map(describe_status));
-    if status.is_none() && store.client_of(id)?.is_none() {
+    if status.is_none() && private_store.client_of(id)?.is_none() {
         return Ok(None);
     }
     let mut people = Vec::new();
@@ -115,7 +115,7 @@ fn client_data(
     // Cases have pages of their own, for the users who are assigned to them.
     for purpose in Purpose::ALL.into_iter().filter(|purpose| *purpose != Purpose::Case) {
         for topic in [GENERAL, DOCUMENTS].into_iter().chain(payment) {
-            for (commitment, record) in store.records_about(id, purpose, topic)? {
+            for (commitment, record) in private_store.records_about(id, purpose, topic)? {
                 if record.head.kind == Kind::Person {
                     people.push(record.read::<Person>()?);
                 }
@@ -124,12 +124,12 @@ fn client_data(
         }
     }
     if !records.is_empty() {
-        site.desk.note_read(reader, format!("all data of {id}"), Purpose::Identity)?;
+        site.store.note_read(reader, format!("all data of {id}"), Purpose::Identity)?;
     }
     records.sort_by(|first, second| second.cmp(first));
     let left_out = records.len().saturating_sub(MAX_SHOWN);
     records.truncate(MAX_SHOWN);
-    let mut around = store.subjects_of(client)?;
+    let mut around = private_store.subjects_of(client)?;
     around.retain(|other| *other != id);
     around.truncate(MAX_SHOWN);
     Ok(Some(ClientData { id, status, people, around, records, left_out }))

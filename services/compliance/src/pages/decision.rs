@@ -200,7 +200,7 @@ fn reasons(
 ) -> Result<Vec<ShownReason>, StoreError> {
     let topic = topic_of(&payment.about);
     let subject = payment.details.client.into();
-    let reasons = site.desk.store.contents(subject, Purpose::TravelRule, topic, Kind::Reason)?;
+    let reasons = site.store.private.contents(subject, Purpose::TravelRule, topic, Kind::Reason)?;
     let show = |(commitment, at, reason): Dated<OfficerReason>| ShownReason {
         text: reason.reason,
         author: user(&reason.author.to_string(), &reader.to_string()),
@@ -218,13 +218,13 @@ fn read_findings(
     now: Timestamp,
 ) -> Result<PaymentFindings, StoreError> {
     // This comes before the page, so that a crash hides no reading.
-    site.desk.note_names(reader, &BTreeSet::from([payment.details.client.into()]))?;
+    site.store.note_names(reader, &BTreeSet::from([payment.details.client.into()]))?;
     let what = format!("the records of {} about {}", payment.details.client, payment.about);
-    site.desk.note_read(reader, what, Purpose::TravelRule)?;
+    site.store.note_read(reader, what, Purpose::TravelRule)?;
     let mut similar = Vec::new();
     let mut checks = Vec::new();
     for (check, commitment) in &payment.checks {
-        let record = commitment.map(|commitment| site.desk.store.find(commitment)).transpose()?;
+        let record = commitment.map(|commitment| site.store.private.find(commitment)).transpose()?;
         // Cases have pages of their own, for the users who are assigned to them.
         let record = record.flatten().filter(|record| record.head.purpose != Purpose::Case);
         let content = record.map(|record| record.content).unwrap_or_default();
@@ -236,7 +236,7 @@ fn read_findings(
     let payee = if payment.is_deposit() {
         None
     } else {
-        site.desk.payee_name((*client, *network, address))?
+        site.store.payee_name((*client, *network, address))?
     };
     Ok(PaymentFindings {
         client: payment.client_name(site)?,
@@ -379,7 +379,7 @@ pub(super) async fn decide(
     let topic = topic_of(&payment.about);
     let record = officer.site.run(move |site| {
         let record = Record::json(client.into(), Purpose::TravelRule, Kind::Reason, now, &reason)?;
-        site.desk.store.add_about(topic, client, &record, now)
+        site.store.private.add_about(topic, client, &record, now)
     });
     let record = record.await?;
     if let Some(subject) = form.subject(&officer.site, &payment, record)? {

@@ -33,9 +33,9 @@ pub(super) struct Answer {
 pub(super) async fn page(officer: Officer) -> Result<Page, Problem> {
     let reader = officer.user;
     let open = officer.site.run(move |site| {
-        let mut open = site.desk.inquiries(&site.custody.log())?;
+        let mut open = site.store.inquiries(&site.custody.log())?;
         open.retain(|question| question.answer.is_none());
-        site.desk.note_names(reader, &open.iter().map(|question| question.mailbox).collect())?;
+        site.store.note_names(reader, &open.iter().map(|question| question.mailbox).collect())?;
         Ok(open)
     });
     let page = Messages { open: open.await? };
@@ -48,7 +48,7 @@ pub(super) async fn answer(
 ) -> Result<Json<Value>, Problem> {
     let reason = format!("{reason} ({})", officer.user);
     let answer =
-        move |desk: &ComplianceStore| desk.answer(mailbox, &about, agree == "yes", &reason);
-    let record = officer.site.desk.run(answer).await.map_err(Failure::from)?;
+        move |store: &ComplianceStore| store.answer(mailbox, &about, agree == "yes", &reason);
+    let record = officer.site.store.run(answer).await.map_err(Failure::from)?;
     Ok(Json(json!({ "record": record })))
 }

@@ -56,7 +56,7 @@ const SECTIONS: &[(&str, &str)] = &[
 pub(crate) struct Site {
     pub(crate) entrance: SignInState,
     pub(crate) custody: CustodyClient,
-    pub(crate) desk: ComplianceStore,
+    pub(crate) store: ComplianceStore,
     /// The custody server's origin, to which requests for its pages are redirected.
     pub(crate) server: Arc<str>,
     /// The institution, as contacts elsewhere know it.
@@ -77,7 +77,7 @@ impl Site {
         work: impl FnOnce(&Self) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, Failure> {
         let site = self.clone();
-        Ok(self.desk.run(move |_| work(&site)).await?)
+        Ok(self.store.run(move |_| work(&site)).await?)
     }
 }
 
@@ -138,7 +138,7 @@ impl Officer {
     ) -> Result<T, Failure> {
         let user = self.user;
         let now = self.now;
-        Ok(self.site.desk.run(move |desk| work(&Cases { desk, user, now })).await?)
+        Ok(self.site.store.run(move |store| work(&Cases { store, user, now })).await?)
     }
 }
 

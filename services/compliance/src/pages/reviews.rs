@@ -71,7 +71,7 @@ impl WaitingPayment {
     /// The client's legal name, or else what the log calls them. The caller notes the reading. Blocks.
     pub(super) fn client_name(&self, site: &Site) -> Result<Markup, StoreError> {
         let client = self.details.client;
-        let (known_as, _) = people(&site.desk.store, client.into())?;
+        let (known_as, _) = people(&site.store.private, client.into())?;
         let legal_name = known_as.iter().find_map(|person| person.names.first()).cloned();
         let label =
             |state: &State| state.labels.get(LabelTarget::Client(client)).map(ToString::to_string);
@@ -160,7 +160,7 @@ pub(super) async fn page(
     });
     let lines = officer.site.run(move |site| {
         let clients = payments.iter().map(|payment| payment.details.client.into()).collect();
-        site.desk.note_names(reader, &clients)?;
+        site.store.note_names(reader, &clients)?;
         let tokens = site.custody.read(State::tokens);
         let line = |payment: &WaitingPayment| {
             let checks: Vec<_> =
@@ -213,11 +213,11 @@ async fn read_and_note(officer: &Officer, id: &str) -> Result<(Digest, Record), 
     let reader = officer.user;
     let record = officer.site.run(move |site| {
         // Cases have pages of their own, for the users who are assigned to them.
-        let record = site.desk.store.find(commitment)?;
+        let record = site.store.private.find(commitment)?;
         let record = record.filter(|record| record.head.purpose != Purpose::Case);
         if let Some(record) = &record {
             let what = format!("record {commitment} of {}", record.head.subject);
-            site.desk.note_read(reader, what, record.head.purpose)?;
+            site.store.note_read(reader, what, record.head.purpose)?;
         }
         Ok(record)
     });
@@ -238,7 +238,7 @@ pub(super) async fn file(
 pub(super) async fn record(officer: Officer, Path(id): Path<String>) -> Result<Page, Problem> {
     let (commitment, record) = read_and_note(&officer, &id).await?;
     let subject = record.head.subject;
-    let client = officer.site.run(move |site| site.desk.store.client_of(subject)).await?;
+    let client = officer.site.run(move |site| site.store.private.client_of(subject)).await?;
     // If the subject is a client, both have the same id.
     let is_client = client == Some(ClientId(subject.0));
     let content = readable(&record.content);

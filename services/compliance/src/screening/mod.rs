@@ -83,7 +83,7 @@ pub struct Finding {
 /// The job. Its items are the transfers and deposits that wait for a service.
 pub struct Screening {
     pub custody: CustodyClient,
-    pub desk: ComplianceStore,
+    pub store: ComplianceStore,
     pub services: Vec<Box<dyn ScreeningService>>,
 }
 
@@ -191,7 +191,7 @@ impl Job for Screening {
         let subject = SubjectId::from(client);
         let queries_before = queries.clone();
         let (known_as, cleared_entries) =
-            self.desk.run(move |desk| people(&desk.store, subject)).await?;
+            self.store.run(move |store| people(&store.private, subject)).await?;
         let names = known_as.into_iter();
         queries.extend(names.map(|person| ScreeningQuery::Name {
             person,
@@ -205,7 +205,7 @@ impl Job for Screening {
         // Not under the general topic: that is read for each payment, and there will be many findings.
         let topic = topic_of(about);
         let record =
-            self.desk.run(move |desk| desk.store.add_about(topic, client, &record, now)).await?;
+            self.store.run(move |store| store.private.add_about(topic, client, &record, now)).await?;
         // After a reorg, another payment can be in the deposit's place. The findings aren't about that one, so
         // the next step asks again.
         let after = self.custody.read(|state| ScreenedPayment::from_state(state, about));

@@ -171,11 +171,11 @@ impl Config {
 
     /// Opens the private store. With a log, all that it says was erased is erased again before the first record is used,
     /// because the database may have been restored from a backup. Whatever shows or gives away records must pass one.
-    pub(crate) fn desk(&self, log: Option<&VerifiedLog>) -> Result<ComplianceStore> {
+    pub(crate) fn store(&self, log: Option<&VerifiedLog>) -> Result<ComplianceStore> {
         let erased = log.map(|log| log.read(|state| state.subjects.erased().collect()));
         let tables = open_tables(&self.private()?)?;
-        let store = Store::open(tables, self.wrapping()?, erased.unwrap_or_default(), clock::now());
-        Ok(ComplianceStore::open(store, &self.directory()?)?)
+        let private_store = Store::open(tables, self.wrapping()?, erased.unwrap_or_default(), clock::now());
+        Ok(ComplianceStore::open(private_store, &self.directory()?)?)
     }
 }
 
@@ -208,18 +208,18 @@ impl TravelConfig {
     pub(crate) fn service(
         &self,
         custody: &CustodyClient,
-        desk: &ComplianceStore,
+        store: &ComplianceStore,
         names: &NameIndex,
     ) -> Result<TravelRuleService> {
-        let post = TrpClient::new(&read_file(&self.certificate)?, &read_secret(&self.key)?);
+        let trp_client = TrpClient::new(&read_file(&self.certificate)?, &read_secret(&self.key)?);
         let name = self.name.clone();
         Ok(TravelRuleService {
             custody: custody.clone(),
-            desk: desk.clone(),
+            store: store.clone(),
             names: names.clone(),
             institution: Institution { name, lei: self.lei.clone(), country: self.country.clone() },
             host: self.host.clone(),
-            post: Arc::new(post.map_err(failed)?),
+            trp_client: Arc::new(trp_client.map_err(failed)?),
             identifiers: self.tokens.clone(),
             inquiry_lock: Arc::default(),
         })

@@ -49,9 +49,9 @@ pub(crate) fn serve(config: &Config) -> Result<()> {
     let custody = CustodyClient::open(log_watch.custody.clone(), &config.data).map_err(failed)?;
     // Connections to databases have runtimes of their own, which must not end inside the one below. So the
     // store is created first, and dropped last.
-    let desk = config.desk(Some(&custody.log()))?;
+    let store = config.store(Some(&custody.log()))?;
     let runtime = Runtime::new()?;
-    let site = runtime.block_on(site::open(config, passphrase, custody, desk.clone()))?;
+    let site = runtime.block_on(site::open(config, passphrase, custody, store.clone()))?;
     runtime.block_on(run(config, &log_watch, site))
 }
 
@@ -63,7 +63,7 @@ async fn listen(address: SocketAddr) -> Result<TcpListener> {
 /// Runs the jobs, and serves until a signal comes or something fails.
 async fn run(config: &Config, log_watch: &LogWatch<'_>, site: Site) -> Result<()> {
     let stop_requested = stop_signal()?;
-    let Site { entrance, custody, desk, .. } = site.clone();
+    let Site { entrance, custody, store, .. } = site.clone();
     // Everything that the configuration names is read before the first job starts.
     let directory = config.lists()?;
     let download = config.download_lists.then(reqwest::Client::new);
@@ -71,12 +71,12 @@ async fn run(config: &Config, log_watch: &LogWatch<'_>, site: Site) -> Result<()
     let services = services(config, index.clone())?;
     let travel = config.travel_rule.as_ref();
     let travel_service =
-        travel.map(|travel| travel.service(&custody, &desk, &index)).transpose()?;
+        travel.map(|travel| travel.service(&custody, &store, &index)).transpose()?;
     let mut worker = log_watch.start().await.map_err(failed)?;
     worker.start(Lists { custody: custody.clone(), directory, download });
-    worker.start(PersonalDataJob { custody: custody.clone(), desk: desk.clone() });
-    let new_names = worker.start(NameWatch { custody: custody.clone(), index, desk: desk.clone() });
-    worker.start(Screening { custody: custody.clone(), desk: desk.clone(), services });
+    worker.start(PersonalDataJob { custody: custody.clone(), store: store.clone() });
+    let new_names = worker.start(NameWatch { custody: custody.clone(), index, store: store.clone() });
+    worker.start(Screening { custody: custody.clone(), store: store.clone(), services });
     let (stop, stopping) = watch::channel(false);
     let mut serving = JoinSet::new();
     let mut travel_tasks = None;
@@ -86,7 +86,7 @@ async fn run(config: &Config, log_watch: &LogWatch<'_>, site: Site) -> Result<()
         travel_tasks = Some(tasks.clone());
         serving.spawn(travel::serve(listener, service, tasks, stopping.clone()));
     }
-    let intake = Intake { entrance, custody, desk, new_names, travel_tasks };
+    let intake = Intake { entrance, custody, store, new_names, travel_tasks };
     let address = config.pages.listen;
     let listener = listen(address).await?;
     tracing::info!(%address, "serving pages for compliance officers");

@@ -50,7 +50,7 @@ pub(super) async fn open(
     config: &Config,
     passphrase: Secret,
     custody: CustodyClient,
-    desk: ComplianceStore,
+    store: ComplianceStore,
 ) -> Result<Site> {
     let directory = config.data.join("sign-in");
     let sealer = Arc::new(Sealer::open_or_create(&directory, &passphrase)?);
@@ -78,7 +78,7 @@ pub(super) async fn open(
     Ok(Site {
         entrance: SignInState { sign_in, rates },
         custody,
-        desk,
+        store,
         server: config.server.trim_end_matches('/').into(),
         name: name.unwrap_or_default().into(),
         list_entries: Arc::default(),

@@ -36,7 +36,7 @@ const REQUEST_ID_HEADER: &str = "request-identifier";
 const VERSION_HEADER: &str = "api-version";
 
 struct TravelServer {
-    office: TravelRuleService,
+    service: TravelRuleService,
     rates: RateLimits,
     /// Wakes the job.
     tasks: mpsc::UnboundedSender<Task>,
@@ -45,13 +45,13 @@ struct TravelServer {
 /// Serves until `stop` is true.
 pub async fn serve(
     listener: TcpListener,
-    office: TravelRuleService,
+    service: TravelRuleService,
     tasks: mpsc::UnboundedSender<Task>,
     stop: watch::Receiver<bool>,
 ) -> Result<(), String> {
     let limits = Limits::default();
-    let tls = office.post.listening().map_err(|error| error.to_string())?;
-    let server = Arc::new(TravelServer { office, rates: RateLimits::new(&limits), tasks });
+    let tls = service.trp_client.listening().map_err(|error| error.to_string())?;
+    let server = Arc::new(TravelServer { service, rates: RateLimits::new(&limits), tasks });
     let in_time = middleware::from_fn_with_state(limits.request_timeout_s, time);
     let router = Router::new().fallback(take).layer(in_time).with_state(server);
     let (_routes, router) = watch::channel(router);
@@ -101,7 +101,7 @@ impl TravelServer {
             return StatusCode::UNAUTHORIZED.into_response();
         };
         // Anybody can create keys, so only admitted institutions are counted by theirs, and others by their IP address.
-        let counted = if self.office.counterparty(tls_key).is_some() {
+        let counted = if self.service.counterparty(tls_key).is_some() {
             self.rates.message(tls_key)
         } else {
             self.rates.failed(peer.ip())
@@ -110,7 +110,7 @@ impl TravelServer {
             return StatusCode::TOO_MANY_REQUESTS.into_response();
         }
         if request.method() == Method::GET && request.uri().path() == "/identity" {
-            let Institution { name, lei, .. } = &self.office.institution;
+            let Institution { name, lei, .. } = &self.service.institution;
             return Json(json!({ "name": name, "lei": lei })).into_response();
         }
         if request.method() != Method::POST {
@@ -130,7 +130,7 @@ impl TravelServer {
         let Ok(body) = axum::body::to_bytes(request.into_body(), MAX_MESSAGE_BYTES).await else {
             return StatusCode::PAYLOAD_TOO_LARGE.into_response();
         };
-        match self.office.take(tls_key, &path, &request_id, &body).await {
+        match self.service.take(tls_key, &path, &request_id, &body).await {
             Ok((answer, task)) => {
                 if let Some(task) = task {
                     // The job finds it within a minute anyway.

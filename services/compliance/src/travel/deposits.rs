@@ -64,7 +64,7 @@ impl TravelRuleService {
         if checks.is_empty() {
             return Ok(Next::Done);
         }
-        let mailbox = self.desk.ids.payers(payment.network, &payment.address);
+        let mailbox = self.store.ids.payers(payment.network, &payment.address);
         let messages = self.messages_about(mailbox, id.to_string()).await?;
         let reported = origin(&messages, &payment, decimals, &self.identifiers);
         let origin = if reported == Origin::Unknown && is_own { Origin::Own } else { reported };
@@ -113,15 +113,15 @@ impl TravelRuleService {
         inquiry: Digest,
     ) -> Result<bool, StepError> {
         let _inquiry_guard = self.inquiry_lock.lock().await;
-        let topic = self.desk.run(move |desk| desk.store.topic_of(inquiry)).await?;
+        let topic = self.store.run(move |store| store.private.topic_of(inquiry)).await?;
         if topic != Some(GENERAL) {
             return Ok(topic == Some(deposit.0));
         }
-        let mailbox = self.desk.ids.payers(payment.network, &payment.address);
+        let mailbox = self.store.ids.payers(payment.network, &payment.address);
         let messages = self.messages_about(mailbox, String::new()).await?;
         let number = |message: &Message| {
             let Message::Received(Received { tls_key, request, .. }) = message else { return None };
-            Some(self.desk.ids.inquiry(tls_key, request))
+            Some(self.store.ids.inquiry(tls_key, request))
         };
         let received = messages.iter().find(|(record, _, _)| *record == inquiry);
         let Some(inquiry_number) = received.and_then(|(_, _, message)| number(message)) else {
@@ -138,7 +138,7 @@ impl TravelRuleService {
         self.note(payment.client, mailbox, Message::Matched { inquiry: inquiry_number, deposit })
             .await?;
         let purpose = Purpose::TravelRule;
-        self.desk.run(move |desk| desk.store.file(mailbox, purpose, &related, deposit.0)).await?;
+        self.store.run(move |store| store.private.file(mailbox, purpose, &related, deposit.0)).await?;
         Ok(true)
     }
 
@@ -162,7 +162,7 @@ impl TravelRuleService {
                 continue;
             }
             are_own = false;
-            let mailbox = self.desk.ids.payee(client, network, sender);
+            let mailbox = self.store.ids.payee(client, network, sender);
             let messages = self.messages_about(mailbox, String::new()).await?;
             if source_addresses.len() == 1
                 && is_test_payment(&messages, payment, now)

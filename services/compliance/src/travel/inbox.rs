@@ -74,10 +74,10 @@ impl TravelRuleService {
         let answer = if is_inquiry { TrpReply::Version } else { TrpReply::Taken };
         let Some((mailbox, about)) = read_path(path) else { return Ok((answer, None)) };
         let about = if is_inquiry { "" } else { about };
-        let client = self.desk.run(move |desk| {
+        let client = self.store.run(move |store| {
             // Nothing would erase a message that arrives after the mailbox was erased.
-            let is_open = desk.store.has(mailbox, Purpose::TravelRule)?;
-            Ok(desk.store.client_of(mailbox)?.filter(|_| is_open))
+            let is_open = store.private.has(mailbox, Purpose::TravelRule)?;
+            Ok(store.private.client_of(mailbox)?.filter(|_| is_open))
         });
         let Some(client) = client.await? else { return Ok((answer, None)) };
         let request = request.to_owned();
@@ -86,13 +86,13 @@ impl TravelRuleService {
         let _inquiry_guard = if is_inquiry { Some(self.inquiry_lock.lock().await) } else { None };
         if is_inquiry {
             let task = Task::Inquiries(mailbox);
-            let number = self.desk.ids.inquiry(&tls_key, &request);
+            let number = self.store.ids.inquiry(&tls_key, &request);
             // An inquiry that was matched with a deposit must not clear another one, so repeating it has no effect.
-            let is_settled = self.desk.run(move |desk| {
+            let is_settled = self.store.run(move |store| {
                 let is_settled =
-                    !desk.store.records_about(mailbox, Purpose::TravelRule, number)?.is_empty();
+                    !store.private.records_about(mailbox, Purpose::TravelRule, number)?.is_empty();
                 if !is_settled {
-                    desk.tray(TASKS).put(task, mailbox)?;
+                    store.tray(TASKS).put(task, mailbox)?;
                 }
                 Ok(is_settled)
             });
@@ -108,7 +108,7 @@ impl TravelRuleService {
     /// Answers the next inquiry about an address of ours.
     pub(super) async fn inquiries(&self, mailbox: SubjectId) -> Result<Next, StepError> {
         let messages = self.messages_about(mailbox, String::new()).await?;
-        let client = self.desk.run(move |desk| desk.store.client_of(mailbox)).await?;
+        let client = self.store.run(move |store| store.private.client_of(mailbox)).await?;
         let Some((client, (network, address))) = client.zip(about_address(&messages)) else {
             return self.forget_inquiries(mailbox, &messages).await;
         };
@@ -163,7 +163,7 @@ impl TravelRuleService {
         if messages.iter().any(|(record, _, _)| !records.contains(record)) {
             return Ok(Next::Continue);
         }
-        self.desk.run(move |desk| desk.tray(TASKS).remove(Task::Inquiries(mailbox))).await?;
+        self.store.run(move |store| store.tray(TASKS).remove(Task::Inquiries(mailbox))).await?;
         Ok(Next::Done)
     }
 
@@ -176,8 +176,8 @@ impl TravelRuleService {
         let names_at = self.custody.read(|state| Some(rules(state)?.lists.names_at));
         let Some(names_at) = names_at else { return Ok(false) };
         let names = self.names.clone();
-        let comparison = self.desk.run(move |desk| {
-            let (known_as, _) = people(&desk.store, client.into())?;
+        let comparison = self.store.run(move |store| {
+            let (known_as, _) = people(&store.private, client.into())?;
             let own = known_as.iter().flat_map(|person| &person.names);
             let own: Vec<_> = own.map(|name| Name::new(name)).collect();
             let is_own =

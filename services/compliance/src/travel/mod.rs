@@ -9,20 +9,20 @@
 
 mod address;
 mod deposits;
-mod desk;
+mod store;
 mod inbox;
 mod ivms101;
 mod job;
-mod post;
+mod trp_client;
 mod transfers;
 mod trp;
 
 pub use address::{Ids, NoTravelAddress, TravelAddress};
-pub use desk::{Paid, PayeeRequest, Question};
+pub use store::{Paid, PayeeRequest, Question};
 pub use inbox::TrpReply;
 pub use ivms101::{Institution, Ivms101Error};
 pub use job::Task;
-pub use post::{TrpClient, key_of};
+pub use trp_client::{TrpClient, key_of};
 pub use trp::{Identifiers, VERSION};
 
 use crate::{
@@ -155,12 +155,12 @@ pub enum Holder {
 #[derive(Clone)]
 pub struct TravelRuleService {
     pub custody: CustodyClient,
-    pub desk: ComplianceStore,
+    pub store: ComplianceStore,
     pub names: NameIndex,
     pub institution: Institution,
     /// Where others reach this server: a host, and a port if it isn't 443.
     pub host: String,
-    pub post: Arc<TrpClient>,
+    pub trp_client: Arc<TrpClient>,
     pub identifiers: Identifiers,
     /// Held while an inquiry is taken or matched with a deposit, so that no inquiry clears two deposits.
     pub inquiry_lock: Arc<Mutex<()>>,
@@ -217,7 +217,7 @@ impl TravelRuleService {
             let reason = format!("{name} wants its answer at another host than {host}");
             return Err(StepError::Failed(reason));
         }
-        self.post.send(tls_key, url, request, body).await
+        self.trp_client.send(tls_key, url, request, body).await
     }
 
     /// Calls [`ComplianceStore::messages_about`] on another thread.
@@ -226,7 +226,7 @@ impl TravelRuleService {
         mailbox: SubjectId,
         about: String,
     ) -> Result<Vec<StoredMessage>, StepError> {
-        Ok(self.desk.run(move |desk| desk.messages_about(mailbox, &about)).await?)
+        Ok(self.store.run(move |store| store.messages_about(mailbox, &about)).await?)
     }
 
     /// Adds a message to a mailbox. Returns the record's commitment.
@@ -236,7 +236,7 @@ impl TravelRuleService {
         mailbox: SubjectId,
         message: Message,
     ) -> Result<Digest, StepError> {
-        Ok(self.desk.run(move |desk| desk.add_message(client, mailbox, &message)).await?)
+        Ok(self.store.run(move |store| store.add_message(client, mailbox, &message)).await?)
     }
 
     fn newest(&self, about: &ScreeningSubject, check: &ScreeningCheck) -> Option<NewestAnswer> {
@@ -288,12 +288,12 @@ impl TravelRuleService {
 
 /// The topic of messages about a transfer, a deposit or an inquiry, so that nobody has to read all that was ever said
 /// about an address. An inquiry and what belongs to it are general until its deposit arrives.
-fn topic(store: &Store, about: &str) -> Result<Uuid, StoreError> {
+fn topic(private_store: &Store, about: &str) -> Result<Uuid, StoreError> {
     if let Ok(id) = about.parse() {
         return Ok(id);
     }
     let inquiry = about.parse::<Digest>().ok();
-    let inquiry_topic = inquiry.map(|inquiry| store.topic_of(inquiry)).transpose()?;
+    let inquiry_topic = inquiry.map(|inquiry| private_store.topic_of(inquiry)).transpose()?;
     Ok(inquiry_topic.flatten().unwrap_or(GENERAL))
 }
 
@@ -306,8 +306,8 @@ impl ComplianceStore {
         about: &str,
     ) -> Result<Vec<StoredMessage>, StoreError> {
         let mut messages: Vec<StoredMessage> = Vec::new();
-        for topic in BTreeSet::from([GENERAL, topic(&self.store, about)?]) {
-            messages.extend(self.store.contents(
+        for topic in BTreeSet::from([GENERAL, topic(&self.private, about)?]) {
+            messages.extend(self.private.contents(
                 mailbox,
                 Purpose::TravelRule,
                 topic,
@@ -326,7 +326,7 @@ impl ComplianceStore {
     ) -> Result<Digest, StoreError> {
         let now = clock::now();
         let record = Record::json(mailbox, Purpose::TravelRule, Kind::Message, now, message)?;
-        self.store.add_about(topic(&self.store, &message.about())?, client, &record, now)
+        self.private.add_about(topic(&self.private, &message.about())?, client, &record, now)
     }
 }
 

@@ -3,7 +3,7 @@
 
 use super::{
     Holder, Message, Payee, Received, StoredMessage, TASKS, Task, TravelAddress, TravelRuleService,
-    desk::open_transfer,
+    store::open_transfer,
     ivms101::{self, PaymentParty},
     rules, transaction,
     trp::{Inquiry, TrpMessage, amount_json, asset_json},
@@ -104,7 +104,7 @@ impl TravelRuleService {
             return Ok(Next::Done);
         };
         let is_held = self.custody.read(|state| is_held(state, id)) == Some(true);
-        let mailbox = self.desk.ids.payee(payment.client, payment.network, &payment.address);
+        let mailbox = self.store.ids.payee(payment.client, payment.network, &payment.address);
         let messages = self.messages_about(mailbox, id.to_string()).await?;
         let transfer = CheckedTransfer { id, payment, decimals, mailbox, messages };
         let mut next = Next::Done;
@@ -216,7 +216,7 @@ impl TravelRuleService {
         let person = payee.person.clone();
         let names = self.names.clone();
         if payee.holder != Holder::Client
-            && !self.desk.run(move |_| names.matches(&person)).await?.is_empty()
+            && !self.store.run(move |_| names.matches(&person)).await?.is_empty()
         {
             return self.answer_transfer(id, ScreeningVerdict::Waiting(Party::Human), record).await;
         }
@@ -295,7 +295,7 @@ impl TravelRuleService {
         let &CheckedTransfer { id, ref payment, decimals, mailbox, .. } = transfer;
         let ReachablePayee { record, travel_address, counterparty, .. } = &payee;
         let client = payment.client;
-        let (known_as, _) = self.desk.run(move |desk| people(&desk.store, client.into())).await?;
+        let (known_as, _) = self.store.run(move |store| people(&store.private, client.into())).await?;
         let incomplete = |reason: String| {
             let action = "complete the data of the client or of whoever is paid: `strongroom-compliance \
                           data add`, `strongroom-compliance travel payee`";
@@ -328,7 +328,7 @@ impl TravelRuleService {
         let body = body.write();
         let about = id.to_string();
         // Before sending, so that the institution learns what becomes of the transfer even after a crash.
-        self.desk.run(move |desk| desk.tray(TASKS).put(Task::Tell(id), mailbox)).await?;
+        self.store.run(move |store| store.tray(TASKS).put(Task::Tell(id), mailbox)).await?;
         let url = format!("https://{}{}?t=i", travel_address.host, travel_address.path);
         // Also before sending, so that the client learns who got their name even after a crash.
         self.note_recipient(id, client, counterparty, *record).await?;
@@ -359,11 +359,11 @@ impl TravelRuleService {
         let subject = client.into();
         let purpose = Purpose::TravelRule;
         let record = Record::json(subject, purpose, Kind::Disclosure, now, &disclosure)?;
-        let noted = self.desk.run(move |desk| {
+        let noted = self.store.run(move |store| {
             let earlier =
-                desk.store.contents::<Disclosure>(subject, purpose, id.0, Kind::Disclosure)?;
+                store.private.contents::<Disclosure>(subject, purpose, id.0, Kind::Disclosure)?;
             if earlier.iter().all(|(.., earlier)| *earlier != disclosure) {
-                desk.store.add_about(id.0, client, &record, now)?;
+                store.private.add_about(id.0, client, &record, now)?;
             }
             Ok(())
         });
@@ -403,7 +403,7 @@ impl TravelRuleService {
     pub(super) async fn tell(&self, id: TransferId) -> Result<Next, StepError> {
         let task = Task::Tell(id);
         let about = id.to_string();
-        let mailbox = self.desk.tray(TASKS).get(&task)?.and_then(|id| id.trim().parse().ok());
+        let mailbox = self.store.tray(TASKS).get(&task)?.and_then(|id| id.trim().parse().ok());
         let Some(mailbox) = mailbox else { return Ok(Next::Done) };
         let (transfer, has_ended) =
             self.custody.read(|state| (state.transfers.get(&id).cloned(), state.has_ended(id)));
@@ -429,7 +429,7 @@ impl TravelRuleService {
             // After a crash, the same message is sent again with the same number.
             let request = Digest::sha256(body.to_string().as_bytes()).to_string();
             self.send(tls_key, &callback, &request, &body).await?;
-            if let Some(client) = self.desk.run(move |desk| desk.store.client_of(mailbox)).await? {
+            if let Some(client) = self.store.run(move |store| store.private.client_of(mailbox)).await? {
                 self.note(client, mailbox, Message::Sent { about, body }).await?;
             }
         }
@@ -456,7 +456,7 @@ impl TravelRuleService {
     }
 
     async fn finish(&self, task: Task) -> Result<Next, StepError> {
-        self.desk.run(move |desk| desk.tray(TASKS).remove(task)).await?;
+        self.store.run(move |store| store.tray(TASKS).remove(task)).await?;
         Ok(Next::Done)
     }
 }

@@ -73,9 +73,9 @@ async fn a_payment_to_a_clients_own_address_can_be_stopped() {
     let transfer = vasp.pay("Smith, Alice", Holder::Client).await;
     let address = vasp.ledger.lock().await.destination(ETH);
     let own_address = (CLIENT, ETH.network, &address);
-    let text = vasp.desk().challenge(own_address).unwrap();
+    let text = vasp.store().challenge(own_address).unwrap();
     let signature = signed(&vasp, 8, &text).await;
-    vasp.desk().prove(own_address, &signature).unwrap();
+    vasp.store().prove(own_address, &signature).unwrap();
     vasp.work().await;
     // Officers have answered the other check, so that nothing else can stop it.
     vasp.clear(transfer.clone(), ScreeningCheck::TravelRule, Digest([6; 32])).await;
@@ -126,7 +126,7 @@ async fn commands_about_a_case_need_the_role_compliance() {
     let out = directory.path().join("export").display().to_string();
     // Each is assigned to a case, but only the initiator has the role.
     for user in [SECURITY_OFFICER, INITIATOR] {
-        let cases = Cases { desk: vasp.desk(), user, now: clock() };
+        let cases = Cases { store: vasp.store(), user, now: clock() };
         let case = cases.open(CLIENT, "pays in circles").unwrap().to_string();
         for command in [
             ["case", "attach", &case, &letter].as_slice(),

@@ -150,14 +150,14 @@ impl IntakeServer {
         let new_names = worker.start(NameWatch {
             custody: vasp.custody.clone(),
             index: NameIndex::new(vasp.custody.log(), directory.join("lists")),
-            desk: vasp.desk().clone(),
+            store: vasp.store().clone(),
         });
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let intake = Intake {
             entrance: entrance(&vasp, address).await,
             custody: vasp.custody.clone(),
-            desk: vasp.desk().clone(),
+            store: vasp.store().clone(),
             new_names,
             travel_tasks: Some(worker.start(vasp.job.clone())),
         };
@@ -220,7 +220,7 @@ async fn a_new_client_is_stored_once_and_admitted() {
     let (_, second) = intake.post(NEW_CLIENT, "person", &ada).await;
     assert_eq!(second, json!({ "record": first["record"], "admitted": true }));
     assert_eq!(intake.post(NEW_CLIENT, "person", &person("Other, Name")).await.0, 422);
-    assert_eq!(people(&intake.vasp.store, NEW_CLIENT.into()).unwrap().0.len(), 1);
+    assert_eq!(people(&intake.vasp.private, NEW_CLIENT.into()).unwrap().0.len(), 1);
     let service_account = service_account_id(ACCOUNTING);
     let noted =
         AccessLogEntry::Stored { service_account, subject: NEW_CLIENT.into(), purpose: Purpose::Identity };
@@ -262,7 +262,7 @@ async fn what_officers_stored_is_neither_replaced_nor_confirmed() {
     let subject = SubjectId(Uuid::from_u128(0xd6));
     let now = clock::now();
     let record = Record::json(subject, Purpose::Identity, Kind::Person, now, &owner).unwrap();
-    intake.vasp.store.add(NEW_CLIENT, &record, now).unwrap();
+    intake.vasp.private.add(NEW_CLIENT, &record, now).unwrap();
     assert_eq!(intake.post(NEW_CLIENT, "person", &person("Other, Name")).await, right_guess);
 }
 
@@ -281,7 +281,7 @@ async fn a_service_account_cannot_revive_an_erased_person() {
     drop(ledger);
     intake.vasp.catch_up().await;
     assert_eq!(intake.post(CLIENT, "person", &alice).await.1["rule"], "subject-invalid");
-    assert!(people(&intake.vasp.store, CLIENT.into()).unwrap().0.is_empty());
+    assert!(people(&intake.vasp.private, CLIENT.into()).unwrap().0.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,7 +3,7 @@
 //! proves an address by a signature with its key, or by a test payment from it.
 //!
 //! [`VaspServers`] serves an institution with one client. Its `ledger` is the custody server's log and
-//! state, its `desk` is what the operators' commands use, and `work` runs the compliance server's job until it waits.
+//! state, its `store` is what the operators' commands use, and `work` runs the compliance server's job until it waits.
 //! A [`Peer`] is a counterparty VASP, written in Python, which sends whatever a test tells it.
 
 use crate::{peer::Peer, vasp::VaspServers};
@@ -45,7 +45,7 @@ async fn vasp() -> VaspServers {
 async fn travel_address(vasp: &VaspServers) -> String {
     let address = vasp.ledger.lock().await.deposit_address(ETH);
     let own_address = (CLIENT, ETH.network, &address);
-    vasp.desk().travel_address(own_address, &vasp.known_as.host.to_string()).unwrap().to_string()
+    vasp.store().travel_address(own_address, &vasp.known_as.host.to_string()).unwrap().to_string()
 }
 
 /// An address of nobody here.
@@ -91,7 +91,7 @@ async fn institutions_agree_before_a_payment_and_know_it_afterwards() {
 fn disclosures(vasp: &VaspServers, to: &Counterparty) -> usize {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("export");
-    vasp.desk().store.export(CLIENT.into(), &BTreeMap::new(), &out).unwrap();
+    vasp.store().private.export(CLIENT.into(), &BTreeMap::new(), &out).unwrap();
     let told = fs::read_to_string(out.join("subject.json")).unwrap();
     told.matches(&to.name.to_string()).count()
 }
@@ -401,10 +401,10 @@ async fn a_signature_proves_one_address_of_one_client() {
     );
 
     let own_address = (CLIENT, ETH.network, &address);
-    let text = vasp.desk().challenge(own_address).unwrap();
+    let text = vasp.store().challenge(own_address).unwrap();
     let right = signed(&vasp, STRANGER_SEED, &text).await;
     let refused = |own_address, signature: &str| {
-        vasp.desk().prove(own_address, signature).unwrap_err().to_string()
+        vasp.store().prove(own_address, signature).unwrap_err().to_string()
     };
     let other = signed(&vasp, 9, &text).await;
     assert!(refused(own_address, &other).contains("make a test payment"));
@@ -415,7 +415,7 @@ async fn a_signature_proves_one_address_of_one_client() {
     {
         assert!(refused(others, &right).contains("ask for one"));
     }
-    vasp.desk().prove(own_address, &right).unwrap();
+    vasp.store().prove(own_address, &right).unwrap();
     vasp.work().await;
     assert_eq!(vasp.answer(&own, &ScreeningCheck::Ownership), Some(ScreeningVerdict::Clear));
     assert_eq!(vasp.answer(&transfer, &ScreeningCheck::TravelRule), Some(ScreeningVerdict::Clear));
@@ -429,7 +429,7 @@ async fn a_test_payment_proves_the_address_that_it_comes_from() {
     let network = ETH.network;
     let client = CLIENT;
     let asset = network.native_asset();
-    let amount = vasp.desk().test_payment((client, network, &address), asset, 18).unwrap().units();
+    let amount = vasp.store().test_payment((client, network, &address), asset, 18).unwrap().units();
     let own = ScreeningSubject::Address { network, address: address.clone(), client };
     let is_proven =
         || vasp.answer(&own, &ScreeningCheck::Ownership) == Some(ScreeningVerdict::Clear);
@@ -448,19 +448,19 @@ async fn what_officers_ordered_to_keep_is_erased_once_the_order_ends() {
     let vasp = vasp().await;
     vasp.pay("Jones, Bob", Holder::Payee).await;
     vasp.close_client().await;
-    let desk = vasp.desk();
+    let store = vasp.store();
     let address = vasp.ledger.lock().await.destination(ETH);
-    let payee = desk.ids.payee(CLIENT, ETH.network, &address);
+    let payee = store.ids.payee(CLIENT, ETH.network, &address);
     let hold = Hold { law: "a court order".to_owned(), until: clock().plus_seconds(86_400) };
     let hold = Record::json(payee, Purpose::Identity, Kind::Hold, clock(), &hold).unwrap();
-    desk.store.add(CLIENT, &hold, clock()).unwrap();
-    let has = |subject, purpose| desk.store.has(subject, purpose).unwrap();
+    store.private.add(CLIENT, &hold, clock()).unwrap();
+    let has = |subject, purpose| store.private.has(subject, purpose).unwrap();
     for _ in 0..2 {
         vasp.erase_what_is_due().await;
         assert!(has(payee, Purpose::TravelRule) && has(CLIENT.into(), Purpose::Identity));
     }
     // The order is stored only with the payee's identity, so erasing that ends the order.
-    desk.store.erase(payee, Purpose::Identity, clock()).unwrap();
+    store.private.erase(payee, Purpose::Identity, clock()).unwrap();
     vasp.erase_what_is_due().await;
     assert!(!has(payee, Purpose::TravelRule) && !has(CLIENT.into(), Purpose::Identity));
 }

@@ -82,7 +82,7 @@ pub(crate) struct VaspServers {
     pub(crate) known_as: Counterparty,
     /// Its TLS certificate (PEM).
     pub(crate) certificate: PathBuf,
-    pub(crate) store: Arc<Store>,
+    pub(crate) private: Arc<Store>,
     pub(crate) custody: CustodyClient,
     pub(crate) job: TravelRuleService,
     /// What gets lost while the job works.
@@ -232,13 +232,13 @@ impl VaspServers {
         let tables = open_tables(&LogLocation::Sqlite(data.join("private.db"))).unwrap();
         let tables = Box::new(LossyTables(tables, losses.clone()));
         let wrapping = Arc::new(WrappingPassphrase::new(Secret::new(PASSPHRASE.to_vec())));
-        let desk = ComplianceStore::open(Store::open(tables, wrapping, Vec::new(), clock()), &data)
+        let store = ComplianceStore::open(Store::open(tables, wrapping, Vec::new(), clock()), &data)
             .unwrap();
-        let store = Arc::clone(&desk.store);
+        let private_store = Arc::clone(&store.private);
         let person = Person { names: vec![client.to_owned()], ..Person::default() };
         let record =
             Record::json(CLIENT.into(), Purpose::Identity, Kind::Person, clock(), &person).unwrap();
-        store.add(CLIENT, &record, clock()).unwrap();
+        private_store.add(CLIENT, &record, clock()).unwrap();
 
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let host = listener.local_addr().unwrap().to_string();
@@ -248,24 +248,24 @@ impl VaspServers {
         let certificate = data.join("travel.pem");
         fs::write(&certificate, &pem).unwrap();
         let secret = Secret::new(key.serialize_pem().into_bytes());
-        let post = TrpClient::new(pem.as_bytes(), &secret).unwrap();
+        let trp_client = TrpClient::new(pem.as_bytes(), &secret).unwrap();
         let known_as = Counterparty {
             lei: label(lei),
             name: label(&format!("The bank of {client}")),
             country: label("AT"),
             host: label(&host),
-            tls_key: post.tls_key().unwrap(),
+            tls_key: trp_client.tls_key().unwrap(),
             form: Ivms101Version::Of2023,
             review_by: clock().plus_seconds(365 * DAY_S),
         };
         let Counterparty { lei, name, country, .. } = known_as.clone();
         let job = TravelRuleService {
             custody: custody.clone(),
-            desk,
+            store,
             names: NameIndex::new(custody.log(), data.join("lists")),
             institution: Institution { name, lei, country },
             host,
-            post: Arc::new(post),
+            trp_client: Arc::new(trp_client),
             identifiers: [].into(),
             inquiry_lock: Arc::default(),
         };
@@ -273,18 +273,18 @@ impl VaspServers {
         // Tests run the job themselves.
         let (tasks, _) = mpsc::unbounded_channel();
         tokio::spawn(serve(listener, job.clone(), tasks, stopping));
-        Self { ledger, known_as, certificate, store, custody, job, losses, directory, _stop: stop }
+        Self { ledger, known_as, certificate, private: private_store, custody, job, losses, directory, _stop: stop }
     }
 
-    pub(crate) fn desk(&self) -> &ComplianceStore {
-        &self.job.desk
+    pub(crate) fn store(&self) -> &ComplianceStore {
+        &self.job.store
     }
 
     /// Counts the messages to the client that aren't filed under a payment yet. Every step reads all of them.
     pub(crate) async fn unfiled_messages(&self) -> usize {
         let address = self.ledger.lock().await.deposit_address(ETH);
-        let place = self.desk().ids.payers(ETH.network, &address);
-        self.store.records_about(place, Purpose::TravelRule, GENERAL).unwrap().len()
+        let place = self.store().ids.payers(ETH.network, &address);
+        self.private.records_about(place, Purpose::TravelRule, GENERAL).unwrap().len()
     }
 
     /// Compliance officers admit a counterparty VASP.
@@ -352,9 +352,9 @@ impl VaspServers {
 
     pub(crate) fn access_log(&self) -> Vec<AccessLogEntry> {
         // The access log belongs to nobody.
-        let days = self.store.subjects_of(ClientId(Uuid::nil())).unwrap();
+        let days = self.private.subjects_of(ClientId(Uuid::nil())).unwrap();
         let records =
-            days.into_iter().flat_map(|day| self.store.records(day, Purpose::Case).unwrap());
+            days.into_iter().flat_map(|day| self.private.records(day, Purpose::Case).unwrap());
         records.map(|(_, record)| record.read::<AccessLogEntry>().unwrap()).collect()
     }
 
@@ -402,7 +402,7 @@ impl VaspServers {
     pub(crate) async fn erase_what_is_due(&self) {
         self.catch_up().await;
         let custody = self.custody.clone();
-        let retention = PersonalDataJob { custody, desk: self.desk().clone() };
+        let retention = PersonalDataJob { custody, store: self.store().clone() };
         let tasks = retention.items();
         let task = tasks.iter().find(|task| task.to_string() == "retention").unwrap();
         let mut progress = RetentionProgress::default();
@@ -469,7 +469,7 @@ impl VaspServers {
     /// What its compliance officers see of inquiries that nobody has answered: who asks, if they know.
     pub(crate) async fn asked_by(&self) -> Vec<Option<Label>> {
         self.catch_up().await;
-        let open = self.desk().inquiries(&self.custody.log()).unwrap();
+        let open = self.store().inquiries(&self.custody.log()).unwrap();
         open.into_iter().map(|question| question.institution).collect()
     }
 
@@ -481,7 +481,7 @@ impl VaspServers {
         let person = Person { names: vec![name.to_owned()], ..Person::default() };
         let network = ETH.network;
         let address = intent.destination.clone();
-        self.desk().name(CLIENT, Payee { network, address, person, holder }).unwrap();
+        self.store().name(CLIENT, Payee { network, address, person, holder }).unwrap();
         ledger.request_withdrawal(intent, 1).unwrap();
         ScreeningSubject::Transfer(transfer(1))
     }

@@ -76,7 +76,7 @@ pub struct PayeeRequest {
 
 impl PayeeRequest {
     /// Checks the request, and adds the client's names if the address is their own.
-    pub fn payee(self, store: &Store, client: ClientId) -> Result<Payee, StoreError> {
+    pub fn payee(self, private_store: &Store, client: ClientId) -> Result<Payee, StoreError> {
         let Self { network, address, person, own, travel_address, contact } = self;
         let holder = match (own, travel_address, contact) {
             (true, None, None) => Holder::Client,
@@ -89,7 +89,7 @@ impl PayeeRequest {
             _ => return refuse("use only one of `own`, `travel_address` and `contact`"),
         };
         let person = match person {
-            None if own => people(store, client.into())?.0.into_iter().next(),
+            None if own => people(private_store, client.into())?.0.into_iter().next(),
             named => named,
         };
         match person.filter(|person| !person.names.is_empty()) {
@@ -128,7 +128,7 @@ impl ComplianceStore {
         let nonce = Uuid::new_v4();
         let commitment = self.add_about_payee(paid, &Message::Challenge { nonce })?;
         // The text names the record's time, because `prove` builds it again from the record.
-        let Some(record) = self.store.find(commitment)? else {
+        let Some(record) = self.private.find(commitment)? else {
             return refuse("the client was erased");
         };
         let (client, network, address) = paid;
@@ -229,7 +229,7 @@ impl ComplianceStore {
         if human_answer(&messages, about).is_some() {
             return refuse("this was answered already");
         }
-        let Some(client) = self.store.client_of(mailbox)? else {
+        let Some(client) = self.private.client_of(mailbox)? else {
             return refuse("there is no such question");
         };
         let about = about.to_owned();
@@ -256,7 +256,7 @@ impl ComplianceStore {
         let Some((_, Payee { person, holder: Holder::Contact(_), .. })) = payee(&messages) else {
             return Ok(None);
         };
-        let (payers, _) = people(&self.store, payment.client.into())?;
+        let (payers, _) = people(&self.private, payment.client.into())?;
         let amount = payment.amount.with_decimals(decimals);
         Ok(Some(Question {
             mailbox,

@@ -1,4 +1,4 @@
-//! Everything that the compliance server stores besides the log. Jobs, pages and commands all work at a [`ComplianceStore`], and
+//! Everything that the compliance server stores besides the log. Jobs, pages and commands all use a [`ComplianceStore`], and
 //! commands can do so while the server runs.
 
 use crate::{
@@ -18,15 +18,15 @@ use strongroom_secrets::{IfExists, write_durably};
 /// The private store, and this server's directory. Clones share them. Its methods block, except [`Self::run`].
 #[derive(Clone)]
 pub struct ComplianceStore {
-    pub store: Arc<Store>,
+    pub private: Arc<Store>,
     pub ids: Arc<Ids>,
     pub directory: PathBuf,
 }
 
 impl ComplianceStore {
-    pub fn open(store: Store, directory: &Path) -> Result<Self, StoreError> {
+    pub fn open(private_store: Store, directory: &Path) -> Result<Self, StoreError> {
         Ok(Self {
-            store: Arc::new(store),
+            private: Arc::new(private_store),
             ids: Arc::new(Ids::open(directory)?),
             directory: directory.to_owned(),
         })
@@ -37,8 +37,8 @@ impl ComplianceStore {
         &self,
         work: impl FnOnce(&Self) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
-        let desk = self.clone();
-        let done = tokio::task::spawn_blocking(move || work(&desk)).await;
+        let store = self.clone();
+        let done = tokio::task::spawn_blocking(move || work(&store)).await;
         done.map_err(|error| StoreError::Unavailable(error.to_string()))?
     }
 

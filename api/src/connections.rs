@@ -25,7 +25,7 @@ use crate::{
     access::network_of,
     config::Limits,
     sign_in::is_proxy,
-    slots::{ConcurrencyLimiter, Holder},
+    concurrency::{ConcurrencyLimiter, Holder},
 };
 
 /// How long to wait if the system has no file descriptors or memory left.
@@ -56,7 +56,7 @@ impl Serving {
         let count = limits.connections.get();
         let size = usize::try_from(count).unwrap_or(Semaphore::MAX_PERMITS);
         let all_slots = Arc::new(Semaphore::new(size));
-        let range_slots = ConcurrencyLimiter::new(size, "too many connections are open");
+        let range_limiter = ConcurrencyLimiter::new(size, "too many connections are open");
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new()).header_read_timeout(header_timeout);
         loop {
@@ -76,7 +76,7 @@ impl Serving {
             } else {
                 // Whoever has their share is refused, because in the system's queue they would delay others.
                 let holder = Holder::Stranger(network_of(peer.ip()));
-                let Ok(range_slot) = range_slots.take_with_priority(holder) else {
+                let Ok(range_slot) = range_limiter.take_with_priority(holder) else {
                     tracing::debug!(%peer, "refused, because this network has too many connections");
                     continue;
                 };

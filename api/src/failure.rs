@@ -61,7 +61,7 @@ pub enum Failure {
         "this caller can create {per_day} accounts, addresses, payments and other things a day: try again in \
          {seconds} s. The operator can raise `{setting}` in `[limits]` of strongroom.toml"
     )]
-    BudgetSpent { per_day: NonZeroU32, setting: &'static str, seconds: u64 },
+    QuotaExceeded { per_day: NonZeroU32, setting: &'static str, seconds: u64 },
     #[error("there were too many requests: try again in a second")]
     TooMany,
     #[error(

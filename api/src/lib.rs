@@ -16,7 +16,7 @@
 //!
 //! 1. [`connections`], [`graphql`], [`rest`], [`reports`], [`sign_in`]: HTTP. Nothing below knows of it.
 //! 2. [`application`]: what callers can ask for.
-//! 3. [`authorization`], [`caller`], [`failure`], `slots`: who may ask, and what can go wrong.
+//! 3. [`authorization`], [`caller`], [`failure`], `concurrency`: who may ask, and what can go wrong.
 //! 4. Everything else: sessions and tokens, webhooks, e-mail and controls.
 
 pub mod access;
@@ -34,7 +34,7 @@ pub mod reports;
 pub mod rest;
 pub mod scan_cursors;
 pub mod sign_in;
-mod slots;
+mod concurrency;
 pub mod webhooks;
 
 /// Opens encrypted state in a directory, and returns it with its sealer.

@@ -287,12 +287,12 @@ impl Application {
 
     async fn cast_vote(self, call: Call<CastVote>) -> Result<views::VoteRecorded, Failure> {
         let proposal: ProposalId = call.id()?;
-        let Call { caller, request, once, .. } = call;
+        let Call { caller, request, idempotency, .. } = call;
         let CastVote { vote, key, signature, evidence } = request;
         let evidence = either_evidence(signature, evidence)?;
         self.refuse_foreign_passkey(&caller, &key)?;
         let signed = SignedVote { vote, approver: caller.user, key, evidence };
-        self.record_vote(&caller, once, proposal, signed).await
+        self.record_vote(&caller, idempotency, proposal, signed).await
     }
 
     /// A stolen compliance server can make a passkey of its own pages sign any text. So such a key counts only through
@@ -315,11 +315,11 @@ impl Application {
 
     async fn relay_vote(self, call: Call<RelayVote>) -> Result<views::VoteRecorded, Failure> {
         let proposal: ProposalId = call.id()?;
-        let Call { caller, request, once, .. } = call;
+        let Call { caller, request, idempotency, .. } = call;
         let RelayVote { user, vote, key, evidence } = request;
         self.bus().read(|state| check_relayed(state, caller.user, user, proposal))?;
         let signed = SignedVote { vote, approver: user, key, evidence };
-        self.record_vote(&caller, once, proposal, signed).await
+        self.record_vote(&caller, idempotency, proposal, signed).await
     }
 
     async fn relay_passkey(
@@ -334,13 +334,13 @@ impl Application {
         }
         let key = ApprovalKey::WebAuthn { key, credential, rp_id, origin };
         let subject = Subject::Users(UserChange::AddKey { user, key });
-        self.propose(&call.caller, call.once, subject, None).await
+        self.propose(&call.caller, call.idempotency, subject, None).await
     }
 
     async fn record_vote(
         &self,
         caller: &Caller,
-        once: IdempotentRequest,
+        idempotency: IdempotentRequest,
         proposal: ProposalId,
         signed: SignedVote,
     ) -> Result<views::VoteRecorded, Failure> {
@@ -357,7 +357,7 @@ impl Application {
             "proposal": proposal, "approver": approver, "vote": vote,
             "quorum_reached": false, "rejected": false,
         });
-        let outcome = self.execute(caller, once, command, response).await?;
+        let outcome = self.execute(caller, idempotency, command, response).await?;
         let quorum_reached = outcome.has("proposal.quorum-reached");
         let rejected = outcome.has("proposal.rejected");
         Ok(views::VoteRecorded { quorum_reached, rejected, ..answered(outcome)? })
@@ -408,7 +408,7 @@ impl Application {
     async fn cancel_proposal(self, call: Call) -> Result<views::ProposalCanceled, Failure> {
         let proposal: ProposalId = call.id()?;
         let command = Command::CancelProposal { proposal, user: call.caller.user };
-        self.answer(&call.caller, call.once, command, json!({ "proposal": proposal })).await
+        self.answer(&call.caller, call.idempotency, command, json!({ "proposal": proposal })).await
     }
 }
 
@@ -426,7 +426,7 @@ impl Application {
     async fn veto_proposal(self, call: Call) -> Result<views::ProposalVetoed, Failure> {
         let proposal: ProposalId = call.id()?;
         let command = Command::VetoProposal { proposal, user: call.caller.user };
-        self.answer(&call.caller, call.once, command, json!({ "proposal": proposal })).await
+        self.answer(&call.caller, call.idempotency, command, json!({ "proposal": proposal })).await
     }
 
     async fn tighten_policy(
@@ -437,7 +437,7 @@ impl Application {
         strongroom_chains::canonicalize(&mut policy)?;
         let response = json!({ "version": policy.version });
         let command = Command::TightenPolicy { policy, user: call.caller.user };
-        self.answer(&call.caller, call.once, command, response).await
+        self.answer(&call.caller, call.idempotency, command, response).await
     }
 }
 

@@ -87,12 +87,12 @@ impl Application {
     /// is repeated, and returns the places of all.
     async fn import_psbt(self, call: Call<ImportPsbt>) -> Result<views::PsbtImported, Failure> {
         let id: TransferId = call.id()?;
-        let Call { caller, request, once, .. } = call;
+        let Call { caller, request, idempotency, .. } = call;
         self.transfer(&caller, id).await?;
         let bytes = STANDARD
             .decode(request.psbt.trim())
             .map_err(|error| Failure::Malformed(format!("`psbt` isn't base64: {error}")))?;
-        let recorded_before = self.imported(&caller, &once, id).await?;
+        let recorded_before = self.imported(&caller, &idempotency, id).await?;
         let new_signatures = self.new_signatures(id, bytes).await;
         let (attempt, new_signatures) = match (new_signatures, &recorded_before) {
             (Ok(attempt_and_signatures), _) => attempt_and_signatures,
@@ -106,9 +106,9 @@ impl Application {
         for partial in new_signatures {
             let place = partial.place;
             let response = json!({ "transaction": id, "attempt": attempt, "place": place });
-            let once = once.clone().part(&place.to_string());
+            let idempotency = idempotency.clone().part(&place.to_string());
             let command = Command::RecordPartial { transfer: id, partial };
-            let outcome = self.execute(&caller, once, command, response).await?;
+            let outcome = self.execute(&caller, idempotency, command, response).await?;
             // Without a position, the log had the signature already: somebody else recorded it a moment ago.
             if outcome.position.is_some() {
                 places.push(u32::from(place));
@@ -140,12 +140,12 @@ impl Application {
     async fn imported(
         &self,
         caller: &Caller,
-        once: &IdempotentRequest,
+        idempotency: &IdempotentRequest,
         id: TransferId,
     ) -> Result<Option<views::PsbtImported>, Failure> {
         let mut imported: Option<views::PsbtImported> = None;
         for place in 1..=MAX_COSIGNERS {
-            let key = once.clone().part(&place.to_string()).into_key(caller);
+            let key = idempotency.clone().part(&place.to_string()).into_key(caller);
             let Some(outcome) = self.bus().answered(&key).await? else { continue };
             let attempt = outcome.subject.get("attempt").and_then(Value::as_u64);
             let attempt = attempt.and_then(|number| number.try_into().ok());

@@ -93,7 +93,7 @@ pub(super) struct StatedReason {
 
 impl Application {
     async fn freeze(self, call: Call<SetFreeze>) -> Result<views::FreezeSet, Failure> {
-        let Call { caller, request, once, .. } = call;
+        let Call { caller, request, idempotency, .. } = call;
         let scope = match request.scope {
             Freezing::Wallet(id) => FreezeScope::Wallet(WalletId(id)),
             Freezing::Client(id) => FreezeScope::Client(ClientId(id)),
@@ -107,7 +107,7 @@ impl Application {
         let freeze = FreezeId(Uuid::now_v7());
         let response = json!({ "freeze": freeze, "covers": scope.to_string() });
         let set = freeze::Set { freeze, scope, user: caller.user, reason: request.reason };
-        self.answer(&caller, once, Command::Freeze(set), response).await
+        self.answer(&caller, idempotency, Command::Freeze(set), response).await
     }
 
     /// Refused after the first signer was asked to sign.
@@ -116,11 +116,11 @@ impl Application {
         call: Call<StatedReason>,
     ) -> Result<views::TransactionStopped, Failure> {
         let transfer: TransferId = call.id()?;
-        let Call { caller, request, once, .. } = call;
+        let Call { caller, request, idempotency, .. } = call;
         let stopped = Stopped { user: caller.user, reason: request.reason };
         let response = json!({ "transaction": transfer });
         let command = Command::StopTransfer { transfer, stopped };
-        self.answer(&caller, once, command, response).await
+        self.answer(&caller, idempotency, command, response).await
     }
 
     /// In the log, an officer *halts* a key. There, `key.quarantined` means that the server did it, because a signer
@@ -130,9 +130,9 @@ impl Application {
         call: Call<StatedReason>,
     ) -> Result<views::KeyQuarantined, Failure> {
         let key: KeyId = call.id()?;
-        let Call { caller, request, once, .. } = call;
+        let Call { caller, request, idempotency, .. } = call;
         let halted = Halted { user: caller.user, reason: request.reason };
-        self.answer(&caller, once, Command::HaltKey { key, halted }, json!({ "key": key })).await
+        self.answer(&caller, idempotency, Command::HaltKey { key, halted }, json!({ "key": key })).await
     }
 }
 

@@ -136,7 +136,7 @@ struct NewCosigner {
 
 impl Application {
     async fn request_key(self, call: Call<RequestKey>) -> Result<views::KeyRequested, Failure> {
-        let Call { caller, request, once, .. } = call;
+        let Call { caller, request, idempotency, .. } = call;
         let RequestKey { protocol, threshold, participants, cosigners, expires_in_s } = request;
         let key = KeyId(Uuid::now_v7());
         let proposal = ProposalId(self.bus().new_id());
@@ -164,7 +164,7 @@ impl Application {
         let response = json!({
             "key": key, "proposal": proposal, "expires_at": expires_at.to_string(),
         });
-        self.answer(&caller, once, command, response).await
+        self.answer(&caller, idempotency, command, response).await
     }
 }
 
@@ -189,7 +189,7 @@ impl Application {
         call: Call<RecordBackup>,
     ) -> Result<views::BackupRecorded, Failure> {
         let key: KeyId = call.id()?;
-        let Call { caller, request: RecordBackup(backed_up), once, .. } = call;
+        let Call { caller, request: RecordBackup(backed_up), idempotency, .. } = call;
         let signer = backed_up.signer;
         self.bus().read(|state| {
             let stored_key = state.keys.get(&key);
@@ -203,15 +203,15 @@ impl Application {
                 .map_err(|error| Failure::Malformed(error.to_string()))
         })?;
         let response = json!({ "key": key, "signer": signer });
-        self.answer(&caller, once, Command::BackUpKey { key, backed_up }, response).await
+        self.answer(&caller, idempotency, Command::BackUpKey { key, backed_up }, response).await
     }
 
     /// Records a signer's signed statement that the officers' shards restored its share.
     async fn record_drill(self, call: Call<RecordDrill>) -> Result<views::BackupRecorded, Failure> {
         let key: KeyId = call.id()?;
-        let Call { caller, request: RecordDrill(drilled), once, .. } = call;
+        let Call { caller, request: RecordDrill(drilled), idempotency, .. } = call;
         let response = json!({ "key": key, "signer": drilled.signer });
-        self.answer(&caller, once, Command::DrillKey { key, drilled }, response).await
+        self.answer(&caller, idempotency, Command::DrillKey { key, drilled }, response).await
     }
 
     /// Returns how many tests of backups are overdue, and how many shares in use have no backup.
@@ -295,7 +295,7 @@ impl Application {
         call: Call<ProveCosigner>,
     ) -> Result<views::CosignerRecorded, Failure> {
         let key: KeyId = call.id()?;
-        let Call { caller, request: ProveCosigner { place, signature }, once, .. } = call;
+        let Call { caller, request: ProveCosigner { place, signature }, idempotency, .. } = call;
         let KeyToProve { active, cosigner_set, statement } = self.key_to_prove(key)?;
         let epoch = active.epoch;
         let index = usize::from(place).checked_sub(1);
@@ -304,7 +304,7 @@ impl Application {
             .map_err(|error| Failure::Malformed(error.to_string()))?;
         let proven = CosignerProven { epoch, place, signature };
         let response = json!({ "key": key, "place": place });
-        self.answer(&caller, once, Command::ProveCosigner { key, proven }, response).await
+        self.answer(&caller, idempotency, Command::ProveCosigner { key, proven }, response).await
     }
 
     fn descriptor(&self, id: WalletId) -> Result<views::WalletDescriptor, Failure> {
@@ -371,7 +371,7 @@ impl Application {
         call: Call<RequestChange>,
     ) -> Result<views::KeyChangeRequested, Failure> {
         let key: KeyId = call.id()?;
-        let Call { caller, request, once, .. } = call;
+        let Call { caller, request, idempotency, .. } = call;
         let RequestChange { dropped, joining, restore, expires_in_s } = request;
         let change = if restore {
             // A backup has the share of one signer, which one new signer takes over.
@@ -393,7 +393,7 @@ impl Application {
         });
         let initiator = caller.user;
         let command = Command::RequestKeyChange { proposal, change, initiator, expires_at };
-        self.answer(&caller, once, command, response).await
+        self.answer(&caller, idempotency, command, response).await
     }
 
     async fn quarantine_signer(
@@ -401,10 +401,10 @@ impl Application {
         call: Call<StatedReason>,
     ) -> Result<views::SignerQuarantined, Failure> {
         let signer: SignerId = call.id()?;
-        let Call { caller, request, once, .. } = call;
+        let Call { caller, request, idempotency, .. } = call;
         let quarantined = Quarantined { user: caller.user, reason: request.reason };
         let command = Command::QuarantineSigner { signer, quarantined };
-        self.answer(&caller, once, command, json!({ "signer": signer })).await
+        self.answer(&caller, idempotency, command, json!({ "signer": signer })).await
     }
 }
 

@@ -2,7 +2,7 @@
 //! reports. HTTP is in the layers above.
 
 mod approvals;
-mod budget;
+mod quota;
 mod calls;
 mod compliance;
 mod contacts;
@@ -13,7 +13,7 @@ mod interruptions;
 mod keys;
 mod log;
 mod metrics;
-mod once;
+mod idempotency;
 mod operation;
 mod proposals;
 mod reads;
@@ -34,7 +34,7 @@ pub(crate) use cosigners::MAX_PSBT_BYTES;
 pub use details::{COSIGNERS, ComputedField, Detail, columns, key_column, transfer_streams};
 pub use freezes::{Queue, Waiting};
 pub use metrics::Metrics;
-pub use once::IdempotentRequest;
+pub use idempotency::IdempotentRequest;
 pub(crate) use operation::read_json;
 pub use operation::{Call, Operation};
 pub use proposals::proposal_kinds;
@@ -61,7 +61,7 @@ use strongroom_service::state::ServerState;
 use strongroom_webhooks::{Webhooks, alerts::AlertBoard};
 use tokio::{sync::Mutex, time::Instant};
 
-use self::budget::Budgets;
+use self::quota::DailyQuotas;
 use crate::{
     authorization::Authorization, caller::Caller, config::Limits, controls::Controls,
     failure::Failure,
@@ -108,7 +108,7 @@ struct Inner {
     metrics: Metrics,
     /// Held while an address is derived, because two at once would get the same index.
     deriving: Mutex<()>,
-    budgets: Budgets,
+    quotas: DailyQuotas,
 }
 
 /// What an application is made of. `services/server` opens and starts these parts.
@@ -136,8 +136,8 @@ pub struct ApplicationParts {
 
 impl Application {
     pub fn new(parts: ApplicationParts, limits: &Limits) -> Self {
-        let budgets = Budgets::new(limits);
-        let inner = Inner { parts, metrics: Metrics::default(), deriving: Mutex::new(()), budgets };
+        let quotas = DailyQuotas::new(limits);
+        let inner = Inner { parts, metrics: Metrics::default(), deriving: Mutex::new(()), quotas };
         Self(Arc::new(Box::new(inner)))
     }
 
@@ -184,13 +184,13 @@ impl Application {
     async fn execute(
         &self,
         caller: &Caller,
-        once: IdempotentRequest,
+        idempotency: IdempotentRequest,
         command: Command,
         response: serde_json::Value,
     ) -> Result<Outcome, Failure> {
-        let key = once.into_key(caller);
-        // A repeated request creates nothing, so it gets its answer even if the budget is spent.
-        if let Err(spent) = self.0.budgets.take(caller, &command)
+        let key = idempotency.into_key(caller);
+        // A repeated request creates nothing, so it gets its answer even if the quota is used up.
+        if let Err(spent) = self.0.quotas.take(caller, &command)
             && self.bus().answered(&key).await?.is_none()
         {
             return Err(spent);
@@ -213,11 +213,11 @@ impl Application {
     async fn answer<T: DeserializeOwned>(
         &self,
         caller: &Caller,
-        once: IdempotentRequest,
+        idempotency: IdempotentRequest,
         command: Command,
         response: serde_json::Value,
     ) -> Result<T, Failure> {
-        self.stop_if_corrupt(answered(self.execute(caller, once, command, response).await?))
+        self.stop_if_corrupt(answered(self.execute(caller, idempotency, command, response).await?))
     }
 
     /// Reads from the reports, after they contain all entries that the log has now.

@@ -135,7 +135,7 @@ impl Application {
 
     /// Wakes the jobs that wait for the signer's answers, too.
     async fn record_offline_session(self, call: Call<RecordOfflineSession>) -> Result<views::OfflineSessionRecorded, Failure> {
-        let Call { caller, request: RecordOfflineSession(completed_session), once, .. } = call;
+        let Call { caller, request: RecordOfflineSession(completed_session), idempotency, .. } = call;
         let page = self.bus().log().read_from(completed_session.head.position, 1).await;
         let page = self.stop_if_corrupt(page)?;
         if page.first().map(Record::leaf) != Some(completed_session.head.leaf) {
@@ -147,7 +147,7 @@ impl Application {
             return Err(Refusal::new(ErrorCode::OfflineSessionInvalid, reason).into());
         }
         let response = json!({ "signer": completed_session.signer, "offline_session": completed_session.number });
-        let recorded = self.answer(&caller, once, Command::RecordOfflineSession(completed_session), response).await?;
+        let recorded = self.answer(&caller, idempotency, Command::RecordOfflineSession(completed_session), response).await?;
         self.0.parts.signers.offline_session_recorded();
         Ok(recorded)
     }

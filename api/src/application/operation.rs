@@ -22,7 +22,7 @@ pub struct Call<T = ()> {
     pub caller: Caller,
     pub request: T,
     /// Recognizes the request if it is repeated.
-    pub once: IdempotentRequest,
+    pub idempotency: IdempotentRequest,
     /// The value in the path, such as an id.
     pub(crate) in_path: String,
 }
@@ -180,9 +180,9 @@ impl Operation {
         F: Future<Output = Result<R, Failure>> + Send + 'static,
     {
         let run: Run = Arc::new(move |application, call| {
-            let Call { caller, request, once, in_path } = call;
+            let Call { caller, request, idempotency, in_path } = call;
             let running = read(&request)
-                .map(|request| run(application, Call { caller, request, once, in_path }));
+                .map(|request| run(application, Call { caller, request, idempotency, in_path }));
             Box::pin(async move {
                 serde_json::to_vec(&running?.await?)
                     .map_err(|error| Failure::Corrupt(format!("an answer isn't JSON: {error}")))

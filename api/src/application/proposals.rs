@@ -75,14 +75,14 @@ impl Application {
     ) -> Result<views::ProposalOpened, Failure> {
         let OpenProposal { subject, expires_in_s } = call.request;
         let subject = self.complete(subject).await?;
-        self.propose(&call.caller, call.once, subject, expires_in_s).await
+        self.propose(&call.caller, call.idempotency, subject, expires_in_s).await
     }
 
     /// Asks the quorum that decides about `subject`.
     pub(super) async fn propose<T: DeserializeOwned>(
         &self,
         caller: &Caller,
-        once: IdempotentRequest,
+        idempotency: IdempotentRequest,
         subject: Subject,
         expires_in_s: Option<u64>,
     ) -> Result<T, Failure> {
@@ -91,7 +91,7 @@ impl Application {
         let expires_at = self.expiry(expires_in_s);
         let command = Command::Propose { proposal, subject, initiator: caller.user, expires_at };
         let response = json!({ "proposal": proposal, "expires_at": expires_at.to_string() });
-        let answer = self.answer(caller, once, command, response).await;
+        let answer = self.answer(caller, idempotency, command, response).await;
         if ordered.is_some()
             && let Err(Failure::Refused(refusal @ Refusal { rule: ErrorCode::IdTaken, .. })) =
                 answer

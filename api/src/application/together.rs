@@ -116,14 +116,14 @@ impl Application {
         self,
         call: Call<ApproveTogether>,
     ) -> Result<views::ApprovedTogether, Failure> {
-        let Call { caller, request, once, .. } = call;
+        let Call { caller, request, idempotency, .. } = call;
         let ApproveTogether { proposals, key, signature, evidence } = request;
         let evidence = either_evidence(signature, evidence)?;
         self.refuse_foreign_passkey(&caller, &key)?;
         let approver = caller.user;
         let command =
             Command::ApproveTogether { proposals: proposals.clone(), approver, key, evidence };
-        let outcome = self.execute(&caller, once, command, Value::Null).await?;
+        let outcome = self.execute(&caller, idempotency, command, Value::Null).await?;
         let recorded = proposals_with(&outcome, "proposal.approved");
         let now = self.bus().now();
         // The entry doesn't say why an approval is missing, so the reasons are those of this moment.

@@ -221,11 +221,11 @@ impl Application {
         self,
         call: Call<RequestTransaction>,
     ) -> Result<views::TransactionRequested, Failure> {
-        let Call { caller, request, once, .. } = call;
+        let Call { caller, request, idempotency, .. } = call;
         let mut intent = self.intent(&caller, &request)?;
         let transfer = intent.transfer;
         // A repeated request gets its first answer, so the node isn't asked again.
-        let earlier = self.bus().answered(&once.clone().into_key(&caller)).await;
+        let earlier = self.bus().answered(&idempotency.clone().into_key(&caller)).await;
         let is_new = earlier.map_err(|error| naming_transfer(error.into(), transfer))?.is_none();
         if is_new {
             intent = self.complete_intent(&caller, &request, intent).await?;
@@ -240,7 +240,7 @@ impl Application {
         let response = json!({
             "transaction": transfer, "proposal": proposal, "expires_at": expires_at.to_string(),
         });
-        let outcome = self.execute(&caller, once, command, response).await;
+        let outcome = self.execute(&caller, idempotency, command, response).await;
         let outcome = outcome.map_err(|failure| naming_transfer(failure, transfer))?;
         if outcome.has("transfer.refused") {
             return Err(self.stop_if_corrupt(self.recorded_refusal(&outcome).await)?);
@@ -270,7 +270,7 @@ impl Application {
     /// Only before the first attempt.
     async fn cancel_transfer(self, call: Call) -> Result<views::TransactionCanceled, Failure> {
         let id: TransferId = call.id()?;
-        let Call { caller, once, .. } = call;
+        let Call { caller, idempotency, .. } = call;
         let row = self.transfer(&caller, id).await?;
         let initiator: Option<UserId> = self.stop_if_corrupt(row.read("initiator"))?;
         let initiator = initiator.ok_or_else(|| {
@@ -293,7 +293,7 @@ impl Application {
             Command::CancelTransfer { transfer: id, user }
         };
         let response = json!({ "transaction": id, "proposal": proposal });
-        self.answer(&caller, once, command, response).await
+        self.answer(&caller, idempotency, command, response).await
     }
 
     /// Refused before the approval, and if the transfer will never be signed.
@@ -428,7 +428,7 @@ impl Application {
         call: Call<ProposeRemedy>,
     ) -> Result<views::ProposalOpened, Failure> {
         let transfer: TransferId = call.id()?;
-        let Call { caller, request, once, .. } = call;
+        let Call { caller, request, idempotency, .. } = call;
         self.transfer(&caller, transfer).await?;
         let subject = match request.remedy {
             Remedy::RaiseMaxFee { max_fee } => RaiseMaxFee { transfer, max_fee }.into(),
@@ -436,6 +436,6 @@ impl Application {
                 Abandon { transfer, excluded_by: excluded_by.map(Into::into) }.into()
             }
         };
-        self.propose(&caller, once, subject, request.expires_in_s).await
+        self.propose(&caller, idempotency, subject, request.expires_in_s).await
     }
 }

@@ -106,7 +106,7 @@ struct OpenAccount {
 
 impl Application {
     async fn open_account(self, call: Call<OpenAccount>) -> Result<views::AccountOpened, Failure> {
-        let Call { caller, request, once, .. } = call;
+        let Call { caller, request, idempotency, .. } = call;
         // A caller that is limited to some clients can't add another one.
         Self::require_client(&caller, request.client, || {
             let reason = "this credential is limited to some clients: name one of them in `client`";
@@ -132,20 +132,20 @@ impl Application {
         let command = Command::OpenAccount { account, client, asset, user: caller.user };
         let response = json!({ "account": account, "client": client, "asset": asset });
         let opened: views::AccountOpened =
-            self.answer(&caller, once.clone(), command, response).await?;
+            self.answer(&caller, idempotency.clone(), command, response).await?;
         // If the server stops before it has given the labels, the same request gives them when it is repeated.
-        self.label_new(&caller, once.clone(), "account", &opened.account, request.label).await?;
-        self.label_new(&caller, once, "client", &opened.client, request.client_label).await?;
+        self.label_new(&caller, idempotency.clone(), "account", &opened.account, request.label).await?;
+        self.label_new(&caller, idempotency, "client", &opened.client, request.client_label).await?;
         Ok(opened)
     }
 
     /// The institution answers by the channel that it has agreed on with its supervisor.
     async fn request_name(self, call: Call<StatedReason>) -> Result<views::NameRequested, Failure> {
         let account: AccountId = call.id()?;
-        let Call { caller, request, once, .. } = call;
+        let Call { caller, request, idempotency, .. } = call;
         let requested = NameRequested { user: caller.user, reason: request.reason };
         let command = Command::RequestName { account, requested };
-        self.answer(&caller, once, command, json!({ "account": account })).await
+        self.answer(&caller, idempotency, command, json!({ "account": account })).await
     }
 }
 
@@ -185,22 +185,22 @@ impl Application {
         self,
         call: Call<CreateWallet>,
     ) -> Result<views::WalletCreated, Failure> {
-        let Call { caller, request, once, .. } = call;
+        let Call { caller, request, idempotency, .. } = call;
         let CreateWallet { network, key, tier, label } = request;
         let tier = tier.unwrap_or(Tier::Hot);
         let wallet = WalletId(Uuid::now_v7());
         // Refuses a label that another wallet has, before the wallet is created. A repeated request isn't checked,
         // because the wallet that it created the first time has the label already.
         if let Some(label) = &label
-            && self.bus().answered(&once.clone().into_key(&caller)).await?.is_none()
+            && self.bus().answered(&idempotency.clone().into_key(&caller)).await?.is_none()
         {
             self.bus().read(|state| check_label(state, LabelTarget::Wallet(wallet), label))?;
         }
         let command = Command::CreateWallet { wallet, network, key, tier, user: caller.user };
         let response = json!({ "wallet": wallet, "network": network, "key": key });
         let created: views::WalletCreated =
-            self.answer(&caller, once.clone(), command, response).await?;
-        self.label_new(&caller, once, "wallet", &created.wallet, label).await?;
+            self.answer(&caller, idempotency.clone(), command, response).await?;
+        self.label_new(&caller, idempotency, "wallet", &created.wallet, label).await?;
         Ok(created)
     }
 
@@ -212,7 +212,7 @@ impl Application {
         call: Call<DeriveAddress>,
     ) -> Result<views::AddressGiven, Failure> {
         let wallet: WalletId = call.id()?;
-        let Call { caller, request, once, .. } = call;
+        let Call { caller, request, idempotency, .. } = call;
         self.require_account(&caller, request.account)?;
         let network = self.bus().read(|state| state.network_of(wallet));
         let has_node = network.is_some_and(Network::has_own_node);
@@ -222,7 +222,7 @@ impl Application {
                            for an invoice, and not for an address on a chain";
             return Err(Failure::Malformed(reason.to_owned()));
         }
-        let given = self.give_address(&caller, once, wallet, &request, has_node).await?;
+        let given = self.give_address(&caller, idempotency, wallet, &request, has_node).await?;
         match network.zip(amount) {
             Some((network, amount)) => self.invoice(wallet, network, amount, given).await,
             None => Ok(given),
@@ -232,7 +232,7 @@ impl Application {
     async fn give_address(
         &self,
         caller: &Caller,
-        once: IdempotentRequest,
+        idempotency: IdempotentRequest,
         wallet: WalletId,
         request: &DeriveAddress,
         has_node: bool,
@@ -250,7 +250,7 @@ impl Application {
         });
         let derived = AddressDerived { address, path, account };
         let command = Command::DeriveAddress { wallet, derived };
-        self.answer(caller, once, command, response).await
+        self.answer(caller, idempotency, command, response).await
     }
 
     /// Has the wallet's own node make an invoice for the address. The log has the address already.
@@ -357,7 +357,7 @@ impl Application {
     /// itself, which nobody approves. The policy limits the peers, and what it costs.
     async fn move_channel(self, call: Call<MoveChannel>) -> Result<views::ChannelMoved, Failure> {
         let wallet: WalletId = call.id()?;
-        let Call { caller, request: channel, once, .. } = call;
+        let Call { caller, request: channel, idempotency, .. } = call;
         let now = self.bus().now();
         let account = self.bus().read(|state| {
             MoveLimits::for_wallet(state, wallet, now).map(|limits| limits.account)
@@ -389,7 +389,7 @@ impl Application {
             allows: None,
         };
         let command = Command::RequestMove(MoveRequested { intent, internal });
-        self.answer(&caller, once, command, json!({ "transaction": transfer })).await
+        self.answer(&caller, idempotency, command, json!({ "transaction": transfer })).await
     }
 
     /// Asks the wallet's own node.
@@ -428,7 +428,7 @@ impl Application {
         let ChangeLabel { labeled, label } = call.request;
         let response = json!({ "labeled": labeled, "label": label });
         let command = Command::ChangeLabel { labeled, label, user: call.caller.user };
-        self.answer(&call.caller, call.once, command, response).await
+        self.answer(&call.caller, call.idempotency, command, response).await
     }
 
     /// Labels what the same request has created. `kind` and `id` must be from the stored answer, because a repeated
@@ -436,7 +436,7 @@ impl Application {
     pub(super) async fn label_new(
         &self,
         caller: &Caller,
-        once: IdempotentRequest,
+        idempotency: IdempotentRequest,
         kind: &str,
         id: &str,
         label: Option<Label>,
@@ -447,8 +447,8 @@ impl Application {
             .map_err(|error| Failure::Corrupt(format!("a stored answer: {error}")));
         let labeled = self.stop_if_corrupt(labeled)?;
         let command = Command::ChangeLabel { labeled, label, user: caller.user };
-        let once = once.part(&format!("{kind}-label"));
-        self.execute(caller, once, command, Value::Null).await?;
+        let idempotency = idempotency.part(&format!("{kind}-label"));
+        self.execute(caller, idempotency, command, Value::Null).await?;
         Ok(())
     }
 }

@@ -29,7 +29,7 @@ use crate::{
     failure::Failure,
     rest::{Problem, ProblemDocument, RateLimits, Shared, document, json},
     sign_in::{Peer, SignIn},
-    slots::{ConcurrencyLimiter, Holder},
+    concurrency::{ConcurrencyLimiter, Holder},
 };
 
 /// What both routes of GraphQL need.
@@ -39,7 +39,7 @@ pub struct Graph {
     sign_in: Arc<SignIn>,
     rates: Arc<RateLimits>,
     /// Subscriptions of callers.
-    slots: ConcurrencyLimiter,
+    limiter: ConcurrencyLimiter,
     /// Connections that have sent no token yet. They take no place from callers.
     strangers: ConcurrencyLimiter,
 }
@@ -60,11 +60,11 @@ pub fn graph(shared: &Shared, limits: &Limits, router: &Router) -> Result<Graph,
         .extension(breadth)
         .finish()?;
     let full = "too many subscriptions are open";
-    let slots = ConcurrencyLimiter::new(limits.subscriptions, full);
+    let limiter = ConcurrencyLimiter::new(limits.subscriptions, full);
     let strangers = ConcurrencyLimiter::new(STRANGERS, full);
     let sign_in = Arc::clone(&shared.sign_in);
     let rates = Arc::clone(&shared.rates);
-    Ok(Graph { schema, sign_in, rates, slots, strangers })
+    Ok(Graph { schema, sign_in, rates, limiter, strangers })
 }
 
 /// `POST /graphql`.
@@ -88,7 +88,7 @@ pub async fn subscribe(
     upgrade: WebSocketUpgrade,
 ) -> Result<Response, Problem> {
     // A place is taken only when the token comes. If there is none, the client needn't send it.
-    graph.slots.require_free_slot()?;
+    graph.limiter.require_free_slot()?;
     let stranger = graph.strangers.take(Holder::Stranger(network_of(from)))?;
     let upgrade =
         upgrade.max_message_size(64 * 1024).protocols(async_graphql::http::ALL_WEBSOCKET_PROTOCOLS);

@@ -27,7 +27,7 @@ use crate::{
     failure::Failure,
     rest::ProblemDocument,
     sign_in::{PresentedToken, SignIn},
-    slots::{Holder, Slot},
+    concurrency::{Holder, Slot},
 };
 
 /// The most streams of one connection.
@@ -112,7 +112,7 @@ impl Connection {
         let token = token.or_else(|| PresentedToken::bearer(text("authorization")?, from));
         let presented = token.ok_or(Failure::Unauthenticated)?;
         let caller = self.0.graph.sign_in.by_token(&presented).await?;
-        let slot = self.0.graph.slots.take(Holder::Caller(caller.user))?;
+        let slot = self.0.graph.limiter.take(Holder::Caller(caller.user))?;
         let _ = self.0.admission.set((presented, slot));
         self.0.introduced.notify_one();
         Ok(())

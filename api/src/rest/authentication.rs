@@ -22,7 +22,7 @@ use crate::{
         CurrentSession, Peer, PresentedToken,
         request_signature::{CONTENT_DIGEST, SIGNATURE_INPUT, check_digest},
     },
-    slots::Holder,
+    concurrency::Holder,
 };
 
 /// Handlers get the caller from here.

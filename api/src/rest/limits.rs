@@ -21,7 +21,7 @@ use crate::{
     caller::Caller,
     config::Limits,
     failure::Failure,
-    slots::{ConcurrencyLimiter, Holder, Slot},
+    concurrency::{ConcurrencyLimiter, Holder, Slot},
 };
 
 /// How many callers or ranges of IP addresses are counted before idle ones are dropped, because each takes memory.

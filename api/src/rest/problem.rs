@@ -94,8 +94,8 @@ impl ProblemDocument {
             Failure::RequestSignature(_) => {
                 new("request-signature-invalid", "Invalid signature", S::UNAUTHORIZED)
             }
-            Failure::BudgetSpent { .. } => {
-                new("budget-spent", "Too much was created today", S::TOO_MANY_REQUESTS)
+            Failure::QuotaExceeded { .. } => {
+                new("quota-exceeded", "Too much was created today", S::TOO_MANY_REQUESTS)
             }
             Failure::TooMany => new("too-many-requests", "Too many requests", S::TOO_MANY_REQUESTS),
             Failure::TooLarge => new("too-large", "Body too large", S::PAYLOAD_TOO_LARGE),
@@ -121,7 +121,7 @@ impl IntoResponse for Problem {
         let headers = response.headers_mut();
         let problem = HeaderValue::from_static("application/problem+json");
         headers.insert(header::CONTENT_TYPE, problem);
-        if let Failure::BudgetSpent { seconds, .. } = self.0 {
+        if let Failure::QuotaExceeded { seconds, .. } = self.0 {
             headers.insert(header::RETRY_AFTER, HeaderValue::from(seconds));
         }
         if matches!(self.0, Failure::Unavailable(_) | Failure::TooMany) {

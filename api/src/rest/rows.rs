@@ -30,7 +30,7 @@ fn serve(operation: &'static Operation) -> MethodRouter<Shared> {
                         request: Request| async move {
         let in_path = in_path.map_err(|error| Problem(Failure::Malformed(error.body_text())))?;
         let in_path = in_path.iter().map(|(_, value)| value.to_owned()).next().unwrap_or_default();
-        let (once, request) = read(operation, request).await?;
+        let (idempotency, request) = read(operation, request).await?;
         if let Some(permission_in) = operation.permission_in_body {
             let permission = permission_in(&request)?;
             if !(shared.address.offers)(shared.address.section, &permission) {
@@ -39,7 +39,7 @@ fn serve(operation: &'static Operation) -> MethodRouter<Shared> {
             }
             shared.application.authorization().require(&caller, &permission)?;
         }
-        let call = Call { caller, request, once, in_path };
+        let call = Call { caller, request, idempotency, in_path };
         let answer = (operation.run)(shared.application, call).await?;
         let status = StatusCode::from_u16(operation.status).unwrap_or_default();
         Ok::<_, Problem>((status, [(CONTENT_TYPE, "application/json")], answer))

@@ -8,7 +8,7 @@
 //! the next start compares it with the log. So the server notices if the log has lost entries that outsiders
 //! know of. Signers get it before, because they remember what they cosigned.
 
-mod board;
+mod cache;
 mod health;
 mod history;
 mod kept;
@@ -17,7 +17,7 @@ mod port;
 mod publish;
 mod round;
 
-pub use board::{CheckpointCache, CheckpointWatch, NewestCheckpoints};
+pub use cache::{CheckpointCache, CheckpointWatch, NewestCheckpoints};
 pub use health::Health;
 pub use kept::{LogRollbackError, recall, recall_earlier};
 pub use policy::{CosignedCheckpoint, Policy};
@@ -61,7 +61,7 @@ impl Default for CheckpointSettings {
 pub struct CheckpointParts {
     pub bus: Bus,
     /// Contains the checkpoint that was saved before the server started.
-    pub board: CheckpointCache,
+    pub checkpoint_cache: CheckpointCache,
     /// All configured witnesses. Only those that the governance configuration names are asked.
     pub witnesses: Vec<Arc<dyn Witness>>,
     pub signer: Arc<dyn CheckpointSigner>,
@@ -83,7 +83,7 @@ pub struct Checkpoints(Arc<Shared>);
 
 struct Shared {
     bus: Bus,
-    board: CheckpointCache,
+    checkpoint_cache: CheckpointCache,
     /// The newest checkpoint on disk.
     on_disk: watch::Sender<Option<Arc<CosignedCheckpoint>>>,
     witnesses: Vec<TrackedWitness>,
@@ -104,12 +104,12 @@ struct Shared {
 
 impl Checkpoints {
     pub fn start(parts: CheckpointParts, worker: &mut Worker) -> Self {
-        let CheckpointParts { bus, board, witnesses, signer, keeper, settings } = parts;
+        let CheckpointParts { bus, checkpoint_cache, witnesses, signer, keeper, settings } = parts;
         let (requests, requested) = mpsc::unbounded_channel();
         let shared = Arc::new(Shared {
-            on_disk: watch::Sender::new(board.newest()),
+            on_disk: watch::Sender::new(checkpoint_cache.newest()),
             bus,
-            board,
+            checkpoint_cache,
             witnesses: witnesses.into_iter().map(TrackedWitness::new).collect(),
             signer,
             keeper,
@@ -150,10 +150,10 @@ impl Checkpoints {
         let since = now_s.saturating_sub(max_age_s / 2);
         let _waiting = Waiting::one(&shared.waiting_callers);
         let is_enough = |newest: &NewestCheckpoints| newest.cosigners(position, since) >= needed;
-        if shared.reach(position, shared.board.news(), is_enough).await? {
+        if shared.reach(position, shared.checkpoint_cache.subscribe(), is_enough).await? {
             return Ok(());
         }
-        let count = shared.board.news().borrow().cosigners(position, since);
+        let count = shared.checkpoint_cache.subscribe().borrow().cosigners(position, since);
         let reason = describe_missing(count, needed, &shared.health.now().silent);
         Err(shared.not_witnessed(position, reason))
     }
@@ -200,11 +200,11 @@ impl Checkpoints {
     /// The checkpoints to bring to an offline signer that has read the log up to `position`, the smallest
     /// first. The last ones have the newest cosignature of each witness.
     pub fn for_medium(&self, position: u64) -> Vec<Arc<CosignedCheckpoint>> {
-        let board = &self.0.board;
-        let (newest, _) = board.news().borrow().after(0);
+        let checkpoint_cache = &self.0.checkpoint_cache;
+        let (newest, _) = checkpoint_cache.subscribe().borrow().after(0);
         let first = newest.front().map_or(u64::MAX, |checkpoint| checkpoint.head.size);
         let earlier =
-            board.earlier(position).into_iter().filter(|checkpoint| checkpoint.head.size < first);
+            checkpoint_cache.earlier(position).into_iter().filter(|checkpoint| checkpoint.head.size < first);
         earlier.chain(newest).collect()
     }
 
@@ -229,7 +229,7 @@ impl Shared {
 
     /// The number of entries that the newest checkpoint covers.
     fn witnessed_size(&self) -> u64 {
-        let newest = self.board.newest();
+        let newest = self.checkpoint_cache.newest();
         // A checkpoint from before a rollback has another origin.
         let current = newest.filter(|newest| self.origin().as_ref() == Some(&newest.origin));
         current.map_or(0, |newest| newest.head.size)
@@ -240,7 +240,7 @@ impl Shared {
     async fn reach<T>(
         &self,
         position: u64,
-        mut news: watch::Receiver<T>,
+        mut updates: watch::Receiver<T>,
         is_enough: impl Fn(&T) -> bool,
     ) -> Result<bool, NotWitnessed> {
         let end = self.bus.log().head().position.get();
@@ -248,10 +248,10 @@ impl Shared {
             return Err(NotWitnessed { position, reason: format!("the log ends at {end}") });
         }
         self.wanted_position.fetch_max(position, Ordering::Relaxed);
-        if !is_enough(&news.borrow()) {
+        if !is_enough(&updates.borrow()) {
             self.request(Item::Round);
         }
-        let reached = timeout(self.settings.witness_timeout, news.wait_for(is_enough)).await;
+        let reached = timeout(self.settings.witness_timeout, updates.wait_for(is_enough)).await;
         Ok(matches!(reached, Ok(Ok(_))))
     }
 

@@ -2,7 +2,7 @@
 //! begins for new entries, for callers that need newer cosignatures, and every minute while a witness is silent.
 //! Otherwise an idle log has none. Callers that begin to wait during a round share the next one.
 //!
-//! A round posts its checkpoint on the `board`, which is in memory and from which signers get it. Then the `keeper`
+//! A round posts its checkpoint in the `checkpoint_cache`, which is in memory and from which signers get it. Then the `keeper`
 //! writes it to disk, and `on_disk` shows it to outsiders. The keeper also writes some *earlier* checkpoints, which
 //! prove to a signer that was away how old the entries are that it missed (see `history`).
 
@@ -142,8 +142,8 @@ impl Publisher {
     /// Writes the newest checkpoint to disk, and only then shows it to outsiders. After a crash here the
     /// file contains an older checkpoint, and nobody outside has seen a newer one.
     async fn keep(&self) -> Result<Next, StepError> {
-        let Shared { board, on_disk, health, .. } = &*self.0;
-        let Some(newest) = board.newest() else { return Ok(Next::Done) };
+        let Shared { checkpoint_cache, on_disk, health, .. } = &*self.0;
+        let Some(newest) = checkpoint_cache.newest() else { return Ok(Next::Done) };
         // More cosignatures of the same head needn't survive a restart.
         let is_saved = on_disk.borrow().as_ref().is_some_and(|saved| saved.has_same_head(&newest));
         let keeper = Arc::clone(&self.0.keeper);
@@ -156,9 +156,9 @@ impl Publisher {
         health.set_write_error(None);
         on_disk.send_replace(Some(newest));
         let shared = Arc::clone(&self.0);
-        if let Some(earlier) = board.unsaved()
+        if let Some(earlier) = checkpoint_cache.unsaved()
             && let Err(reason) =
-                blocking(move || shared.board.save(&earlier, &*shared.keeper)).await
+                blocking(move || shared.checkpoint_cache.save(&earlier, &*shared.keeper)).await
         {
             tracing::warn!(reason, "earlier checkpoints can't be written");
         }

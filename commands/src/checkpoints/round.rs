@@ -118,7 +118,7 @@ impl Draft {
             let Some(checkpoint) = cosigned.checkpoint() else { continue };
             // A slow witness can answer after the log got new keys. Its checkpoint must not replace theirs.
             if shared.origin().as_ref() == Some(&checkpoint.origin) {
-                shared.board.post(&Arc::new(checkpoint));
+                shared.checkpoint_cache.post(&Arc::new(checkpoint));
                 shared.request(Item::Keep);
             }
             // Fails once the round is over.

@@ -29,14 +29,14 @@ mod recent;
 mod skipped;
 #[cfg(test)]
 mod tests;
-mod trail;
+mod block_history;
 
 pub use cursor::{Cursor, CursorStore};
 
 use self::{
     recent::{RecentDeposits, confirmed_payments, is_finalized, seen_on_chain, finalized_after},
     skipped::{MAX_SKIPPED, Skipped},
-    trail::BlockHistory,
+    block_history::BlockHistory,
 };
 use crate::{
     Bus, ChainNodes, CommandError, Request,
@@ -88,7 +88,7 @@ pub struct Blocks {
 pub struct ChainMemory {
     index: AddressIndex,
     /// The last blocks that were read.
-    trail: BlockHistory,
+    block_history: BlockHistory,
     skipped: Skipped,
     /// How often the next block couldn't be read.
     failures: u32,
@@ -206,14 +206,14 @@ impl Reader<'_> {
         }
         // An observer has found a deposit in this block that the log lacks. Later blocks are read anyway.
         if let Some(height) =
-            nodes.take_unread(self.network).filter(|height| *height < memory.trail.next())
+            nodes.take_unread(self.network).filter(|height| *height < memory.block_history.next())
         {
             self.read_skipped(memory, height).await?;
         }
         let is_finished = memory.finished_tip.as_ref() == Some(&tip);
         if !is_finished {
-            self.step_back_to_the_chain(&mut memory.trail, &tip).await?;
-            let last = memory.trail.last().map(|last| last.height).max(memory.recent.last());
+            self.step_back_to_the_chain(&mut memory.block_history, &tip).await?;
+            let last = memory.block_history.last().map(|last| last.height).max(memory.recent.last());
             if let Some(height) = last.filter(|height| *height > tip.height) {
                 nodes.forget_tip(self.network);
                 let reason = format!("the node is behind: it lacks block {height}, read before");
@@ -241,11 +241,11 @@ impl Reader<'_> {
     async fn read(&self, memory: &mut ChainMemory, tip: &BlockRef) -> Result<bool, StepError> {
         self.check_payments(tip).await?;
         self.reverse_replaced_deposits(&mut memory.recent, tip).await?;
-        let before = memory.trail.last().cloned();
+        let before = memory.block_history.last().cloned();
         let are_all_read = self.read_blocks(memory, tip).await?;
         self.credit(&mut memory.recent, tip).await?;
         // The log has the deposits now. After a crash before this, the blocks are read again.
-        if memory.trail.last() != before.as_ref() {
+        if memory.block_history.last() != before.as_ref() {
             self.try_save_cursor(memory).await;
         }
         memory.finished_tip = are_all_read.then(|| tip.clone());
@@ -262,13 +262,13 @@ impl Reader<'_> {
         if !heights.is_empty() {
             tracing::warn!(network = %self.network, ?heights, "dropping skipped blocks below birth_height");
         }
-        let trail = cursor.and_then(|cursor| BlockHistory::resume(birth, &cursor.blocks));
-        let trail = trail.unwrap_or_else(|| BlockHistory::from_birth(birth));
+        let block_history = cursor.and_then(|cursor| BlockHistory::resume(birth, &cursor.blocks));
+        let block_history = block_history.unwrap_or_else(|| BlockHistory::from_birth(birth));
         Ok(ChainMemory {
             index: AddressIndex::new(self.network),
             // The chain may have changed while the server was down.
-            recent: self.recent_deposits(&trail),
-            trail,
+            recent: self.recent_deposits(&block_history),
+            block_history,
             skipped,
             failures: 0,
             finished_tip: None,
@@ -280,8 +280,8 @@ impl Reader<'_> {
         self.blocks.birth_heights.get(&self.network).copied().unwrap_or_default()
     }
 
-    fn recent_deposits(&self, trail: &BlockHistory) -> RecentDeposits {
-        let last = trail.last().map_or(0, |last| last.height);
+    fn recent_deposits(&self, block_history: &BlockHistory) -> RecentDeposits {
+        let last = block_history.last().map_or(0, |last| last.height);
         self.bus().read(|state| RecentDeposits::from_state(state, self.network, last))
     }
 
@@ -295,7 +295,7 @@ impl Reader<'_> {
         else {
             return Ok(());
         };
-        if from < memory.trail.next() {
+        if from < memory.block_history.next() {
             let mut parent = None;
             if let Some(height) = from.checked_sub(1).filter(|height| *height >= birth) {
                 let missing = || StepError::Unavailable(format!("the node lacks block {height}"));
@@ -307,8 +307,8 @@ impl Reader<'_> {
                 *count = count.saturating_add(1);
                 nodes.forget_tip(network);
             }
-            memory.trail.rewind(from, parent);
-            memory.recent = self.recent_deposits(&memory.trail);
+            memory.block_history.rewind(from, parent);
+            memory.recent = self.recent_deposits(&memory.block_history);
             memory.failures = 0;
             memory.finished_tip = None;
             tracing::info!(%network, from, "rescanning for deposits");
@@ -343,7 +343,7 @@ impl Reader<'_> {
 
     async fn save_cursor(&self, memory: &ChainMemory) -> Result<(), StepError> {
         let log = self.bus().log().head();
-        let blocks = memory.trail.blocks();
+        let blocks = memory.block_history.blocks();
         let skipped = memory.skipped.clone();
         self.blocks.cursors.save(self.network, Cursor { blocks, skipped, log }).await
     }
@@ -409,14 +409,14 @@ impl Reader<'_> {
     /// replaced none.
     async fn step_back_to_the_chain(
         &self,
-        trail: &mut BlockHistory,
+        block_history: &mut BlockHistory,
         tip: &BlockRef,
     ) -> Result<(), StepError> {
-        while let Some(BlockRef { height, hash }) = trail.last_up_to(tip.height).cloned() {
+        while let Some(BlockRef { height, hash }) = block_history.last_up_to(tip.height).cloned() {
             if self.node.resolve_block_hash(height).await?.ok_or_else(chain_changed)? == hash {
                 break;
             }
-            trail.step_back_from(height);
+            block_history.step_back_from(height);
         }
         Ok(())
     }
@@ -428,18 +428,18 @@ impl Reader<'_> {
         tip: &BlockRef,
     ) -> Result<bool, StepError> {
         self.bus().read(|state| memory.index.refresh(state));
-        if memory.index.is_empty() && memory.trail.next() <= tip.height {
+        if memory.index.is_empty() && memory.block_history.next() <= tip.height {
             // The tip is older than the first address: nobody has paid it yet.
-            memory.trail.push(tip.clone());
+            memory.block_history.push(tip.clone());
         }
         let started = Instant::now();
         for _ in 0..MAX_BLOCKS_PER_STEP {
-            let height = memory.trail.next();
+            let height = memory.block_history.next();
             if height > tip.height || started.elapsed() >= MAX_READING_TIME {
                 break;
             }
             match self.read_block(height, &mut memory.index).await {
-                Ok(block) if !memory.trail.continues(height, block.previous.as_ref()) => {
+                Ok(block) if !memory.block_history.continues(height, block.previous.as_ref()) => {
                     return Err(chain_changed());
                 }
                 Ok(block) => {
@@ -450,14 +450,14 @@ impl Reader<'_> {
                     if is_disputed {
                         memory.skipped.dispute(height, self.bus().now());
                     }
-                    memory.trail.push(block.at);
+                    memory.block_history.push(block.at);
                 }
                 Err(error) => self.skip(memory, height, error).await?,
             }
             memory.failures = 0;
         }
-        let are_all_read = memory.trail.next() > tip.height;
-        let is_tip = memory.trail.last().is_none_or(|last| last == tip);
+        let are_all_read = memory.block_history.next() > tip.height;
+        let is_tip = memory.block_history.last().is_none_or(|last| last == tip);
         if are_all_read && !is_tip { Err(chain_changed()) } else { Ok(are_all_read) }
     }
 
@@ -501,13 +501,13 @@ impl Reader<'_> {
         let hash = self.node.resolve_block_hash(height).await?.ok_or_else(chain_changed)?;
         let block = BlockRef { height, hash };
         // The block before it may have been replaced, which only the block itself would show.
-        self.step_back_to_the_chain(&mut memory.trail, &block).await?;
-        if memory.trail.next() != height {
+        self.step_back_to_the_chain(&mut memory.block_history, &block).await?;
+        if memory.block_history.next() != height {
             return Err(chain_changed());
         }
         tracing::error!(network = %self.network, height, %error, "a block is skipped for now");
         memory.skipped.fail(height, self.bus().now());
-        memory.trail.push(block);
+        memory.block_history.push(block);
         Ok(())
     }
 

@@ -1,9 +1,9 @@
-//! The trail of the last blocks that were read, which shows where a reorg began, and the cursor that saves it
+//! The block history of the last blocks that were read, which shows where a reorg began, and the cursor that saves it
 //! for the next start. `tests/tests/e2e/deposits/` tests the rest on real nodes.
 
 use super::{
     Skipped,
-    trail::{BlockHistory, MAX_BLOCKS},
+    block_history::{BlockHistory, MAX_BLOCKS},
 };
 use strongroom_domain::{BlockHash, Timestamp, deposit::BlockRef};
 
@@ -17,50 +17,50 @@ fn block(height: u64, number: u8) -> BlockRef {
 
 /// Each step goes to the block before.
 #[test]
-fn a_trail_steps_back_as_far_as_the_birth_height() {
-    let mut trail = BlockHistory::from_birth(5);
-    assert_eq!(trail.next(), 5);
-    trail.push(block(300, 1));
-    trail.push(block(301, 2));
-    trail.push(block(400, 3));
-    assert_eq!((trail.next(), trail.last()), (401, Some(&block(400, 3))));
-    trail.step_back_from(400);
-    assert_eq!(trail.next(), 302, "skipped blocks are read again");
-    trail.step_back_from(301);
-    assert_eq!(trail.next(), 301);
-    trail.step_back_from(300);
-    assert_eq!((trail.next(), trail.last()), (5, None));
+fn a_block_history_steps_back_as_far_as_the_birth_height() {
+    let mut block_history = BlockHistory::from_birth(5);
+    assert_eq!(block_history.next(), 5);
+    block_history.push(block(300, 1));
+    block_history.push(block(301, 2));
+    block_history.push(block(400, 3));
+    assert_eq!((block_history.next(), block_history.last()), (401, Some(&block(400, 3))));
+    block_history.step_back_from(400);
+    assert_eq!(block_history.next(), 302, "skipped blocks are read again");
+    block_history.step_back_from(301);
+    assert_eq!(block_history.next(), 301);
+    block_history.step_back_from(300);
+    assert_eq!((block_history.next(), block_history.last()), (5, None));
 }
 
 #[test]
 fn blocks_above_the_tip_are_not_compared_with_the_chain() {
-    let mut trail = BlockHistory::from_birth(0);
-    trail.push(block(300, 1));
-    trail.push(block(301, 2));
-    trail.push(block(302, 3));
-    assert_eq!(trail.last_up_to(400), Some(&block(302, 3)));
-    assert_eq!(trail.last_up_to(301), Some(&block(301, 2)));
-    assert_eq!(trail.last_up_to(299), None);
+    let mut block_history = BlockHistory::from_birth(0);
+    block_history.push(block(300, 1));
+    block_history.push(block(301, 2));
+    block_history.push(block(302, 3));
+    assert_eq!(block_history.last_up_to(400), Some(&block(302, 3)));
+    assert_eq!(block_history.last_up_to(301), Some(&block(301, 2)));
+    assert_eq!(block_history.last_up_to(299), None);
     // A block's successors are replaced with it.
-    trail.step_back_from(301);
-    assert_eq!(trail.last(), Some(&block(300, 1)));
+    block_history.step_back_from(301);
+    assert_eq!(block_history.last(), Some(&block(300, 1)));
 }
 
 #[test]
-fn a_trail_keeps_a_limited_number_of_blocks() {
-    let mut trail = BlockHistory::from_birth(0);
+fn a_block_history_keeps_a_limited_number_of_blocks() {
+    let mut block_history = BlockHistory::from_birth(0);
     for height in 0..500 {
-        trail.push(block(height, 0));
+        block_history.push(block(height, 0));
     }
-    assert_eq!(trail.blocks()[0].height, 500 - u64::try_from(MAX_BLOCKS).unwrap());
+    assert_eq!(block_history.blocks()[0].height, 500 - u64::try_from(MAX_BLOCKS).unwrap());
 }
 
 #[test]
-fn a_saved_trail_is_restored_unless_it_is_out_of_order() {
-    let mut trail = BlockHistory::from_birth(0);
-    trail.push(block(3, 1));
-    trail.push(block(4, 2));
-    let written = trail.blocks();
+fn a_saved_block_history_is_restored_unless_it_is_out_of_order() {
+    let mut block_history = BlockHistory::from_birth(0);
+    block_history.push(block(3, 1));
+    block_history.push(block(4, 2));
+    let written = block_history.blocks();
     assert_eq!(BlockHistory::resume(0, &written).unwrap().blocks(), written);
     assert_eq!(
         BlockHistory::resume(9, &written).unwrap().next(),
@@ -72,18 +72,18 @@ fn a_saved_trail_is_restored_unless_it_is_out_of_order() {
     assert!(BlockHistory::resume(0, &twisted).is_none());
     let mut unreadable = written;
     unreadable[1].hash = "no hash".into();
-    let trail = BlockHistory::resume(0, &unreadable).unwrap();
-    assert!(!trail.continues(5, Some(&hash(2))), "no block continues it");
+    let block_history = BlockHistory::resume(0, &unreadable).unwrap();
+    assert!(!block_history.continues(5, Some(&hash(2))), "no block continues it");
 }
 
 #[test]
 fn a_block_continues_only_its_parent() {
-    let mut trail = BlockHistory::from_birth(7);
-    assert!(trail.continues(7, Some(&hash(9))), "nothing is known of the block below");
-    trail.push(block(7, 1));
-    assert!(trail.continues(8, Some(&hash(1))));
-    assert!(!trail.continues(8, Some(&hash(2))));
-    assert!(!trail.continues(8, None));
+    let mut block_history = BlockHistory::from_birth(7);
+    assert!(block_history.continues(7, Some(&hash(9))), "nothing is known of the block below");
+    block_history.push(block(7, 1));
+    assert!(block_history.continues(8, Some(&hash(1))));
+    assert!(!block_history.continues(8, Some(&hash(2))));
+    assert!(!block_history.continues(8, None));
 }
 
 #[test]
@@ -97,21 +97,21 @@ fn new_unreadable_blocks_do_not_postpone_reconciliation() {
 }
 
 #[test]
-fn a_cursor_has_few_blocks_but_reaches_as_deep_as_the_trail() {
-    let mut trail = BlockHistory::from_birth(0);
+fn a_cursor_has_few_blocks_but_reaches_as_deep_as_the_block_history() {
+    let mut block_history = BlockHistory::from_birth(0);
     for height in 1..=100 {
-        trail.push(block(height, 1));
+        block_history.push(block(height, 1));
     }
-    let heights: Vec<_> = trail.blocks().iter().map(|block| block.height).collect();
+    let heights: Vec<_> = block_history.blocks().iter().map(|block| block.height).collect();
     assert_eq!(heights, [1, 36, 68, 84, 92, 96, 98, 99, 100]);
 }
 
 #[test]
 fn a_rescan_begins_at_its_height_or_after_a_known_block() {
     let next_after_rewind = |height: u64, parent| {
-        let mut trail = BlockHistory::resume(7, &[block(50, 1), block(60, 2)]).unwrap();
-        trail.rewind(height, parent);
-        trail.next()
+        let mut block_history = BlockHistory::resume(7, &[block(50, 1), block(60, 2)]).unwrap();
+        block_history.rewind(height, parent);
+        block_history.next()
     };
     assert_eq!(next_after_rewind(55, Some(block(54, 3))), 51);
     assert_eq!(next_after_rewind(20, Some(block(19, 3))), 20);

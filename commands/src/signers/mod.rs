@@ -55,7 +55,7 @@ struct Inner {
     bus: Bus,
     clock: LogClock,
     peers: BTreeMap<SignerId, Arc<Peer>>,
-    board: CheckpointCache,
+    checkpoint_cache: CheckpointCache,
     /// Changes whenever requests may succeed or fail that didn't before, such as when a signer connects. Wakes jobs.
     changed: Arc<watch::Sender<u64>>,
     /// The signers that can't use a key, and why. After a restart all count as working until a request fails.
@@ -72,12 +72,12 @@ struct Inner {
 
 impl Signers {
     /// Connects to every configured signer that the governance configuration enrolls, now or later. Pushes the log
-    /// and the checkpoints of `board` to them.
+    /// and the checkpoints of `checkpoint_cache` to them.
     pub fn start(
         bus: &Bus,
         tls_key: &TlsKey,
         endpoints: Vec<SignerEndpoint>,
-        board: &CheckpointCache,
+        checkpoint_cache: &CheckpointCache,
         head_signer: &Arc<dyn HeadSigner>,
     ) -> Self {
         let changed = Arc::new(watch::Sender::new(0));
@@ -88,14 +88,14 @@ impl Signers {
             let peer = Peer::new(tls_key, endpoint, Arc::clone(&changed));
             let peer = Arc::new(peer);
             let head_signer = Arc::clone(head_signer);
-            tasks.spawn(push::keep(Arc::clone(&peer), bus.clone(), board.clone(), head_signer));
+            tasks.spawn(push::keep(Arc::clone(&peer), bus.clone(), checkpoint_cache.clone(), head_signer));
             peers.insert(signer, peer);
         }
         Self(Arc::new(Inner {
             bus: bus.clone(),
             clock: bus.clock(),
             peers,
-            board: board.clone(),
+            checkpoint_cache: checkpoint_cache.clone(),
             changed,
             unusable_keys: Mutex::default(),
             awaited: Mutex::default(),
@@ -158,7 +158,7 @@ impl Signers {
             return answer;
         }
         let peer = self.0.peers.get(&signer).ok_or(SignerCallError::Unknown { signer })?;
-        let needed = Needed { read: at_least, seen_checkpoint: self.0.board.last() };
+        let needed = Needed { read: at_least, seen_checkpoint: self.0.checkpoint_cache.last() };
         let link = peer.ready(needed).await?;
         let began = self.0.clock.now();
         let response = link.request(request).await;
@@ -170,7 +170,7 @@ impl Signers {
             LinkError::Malformed(reason) => SignerCallError::Malformed { signer, reason },
         })?;
         if matches!(&response, SignerResponse::Refused(refusal) if wants_checkpoint(refusal.rule)) {
-            self.0.board.outdated(needed.seen_checkpoint);
+            self.0.checkpoint_cache.outdated(needed.seen_checkpoint);
         }
         Ok(response)
     }

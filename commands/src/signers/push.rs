@@ -65,7 +65,7 @@ enum SessionEnd {
 pub(super) async fn keep(
     peer: Arc<Peer>,
     bus: Bus,
-    board: CheckpointCache,
+    checkpoint_cache: CheckpointCache,
     head_signer: Arc<dyn HeadSigner>,
 ) {
     let mut pauses = BACKOFF.build();
@@ -73,7 +73,7 @@ pub(super) async fn keep(
     let mut last_reason = String::new();
     loop {
         let mut reached = false;
-        let Err(end) = session(&peer, &bus, &board, head_signer.as_ref(), &mut reached).await;
+        let Err(end) = session(&peer, &bus, &checkpoint_cache, head_signer.as_ref(), &mut reached).await;
         let reason = end.to_string();
         let signer = peer.signer;
         if reached || reason != last_reason {
@@ -114,21 +114,21 @@ async fn record_loss(peer: &Peer, bus: &Bus, reason: String) {
 async fn session(
     peer: &Peer,
     bus: &Bus,
-    board: &CheckpointCache,
+    checkpoint_cache: &CheckpointCache,
     head_signer: &dyn HeadSigner,
     reached: &mut bool,
 ) -> Result<Infallible, SessionEnd> {
     let identity_key = bus.read(|state| peer.enrolled(state)).map_err(SessionEnd::Lost)?;
     peer.forget_other_log();
     let link = Arc::new(peer.connect(identity_key).await.map_err(SessionEnd::Lost)?);
-    let news = board.news();
+    let updates = checkpoint_cache.subscribe();
     let unsent = VecDeque::new();
     let last = 0;
     let seen_checkpoint = 0;
     let is_following = false;
     let conversation =
-        Conversation { peer, bus, link: &link, news, unsent, last, seen_checkpoint, is_following };
-    let ended = conversation.run(board, head_signer, reached).await;
+        Conversation { peer, bus, link: &link, updates, unsent, last, seen_checkpoint, is_following };
+    let ended = conversation.run(checkpoint_cache, head_signer, reached).await;
     link.close("the session is over");
     ended
 }
@@ -137,7 +137,7 @@ struct Conversation<'a> {
     peer: &'a Peer,
     bus: &'a Bus,
     link: &'a Arc<Link>,
-    news: CheckpointWatch,
+    updates: CheckpointWatch,
     /// Checkpoints that the signer hasn't seen yet, the smallest first.
     unsent: VecDeque<Arc<CosignedCheckpoint>>,
     /// The number of the last one in `unsent`. 0 for checkpoints from before the session.
@@ -153,7 +153,7 @@ struct Conversation<'a> {
 impl Conversation<'_> {
     async fn run(
         mut self,
-        board: &CheckpointCache,
+        checkpoint_cache: &CheckpointCache,
         head_signer: &dyn HeadSigner,
         reached: &mut bool,
     ) -> Result<Infallible, SessionEnd> {
@@ -165,7 +165,7 @@ impl Conversation<'_> {
         }
         check_is_in_our_log(bus, head).await?;
         // These show the signer how old the entries are that it missed.
-        self.unsent = board.earlier(head.position.get());
+        self.unsent = checkpoint_cache.earlier(head.position.get());
         let caught_up = bus.log().head().position;
         let next = head.position.next().unwrap_or(Position::LAST);
         let mut entries = bus.log().subscribe(next);
@@ -202,7 +202,7 @@ impl Conversation<'_> {
                     }
                 }
                 () = peer.gather_entries(gathering_end) => gathering_end = None,
-                Ok(()) = self.news.changed(), if self.unsent.is_empty() => {}
+                Ok(()) = self.updates.changed(), if self.unsent.is_empty() => {}
                 reason = link.closed() => return Err(SessionEnd::Lost(reason)),
                 reason = peer.other_log() => return Err(SessionEnd::OtherLog(reason)),
                 // This also ends a read of our own log that hangs, so it runs while the signer catches up, too.
@@ -265,7 +265,7 @@ impl Conversation<'_> {
                 self.seen_checkpoint = self.last;
                 self.set_connection(head);
             }
-            (self.unsent, self.last) = self.news.borrow_and_update().after(self.seen_checkpoint);
+            (self.unsent, self.last) = self.updates.borrow_and_update().after(self.seen_checkpoint);
             if self.last == self.seen_checkpoint {
                 return Ok(());
             }

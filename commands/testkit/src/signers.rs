@@ -71,12 +71,12 @@ impl CheckpointStore for NoLogKeys {
 
 /// Connections to no signers.
 pub fn unreachable_signers(bus: &Bus) -> (Signers, Checkpoints) {
-    let board = CheckpointCache::new(None);
+    let checkpoint_cache = CheckpointCache::new(None);
     let head_signer: Arc<dyn HeadSigner> = Arc::new(NoLogKeys);
-    let signers = Signers::start(bus, &server_key(), Vec::new(), &board, &head_signer);
+    let signers = Signers::start(bus, &server_key(), Vec::new(), &checkpoint_cache, &head_signer);
     let parts = CheckpointParts {
         bus: bus.clone(),
-        board,
+        checkpoint_cache,
         witnesses: signers.witnesses(bus),
         signer: Arc::new(NoLogKeys),
         keeper: Arc::new(NoLogKeys),

@@ -45,13 +45,13 @@ impl CheckpointStore for CheckpointFile {
 
 /// What publishing needs.
 pub(super) struct Publishing {
-    pub(super) board: CheckpointCache,
+    pub(super) checkpoint_cache: CheckpointCache,
     pub(super) file: CheckpointFile,
     pub(super) keys: Arc<OpenLogKeys>,
 }
 
 /// Reads the newest checkpoint, and compares it with the log. Reads the earlier ones, too.
-pub(super) async fn recall_board(
+pub(super) async fn load_checkpoint_cache(
     bus: &Bus,
     file: &CheckpointFile,
 ) -> Result<CheckpointCache, ServeError> {
@@ -66,11 +66,11 @@ pub(super) async fn recall_board(
             return Err(ServeError::Setting(reason));
         }
     };
-    let board = CheckpointCache::new(recall(bus, &text).await?.map(Arc::new));
+    let checkpoint_cache = CheckpointCache::new(recall(bus, &text).await?.map(Arc::new));
     // If the earlier ones are missing or corrupt, signers that were away only wait longer.
     let earlier = fs::read(file.earlier()).unwrap_or_default();
     let earlier: Vec<String> = serde_json::from_slice(&earlier).unwrap_or_default();
-    Ok(board.with_earlier(recall_earlier(bus, &earlier)))
+    Ok(checkpoint_cache.with_earlier(recall_earlier(bus, &earlier)))
 }
 
 pub(super) fn start(
@@ -82,10 +82,10 @@ pub(super) fn start(
 ) -> Result<Checkpoints, ServeError> {
     let mut witnesses = signers.witnesses(bus);
     witnesses.extend(outside_witnesses(config, bus)?);
-    let Publishing { board, file, keys } = publishing;
+    let Publishing { checkpoint_cache, file, keys } = publishing;
     let parts = CheckpointParts {
         bus: bus.clone(),
-        board,
+        checkpoint_cache,
         witnesses,
         signer: keys,
         keeper: Arc::new(file),

@@ -77,7 +77,7 @@ pub(super) fn start(
     let keys = Arc::clone(&publishing.keys);
     let head_signer: Arc<dyn HeadSigner> = keys.clone();
     let signers =
-        Signers::start(bus, tls, signer_endpoints(config), &publishing.board, &head_signer);
+        Signers::start(bus, tls, signer_endpoints(config), &publishing.checkpoint_cache, &head_signer);
     let checkpoints = checkpoints::start(config, bus, &signers, publishing, worker)?;
     // Each job runs as soon as it is started, and finds out by itself what there is to do. So their order matters only
     // where one uses another.

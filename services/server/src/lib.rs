@@ -164,8 +164,8 @@ impl Server {
         let tasks = follow_log(projections.clone(), &bus);
         let file = CheckpointFile(directory.checkpoint());
         // Fails if the log lacks entries that were published. No job runs yet that could append to such a log.
-        let board = checkpoints::recall_board(&bus, &file).await?;
-        recovery::require_complete_log(&config, &bus, &tls, &board).await?;
+        let checkpoint_cache = checkpoints::load_checkpoint_cache(&bus, &file).await?;
+        recovery::require_complete_log(&config, &bus, &tls, &checkpoint_cache).await?;
         // `has_served` asks whether a checkpoint was ever published, so the job that publishes the first one starts later.
         let governance_bus = bus.clone();
         let parts = SignInParts {
@@ -178,7 +178,7 @@ impl Server {
         };
         let sign_in =
             Arc::new(SignIn::open(&config.sign_in, listening_addresses.address(), parts).await?);
-        let publishing = checkpoints::Publishing { board, file, keys: Arc::new(keys) };
+        let publishing = checkpoints::Publishing { checkpoint_cache, file, keys: Arc::new(keys) };
         let Running { signers, checkpoints, nodes, last_comparison, controls } =
             jobs::start(&config, &bus, &projections, &state, &tls, publishing, &mut worker)?;
         worker.wake_on(signers.changes(), Wakeup::Signers);

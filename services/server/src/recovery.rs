@@ -76,7 +76,7 @@ pub(super) async fn require_complete_log(
     config: &Config,
     bus: &Bus,
     tls: &TlsKey,
-    board: &CheckpointCache,
+    checkpoint_cache: &CheckpointCache,
 ) -> Result<(), ServeError> {
     let governance = bus.read(|state| state.governance.in_force().ok().cloned());
     let governance = governance.ok_or(ServeError::NoGovernance)?;
@@ -88,7 +88,7 @@ pub(super) async fn require_complete_log(
             || (is_later && claim.signed.is_signed_by(governance.log, &newest_key));
         if is_ours {
             // A checkpoint says nothing about the history under a later name.
-            let checkpoint = board.newest().filter(|_| !is_later);
+            let checkpoint = checkpoint_cache.newest().filter(|_| !is_later);
             let witnessed = checkpoint.map_or(0, |checkpoint| checkpoint.head.size);
             compare(bus.log().as_ref(), witnessed, &claim).await?;
         }

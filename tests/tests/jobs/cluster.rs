@@ -94,13 +94,13 @@ impl SignerCluster {
     /// Starts the jobs that work with signers, except `transfers`.
     pub(crate) fn start(&self, bus: &Bus, worker: &mut Worker) -> (Signers, Checkpoints) {
         let endpoints = self.signers.iter().map(RunningSigner::endpoint).collect();
-        let board = CheckpointCache::new(None);
+        let checkpoint_cache = CheckpointCache::new(None);
         let head_signer: Arc<dyn HeadSigner> = Arc::<LogSigner>::clone(&self.log_signer);
-        let signers = Signers::start(bus, &server_key(), endpoints, &board, &head_signer);
+        let signers = Signers::start(bus, &server_key(), endpoints, &checkpoint_cache, &head_signer);
         worker.wake_on(signers.changes(), Wakeup::Signers);
         let parts = CheckpointParts {
             bus: bus.clone(),
-            board,
+            checkpoint_cache,
             witnesses: signers.witnesses(bus),
             signer: Arc::<LogSigner>::clone(&self.log_signer),
             keeper: Arc::<LogSigner>::clone(&self.log_signer),

@@ -102,7 +102,7 @@ pub(crate) struct PublisherParts {
     pub(crate) witnesses: Vec<TestWitness>,
     pub(crate) keys: Arc<Keys>,
     pub(crate) keeper: Arc<MemoryKeeper>,
-    pub(crate) board: CheckpointCache,
+    pub(crate) checkpoint_cache: CheckpointCache,
     pub(crate) changes: watch::Sender<u64>,
 }
 
@@ -114,7 +114,7 @@ impl PublisherParts {
             witnesses: SIGNERS.map(|number| TestWitness::new(number, keys.verifier())).into(),
             keys: Arc::new(Keys { keys, signed: AtomicU64::new(0) }),
             keeper: Arc::default(),
-            board: CheckpointCache::new(None),
+            checkpoint_cache: CheckpointCache::new(None),
             changes: watch::Sender::new(0),
         }
     }
@@ -125,7 +125,7 @@ impl PublisherParts {
         worker.wake_on(self.changes.subscribe(), Wakeup::Signers);
         let parts = CheckpointParts {
             bus: self.bus.clone(),
-            board: self.board.clone(),
+            checkpoint_cache: self.checkpoint_cache.clone(),
             witnesses: self.witnesses.iter().map(witness).collect(),
             signer: Arc::<Keys>::clone(&self.keys),
             keeper: Arc::<MemoryKeeper>::clone(&self.keeper),
@@ -134,13 +134,13 @@ impl PublisherParts {
         Publisher { checkpoints: Checkpoints::start(parts, &mut worker), worker }
     }
 
-    /// Waits until the board shows a checkpoint like this.
+    /// Waits until the cache has a checkpoint like this.
     pub(crate) async fn wait_until_shown(
         &self,
         matches: impl Fn(&CosignedCheckpoint) -> bool,
     ) -> Arc<CosignedCheckpoint> {
-        let mut news = self.board.news();
-        let shown = news
+        let mut updates = self.checkpoint_cache.subscribe();
+        let shown = updates
             .wait_for(|shown| shown.newest().is_some_and(|checkpoint| matches(checkpoint)))
             .await;
         Arc::clone(shown.unwrap().newest().unwrap())

@@ -25,14 +25,14 @@ async fn a_majority_of_the_witnesses_is_enough_and_fewer_are_not() {
     parts.witnesses[0].set_mood(Mood::Away);
     let position = append(&parts.bus).await;
     publisher.wait_until_witnessed(position, 1).await.unwrap();
-    let shown = parts.board.newest().unwrap();
+    let shown = parts.checkpoint_cache.newest().unwrap();
     assert_eq!((shown.head.size, shown.cosigners.len()), (position, 2));
     parts.witnesses[1].set_mood(Mood::Away);
     let next = append(&parts.bus).await;
     let unwitnessed = publisher.wait_until_witnessed(next, 1).await.unwrap_err().to_string();
     assert!(unwitnessed.contains("1 of 2 cosignatures"), "{unwitnessed}");
     assert!(unwitnessed.contains("away"), "{unwitnessed}");
-    assert_eq!(parts.board.size(), position, "what counted before still does");
+    assert_eq!(parts.checkpoint_cache.size(), position, "what counted before still does");
     let health = publisher.health();
     assert!(health.failed > 0 && health.trouble.is_some(), "{health:?}");
     assert_eq!(health.silent.len(), 2);
@@ -76,7 +76,7 @@ async fn a_checkpoint_that_is_too_old_for_a_request_is_cosigned_again() {
     let signed = parts.keys.signature_count();
     set_back(0);
     publisher.wait_until_witnessed(position, 2).await.unwrap();
-    let newest = parts.board.newest().unwrap();
+    let newest = parts.checkpoint_cache.newest().unwrap();
     assert_eq!((newest.head, parts.bus.log().head().position.get()), (old.head, position));
     assert!(parts.keys.signature_count() > signed);
     tokio::time::pause();
@@ -169,7 +169,7 @@ async fn a_witness_that_is_ahead_of_the_log_raises_an_alert() {
     };
     assert!(alert.reason.contains("older copy"), "{alert:?}");
     let name = publisher.health().forks.pop_first().unwrap();
-    let shown = parts.board.newest().unwrap();
+    let shown = parts.checkpoint_cache.newest().unwrap();
     assert!(
         shown.cosigners.iter().all(|cosigner| cosigner.name.as_str() != name),
         "the others are enough"
@@ -229,10 +229,10 @@ async fn a_false_cosignature_does_not_count() {
     parts.witnesses[1].set_mood(Mood::Away);
     let position = append(&parts.bus).await;
     publisher.wait_until_witnessed(position, 1).await.unwrap_err();
-    assert_eq!(parts.board.size(), 0);
+    assert_eq!(parts.checkpoint_cache.size(), 0);
     parts.witnesses[1].set_mood(Mood::Willing);
     publisher.wait_until_witnessed(position, 1).await.unwrap();
-    let shown = parts.board.newest().unwrap();
+    let shown = parts.checkpoint_cache.newest().unwrap();
     assert_eq!(shown.cosigners.len(), 2, "the others' cosignatures still count");
 }
 
@@ -243,7 +243,7 @@ async fn the_cosignature_of_a_slow_witness_is_added_later() {
     parts.witnesses[0].set_answering(false);
     let first = append(&parts.bus).await;
     publisher.wait_until_witnessed(first, 1).await.unwrap();
-    assert_eq!(parts.board.newest().unwrap().cosigners.len(), 2);
+    assert_eq!(parts.checkpoint_cache.newest().unwrap().cosigners.len(), 2);
     parts.witnesses[0].set_answering(true);
     let shown = parts.wait_until_shown(|shown| shown.cosigners.len() == 3).await;
     assert_eq!(shown.head.size, first);

@@ -69,8 +69,8 @@ async fn an_altered_saved_checkpoint_is_refused() {
     let publisher = parts.publish(on_demand());
     publisher.publish(1).await.unwrap();
     let kept = parts.keeper.kept().unwrap();
-    let size = parts.board.size();
-    let other = parts.board.size() + 1;
+    let size = parts.checkpoint_cache.size();
+    let other = parts.checkpoint_cache.size() + 1;
     let larger = kept.replace(&format!("\n{size}\n"), &format!("\n{other}\n"));
     for bad in [larger, String::new(), "text\n".to_owned()] {
         let error = recall(&parts.bus, &bad).await.unwrap_err();
@@ -119,7 +119,7 @@ async fn a_restarted_publisher_continues_from_the_saved_checkpoint() {
     publisher.publish(1).await.unwrap();
     drop(publisher);
     let kept = recall(&parts.bus, &parts.keeper.kept().unwrap()).await.unwrap();
-    parts.board = CheckpointCache::new(kept.map(Arc::new));
+    parts.checkpoint_cache = CheckpointCache::new(kept.map(Arc::new));
     let publisher = parts.publish(on_demand());
     let signed = parts.keys.signature_count();
     publisher.wait_until_witnessed(1, 1).await.unwrap();
@@ -127,5 +127,5 @@ async fn a_restarted_publisher_continues_from_the_saved_checkpoint() {
     assert_eq!(parts.keys.signature_count(), signed, "it is covered already");
     let position = append(&parts.bus).await;
     publisher.wait_until_witnessed(position, 1).await.unwrap();
-    assert_eq!(parts.board.size(), position);
+    assert_eq!(parts.checkpoint_cache.size(), position);
 }

@@ -12,7 +12,7 @@ mod identity;
 mod ledger;
 mod log;
 mod policy;
-mod rehearsal;
+mod backtest;
 mod report;
 mod rescan;
 mod reserves;

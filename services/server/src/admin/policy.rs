@@ -10,7 +10,7 @@ use strongroom_cli::{
     policy_file,
 };
 
-use super::{ServerConfigFile, log, rehearsal::rehearse};
+use super::{ServerConfigFile, log, backtest::backtest};
 
 #[derive(Subcommand)]
 pub(crate) enum PolicyCommand {
@@ -60,16 +60,16 @@ impl PolicyAndLog {
         let mut requests = 0_u64;
         let mut differing = 0_u64;
         let audited = log::walk(&self.config.read()?, |before, recorded, _| {
-            let Some(rehearsed) = rehearse(&policy, before, recorded) else { return Ok(()) };
+            let Some(result) = backtest(&policy, before, recorded) else { return Ok(()) };
             requests += 1;
-            if rehearsed.differences.is_empty() {
+            if result.differences.is_empty() {
                 return Ok(());
             }
             differing += 1;
             say.text(&format!(
                 "{}\n    {}\n",
-                rehearsed.request,
-                rehearsed.differences.join("\n    ")
+                result.request,
+                result.differences.join("\n    ")
             ))
         })?;
         say.text(&format!(

@@ -87,7 +87,7 @@ async fn each_token_can_create_only_so_much_in_a_day() {
     let body = json!({ "asset": "litecoin-regtest/ltc", "client": client });
     assert_eq!(server.post(&token, "/accounts", "1", &body).await.status, 201);
     let refused = server.post(&token, "/accounts", "2", &body).await;
-    refused.is_problem(429, "budget-spent");
+    refused.is_problem(429, "quota-exceeded");
     assert_eq!(refused.retry_after.as_deref(), Some("86400"));
     assert!(refused.text("detail").contains("`client_created_per_day`"), "{refused:?}");
     let mutation = format!(
@@ -102,7 +102,7 @@ async fn each_token_can_create_only_so_much_in_a_day() {
     let pay = payment(home.account, home.wallet, 5000, &home.allowed);
     let response = server.post(&ian, "/transactions", "4", &pay).await;
     assert_eq!(server.post(&ian, "/accounts", "5", &body).await.status, 201);
-    server.post(&ian, "/accounts", "6", &body).await.is_problem(429, "budget-spent");
+    server.post(&ian, "/accounts", "6", &body).await.is_problem(429, "quota-exceeded");
     let cancel = format!("/transactions/{}/cancel", response.text("transaction"));
     assert_eq!(server.post(&ian, &cancel, "7", &json!({})).await.status, 200, "it stops a payment");
     server.stop().await;

@@ -16,10 +16,10 @@ const MAX_AGE: Duration = Duration::from_hours(1);
 
 /// The checkpoints with enough cosignatures, newest and earlier ones. Clones share them.
 #[derive(Clone, Debug)]
-pub struct CheckpointCache(Arc<BoardParts>);
+pub struct CheckpointCache(Arc<CheckpointCacheParts>);
 
 #[derive(Debug)]
-struct BoardParts {
+struct CheckpointCacheParts {
     newest: watch::Sender<NewestCheckpoints>,
     earlier: Mutex<History>,
     /// When the newest saved checkpoint of `earlier` was made.
@@ -69,7 +69,7 @@ impl CheckpointCache {
         }
         let earlier = Mutex::default();
         let saved = Mutex::default();
-        Self(Arc::new(BoardParts { newest: watch::Sender::new(newest), earlier, saved }))
+        Self(Arc::new(CheckpointCacheParts { newest: watch::Sender::new(newest), earlier, saved }))
     }
 
     /// Adds checkpoints from before the server's start, the oldest first.
@@ -111,7 +111,7 @@ impl CheckpointCache {
         self.newest().map_or(0, |newest| newest.head.size)
     }
 
-    pub fn news(&self) -> CheckpointWatch {
+    pub fn subscribe(&self) -> CheckpointWatch {
         self.0.newest.subscribe()
     }
 
@@ -229,13 +229,13 @@ mod tests {
     /// This holds even if it comes late.
     #[test]
     fn the_newest_cosignature_of_each_witness_is_kept() {
-        let board = CheckpointCache::new(None);
-        board.post(&cosigned_checkpoint(5, &[("a", 10), ("b", 10)]));
-        board.post(&cosigned_checkpoint(9, &[("a", 20), ("b", 20)]));
-        board.post(&cosigned_checkpoint(5, &[("a", 10), ("b", 10), ("c", 21)]));
-        assert_eq!((board.size(), board.last()), (9, 3));
-        let news = board.news();
-        let shown = news.borrow();
+        let checkpoint_cache = CheckpointCache::new(None);
+        checkpoint_cache.post(&cosigned_checkpoint(5, &[("a", 10), ("b", 10)]));
+        checkpoint_cache.post(&cosigned_checkpoint(9, &[("a", 20), ("b", 20)]));
+        checkpoint_cache.post(&cosigned_checkpoint(5, &[("a", 10), ("b", 10), ("c", 21)]));
+        assert_eq!((checkpoint_cache.size(), checkpoint_cache.last()), (9, 3));
+        let updates = checkpoint_cache.subscribe();
+        let shown = updates.borrow();
         let sizes = |after| -> Vec<u64> {
             shown.after(after).0.iter().map(|checkpoint| checkpoint.head.size).collect()
         };
@@ -248,16 +248,16 @@ mod tests {
 
     #[test]
     fn after_a_signers_refusal_only_later_cosignatures_count() {
-        let board = CheckpointCache::new(None);
-        let count = || board.news().borrow().cosigners(5, 0);
-        board.post(&cosigned_checkpoint(5, &[("a", 10), ("b", 10)]));
+        let checkpoint_cache = CheckpointCache::new(None);
+        let count = || checkpoint_cache.subscribe().borrow().cosigners(5, 0);
+        checkpoint_cache.post(&cosigned_checkpoint(5, &[("a", 10), ("b", 10)]));
         assert_eq!(count(), 2);
-        board.outdated(board.last());
-        assert_eq!((count(), board.size()), (0, 5));
+        checkpoint_cache.outdated(checkpoint_cache.last());
+        assert_eq!((count(), checkpoint_cache.size()), (0, 5));
         // The same cosignatures, and a late one.
-        board.post(&cosigned_checkpoint(5, &[("a", 10), ("b", 10), ("c", 11)]));
+        checkpoint_cache.post(&cosigned_checkpoint(5, &[("a", 10), ("b", 10), ("c", 11)]));
         assert_eq!(count(), 1);
-        board.post(&cosigned_checkpoint(5, &[("a", 30), ("b", 30)]));
+        checkpoint_cache.post(&cosigned_checkpoint(5, &[("a", 30), ("b", 30)]));
         assert_eq!(count(), 3);
     }
 }

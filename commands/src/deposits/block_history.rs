@@ -15,16 +15,16 @@ impl BlockHistory {
         Self { blocks: VecDeque::new(), birth_height }
     }
 
-    /// Restores a saved trail. `None` if its blocks are out of order.
+    /// Restores a saved block history. `None` if its blocks are out of order.
     pub(super) fn resume(birth_height: u64, blocks: &[BlockRef]) -> Option<Self> {
-        let mut trail = Self::from_birth(birth_height);
+        let mut block_history = Self::from_birth(birth_height);
         for block in blocks {
-            if trail.last().is_some_and(|last| last.height >= block.height) {
+            if block_history.last().is_some_and(|last| last.height >= block.height) {
                 return None;
             }
-            trail.push(block.clone());
+            block_history.push(block.clone());
         }
-        Some(trail)
+        Some(block_history)
     }
 
     /// The blocks for a cursor, lowest first: the newest, the oldest, and those between them whose depth is a power of two.
@@ -48,7 +48,7 @@ impl BlockHistory {
         self.blocks.back()
     }
 
-    /// Whether a block with this parent continues the trail.
+    /// Whether a block with this parent continues the block history.
     pub(super) fn continues(&self, height: u64, previous: Option<&BlockHash>) -> bool {
         match self.last() {
             Some(last) if last.height.checked_add(1) == Some(height) => {

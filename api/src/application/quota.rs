@@ -1,5 +1,5 @@
 //! Limits the things that a caller can create without asking a quorum. Signers keep all of them in memory, so a
-//! stolen token could use that up. These budgets have nothing to do with those for the fees of internal moves.
+//! stolen token could use that up. These quotas have nothing to do with the budgets for the fees of internal moves.
 
 use std::{num::NonZeroU32, time::Duration};
 
@@ -16,14 +16,14 @@ const DAY_S: u32 = 86_400;
 const MAX_CALLERS: usize = 10_000;
 
 /// The things that callers have created within a day. Only in memory, so a restart begins a new day.
-pub(super) struct Budgets {
+pub(super) struct DailyQuotas {
     /// For callers who can use all clients' data.
-    all_clients: Budget,
+    all_clients: DailyQuota,
     /// For tokens that are limited to some clients.
-    some_clients: Budget,
+    some_clients: DailyQuota,
 }
 
-struct Budget {
+struct DailyQuota {
     per_day: NonZeroU32,
     /// The name in `[limits]`.
     setting: &'static str,
@@ -32,23 +32,23 @@ struct Budget {
     callers: DefaultKeyedRateLimiter<(UserId, Option<ApiTokenId>, bool)>,
 }
 
-impl Budgets {
+impl DailyQuotas {
     pub(super) fn new(limits: &Limits) -> Self {
         Self {
-            all_clients: Budget::new(limits.created_per_day, "created_per_day"),
-            some_clients: Budget::new(limits.client_created_per_day, "client_created_per_day"),
+            all_clients: DailyQuota::new(limits.created_per_day, "created_per_day"),
+            some_clients: DailyQuota::new(limits.client_created_per_day, "client_created_per_day"),
         }
     }
 
     /// Counts a command that creates something. Others, such as votes on proposals, are never refused.
     pub(super) fn take(&self, caller: &Caller, command: &Command) -> Result<(), Failure> {
         let Some(count) = NonZeroU32::new(created(command)) else { return Ok(()) };
-        let budget = if caller.clients.is_some() { &self.some_clients } else { &self.all_clients };
-        budget.take(caller, count, matches!(command, Command::Freeze(_)))
+        let quota = if caller.clients.is_some() { &self.some_clients } else { &self.all_clients };
+        quota.take(caller, count, matches!(command, Command::Freeze(_)))
     }
 }
 
-impl Budget {
+impl DailyQuota {
     fn new(per_day: NonZeroU32, setting: &'static str) -> Self {
         let interval = Duration::from_secs(DAY_S.into()).checked_div(per_day.get());
         let quota = interval.and_then(Quota::with_period).unwrap_or(Quota::per_second(per_day));
@@ -71,7 +71,7 @@ impl Budget {
         tracing::warn!(user = %caller.user, setting, "a caller has created too much");
         let seconds =
             u64::from(DAY_S).saturating_mul(count.get().into()).div_ceil(per_day.get().into());
-        Err(Failure::BudgetSpent { per_day, setting, seconds })
+        Err(Failure::QuotaExceeded { per_day, setting, seconds })
     }
 }
 
@@ -119,7 +119,7 @@ mod tests {
     fn a_long_policy_takes_a_whole_day_but_no_freeze() {
         let smallest = NonZeroU32::MIN;
         let largest = NonZeroU32::MAX;
-        let budget = Budget::new(smallest.saturating_add(2), "created_per_day");
+        let quota = DailyQuota::new(smallest.saturating_add(2), "created_per_day");
         let caller = Caller {
             user: UserId(Uuid::nil()),
             roles: [].into(),
@@ -127,8 +127,8 @@ mod tests {
             via: Credential::Session { stepped_up_at: None },
             at: Timestamp::default(),
         };
-        budget.take(&caller, largest, false).unwrap();
-        assert!(budget.take(&caller, smallest, false).is_err());
-        budget.take(&caller, smallest, true).unwrap();
+        quota.take(&caller, largest, false).unwrap();
+        assert!(quota.take(&caller, smallest, false).is_err());
+        quota.take(&caller, smallest, true).unwrap();
     }
 }

@@ -38,7 +38,7 @@ struct Taken {
 
 /// Dropping it frees the slot.
 pub(crate) struct Slot {
-    slots: ConcurrencyLimiter,
+    limiter: ConcurrencyLimiter,
     holder: Holder,
 }
 
@@ -79,7 +79,7 @@ impl ConcurrencyLimiter {
         }
         *own = own.saturating_add(1);
         taken.total = taken.total.saturating_add(1);
-        Ok(Slot { slots: self.clone(), holder })
+        Ok(Slot { limiter: self.clone(), holder })
     }
 
     fn taken(&self) -> MutexGuard<'_, Taken> {
@@ -90,7 +90,7 @@ impl ConcurrencyLimiter {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        let mut taken = self.slots.taken();
+        let mut taken = self.limiter.taken();
         taken.total = taken.total.saturating_sub(1);
         if let Entry::Occupied(mut own) = taken.by_holder.entry(self.holder) {
             *own.get_mut() = own.get().saturating_sub(1);
@@ -111,26 +111,26 @@ mod tests {
 
     #[test]
     fn a_holder_gets_at_most_a_quarter_of_the_slots() {
-        let slots = ConcurrencyLimiter::new(8, "all are taken");
+        let limiter = ConcurrencyLimiter::new(8, "all are taken");
         let first = stranger("192.0.2.1/32");
         let second = stranger("192.0.2.2/32");
-        let held = [slots.take(first), slots.take(first)];
-        assert!(matches!(slots.take(first), Err(Failure::TooMany)));
-        assert!(slots.take(second).is_ok());
+        let held = [limiter.take(first), limiter.take(first)];
+        assert!(matches!(limiter.take(first), Err(Failure::TooMany)));
+        assert!(limiter.take(second).is_ok());
         drop(held);
-        assert!(slots.take(first).is_ok());
+        assert!(limiter.take(first).is_ok());
     }
 
     #[test]
     fn if_all_slots_are_taken_only_requests_with_priority_get_one() {
-        let slots = ConcurrencyLimiter::new(1, "all are taken");
+        let limiter = ConcurrencyLimiter::new(1, "all are taken");
         let first = stranger("192.0.2.1/32");
         let second = stranger("192.0.2.2/32");
-        let held = slots.take(first);
-        assert!(matches!(slots.take(second), Err(Failure::Unavailable(_))));
-        assert!(slots.take_with_priority(second).is_ok());
-        assert!(matches!(slots.take_with_priority(first), Err(Failure::TooMany)));
+        let held = limiter.take(first);
+        assert!(matches!(limiter.take(second), Err(Failure::Unavailable(_))));
+        assert!(limiter.take_with_priority(second).is_ok());
+        assert!(matches!(limiter.take_with_priority(first), Err(Failure::TooMany)));
         drop(held);
-        assert!(slots.take(second).is_ok());
+        assert!(limiter.take(second).is_ok());
     }
 }

@@ -10,7 +10,7 @@ use strongroom_domain::{
 };
 
 /// A past request, decided again.
-pub(crate) struct Rehearsed {
+pub(crate) struct BacktestResult {
     /// The request's entry, amount, destination and transfer.
     pub(crate) request: String,
     /// A sentence for each difference between the two policies.
@@ -18,11 +18,11 @@ pub(crate) struct Rehearsed {
 }
 
 /// Returns `None` if the entry doesn't request a transfer. `before` is the state before the entry.
-pub(crate) fn rehearse(
+pub(crate) fn backtest(
     policy: &Policy,
     before: &State,
     recorded: &RecordedEntry,
-) -> Option<Rehearsed> {
+) -> Option<BacktestResult> {
     let requested = recorded.events.iter().find_map(|(_, event)| {
         let Event::Transfer(TransferEvent::Requested(requested)) = event else { return None };
         Some(requested)
@@ -62,7 +62,7 @@ pub(crate) fn rehearse(
         intent.destination,
         intent.transfer
     );
-    Some(Rehearsed { request, differences: differences(then, &proposed) })
+    Some(BacktestResult { request, differences: differences(then, &proposed) })
 }
 
 /// Destinations that only the proposed policy lists count as listed since the beginning. Otherwise their cooling-off

@@ -69,7 +69,7 @@ genesis = "$genesis"
 service_account = "$service_account"
 key = "key"
 passphrase_file = "passphrase"
-pages = { listen = "127.0.0.1:8506" }
+console = { listen = "127.0.0.1:8506" }
 observer = {}
 nodes = [
   { network = "$network", url = "http://10.0.0.5:8332", user = "strongroom", password_file = "node.password" },

@@ -51,7 +51,7 @@ pub struct Config {
     #[serde(default)]
     pub sign_in: SignInConfig,
     #[serde(default)]
-    pub pages: PagesConfig,
+    pub console: ConsoleConfig,
     /// If it is missing, the server doesn't compare its log with the chains.
     pub reconciliation: Option<ReconciliationConfig>,
     pub prices: Option<PricesConfig>,
@@ -118,7 +118,7 @@ pub struct SignInConfig {
 /// other addresses don't serve them. Default: `listen` serves all pages.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct PagesConfig {
+pub struct ConsoleConfig {
     /// `/security`.
     pub security: Option<SectionConfig>,
     /// `/compliance`.

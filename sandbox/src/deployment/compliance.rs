@@ -17,7 +17,7 @@ pub const ORACLE: &str = "0x00000000000000000000000000000000000c0de7";
 
 pub struct ComplianceServer {
     /// Where its pages are.
-    pub pages: String,
+    pub console: String,
     /// What counterparty VASPs must know to admit this one.
     pub known_as: Value,
     config: PathBuf,
@@ -37,7 +37,7 @@ fn serve(binaries: &Binaries, directory: &Path) -> Process {
     let mut serve = binaries.compliance();
     serve.args(["serve", "--config"]).arg(directory.join("compliance.toml"));
     let log = directory.join("strongroom-compliance.log");
-    let ready = || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("serving pages"));
+    let ready = || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("serving the console"));
     Process::start(serve, directory, ready)
 }
 
@@ -72,7 +72,7 @@ fn settings(deployment: &Deployment, identity: &str, lei: &str, port: u16) -> St
     let network = node.network();
     let url = node.url();
     format!(
-        "{identity}\n[pages]\nlisten = \"127.0.0.1:{port}\"\n\n[travel_rule]\n\
+        "{identity}\n[console]\nlisten = \"127.0.0.1:{port}\"\n\n[travel_rule]\n\
          listen = \"{host}\"\nhost = \"{host}\"\nname = \"Example Bank\"\nlei = \"{lei}\"\ncountry = \"AT\"\n\
          certificate = \"travel.pem\"\nkey = \"travel.key\"\n\n[oracle.{network}]\nurl = \"{url}\"\n\
          contract = \"{ORACLE}\"\n"
@@ -104,8 +104,8 @@ impl ComplianceServer {
         let has_it =
             |lists: &Value| lists["items"].as_array().is_some_and(|items| !items.is_empty());
         desk.auditor().wait("/lists", TIMEOUT, has_it);
-        let pages = format!("http://localhost:{port}");
-        Self { pages, known_as, config, binaries, _process: process }
+        let console = format!("http://localhost:{port}");
+        Self { console, known_as, config, binaries, _process: process }
     }
 
     /// Gives the second approver the role compliance. Returns the link with which they sign in first.
@@ -118,7 +118,7 @@ impl ComplianceServer {
         let roles = ["approver", "compliance", "initiator"];
         let rights = json!({ "user": user, "roles": roles, "groups": ["approvers"] });
         desk.change_users(&json!({ "change-rights": rights }));
-        format!("{}/enroll#{}", self.pages, desk.invite_to_both(user).compliance)
+        format!("{}/enroll#{}", self.console, desk.invite_to_both(user).compliance)
     }
 
     /// Runs `strongroom-compliance` beside the server, and returns what it says.

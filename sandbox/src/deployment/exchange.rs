@@ -78,7 +78,7 @@ impl Exchange {
         let nodes = &strongroom.networks;
         let mut settings = json!({
             "server": desk.url, "token_file": desk.institution.initiator.token_file,
-            "compliance": compliance.pages, "service_account": service_account, "key_file": key_file,
+            "compliance": compliance.console, "service_account": service_account, "key_file": key_file,
             "orders_port": orders_port, "assets": {},
             "nodes": {
                 "litecoin": nodes.litecoin.url(), "litecoin_cookie_file": nodes.litecoin.cookie_file(),

@@ -196,7 +196,7 @@ impl Deployment {
 
     /// Restarts the server with an address of its own for the pages about security. Returns that address.
     pub fn serve_security_at(&mut self, port: u16) -> String {
-        self.server.add(&format!("\n[pages.security]\nlisten = \"127.0.0.1:{port}\"\n"));
+        self.server.add(&format!("\n[console.security]\nlisten = \"127.0.0.1:{port}\"\n"));
         self.restart_server(|_| ());
         format!("http://localhost:{port}")
     }

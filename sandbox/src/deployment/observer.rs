@@ -67,7 +67,7 @@ impl ObserverProcess {
     /// From its next start on, a compliance server runs the observer, with the same configuration.
     pub fn move_into_compliance_server(&mut self) {
         self.is_embedded = true;
-        self.add(&format!("\n[pages]\nlisten = \"127.0.0.1:{}\"\n", free_port()));
+        self.add(&format!("\n[console]\nlisten = \"127.0.0.1:{}\"\n", free_port()));
     }
 
     /// Starts the observer, and waits until it is ready.

@@ -53,7 +53,7 @@ mod intake;
 pub mod access_log;
 mod lists;
 mod names;
-mod pages;
+mod console;
 mod payment;
 pub mod private;
 mod retention;

@@ -76,8 +76,8 @@ impl ListeningAddresses {
             |address| ListeningAddress::listen(address, config, routes.clone(), stopping.clone());
         let main = listen(config.listen).await?;
         let mut sections = Vec::new();
-        let pages = &config.pages;
-        for (name, section) in [("Security", &pages.security), ("Compliance", &pages.compliance)] {
+        let console = &config.console;
+        for (name, section) in [("Security", &console.security), ("Compliance", &console.compliance)] {
             let Some(section) = section else { continue };
             let origin = section.origin.clone();
             let listening = listen(section.listen).await?;

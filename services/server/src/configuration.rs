@@ -66,7 +66,7 @@ fn check_addresses(config: &Config) -> Result<(), ServeError> {
     let site = SignIn::main_site(ServiceKind::Custody, &config.sign_in, config.listen)?;
     let mut addresses = vec![config.listen];
     addresses.extend(config.monitor);
-    for section in config.pages.security.iter().chain(&config.pages.compliance) {
+    for section in config.console.security.iter().chain(&config.console.compliance) {
         site.at_other_address(section.origin.as_deref(), section.listen)
             .map_err(SignInError::from)?;
         addresses.push(section.listen);
@@ -76,6 +76,6 @@ fn check_addresses(config: &Config) -> Result<(), ServeError> {
     let twice =
         addresses.into_iter().find(|address| address.port() != 0 && !taken.insert(*address));
     let Some(address) = twice else { return Ok(()) };
-    let advice = "give listen, monitor and each of [pages] its own port";
+    let advice = "give listen, monitor and each of [console] its own port";
     Err(ServeError::Setting(format!("{address} is configured twice: {advice}")))
 }

@@ -226,8 +226,8 @@ pub(super) fn start_mail(
     };
     let origins = PageOrigins {
         custody: site.origin().to_owned(),
-        security: origin(config.pages.security.as_ref())?,
-        compliance: origin(config.pages.compliance.as_ref())?,
+        security: origin(config.console.security.as_ref())?,
+        compliance: origin(config.console.compliance.as_ref())?,
     };
     worker.start(Mailer {
         config: mail.clone(),

@@ -79,7 +79,7 @@ pub(crate) fn run(root: &Path, options: &Run) {
         println!("\nThe deployment is running:");
         show("console", &strongroom.server.page(""));
         show("security", &security);
-        show("compliance", &compliance_server.pages);
+        show("compliance", &compliance_server.console);
         show("API", &format!("{}/api/v1/openapi.json, and /graphql", strongroom.server.url()));
         show("logs", &format!("{}/*/*.log", root.display()));
         show_next_steps(&strongroom, root, &newcomers, &officer_link);

@@ -20,7 +20,7 @@ use strongroom_service::{Logging, clock};
 use strongroom_store::LogLocation;
 use strongroom_webhooks::WebhookConfig;
 
-use super::{failed, site::PagesConfig};
+use super::{failed, site::ConsoleConfig};
 use crate::{
     ComplianceStore, CustodyClient, NameIndex,
     private::{Store, open_tables},
@@ -73,7 +73,7 @@ pub(crate) struct Config {
     #[serde(default)]
     pub(super) webhooks: Vec<WebhookConfig>,
     #[serde(default)]
-    pub(super) pages: PagesConfig,
+    pub(super) console: ConsoleConfig,
     #[serde(default)]
     pub(super) log: Logging,
 }

@@ -17,7 +17,7 @@ use tokio::{net::TcpListener, runtime::Runtime, sync::watch, task::JoinSet, time
 use self::config::ServiceConfig;
 use crate::{
     CustodyClient, Intake, Lists, NameIndex, NameWatch, PersonalDataJob,
-    pages::Site,
+    console::Site,
     screening::{Adapter, ListedNames, SanctionsOracle, Screening, ScreeningService},
 };
 
@@ -87,9 +87,9 @@ async fn run(config: &Config, log_watch: &LogWatch<'_>, site: Site) -> Result<()
         serving.spawn(travel::serve(listener, service, tasks, stopping.clone()));
     }
     let intake = Intake { entrance, custody, store, new_names, travel_tasks };
-    let address = config.pages.listen;
+    let address = config.console.listen;
     let listener = listen(address).await?;
-    tracing::info!(%address, "serving pages for compliance officers");
+    tracing::info!(%address, "serving the console for compliance officers");
     serving.spawn(async move {
         site::serve(listener, site, intake, stopping).await;
         Ok(())

@@ -1,4 +1,4 @@
-//! Sets up the sign-in for the compliance server's pages, and serves them. The pages are in [`crate::pages`].
+//! Sets up the sign-in for the compliance server's pages, and serves them. The pages are in [`crate::console`].
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -18,7 +18,7 @@ use tokio::{net::TcpListener, sync::watch};
 use super::{Config, failed};
 use crate::{
     ComplianceStore, CustodyClient, Intake,
-    pages::{Site, router},
+    console::{Site, router},
 };
 use anyhow::Result;
 
@@ -26,10 +26,10 @@ use anyhow::Result;
 /// accounts, so that the server notices if that directory is lost.
 const SERVED_MARK: &str = "pages-served";
 
-/// `[pages]` in `compliance.toml`.
+/// `[console]` in `compliance.toml`.
 #[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub(crate) struct PagesConfig {
+pub(crate) struct ConsoleConfig {
     /// Where the pages are served. Default: 127.0.0.1:8506.
     pub(crate) listen: SocketAddr,
     /// The address of these pages in a browser. Its host must differ from the custody server's, so users have one
@@ -39,7 +39,7 @@ pub(crate) struct PagesConfig {
     trusted_proxies: Option<Vec<IpNet>>,
 }
 
-impl Default for PagesConfig {
+impl Default for ConsoleConfig {
     fn default() -> Self {
         Self { listen: ([127, 0, 0, 1], 8506).into(), origin: None, trusted_proxies: None }
     }
@@ -66,7 +66,7 @@ pub(super) async fn open(
         // If the accounts are lost, so is the list of used invitations. Then `SignIn` ends all invitations.
         has_served: served_mark.try_exists()?,
     };
-    let PagesConfig { listen, origin, trusted_proxies } = config.pages.clone();
+    let ConsoleConfig { listen, origin, trusted_proxies } = config.console.clone();
     let sign_in = SignIn::open(&SignInConfig { origin, trusted_proxies }, listen, parts).await;
     let sign_in = Arc::new(sign_in.map_err(failed)?);
     // Written after the state was first used, so that a crash in the first start ends no invitations.

@@ -60,7 +60,7 @@ async fn apart(home: &ServerHome) -> (Running, String) {
     drop(free);
     let more = format!(
         "[sign_in]\norigin = \"http://localhost:3008\"\ntrusted_proxies = [\"127.0.0.1/32\"]\n\
-         [pages.security]\nlisten = \"{address}\"\norigin = \"http://localhost:8505\"\n"
+         [console.security]\nlisten = \"{address}\"\norigin = \"http://localhost:8505\"\n"
     );
     let clock = TestClock::default();
     let server = Running::start_at(&home.configured(&more), clock.clock()).await;
@@ -102,7 +102,7 @@ async fn a_section_at_its_own_address_offers_nothing_else() {
 #[tokio::test]
 async fn an_address_where_passkeys_dont_work_is_refused() {
     let home = ServerHome::new();
-    let elsewhere = "[pages.security]\nlisten = \"127.0.0.1:0\"\norigin = \"https://a.example\"\n";
+    let elsewhere = "[console.security]\nlisten = \"127.0.0.1:0\"\norigin = \"https://a.example\"\n";
     let refused = home.refused_with(elsewhere).await;
     assert!(refused.contains("passkeys work only at http://localhost"), "{refused}");
 }

@@ -23,7 +23,7 @@ fn the_quick_starts_links_open_all_three_addresses() {
     let _authenticator = browser.authenticator();
     browser.enroll(&newcomers.approver, "nia");
     browser.enroll(&officer_link, "olga");
-    browser.goto(&compliance.pages);
+    browser.goto(&compliance.console);
     // The amount of the deposit that waits for a decision.
     browser.await_text("main", "0.001");
     browser.goto(&security);

@@ -150,12 +150,12 @@ impl<'a> Vasp<'a> {
 
     /// An officer opens a case in the browser, and stops the payment. The quorum for compliance clears it again.
     fn suspect(&self, transfer: &str) {
-        let pages = &self.compliance.pages;
+        let console = &self.compliance.console;
         let browser = Browser::open(Window::DESK);
         let _authenticator = browser.authenticator();
         browser.enroll(&self.link, "olga");
         let open = |path: &str| {
-            browser.goto(&format!("{pages}{path}"));
+            browser.goto(&format!("{console}{path}"));
             browser.await_shown("h1");
             browser.assert_fits();
             browser.assert_accessible();

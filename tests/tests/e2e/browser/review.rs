@@ -21,15 +21,15 @@ fn enroll(strongroom: &Deployment, browser: &Browser, link: &str, name: &str) {
 }
 
 /// Opens the payment's page once the compliance server has read that the officer has a key.
-fn open_payment(browser: &Browser, pages: &str) {
+fn open_payment(browser: &Browser, console: &str) {
     let began = std::time::Instant::now();
-    browser.goto(&format!("{pages}/passkey"));
+    browser.goto(&format!("{console}/passkey"));
     while browser.await_text("h1", "You have").contains("no key") {
         assert!(began.elapsed() < TIMEOUT, "the compliance server must learn of the key");
         std::thread::sleep(std::time::Duration::from_millis(200));
-        browser.goto(&format!("{pages}/passkey"));
+        browser.goto(&format!("{console}/passkey"));
     }
-    browser.goto(pages);
+    browser.goto(console);
     browser.take_clicks();
     browser.click_on("Aurora Capital");
     browser.await_text("h1", "Credit 0.001 ETH to Aurora Capital?");
@@ -71,7 +71,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
     let first = Browser::open(Window::DESK);
     let _first_device = first.authenticator();
     enroll(&strongroom, &first, &first_link, "olga");
-    open_payment(&first, &compliance.pages);
+    open_payment(&first, &compliance.console);
     first.click_on("Credit it");
     first.fill("Reason", "the authority has licensed it");
     first.click_on("Continue");
@@ -93,7 +93,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
     let second = Browser::open(Window::PHONE);
     let _second_device = second.authenticator();
     enroll(&strongroom, &second, &second_link, "priya");
-    open_payment(&second, &compliance.pages);
+    open_payment(&second, &compliance.console);
     second.await_text("main", "the authority has licensed it");
     second.await_text("#signed", "Signed by user");
     second.click_on("Sign with passkey");
@@ -102,7 +102,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
     desk.initiator().wait("/deposits?state=credited", TIMEOUT, |deposits| {
         deposits["items"].as_array().unwrap().iter().any(|row| row["deposit"] == deposit.as_str())
     });
-    second.goto(&format!("{}/reviews/{deposit}", compliance.pages));
+    second.goto(&format!("{}/reviews/{deposit}", compliance.console));
     second.await_text("h1", "doesn’t wait");
     second.assert_accessible();
     second.close(&[ONE_ALGORITHM]);

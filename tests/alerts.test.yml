@@ -85,14 +85,14 @@ tests:
       - {series: 'strongroom_http_responses_total{status="503"}', values: '0x10 200+200x19'}
     promql_expr_test:
       - {expr: *firing, eval_time: 25m, exp_samples: [{labels: '{alertname="StrongroomFailsRequests"}', value: 1}]}
-  - name: the reports stand still
+  - name: the projections stand still
     interval: 1m
     input_series:
       - {series: 'strongroom_active', values: '1x1440'}
       - {series: 'strongroom_log_position', values: '0+500x30'}
       - {series: 'strongroom_read_model_position', values: '0x30'}
     promql_expr_test:
-      - {expr: *firing, eval_time: 20m, exp_samples: [{labels: '{alertname="StrongroomReportsBehind"}', value: 1}]}
+      - {expr: *firing, eval_time: 20m, exp_samples: [{labels: '{alertname="StrongroomProjectionsBehind"}', value: 1}]}
   - name: a signer is switched off
     interval: 1m
     input_series:

@@ -135,7 +135,7 @@ pub struct SectionConfig {
     pub origin: Option<String>,
 }
 
-/// Compares the log with the chains and the reports.
+/// Compares the log with the chains and the projections.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReconciliationConfig {
@@ -314,7 +314,7 @@ impl Config {
     pub fn log_options(&self) -> StoreOptions {
         StoreOptions {
             password_file: self.log_store.password_file.clone(),
-            // Each commit also wakes the reports, the jobs and the connections to signers.
+            // Each commit also wakes the projections, the jobs and the connections to signers.
             max_commit_pause: Duration::from_millis(10),
             ..StoreOptions::default()
         }

@@ -24,7 +24,7 @@ const MIN_INTERVAL: Duration = Duration::from_secs(10);
 /// After a check, the job rests for this many times as long as the check took, so that checks take at most 1 % of the
 /// time.
 const REST_FACTOR: u32 = 100;
-/// How long to wait until the reports contain all entries that the log has now.
+/// How long to wait until the projections contain all entries that the log has now.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The job, and its newest result. Clones share them.

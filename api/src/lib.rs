@@ -14,7 +14,7 @@
 //!
 //! The modules form layers. Each uses only layers below it, which `tests/tests/architecture.rs` checks:
 //!
-//! 1. [`connections`], [`graphql`], [`rest`], [`reports`], [`sign_in`]: HTTP. Nothing below knows of it.
+//! 1. [`connections`], [`graphql`], [`rest`], [`projections`], [`sign_in`]: HTTP. Nothing below knows of it.
 //! 2. [`application`]: what callers can ask for.
 //! 3. [`authorization`], [`caller`], [`failure`], `concurrency`: who may ask, and what can go wrong.
 //! 4. Everything else: sessions and tokens, webhooks, e-mail and controls.
@@ -30,7 +30,7 @@ pub mod failure;
 pub mod graphql;
 pub mod mail;
 pub mod names;
-pub mod reports;
+pub mod projections;
 pub mod rest;
 pub mod scan_cursors;
 pub mod sign_in;

@@ -23,7 +23,7 @@ use tokio::time::Instant;
 
 /// How often to store what was delivered. A server that takes over sends again what was delivered since.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// How long a step waits until the reports contain its events.
+/// How long a step waits until the projections contain its events.
 const CATCH_UP: Duration = Duration::from_secs(10);
 
 /// Its items are the webhooks' names.
@@ -31,7 +31,7 @@ struct OutboxWriter {
     webhooks: Webhooks,
     state: ServerState,
     bus: Bus,
-    reports: Projections,
+    projections: Projections,
     /// Where new webhooks begin, unless they are configured otherwise.
     head: u64,
 }
@@ -51,7 +51,7 @@ pub fn start(
     webhooks: &Webhooks,
     state: &ServerState,
     bus: &Bus,
-    reports: &Projections,
+    projections: &Projections,
     worker: &mut Worker,
 ) {
     webhooks.start_deliveries(worker);
@@ -59,7 +59,7 @@ pub fn start(
         webhooks: webhooks.clone(),
         state: state.clone(),
         bus: bus.clone(),
-        reports: reports.clone(),
+        projections: projections.clone(),
         head: bus.log().head().position.get(),
     });
 }
@@ -106,7 +106,7 @@ impl OutboxWriter {
         Ok(())
     }
 
-    /// Returns the transfers that the events' proposals are about. Only a proposal's first event says so, and the reports
+    /// Returns the transfers that the events' proposals are about. Only a proposal's first event says so, and the projections
     /// remember it.
     async fn proposed_transfers(
         &self,
@@ -118,13 +118,13 @@ impl OutboxWriter {
         });
         let proposals: BTreeMap<_, _> = proposals.collect();
         let Some(last) = proposals.values().max().copied() else { return Ok(BTreeMap::new()) };
-        let caught_up = self.reports.wait_until_applied(last, Instant::now() + CATCH_UP).await;
+        let caught_up = self.projections.wait_until_applied(last, Instant::now() + CATCH_UP).await;
         caught_up.map_err(|behind| StepError::Unavailable(behind.to_string()))?;
         let unreadable = |error: QueryError| StepError::Unavailable(error.to_string());
         let mut transfers = BTreeMap::new();
         for proposal in proposals.into_keys() {
             let filter = Filter::equals("proposal", proposal);
-            let row = self.reports.find_applied(&PROPOSALS, &filter).await.map_err(unreadable)?;
+            let row = self.projections.find_applied(&PROPOSALS, &filter).await.map_err(unreadable)?;
             let Some(row) = row else { continue };
             let subject: Subject = row.read("subject").map_err(unreadable)?;
             transfers.extend(proposed_transfer(&subject).map(|transfer| (proposal, transfer)));

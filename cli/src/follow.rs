@@ -106,7 +106,7 @@ struct AutoApprover {
 
 impl AutoApprover {
     async fn run(&self) -> Result<()> {
-        // The proposals that are being voted on, and those whose vote the reports don't show yet.
+        // The proposals that are being voted on, and those whose vote the projections don't show yet.
         let mut taken = BTreeMap::<ProposalId, AbortHandle>::new();
         let mut voting = FuturesUnordered::new();
         let mut listing = pin!(self.next_waiting());

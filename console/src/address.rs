@@ -8,7 +8,7 @@ use axum::{
     response::{IntoResponse as _, Redirect, Response},
 };
 use strongroom_api::{
-    reports::ENDPOINTS,
+    projections::ENDPOINTS,
     rest::{
         ServerAddress,
         operations::{TABLE, of_route},

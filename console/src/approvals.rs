@@ -375,7 +375,7 @@ pub(super) async fn proposal(
         }
         _ => Vec::new(),
     };
-    // The facts come from the statement, not from the report, because the browser compares them with it.
+    // The facts come from the statement, not from the projection, because the browser compares them with it.
     let statement = to_approve.statement.as_deref().unwrap_or_default();
     let named = context.names.iter().filter(|(id, _)| statement.contains(&id.to_string()));
     let approval = Approval {

@@ -1,4 +1,4 @@
-//! Writes the cells of a report's row, so that a template can show rows as they are. A corrupt cell stops the page.
+//! Writes the cells of a projection's row, so that a template can show rows as they are. A corrupt cell stops the page.
 
 use strongroom_api::failure::Failure;
 use strongroom_domain::{Amount, Timestamp};

@@ -40,7 +40,7 @@ struct ClientPage<'a> {
     row: Row,
     /// `None` if a price is missing.
     value: Option<String>,
-    /// The freezes that stop all of the client's withdrawals. A freeze's row is empty until the reports have it.
+    /// The freezes that stop all of the client's withdrawals. A freeze's row is empty until the projections have it.
     freezes: Vec<(FreezeNotice, Row)>,
     accounts: Vec<Row>,
     has_more_accounts: bool,

@@ -2,7 +2,7 @@
 
 use askama::Template;
 use strongroom_api::{
-    reports::{ENDPOINTS, Endpoint},
+    projections::{ENDPOINTS, Endpoint},
     rest::Problem,
 };
 
@@ -14,7 +14,7 @@ use crate::{
 #[derive(Template)]
 #[template(path = "exports.html")]
 struct Exports {
-    /// The reports that the API offers as CSV.
+    /// The projections that the API offers as CSV.
     lists: Vec<&'static Endpoint>,
 }
 

@@ -329,7 +329,7 @@ pub fn state_as(tone: Tone, word: &str) -> Markup {
     markup(&StateWord { class: tone.class(), word })
 }
 
-/// A state of a report's row, in the report's words. What is normal has no shape.
+/// A state of a projection's row, in the projection's words. What is normal has no shape.
 pub fn state(name: &str) -> Markup {
     let tone = match name {
         "active" => return plain(&words(name)),

@@ -41,13 +41,13 @@ pub(super) struct PageContext {
     pub(super) currency: String,
     /// Witnesses have cosigned the log up to this entry.
     pub(super) cosigned: u64,
-    /// Why the reports lack the log's newest entries, if they do. Then only what the server has in memory can be
+    /// Why the projections lack the log's newest entries, if they do. Then only what the server has in memory can be
     /// shown.
     pub(super) behind: Option<String>,
     /// The ids of all proposals that wait for this user's vote.
     pub(super) awaiting_vote: BTreeSet<String>,
     /// Those of `awaiting_vote`, and then other open proposals: at most 100 of each. Empty if the user may not read them,
-    /// or if the reports are behind.
+    /// or if the projections are behind.
     pub(super) proposals: Vec<Row>,
     pub(super) uri: Uri,
     /// Empty if the user may not read who has which rights.
@@ -67,7 +67,7 @@ impl FromRequestParts<Shared> for PageContext {
         let caller = Caller::from_request_parts(parts, shared).await?;
         let application = shared.application.clone();
         let authorization = application.authorization();
-        let behind = application.why_reports_lag().await?;
+        let behind = application.why_projections_lag().await?;
         let may_read = authorization.permits(&caller, "read-proposals");
         let awaiting_vote = if may_read { application.awaiting_vote(&caller) } else { Vec::new() };
         let proposals = if may_read && behind.is_none() {
@@ -97,7 +97,7 @@ impl FromRequestParts<Shared> for PageContext {
         };
         let currency = context.policy(|policy| Some(policy.prices.as_ref()?.currency.to_string()));
         context.currency = currency.unwrap_or_default().to_uppercase();
-        // Freezing must work without the reports, too. Then the dialog takes ids.
+        // Freezing must work without the projections, too. Then the dialog takes ids.
         if context.is_officer() && context.behind.is_none() {
             context.freezable_clients = context.named(&CLIENTS).await.unwrap_or_default();
             context.freezable_wallets = context.named(&WALLETS).await.unwrap_or_default();
@@ -107,7 +107,7 @@ impl FromRequestParts<Shared> for PageContext {
 }
 
 impl PageContext {
-    /// The user's id, as reports have it.
+    /// The user's id, as projections have it.
     pub(super) fn me(&self) -> String {
         self.caller.user.to_string()
     }

@@ -18,7 +18,7 @@ use crate::{
 pub(super) struct Stopped {
     pub(super) name: Markup,
     pub(super) reason: String,
-    /// The id of the user who stopped it. Empty if the report doesn't say.
+    /// The id of the user who stopped it. Empty if the projection doesn't say.
     pub(super) user: String,
     pub(super) since: Markup,
     /// The kind of the proposal that ends it, and what the log has for such a proposal.
@@ -147,7 +147,7 @@ impl FreezeNotice {
 }
 
 impl PageContext {
-    /// Reads the freezes of these scopes from memory, so that a report which lags can't hide one. Empty if the user
+    /// Reads the freezes of these scopes from memory, so that a projection which lags can't hide one. Empty if the user
     /// may not read freezes.
     pub(super) fn freezes(&self, scopes: &[FreezeScope]) -> Vec<FreezeNotice> {
         if !self.may("read-freezes") {
@@ -177,7 +177,7 @@ impl PageContext {
     }
 }
 
-/// The label of the client or wallet that a freeze covers, or the report's words.
+/// The label of the client or wallet that a freeze covers, or the projection's words.
 pub(super) fn frozen_name(context: &PageContext, row: &Row) -> String {
     let labeled = match row.read::<FreezeScope>("scope") {
         Ok(FreezeScope::Client(id)) => LabelTarget::Client(id),

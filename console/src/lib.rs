@@ -14,7 +14,7 @@
 //! - [`frame`]: what all pages share, and how an error becomes a page.
 //! - [`escape`]: why no label can become markup.
 //! - [`format`](mod@format): amounts, times and ids for humans.
-//! - `cells.rs`: how a template shows a report's row.
+//! - `cells.rs`: how a template shows a projection's row.
 //! - `list.rs`: the filters of lists.
 
 mod address;

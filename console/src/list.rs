@@ -1,11 +1,11 @@
-//! Reads reports as the API does, and writes the form with the filters that a page declares.
+//! Reads projections as the API does, and writes the form with the filters that a page declares.
 
 use std::{collections::BTreeSet, fmt::Display};
 
 use askama::Template;
 use strongroom_api::{
     failure::Failure,
-    reports::{ENDPOINTS, Endpoint},
+    projections::{ENDPOINTS, Endpoint},
     rest::{Next, Problem, encoded, read_query},
 };
 use strongroom_domain::{Asset, Date, Network, Timestamp};
@@ -21,7 +21,7 @@ const ROWS_PER_PAGE: u32 = 50;
 /// The most clients or wallets that are offered by name. Users find older ones by searching.
 const MAX_NAMES: u32 = 500;
 
-/// A field of the form above a list. The report must have its parameter.
+/// A field of the form above a list. The projection must have its parameter.
 #[derive(Clone, Copy)]
 pub(super) enum ListFilter {
     /// The parameter `q`, with the words in the empty field.
@@ -29,7 +29,7 @@ pub(super) enum ListFilter {
     /// A parameter, with its values and the page's words for them. The first applies until the user chooses.
     /// For `sort`, the values are `newest`, `oldest`, `value` or a sortable column.
     Choice(&'static str, &'static [(&'static str, &'static str)]),
-    /// A filterable column, with the report's words for its values, or with free text.
+    /// A filterable column, with the projection's words for its values, or with free text.
     Column(&'static str),
     /// The parameter `asset`, chosen by name.
     Asset,
@@ -45,7 +45,7 @@ impl ListFilter {
     );
 }
 
-/// A page of a report.
+/// A page of a projection.
 pub(super) struct Listing {
     pub(super) rows: Vec<Row>,
     /// The form with the filters, the order, and the link to the CSV file.
@@ -65,7 +65,7 @@ struct FilterForm<'a> {
     is_narrowed: bool,
     path: &'a str,
     csv: String,
-    report: &'static str,
+    projection: &'static str,
 }
 
 struct Field {
@@ -133,21 +133,21 @@ fn parameter<'a>(parameters: &'a [(String, String)], name: &str) -> Option<&'a s
     parameters.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
 }
 
-/// Finds the API's route for a report.
-pub(super) fn endpoint(report: &'static Projection) -> Result<&'static Endpoint, Failure> {
+/// Finds the API's route for a projection.
+pub(super) fn endpoint(projection: &'static Projection) -> Result<&'static Endpoint, Failure> {
     let endpoint =
-        ENDPOINTS.iter().find(|endpoint| endpoint.report.name == report.name && !endpoint.newest);
-    endpoint.ok_or_else(|| Failure::NotFound { what: "report", id: report.name.to_owned() })
+        ENDPOINTS.iter().find(|endpoint| endpoint.projection.name == projection.name && !endpoint.newest);
+    endpoint.ok_or_else(|| Failure::NotFound { what: "projection", id: projection.name.to_owned() })
 }
 
 impl PageContext {
-    /// Reads the rows of a report that the page's URL asks for. The URL may also have the API's other parameters.
+    /// Reads the rows of a projection that the page's URL asks for. The URL may also have the API's other parameters.
     pub(super) async fn list(
         &self,
-        report: &'static Projection,
+        projection: &'static Projection,
         filters: &[ListFilter],
     ) -> Result<Listing, Problem> {
-        let endpoint = endpoint(report)?;
+        let endpoint = endpoint(projection)?;
         let mut parameters: Vec<(String, String)> = self.query()?;
         // A form also sends the fields that are empty.
         parameters.retain(|(_, value)| !value.is_empty());
@@ -169,10 +169,10 @@ impl PageContext {
         paging.limit = Some(ROWS_PER_PAGE);
         let page = paging.page()?;
         let sort = filter.sort.clone();
-        let (rows, next) = self.application.rows(&self.caller, report, filter, page).await?;
+        let (rows, next) = self.application.rows(&self.caller, projection, filter, page).await?;
         let next = next.map(|after| Next::new(after, &rows, sort.as_ref()));
         let path = self.uri.path();
-        let form = FilterForm { fields, hidden, is_narrowed, path, csv, report: report.name };
+        let form = FilterForm { fields, hidden, is_narrowed, path, csv, projection: projection.name };
         let kept = query_text(&chosen);
         let separator = if kept.is_empty() { "" } else { "&" };
         let next = next.map(|next| format!("{path}?{kept}{separator}{}", next.query()));
@@ -224,19 +224,19 @@ impl PageContext {
     }
 
     /// Reads the names in `CLIENTS` or `WALLETS`, sorted. Empty if the user may not read them.
-    pub(super) async fn named(&self, report: &'static Projection) -> Result<Vec<Named>, Failure> {
-        self.named_where(report, Filter::default()).await
+    pub(super) async fn named(&self, projection: &'static Projection) -> Result<Vec<Named>, Failure> {
+        self.named_where(projection, Filter::default()).await
     }
 
     /// Reads the names of the rows that fit a filter.
     pub(super) async fn named_where(
         &self,
-        report: &'static Projection,
+        projection: &'static Projection,
         filter: Filter,
     ) -> Result<Vec<Named>, Failure> {
-        let rows = self.readable(report, filter, MAX_NAMES).await?;
+        let rows = self.readable(projection, filter, MAX_NAMES).await?;
         let named = |row: &Row| {
-            let id = row.text(report.row).to_owned();
+            let id = row.text(projection.row).to_owned();
             let label = row.text("label").to_owned();
             let name = format!("{label} …{}", short_id(&id)).trim_start().to_owned();
             Named { id, label, name }
@@ -249,34 +249,34 @@ impl PageContext {
     /// Reads the row with this key.
     pub(super) async fn row(
         &self,
-        report: &'static Projection,
+        projection: &'static Projection,
         key: impl Display,
     ) -> Result<Row, Failure> {
-        self.application.row(&self.caller, report, key).await
+        self.application.row(&self.caller, projection, key).await
     }
 
-    /// Reads the newest rows of a report. There are none if the user may not list it.
+    /// Reads the newest rows of a projection. There are none if the user may not list it.
     pub(super) async fn readable(
         &self,
-        report: &'static Projection,
+        projection: &'static Projection,
         filter: Filter,
         limit: u32,
     ) -> Result<Vec<Row>, Failure> {
-        if !self.may(endpoint(report)?.action) {
+        if !self.may(endpoint(projection)?.action) {
             return Ok(Vec::new());
         }
-        self.newest(report, filter, limit).await
+        self.newest(projection, filter, limit).await
     }
 
-    /// Reads the newest rows of a report, without asking for a permission.
+    /// Reads the newest rows of a projection, without asking for a permission.
     pub(super) async fn newest(
         &self,
-        report: &'static Projection,
+        projection: &'static Projection,
         filter: Filter,
         limit: u32,
     ) -> Result<Vec<Row>, Failure> {
         let range = RowRange::newest(limit);
-        let (rows, _next) = self.application.rows(&self.caller, report, filter, range).await?;
+        let (rows, _next) = self.application.rows(&self.caller, projection, filter, range).await?;
         Ok(rows)
     }
 }
@@ -402,7 +402,7 @@ mod tests {
             is_narrowed: true,
             path: "/withdrawals",
             csv: "/api/v1/transactions?".to_owned(),
-            report: "transfers",
+            projection: "transfers",
         };
         let form = markup(&form).0;
         assert!(form.contains("value=\"confirmed\" selected>Confirmed"), "{form}");

@@ -13,7 +13,7 @@ use crate::{
 
 const ROWS_PER_PAGE: u32 = 50;
 
-/// The parameters of the page's URL. The API has no list of this report, so `PageContext::list` can't read them.
+/// The parameters of the page's URL. The API has no list of this projection, so `PageContext::list` can't read them.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct LogQuery {

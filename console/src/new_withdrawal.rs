@@ -173,7 +173,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     context.page("New withdrawal", &page)
 }
 
-/// The clients that a text may mean. The form offers only the newest, so the report is searched for any other text.
+/// The clients that a text may mean. The form offers only the newest, so the projection is searched for any other text.
 async fn read_candidates(
     context: &PageContext,
     offered: &[Named],

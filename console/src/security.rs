@@ -1,4 +1,4 @@
-//! `/security`: whether withdrawals work, what is wrong, and who can end it. While the reports are behind the log, it
+//! `/security`: whether withdrawals work, what is wrong, and who can end it. While the projections are behind the log, it
 //! shows what the server has in memory, so that users can still freeze.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,9 +37,9 @@ struct Security<'a> {
     /// The newest refusal of a signer, unless it is older than a day.
     refusal: Option<&'a Row>,
     alerts: Vec<views::Alert>,
-    /// `None` while the reports are behind the log.
+    /// `None` while the projections are behind the log.
     events: Option<Vec<DayEvent>>,
-    /// Empty while the reports are behind the log.
+    /// Empty while the projections are behind the log.
     signers: &'a [Row],
     in_use: Vec<&'a Row>,
     figures: BTreeMap<SignerId, SignerStats>,
@@ -47,7 +47,7 @@ struct Security<'a> {
     log: Option<views::Checkpoint>,
 }
 
-/// The most rows of each report that are read.
+/// The most rows of each projection that are read.
 const MAX_ROWS: u32 = 100;
 /// The most names in the page's first line.
 const MAX_NAMES: usize = 3;
@@ -80,16 +80,16 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     context.page("Security", &page)
 }
 
-/// Reads the newest rows. There are none if the user may not read them, or if the reports are behind the log.
+/// Reads the newest rows. There are none if the user may not read them, or if the projections are behind the log.
 pub(super) async fn readable_rows(
     context: &PageContext,
-    report: &'static Projection,
+    projection: &'static Projection,
     filter: Filter,
 ) -> Result<Vec<Row>, Failure> {
     if context.behind.is_some() {
         return Ok(Vec::new());
     }
-    context.readable(report, filter, MAX_ROWS).await
+    context.readable(projection, filter, MAX_ROWS).await
 }
 
 /// The signer's label, or the end of its id.

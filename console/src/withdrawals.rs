@@ -24,7 +24,7 @@ const IN_PROGRESS: [&str; 6] =
 /// The most transfers that are counted in each state. If there are more, the page says `at least`.
 const READ_PER_STATE: u32 = 50;
 
-/// The report's states, and the page's words for them.
+/// The projection's states, and the page's words for them.
 const STATES: &[(&str, &str)] = &[
     ("", "All states"),
     ("pending-screening", "Pending screening"),

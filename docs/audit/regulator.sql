@@ -22,9 +22,9 @@ EXCEPTION WHEN duplicate_object OR unique_violation THEN NULL; END $$;
 CREATE SCHEMA log;
 COMMENT ON SCHEMA log IS 'The log of the institution, byte by byte as it was verified.';
 CREATE SCHEMA history;
-COMMENT ON SCHEMA history IS 'Every version of every row of the reports. Use the schema reports instead.';
-CREATE SCHEMA reports;
-COMMENT ON SCHEMA reports IS 'The reports of the institution''s own server, computed again from the log.';
+COMMENT ON SCHEMA history IS 'Every version of every row of the projections. Use the schema projections instead.';
+CREATE SCHEMA projections;
+COMMENT ON SCHEMA projections IS 'The projections of the institution''s own server, computed again from the log.';
 
 -- Which version of the program fills it.
 CREATE TABLE log.format (format text NOT NULL PRIMARY KEY);
@@ -86,7 +86,7 @@ SELECT position AS log_size, encode(root, 'hex') AS log_root, (entry::jsonb ->> 
 FROM log.entries WHERE position = (SELECT log.asked());
 COMMENT ON VIEW log.moment IS 'One row: what the views'' answers are computed from.';
 
--- Here `strongroom-regulator` creates a table in `history` and a view in `reports` for each report.
+-- Here `strongroom-regulator` creates a table in `history` and a view in `projections` for each projection.
 
 CREATE VIEW status AS
 SELECT m.log_size, m.log_root, m.log_time, greatest(c.confirmed_at, m.log_time) AS complete_until,
@@ -106,7 +106,7 @@ COMMENT ON COLUMN status.trouble IS 'Why nothing new is read, for example becaus
 CREATE VIEW positions AS
 SELECT a.client, a.account, a.asset, a.total AS amount, a.locked AS set_aside, a.overdraft,
   'omnibus'::text AS segregation, a.entry, m.log_size, m.log_root
-FROM reports.accounts a CROSS JOIN log.moment m;
+FROM projections.accounts a CROSS JOIN log.moment m;
 COMMENT ON VIEW positions IS 'What the institution owes each client.';
 COMMENT ON COLUMN positions.client IS 'A pseudonym. `strongroom-regulator ask-name ACCOUNT` asks the institution for the name.';
 COMMENT ON COLUMN positions.amount IS 'What the client is owed.';
@@ -117,40 +117,40 @@ COMMENT ON COLUMN positions.segregation IS 'omnibus: wallets hold the coins of a
 CREATE VIEW movements AS
 SELECT CASE WHEN t.client IS NULL THEN 'internal' WHEN t.call IS NOT NULL THEN 'call' ELSE 'withdrawal' END AS kind, t.client, t.account, t.asset,
   coalesce(t.paid, t.amount) AS amount, t.fee, t.state, t.destination AS address, t.txid AS transaction,
-  (SELECT count(*) FROM reports.votes r WHERE r.proposal = t.proposal AND r.vote = 'approve') AS approvals_given,
+  (SELECT count(*) FROM projections.votes r WHERE r.proposal = t.proposal AND r.vote = 'approve') AS approvals_given,
   p.approvals_needed, p.policy_version,
   (SELECT string_agg(n.checked || ' ' || n.answer, ', ' ORDER BY n.checked) FROM (
-    SELECT DISTINCT ON (c.checked) c.checked, c.answer FROM reports.screenings c
+    SELECT DISTINCT ON (c.checked) c.checked, c.answer FROM projections.screenings c
     WHERE c.transaction = t.transaction ORDER BY c.checked, c.row DESC) n) AS checks,
   t.requested_at AS begun_at, t.changed_at, t.entry, m.log_size, m.log_root
-FROM reports.transfers t LEFT JOIN reports.proposals p ON p.proposal = t.proposal CROSS JOIN log.moment m
+FROM projections.transfers t LEFT JOIN projections.proposals p ON p.proposal = t.proposal CROSS JOIN log.moment m
 UNION ALL
 SELECT 'deposit', a.client, d.account, d.asset, d.amount, NULL, d.state, d.address, d.place,
   NULL, NULL, NULL, (SELECT string_agg(n.checked || ' ' || n.answer, ', ' ORDER BY n.checked) FROM (
-    SELECT DISTINCT ON (c.checked) c.checked, c.answer FROM reports.screenings c
+    SELECT DISTINCT ON (c.checked) c.checked, c.answer FROM projections.screenings c
     WHERE c.deposit = d.deposit ORDER BY c.checked, c.row DESC) n),
   d.seen_at, d.changed_at, d.entry, m.log_size, m.log_root
-FROM reports.deposits d LEFT JOIN reports.accounts a ON a.account = d.account CROSS JOIN log.moment m
+FROM projections.deposits d LEFT JOIN projections.accounts a ON a.account = d.account CROSS JOIN log.moment m
 UNION ALL
 SELECT CASE WHEN b.received > 0 THEN 'booked-in' ELSE 'booked-out' END, a.client, b.account, b.asset,
   CASE WHEN b.received > 0 THEN b.received ELSE b.paid END, NULL, p.state, NULL, NULL,
-  (SELECT count(*) FROM reports.votes r WHERE r.proposal = b.proposal AND r.vote = 'approve'),
+  (SELECT count(*) FROM projections.votes r WHERE r.proposal = b.proposal AND r.vote = 'approve'),
   p.approvals_needed, p.policy_version, NULL, p.opened_at, p.changed_at, b.entry, m.log_size, m.log_root
-FROM reports.postings b JOIN reports.proposals p ON p.proposal = b.proposal
-  LEFT JOIN reports.accounts a ON a.account = b.account CROSS JOIN log.moment m;
-COMMENT ON VIEW movements IS 'Deposits, withdrawals, calls of contracts (reports.transfers has their functions), each account''s part in a book transfer between accounts (booked-in, booked-out), and moves from a wallet that is given up to its successor (internal). The compliance server keeps travel-rule messages.';
+FROM projections.postings b JOIN projections.proposals p ON p.proposal = b.proposal
+  LEFT JOIN projections.accounts a ON a.account = b.account CROSS JOIN log.moment m;
+COMMENT ON VIEW movements IS 'Deposits, withdrawals, calls of contracts (projections.transfers has their functions), each account''s part in a book transfer between accounts (booked-in, booked-out), and moves from a wallet that is given up to its successor (internal). The compliance server keeps travel-rule messages.';
 COMMENT ON COLUMN movements.transaction IS 'Where the movement is on the blockchain.';
 COMMENT ON COLUMN movements.fee IS 'What the network took, in the network''s own currency.';
-COMMENT ON COLUMN movements.policy_version IS 'The policy by which the withdrawal or book transfer was judged: reports.policies has its text.';
+COMMENT ON COLUMN movements.policy_version IS 'The policy by which the withdrawal or book transfer was judged: projections.policies has its text.';
 COMMENT ON COLUMN movements.checks IS 'What compliance has checked, such as the travel rule, each with its newest answer: clear, refuse or waiting. Empty: nothing.';
 
 CREATE VIEW segregation AS
 SELECT w.network, d.address, d.wallet, CASE WHEN d.account IS NULL THEN 'change' ELSE 'one client' END AS holds_for,
   a.client, d.account, u.first_used_at, u.last_used_at, greatest(d.entry, u.entry) AS entry, m.log_size, m.log_root
-FROM reports.addresses d JOIN reports.wallets w ON w.wallet = d.wallet
-  LEFT JOIN reports.accounts a ON a.account = d.account
+FROM projections.addresses d JOIN projections.wallets w ON w.wallet = d.wallet
+  LEFT JOIN projections.accounts a ON a.account = d.account
   CROSS JOIN LATERAL (SELECT min(s.seen_at) AS first_used_at, max(s.seen_at) AS last_used_at, max(s.entry) AS entry
-    FROM reports.deposits s WHERE s.address = d.address AND s.wallet = d.wallet AND s.state <> 'reverted') u
+    FROM projections.deposits s WHERE s.address = d.address AND s.wallet = d.wallet AND s.state <> 'reverted') u
   CROSS JOIN log.moment m;
 COMMENT ON VIEW segregation IS 'Whose assets arrive at each address. The log accepts no address for a second client.';
 COMMENT ON COLUMN segregation.holds_for IS 'change: what is left of the wallet''s coins after a withdrawal, for all clients of the wallet.';
@@ -162,7 +162,7 @@ SELECT d.found_at::date AS day, d.kind #>> '{balance,asset}' AS asset, (d.kind #
   (d.kind #>> '{balance,chain}')::numeric - (d.kind #>> '{balance,ledger}')::numeric AS discrepancy,
   d.about, coalesce(d.resolved_at, m.log_time) - d.found_at AS age, d.owner, d.resolved_at AS closed_at,
   d.resolved_by AS closed_by, d.proposal, d.reason, d.entry, m.log_size, m.log_root
-FROM reports.discrepancies d CROSS JOIN log.moment m;
+FROM projections.discrepancies d CROSS JOIN log.moment m;
 COMMENT ON VIEW reconciliation IS 'Discrepancies between the log and the blockchains. The institution looks for them regularly; a day without a row had none.';
 COMMENT ON COLUMN reconciliation.age IS 'How long the discrepancy was open, or has been.';
 COMMENT ON COLUMN reconciliation.owner IS 'The user who must explain the discrepancy.';
@@ -173,27 +173,27 @@ SELECT r.epoch, r.state, r.opened_at, r.closed_at, r.closed_by, t.asset, (t.tota
   (t.total ->> 'held')::numeric AS held, (t.total ->> 'unproven')::numeric AS unproven,
   trunc((t.total ->> 'held')::numeric / nullif((t.total ->> 'owed')::numeric, 0), 4) AS ratio,
   r.root, r.reason, k.confirmed_by, k.disputes, greatest(r.entry, k.entry) AS entry, m.log_size, m.log_root
-FROM reports.reserves r LEFT JOIN LATERAL jsonb_each(r.totals) AS t (asset, total) ON true
+FROM projections.reserves r LEFT JOIN LATERAL jsonb_each(r.totals) AS t (asset, total) ON true
   CROSS JOIN LATERAL (SELECT array_agg(DISTINCT s.remarked_by) FILTER (WHERE s.remark = 'confirmed') AS confirmed_by,
     count(*) FILTER (WHERE s.remark = 'disputed') AS disputes, max(s.entry) AS entry
-    FROM reports.reserve_remarks s WHERE s.epoch = r.epoch) k
+    FROM projections.reserve_remarks s WHERE s.epoch = r.epoch) k
   CROSS JOIN log.moment m;
 COMMENT ON VIEW reserves IS 'Proofs of reserves by asset. `strongroom-replay reserves --epoch` derives one again.';
 COMMENT ON COLUMN reserves.held IS 'What wallets hold for clients whose keys have signed for this proof.';
 COMMENT ON COLUMN reserves.unproven IS 'What wallets hold whose keys have not signed.';
 COMMENT ON COLUMN reserves.root IS 'The hash to which every client''s file leads.';
 COMMENT ON COLUMN reserves.confirmed_by IS 'Auditors and regulators who have derived it again from the log.';
-COMMENT ON COLUMN reserves.disputes IS 'How often an auditor or regulator has disputed it. reports.reserve_remarks says why.';
+COMMENT ON COLUMN reserves.disputes IS 'How often an auditor or regulator has disputed it. projections.reserve_remarks says why.';
 
 CREATE VIEW keys_and_quorums AS
 SELECT k.key, k.protocol, k.threshold, cardinality(k.participants) AS participant_count, k.participants AS signers, k.state,
   k.wallet, k.requested_at, k.epoch AS shares, b.backups, b.drilled_at, k.reason, k.changed_at,
   greatest(k.entry, b.entry) AS entry, m.log_size, m.log_root
-FROM reports.keys k
+FROM projections.keys k
   CROSS JOIN LATERAL (SELECT count(*) FILTER (WHERE s.epoch = k.epoch) AS backups, min(s.drilled_at) AS drilled_at,
-    max(s.entry) AS entry FROM reports.key_backups s WHERE s.key = k.key) b
+    max(s.entry) AS entry FROM projections.key_backups s WHERE s.key = k.key) b
   CROSS JOIN log.moment m;
-COMMENT ON VIEW keys_and_quorums IS 'Keys, and how many signers must use each together. reports.key_steps has their ceremonies.';
+COMMENT ON VIEW keys_and_quorums IS 'Keys, and how many signers must use each together. projections.key_steps has their ceremonies.';
 COMMENT ON COLUMN keys_and_quorums.state IS 'retired: its wallet was given up. quarantined: no signer uses it until a quorum releases it.';
 COMMENT ON COLUMN keys_and_quorums.shares IS 'How often the key got new shares, because signers changed or shares were renewed. It starts at 1.';
 COMMENT ON COLUMN keys_and_quorums.backups IS 'How many signers have a backup of their present share.';
@@ -201,16 +201,16 @@ COMMENT ON COLUMN keys_and_quorums.drilled_at IS 'The oldest test of a backup.';
 
 CREATE VIEW policy_and_users AS
 SELECT p.kind, p.state, p.initiator, p.approvals_needed,
-  ARRAY(SELECT r.approver FROM reports.votes r WHERE r.proposal = p.proposal AND r.vote = 'approve'
+  ARRAY(SELECT r.approver FROM projections.votes r WHERE r.proposal = p.proposal AND r.vote = 'approve'
     ORDER BY r.row) AS approved_by,
-  ARRAY(SELECT r.approver FROM reports.votes r WHERE r.proposal = p.proposal AND r.vote = 'decline'
+  ARRAY(SELECT r.approver FROM projections.votes r WHERE r.proposal = p.proposal AND r.vote = 'decline'
     ORDER BY r.row) AS declined_by,
   p.opened_at, p.changed_at, p.subject, p.reason, p.entry, m.log_size, m.log_root
-FROM reports.proposals p CROSS JOIN log.moment m WHERE p.kind NOT IN ('transfer', 'book-transfer')
+FROM projections.proposals p CROSS JOIN log.moment m WHERE p.kind NOT IN ('transfer', 'book-transfer')
 UNION ALL
 SELECT 'policy-tightened', 'fulfilled', o.officer, 0, '{}', '{}', o.in_force_since, o.in_force_since, o.policy, NULL,
   o.entry, m.log_size, m.log_root
-FROM reports.policies o CROSS JOIN log.moment m WHERE o.officer IS NOT NULL;
+FROM projections.policies o CROSS JOIN log.moment m WHERE o.officer IS NOT NULL;
 COMMENT ON VIEW policy_and_users IS 'Every change that was asked for, also refused ones: of policies, users, signers and keys.';
 COMMENT ON COLUMN policy_and_users.kind IS 'policy-tightened: one officer can forbid more, which needs no quorum.';
 COMMENT ON COLUMN policy_and_users.initiator IS 'The user who asked. This user can''t approve.';
@@ -234,5 +234,5 @@ DO $$ BEGIN
     EXECUTE format('GRANT strongroom_analyst TO %I', current_user);
   END IF;
 EXCEPTION WHEN insufficient_privilege THEN NULL; END $$;
-GRANT USAGE ON SCHEMA public, log, history, reports TO strongroom_analyst;
-GRANT SELECT ON ALL TABLES IN SCHEMA public, log, history, reports TO strongroom_analyst;
+GRANT USAGE ON SCHEMA public, log, history, projections TO strongroom_analyst;
+GRANT SELECT ON ALL TABLES IN SCHEMA public, log, history, projections TO strongroom_analyst;

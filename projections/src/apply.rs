@@ -1,8 +1,8 @@
-//! Applies entries to all reports, and moves the read model's position in the same transaction. So after a crash the
-//! reports still end with a whole entry, and go on after it. Each report has a function that updates its rows for one
-//! event, its *fold*.
+//! Applies entries to all projections, and moves the read model's position in the same transaction. So after a crash the
+//! projections still end with a whole entry, and go on after it. Each projection has a function that updates its rows for one
+//! event, its `apply` function.
 
-use crate::{LoggedEvent, Rows, error::RunError, report::stored_number, reports::REPORTS};
+use crate::{LoggedEvent, Rows, error::RunError, projection::stored_number, projections::PROJECTIONS};
 use rusqlite::{Connection, params};
 use strongroom_domain::{Digest, Head, Position, RecordedEntry, RecordedEvent};
 
@@ -23,11 +23,11 @@ impl Entry {
     }
 }
 
-/// The last entry that the reports contain.
+/// The last entry that the projections contain.
 pub(crate) fn head(db: &Connection) -> rusqlite::Result<Head> {
     db.prepare_cached("SELECT position, leaf FROM head WHERE id = 1")?.query_row([], |row| {
         let (position, leaf): (i64, String) = (row.get(0)?, row.get(1)?);
-        // If this isn't a hash, no log has such an entry, and the runner creates the reports again.
+        // If this isn't a hash, no log has such an entry, and the runner creates the projections again.
         let leaf = leaf.parse().unwrap_or(Digest([0xff; 32]));
         Ok(Head { position: Position::try_from(position).unwrap_or(Position::LAST), leaf })
     })
@@ -51,8 +51,8 @@ pub(crate) fn within_transaction(db: &Connection, entries: &[Entry]) -> Result<H
             return Err(RunError::Misfit { position, reason });
         }
         for happened in entry.events() {
-            for report in REPORTS {
-                (report.fold)(&Rows::new(db, report, position), &happened)
+            for projection in PROJECTIONS {
+                (projection.apply)(&Rows::new(db, projection, position), &happened)
                     .map_err(|error| error.at(position))?;
             }
         }
@@ -63,13 +63,13 @@ pub(crate) fn within_transaction(db: &Connection, entries: &[Entry]) -> Result<H
     Ok(head)
 }
 
-/// Empties all reports, so that the next batch begins with the first entry.
+/// Empties all projections, so that the next batch begins with the first entry.
 pub(crate) fn empty(db: &Connection) -> rusqlite::Result<()> {
     // SQLite keeps a copy of each table while it deletes the rows, which may not fit into memory.
     db.pragma_update(None, "temp_store", "FILE")?;
     let transaction = db.unchecked_transaction()?;
-    for report in REPORTS {
-        transaction.execute(&format!("DELETE FROM [{}]", report.name), [])?;
+    for projection in PROJECTIONS {
+        transaction.execute(&format!("DELETE FROM [{}]", projection.name), [])?;
     }
     // SQLite remembers the last number of each table's rows there.
     transaction.execute("DELETE FROM sqlite_sequence", [])?;

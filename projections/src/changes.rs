@@ -1,11 +1,11 @@
-//! Says which rows each entry changes, so that another database can hold the same reports. It keeps the reports in a
+//! Says which rows each entry changes, so that another database can hold the same projections. It keeps the projections in a
 //! temporary database of its own, and SQLite tells it which rows were written there.
 
 use crate::{
     Row, Rows,
     apply::{self, Entry},
     error::{OpenError, RunError},
-    reports::REPORTS,
+    projections::PROJECTIONS,
     schema,
 };
 use rusqlite::{Connection, hooks::Action};
@@ -19,7 +19,7 @@ use strongroom_domain::RecordedEntry;
 /// The rows that were written: each one's table and number.
 type Written = Arc<Mutex<BTreeSet<(String, i64)>>>;
 
-/// All reports, in a database that is gone once this is dropped.
+/// All projections, in a database that is gone once this is dropped.
 pub struct Changes {
     db: Connection,
     written: Written,
@@ -28,8 +28,8 @@ pub struct Changes {
 /// A row that an entry created, changed or removed.
 #[derive(Clone, PartialEq, Debug)]
 pub struct RowChange {
-    pub report: &'static str,
-    /// The row's number in its report, which no other row ever gets.
+    pub projection: &'static str,
+    /// The row's number in its projection, which no other row ever gets.
     pub row: u64,
     /// `position` and the stored columns. `None`: the row is gone.
     pub content: Option<Row>,
@@ -60,11 +60,11 @@ impl Changes {
         let written = mem::take(&mut *self.written.lock().unwrap_or_else(PoisonError::into_inner));
         let mut changes = Vec::new();
         for (table, row) in written {
-            // SQLite also reports the table `head`, which isn't a report.
-            let Some(report) = REPORTS.iter().find(|report| report.name == table) else { continue };
-            let rows = Rows::new(&self.db, report, position);
+            // SQLite also reports the table `head`, which isn't a projection.
+            let Some(projection) = PROJECTIONS.iter().find(|projection| projection.name == table) else { continue };
+            let rows = Rows::new(&self.db, projection, position);
             let content = rows.numbered(row).map_err(|error| error.at(position))?;
-            changes.push(RowChange { report: report.name, row: row.unsigned_abs(), content });
+            changes.push(RowChange { projection: projection.name, row: row.unsigned_abs(), content });
         }
         Ok(changes)
     }

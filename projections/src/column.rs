@@ -1,11 +1,11 @@
-//! Columns of reports: what they contain, and how SQLite stores it.
+//! Columns of projections: what they contain, and how SQLite stores it.
 
 use crate::Projection;
 use rusqlite::types::Value as Cell;
 use serde_json::Value;
 use strongroom_domain::ClientId;
 
-/// A column of a report. Tables, filters, JSON, CSV, OpenAPI and GraphQL are derived from it.
+/// A column of a projection. Tables, filters, JSON, CSV, OpenAPI and GraphQL are derived from it.
 #[derive(Clone, Copy)]
 pub struct Column {
     pub name: &'static str,
@@ -24,7 +24,7 @@ pub struct Column {
     /// Every row has a value.
     pub required: bool,
     /// The column isn't stored. Whenever a row is read, this SQL expression computes it. It may use
-    /// other reports.
+    /// other projections.
     pub sql: Option<&'static str>,
 }
 
@@ -38,7 +38,7 @@ pub enum Lookup {
     ShortId,
     /// By its whole text. The column must be filterable.
     Whole,
-    /// By whatever finds the row of this report whose key it contains. The column must be filterable.
+    /// By whatever finds the row of this projection whose key it contains. The column must be filterable.
     Through(&'static Projection),
     /// By a range of days. The column must have the time of the entry that created the row.
     Days,
@@ -63,9 +63,9 @@ pub enum Kind {
     Json,
     /// JSON with these fields.
     Object(&'static [Column]),
-    /// Any number of such objects. No report stores them: the API adds them to the rows that it returns.
+    /// Any number of such objects. No projection stores them: the API adds them to the rows that it returns.
     Objects(&'static [Column]),
-    /// All rows of another report that have this row's key in a column of the same name.
+    /// All rows of another projection that have this row's key in a column of the same name.
     Rows(&'static Projection),
 }
 
@@ -165,10 +165,10 @@ impl Column {
 
     pub const fn rows(
         name: &'static str,
-        report: &'static Projection,
+        projection: &'static Projection,
         description: &'static str,
     ) -> Self {
-        Self::new(Kind::Rows(report), name, description)
+        Self::new(Kind::Rows(projection), name, description)
     }
 
     #[must_use]
@@ -202,7 +202,7 @@ impl Column {
         Self { sql: Some(sql), ..self }
     }
 
-    /// Whether the report's table stores the column. Others are computed, or read from another report.
+    /// Whether the projection's table stores the column. Others are computed, or read from another projection.
     pub const fn is_stored(&self) -> bool {
         self.sql.is_none() && !matches!(self.kind, Kind::Rows(_))
     }

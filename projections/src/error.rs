@@ -30,16 +30,16 @@ pub enum QueryError {
         "the read model is corrupt: {0}. Remove the file: the server creates it again from the log"
     )]
     Corrupt(String),
-    /// The report has no such column, or the column no such value.
+    /// The projection has no such column, or the column no such value.
     #[error("{0}")]
     Filter(String),
     #[error("the read model was closed")]
     Closed,
 }
 
-/// Why an entry can't be applied to a report.
+/// Why an entry can't be applied to a projection.
 #[derive(Debug, thiserror::Error)]
-pub enum FoldError {
+pub enum ApplyError {
     /// Unavailable: the file can't be written.
     #[error(transparent)]
     Database(rusqlite::Error),
@@ -48,7 +48,7 @@ pub enum FoldError {
     Misfit(String),
 }
 
-impl FoldError {
+impl ApplyError {
     /// Adds the position of the entry that can't be applied.
     pub(crate) fn at(self, position: Position) -> RunError {
         match self {
@@ -58,7 +58,7 @@ impl FoldError {
     }
 }
 
-impl From<rusqlite::Error> for FoldError {
+impl From<rusqlite::Error> for ApplyError {
     fn from(error: rusqlite::Error) -> Self {
         if error.sqlite_error_code() == Some(rusqlite::ErrorCode::ConstraintViolation) {
             return Self::Misfit(format!("the row can't be stored ({error})"));
@@ -87,7 +87,7 @@ pub enum RunError {
 /// The read model didn't reach a position in time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "the reports are being brought up to date, and have {reached} of {wanted} log entries ({} %): \
+    "the projections are being brought up to date, and have {reached} of {wanted} log entries ({} %): \
      try again later",
     reached.saturating_mul(100).checked_div(*wanted).unwrap_or_default()
 )]

@@ -1,4 +1,4 @@
-//! Reports: tables that are computed from the log. Nothing here appends or decides, so a read model can
+//! Projections: tables that are computed from the log. Nothing here appends or decides, so a read model can
 //! be deleted and created again.
 //!
 //! # Example
@@ -36,7 +36,7 @@
 //!
 //! # Where to start
 //!
-//! - [`Projection`]: a table's columns, and how events change its rows. [`REPORTS`] lists all
+//! - [`Projection`]: a table's columns, and how events change its rows. [`PROJECTIONS`] lists all
 //! - [`Projections`]: a file (`read.db`) that [`Projections::run`] keeps up to date with a log
 //! - [`View`]: reads a snapshot of it
 //! - [`Changes`]: feeds other databases
@@ -50,8 +50,8 @@ pub mod evidence;
 mod read_model;
 mod reader;
 mod rebuild;
-mod report;
-mod reports;
+mod projection;
+mod projections;
 mod row;
 mod schema;
 mod search;
@@ -60,12 +60,12 @@ mod view;
 
 pub use changes::{Changes, RowChange};
 pub use column::{Column, Kind, Lookup};
-pub use error::{Behind, FoldError, OpenError, QueryError, RunError};
+pub use error::{Behind, ApplyError, OpenError, QueryError, RunError};
 pub use read_model::Projections;
 pub use reader::ReadOnly;
 pub use rebuild::Rebuild;
-pub use report::{LoggedEvent, Owner, Projection, Rows};
-pub use reports::*;
+pub use projection::{LoggedEvent, Owner, Projection, Rows};
+pub use projections::*;
 pub use row::Row;
 pub use totals::{Balance, Sides};
 pub use view::{Filter, PAGE_LIMIT, Page, Sort, View};

@@ -1,4 +1,4 @@
-//! A read model: the file with all reports, which follows a log. One connection writes, and several
+//! A read model: the file with all projections, which follows a log. One connection writes, and several
 //! read.
 //!
 //! A commit writes a page of each table and index that has changed, however little. So while the log is busy, entries
@@ -39,21 +39,21 @@ pub struct Projections {
     writer: Arc<Mutex<Option<Connection>>>,
     readers: Arc<Pool>,
     /// The entries that the writing connection sees.
-    applied: ReportStage,
+    applied: ProjectionStage,
     /// The entries that all connections see.
-    committed: ReportStage,
+    committed: ProjectionStage,
 }
 
 /// A step on the way of entries into the file.
 #[derive(Clone)]
-struct ReportStage {
+struct ProjectionStage {
     /// The last entry that has come this far.
     head: watch::Sender<Head>,
     /// The highest position for which somebody has waited.
     wanted: watch::Sender<u64>,
 }
 
-impl ReportStage {
+impl ProjectionStage {
     fn new(head: Head) -> Self {
         Self { head: watch::Sender::new(head), wanted: watch::Sender::new(0) }
     }
@@ -95,8 +95,8 @@ impl Projections {
         Ok(Self {
             readers: Arc::new(Pool::open(path, READER_COUNT)?),
             writer: Arc::new(Mutex::new(Some(writer))),
-            applied: ReportStage::new(head),
-            committed: ReportStage::new(head),
+            applied: ProjectionStage::new(head),
+            committed: ProjectionStage::new(head),
         })
     }
 
@@ -114,11 +114,11 @@ impl Projections {
     /// no entry is applied meanwhile, and because this runs on the caller's thread.
     pub async fn find_applied(
         &self,
-        report: &'static Projection,
+        projection: &'static Projection,
         filter: &Filter,
     ) -> Result<Option<Row>, QueryError> {
         let writer = self.writer.lock().await;
-        View::new(writer.as_ref().ok_or(QueryError::Closed)?).find(report, filter)
+        View::new(writer.as_ref().ok_or(QueryError::Closed)?).find(projection, filter)
     }
 
     /// Waits until snapshots contain the entry at `position`.
@@ -240,7 +240,7 @@ impl Projections {
             if self.committed.is_wanted() || began.elapsed() >= COMMIT_INTERVAL {
                 return Ok(());
             }
-            // Reports that are more than a page behind the log catch up without a pause.
+            // Projections that are more than a page behind the log catch up without a pause.
             if head.position >= log_end {
                 tokio::select! {
                     () = tokio::time::sleep(APPLY_INTERVAL) => {}

@@ -1,4 +1,4 @@
-//! One row of a report, as JSON.
+//! One row of a projection, as JSON.
 
 use crate::error::QueryError;
 use serde::{Serialize, de::DeserializeOwned};

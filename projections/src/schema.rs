@@ -1,6 +1,6 @@
 //! The file of a read model. A file of another format isn't migrated, but created again.
 
-use crate::{FORMAT, REPORTS, error::OpenError};
+use crate::{FORMAT, PROJECTIONS, error::OpenError};
 use rusqlite::{Connection, OpenFlags, TransactionBehavior};
 use std::path::Path;
 use std::time::Duration;
@@ -64,7 +64,7 @@ pub(crate) fn reader(path: &Path) -> Result<Connection, OpenError> {
 fn connect(path: &Path) -> Result<Connection, OpenError> {
     let mut db =
         Connection::open_with_flags(path, OpenFlags::default() - OpenFlags::SQLITE_OPEN_URI)?;
-    // Somebody who looks at the file can lock it. Reports wait, because the server stops if they can't be written.
+    // Somebody who looks at the file can lock it. Projections wait, because the server stops if they can't be written.
     // SQLite only waits if a transaction begins as one that writes.
     db.busy_timeout(Duration::from_mins(1))?;
     db.set_transaction_behavior(TransactionBehavior::Immediate);
@@ -93,8 +93,8 @@ fn format(db: &Connection, path: &Path) -> Result<Option<i32>, OpenError> {
 fn create_tables(db: &Connection) -> Result<(), OpenError> {
     let transaction = db.unchecked_transaction()?;
     transaction.execute_batch(HEAD)?;
-    for report in REPORTS {
-        transaction.execute_batch(&report.create_table())?;
+    for projection in PROJECTIONS {
+        transaction.execute_batch(&projection.create_table())?;
     }
     transaction.pragma_update(None, "application_id", APPLICATION_ID)?;
     transaction.pragma_update(None, "user_version", FORMAT)?;

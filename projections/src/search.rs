@@ -16,11 +16,11 @@ const MIN_PART_LENGTH: usize = 3;
 /// No label or reference is longer.
 const MAX_PART_LENGTH: usize = 200;
 
-/// Reports whose rows are found by their own id and their own texts. Those with names come first.
+/// Projections whose rows are found by their own id and their own texts. Those with names come first.
 static SEARCHED: [&Projection; 9] =
     [&CLIENTS, &WALLETS, &ACCOUNTS, &SIGNERS, &TRANSFERS, &DEPOSITS, &PROPOSALS, &KEYS, &FREEZES];
 
-/// Queries that return ids of a report's rows. `?1` is the text, and all texts that begin with it are below `?2`.
+/// Queries that return ids of a projection's rows. `?1` is the text, and all texts that begin with it are below `?2`.
 static BY_TEXT: [(&Projection, &str); 5] = [
     (&WALLETS, "SELECT wallet FROM addresses WHERE address = ?1"),
     (&ACCOUNTS, "SELECT account FROM addresses WHERE address = ?1 AND account IS NOT NULL"),
@@ -57,7 +57,7 @@ pub(crate) fn create_index(table: &str, column: &Column) -> String {
     }
 }
 
-/// One way in which a text can fit a report's rows.
+/// One way in which a text can fit a projection's rows.
 struct TextMatch {
     /// The query that finds the numbers of these rows in an index.
     query: String,
@@ -68,8 +68,8 @@ struct TextMatch {
 }
 
 /// Returns all ways in which a text can fit a column.
-fn text_matches(report: &Projection, column: &Column, text: &str) -> Vec<TextMatch> {
-    let table = report.name;
+fn text_matches(projection: &Projection, column: &Column, text: &str) -> Vec<TextMatch> {
+    let table = projection.name;
     let name = column.name;
     let by_condition = |condition: String, values: Vec<Cell>| TextMatch {
         query: format!("SELECT row FROM [{table}] WHERE {condition}"),
@@ -136,14 +136,14 @@ impl View<'_> {
     /// there are more, SQLite fills a page sooner by testing the rows in the page's order.
     pub(crate) fn narrow_to_texts(
         &self,
-        report: &Projection,
+        projection: &Projection,
         texts: &[String],
         max_rows: usize,
     ) -> Result<Narrowing, QueryError> {
         let mut matches = Vec::new();
         for text in texts {
             matches.extend(
-                report.columns.iter().flat_map(|column| text_matches(report, column, text)),
+                projection.columns.iter().flat_map(|column| text_matches(projection, column, text)),
             );
         }
         let mut numbers: Vec<i64> = Vec::new();
@@ -168,7 +168,7 @@ impl View<'_> {
         Ok(Narrowing { sql, values, is_few: false })
     }
 
-    /// Finds at most `limit` rows, each with its report. With `clients`, only rows of these.
+    /// Finds at most `limit` rows, each with its projection. With `clients`, only rows of these.
     pub fn search(
         &self,
         text: &str,
@@ -176,23 +176,23 @@ impl View<'_> {
         limit: usize,
     ) -> Result<Vec<(&'static Projection, Row)>, QueryError> {
         let mut ids: Vec<(&'static Projection, String)> = Vec::new();
-        for report in SEARCHED {
-            ids.extend(self.own_ids(report, text, limit)?.into_iter().map(|id| (report, id)));
+        for projection in SEARCHED {
+            ids.extend(self.own_ids(projection, text, limit)?.into_iter().map(|id| (projection, id)));
         }
         if !text.is_empty() {
-            for (report, sql) in BY_TEXT {
-                ids.extend(self.ids(sql, text, limit)?.into_iter().map(|id| (report, id)));
+            for (projection, sql) in BY_TEXT {
+                ids.extend(self.ids(sql, text, limit)?.into_iter().map(|id| (projection, id)));
             }
         }
         let mut results = Vec::new();
         let mut seen = BTreeSet::new();
-        for (report, id) in ids {
-            if results.len() >= limit || !seen.insert((report.name, id.clone())) {
+        for (projection, id) in ids {
+            if results.len() >= limit || !seen.insert((projection.name, id.clone())) {
                 continue;
             }
-            let key = report.key.first().copied().unwrap_or_default();
+            let key = projection.key.first().copied().unwrap_or_default();
             let filter = Filter::equals(key, id).for_clients(clients.cloned());
-            results.extend(self.find(report, &filter)?.map(|row| (report, row)));
+            results.extend(self.find(projection, &filter)?.map(|row| (projection, row)));
         }
         Ok(results)
     }
@@ -200,18 +200,18 @@ impl View<'_> {
     /// Finds the ids of rows by their own id or texts, without what they have of other things.
     fn own_ids(
         &self,
-        report: &Projection,
+        projection: &Projection,
         text: &str,
         limit: usize,
     ) -> Result<Vec<String>, QueryError> {
-        let table = report.name;
-        let key = report.key.first().copied().unwrap_or_default();
+        let table = projection.name;
+        let key = projection.key.first().copied().unwrap_or_default();
         let is_own =
             |column: &&Column| column.name == key || matches!(column.lookup, Some(Lookup::Part));
-        let columns = report.columns.iter().filter(is_own);
+        let columns = projection.columns.iter().filter(is_own);
         let mut ids = Vec::new();
         for TextMatch { query, values, .. } in
-            columns.flat_map(|column| text_matches(report, column, text))
+            columns.flat_map(|column| text_matches(projection, column, text))
         {
             let sql = format!(
                 "SELECT [{key}] FROM [{table}] WHERE row IN ({query} LIMIT {limit}) ORDER BY row DESC"
@@ -239,15 +239,15 @@ impl View<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{REPORTS, schema};
+    use crate::{PROJECTIONS, schema};
 
     #[test]
     fn a_search_reads_no_whole_table() {
         let db = schema::temporary().unwrap();
         let mut queries: Vec<_> = BY_TEXT.map(|(_, sql)| sql.to_owned()).into();
-        for report in REPORTS {
-            for column in report.columns {
-                let matches = ["x", "xyz"].map(|text| text_matches(report, column, text));
+        for projection in PROJECTIONS {
+            for column in projection.columns {
+                let matches = ["x", "xyz"].map(|text| text_matches(projection, column, text));
                 queries.extend(matches.into_iter().flatten().map(|way| way.query));
             }
         }

@@ -1,12 +1,12 @@
-//! Queries of reports. All results of a view come from one snapshot.
+//! Queries of projections. All results of a view come from one snapshot.
 //!
-//! Reports can have millions of rows, and callers choose filters and order. So where SQLite could choose an index with
+//! Projections can have millions of rows, and callers choose filters and order. So where SQLite could choose an index with
 //! which it reads too many rows, the query of a page names a better one, and it is refused after too many steps.
 
 use crate::{
     Kind, Owner, Projection, Row, apply,
     error::QueryError,
-    report::{FIRST_OWN_COLUMN, stored_number},
+    projection::{FIRST_OWN_COLUMN, stored_number},
     search::Narrowing,
 };
 use rusqlite::{
@@ -72,7 +72,7 @@ pub struct View<'a> {
     db: &'a Connection,
 }
 
-/// Selects rows of a report, and their order.
+/// Selects rows of a projection, and their order.
 #[derive(Clone, Default, Debug)]
 pub struct Filter {
     /// Columns, and the value that rows have there.
@@ -136,30 +136,30 @@ impl<'a> View<'a> {
     /// others follow.
     pub fn page(
         &self,
-        report: &'static Projection,
+        projection: &'static Projection,
         filter: &Filter,
         page: Page,
     ) -> Result<(Vec<Row>, Option<u64>), QueryError> {
         let page = Page { limit: page.limit.clamp(1, PAGE_LIMIT), ..page };
         let narrowing =
-            self.with_step_limit(MAX_THOUSAND_STEPS, || self.narrowing(report, filter, page))?;
+            self.with_step_limit(MAX_THOUSAND_STEPS, || self.narrowing(projection, filter, page))?;
         let index =
-            if narrowing.is_few { " NOT INDEXED".to_owned() } else { self.index(report, filter)? };
+            if narrowing.is_few { " NOT INDEXED".to_owned() } else { self.index(projection, filter)? };
         // One extra row shows whether there is another page.
         let limit = usize::try_from(page.and_one_more().limit).unwrap_or(usize::MAX);
         let mut rows = Vec::new();
-        for (part, part_values) in page_parts(report, filter, page)? {
+        for (part, part_values) in page_parts(projection, filter, page)? {
             let left = limit.saturating_sub(rows.len());
             if left == 0 {
                 break;
             }
             let mut condition = index.clone();
-            let mut values = add_conditions(report, filter, &mut condition)?;
+            let mut values = add_conditions(projection, filter, &mut condition)?;
             condition.push_str(&narrowing.sql);
             values.extend(narrowing.values.iter().cloned().chain(part_values));
             // Writing to a String doesn't fail.
             let _ = write!(condition, "{part} LIMIT {left}");
-            let select = || self.select(report, &condition, values);
+            let select = || self.select(projection, &condition, values);
             rows.extend(self.with_step_limit(MAX_THOUSAND_STEPS, select)?);
         }
         let next = page.cut(&mut rows, |(number, _)| *number);
@@ -169,19 +169,19 @@ impl<'a> View<'a> {
     /// Returns the conditions for a filter's search and its days.
     fn narrowing(
         &self,
-        report: &Projection,
+        projection: &Projection,
         filter: &Filter,
         page: Page,
     ) -> Result<Narrowing, QueryError> {
         let mut narrowing = Narrowing::default();
         if !filter.search.is_empty() {
             let max_rows = usize::try_from(MAX_SORTED_ROWS).unwrap_or(usize::MAX);
-            narrowing = self.narrow_to_texts(report, &filter.search, max_rows)?;
+            narrowing = self.narrow_to_texts(projection, &filter.search, max_rows)?;
         }
         if filter.since.is_none() && filter.until.is_none() {
             return Ok(narrowing);
         }
-        let (mut start, mut end) = self.rows_of_days(report, filter.since, filter.until)?;
+        let (mut start, mut end) = self.rows_of_days(projection, filter.since, filter.until)?;
         // SQLite uses only one bound on each side to search an index, so it must not matter which.
         match page.after {
             _ if filter.sort.is_some() => {
@@ -200,13 +200,13 @@ impl<'a> View<'a> {
     /// go back, so days are a range of rows.
     fn rows_of_days(
         &self,
-        report: &Projection,
+        projection: &Projection,
         first_day: Option<Date>,
         last_day: Option<Date>,
     ) -> Result<(u64, u64), QueryError> {
-        let table = report.name;
+        let table = projection.name;
         let undated = || QueryError::Filter(format!("{table} can't be filtered by days"));
-        let column = report.days_column().ok_or_else(undated)?.name;
+        let column = projection.days_column().ok_or_else(undated)?.name;
         let mut query = self.db.prepare_cached(&format!(
             "SELECT row FROM [{table}] INDEXED BY [{table}_sorted_by_{column}]
              WHERE [{column}] < ? ORDER BY [{column}] DESC, row DESC LIMIT 1"
@@ -247,44 +247,44 @@ impl<'a> View<'a> {
     }
 
     /// Returns the SQL that names the index to use, if SQLite could choose one with which it reads too many rows.
-    fn index(&self, report: &'static Projection, filter: &Filter) -> Result<String, QueryError> {
+    fn index(&self, projection: &'static Projection, filter: &Filter) -> Result<String, QueryError> {
         // Finds the rows of a few clients without reading those of all others.
-        if let (Some(_), Some(owner)) = (&filter.clients, report.owner) {
-            return Ok(format!(" INDEXED BY [{}_by_{}]", report.name, owner.column()));
+        if let (Some(_), Some(owner)) = (&filter.clients, projection.owner) {
+            return Ok(format!(" INDEXED BY [{}_by_{}]", projection.name, owner.column()));
         }
         // SQLite finds the rows of one filter in their order by itself.
         if (filter.cells.len() > 1 || filter.sort.is_some())
-            && let Some((count, column)) = self.narrowest_filter(report, filter)?
+            && let Some((count, column)) = self.narrowest_filter(projection, filter)?
             && (count < MAX_SORTED_ROWS || filter.sort.is_none())
         {
-            return Ok(format!(" INDEXED BY [{}_by_{column}]", report.name));
+            return Ok(format!(" INDEXED BY [{}_by_{column}]", projection.name));
         }
         Ok(filter.sort.as_ref().map_or_else(String::new, |sort| {
-            let within = report.column(sort.column).and_then(|column| column.sorted_within);
+            let within = projection.column(sort.column).and_then(|column| column.sorted_within);
             let is_within = filter.cells.iter().any(|(name, _)| Some(*name) == within);
             let suffix = if is_within { "_within" } else { "" };
-            format!(" INDEXED BY [{}_sorted_by_{}{suffix}]", report.name, sort.column)
+            format!(" INDEXED BY [{}_sorted_by_{}{suffix}]", projection.name, sort.column)
         }))
     }
 
     /// Returns the column whose filter alone allows the fewest rows, and their number, counted up to
     /// [`MAX_SORTED_ROWS`]. SQLite doesn't know it, and could read all confirmed transfers to find those of a small
-    /// client. If several filters reach the limit, the report's first column is returned.
+    /// client. If several filters reach the limit, the projection's first column is returned.
     fn narrowest_filter(
         &self,
-        report: &'static Projection,
+        projection: &'static Projection,
         filter: &Filter,
     ) -> Result<Option<(i64, &'static str)>, QueryError> {
         let mut narrowest_filter: Option<(i64, &str)> = None;
-        let columns = report.columns.iter();
+        let columns = projection.columns.iter();
         for column in columns.filter(|column| column.filterable && column.is_stored()) {
             let Some(cell) = filter.cells.iter().find(|(name, _)| *name == column.name) else {
                 continue;
             };
             let single_filter = Filter { cells: vec![cell.clone()], ..Filter::default() };
-            let mut condition = format!(" INDEXED BY [{}_by_{}]", report.name, column.name);
-            let values = add_conditions(report, &single_filter, &mut condition)?;
-            let name = report.name;
+            let mut condition = format!(" INDEXED BY [{}_by_{}]", projection.name, column.name);
+            let values = add_conditions(projection, &single_filter, &mut condition)?;
+            let name = projection.name;
             let sql = format!(
                 "SELECT count(*) FROM (SELECT 1 FROM [{name}]{condition} LIMIT {MAX_SORTED_ROWS})"
             );
@@ -300,20 +300,20 @@ impl<'a> View<'a> {
     /// Reads the only row that `filter` allows, if it exists.
     pub fn find(
         &self,
-        report: &'static Projection,
+        projection: &'static Projection,
         filter: &Filter,
     ) -> Result<Option<Row>, QueryError> {
         let mut condition = String::new();
-        let values = add_conditions(report, filter, &mut condition)?;
+        let values = add_conditions(projection, filter, &mut condition)?;
         condition.push_str(" LIMIT 1");
-        Ok(self.select(report, &condition, values)?.pop().map(|(_, row)| row))
+        Ok(self.select(projection, &condition, values)?.pop().map(|(_, row)| row))
     }
 
     /// Reads the rows that have one of these values in a column, oldest first: at most the newest
     /// [`PAGE_LIMIT`].
     pub fn matching(
         &self,
-        report: &'static Projection,
+        projection: &'static Projection,
         column: &str,
         values: &[String],
     ) -> Result<Vec<Row>, QueryError> {
@@ -321,19 +321,19 @@ impl<'a> View<'a> {
         let condition =
             format!(" WHERE [{column}] IN ({marks}) ORDER BY row DESC LIMIT {PAGE_LIMIT}");
         let values = values.iter().cloned().map(Cell::Text).collect();
-        let rows = self.select(report, &condition, values)?;
+        let rows = self.select(projection, &condition, values)?;
         Ok(rows.into_iter().rev().map(|(_, row)| row).collect())
     }
 
-    /// Calls `each` with every row of a report, oldest first.
+    /// Calls `each` with every row of a projection, oldest first.
     pub fn each(
         &self,
-        report: &'static Projection,
+        projection: &'static Projection,
         mut each: impl FnMut(&Row) -> Result<(), QueryError>,
     ) -> Result<(), QueryError> {
         let mut page = Page::oldest(PAGE_LIMIT);
         loop {
-            let (rows, next) = self.page(report, &Filter::default(), page)?;
+            let (rows, next) = self.page(projection, &Filter::default(), page)?;
             rows.iter().try_for_each(&mut each)?;
             let Some(last) = next else { return Ok(()) };
             page = page.after(last);
@@ -343,39 +343,39 @@ impl<'a> View<'a> {
     /// Reads rows, each with its number.
     pub(crate) fn select(
         &self,
-        report: &'static Projection,
+        projection: &'static Projection,
         condition: &str,
         values: Vec<Cell>,
     ) -> Result<Vec<(u64, Row)>, QueryError> {
         let mut sql = "SELECT row, position".to_owned();
-        for column in report.columns {
+        for column in projection.columns {
             let _ = match (column.sql, column.kind) {
                 (_, Kind::Rows(_)) => Ok(()),
                 (Some(computed), _) => write!(sql, ", ({computed}) AS [{}]", column.name),
                 (None, _) => write!(sql, ", [{}]", column.name),
             };
         }
-        let _ = write!(sql, " FROM [{}]{condition}", report.name);
+        let _ = write!(sql, " FROM [{}]{condition}", projection.name);
         let mut statement = self.db.prepare_cached(&sql)?;
         let mut stored_rows = statement.query(params_from_iter(values))?;
         let mut rows = Vec::new();
         while let Some(stored) = stored_rows.next()? {
-            rows.push((stored.get::<_, i64>("row")?.unsigned_abs(), self.read(report, stored)?));
+            rows.push((stored.get::<_, i64>("row")?.unsigned_abs(), self.read(projection, stored)?));
         }
         Ok(rows)
     }
 
     fn read(
         &self,
-        report: &'static Projection,
+        projection: &'static Projection,
         stored: &rusqlite::Row<'_>,
     ) -> Result<Row, QueryError> {
         let mut row = Row::default();
         row.set("position", stored.get::<_, i64>("position")?);
         let mut index = FIRST_OWN_COLUMN;
-        for column in report.columns {
+        for column in projection.columns {
             let value = if let Kind::Rows(others) = column.kind {
-                let key = report.key.first().copied().unwrap_or_default();
+                let key = projection.key.first().copied().unwrap_or_default();
                 let rows = self.matching(others, key, &[row.text(key).to_owned()])?;
                 rows.into_iter().map(|row| Value::Object(row.0)).collect()
             } else {
@@ -392,11 +392,11 @@ impl<'a> View<'a> {
     /// parsed, and nothing is computed. For comparisons.
     pub fn stored_rows(
         &self,
-        report: &Projection,
+        projection: &Projection,
         after: u64,
         limit: u32,
     ) -> Result<Vec<(u64, Row)>, QueryError> {
-        let name = report.name;
+        let name = projection.name;
         let sql = format!("SELECT * FROM [{name}] WHERE row > ? ORDER BY row LIMIT ?");
         let mut statement = self.db.prepare_cached(&sql)?;
         // The first column is the row's number.
@@ -425,7 +425,7 @@ impl<'a> View<'a> {
 /// a column's values, the rows with the last one that was returned come first, because SQLite finds both parts at once
 /// in an index.
 fn page_parts(
-    report: &'static Projection,
+    projection: &'static Projection,
     filter: &Filter,
     page: Page,
 ) -> Result<Vec<(String, Vec<Cell>)>, QueryError> {
@@ -437,9 +437,9 @@ fn page_parts(
         let values = after.into_iter().collect();
         return Ok(vec![(format!("{start} ORDER BY row {order}"), values)]);
     };
-    let column = report.column(sort.column).filter(|column| column.sortable);
+    let column = projection.column(sort.column).filter(|column| column.sortable);
     let wrong =
-        || QueryError::Filter(format!("{} can't be sorted by {}", report.name, sort.column));
+        || QueryError::Filter(format!("{} can't be sorted by {}", projection.name, sort.column));
     let column = column.ok_or_else(wrong)?;
     let key = column.sort_key(&format!("[{}]", column.name));
     let last_key = column.sort_key("?");
@@ -460,15 +460,15 @@ fn page_parts(
 
 /// Adds the conditions of `filter` to a query, and returns their values.
 fn add_conditions(
-    report: &'static Projection,
+    projection: &'static Projection,
     filter: &Filter,
     sql: &mut String,
 ) -> Result<Vec<Cell>, QueryError> {
     let mut values = Vec::new();
     sql.push_str(" WHERE TRUE");
     for (name, value) in &filter.cells {
-        let column = report.column(name);
-        let missing = || QueryError::Filter(format!("{} have no column {name}", report.name));
+        let column = projection.column(name);
+        let missing = || QueryError::Filter(format!("{} have no column {name}", projection.name));
         let column = column.ok_or_else(missing)?;
         let value = match value.as_str() {
             Some(text) => column.parse(text),
@@ -480,7 +480,7 @@ fn add_conditions(
     }
     let Some(clients) = &filter.clients else { return Ok(values) };
     // What belongs to no client is only for callers who may see all of them.
-    let Some(owner) = report.owner else {
+    let Some(owner) = projection.owner else {
         sql.push_str(" AND FALSE");
         return Ok(values);
     };
@@ -499,23 +499,23 @@ fn add_conditions(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{ADDRESSES, Column, DEPOSITS, REFUSALS, REPORTS, TRANSFERS, schema};
+    use crate::{ADDRESSES, Column, DEPOSITS, REFUSALS, PROJECTIONS, TRANSFERS, schema};
     use serde_json::json;
 
     /// The steps by which SQLite reads the parts of a page.
     fn plan(
         view: &View<'_>,
-        report: &'static Projection,
+        projection: &'static Projection,
         filter: &Filter,
         index: &str,
     ) -> Vec<String> {
         let mut steps = Vec::new();
         for page in [Page::newest(100), Page::newest(100).after(7)] {
-            for (part, part_values) in page_parts(report, filter, page).unwrap() {
+            for (part, part_values) in page_parts(projection, filter, page).unwrap() {
                 let mut condition = index.to_owned();
-                let mut values = add_conditions(report, filter, &mut condition).unwrap();
+                let mut values = add_conditions(projection, filter, &mut condition).unwrap();
                 values.extend(part_values);
-                let name = report.name;
+                let name = projection.name;
                 let sql =
                     format!("EXPLAIN QUERY PLAN SELECT * FROM [{name}]{condition}{part} LIMIT 100");
                 let mut statement = view.db.prepare(&sql).unwrap();
@@ -541,9 +541,9 @@ mod tests {
         }
     }
 
-    /// Every order that a report offers, and none.
-    fn sorted(report: &'static Projection, filter: &Filter) -> Vec<Filter> {
-        let sorts = report.columns.iter().filter(|column| column.sortable);
+    /// Every order that a projection offers, and none.
+    fn sorted(projection: &'static Projection, filter: &Filter) -> Vec<Filter> {
+        let sorts = projection.columns.iter().filter(|column| column.sortable);
         let sorts = sorts.map(|column| filter.clone().sorted_by(column.name, Some(value(column))));
         std::iter::once(filter.clone()).chain(sorts).collect()
     }
@@ -553,12 +553,12 @@ mod tests {
     fn every_list_is_read_in_the_order_of_an_index() {
         let db = schema::temporary().unwrap();
         let view = View::new(&db);
-        for report in REPORTS.iter().copied() {
-            for filter in sorted(report, &Filter::default()) {
-                let index = view.index(report, &filter).unwrap();
-                let steps = plan(&view, report, &filter, &index);
+        for projection in PROJECTIONS.iter().copied() {
+            for filter in sorted(projection, &Filter::default()) {
+                let index = view.index(projection, &filter).unwrap();
+                let steps = plan(&view, projection, &filter, &index);
                 let sorts = steps.iter().any(|step| step.contains("TEMP B-TREE"));
-                assert!(!sorts, "{} {filter:?}: {steps:?}", report.name);
+                assert!(!sorts, "{} {filter:?}: {steps:?}", projection.name);
             }
         }
     }
@@ -567,8 +567,8 @@ mod tests {
     fn every_combination_of_filters_finds_its_rows_in_an_index() {
         let db = schema::temporary().unwrap();
         let view = View::new(&db);
-        for report in REPORTS.iter().copied() {
-            let filters: Vec<_> = report
+        for projection in PROJECTIONS.iter().copied() {
+            let filters: Vec<_> = projection
                 .columns
                 .iter()
                 .filter(|column| column.filterable && column.is_stored())
@@ -581,17 +581,17 @@ mod tests {
                 if first.name != second.name {
                     filter.cells.push((second.name, value(second)));
                 }
-                for filter in sorted(report, &filter) {
+                for filter in sorted(projection, &filter) {
                     // No row fits, so these are few.
-                    let index = view.index(report, &filter).unwrap();
-                    let steps = plan(&view, report, &filter, &index);
+                    let index = view.index(projection, &filter).unwrap();
+                    let steps = plan(&view, projection, &filter, &index);
                     let scans = steps.iter().any(|step| step.contains("SCAN"));
                     let sorts = steps.iter().any(|step| step.contains("TEMP B-TREE"));
                     let is_sorted = filter.sort.is_some();
                     assert!(
                         !scans && (!sorts || is_sorted),
                         "{} {filter:?}: {steps:?}",
-                        report.name
+                        projection.name
                     );
                 }
             }
@@ -615,7 +615,7 @@ mod tests {
         assert_eq!(count(100).unwrap(), 100);
     }
 
-    /// Sorts as many rows as [`View::index`] allows, of the report with the most columns.
+    /// Sorts as many rows as [`View::index`] allows, of the projection with the most columns.
     #[test]
     fn a_list_that_the_server_decides_to_sort_is_not_refused() {
         let db = schema::temporary().unwrap();

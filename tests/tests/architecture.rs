@@ -189,7 +189,7 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
         ],
     ),
     ("what other software has below a seed (BIP 32 to 86)", &["chains/src/hd/"]),
-    ("what a peg-out is", &["projections/src/reports/deposits.rs"]),
+    ("what a peg-out is", &["projections/src/projections/deposits.rs"]),
     ("what each cryptographic library is for", &["projections/src/evidence/modules.rs"]),
 ];
 

@@ -1,4 +1,4 @@
-//! The API returns a report's rows with more than the report's columns. Each row has *added fields*, which
+//! The API returns a projection's rows with more than the projection's columns. Each row has *added fields*, which
 //! are computed when a caller asks, for example what a transfer waits for. A row that is requested alone
 //! also has *details*, for example a transfer's attempts.
 
@@ -31,11 +31,11 @@ use super::{Application, keys::drill_due_at};
 
 /// Something that is returned with a row if a caller requests the row alone.
 pub enum Detail {
-    /// The rows of this report that name the row's key, such as the addresses of a wallet. The column has the
-    /// same name in both reports.
+    /// The rows of this projection that name the row's key, such as the addresses of a wallet. The column has the
+    /// same name in both projections.
     Rows(&'static Projection),
-    /// The row of this report whose key the row names, such as a transfer's proposal. The column has the same
-    /// name in both reports.
+    /// The row of this projection whose key the row names, such as a transfer's proposal. The column has the same
+    /// name in both projections.
     Row(&'static Projection),
     /// The log's entries in the streams that the function returns.
     Entries(fn(&Row) -> Vec<String>),
@@ -43,7 +43,7 @@ pub enum Detail {
     Added(&'static ComputedField),
 }
 
-/// A field that no report has, because it doesn't follow from the log alone. It also depends on the server's
+/// A field that no projection has, because it doesn't follow from the log alone. It also depends on the server's
 /// work at the moment, on its configuration, or on the time.
 pub struct ComputedField {
     pub column: Column,
@@ -54,11 +54,11 @@ pub struct ComputedField {
 pub(super) const PARENT: &str = "parent";
 
 /// The column that identifies a single row.
-pub fn key_column(report: &Projection) -> &'static str {
-    report.key.first().copied().unwrap_or("position")
+pub fn key_column(projection: &Projection) -> &'static str {
+    projection.key.first().copied().unwrap_or("position")
 }
 
-/// The added fields of each report.
+/// The added fields of each projection.
 static ADDED: &[(&Projection, &[ComputedField])] = &[
     (
         &TRANSFERS,
@@ -297,7 +297,7 @@ const CONFIRMATIONS_NEEDED: ComputedField = ComputedField {
     read: |application, row| Ok(json!(confirmations_needed(application, row)?)),
 };
 
-/// Computed from `confirmations_so_far` and `confirmations_needed`, so a report must have it after them.
+/// Computed from `confirmations_so_far` and `confirmations_needed`, so a projection must have it after them.
 const CONFIRMED_IN: ComputedField = ComputedField {
     column: Column::integer(
         "confirmed_in_s",
@@ -462,13 +462,13 @@ const UNUSABLE_KEY_COLUMNS: &[Column] = &[
     Column::text("reason", "the token doesn't answer", "What the signer said."),
 ];
 
-pub(super) fn added_to(report: &Projection) -> &'static [ComputedField] {
-    ADDED.iter().find(|(extended, _)| extended.name == report.name).map_or(&[], |(_, added)| added)
+pub(super) fn added_to(projection: &Projection) -> &'static [ComputedField] {
+    ADDED.iter().find(|(extended, _)| extended.name == projection.name).map_or(&[], |(_, added)| added)
 }
 
-/// All columns that callers see: the report's own, and the added fields.
-pub fn columns(report: &Projection) -> impl Iterator<Item = &'static Column> + use<> {
-    report.columns.iter().chain(added_to(report).iter().map(|added| &added.column))
+/// All columns that callers see: the projection's own, and the added fields.
+pub fn columns(projection: &Projection) -> impl Iterator<Item = &'static Column> + use<> {
+    projection.columns.iter().chain(added_to(projection).iter().map(|added| &added.column))
 }
 
 /// The reason why one of these jobs can't continue with the row's item, or null. `id_column` has the item's

@@ -142,7 +142,7 @@ const SHOWN: u32 = 500;
 /// An approved transfer that nobody has signed.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Waiting {
-    /// A row of the report about transfers.
+    /// A row of the projection about transfers.
     pub row: Row,
     /// When its time lock ends by the server's clock. Signers use their own.
     pub free_at: Timestamp,
@@ -152,7 +152,7 @@ pub struct Waiting {
 pub struct Queue {
     /// The next one first.
     pub waiting: Vec<Waiting>,
-    /// Rows of the report about freezes, newest first.
+    /// Rows of the projection about freezes, newest first.
     pub freezes: Vec<Row>,
 }
 

@@ -1,4 +1,4 @@
-//! What stops withdrawals now. Nothing here reads a report, so it also works while the reports are created again.
+//! What stops withdrawals now. Nothing here reads a projection, so it also works while the projections are created again.
 
 use std::collections::BTreeSet;
 

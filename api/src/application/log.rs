@@ -139,8 +139,8 @@ impl Application {
         Ok(stream::try_unfold((subscription, may_read), next_batch).try_flatten())
     }
 
-    /// Returns the reason why the reports lack the newest entries of the log, or `None` if they have all of them.
-    pub async fn why_reports_lag(&self) -> Result<Option<String>, Failure> {
+    /// Returns the reason why the projections lack the newest entries of the log, or `None` if they have all of them.
+    pub async fn why_projections_lag(&self) -> Result<Option<String>, Failure> {
         match self.read(|view| view.head()).await {
             Err(Failure::Unavailable(reason)) => Ok(Some(reason)),
             result => result.map(|_| None),

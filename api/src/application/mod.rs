@@ -1,5 +1,5 @@
 //! What callers can ask for. Each request is checked, and then sent to the command bus or read from the
-//! reports. HTTP is in the layers above.
+//! projections. HTTP is in the layers above.
 
 mod approvals;
 mod quota;
@@ -93,7 +93,7 @@ pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
     .concat()
 });
 
-/// How long a read waits until the reports contain all entries that the log has now.
+/// How long a read waits until the projections contain all entries that the log has now.
 const CONSISTENT_WITHIN: Duration = Duration::from_secs(1);
 
 /// What callers can ask for. Clones share one application.
@@ -220,7 +220,7 @@ impl Application {
         self.stop_if_corrupt(answered(self.execute(caller, idempotency, command, response).await?))
     }
 
-    /// Reads from the reports, after they contain all entries that the log has now.
+    /// Reads from the projections, after they contain all entries that the log has now.
     async fn read<T, F>(&self, ask: F) -> Result<T, Failure>
     where
         T: Send + 'static,

@@ -1,4 +1,4 @@
-//! Reads reports. They contain every entry that the log had when the request arrived. Tokens can be limited to some
+//! Reads projections. They contain every entry that the log had when the request arrived. Tokens can be limited to some
 //! clients, and for them other clients' data doesn't exist.
 
 use std::collections::BTreeSet;
@@ -58,50 +58,50 @@ impl Paging {
 }
 
 impl Application {
-    /// Reads a page of a report. If there is another page, also returns the row after which it begins.
+    /// Reads a page of a projection. If there is another page, also returns the row after which it begins.
     pub async fn rows(
         &self,
         caller: &Caller,
-        report: &'static Projection,
+        projection: &'static Projection,
         filter: Filter,
         page: Page,
     ) -> Result<(Vec<Row>, Option<u64>), Failure> {
         let filter = filter.for_clients(caller.clients.clone());
         let application = self.clone();
         let rows = self.read(move |view| {
-            let (mut rows, next) = view.page(report, &filter, page)?;
-            rows.iter_mut().try_for_each(|row| application.add_fields(report, row))?;
+            let (mut rows, next) = view.page(projection, &filter, page)?;
+            rows.iter_mut().try_for_each(|row| application.add_fields(projection, row))?;
             Ok((rows, next))
         });
         rows.await
     }
 
-    /// Reads the newest row of a report.
+    /// Reads the newest row of a projection.
     pub async fn newest_row(
         &self,
         caller: &Caller,
-        report: &'static Projection,
+        projection: &'static Projection,
     ) -> Result<Row, Failure> {
-        let (rows, _) = self.rows(caller, report, Filter::default(), Page::newest(1)).await?;
-        let missing = || Failure::NotFound { what: report.row, id: "of this log".to_owned() };
+        let (rows, _) = self.rows(caller, projection, Filter::default(), Page::newest(1)).await?;
+        let missing = || Failure::NotFound { what: projection.row, id: "of this log".to_owned() };
         rows.into_iter().next().ok_or_else(missing)
     }
 
-    /// Reads one row by its key. Approvers do this for each withdrawal, so it doesn't make the reports commit.
+    /// Reads one row by its key. Approvers do this for each withdrawal, so it doesn't make the projections commit.
     pub async fn row(
         &self,
         caller: &Caller,
-        report: &'static Projection,
+        projection: &'static Projection,
         id: impl std::fmt::Display,
     ) -> Result<Row, Failure> {
         let id = id.to_string();
-        let filter = Filter::equals(key_column(report), &id).for_clients(caller.clients.clone());
-        let reports = &self.0.parts.projections;
+        let filter = Filter::equals(key_column(projection), &id).for_clients(caller.clients.clone());
+        let projections = &self.0.parts.projections;
         let head = self.bus().log().head().position.get();
-        reports.wait_until_applied(head, Instant::now() + CONSISTENT_WITHIN).await?;
-        let row = self.stop_if_corrupt(reports.find_applied(report, &filter).await)?;
-        let mut row = row.ok_or(Failure::NotFound { what: report.row, id })?;
-        self.stop_if_corrupt(self.add_fields(report, &mut row))?;
+        projections.wait_until_applied(head, Instant::now() + CONSISTENT_WITHIN).await?;
+        let row = self.stop_if_corrupt(projections.find_applied(projection, &filter).await)?;
+        let mut row = row.ok_or(Failure::NotFound { what: projection.row, id })?;
+        self.stop_if_corrupt(self.add_fields(projection, &mut row))?;
         Ok(row)
     }
 
@@ -109,37 +109,37 @@ impl Application {
     pub async fn item(
         &self,
         caller: &Caller,
-        report: &'static Projection,
+        projection: &'static Projection,
         details: &'static [Detail],
         id: String,
     ) -> Result<Value, Failure> {
-        let filter = Filter::equals(key_column(report), &id).for_clients(caller.clients.clone());
+        let filter = Filter::equals(key_column(projection), &id).for_clients(caller.clients.clone());
         let application = self.clone();
         let item = self.read(move |view| {
-            let Some(mut row) = view.find(report, &filter)? else { return Ok(None) };
-            application.add_fields(report, &mut row)?;
+            let Some(mut row) = view.find(projection, &filter)? else { return Ok(None) };
+            application.add_fields(projection, &mut row)?;
             if details.is_empty() {
                 return Ok(Some(Value::Object(row.0)));
             }
-            application.with_details(view, report, details, row).map(Some)
+            application.with_details(view, projection, details, row).map(Some)
         });
-        item.await?.ok_or(Failure::NotFound { what: report.row, id })
+        item.await?.ok_or(Failure::NotFound { what: projection.row, id })
     }
 
     /// Returns an object with the row and each of its details, by name.
     fn with_details(
         &self,
         view: &View<'_>,
-        report: &Projection,
+        projection: &Projection,
         details: &'static [Detail],
         row: Row,
     ) -> Result<Value, QueryError> {
         let mut parent = Value::Object(row.0.clone());
-        let mut matching = |detail_report: &'static Projection, column: &str, values: &[String]| {
-            let mut rows = view.matching(detail_report, column, values)?;
+        let mut matching = |detail_projection: &'static Projection, column: &str, values: &[String]| {
+            let mut rows = view.matching(detail_projection, column, values)?;
             for detail_row in &mut rows {
                 detail_row.set(PARENT, parent.take());
-                self.add_fields(detail_report, detail_row)?;
+                self.add_fields(detail_projection, detail_row)?;
                 parent = detail_row.0.remove(PARENT).unwrap_or_default();
             }
             Ok::<_, QueryError>(rows.into_iter().map(|row| Value::Object(row.0)))
@@ -148,13 +148,13 @@ impl Application {
         let mut item = Map::new();
         for detail in details {
             let (name, value) = match detail {
-                Detail::Rows(detail_report) => {
-                    let key = key_column(report);
-                    (detail_report.name, matching(detail_report, key, &value_in(key))?.collect())
+                Detail::Rows(detail_projection) => {
+                    let key = key_column(projection);
+                    (detail_projection.name, matching(detail_projection, key, &value_in(key))?.collect())
                 }
-                Detail::Row(detail_report) => {
-                    let column = detail_report.row;
-                    let mut rows = matching(detail_report, column, &value_in(column))?;
+                Detail::Row(detail_projection) => {
+                    let column = detail_projection.row;
+                    let mut rows = matching(detail_projection, column, &value_in(column))?;
                     (column, rows.next().unwrap_or_default())
                 }
                 Detail::Entries(streams) => {
@@ -164,27 +164,27 @@ impl Application {
             };
             item.insert(name.to_owned(), value);
         }
-        item.insert(report.row.to_owned(), Value::Object(row.0));
+        item.insert(projection.row.to_owned(), Value::Object(row.0));
         Ok(Value::Object(item))
     }
 
     /// Adds the fields that aren't in the log to a row, and to the rows that its columns contain.
     pub(super) fn add_fields(
         &self,
-        report: &'static Projection,
+        projection: &'static Projection,
         row: &mut Row,
     ) -> Result<(), QueryError> {
-        for column in report.columns {
-            let Kind::Rows(inner_report) = column.kind else { continue };
+        for column in projection.columns {
+            let Kind::Rows(inner_projection) = column.kind else { continue };
             let Some(Value::Array(rows)) = row.0.get_mut(column.name) else { continue };
             for value in rows {
                 let Value::Object(fields) = value.take() else { continue };
                 let mut inner = Row(fields);
-                self.add_fields(inner_report, &mut inner)?;
+                self.add_fields(inner_projection, &mut inner)?;
                 *value = Value::Object(inner.0);
             }
         }
-        for added in added_to(report) {
+        for added in added_to(projection) {
             let value = (added.read)(self, row)?;
             row.set(added.column.name, value);
         }

@@ -61,12 +61,12 @@ impl Application {
             }
             Ok(rows)
         });
-        results.extend(rows.await?.into_iter().map(|(report, row)| {
+        results.extend(rows.await?.into_iter().map(|(projection, row)| {
             let labels = ["label", "destination_label", "client_label"];
             let label = labels.iter().find_map(|column| row.get(column).as_str());
             views::SearchResult {
-                kind: report.row.to_owned(),
-                id: row.text(key_column(report)).to_owned(),
+                kind: projection.row.to_owned(),
+                id: row.text(key_column(projection)).to_owned(),
                 label: label.map(str::to_owned),
             }
         }));

@@ -1,5 +1,5 @@
 //! Approvals of several transfers and book transfers with one signature. Both operations use only the state in memory, so
-//! they never wait for the reports.
+//! they never wait for the projections.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What callers get that isn't a report. Ids, amounts and times are text.
+//! What callers get that isn't a projection. Ids, amounts and times are text.
 //!
 //! `answers!` declares the answers to commands. They are stored with the request's `Idempotency-Key` and read again if
 //! it is repeated. `views!` declares most others, which are only written.
@@ -452,7 +452,7 @@ views! {
     ReconciliationStatus {
         /// Whether the server is configured to compare them.
         running: bool,
-        /// The networks that have a node, and the server's own reports.
+        /// The networks that have a node, and the server's own projections.
         comparisons: Vec<Comparison>,
         /// Contracts that have paid our addresses in tokens that the policy doesn't admit, or in items in which
         /// the client has no account, since the server started. Nobody is credited, and most are advertising or
@@ -493,7 +493,7 @@ views! {
     }
     /// What the server compares with its log.
     Comparison {
-        /// The network, or `read model` for the server's own reports.
+        /// The network, or `read model` for the server's own projections.
         subject: String,
         /// When the server last compared it.
         compared_at: Option<String>,
@@ -551,7 +551,7 @@ views! {
     }
 }
 
-// These stand for rows of reports, which `rest/reports/document.rs` describes by their columns.
+// These stand for rows of projections, which `rest/projections/document.rs` describes by their columns.
 #[derive(ToSchema)]
 pub struct Proposal;
 #[derive(ToSchema)]

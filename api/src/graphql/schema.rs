@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_column_with_another_reports_key_can_be_followed() {
+    fn a_column_with_another_projections_key_can_be_followed() {
         let schema = generated();
         let types = &schema.registry().types;
         for (name, field) in [

@@ -1,4 +1,4 @@
-//! The OpenAPI document. It is made from the routes and the columns of reports. Only the schemas of `domain`'s types
+//! The OpenAPI document. It is made from the routes and the columns of projections. Only the schemas of `domain`'s types
 //! are written by hand.
 
 #![expect(clippy::indexing_slicing, reason = "a missing field of JSON is null, or is created")]
@@ -9,7 +9,7 @@ use axum::Json;
 use serde_json::{Map, Value, json};
 use utoipa::OpenApi;
 
-use super::{ProblemDocument, domain_schemas, examples, generators::for_generators, reports, rows};
+use super::{ProblemDocument, domain_schemas, examples, generators::for_generators, projections, rows};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -35,7 +35,7 @@ pub fn document() -> &'static Value {
         let (_, frame) = &*super::DOCUMENTED;
         let mut document = serde_json::to_value(frame).unwrap_or_default();
         let mut schemas = Map::new();
-        reports::describe_reports(&mut document["paths"], &mut schemas);
+        projections::describe_projections(&mut document["paths"], &mut schemas);
         schemas.extend(domain_schemas::schemas());
         rows::describe_rows(&mut document["paths"], &mut schemas);
         let components = &mut document["components"];

@@ -1,13 +1,13 @@
-//! Adds examples to the OpenAPI document. Reports have their own; here are those of everything else.
+//! Adds examples to the OpenAPI document. Projections have their own; here are those of everything else.
 
 #![expect(clippy::indexing_slicing, reason = "a missing field of JSON is null, or is created")]
 
 use serde_json::{Map, Value, json};
-use strongroom_projections::REPORTS;
+use strongroom_projections::PROJECTIONS;
 
 use super::{
     document::{has_type, reference, values_mut},
-    reports::{ID, example},
+    projections::{ID, example},
 };
 use crate::application::columns;
 
@@ -273,7 +273,7 @@ fn example_of(owner: &str, name: &str, schema: &Value) -> Value {
         Value::Null => false,
     };
     let is_id = schema.get("format").is_some_and(|format| format == "uuid");
-    let columns = REPORTS.iter().flat_map(|report| columns(report));
+    let columns = PROJECTIONS.iter().flat_map(|projection| columns(projection));
     let same = columns.filter(|column| column.name == name);
     let candidates = [
         typed(&format!("{owner}.{name}")),

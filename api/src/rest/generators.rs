@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     document::{reference, values_mut},
-    reports::pascal_case,
+    projections::pascal_case,
 };
 
 const CLIENT: &str = "#/components/schemas/Client";

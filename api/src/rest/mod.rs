@@ -11,7 +11,7 @@ mod log;
 mod negotiation;
 pub mod operations;
 mod problem;
-mod reports;
+mod projections;
 mod rows;
 mod sessions;
 pub mod system;
@@ -23,8 +23,8 @@ pub(crate) use document::has_type;
 pub use limits::RateLimits;
 pub use negotiation::tag_and_compress;
 pub use problem::{Problem, ProblemDocument};
-pub(crate) use reports::pascal_case;
-pub use reports::{Next, encoded, read_query};
+pub(crate) use projections::pascal_case;
+pub use projections::{Next, encoded, read_query};
 pub use sessions::signing_in;
 
 use std::{
@@ -36,7 +36,7 @@ use axum::{Router, extract::FromRef};
 use utoipa::{OpenApi as _, openapi::OpenApi};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
-use self::reports::statements;
+use self::projections::statements;
 use crate::{application::Application, config::Limits, sign_in::SignIn};
 
 /// An address on which the server listens. A section of the web pages can have one of its own.
@@ -114,7 +114,7 @@ impl FromRef<Shared> for Application {
     }
 }
 
-/// Documented routes that aren't reports or rows, because they need more of HTTP.
+/// Documented routes that aren't projections or rows, because they need more of HTTP.
 fn documented() -> OpenApiRouter<Shared> {
     OpenApiRouter::with_openapi(document::Frame::openapi())
         .merge(signing_in())
@@ -141,5 +141,5 @@ static DOCUMENTED: LazyLock<(Router<Shared>, OpenApi)> =
 /// Everything that the OpenAPI document describes.
 pub fn api() -> Router<Shared> {
     let (documented, _) = &*DOCUMENTED;
-    documented.clone().merge(rows::routes()).merge(reports::routes())
+    documented.clone().merge(rows::routes()).merge(projections::routes())
 }

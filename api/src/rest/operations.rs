@@ -1,6 +1,6 @@
 //! All operations, and the routes of each. GraphQL's fields call these routes too.
 //!
-//! Most operations are rows beside their functions ([`OPERATIONS`]). Here is who may use the reports, the web pages, and
+//! Most operations are rows beside their functions ([`OPERATIONS`]). Here is who may use the projections, the web pages, and
 //! the few routes that need more of HTTP than a row can say.
 //! `STRONGROOM_NEW_GOLDEN=1 cargo test -p strongroom-api authorization` writes the table in
 //! `docs/integrate/authorization.md`. Read what changed.
@@ -12,7 +12,7 @@ use strongroom_domain::governance::Role;
 use crate::{
     application::{self, OPERATIONS},
     authorization::{LoadShedding, Permission, READERS},
-    reports::ENDPOINTS,
+    projections::ENDPOINTS,
 };
 
 /// An operation, and where callers find it.
@@ -32,13 +32,13 @@ pub static TABLE: LazyLock<Vec<OperationRoutes>> = LazyLock::new(|| {
         OperationRoutes {
             name,
             permission: *permission,
-            routes: routes.chain(of_reports(name)).collect(),
+            routes: routes.chain(of_projections(name)).collect(),
         }
     });
     let rows = OPERATIONS.iter().map(|operation| {
         let pages = operation.pages.iter().map(|path| ("GET", (*path).to_owned()));
         let route = (operation.method, operation.path.to_owned());
-        let routes = iter::once(route).chain(pages).chain(of_reports(operation.name)).collect();
+        let routes = iter::once(route).chain(pages).chain(of_projections(operation.name)).collect();
         OperationRoutes { name: operation.name, permission: operation.permission, routes }
     });
     let proposals = application::proposal_kinds().map(|kind| OperationRoutes {
@@ -49,8 +49,8 @@ pub static TABLE: LazyLock<Vec<OperationRoutes>> = LazyLock::new(|| {
     others.chain(rows).chain(proposals).collect()
 });
 
-/// The routes of the reports that an operation returns.
-fn of_reports(operation: &str) -> impl Iterator<Item = (&'static str, String)> {
+/// The routes of the projections that an operation returns.
+fn of_projections(operation: &str) -> impl Iterator<Item = (&'static str, String)> {
     ENDPOINTS.iter().flat_map(move |endpoint| {
         let list = (endpoint.action == operation).then(|| ("GET", endpoint.path.to_owned()));
         let item = (endpoint.item == Some(operation)).then(|| ("GET", endpoint.item_path()));
@@ -134,7 +134,7 @@ static OTHERS: &[Other] = &[
             ("GET", "/security/log"),
         ],
     ),
-    // Reports, and the pages that show them.
+    // Projections, and the pages that show them.
     ("read-accounts", READER.for_one_client(), &[("GET", "/clients")]),
     ("read-account", READER.for_one_client(), &[("GET", "/clients/{id}")]),
     (

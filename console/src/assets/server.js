@@ -62,7 +62,7 @@ async function get(path, kind) {
 /// Receipts, and the policy for them.
 export const plain = async (path) => (await get(path, "text/plain")).text;
 
-/// All pages of a report as parts of one CSV file.
+/// All pages of a projection as parts of one CSV file.
 export async function csv(path) {
   const parts = [];
   for (let page = { next: path }; page.next; ) {

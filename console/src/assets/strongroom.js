@@ -369,7 +369,7 @@ function newer() {
 }
 
 /// The id and the name of the only client or wallet that a field can mean. Its list has only the newest, so the server is
-/// asked about any other text. An id needs no reports, which may be behind in an emergency.
+/// asked about any other text. An id needs no projections, which may be behind in an emergency.
 async function freezable(field) {
   const text = chosen(field);
   if (/^[0-9a-f-]{36}$/i.test(text)) return { id: text, name: field.value };
@@ -533,7 +533,7 @@ for (const form of $$("form[data-live]")) {
 
 for (const button of $$("[data-print]")) button.addEventListener("click", () => print());
 
-/// Downloads all pages of a report as one CSV file.
+/// Downloads all pages of a projection as one CSV file.
 for (const link of $$("a[data-csv]")) {
   link.addEventListener("click", async (event) => {
     event.preventDefault();

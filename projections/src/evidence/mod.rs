@@ -55,7 +55,7 @@ pub fn parse_moment(text: &str) -> Result<Timestamp, String> {
     time.map_err(|_| format!("`{text}` is no day: write it like 2026-01-31"))
 }
 
-/// The reports as they were at the end of a period.
+/// The projections as they were at the end of a period.
 pub struct AuditEvidence {
     db: Connection,
     period: Period,
@@ -133,7 +133,7 @@ impl AuditEvidence {
 }
 
 impl View<'_> {
-    /// Runs the controls on everything since `from` that these reports contain. [`AuditEvidence`] makes the same report from
+    /// Runs the controls on everything since `from` that these projections contain. [`AuditEvidence`] makes the same report from
     /// as many entries of the log.
     pub fn evidence(
         &self,
@@ -150,7 +150,7 @@ impl View<'_> {
 }
 
 impl Log {
-    /// Computes the tree of all entries in the reports, and of those before `from`. Also returns the last entry's time.
+    /// Computes the tree of all entries in the projections, and of those before `from`. Also returns the last entry's time.
     fn read(db: &Connection, from: Timestamp) -> Result<(Self, Timestamp), QueryError> {
         let mut tree = Frontier::new();
         let mut before = TreeHead::EMPTY;

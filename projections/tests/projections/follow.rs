@@ -1,4 +1,4 @@
-//! The reports are the same for any size of batches, and after any interruption.
+//! The projections are the same for any size of batches, and after any interruption.
 
 use crate::{
     histories::{base_ledger, history},
@@ -385,7 +385,7 @@ async fn nobody_sees_a_part_of_an_entry_that_failed() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("read.db");
     let mut model = FollowedLog::start(&path).await;
-    // The entry gets its row in `entries` before the report of deposits fails.
+    // The entry gets its row in `entries` before the projection of deposits fails.
     Connection::open(&path).unwrap().execute_batch("DROP TABLE deposits").unwrap();
     let before = tables(&path);
     model.deposit(0).await;

@@ -4,7 +4,7 @@ use crate::questions::request;
 use serde_json::Value;
 use std::{env, fmt::Write as _, fs, path::Path};
 use strongroom_domain::Digest;
-use strongroom_projections::{FORMAT, REPORTS, View};
+use strongroom_projections::{FORMAT, PROJECTIONS, View};
 
 const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/read-model.txt");
 
@@ -12,9 +12,9 @@ const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/read-mod
 /// entries, because they change with every event's format.
 fn content(view: &View<'_>) -> String {
     let mut text = String::new();
-    for report in REPORTS {
-        text.push_str(report.name);
-        for (_, mut row) in view.stored_rows(report, 0, u32::MAX).unwrap() {
+    for projection in PROJECTIONS {
+        text.push_str(projection.name);
+        for (_, mut row) in view.stored_rows(projection, 0, u32::MAX).unwrap() {
             row.0.retain(|column, _| !["leaf", "genesis"].contains(&column.as_str()));
             let mut row = Value::Object(row.0);
             row.sort_all_objects();
@@ -27,7 +27,7 @@ fn content(view: &View<'_>) -> String {
 
 /// Otherwise servers would keep using their old read model.
 #[tokio::test]
-async fn a_changed_column_or_fold_needs_a_new_format() {
+async fn a_changed_column_or_apply_function_needs_a_new_format() {
     let (_, projections, _directory) = request().await;
     let content = projections.view(|view| Ok(content(view))).unwrap();
     let format = format!("format {FORMAT}\n");
@@ -38,7 +38,7 @@ async fn a_changed_column_or_fold_needs_a_new_format() {
     }
     assert!(
         !golden.starts_with(&format),
-        "the read model's content has changed: add 1 to FORMAT in projections/src/reports/mod.rs"
+        "the read model's content has changed: add 1 to FORMAT in projections/src/projections/mod.rs"
     );
     assert!(
         env::var_os("STRONGROOM_NEW_GOLDEN").is_some(),

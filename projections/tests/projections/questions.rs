@@ -85,18 +85,18 @@ const ALL: Page = Page::oldest(100);
 #[expect(clippy::needless_pass_by_value, reason = "callers make it")]
 pub(crate) fn rows(
     projections: &Projections,
-    report: &'static Projection,
+    projection: &'static Projection,
     filter: Filter,
 ) -> Vec<Row> {
-    projections.view(|view| view.page(report, &filter, ALL)).unwrap().0
+    projections.view(|view| view.page(projection, &filter, ALL)).unwrap().0
 }
 
 pub(crate) fn row(
     projections: &Projections,
-    report: &'static Projection,
+    projection: &'static Projection,
     key: impl Display,
 ) -> Row {
-    let row = projections.view(|view| view.find(report, &Filter::equals(report.key[0], key)));
+    let row = projections.view(|view| view.find(projection, &Filter::equals(projection.key[0], key)));
     row.unwrap().unwrap()
 }
 
@@ -115,7 +115,7 @@ async fn a_transfer_has_its_attempts_refusals_and_entries() {
     let who: Vec<_> = votes.iter().map(|vote| vote["approver"].clone()).collect();
     assert_eq!(who, [json!(ANN), json!(BEN)]);
     let rows_of_transfer =
-        |report| rows(&projections, report, Filter::equals("transaction", transfer(1)));
+        |projection| rows(&projections, projection, Filter::equals("transaction", transfer(1)));
     let attempts = rows_of_transfer(&ATTEMPTS);
     assert_eq!(attempts.len(), 1);
     assert_eq!(attempts[0].get("signers"), &json!([signer(1), signer(2)]));
@@ -203,7 +203,7 @@ async fn an_open_proposal_says_who_must_approve() {
 #[tokio::test]
 async fn keys_signers_addresses_and_deposits_are_listed() {
     let (ledger, projections, _directory) = request().await;
-    let all_rows = |report| rows(&projections, report, Filter::default());
+    let all_rows = |projection| rows(&projections, projection, Filter::default());
     let keys = all_rows(&KEYS);
     assert_eq!(keys.len(), 2);
     assert!(
@@ -252,9 +252,9 @@ async fn a_sealed_proof_of_reserves_has_its_totals() {
 async fn a_list_can_be_of_some_clients_only() {
     let (_, projections, _directory) = request().await;
     let count_rows = |clients: &BTreeSet<ClientId>| {
-        [&ACCOUNTS, &TRANSFERS, &DEPOSITS, &WALLETS].map(|report: &'static Projection| {
+        [&ACCOUNTS, &TRANSFERS, &DEPOSITS, &WALLETS].map(|projection: &'static Projection| {
             let filter = Filter::default().for_clients(Some(clients.clone()));
-            rows(&projections, report, filter).len()
+            rows(&projections, projection, filter).len()
         })
     };
     let other = ClientId(uuid::Uuid::from_u128(0x99));
@@ -334,7 +334,7 @@ async fn things_are_found_by_ids_addresses_and_transactions() {
         let results = projections.view(|view| view.search(text, clients, 10)).unwrap();
         results
             .iter()
-            .map(|(report, row)| format!("{} {}", report.row, row.text(report.row)))
+            .map(|(projection, row)| format!("{} {}", projection.row, row.text(projection.row)))
             .collect()
     };
     let paid = format!("transaction {}", transfer(1));
@@ -353,7 +353,7 @@ async fn things_are_found_by_ids_addresses_and_transactions() {
 #[tokio::test]
 async fn lists_are_narrowed_by_a_search_or_by_days() {
     let (ledger, projections, _directory) = request().await;
-    let count = |report, filter| rows(&projections, report, filter).len();
+    let count = |projection, filter| rows(&projections, projection, filter).len();
     let search = |text: &str| Filter { search: vec![text.to_owned()], ..Filter::default() };
     assert_eq!(count(&TRANSFERS, search("lstranger")), 1);
     assert_eq!(count(&TRANSFERS, search(&LTC.wallet().to_string())), 3);

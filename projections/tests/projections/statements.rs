@@ -1,4 +1,4 @@
-//! Postings, statements and book transfers in the reports.
+//! Postings, statements and book transfers in the projections.
 
 use crate::{
     histories::base_ledger,
@@ -86,7 +86,7 @@ async fn each_member_of_a_batch_has_its_own_posting() {
     assert_eq!(figures(&lines[1]), ["payment", "0", "50000", "450", "449550", "0"]);
     assert_eq!(figures(&lines[2]), ["payment", "0", "50000", "450", "399100", "0"]);
     let of_transfer =
-        |report, n| rows(&projections, report, Filter::equals("transaction", transfer(n)));
+        |projection, n| rows(&projections, projection, Filter::equals("transaction", transfer(n)));
     assert_eq!(of_transfer(&TRANSFERS, 3)[0].get("batch"), &json!(transfer(21)));
     assert!(of_transfer(&TRANSFERS, 1)[0].get("batch").is_null());
     assert_eq!(of_transfer(&ATTEMPTS, 1).len(), 1);

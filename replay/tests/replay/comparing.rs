@@ -124,7 +124,7 @@ async fn other_files_are_unreadable_as_read_models() {
     assert_eq!(code, i32::from(Fault::Unreadable.exit_code()), "{output}");
 }
 
-/// Reports that stay empty with this log, so nothing can be deleted from them.
+/// Projections that stay empty with this log, so nothing can be deleted from them.
 const NEVER_FILLED: [&str; 15] = [
     "name_requests",
     "refusals",
@@ -143,7 +143,7 @@ const NEVER_FILLED: [&str; 15] = [
     "reserve_remarks",
 ];
 
-/// Deletes the rows of each report in turn, and then adds one to an empty report.
+/// Deletes the rows of each projection in turn, and then adds one to an empty projection.
 #[tokio::test]
 async fn deleted_and_added_rows_are_found() {
     let served = served().await;
@@ -156,23 +156,23 @@ async fn deleted_and_added_rows_are_found() {
     drop(db);
     let model = served.directory.path().join("tampered.db");
     let mut empty = Vec::new();
-    for report in strongroom_projections::REPORTS {
+    for projection in strongroom_projections::PROJECTIONS {
         std::fs::copy(&served.model, &model).unwrap();
         let db = rusqlite::Connection::open(&model).unwrap();
-        let deleted = db.execute(&format!("DELETE FROM {}", report.name), []).unwrap();
+        let deleted = db.execute(&format!("DELETE FROM {}", projection.name), []).unwrap();
         drop(db);
         let log = served.log.to_str().unwrap();
         let model = model.to_str().unwrap();
         let (code, output) = run(&["compare", log, model]);
         if deleted == 0 {
-            empty.push(report.name);
+            empty.push(projection.name);
             continue;
         }
-        assert_eq!(code, i32::from(Fault::Differs.exit_code()), "{}: {output}", report.name);
-        assert!(output.contains(&format!("{} ", report.name)), "{}: {output}", report.name);
-        assert!(output.contains(&format!("{deleted} rows differ")), "{}: {output}", report.name);
+        assert_eq!(code, i32::from(Fault::Differs.exit_code()), "{}: {output}", projection.name);
+        assert!(output.contains(&format!("{} ", projection.name)), "{}: {output}", projection.name);
+        assert!(output.contains(&format!("{deleted} rows differ")), "{}: {output}", projection.name);
     }
-    assert_eq!(empty, NEVER_FILLED, "these reports are empty");
+    assert_eq!(empty, NEVER_FILLED, "these projections are empty");
     let db = rusqlite::Connection::open(&model).unwrap();
     db.execute("INSERT INTO refusals VALUES (1, 1, 'x', 'x', 1, 'x', 'x', 'x')", []).unwrap();
     drop(db);
@@ -214,7 +214,7 @@ async fn rebuild_refuses_a_corrupt_log() {
 }
 
 #[tokio::test]
-async fn reports_match_the_log_after_a_book_transfer() {
+async fn projections_match_the_log_after_a_book_transfer() {
     let dir = LogDir::new(&scenario::sample_with_book_transfer()).await;
     let model = dir.file("read.db");
     let log = dir.log.to_str().unwrap();

@@ -1,6 +1,6 @@
 //! The regulator's own database. One process writes to it; everybody else only reads.
 //!
-//! Reports can be read as they were after any entry. So a row that changes isn't overwritten: each of its versions says
+//! Projections can be read as they were after any entry. So a row that changes isn't overwritten: each of its versions says
 //! `since` which entry it is true, and `until` which one.
 
 use crate::schema;
@@ -40,11 +40,11 @@ pub(crate) struct Batch {
     levels: Vec<i16>,
     numbers: Vec<i64>,
     hashes: Vec<Vec<u8>>,
-    /// New rows, by report.
+    /// New rows, by projection.
     rows: BTreeMap<&'static str, Versions>,
 }
 
-/// New versions of a report's rows.
+/// New versions of a projection's rows.
 #[derive(Default)]
 struct Versions {
     new: Vec<Row>,
@@ -86,8 +86,8 @@ impl Batch {
 
     /// Adds what the entry at `since` made of a row.
     pub(crate) fn change(&mut self, change: RowChange, since: u64) {
-        let RowChange { report, row, content } = change;
-        let versions = self.rows.entry(report).or_default();
+        let RowChange { projection, row, content } = change;
+        let versions = self.rows.entry(projection).or_default();
         let earlier = versions.newest.remove(&row);
         if let Some(earlier) = earlier.and_then(|index| versions.new.get_mut(index)) {
             earlier.set("until", since);
@@ -118,7 +118,7 @@ impl Database {
     /// Connects as the only one who writes. Creates the tables in an empty database.
     pub(crate) fn writer(url: &str) -> Result<Self, Finding> {
         let mut this = Self::connect(url)?;
-        // Another build can have other reports, so it needs another database.
+        // Another build can have other projections, so it needs another database.
         let schema = schema::schema();
         let format = Digest::tagged("regulator", &[&schema, &FORMAT.to_string()]).to_string();
         match this.run(async |db| open(db, schema, &format).await)? {
@@ -224,7 +224,7 @@ async fn open(
     Ok(None)
 }
 
-/// Stores everything or nothing, so that the reports agree with the entries, also after a crash.
+/// Stores everything or nothing, so that the projections agree with the entries, also after a crash.
 pub(crate) async fn store(db: &mut PgConnection, batch: Batch) -> Result<(), sqlx::Error> {
     let mut transaction = db.begin().await?;
     sqlx::query(
@@ -245,11 +245,11 @@ pub(crate) async fn store(db: &mut PgConnection, batch: Batch) -> Result<(), sql
     .bind(batch.hashes)
     .execute(&mut *transaction)
     .await?;
-    for (report, Versions { new, ended_rows, ended_since, newest: _ }) in batch.rows {
-        // The report's name is our own. Old versions end before new ones are added, because this ends whatever is still
+    for (projection, Versions { new, ended_rows, ended_since, newest: _ }) in batch.rows {
+        // The projection's name is our own. Old versions end before new ones are added, because this ends whatever is still
         // true of a row.
         let end = format!(
-            "UPDATE history.\"{report}\" AS old SET until = ended.since
+            "UPDATE history.\"{projection}\" AS old SET until = ended.since
              FROM unnest($1::bigint[], $2::bigint[]) AS ended (\"row\", since)
              WHERE old.\"row\" = ended.\"row\" AND old.until = {}",
             schema::STILL
@@ -260,8 +260,8 @@ pub(crate) async fn store(db: &mut PgConnection, batch: Batch) -> Result<(), sql
             .execute(&mut *transaction)
             .await?;
         let add = format!(
-            "INSERT INTO history.\"{report}\"
-             SELECT * FROM json_populate_recordset(null::history.\"{report}\", $1::json)"
+            "INSERT INTO history.\"{projection}\"
+             SELECT * FROM json_populate_recordset(null::history.\"{projection}\", $1::json)"
         );
         let new = serde_json::to_string(&new).map_err(|error| sqlx::Error::Encode(error.into()))?;
         // PostgreSQL has no text with this character. One in a comment must not end the copy.

@@ -1,6 +1,6 @@
 //! Keeps the verified log in the database, with the rows that follow from it.
 //!
-//! When they are opened, the follower verifies all stored entries and adds them again. So the tree and the reports are
+//! When they are opened, the follower verifies all stored entries and adds them again. So the tree and the projections are
 //! computed anew in memory. `discard_unstored` then keeps these entries from being stored twice.
 
 use crate::database::{self, Batch, Database, integer};
@@ -19,7 +19,7 @@ const BATCH: u64 = 500;
 pub(crate) struct Records {
     database: Database,
     tree: Frontier,
-    reports: Changes,
+    projections: Changes,
     /// What was verified, and isn't stored yet.
     batch: Batch,
 }
@@ -29,7 +29,7 @@ impl Records {
         Ok(Self {
             database: Database::writer(url)?,
             tree: Frontier::new(),
-            reports: Changes::new().map_err(Finding::unreadable)?,
+            projections: Changes::new().map_err(Finding::unreadable)?,
             batch: Batch::default(),
         })
     }
@@ -52,7 +52,7 @@ impl CopyStorage for Records {
         self.tree.push(leaf_hash(entry.as_bytes()), |level, number, hash| {
             batch.subtree(level, number, hash);
         });
-        let changes = self.reports.apply(recorded, actor);
+        let changes = self.projections.apply(recorded, actor);
         for change in changes.map_err(Finding::unreadable)? {
             batch.change(change, position);
         }

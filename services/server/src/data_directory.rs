@@ -154,7 +154,7 @@ impl DataDirectory {
         self.0.join("log.db")
     }
 
-    /// The reports. The file can be deleted while no server runs.
+    /// The projections. The file can be deleted while no server runs.
     pub fn read_model(&self) -> PathBuf {
         self.0.join("read.db")
     }

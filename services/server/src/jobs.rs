@@ -44,7 +44,7 @@ use crate::{
     traces::Traces,
 };
 
-/// How long reconciliation waits until the reports contain the log's newest entry.
+/// How long reconciliation waits until the projections contain the log's newest entry.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What requests need of the background jobs.
@@ -118,7 +118,7 @@ pub(super) fn start(
         let request = worker.start(Reconciliation {
             bus: bus.clone(),
             nodes: Arc::clone(&nodes),
-            read_model: Arc::new(Reports { projections: projections.clone(), bus: bus.clone() }),
+            read_model: Arc::new(ProjectionReadModel { projections: projections.clone(), bus: bus.clone() }),
             owner: config.owner,
             every_s: config.every_s.max(1),
             last: last.clone(),
@@ -167,19 +167,19 @@ fn controls(
     Ok(Some(controls))
 }
 
-/// The reports, for reconciliation.
-struct Reports {
+/// The projections, for reconciliation.
+struct ProjectionReadModel {
     projections: Projections,
     bus: Bus,
 }
 
-impl ReadModel for Reports {
+impl ReadModel for ProjectionReadModel {
     fn count(
         &self,
         ledger: CountLedger,
     ) -> BoxFuture<'_, Result<Option<(Counters, Counters)>, String>> {
         Box::pin(async move {
-            // Both sides are counted at the same entry, and the reports commit the newest ones late unless somebody waits.
+            // Both sides are counted at the same entry, and the projections commit the newest ones late unless somebody waits.
             let head = self.bus.log().head().position.get();
             let caught_up =
                 self.projections.wait_for(head, Instant::now() + CATCH_UP_TIMEOUT).await;

@@ -228,14 +228,14 @@ impl Server {
             () = stop_requested => Ok(()),
             reason = application.worker().failed() => Err(ServeError::Stopped(reason)),
             Some(ended) = tasks.join_next() => Err(ended.unwrap_or_else(|error| {
-                ServeError::Stopped(format!("updating the reports failed: {error}"))
+                ServeError::Stopped(format!("updating the projections failed: {error}"))
             })),
         };
         if let Err(error) = &result {
             tracing::error!(%error, "stopping");
             application.worker().fail(error.to_string());
         }
-        // Requests end first, because they can wait for jobs and reports.
+        // Requests end first, because they can wait for jobs and projections.
         listening_addresses.close().await;
         worker.stop().await;
         tasks.shutdown().await;
@@ -249,7 +249,7 @@ impl Server {
     }
 }
 
-/// Starts to keep the reports up to date. The task ends only if they can't be.
+/// Starts to keep the projections up to date. The task ends only if they can't be.
 fn follow_log(projections: Projections, bus: &Bus) -> JoinSet<ServeError> {
     let log = bus.log();
     JoinSet::from_iter([async move {

@@ -29,7 +29,7 @@ use tokio::time::Instant;
 
 use crate::{ServeError, http_client};
 
-/// The time limit for the reports to contain a transfer's end.
+/// The time limit for the projections to contain a transfer's end.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Spans of entries have their positions as ids. The ids of other spans begin here, above every position.
 const ROOT_SPAN: u64 = 1 << 63;
@@ -40,7 +40,7 @@ const ITEM: &str = "receiver";
 /// The job. It begins at the log's end, so traces that wait for the receiver are lost when the server ends.
 pub(super) struct Traces {
     bus: Bus,
-    reports: Projections,
+    projections: Projections,
     signers: Signers,
     http: reqwest::Client,
     url: reqwest::Url,
@@ -118,12 +118,12 @@ impl Traces {
     pub(super) fn new(
         config: &TracesConfig,
         bus: &Bus,
-        reports: &Projections,
+        projections: &Projections,
         signers: &Signers,
     ) -> Result<Self, ServeError> {
         Ok(Self {
             bus: bus.clone(),
-            reports: reports.clone(),
+            projections: projections.clone(),
             signers: signers.clone(),
             http: http_client::new()?,
             url: config.url.clone(),
@@ -133,9 +133,9 @@ impl Traces {
 
     /// Returns a span for the whole transfer, one for each entry, and one for each request to sign.
     async fn spans(&self, end: TransferEnd) -> Result<Vec<Value>, StepError> {
-        let caught_up = self.reports.wait_for(end.position, Instant::now() + TIMEOUT).await;
+        let caught_up = self.projections.wait_for(end.position, Instant::now() + TIMEOUT).await;
         caught_up.map_err(|behind| StepError::Unavailable(behind.to_string()))?;
-        let entries = self.reports.read(move |view| end.entries(view)).await;
+        let entries = self.projections.read(move |view| end.entries(view)).await;
         let entries = entries.map_err(|error| StepError::Unavailable(error.to_string()))?;
         let Some((first, last)) = entries.first().zip(entries.last()) else {
             return Ok(Vec::new());
@@ -216,7 +216,7 @@ impl TransferEnd {
     fn entries(self, view: &View<'_>) -> Result<Vec<TracedEntry>, QueryError> {
         let transfer = view.find(&TRANSFERS, &Filter::equals("transaction", self.transfer))?;
         let Some(transfer) = transfer else { return Ok(Vec::new()) };
-        // The report has a row for each event, so an entry can have several.
+        // The projection has a row for each event, so an entry can have several.
         let mut entries = BTreeMap::new();
         for row in view.matching(&ENTRIES, "stream", &transfer_streams(&transfer))? {
             let position = row.position();

@@ -60,7 +60,7 @@ fn a_regulator_notices_a_rewound_log() {
     ask.args(["ask-name", &custody.account, "--reason", "case 7", "--server", &desk.url]);
     let status = ask.arg("--token-file").arg(&desk.institution.auditor.token_file).status();
     assert!(status.unwrap().success());
-    regulator.wait("SELECT reason FROM reports.name_requests", |rows| rows.contains("case 7"));
+    regulator.wait("SELECT reason FROM projections.name_requests", |rows| rows.contains("case 7"));
 
     an_auditor_makes_the_same_report_from_the_log(&strongroom);
 

@@ -138,7 +138,7 @@ static SEALER: LazyLock<Arc<Sealer>> = LazyLock::new(|| {
 struct Receiver {
     directory: tempfile::TempDir,
     /// All servers share them. Their calls don't fail.
-    reports: Projections,
+    projections: Projections,
     state: ServerState,
     config: WebhookConfig,
 }
@@ -176,11 +176,11 @@ impl Receiver {
             first_pause_ms: 1000,
             timeout_s: 15,
         };
-        let reports = Projections::open(directory.path().join("read.db")).unwrap();
+        let projections = Projections::open(directory.path().join("read.db")).unwrap();
         let followed = log.without_faults();
-        let following = reports.clone();
+        let following = projections.clone();
         tokio::spawn(async move { following.run(followed).await.unwrap() });
-        Self { directory, reports, state, config }
+        Self { directory, projections, state, config }
     }
 
     /// Starts the jobs that send messages.
@@ -199,7 +199,7 @@ impl Receiver {
         let outbox = Outbox::open(&self.directory.path().join(outbox)).unwrap();
         let endpoints = Endpoint::all(std::slice::from_ref(config)).unwrap();
         let webhooks = Webhooks::new(endpoints, outbox);
-        strongroom_api::webhooks::start(&webhooks, &self.state, bus, &self.reports, worker);
+        strongroom_api::webhooks::start(&webhooks, &self.state, bus, &self.projections, worker);
         webhooks
     }
 }

@@ -135,7 +135,7 @@ fn expected_rows(verifier: &Verifier) -> BTreeMap<String, String> {
             LedgerAccount::Overdraft(id) => format!("overdraft of account {id}"),
             LedgerAccount::Custody(id) => format!("{asset} in custody of wallet {id}"),
             LedgerAccount::Fees(id) => format!("fees of wallet {id}"),
-            // No report has it, because it is zero after each entry.
+            // No projection has it, because it is zero after each entry.
             LedgerAccount::Clearing => continue,
         };
         rows.insert(subject, describe_totals(totals));
@@ -196,12 +196,12 @@ impl StateComparison {
             self.check(subject, booked_totals(row, "custody")?);
             Ok(())
         })?;
-        for (report, subject, key) in [
+        for (projection, subject, key) in [
             (&TRANSFERS, "transfer", "transaction"),
             (&PROPOSALS, "proposal", "proposal"),
             (&DEPOSITS, "deposit", "deposit"),
         ] {
-            view.each(report, |row| {
+            view.each(projection, |row| {
                 // The state forgets what has been over for a week. The comparison row by row still covers it.
                 let subject = format!("{subject} {}", row.text(key));
                 if self.expected.contains_key(&subject) {

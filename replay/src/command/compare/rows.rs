@@ -5,15 +5,15 @@ use super::Difference;
 use serde_json::Value;
 use std::cmp::Ordering;
 use std::collections::VecDeque;
-use strongroom_projections::{Projection, QueryError, REPORTS, Row, View};
+use strongroom_projections::{Projection, QueryError, PROJECTIONS, Row, View};
 
 /// How many rows of each read model are in memory at a time.
 const PAGE_ROWS: u32 = 500;
 
-/// The rows of a report with their numbers, in order. The same log always gives a row the same number.
+/// The rows of a projection with their numbers, in order. The same log always gives a row the same number.
 struct Rows<'a, 'b> {
     view: &'a View<'b>,
-    report: &'static Projection,
+    projection: &'static Projection,
     page: VecDeque<(u64, Row)>,
     /// The number of the last row that was read.
     last: u64,
@@ -23,7 +23,7 @@ impl Rows<'_, '_> {
     /// Returns the number of the next row without removing it.
     fn peek(&mut self) -> Result<Option<u64>, QueryError> {
         if self.page.is_empty() {
-            self.page = self.view.stored_rows(self.report, self.last, PAGE_ROWS)?.into();
+            self.page = self.view.stored_rows(self.projection, self.last, PAGE_ROWS)?.into();
             self.last = self.page.back().map_or(self.last, |(number, _)| *number);
         }
         Ok(self.page.front().map(|(number, _)| *number))
@@ -34,15 +34,15 @@ impl Rows<'_, '_> {
     }
 }
 
-/// Adds the differences of all reports, and returns how many rows `live` has.
+/// Adds the differences of all projections, and returns how many rows `live` has.
 pub(super) fn compare(
     fresh: &View<'_>,
     live: &View<'_>,
     differences: &mut Vec<Difference>,
 ) -> Result<usize, QueryError> {
     let mut count = 0_usize;
-    for report in REPORTS.iter().copied() {
-        let rows = |view| Rows { view, report, page: VecDeque::new(), last: 0 };
+    for projection in PROJECTIONS.iter().copied() {
+        let rows = |view| Rows { view, projection, page: VecDeque::new(), last: 0 };
         let mut expected_rows = rows(fresh);
         let mut live_rows = rows(live);
         loop {
@@ -56,20 +56,20 @@ pub(super) fn compare(
             let expected_row = if ordering.is_le() { expected_rows.next() } else { None };
             let live_row = if ordering.is_ge() { live_rows.next() } else { None };
             count = count.saturating_add(usize::from(live_row.is_some()));
-            differences.extend(difference(report, expected_row, live_row));
+            differences.extend(difference(projection, expected_row, live_row));
         }
     }
     Ok(count)
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "callers need them no longer")]
-fn difference(report: &Projection, log: Option<Row>, live: Option<Row>) -> Option<Difference> {
+fn difference(projection: &Projection, log: Option<Row>, live: Option<Row>) -> Option<Difference> {
     if log == live {
         return None;
     }
     let row = log.as_ref().or(live.as_ref())?;
-    let key: Vec<_> = report.key.iter().map(|column| cell_text(row.get(column))).collect();
-    let subject = format!("{} {}", report.name, key.join(" "));
+    let key: Vec<_> = projection.key.iter().map(|column| cell_text(row.get(column))).collect();
+    let subject = format!("{} {}", projection.name, key.join(" "));
     let differs = |column: &str| match (&log, &live) {
         (Some(log), Some(live)) => log.get(column) != live.get(column),
         (Some(_) | None, _) => true,

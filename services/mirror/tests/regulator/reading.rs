@@ -15,7 +15,7 @@ use strongroom_chains_testkit::{
 };
 use strongroom_domain_testkit::checkpoints::tree_head;
 use strongroom_eventlog::{Receipt, export::RawEntry, leaf_hash};
-use strongroom_projections::REPORTS;
+use strongroom_projections::PROJECTIONS;
 use strongroom_replay::Fault;
 use strongroom_store_testkit::{export_bytes, postgres::Cluster};
 
@@ -96,8 +96,8 @@ fn an_answer_for_an_earlier_entry_is_the_one_given_then() {
         let (exit_code, output) = then.reads(&now.pairs[..size], &[]);
         assert_eq!(exit_code, 0, "{output}");
         let at = ["--at", &size.to_string()];
-        let reports = REPORTS.iter().map(|report| format!("reports.{}", report.name));
-        for view in VIEWS.map(str::to_owned).into_iter().chain(reports) {
+        let projections = PROJECTIONS.iter().map(|projection| format!("projections.{}", projection.name));
+        for view in VIEWS.map(str::to_owned).into_iter().chain(projections) {
             let sql = format!("SELECT * FROM {view}");
             assert_eq!(now.asks(&sql, &at), then.asks(&sql, &[]), "{view} at {size}");
         }
@@ -215,8 +215,8 @@ fn each_movement_shows_the_newest_answer_of_each_check() {
     let mirror = Mirror::new();
     assert_eq!(mirror.reads(&mirror.pairs, &[]).0, 0);
     let database = mirror.database.rsplit('/').next().unwrap();
-    let transfer = "(SELECT transaction FROM reports.transfers ORDER BY position LIMIT 1), NULL";
-    let deposit = "NULL, (SELECT deposit FROM reports.deposits ORDER BY position LIMIT 1)";
+    let transfer = "(SELECT transaction FROM projections.transfers ORDER BY position LIMIT 1), NULL";
+    let deposit = "NULL, (SELECT deposit FROM projections.deposits ORDER BY position LIMIT 1)";
     for (row, (about, check, answer)) in (1..).zip([
         (transfer, "travel-rule", "waiting"),
         (transfer, "travel-rule", "clear"),
@@ -277,6 +277,6 @@ fn analysts_understand_everything_and_can_change_nothing() {
         assert!(ana(sql).is_err(), "{sql}");
     }
     let without_comment = "SELECT c.relname FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-        WHERE c.relkind = 'v' AND n.nspname IN ('public', 'reports') AND obj_description(c.oid) IS NULL";
+        WHERE c.relkind = 'v' AND n.nspname IN ('public', 'projections') AND obj_description(c.oid) IS NULL";
     assert_eq!(cluster().sql(database, without_comment), "");
 }

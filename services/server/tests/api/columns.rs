@@ -11,10 +11,10 @@ use serde_json::Value;
 /// The code and templates that read rows of projections.
 const READERS: [&str; 7] = [
     "api/src/application",
-    "api/src/rest/reports",
+    "api/src/rest/projections",
     "console/src/*.rs",
     "console/templates",
-    "projections/src/reports",
+    "projections/src/projections",
     "replay/src/command",
     "services/server/src/traces.rs",
 ];

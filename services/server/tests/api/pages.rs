@@ -70,20 +70,20 @@ async fn users_are_named_beside_the_statement_until_erasure() {
     server.stop().await;
 }
 
-/// Copies a report's newest row, with these SQL expressions in some columns. `n` is the copy's number.
-fn multiply(db: &rusqlite::Connection, report: &str, copies: u32, changes: &[(&str, &str)]) {
+/// Copies a projection's newest row, with these SQL expressions in some columns. `n` is the copy's number.
+fn multiply(db: &rusqlite::Connection, projection: &str, copies: u32, changes: &[(&str, &str)]) {
     let mut columns = db.prepare("SELECT name FROM pragma_table_info(?)").unwrap();
-    let columns = columns.query_map([report], |row| row.get::<_, String>(0)).unwrap();
+    let columns = columns.query_map([projection], |row| row.get::<_, String>(0)).unwrap();
     let values = columns.map(Result::unwrap).map(|column| {
         let new = changes.iter().find(|(name, _)| *name == column);
         new.map_or_else(|| format!("[{column}]"), |(_, sql)| (*sql).to_owned())
     });
     let values = values.collect::<Vec<_>>().join(", ");
     db.execute_batch(&format!(
-        "CREATE TEMP TABLE one AS SELECT * FROM [{report}] ORDER BY row DESC LIMIT 1;
+        "CREATE TEMP TABLE one AS SELECT * FROM [{projection}] ORDER BY row DESC LIMIT 1;
          WITH RECURSIVE numbers (n) AS
              (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < {copies})
-         INSERT INTO [{report}] SELECT {values} FROM one, numbers;
+         INSERT INTO [{projection}] SELECT {values} FROM one, numbers;
          DROP TABLE one;"
     ))
     .unwrap();
@@ -92,9 +92,9 @@ fn multiply(db: &rusqlite::Connection, report: &str, copies: u32, changes: &[(&s
 /// The client of one in a hundred copies.
 const OTHER: &str = "00000000-0000-4000-9000-000000000001";
 
-/// Adds withdrawals, with their proposals and an entry each, to the reports of a server that doesn't run.
-fn add_withdrawals(reports: &Path, copies: u32) {
-    let db = rusqlite::Connection::open(reports).unwrap();
+/// Adds withdrawals, with their proposals and an entry each, to the projections of a server that doesn't run.
+fn add_withdrawals(projections: &Path, copies: u32) {
+    let db = rusqlite::Connection::open(projections).unwrap();
     // The indexes of a million rows don't fit into the usual cache.
     db.execute_batch("PRAGMA cache_size = -500000; PRAGMA synchronous = OFF").unwrap();
     // Times never go back, so the original must be older than its copies.
@@ -229,15 +229,15 @@ async fn a_page_says_that_the_newest_entries_are_missing() {
     let read = async || server.raw("/security", Some(&home.token("eve"))).await.text();
     let notice = "The newest log entries aren’t shown yet";
     assert!(!read().await.contains(notice));
-    // Nobody else can write to the reports meanwhile, so they fall behind the log.
-    let reports = rusqlite::Connection::open(home.path("data/read.db")).unwrap();
-    reports.execute_batch("BEGIN IMMEDIATE").unwrap();
+    // Nobody else can write to the projections meanwhile, so they fall behind the log.
+    let projections = rusqlite::Connection::open(home.path("data/read.db")).unwrap();
+    projections.execute_batch("BEGIN IMMEDIATE").unwrap();
     let label =
         json!({ "labeled": format!("account-{}", home.account), "label": "Aurora Capital" });
     server.post(&home.token("ian"), "/labels", "label", &label).await;
     let page = read().await;
     let custody = server.raw("/withdrawals", Some(&home.token("eve"))).await;
-    reports.execute_batch("ROLLBACK").unwrap();
+    projections.execute_batch("ROLLBACK").unwrap();
     assert_eq!(custody.status, 503);
     let custody = custody.text();
     let progress = "log entries (";

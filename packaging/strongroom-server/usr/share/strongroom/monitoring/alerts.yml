@@ -48,12 +48,12 @@ groups:
         annotations:
           summary: More than a tenth of all requests fail.
           action: Run `journalctl -u strongroom-server -p warning -n 50`.
-      - alert: StrongroomReportsBehind
+      - alert: StrongroomProjectionsBehind
         expr: max(strongroom_log_position - strongroom_read_model_position) > 1000
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: 'The reports lack {{ $value }} entries of the log, so reading fails or is slow.'
+          summary: 'The projections lack {{ $value }} entries of the log, so reading fails or is slow.'
           action: Look at the server's disk and load. After `read.db` was deleted, wait.
       - alert: StrongroomSignerAway
         expr: max by (signer) (strongroom_signer_connected) == 0

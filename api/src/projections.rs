@@ -1,0 +1,140 @@
+//! The projections that the API offers: at which path, and who may read them. Filters, pages, CSV, documentation
+//! and GraphQL are derived from a projection's columns.
+
+use strongroom_projections::{
+    ACCOUNTS, ADDRESSES, ATTEMPTS, CLIENTS, COUNTERPARTIES, Column, DAILY_BALANCES, DEPOSITS,
+    DESTINATIONS, DISCREPANCIES, ERASURES, FREEZES, GOVERNANCE, HOLDINGS, HOLDS, KEYS, LISTS,
+    NAME_REQUESTS, PARTIAL_SIGNATURES, POLICIES, POSTINGS, PRICES, PROPOSALS, Projection, REFUSALS,
+    RESERVE_REMARKS, RESERVES, SCREENINGS, SIGNERS, TRANSFERS, OFFLINE_SESSIONS, WALLETS,
+};
+
+use crate::application::{COSIGNERS, Detail, transfer_streams};
+
+/// Where a projection is offered.
+pub struct Endpoint {
+    pub projection: &'static Projection,
+    pub path: &'static str,
+    /// The operation that returns the list.
+    pub action: &'static str,
+    /// The operation that returns a single row, at `{path}/{id}`. `None`: there is no such route.
+    pub item: Option<&'static str>,
+    /// What a single row is returned with: at most the newest 500 rows of each projection. Whoever needs more asks for
+    /// the list.
+    pub details: &'static [Detail],
+    /// A filter that applies unless the caller sets it.
+    pub default: Option<(&'static str, &'static str)>,
+    /// Returns the newest row instead of a list.
+    pub newest: bool,
+}
+
+impl Endpoint {
+    const fn list(projection: &'static Projection, path: &'static str, action: &'static str) -> Self {
+        Self { projection, path, action, item: None, details: &[], default: None, newest: false }
+    }
+
+    const fn newest(projection: &'static Projection, path: &'static str, action: &'static str) -> Self {
+        Self { newest: true, ..Self::list(projection, path, action) }
+    }
+
+    /// The path of a single row.
+    pub fn item_path(&self) -> String {
+        format!("{}/{{id}}", self.path)
+    }
+
+    /// The columns by which callers can filter.
+    pub fn filters(&self) -> impl Iterator<Item = &'static Column> {
+        self.projection.columns.iter().filter(|column| column.filterable)
+    }
+
+    /// The parameters by which callers can search, and choose days.
+    pub fn lookups(&self) -> impl Iterator<Item = &'static Column> {
+        let search = self.projection.is_searchable().then_some(&SEARCH);
+        let days = self.projection.days_column().map(|_| &DAYS);
+        search.into_iter().chain(days.into_iter().flatten())
+    }
+
+    /// The columns by which callers can sort.
+    pub fn sortable(&self) -> impl Iterator<Item = &'static Column> {
+        self.projection.columns.iter().filter(|column| column.sortable)
+    }
+}
+
+static SEARCH: Column = Column::text(
+    "q",
+    "Example",
+    "Returns only rows that this text fits, in upper or lower case: any part of a name or of a reference, an id or its \
+     last 8 characters, or an address. One or two characters find only the beginning of a name.",
+);
+
+static DAYS: [Column; 2] = [
+    Column::text(
+        "since",
+        "2026-01-01",
+        "Returns only rows that were created on this day or later, in UTC.",
+    ),
+    Column::text(
+        "until",
+        "2026-01-31",
+        "Returns only rows that were created on this day or earlier, in UTC.",
+    ),
+];
+
+pub static ENDPOINTS: &[Endpoint] = &[
+    Endpoint {
+        item: Some("read-account"),
+        details: &[Detail::Rows(&ACCOUNTS)],
+        ..Endpoint::list(&CLIENTS, "/api/v1/clients", "read-accounts")
+    },
+    Endpoint {
+        item: Some("read-account"),
+        details: &[Detail::Rows(&HOLDS), Detail::Rows(&ADDRESSES)],
+        ..Endpoint::list(&ACCOUNTS, "/api/v1/accounts", "read-accounts")
+    },
+    Endpoint {
+        item: Some("read-wallet"),
+        details: &[Detail::Rows(&HOLDINGS), Detail::Rows(&ADDRESSES)],
+        ..Endpoint::list(&WALLETS, "/api/v1/wallets", "read-wallets")
+    },
+    Endpoint::list(&POSTINGS, "/api/v1/postings", "read-postings"),
+    Endpoint::list(&ADDRESSES, "/api/v1/addresses", "read-wallets"),
+    Endpoint {
+        item: Some("read-transfer"),
+        details: &[
+            Detail::Row(&PROPOSALS),
+            Detail::Rows(&ATTEMPTS),
+            Detail::Rows(&REFUSALS),
+            Detail::Rows(&PARTIAL_SIGNATURES),
+            Detail::Added(&COSIGNERS),
+            Detail::Entries(transfer_streams),
+        ],
+        ..Endpoint::list(&TRANSFERS, "/api/v1/transactions", "read-transfers")
+    },
+    Endpoint {
+        default: Some(("state", "open")),
+        ..Endpoint::list(&PROPOSALS, "/api/v1/approvals", "read-proposals")
+    },
+    Endpoint { item: Some("read-key"), ..Endpoint::list(&KEYS, "/api/v1/keys", "read-keys") },
+    Endpoint::list(&REFUSALS, "/api/v1/refusals", "read-refusals"),
+    Endpoint::list(&DAILY_BALANCES, "/api/v1/daily-balances", "read-balances"),
+    Endpoint {
+        item: Some("read-deposits"),
+        ..Endpoint::list(&DEPOSITS, "/api/v1/deposits", "read-deposits")
+    },
+    Endpoint::list(&DESTINATIONS, "/api/v1/destinations", "read-transfers"),
+    Endpoint::list(&SIGNERS, "/api/v1/signers", "read-signers"),
+    // Who unlocked a signer is a matter of its keys.
+    Endpoint::list(&OFFLINE_SESSIONS, "/api/v1/offline-sessions", "read-keys"),
+    Endpoint::list(&FREEZES, "/api/v1/freezes", "read-freezes"),
+    Endpoint::list(&PRICES, "/api/v1/prices", "read-prices"),
+    Endpoint::list(&SCREENINGS, "/api/v1/screenings", "read-screenings"),
+    Endpoint::list(&LISTS, "/api/v1/lists", "read-screenings"),
+    Endpoint::list(&ERASURES, "/api/v1/erasures", "read-screenings"),
+    Endpoint::list(&COUNTERPARTIES, "/api/v1/counterparties", "read-screenings"),
+    Endpoint::list(&DISCREPANCIES, "/api/v1/discrepancies", "read-discrepancies"),
+    Endpoint::list(&RESERVES, "/api/v1/reserves", "read-reserves"),
+    Endpoint::list(&RESERVE_REMARKS, "/api/v1/reserve-remarks", "read-reserves"),
+    Endpoint::list(&NAME_REQUESTS, "/api/v1/name-requests", "read-name-requests"),
+    Endpoint::list(&POLICIES, "/api/v1/policies", "read-policy"),
+    Endpoint::newest(&POLICIES, "/api/v1/policy", "read-policy"),
+    Endpoint::newest(&GOVERNANCE, "/api/v1/governance", "read-governance"),
+];

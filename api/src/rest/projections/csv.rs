@@ -1,0 +1,212 @@
+//! Writes rows as CSV (RFC 4180) for users with a spreadsheet. Programs read JSON, which has every column, and amounts
+//! in base units.
+
+use serde_json::Value;
+use strongroom_domain::{
+    Amount, Asset, Tokens,
+    policy::{CENTS, format_amount},
+};
+use strongroom_projections::{
+    ACCOUNTS, CLIENTS, Column, DEPOSITS, DESTINATIONS, Kind, POSTINGS, PROPOSALS, Projection, Row,
+    TRANSFERS, WALLETS,
+};
+
+use super::document::POSITION;
+use crate::application::columns;
+
+/// Without it, Excel doesn't read a file as UTF-8.
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
+/// The columns that users need of the lists that have many. Other projections are written with all of theirs.
+static EXPORTED: &[(&Projection, &str)] = &[
+    (
+        &TRANSFERS,
+        "requested_at client_label asset amount value currency state destination_label destination reference paid fee \
+         network wallet_label txid client transaction",
+    ),
+    (
+        &DEPOSITS,
+        "seen_at client_label asset amount value currency state address wallet_label place client deposit",
+    ),
+    (
+        &PROPOSALS,
+        "opened_at kind client_label asset amount value currency state reference expires_at client proposal",
+    ),
+    (
+        &POSTINGS,
+        "time client_label asset received paid fee balance overdraft purpose reference deposit transaction proposal \
+         account",
+    ),
+    (&CLIENTS, "label totals status class review_by created_at client"),
+    (&ACCOUNTS, "client_label label asset total locked available overdraft client account"),
+    (&WALLETS, "label network tier holdings created_at wallet"),
+    (&DESTINATIONS, "label network address listed added_at payment_count paid"),
+];
+
+fn exported(projection: &Projection) -> Vec<&'static Column> {
+    match EXPORTED.iter().find(|(listed, _)| listed.name == projection.name) {
+        Some((_, names)) => names.split(' ').filter_map(|name| projection.column(name)).collect(),
+        None => std::iter::once(&POSITION).chain(columns(projection)).collect(),
+    }
+}
+
+/// The first line, with the columns' names.
+pub(super) fn header(projection: &Projection) -> String {
+    let title = |column: &Column| {
+        let zone = if matches!(column.kind, Kind::Time) { " (UTC)" } else { "" };
+        format!("{}{zone}", column.name)
+    };
+    exported(projection).into_iter().map(title).collect::<Vec<_>>().join(",")
+}
+
+pub(super) fn write(projection: &Projection, rows: &[Row], tokens: &Tokens) -> String {
+    let exported = exported(projection);
+    let mut lines = vec![format!("{BYTE_ORDER_MARK}{}", header(projection))];
+    for row in rows {
+        let cells = exported.iter().map(|column| {
+            let converted = for_humans(projection, column, row, tokens).map(Value::String);
+            cell(converted.as_ref().unwrap_or_else(|| row.get(column.name)))
+        });
+        lines.push(cells.collect::<Vec<_>>().join(","));
+    }
+    lines.join("\r\n") + "\r\n"
+}
+
+/// Writes a time as spreadsheets read it, or an amount in whole units. `None` for all other cells.
+fn for_humans(projection: &Projection, column: &Column, row: &Row, tokens: &Tokens) -> Option<String> {
+    if let Some(sums) = sums_by_asset(column.name, row.get(column.name)) {
+        let words = sums.into_iter().map(|(asset, amount)| {
+            format!("{} {asset}", whole_units(amount, tokens.decimals(asset)))
+        });
+        return Some(words.collect::<Vec<_>>().join(", "));
+    }
+    let text = row.get(column.name).as_str()?;
+    if matches!(column.kind, Kind::Time) {
+        return Some(text.get(.."2026-01-31T12:00:00".len())?.replace('T', " "));
+    }
+    // The name of a price's column says that it isn't in whole units.
+    if !matches!(column.kind, Kind::Amount) || column.name == "minor_units" {
+        return None;
+    }
+    let amount: Amount = text.parse().ok()?;
+    if column.name == "value" {
+        return Some(amount.with_decimals(CENTS));
+    }
+    let mut asset = row.text("asset").parse::<Asset>().ok();
+    // A network takes its fee in its own currency, also for a token.
+    if projection.name == TRANSFERS.name && column.name == "fee" {
+        asset = asset.map(|asset| asset.network().native_asset());
+    }
+    Some(whole_units(amount, asset.and_then(|asset| tokens.decimals(asset))))
+}
+
+/// Names the base units if the decimals are unknown, because a bare number would be taken for whole units.
+fn whole_units(amount: Amount, decimals: Option<u8>) -> String {
+    decimals.map_or_else(|| format!("{amount} base units"), |places| format_amount(amount, places))
+}
+
+/// Reads a client's balances, a wallet's holdings, or the sums that a destination was paid. `None` for all other cells.
+fn sums_by_asset(column: &str, content: &Value) -> Option<Vec<(Asset, Amount)>> {
+    let sum = |asset: &str, amount: &Value| -> Option<(Asset, Amount)> {
+        Some((asset.parse().ok()?, amount.as_str()?.parse().ok()?))
+    };
+    let holding = |row: &Value| -> Option<(Asset, Amount)> {
+        let (asset, debits) = sum(row.get("asset")?.as_str()?, row.pointer("/custody/debits")?)?;
+        let credits: Amount = row.pointer("/custody/credits")?.as_str()?.parse().ok()?;
+        Some((asset, Amount::new(debits.units().checked_sub(credits.units())?)))
+    };
+    match (column, content) {
+        ("totals", Value::Array(pairs)) => {
+            pairs.iter().map(|pair| sum(pair.get(0)?.as_str()?, pair.get(1)?)).collect()
+        }
+        ("holdings", Value::Array(rows)) => rows.iter().map(holding).collect(),
+        ("paid", Value::Object(sums)) => {
+            sums.iter().map(|(asset, amount)| sum(asset, amount)).collect()
+        }
+        _ => None,
+    }
+}
+
+/// Starts a cell with an apostrophe if a spreadsheet would run it as a formula. An attacker can choose
+/// some texts, such as a destination.
+fn cell(value: &Value) -> String {
+    let text = match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_) => value.to_string(),
+    };
+    // In many countries, Excel begins a new cell after a semicolon.
+    let parts = text.split(';').map(|part| {
+        let is_formula =
+            part.trim_start_matches('"').starts_with(['=', '+', '-', '@', '\t', '\r', '\n']);
+        if is_formula { format!("'{part}") } else { part.to_owned() }
+    });
+    let harmless = parts.collect::<Vec<_>>().join(";");
+    if harmless.contains(['"', ',', '\r', '\n']) {
+        return format!("\"{}\"", harmless.replace('"', "\"\""));
+    }
+    harmless
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn every_exported_column_exists() {
+        for (projection, names) in EXPORTED {
+            assert_eq!(exported(projection).len(), names.split(' ').count(), "{}", projection.name);
+        }
+    }
+
+    #[test]
+    fn amounts_are_exact_and_in_whole_units() {
+        let mut row = Row::default();
+        row.set("seen_at", "2026-01-31T12:00:59.999999Z");
+        row.set("client_label", "Söhne");
+        row.set("asset", "ethereum-dev/eth");
+        row.set("amount", "12750000000000000001");
+        row.set("value", "4000050");
+        let text = write(&DEPOSITS, &[row], &Tokens::default());
+        assert!(text.starts_with("\u{feff}seen_at (UTC),client_label,"), "{text}");
+        let line = "\r\n2026-01-31 12:00:59,Söhne,ethereum-dev/eth,12.750000000000000001,40000.50,";
+        assert!(text.contains(line), "{text}");
+    }
+
+    #[test]
+    fn sums_of_several_assets_are_in_whole_units() {
+        let asset = "litecoin-regtest/ltc";
+        let custody = json!({ "debits": "200000000", "credits": "50000000" });
+        for (projection, column, content) in [
+            (&CLIENTS, "totals", json!([[asset, "150000000"]])),
+            (&WALLETS, "holdings", json!([{ "asset": asset, "custody": custody }])),
+            (&DESTINATIONS, "paid", json!({ asset: "150000000" })),
+        ] {
+            let mut row = Row::default();
+            row.set(column, content);
+            let text = write(projection, &[row], &Tokens::default());
+            assert!(text.contains(",1.5 litecoin-regtest/ltc"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_spreadsheet_runs_no_cell_as_a_formula() {
+        for (value, written) in [
+            (json!("=1+2"), "'=1+2"),
+            (json!("+41"), "'+41"),
+            (json!("-1"), "'-1"),
+            (json!("@SUM(A1)"), "'@SUM(A1)"),
+            (json!("\t=1"), "'\t=1"),
+            (json!("=HYPERLINK(\"x\",1)"), "\"'=HYPERLINK(\"\"x\"\",1)\""),
+            (json!("a;=1"), "a;'=1"),
+            (json!("a, b"), "\"a, b\""),
+            (json!("two\nlines"), "\"two\nlines\""),
+            (json!("100"), "100"),
+            (json!(7), "7"),
+            (json!(null), ""),
+        ] {
+            assert_eq!(cell(&value), written);
+        }
+    }
+}

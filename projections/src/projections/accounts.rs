@@ -1,0 +1,170 @@
+//! Clients' accounts with their balances, and the holds that reserve a part of them for transfers.
+
+use crate::{CLIENTS, Column, ApplyError, LoggedEvent, Lookup, Owner, Projection, Row, Rows};
+use serde_json::json;
+use strongroom_domain::{
+    AccountId, Amount, Event, Stream, TransferId,
+    account::{AccountEvent as E, JournalEntry, LedgerAccount},
+    labels::LabelTarget,
+};
+
+/// The two sides of an account in double-entry bookkeeping.
+pub const SIDES: &[Column] = &[
+    Column::amount("debits", "The sum of everything that was booked on the debit side."),
+    Column::amount("credits", "The sum of everything that was booked on the credit side."),
+];
+
+pub static ACCOUNTS: Projection = Projection {
+    name: "accounts",
+    row: "account",
+    description: "Clients' accounts. An account says what the institution owes a client in one \
+                  asset.",
+    key: &["account"],
+    owner: Some(Owner::Client),
+    columns: &[
+        Column::id("account", "The account's id.").found_by(Lookup::ShortId),
+        Column::text("label", "Own funds", "What users call the account.")
+            .found_by(Lookup::Part)
+            .optional()
+            .sortable(),
+        Column::time("opened_at", "When the account was opened.").found_by(Lookup::Days),
+        Column::id("client", "The client whose account it is.")
+            .found_by(Lookup::Through(&CLIENTS))
+            .filterable(),
+        Column::text("client_label", "Example Ltd", "What users call the client.")
+            .computed("SELECT label FROM clients WHERE clients.client = accounts.client")
+            .optional(),
+        Column::asset("asset", "What is held: a network and a currency on it.").filterable(),
+        Column::amount("total", "What the institution owes the client."),
+        Column::amount("locked", "The part of `total` that is set aside for open transfers."),
+        Column::amount("available", "The part of `total` that new transfers can use."),
+        Column::amount(
+            "overdraft",
+            "What the client owes the institution. This happens if the client spent a deposit and \
+             the blockchain took the deposit back afterwards.",
+        ),
+        Column::object("claim_booked", SIDES, "The postings behind `total`: credits minus debits."),
+        Column::object(
+            "overdraft_booked",
+            SIDES,
+            "The postings behind `overdraft`: debits minus credits.",
+        ),
+    ],
+    apply,
+};
+
+pub static HOLDS: Projection = Projection {
+    name: "holds",
+    row: "hold",
+    description: "Money that is set aside for open transfers.",
+    key: &["account", "transaction"],
+    owner: Some(Owner::Account),
+    columns: &[
+        Column::id("account", "The account that pays.").filterable(),
+        Column::id("transaction", "The transfer for which the money is set aside."),
+        Column::amount(
+            "amount",
+            "The most that the account pays for the transfer: its amount, the network's fee, or \
+             both.",
+        ),
+    ],
+    // The `apply` function of accounts fills it, because it needs a hold's amount when the hold ends.
+    apply: |_, _| Ok(()),
+};
+
+fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    if let Some((LabelTarget::Account(id), label)) = happened.new_label() {
+        return rows.update(&[&id], label);
+    }
+    let (Stream::Account(id), Event::Account(event)) = (happened.stream, happened.event) else {
+        return Ok(());
+    };
+    match event {
+        E::Opened(opened) => {
+            let zero = Amount::ZERO;
+            let sides = json!({ "debits": "0", "credits": "0" });
+            rows.insert(json!({
+                "account": id, "opened_at": happened.time, "client": opened.client,
+                "asset": opened.asset, "total": zero, "locked": zero, "available": zero,
+                "overdraft": zero, "claim_booked": sides, "overdraft_booked": sides,
+            }))
+        }
+        E::Posted(posted) => book(rows, &posted.entries),
+        E::HoldPlaced(placed) => place_hold(rows, id, placed.transfer, placed.amount),
+        E::HoldRaised(raised) => {
+            end_hold(rows, id, raised.transfer)?;
+            place_hold(rows, id, raised.transfer, raised.amount)
+        }
+        E::HoldPosted(posted) => {
+            end_hold(rows, id, posted.transfer)?;
+            book(rows, &posted.entries)
+        }
+        E::HoldVoided(voided) => end_hold(rows, id, voided.transfer),
+        E::Restricted(_) | E::NameRequested(_) => Ok(()),
+    }
+}
+
+fn place_hold(
+    rows: &Rows<'_>,
+    account: AccountId,
+    transaction: TransferId,
+    amount: Amount,
+) -> Result<(), ApplyError> {
+    let hold = json!({ "account": account, "transaction": transaction, "amount": amount });
+    rows.for_projection(&HOLDS).insert(hold)?;
+    change_account(rows, account, |row| {
+        row.change_amount(&["locked"], |locked| locked.checked_add(amount))
+    })
+}
+
+fn end_hold(rows: &Rows<'_>, account: AccountId, transaction: TransferId) -> Result<(), ApplyError> {
+    let holds = rows.for_projection(&HOLDS);
+    let hold = holds.take(&[&account, &transaction])?;
+    let hold = hold.ok_or_else(|| holds.missing(&[&account, &transaction]))?;
+    change_account(rows, account, |row| {
+        let amount = hold.text("amount").parse().ok()?;
+        row.change_amount(&["locked"], |locked| locked.checked_sub(amount))
+    })
+}
+
+/// Books what clients are owed and what they owe. The projections about wallets book the rest.
+fn book(rows: &Rows<'_>, entries: &[JournalEntry]) -> Result<(), ApplyError> {
+    for JournalEntry { debit, credit, amount, purpose: _ } in entries {
+        let add_amount = |sum: Amount| sum.checked_add(*amount);
+        let subtract_amount = |sum: Amount| sum.checked_sub(*amount);
+        for (account, side) in [(debit, "debits"), (credit, "credits")] {
+            let (id, booked, balance, grows_by) = match account {
+                LedgerAccount::Client(id) => (id, "claim_booked", "total", "credits"),
+                LedgerAccount::Overdraft(id) => (id, "overdraft_booked", "overdraft", "debits"),
+                LedgerAccount::Custody(_) | LedgerAccount::Fees(_) | LedgerAccount::Clearing => {
+                    continue;
+                }
+            };
+            change_account(rows, *id, |row| {
+                row.change_amount(&[booked, side], add_amount)?;
+                if side == grows_by {
+                    row.change_amount(&[balance], add_amount)
+                } else {
+                    row.change_amount(&[balance], subtract_amount)
+                }
+            })?;
+        }
+    }
+    Ok(())
+}
+
+/// Changes an account's row, and then computes its column `available`.
+fn change_account(
+    rows: &Rows<'_>,
+    account: AccountId,
+    change: impl FnOnce(&mut Row) -> Option<()>,
+) -> Result<(), ApplyError> {
+    rows.change(&[&account], |row| {
+        change(row)?;
+        let total: Amount = row.text("total").parse().ok()?;
+        let locked = row.text("locked").parse().ok()?;
+        // After a reorg, an account can have less than its holds. Then nothing is available.
+        row.set("available", total.checked_sub(locked).unwrap_or(Amount::ZERO).to_string());
+        Some(())
+    })
+}

@@ -1,0 +1,61 @@
+//! The trial balance: everything that was booked in each asset.
+
+use super::{accounts::SIDES, wallets::journal_entries};
+use crate::{Column, ApplyError, LoggedEvent, Projection, Row, Rows};
+use serde_json::json;
+use strongroom_domain::account::{JournalEntry, LedgerAccount};
+
+pub static BALANCES: Projection = Projection {
+    name: "balances",
+    row: "balance",
+    description: "Everything that was booked in each asset. All debits together equal all credits.",
+    key: &["asset"],
+    owner: None,
+    columns: &[
+        Column::asset("asset", "What was booked: a network and a currency on it."),
+        Column::object("custody", SIDES, "What wallets hold: debits minus credits."),
+        Column::object("clients", SIDES, "What clients are owed: credits minus debits."),
+        Column::object(
+            "overdraft",
+            SIDES,
+            "What clients owe because the blockchain took a deposit back: debits minus credits.",
+        ),
+        Column::object(
+            "fees",
+            SIDES,
+            "Network fees that the institution paid itself: debits minus credits.",
+        ),
+    ],
+    apply,
+};
+
+fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let Some((asset, entries)) = journal_entries(happened.event) else { return Ok(()) };
+    if entries.is_empty() {
+        return Ok(());
+    }
+    if rows.find(&[&asset])?.is_none() {
+        let nothing = json!({ "debits": "0", "credits": "0" });
+        rows.insert(json!({
+            "asset": asset, "custody": nothing, "clients": nothing,
+            "overdraft": nothing, "fees": nothing,
+        }))?;
+    }
+    rows.change(&[&asset], |row| entries.iter().try_for_each(|entry| book(row, entry)))
+}
+
+fn book(row: &mut Row, entry: &JournalEntry) -> Option<()> {
+    let JournalEntry { debit, credit, amount, purpose: _ } = entry;
+    for (account, side) in [(debit, "debits"), (credit, "credits")] {
+        let column = match account {
+            LedgerAccount::Custody(_) => "custody",
+            LedgerAccount::Client(_) => "clients",
+            LedgerAccount::Overdraft(_) => "overdraft",
+            LedgerAccount::Fees(_) => "fees",
+            // It must be zero after each entry. Without it, debits and credits are equal only if it is.
+            LedgerAccount::Clearing => continue,
+        };
+        row.change_amount(&[column, side], |sum| sum.checked_add(*amount))?;
+    }
+    Some(())
+}

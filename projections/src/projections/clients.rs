@@ -1,0 +1,76 @@
+//! Clients of the institution.
+
+use crate::{Column, ApplyError, LoggedEvent, Lookup, Owner, Projection, Rows};
+use serde_json::{Value, json};
+use strongroom_domain::{
+    Event,
+    account::AccountEvent,
+    clients::{ClientEvent, ClientStatus},
+    labels::LabelTarget,
+};
+
+pub static CLIENTS: Projection = Projection {
+    name: "clients",
+    row: "client",
+    description: "Clients of the institution. The log has no names of people.",
+    key: &["client"],
+    owner: Some(Owner::Client),
+    columns: &[
+        Column::id("client", "The client's id.").found_by(Lookup::ShortId).filterable(),
+        Column::text("label", "Example Ltd", "What users call the client.").found_by(Lookup::Part).optional().sortable(),
+        Column::time("created_at", "When the client got its first account or label.").found_by(Lookup::Days),
+        Column::one_of(
+            "status",
+            &["active", "closed"],
+            "`active`: due diligence is done. `closed`: the relationship has ended. Empty if the client \
+             has only applied.",
+        )
+        .filterable()
+        .optional(),
+        Column::text("class", "basic", "The client's class, to which rules of the policy can apply.")
+            .filterable()
+            .optional(),
+        Column::time("review_by", "When the client must be reviewed. From then on, new transfers are refused.")
+            .optional(),
+        Column::time("left_at", "When the relationship ended.").optional(),
+        Column::integer("account_count", "How many accounts the client has.")
+            .computed("SELECT count(*) FROM accounts WHERE accounts.client = clients.client"),
+        Column::json(
+            "totals",
+            r#"[["litecoin-regtest/ltc","50000000"]]"#,
+            "The `asset` and the `total` of each account that isn't empty.",
+        )
+        .computed(
+            "SELECT json_group_array(json_array(asset, total)) FROM accounts
+             WHERE accounts.client = clients.client AND total <> '0'",
+        ),
+    ],
+    apply,
+};
+
+fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let (client, changes) = if let Event::Account(AccountEvent::Opened(opened)) = happened.event {
+        (opened.client, json!({}))
+    } else if let Event::Client(ClientEvent::ClientStatusSet(set)) = happened.event {
+        (set.client, status_columns(&set.status))
+    } else if let Some((LabelTarget::Client(client), label)) = happened.new_label() {
+        (client, label)
+    } else {
+        return Ok(());
+    };
+    if rows.find(&[&client])?.is_none() {
+        rows.insert(json!({ "client": client, "created_at": happened.time }))?;
+    }
+    rows.update(&[&client], changes)
+}
+
+fn status_columns(status: &ClientStatus) -> Value {
+    match status {
+        ClientStatus::Active { class, review_by } => json!({
+            "status": "active", "class": class, "review_by": review_by, "left_at": null,
+        }),
+        ClientStatus::Closed { since } => json!({
+            "status": "closed", "class": null, "review_by": null, "left_at": since,
+        }),
+    }
+}

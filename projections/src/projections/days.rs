@@ -1,0 +1,94 @@
+//! The balances of all wallets at the end of each day, and how much came in and went out.
+//!
+//! A day's first posting of an asset creates its row, which begins with the balances of the row before. In the ledger
+//! account `Custody` of a wallet, a debit is what came in, and a credit what went out.
+
+use super::wallets::journal_entries;
+use crate::{Column, ApplyError, LoggedEvent, Projection, Row, Rows};
+use serde_json::{Value, json};
+use strongroom_domain::{
+    Amount, Asset,
+    account::{JournalEntry, LedgerAccount, Purpose},
+};
+
+pub static DAILY_BALANCES: Projection = Projection {
+    name: "daily_balances",
+    row: "daily_balance",
+    description: "What wallets held at the end of each day (UTC) according to the books, by asset. A day on which \
+                  nothing was booked has no row: the balances of the day before are still true.",
+    key: &["day", "asset"],
+    owner: None,
+    columns: &[
+        Column::text("day", "2026-01-31", "The day, in UTC.").filterable(),
+        Column::asset("asset", "What is held: a network and a currency on it.").filterable(),
+        Column::amount("held", "How much all wallets held at the end of the day."),
+        Column::amount(
+            "shortfall",
+            "How much more went out than the books had. Above 0 only after a reorg took back a deposit that \
+             was paid out already.",
+        ),
+        Column::amount(
+            "received",
+            "How much came in. What wallets sent to each other doesn't count.",
+        ),
+        Column::amount("sent", "How much went out, with network fees."),
+    ],
+    apply,
+};
+
+fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let Some((asset, entries)) = journal_entries(happened.event) else { return Ok(()) };
+    // NFTs count with their collection. Anybody can make more of them, and each would get rows of its own.
+    let asset = asset.without_item();
+    let is_custody = |account: LedgerAccount| matches!(account, LedgerAccount::Custody(_));
+    if !entries.iter().any(|entry| is_custody(entry.debit) || is_custody(entry.credit)) {
+        return Ok(());
+    }
+    let time = happened.time.to_string();
+    // RFC 3339 begins with the date.
+    let today = time.get(..10).unwrap_or_default();
+    let newest = rows.newest("asset", &asset)?;
+    let last_day = newest.as_ref().map_or("", |row| row.text("day"));
+    // If the clock was set back, the newest day goes on.
+    let day = today.max(last_day);
+    if day != last_day {
+        rows.insert(next_day(day, asset, newest.as_ref()))?;
+    }
+    rows.change(&[&day, &asset], |row| entries.iter().try_for_each(|entry| book(row, entry)))
+}
+
+/// Returns the row of a new day, on which nothing was booked yet. Balances are those of the day before.
+fn next_day(day: &str, asset: Asset, before: Option<&Row>) -> Value {
+    let [held, shortfall] =
+        ["held", "shortfall"].map(|column| before.map_or("0", |row| row.text(column)));
+    json!({
+        "day": day, "asset": asset, "held": held, "shortfall": shortfall, "received": "0", "sent": "0",
+    })
+}
+
+/// Books an entry on a day's row. `None` if an amount would be above 2^128.
+fn book(row: &mut Row, entry: &JournalEntry) -> Option<()> {
+    let JournalEntry { debit, credit, amount, purpose } = entry;
+    let add_amount = |sum: Amount| sum.checked_add(*amount);
+    for (account, side, is_debit) in [(debit, "received", true), (credit, "sent", false)] {
+        let LedgerAccount::Custody(_) = account else { continue };
+        change_balance(row, *amount, is_debit)?;
+        if *purpose != Purpose::Sweep {
+            row.change_amount(&[side], add_amount)?;
+        }
+    }
+    Some(())
+}
+
+/// Changes `held` and `shortfall`. An incoming amount reduces the shortfall first, and the rest is held. An outgoing
+/// amount reduces what is held first, and the rest becomes a shortfall.
+fn change_balance(row: &mut Row, amount: Amount, comes_in: bool) -> Option<()> {
+    let (increased, reduced) = if comes_in { ("held", "shortfall") } else { ("shortfall", "held") };
+    let mut rest = amount;
+    row.change_amount(&[reduced], |sum| {
+        let part = sum.min(rest);
+        rest = rest.checked_sub(part)?;
+        sum.checked_sub(part)
+    })?;
+    row.change_amount(&[increased], |sum| sum.checked_add(rest))
+}

@@ -1,0 +1,124 @@
+//! Deposits, from the block in which they appear until they are the client's.
+
+use super::prices::{CURRENCY, VALUE, valuation, value_columns};
+use crate::{ACCOUNTS, Column, ApplyError, LoggedEvent, Lookup, Owner, Projection, Rows, WALLETS};
+use serde_json::{Value, json};
+use strongroom_domain::{
+    Event, Stream,
+    deposit::{DepositEvent as E, SeenAgain},
+};
+
+pub static DEPOSITS: Projection = Projection {
+    name: "deposits",
+    row: "deposit",
+    description: "Deposits: payments that arrived at addresses of the institution's wallets.",
+    key: &["deposit"],
+    owner: Some(Owner::Account),
+    columns: &[
+        Column::id("deposit", "The deposit's id.").found_by(Lookup::ShortId),
+        Column::time("seen_at", "When the server first saw the deposit.").found_by(Lookup::Days),
+        Column::id("wallet", "The wallet at which the deposit arrived.").found_by(Lookup::Through(&WALLETS)).filterable(),
+        Column::id("account", "The account to which the deposit belongs.").found_by(Lookup::Through(&ACCOUNTS)).filterable(),
+        Column::id("client", "The client whose account it is.")
+            .computed("SELECT client FROM accounts WHERE accounts.account = deposits.account")
+            .optional(),
+        Column::text("client_label", "Example Ltd", "What users call the client.")
+            .computed(
+                "SELECT clients.label FROM clients JOIN accounts ON accounts.client = clients.client
+                 WHERE accounts.account = deposits.account",
+            )
+            .optional(),
+        Column::text("wallet_label", "Main treasury", "What users call the wallet.")
+            .computed("SELECT label FROM wallets WHERE wallets.wallet = deposits.wallet")
+            .optional(),
+        Column::address("address", "The address at which the deposit arrived.").found_by(Lookup::Whole)
+        .filterable(),
+        Column::asset("asset", "What was paid.").filterable(),
+        Column::amount("amount", "How much was paid."),
+        VALUE,
+        CURRENCY,
+        Column::json(
+            "source_addresses",
+            r#"["rltc1q9v5wf6zwnqv9f2w5mqkzl0n4d8qztc7y2kmqhs"]"#,
+            "The addresses that paid. Empty if the server's node can't tell, or if there are too many.",
+        )
+        .optional(),
+        Column::one_of(
+            "origin",
+            &["payment", "coinbase", "peg-out", "discrepancy"],
+            "`payment`: somebody paid to the address. `coinbase`: the reward for a block. \
+             `peg-out`: the money was in Litecoin's extension block (MWEB). `discrepancy`: a quorum \
+             credited what a comparison with the blockchain found.",
+        ),
+        Column::text(
+            "place",
+            "6f1c0f5d0f7f6a5b8c9d2e3f4a5b6c7d8e9f0a1b2c3d4e5f60718293a4b5c6d7:0",
+            "Where the payment is on the blockchain: a transaction's id, and the output's number \
+             if transactions have outputs, or for a token `#` and the number of its log in the \
+             block. Or the discrepancy's id.",
+        )
+        .filterable(),
+        Column::integer("block_height", "The number of the block that contains the payment."),
+        Column::hash("block_hash", "That block's hash."),
+        Column::integer(
+            "confirmations",
+            "How many blocks had confirmed the payment when it reached the required depth.",
+        )
+        .optional(),
+        Column::one_of(
+            "state",
+            &["confirming", "pending-screening", "credited", "returned", "seized", "reverted"],
+            "`confirming`: waits for more blocks. `pending-screening`: waits for observers or compliance. \
+             `credited`: the client has the money. \
+             `returned`, `seized`: compliance officers decided that it goes back, or to an authority. \
+             `reverted`: the blockchain dropped the payment again.",
+        )
+        .filterable()
+        .sortable(),
+        Column::time("changed_at", "When the state last changed.").sortable(),
+    ],
+    apply,
+};
+
+fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let (Stream::Deposit(id), Event::Deposit(event)) = (happened.stream, happened.event) else {
+        return Ok(());
+    };
+    let set_state = |state: &str, changes: Value| {
+        rows.update(&[&id], changes)?;
+        rows.update(&[&id], json!({ "state": state, "changed_at": happened.time }))
+    };
+    match event {
+        E::DepositSeen(seen) => rows.insert(json!({
+            "deposit": id, "seen_at": happened.time, "wallet": seen.wallet,
+            "account": seen.account, "address": seen.address, "asset": seen.asset,
+            "amount": seen.amount, "origin": seen.origin, "place": seen.place,
+            "block_height": seen.block.height, "block_hash": seen.block.hash,
+            "state": "confirming", "changed_at": happened.time,
+        })),
+        E::QueuedForScreening(queued) => {
+            set_state("pending-screening", json!({ "confirmations": queued.confirmations }))
+        }
+        E::Credited(credited) => {
+            set_state("credited", json!({ "confirmations": credited.confirmations }))
+        }
+        E::Held(held) => {
+            set_state(held.ending.name(), json!({ "account": held.account }))
+        }
+        E::Reverted(_) => set_state("reverted", json!({ "confirmations": null })),
+        E::SeenAgain(SeenAgain { seen }) => set_state(
+            "confirming",
+            json!({
+                "wallet": seen.wallet, "account": seen.account, "address": seen.address,
+                "asset": seen.asset, "amount": seen.amount, "block_height": seen.block.height,
+                "block_hash": seen.block.hash,
+            }),
+        ),
+    }?;
+    if let E::DepositSeen(seen) | E::SeenAgain(SeenAgain { seen }) = event {
+        let priced = valuation(rows, seen.asset, seen.amount, happened.time)?;
+        rows.update(&[&id], value_columns(priced.as_ref()))?;
+        rows.update(&[&id], json!({ "source_addresses": seen.source_addresses }))?;
+    }
+    Ok(())
+}

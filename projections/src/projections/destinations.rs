@@ -1,0 +1,122 @@
+//! Destinations: since when the policy lists each, and what was paid to it.
+
+use crate::{Column, ApplyError, LoggedEvent, Lookup, Projection, Rows, TRANSFERS};
+use serde_json::{Value, json};
+use std::{collections::BTreeSet, fmt::Display};
+use strongroom_domain::{
+    Amount, Event, Stream, Timestamp, TransferId, policy::Policy, transfer::TransferEvent,
+};
+
+pub static DESTINATIONS: Projection = Projection {
+    name: "destinations",
+    row: "destination",
+    description: "Destinations: addresses that a policy has listed, or that were paid.",
+    key: &["address", "network"],
+    owner: None,
+    columns: &[
+        Column::address("address", "The address.").filterable().found_by(Lookup::Whole),
+        Column::text("network", "litecoin-regtest", "The blockchain on which the address is.")
+            .filterable(),
+        Column::text(
+            "label",
+            "exchange",
+            "What the newest policy that listed the address calls it.",
+        )
+        .optional()
+        .sortable()
+        .found_by(Lookup::Part),
+        Column::boolean("listed", "Whether the policy in force lists the address.").filterable(),
+        Column::time("added_at", "When the address last came onto the policy's list.").optional(),
+        Column::integer("payment_count", "How many payments to the address are confirmed."),
+        Column::json(
+            "paid",
+            r#"{"litecoin-regtest/ltc":"1000000"}"#,
+            "How much of each asset arrived by these payments.",
+        ),
+        Column::json(
+            "calls",
+            r#"["deposit(uint256 {amount in usdc}, address {wallet})"]"#,
+            "The functions that the policy in force lets wallets call at the address.",
+        )
+        .optional(),
+    ],
+    apply,
+};
+
+fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    if let Some((policy, ..)) = super::policies::new_policy(happened.event) {
+        return follow_policy(rows, policy, happened.time);
+    }
+    let (Stream::Transfer(id), Event::Transfer(event)) = (happened.stream, happened.event) else {
+        return Ok(());
+    };
+    if let TransferEvent::Confirmed(confirmed) = event {
+        count_payment(rows, id, Some(confirmed.paid))
+    } else if let TransferEvent::Reverted(_) = event {
+        count_payment(rows, id, None)
+    } else {
+        Ok(())
+    }
+}
+
+fn insert_if_new(rows: &Rows<'_>, address: &str, network: &str) -> Result<(), ApplyError> {
+    if rows.find(&[&address, &network])?.is_some() {
+        return Ok(());
+    }
+    rows.insert(json!({
+        "address": address, "network": network, "listed": false, "payment_count": 0, "paid": {},
+    }))
+}
+
+fn follow_policy(rows: &Rows<'_>, policy: &Policy, now: Timestamp) -> Result<(), ApplyError> {
+    let mut query =
+        rows.db().prepare_cached("SELECT address, network FROM destinations WHERE listed = 1")?;
+    let mut dropped: BTreeSet<(String, String)> =
+        query.query_map([], |row| Ok((row.get(0)?, row.get(1)?)))?.collect::<Result<_, _>>()?;
+    for destination in &policy.destinations {
+        let address = destination.address.to_string();
+        let network = destination.network.to_string();
+        insert_if_new(rows, &address, &network)?;
+        rows.change(&[&address, &network], |row| {
+            let calls = json!(Some(&destination.calls).filter(|calls| !calls.is_empty()));
+            if row.get("listed") == false || *row.get("calls") != calls {
+                row.set("added_at", json!(now));
+            }
+            row.set("listed", true);
+            row.set("label", json!(destination.label));
+            row.set("calls", calls);
+            Some(())
+        })?;
+        dropped.remove(&(address, network));
+    }
+    for (address, network) in dropped {
+        rows.update(&[&address, &network], json!({ "listed": false, "calls": null }))?;
+    }
+    Ok(())
+}
+
+/// Replaces what was counted of a transfer with what it has paid now. `None`: the blockchain dropped it.
+fn count_payment(rows: &Rows<'_>, id: TransferId, paid: Option<Amount>) -> Result<(), ApplyError> {
+    let transfer = rows.for_projection(&TRANSFERS).get(&[&id])?;
+    // A move between our wallets has no client, and pays nobody.
+    if transfer.get("client").is_null() {
+        return Ok(());
+    }
+    let counted = transfer.text("paid").parse::<Amount>().ok();
+    let counted = counted.filter(|_| transfer.text("state") == "confirmed");
+    let address = transfer.text("destination");
+    let network = transfer.text("network");
+    insert_if_new(rows, address, network)?;
+    let key: [&dyn Display; 2] = [&address, &network];
+    rows.change(&key, |row| {
+        let count = row.get("payment_count").as_u64()?.checked_add(u64::from(paid.is_some()))?;
+        row.set("payment_count", count.checked_sub(u64::from(counted.is_some()))?);
+        let sums = row.0.get_mut("paid")?.as_object_mut()?;
+        let sum = sums.entry(transfer.text("asset")).or_insert_with(|| Value::from("0"));
+        // The same money can come back and be paid again, so no rule limits this sum. It must not stop the projections.
+        let units = sum.as_str()?.parse::<Amount>().ok()?.units();
+        let units = units.saturating_sub(counted.map_or(0, Amount::units));
+        *sum = json!(Amount::new(units.saturating_add(paid.map_or(0, Amount::units))));
+        Some(())
+    })
+}

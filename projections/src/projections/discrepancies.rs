@@ -1,0 +1,59 @@
+//! Discrepancies that reconciliation found.
+
+use crate::{Column, Projection};
+use serde_json::json;
+use strongroom_domain::{Event, reconciliation::ReconciliationEvent};
+
+pub static DISCREPANCIES: Projection = Projection {
+    name: "discrepancies",
+    row: "discrepancy",
+    description: "Discrepancies. The server regularly compares its log with the blockchains and with \
+                  its own projections. A user must explain each discrepancy.",
+    key: &["discrepancy"],
+    owner: None,
+    columns: &[
+        Column::id("discrepancy", "The discrepancy's id."),
+        Column::time("found_at", "When the server compared the two records."),
+        Column::text(
+            "about",
+            "litecoin-regtest/ltc in wallet 0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f",
+            "What differs, in words.",
+        ),
+        Column::json(
+            "kind",
+            r#"{"balance":{"wallet":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f","asset":"litecoin-regtest/ltc","ledger":"5","chain":"4"}}"#,
+            "What each of the two records says.",
+        ),
+        Column::id("owner", "The user who must explain the discrepancy."),
+        Column::time("resolved_at", "When the discrepancy was explained or credited.").optional(),
+        Column::id("resolved_by", "The user who explained the discrepancy.").optional(),
+        Column::text("reason", "The node was behind by a block.", "The explanation.").optional(),
+        Column::id(
+            "proposal",
+            "The proposal by which a quorum credited a client with the discrepancy.",
+        )
+        .optional(),
+    ],
+    apply: |rows, happened| {
+        let Event::Reconciliation(event) = happened.event else { return Ok(()) };
+        match event {
+            ReconciliationEvent::DiscrepancyFound(discrepancy) => rows.insert(json!({
+                "discrepancy": discrepancy.discrepancy, "found_at": happened.time,
+                "about": discrepancy.kind.about().to_string(), "kind": discrepancy.kind,
+                "owner": discrepancy.owner,
+            })),
+            ReconciliationEvent::DiscrepancyResolved(resolved) => rows.update(
+                &[&resolved.discrepancy],
+                json!({
+                    "resolved_at": happened.time, "resolved_by": resolved.user,
+                    "reason": resolved.reason,
+                }),
+            ),
+            ReconciliationEvent::DiscrepancyCredited(credited) => rows.update(
+                &[&credited.discrepancy],
+                json!({ "resolved_at": happened.time, "proposal": credited.proposal }),
+            ),
+            ReconciliationEvent::Observed(_) => Ok(()),
+        }
+    },
+};

@@ -1,0 +1,47 @@
+//! The log's entries, event by event.
+
+use crate::{Column, Projection};
+use serde_json::json;
+use strongroom_domain::Command;
+
+pub static ENTRIES: Projection = Projection {
+    name: "entries",
+    row: "entry",
+    description: "Entries of the log. Everything that ever happened here is in one. An entry has a row for each \
+                  event that followed from its command.",
+    key: &["position", "number"],
+    owner: None,
+    columns: &[
+        Column::integer("number", "The event's place in the entry, starting at 1."),
+        Column::time("time", "When the server wrote the entry."),
+        Column::text("command", "request-transfer", "The command that was given."),
+        Column::text(
+            "stream",
+            "transfer-0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f",
+            "To whose history the event belongs: a transfer's, a key's and so on.",
+        )
+        .filterable(),
+        Column::text("kind", "transfer.requested", "What happened."),
+        Column::text(
+            "actor",
+            "user:0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f",
+            "Who gave the command: a user, or a background job of the server.",
+        ),
+        Column::hash("leaf", "The entry's hash in the log's Merkle tree (SHA-256)."),
+    ],
+    apply: |rows, happened| {
+        rows.insert(json!({
+            "number": happened.number, "time": happened.time,
+            "command": command_name(happened.command), "stream": happened.stream.to_string(), "kind": happened.event.kind(),
+            "actor": happened.actor, "leaf": happened.head.leaf,
+        }))
+    },
+};
+
+/// Returns a command's name as the log writes it.
+fn command_name(command: &Command) -> String {
+    let mut start = [0; 64];
+    // A command's JSON begins with its name. The rest is not written, because it doesn't fit.
+    drop(serde_json::to_writer(start.as_mut_slice(), command));
+    String::from_utf8_lossy(&start).split('"').nth(1).unwrap_or_default().to_owned()
+}

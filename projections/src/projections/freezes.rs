@@ -1,0 +1,46 @@
+//! Freezes, which stop transfers.
+
+use crate::{Column, Lookup, Projection};
+use serde_json::json;
+use strongroom_domain::{Event, freeze::FreezeEvent};
+
+pub static FREEZES: Projection = Projection {
+    name: "freezes",
+    row: "freeze",
+    description: "Freezes. An officer can stop transfers at once by a freeze. Only a quorum can \
+                  lift it.",
+    key: &["freeze"],
+    owner: None,
+    columns: &[
+        Column::id("freeze", "The freeze's id.").found_by(Lookup::ShortId),
+        Column::time("set_at", "When the freeze was set."),
+        Column::one_of(
+            "state",
+            &["in-force", "lifted"],
+            "Whether the freeze still stops transfers.",
+        )
+        .filterable(),
+        Column::text("covers", "every payment", "What is frozen, in words."),
+        Column::json("scope", r#""everything""#, "What is frozen, as it was requested."),
+        Column::id("set_by", "The officer who set the freeze."),
+        Column::text("reason", "A client reported a theft.", "Why the officer set the freeze."),
+        Column::time("lifted_at", "When the freeze was lifted.").optional(),
+        Column::id("proposal", "The proposal by which a quorum lifted the freeze.").optional(),
+    ],
+    apply: |rows, happened| {
+        let Event::Freeze(event) = happened.event else { return Ok(()) };
+        match event {
+            FreezeEvent::Set(set) => rows.insert(json!({
+                "freeze": set.freeze, "set_at": happened.time, "state": "in-force",
+                "covers": set.scope.to_string(), "scope": set.scope, "set_by": set.user,
+                "reason": set.reason,
+            })),
+            FreezeEvent::Lifted(lifted) => rows.update(
+                &[&lifted.freeze],
+                json!({
+                    "state": "lifted", "lifted_at": happened.time, "proposal": lifted.proposal,
+                }),
+            ),
+        }
+    },
+};

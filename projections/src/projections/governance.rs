@@ -1,0 +1,59 @@
+//! The governance configuration as it was at genesis, the present protocol version, and the builds that signers may run now.
+
+use crate::{Column, ApplyError, LoggedEvent, Projection, Rows};
+use serde_json::json;
+use strongroom_domain::{
+    Event,
+    governance::{GovernanceEvent, UserChange},
+};
+
+pub static GOVERNANCE: Projection = Projection {
+    name: "governance",
+    row: "governance",
+    description: "The governance configuration with which the institution initialized this log. It is the log's first \
+                  entry.",
+    key: &["genesis"],
+    owner: None,
+    columns: &[
+        Column::hash(
+            "genesis",
+            "The hash of the log's first entry. Every signer is configured with it, and accepts no \
+             other log.",
+        ),
+        Column::time("initialized_at", "When the log was initialized."),
+        Column::json(
+            "governance",
+            r#"{"name":"example-bank"}"#,
+            "Users with their roles and public keys, signers, quorums, and the first policy.",
+        ),
+        Column::json(
+            "builds",
+            r#"{"9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08":"1.0.0"}"#,
+            "The SHA-256 and name of each build that signers may run now. While there is none, \
+             they may run any.",
+        ),
+        Column::integer("protocol_version", "The protocol version that is in force now."),
+    ],
+    apply,
+};
+
+fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    if let Event::Governance(GovernanceEvent::UsersChanged(changed)) = happened.event
+        && let UserChange::ChangeBuilds { builds } = &changed.change
+    {
+        // The table has one row, whose key this event doesn't name.
+        rows.db().execute("UPDATE governance SET builds = ?", [json!(builds).to_string()])?;
+    }
+    if let Event::Governance(GovernanceEvent::UsersChanged(changed)) = happened.event
+        && let UserChange::ChangeProtocolVersion { protocol_version } = changed.change
+    {
+        rows.db().execute("UPDATE governance SET protocol_version = ?", [protocol_version])?;
+    }
+    let Event::Governance(GovernanceEvent::Initialized(initialized)) = happened.event else {
+        return Ok(());
+    };
+    rows.insert(json!({
+        "genesis": happened.head.leaf, "initialized_at": happened.time, "governance": initialized.governance,
+        "builds": {}, "protocol_version": initialized.governance.protocol_version,
+    }))
+}

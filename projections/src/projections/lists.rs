@@ -1,0 +1,33 @@
+//! Sanctions lists that the compliance server has read, and when. A file with many changes takes several entries of the
+//! log, and has a row for each.
+
+use crate::{Column, Projection};
+use serde_json::json;
+use strongroom_domain::{Event, lists::ListEvent};
+
+pub static LISTS: Projection = Projection {
+    name: "lists",
+    row: "list_read",
+    description: "Sanctions lists, as the compliance server read them. Nobody can pay an address that \
+                  one of them names.",
+    key: &["position"],
+    owner: None,
+    columns: &[
+        Column::time("read_at", "When the compliance server read it, by its own clock."),
+        Column::text("list", "ofac-sdn", "The list.").filterable(),
+        Column::time("published", "When the file was published, as it says."),
+        Column::integer("entries", "The people, companies and others in the file."),
+        Column::integer("added", "Addresses that the list names from now on."),
+        Column::integer("removed", "Addresses that it names no more."),
+        Column::integer("remaining_changes", "Changes of the same file that later entries have."),
+        Column::hash("sha256", "The file's SHA-256."),
+    ],
+    apply: |rows, happened| {
+        let Event::List(ListEvent::ListRead(read)) = happened.event else { return Ok(()) };
+        rows.insert(json!({
+            "read_at": read.signed.at, "list": read.list, "published": read.published,
+            "entries": read.entries, "added": read.added.len(), "removed": read.removed.len(),
+            "remaining_changes": read.rest, "sha256": read.sha256,
+        }))
+    },
+};

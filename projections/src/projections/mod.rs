@@ -1,0 +1,131 @@
+//! All projections. `docs/develop/add-a-projection.md` says how to add one.
+
+mod accounts;
+mod balances;
+mod clients;
+mod counterparties;
+mod days;
+mod deposits;
+mod destinations;
+mod discrepancies;
+mod entries;
+mod erasures;
+mod freezes;
+mod governance;
+mod keys;
+mod lists;
+mod name_requests;
+mod policies;
+mod postings;
+mod prices;
+mod proposals;
+mod reserves;
+mod screenings;
+mod signers;
+mod transfers;
+mod offline_sessions;
+mod wallets;
+
+pub use accounts::{ACCOUNTS, HOLDS, SIDES};
+pub use balances::BALANCES;
+pub use clients::CLIENTS;
+pub use counterparties::COUNTERPARTIES;
+pub use days::DAILY_BALANCES;
+pub use deposits::DEPOSITS;
+pub use destinations::DESTINATIONS;
+pub use discrepancies::DISCREPANCIES;
+pub use entries::ENTRIES;
+pub use erasures::ERASURES;
+pub use freezes::FREEZES;
+pub use governance::GOVERNANCE;
+pub use keys::{KEY_BACKUP_HISTORY, KEY_BACKUPS, KEY_STEPS, KEYS};
+pub use lists::LISTS;
+pub use name_requests::NAME_REQUESTS;
+pub use policies::POLICIES;
+pub use postings::{POSTINGS, StatementPage, StatementScope};
+pub use prices::PRICES;
+pub use proposals::{PROPOSALS, VOTES};
+pub use reserves::{RESERVE_REMARKS, RESERVES};
+pub use screenings::SCREENINGS;
+pub use signers::SIGNERS;
+pub use transfers::{ATTEMPTS, PARTIAL_SIGNATURES, REFUSALS, TRANSFERS};
+pub use offline_sessions::OFFLINE_SESSIONS;
+pub use wallets::{ADDRESSES, HOLDINGS, WALLETS};
+
+use crate::Projection;
+
+/// Add 1 whenever a projection is new, or its stored columns or its `apply` function change, so that servers create
+/// their read model again. `tests/projections/golden.rs` fails if this was forgotten.
+pub const FORMAT: i32 = 24;
+
+/// Every projection. The server, `strongroom-replay rebuild` and `compare` use this list.
+pub static PROJECTIONS: &[&Projection] = &[
+    &ENTRIES,
+    &GOVERNANCE,
+    &POLICIES,
+    &CLIENTS,
+    &ACCOUNTS,
+    &HOLDS,
+    &NAME_REQUESTS,
+    &WALLETS,
+    &HOLDINGS,
+    &BALANCES,
+    &DAILY_BALANCES,
+    &ADDRESSES,
+    &DEPOSITS,
+    // It reads from `TRANSFERS` what was paid before the event, so it comes before that.
+    &DESTINATIONS,
+    &TRANSFERS,
+    &ATTEMPTS,
+    &REFUSALS,
+    &PARTIAL_SIGNATURES,
+    // It reads balances from `ACCOUNTS`, so it comes after that.
+    &POSTINGS,
+    &PROPOSALS,
+    &VOTES,
+    &KEYS,
+    &KEY_STEPS,
+    &KEY_BACKUPS,
+    &KEY_BACKUP_HISTORY,
+    &SIGNERS,
+    &OFFLINE_SESSIONS,
+    &FREEZES,
+    &PRICES,
+    &SCREENINGS,
+    &LISTS,
+    &ERASURES,
+    &COUNTERPARTIES,
+    &DISCREPANCIES,
+    &RESERVES,
+    &RESERVE_REMARKS,
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+
+    /// [`crate::View::page`] finds some clients' rows by this index.
+    #[test]
+    fn the_column_that_says_whose_a_row_is_has_an_index() {
+        for projection in PROJECTIONS {
+            let Some(owner) = projection.owner else { continue };
+            let column = projection.column(owner.column());
+            assert!(column.is_some_and(|column| column.filterable), "{}", projection.name);
+        }
+    }
+
+    #[test]
+    fn only_stored_columns_are_sorted_by() {
+        for column in PROJECTIONS.iter().flat_map(|projection| projection.columns) {
+            assert!(!column.sortable || column.is_stored(), "{}", column.name);
+        }
+    }
+
+    #[test]
+    fn every_table_and_every_kind_of_row_has_a_name_of_its_own() {
+        let names: BTreeSet<_> = PROJECTIONS.iter().map(|projection| projection.name).collect();
+        let rows: BTreeSet<_> = PROJECTIONS.iter().map(|projection| projection.row).collect();
+        assert_eq!((names.len(), rows.len()), (PROJECTIONS.len(), PROJECTIONS.len()));
+    }
+}

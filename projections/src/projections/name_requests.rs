@@ -1,0 +1,31 @@
+//! Requests of supervisors and auditors for a client's name. Names aren't in the log, so the answers aren't either.
+
+use crate::{Column, Projection};
+use serde_json::json;
+use strongroom_domain::{Event, Stream, account::AccountEvent};
+
+pub static NAME_REQUESTS: Projection = Projection {
+    name: "name_requests",
+    row: "name_request",
+    description: "Requests by a regulator or auditor for a client's name. The log has no names, so \
+                  the institution answers outside of it.",
+    key: &["position"],
+    owner: None,
+    columns: &[
+        Column::id("account", "The account whose client they asked for."),
+        Column::time("requested_at", "When they asked."),
+        Column::id("requested_by", "The user or service account that asked."),
+        Column::text("reason", "case 2026/117", "Why they asked."),
+    ],
+    apply: |rows, happened| {
+        let (Stream::Account(id), Event::Account(AccountEvent::NameRequested(requested))) =
+            (happened.stream, happened.event)
+        else {
+            return Ok(());
+        };
+        rows.insert(json!({
+            "account": id, "requested_at": happened.time, "requested_by": requested.user,
+            "reason": requested.reason,
+        }))
+    },
+};

@@ -1,0 +1,199 @@
+//! Every change of an account's balance, and statements: the changes of one account on some days.
+
+use crate::{
+    ACCOUNTS, Column, Filter, ApplyError, LoggedEvent, Lookup, Owner, Page, Projection, QueryError,
+    Row, Rows, TRANSFERS, View,
+    projection::{joined, stored_number},
+};
+use rusqlite::types::Value as Cell;
+use serde_json::{Value, json};
+use strongroom_domain::{
+    AccountId, Amount, Date, Event, Stream, TransferId,
+    account::{AccountEvent, Cause, JournalEntry, LedgerAccount, Purpose},
+};
+
+pub static POSTINGS: Projection = Projection {
+    name: "postings",
+    row: "posting",
+    description: "Changes of accounts' balances. Each balance is the account's previous one, plus `received`, minus \
+                  `paid` and `fee`.",
+    key: &["position", "number"],
+    owner: Some(Owner::Account),
+    columns: &[
+        Column::integer("number", "The event's place in the entry, starting at 1."),
+        Column::id("account", "The account whose balance changed.").filterable(),
+        Column::text("client_label", "Example Ltd", "What users call the client.")
+            .computed(
+                "SELECT clients.label FROM clients JOIN accounts ON accounts.client = clients.client
+                 WHERE accounts.account = postings.account",
+            )
+            .optional(),
+        Column::asset("asset", "What the account holds: a network and a currency on it."),
+        Column::time("time", "When the balance changed.").found_by(Lookup::Days).sortable(),
+        Column::amount("received", "How much the account got."),
+        Column::amount(
+            "paid",
+            "How much left the account, without the network's fee. If the client had an overdraft, what the account \
+             receives pays that first.",
+        ),
+        Column::amount("fee", "How much the account paid to the network."),
+        Column::amount("balance", "What the institution owes the client afterwards."),
+        Column::amount(
+            "overdraft",
+            "What the client owes the institution afterwards, because the blockchain took back a deposit that was \
+             spent.",
+        ),
+        Column::one_of(
+            "purpose",
+            &["deposit", "payment", "network-fee", "book-transfer", "reversal"],
+            "`network-fee`: the account paid only a transfer's fee. `book-transfer`: money moved between accounts. \
+             `reversal`: the blockchain dropped a deposit or a payment again.",
+        ),
+        Column::text(
+            "reference",
+            "payout-4711",
+            "The number of the withdrawal or book transfer in the accounting system.",
+        )
+        .filterable()
+        .optional(),
+        Column::id("deposit", "The deposit that was credited or taken back.").optional(),
+        Column::id("transaction", "The transfer that was paid or undone.").optional(),
+        Column::id("proposal", "The proposal of the book transfer.").filterable().optional(),
+    ],
+    apply,
+};
+
+fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let (Stream::Account(id), Event::Account(event)) = (happened.stream, happened.event) else {
+        return Ok(());
+    };
+    let (entries, cause) = if let AccountEvent::Posted(posted) = event {
+        (&posted.entries, cause_columns(rows, &posted.cause, &posted.entries)?)
+    } else if let AccountEvent::HoldPosted(posted) = event {
+        let is_payment = has_purpose(&posted.entries, Purpose::Payment);
+        let purpose = if is_payment { Purpose::Payment } else { Purpose::NetworkFee };
+        (&posted.entries, transfer_columns(rows, posted.transfer, purpose)?)
+    } else {
+        return Ok(());
+    };
+    let account = rows.for_projection(&ACCOUNTS).get(&[&id])?;
+    let overflow = || ApplyError::Misfit(format!("account {id} moves more than 2^128 base units"));
+    let Turnover { received, paid, fee } = Turnover::add_up(entries).ok_or_else(overflow)?;
+    let row = json!({
+        "number": happened.number, "account": id, "asset": account.get("asset"), "time": happened.time,
+        "received": received, "paid": paid, "fee": fee,
+        "balance": account.get("total"), "overdraft": account.get("overdraft"),
+    });
+    rows.insert(joined(row, cause))
+}
+
+fn has_purpose(entries: &[JournalEntry], purpose: Purpose) -> bool {
+    entries.iter().any(|entry| entry.purpose == purpose)
+}
+
+/// The columns that say why money moved without a hold.
+fn cause_columns(
+    rows: &Rows<'_>,
+    cause: &Cause,
+    entries: &[JournalEntry],
+) -> Result<Value, ApplyError> {
+    match cause {
+        Cause::Deposit(deposit) => {
+            let is_reversal = has_purpose(entries, Purpose::Reversal);
+            let purpose = if is_reversal { Purpose::Reversal } else { Purpose::Deposit };
+            Ok(json!({ "purpose": purpose, "deposit": deposit }))
+        }
+        Cause::Transfer(transfer) => transfer_columns(rows, *transfer, Purpose::Reversal),
+        Cause::BookTransfer { proposal, reference } => Ok(
+            json!({ "purpose": Purpose::BookTransfer, "proposal": proposal, "reference": reference }),
+        ),
+    }
+}
+
+fn transfer_columns(rows: &Rows<'_>, id: TransferId, purpose: Purpose) -> Result<Value, ApplyError> {
+    let transfer = rows.for_projection(&TRANSFERS).get(&[&id])?;
+    Ok(json!({ "purpose": purpose, "transaction": id, "reference": transfer.get("reference") }))
+}
+
+/// The amounts that one event adds to an account, and takes from it.
+#[derive(Default)]
+struct Turnover {
+    received: Amount,
+    paid: Amount,
+    fee: Amount,
+}
+
+impl Turnover {
+    /// Returns `None` if a sum is above 2^128.
+    fn add_up(entries: &[JournalEntry]) -> Option<Self> {
+        let mut sums = Self::default();
+        for &JournalEntry { debit, credit, amount, purpose } in entries {
+            // Money that covers an overdraft comes and goes, so the client sees the whole amount that arrived.
+            let covers_overdraft = matches!(credit, LedgerAccount::Overdraft(_));
+            if covers_overdraft || matches!(credit, LedgerAccount::Client(_)) {
+                sums.received = sums.received.checked_add(amount)?;
+            }
+            if covers_overdraft || matches!(debit, LedgerAccount::Client(_)) {
+                let sum =
+                    if purpose == Purpose::NetworkFee { &mut sums.fee } else { &mut sums.paid };
+                *sum = sum.checked_add(amount)?;
+            }
+        }
+        Some(sums)
+    }
+}
+
+/// Selects the postings of an account from one day to another. Both days are included.
+#[derive(Clone, Copy, Debug)]
+pub struct StatementScope {
+    pub account: AccountId,
+    /// `None`: since the account was opened.
+    pub from: Option<Date>,
+    /// `None`: until now.
+    pub to: Option<Date>,
+}
+
+/// A page of a statement. All of its pages have the same balances.
+#[derive(Clone, PartialEq, Debug)]
+pub struct StatementPage {
+    /// The balance before the first day.
+    pub opening: Amount,
+    /// The balance after the last day.
+    pub closing: Amount,
+    pub lines: Vec<Row>,
+    /// The row after which the next page begins, if there is one.
+    pub next: Option<u64>,
+}
+
+impl View<'_> {
+    /// Reads the posting of an event, if it has one.
+    pub fn posting(&self, position: u64, number: usize) -> Result<Option<Row>, QueryError> {
+        let number = i64::try_from(number).unwrap_or(i64::MAX);
+        let key = vec![Cell::Integer(stored_number(position)), Cell::Integer(number)];
+        let mut rows = self.select(&POSTINGS, " WHERE position = ? AND number = ?", key)?;
+        Ok(rows.pop().map(|(_, row)| row))
+    }
+
+    /// Reads a page of a statement.
+    pub fn statement(
+        &self,
+        scope: StatementScope,
+        page: Page,
+    ) -> Result<StatementPage, QueryError> {
+        let of_account = Filter::equals("account", scope.account);
+        let balance_after = |until: Option<Date>| -> Result<Amount, QueryError> {
+            let filter = Filter { until, ..of_account.clone() };
+            let (newest, _) = self.page(&POSTINGS, &filter, Page::newest(1))?;
+            newest.first().map_or(Ok(Amount::ZERO), |row| row.read("balance"))
+        };
+        // No day is before the first of 1970.
+        let opening = match scope.from.filter(|from| from.minus(1) != *from) {
+            Some(from) => balance_after(Some(from.minus(1)))?,
+            None => Amount::ZERO,
+        };
+        let closing = balance_after(scope.to)?;
+        let days = Filter { since: scope.from, until: scope.to, ..of_account };
+        let (lines, next) = self.page(&POSTINGS, &days, page)?;
+        Ok(StatementPage { opening, closing, lines, next })
+    }
+}

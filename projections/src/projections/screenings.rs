@@ -1,0 +1,81 @@
+//! The answers of compliance about transfers, deposits and addresses. The log never contains their reasons.
+
+use crate::{Column, Projection};
+use serde_json::{Value, json};
+use strongroom_domain::{
+    Event,
+    screening::{Party, ScreeningAuthor, ScreeningEvent, ScreeningSubject},
+};
+
+pub static SCREENINGS: Projection = Projection {
+    name: "screenings",
+    row: "screening",
+    description: "Screening results: whether transfers and deposits may go on, as the compliance server or \
+                  compliance officers answered.",
+    key: &["position"],
+    owner: None,
+    columns: &[
+        Column::time("recorded_at", "When the answer was recorded."),
+        Column::id("transaction", "The transfer that the answer is about.").filterable().optional(),
+        Column::id("deposit", "The deposit that the answer is about.").filterable().optional(),
+        Column::address(
+            "address",
+            "The address, if the answer is about all payments of one client there.",
+        )
+        .filterable()
+        .optional(),
+        Column::id("client", "That client.").optional(),
+        Column::text(
+            "checked",
+            "travel-rule",
+            "What was checked: `service:` and the name of a screening service, `travel-rule` or \
+             `ownership`.",
+        )
+        .filterable(),
+        Column::one_of(
+            "answer",
+            &["clear", "refuse", "waiting"],
+            "`clear`: it may go on. `refuse`: it may not. `waiting`: somebody must act first.",
+        )
+        .filterable(),
+        Column::one_of(
+            "waits_for",
+            &["service", "counterparty", "client", "human"],
+            "Who must act: a screening service or the compliance server, the counterparty VASP, the \
+             client, or compliance officers.",
+        )
+        .filterable()
+        .optional(),
+        Column::time("valid_until", "The answer doesn't count from then on. Empty if users gave it.")
+            .optional(),
+        Column::hash(
+            "record",
+            "A commitment to the evidence, which only the compliance server has.",
+        )
+        .optional(),
+        Column::id("proposal", "The proposal by which compliance officers gave the answer.")
+            .optional(),
+    ],
+    apply: |rows, happened| {
+        let Event::Screening(ScreeningEvent::Answered(answered)) = happened.event else {
+            return Ok(());
+        };
+        let none = || Value::Null;
+        let (transaction, deposit, address, client) = match &answered.about {
+            ScreeningSubject::Transfer(id) => (json!(id), none(), none(), none()),
+            ScreeningSubject::Deposit(id) => (none(), json!(id), none(), none()),
+            ScreeningSubject::Address { address, client, .. } => (none(), none(), json!(address), json!(client)),
+        };
+        let (until, proposal) = match &answered.author {
+            ScreeningAuthor::Server { until, .. } => (json!(until), Value::Null),
+            ScreeningAuthor::Officers { proposal } => (Value::Null, json!(proposal)),
+        };
+        rows.insert(json!({
+            "recorded_at": happened.time, "transaction": transaction, "deposit": deposit,
+            "address": address, "client": client, "checked": answered.check,
+            "answer": answered.answer.name(),
+            "waits_for": answered.answer.party().map(Party::name),
+            "valid_until": until, "record": answered.record, "proposal": proposal,
+        }))
+    },
+};

@@ -1,0 +1,436 @@
+//! Transfers, their attempts, and what signers answered about them. The columns have the API's names: `transaction`
+//! is a transfer's id, and `txid` the id of one of its transactions on the blockchain.
+
+use super::prices::{CURRENCY, VALUE, valuation, value_columns};
+use crate::{
+    ACCOUNTS, Column, ApplyError, LoggedEvent, Lookup, Owner, Projection, Rows, WALLETS,
+    projection::joined,
+};
+use serde_json::{Value, json};
+use strongroom_domain::{
+    Amount, Bytes, Event, Intent, Stream, Txid,
+    deposit::BlockRef,
+    policy::Valuation,
+    proposal::{ProposalEvent, ProposedTransfer, Subject},
+    transfer::{
+        Abandoned, AttemptAuthorized, BatchFormed, Confirmed, Requested, ReturnAuthorized,
+        ReturnPurpose, TransferEvent as E,
+    },
+};
+
+pub static TRANSFERS: Projection = Projection {
+    name: "transfers",
+    row: "transaction",
+    description: "Transfers: payments out of custody, and moves between our wallets' addresses, in the \
+                  order in which they were requested.",
+    key: &["transaction"],
+    owner: Some(Owner::Account),
+    columns: &[
+        Column::id("transaction", "The transfer's id.").found_by(Lookup::ShortId),
+        Column::time("requested_at", "When the transfer was requested.").found_by(Lookup::Days),
+        Column::text("reference", "payout-4711", "The order's number in the accounting system.").found_by(Lookup::Part)
+            .filterable()
+            .optional(),
+        Column::text("ordered", "2026-01-31", "The day of the order, in UTC.").optional(),
+        Column::id(
+            "client",
+            "The client whose money is transferred. Empty if it only moves between our wallets' addresses.",
+        )
+        .filterable()
+        .optional(),
+        Column::id("account", "The account that pays.").found_by(Lookup::Through(&ACCOUNTS)).filterable(),
+        Column::id("wallet", "The wallet that pays.").found_by(Lookup::Through(&WALLETS)).filterable(),
+        Column::text("client_label", "Example Ltd", "What users call the client.")
+            .computed(
+                "SELECT clients.label FROM clients JOIN accounts ON accounts.client = clients.client
+                 WHERE accounts.account = transfers.account",
+            )
+            .optional(),
+        Column::text("wallet_label", "Main treasury", "What users call the wallet.")
+            .computed("SELECT label FROM wallets WHERE wallets.wallet = transfers.wallet")
+            .optional(),
+        Column::asset("asset", "What is paid: a network and a currency on it.").filterable(),
+        Column::text("network", "litecoin-regtest", "The blockchain on which it is paid."),
+        Column::amount("amount", "How much is paid."),
+ VALUE, CURRENCY,
+        Column::boolean("subtract_fee", "Whether the network's fee comes out of `amount`."),
+        Column::address("destination", "The address that is paid.").found_by(Lookup::Whole)
+        .filterable(),
+        Column::text(
+            "destination_label",
+            "exchange",
+            "What the policy called the destination when users were asked to approve the transfer.",
+        )
+        .optional(),
+        Column::boolean(
+            "to_contract",
+            "Whether the destination is a contract, as a node said when the transfer was requested.",
+        ),
+        Column::id(
+            "fee_account",
+            "The account that pays the network's fee. For a token it isn't the account that pays \
+             the token.",
+        ),
+        Column::amount(
+            "max_fee",
+            "The most that the network may take for the transfer, in the network's own currency.",
+        ),
+        Column::id(
+            "initiator",
+            "The user who requested the transfer. Empty if it only moves something between our wallets' \
+             addresses.",
+        )
+        .optional(),
+        Column::id("proposal", "The proposal by which users approve the transfer.").optional(),
+        Column::json(
+            "decision",
+            r#"{"verdicts":[{"rule":"amount-tier","passed":true}]}"#,
+            "The result of each rule of the policy. Of a move between our wallets' addresses: to which wallet \
+             it goes, and the proposal that gave the other one up. Of a batch: its members.",
+        ),
+        Column::integer("delay_s", "How many seconds the transfer waits after its approval."),
+        Column::time("approved_at", "When the transfer was approved.").optional(),
+        Column::one_of(
+            "state",
+            &[
+                "pending-screening",
+                "awaiting-approval",
+                "approved",
+                "signing",
+                "signed",
+                "broadcast",
+                "confirmed",
+                "refused",
+                "rejected",
+                "canceled",
+                "expired",
+                "failed",
+                "abandoned",
+                "stopped",
+            ],
+            "How far the transfer is. `pending-screening`: compliance must clear it before users are asked. \
+             After `confirmed` it is paid. `refused`: the policy or compliance forbids it. `rejected`: the approvers said no. `canceled`: its initiator withdrew it. `stopped`: \
+             an officer stopped it. `abandoned`: a quorum had it canceled on the blockchain.",
+        )
+        .filterable()
+        .sortable(),
+        Column::time("changed_at", "When the state last changed.").sortable(),
+        Column::integer("attempt", "The number of the newest attempt to pay.").optional(),
+        Column::hash("txid", "The id of the signed transaction on the blockchain.")
+        .optional(),
+        Column::text(
+            "rule",
+            "destination-allowlist",
+            "The rule of the policy that forbids the transfer.",
+        )
+        .optional(),
+        Column::text("reason", "no signer answers", "Why the transfer came to nothing.")
+            .optional(),
+        Column::integer("block_height", "The number of the block that contains the transaction.")
+            .optional(),
+        Column::hash("block_hash", "That block's hash.")
+        .optional(),
+        Column::amount("paid", "How much arrived.").optional(),
+        Column::amount("fee", "How much the network took. In a batch, the transfer's share.").optional(),
+        Column::id(
+            "batch",
+            "The transfer whose transactions pay this one together with others. A batch names itself. It has no \
+             client, and its amounts are the sums of its members'.",
+        )
+        .optional(),
+        Column::object("call", CALL_COLUMNS, "The function of the destination that is called. It may take `amount`.")
+            .optional(),
+        Column::id("allows", "The call whose allowance this transfer grants or revokes.").optional(),
+    ],
+    apply,
+};
+
+const CALL_COLUMNS: &[Column] = &[
+    Column::text(
+        "function",
+        "mint(address {wallet}, uint256 {new in usdx})",
+        "The function's whole text.",
+    ),
+    Column::json(
+        "values",
+        r#"{"new":"1000000"}"#,
+        "The values that the initiator has chosen, by name. Amounts are in base units.",
+    ),
+];
+
+pub static ATTEMPTS: Projection = Projection {
+    name: "attempts",
+    row: "attempt",
+    description: "Attempts to pay. Each is a blockchain transaction. A later one replaces all \
+                  earlier ones.",
+    key: &["transaction", "attempt"],
+    owner: None,
+    columns: &[
+        Column::id("transaction", "The transfer's id."),
+        Column::integer("attempt", "The attempt's number, starting at 1."),
+        Column::time("authorized_at", "When signers were allowed to sign the attempt."),
+        Column::one_of(
+            "purpose",
+            &["payment", "cancellation", "child"],
+            "`payment`: pays the destination. `cancellation`: makes the payment impossible. \
+             `child`: pays the network more, so that the payment gets into a block.",
+        ),
+        Column::text(
+            "unsigned",
+            "70736274ff01",
+            "The transaction without signatures, in hex. Empty if only the transfer's batch has it.",
+        ),
+        Column::amount("fee", "The most that the network takes for the attempt."),
+        Column::id("key", "The key that signs."),
+        Column::ids("signers", "The signers that are asked to sign."),
+        Column::text(
+            "raw",
+            "02000000000101",
+            "The signed transaction, in hex. Empty if only the transfer's batch has it.",
+        )
+        .optional(),
+        Column::hash("txid", "The signed transaction's id on the blockchain.")
+            .filterable()
+            .optional(),
+        Column::time("signed_at", "When the transaction was signed.").optional(),
+        Column::time("broadcast_at", "When a node of the network accepted the transaction.")
+            .optional(),
+    ],
+    apply: apply_attempt,
+};
+
+pub static REFUSALS: Projection = Projection {
+    name: "refusals",
+    row: "refusal",
+    description: "Refusals of signers. Each signer checks by itself whether it may sign.",
+    key: &["position"],
+    owner: None,
+    columns: &[
+        Column::id("transaction", "The transfer's id.").filterable(),
+        Column::time("refused_at", "When the refusal was recorded."),
+        Column::integer("attempt", "The number of the attempt that the signer refused."),
+        Column::id("signer", "The signer that refused.").filterable(),
+        Column::text("signer_label", "Zurich 1", "What users call the signer.")
+            .computed("SELECT label FROM signers WHERE signers.signer = refusals.signer")
+            .optional(),
+        Column::text("rule", "signer-expired", "The rule that forbids signing."),
+        Column::text("reason", "the approval has expired", "What the signer said."),
+    ],
+    apply: apply_refusal,
+};
+
+pub static PARTIAL_SIGNATURES: Projection = Projection {
+    name: "partial_signatures",
+    row: "partial_signature",
+    description: "Signatures of single cosigners, for wallets that several users or machines sign \
+                  for.",
+    key: &["position"],
+    owner: None,
+    columns: &[
+        Column::id("transaction", "The transfer's id.").filterable(),
+        Column::time("signed_at", "When the signature was recorded."),
+        Column::integer("attempt", "The number of the attempt that was signed."),
+        Column::integer("place", "The cosigner's place in the wallet's descriptor, starting at 1."),
+    ],
+    apply: apply_partial_signature,
+};
+
+fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    if let Event::Proposal(ProposalEvent::Opened(opened)) = happened.event
+        && let Subject::Transfer(ProposedTransfer { intent, known_as, .. }) = &opened.subject
+    {
+        return rows.update(&[&intent.transfer], json!({ "destination_label": known_as }));
+    }
+    let (Stream::Transfer(id), Event::Transfer(event)) = (happened.stream, happened.event) else {
+        return Ok(());
+    };
+    let set = |changes: Value| rows.update(&[&id], changes);
+    let set_state = |state: &str, changes: Value| {
+        set(joined(changes, json!({ "state": state, "changed_at": happened.time })))
+    };
+    match event {
+        E::Requested(requested) => insert_payment(rows, happened, requested),
+        // Nobody approves a single internal move, because a quorum has already limited all of them.
+        E::MoveRequested(requested) => {
+            let decision =
+                json!({ "to": requested.internal.to, "rotation": requested.internal.rotation });
+            let intent = &requested.intent;
+            let priced = valuation(rows, intent.asset, intent.amount, happened.time)?;
+            let own_columns = json!({
+                "decision": decision, "delay_s": 0, "state": "approved", "approved_at": happened.time,
+                "allows": requested.internal.allows,
+            });
+            rows.insert(joined(common_columns(happened, intent, priced.as_ref()), own_columns))
+        }
+        E::BatchFormed(formed) => insert_batch(rows, happened, formed),
+        E::Batched(batched) => set(json!({ "batch": batched.batch })),
+        E::Unbatched(_) => set_state("approved", json!({ "batch": null, "attempt": null })),
+        E::Cleared(_) => set_state("awaiting-approval", json!({})),
+        E::Approved(_) => set_state("approved", json!({ "approved_at": happened.time })),
+        E::AttemptAuthorized(attempt) | E::ReturnAuthorized(ReturnAuthorized { attempt, .. }) => {
+            set_state("signing", json!({ "attempt": attempt.attempt }))
+        }
+        E::AttemptSigned(signed) => set_state("signed", json!({ "txid": signed.transaction })),
+        E::AttemptBroadcast(_) => set_state("broadcast", json!({})),
+        E::Confirmed(Confirmed { attempt, transaction, block, paid, fee, .. }) => {
+            set_state("confirmed", in_block(*attempt, transaction, block, *paid, *fee))
+        }
+        // The transfer isn't over, because its transactions can still get into another block.
+        E::Reverted(_) => {
+            let none = Value::Null;
+            let unfinalized = json!({
+                "block_height": none, "block_hash": none, "paid": none, "fee": none,
+            });
+            set_state("broadcast", unfinalized)
+        }
+        E::Abandoned(Abandoned { attempt, transaction, block, fee }) => {
+            set_state("abandoned", in_block(*attempt, transaction, block, Amount::ZERO, *fee))
+        }
+        E::MaxFeeRaised(raised) => set(json!({ "max_fee": raised.max_fee })),
+        E::Refused(refused) => {
+            set_state("refused", json!({ "rule": refused.rule, "reason": refused.reason }))
+        }
+        E::Lapsed(_) => {
+            set_state("failed", json!({ "reason": "all of its transactions have expired" }))
+        }
+        E::Failed(failed) => set_state("failed", json!({ "reason": failed.reason })),
+        E::Stopped(stopped) => set_state("stopped", json!({ "reason": stopped.reason })),
+        E::Rejected(_) => set_state("rejected", json!({})),
+        E::Canceled(_) => set_state("canceled", json!({})),
+        E::Expired(_) => set_state("expired", json!({})),
+        // These leave the state as it is. A finalized transfer is confirmed already, and the blockchain decides what
+        // becomes of an abandoned one.
+        E::Finalized(_)
+        | E::AbandonmentApproved(_)
+        | E::AttemptRefused(_)
+        | E::AttemptFound(_)
+        | E::PartiallySigned(_) => Ok(()),
+    }
+}
+
+fn insert_payment(
+    rows: &Rows<'_>,
+    happened: &LoggedEvent<'_>,
+    requested: &Requested,
+) -> Result<(), ApplyError> {
+    let Requested { intent, initiator, decision, .. } = requested;
+    let state = if requested.cleared_until.is_some() { "pending-screening" } else { "awaiting-approval" };
+    let own_columns = json!({
+        "client": requested.client, "proposal": requested.proposal, "initiator": initiator,
+        "decision": decision, "delay_s": decision.delay_s, "state": state,
+    });
+    rows.insert(joined(common_columns(happened, intent, decision.priced.as_ref()), own_columns))
+}
+
+/// A batch has no value of its own, because that of its members would count twice.
+fn insert_batch(
+    rows: &Rows<'_>,
+    happened: &LoggedEvent<'_>,
+    formed: &BatchFormed,
+) -> Result<(), ApplyError> {
+    let intent = &formed.intent;
+    let members: Vec<_> = formed.withdrawals.iter().map(|withdrawal| withdrawal.transfer).collect();
+    let own_columns = json!({
+        "batch": intent.transfer, "decision": { "members": members }, "delay_s": 0,
+        "state": "approved", "approved_at": happened.time,
+    });
+    rows.insert(joined(common_columns(happened, intent, None), own_columns))
+}
+
+/// The columns that a payment and a move between our wallets have in common.
+fn common_columns(
+    happened: &LoggedEvent<'_>,
+    intent: &Intent,
+    priced: Option<&Valuation>,
+) -> Value {
+    let call = intent
+        .call
+        .as_ref()
+        .map(|call| json!({ "function": call.function, "values": call.values }));
+    let columns = json!({
+        "transaction": intent.transfer, "requested_at": happened.time, "account": intent.account,
+        "wallet": intent.wallet, "asset": intent.asset, "network": intent.network,
+        "amount": intent.amount, "reference": intent.reference, "ordered": intent.ordered(),
+        "subtract_fee": intent.subtract_fee, "destination": intent.destination,
+        "to_contract": intent.to_contract, "fee_account": intent.fee_account,
+        "max_fee": intent.max_fee, "changed_at": happened.time, "call": call,
+    });
+    joined(columns, value_columns(priced))
+}
+
+/// The columns about the attempt that is in a block.
+fn in_block(
+    attempt: u32,
+    transaction: &Txid,
+    block: &BlockRef,
+    paid: Amount,
+    fee: Amount,
+) -> Value {
+    json!({
+        "attempt": attempt, "txid": transaction, "block_height": block.height,
+        "block_hash": block.hash, "paid": paid, "fee": fee,
+    })
+}
+
+fn apply_attempt(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let (Stream::Transfer(id), Event::Transfer(event)) = (happened.stream, happened.event) else {
+        return Ok(());
+    };
+    let authorize = |attempt: &AttemptAuthorized, purpose: &str| {
+        rows.insert(json!({
+            "transaction": id, "attempt": attempt.attempt, "authorized_at": happened.time,
+            "purpose": purpose, "unsigned": attempt.unsigned, "fee": attempt.fee,
+            "key": attempt.key, "signers": attempt.signers,
+        }))
+    };
+    let add_signed = |attempt: u32, raw: &Bytes, transaction: &Txid| {
+        let signed = json!({
+            "raw": raw, "txid": transaction, "signed_at": happened.time,
+        });
+        rows.update(&[&id, &attempt], signed)
+    };
+    if let E::AttemptAuthorized(attempt) = event {
+        authorize(attempt, "payment")
+    } else if let E::ReturnAuthorized(returned) = event {
+        match returned.returns {
+            ReturnPurpose::Cancellation => authorize(&returned.attempt, "cancellation"),
+            ReturnPurpose::Child { .. } => authorize(&returned.attempt, "child"),
+        }
+    } else if let E::AttemptSigned(signed) = event {
+        add_signed(signed.attempt, &signed.raw, &signed.transaction)
+    } else if let E::AttemptFound(attempt) = event {
+        add_signed(attempt.attempt, &attempt.raw, &attempt.transaction)
+    } else if let E::AttemptBroadcast(broadcast) = event {
+        rows.update(&[&id, &broadcast.attempt], json!({ "broadcast_at": happened.time }))
+    } else if let E::Unbatched(_) = event {
+        // These were copies of its batch's attempts. Its own begin with the number 1 again.
+        rows.db().execute("DELETE FROM attempts WHERE [transaction] = ?1", [id.to_string()])?;
+        Ok(())
+    } else {
+        Ok(())
+    }
+}
+
+fn apply_refusal(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let (Stream::Transfer(id), Event::Transfer(E::AttemptRefused(refused))) =
+        (happened.stream, happened.event)
+    else {
+        return Ok(());
+    };
+    rows.insert(json!({
+        "transaction": id, "refused_at": happened.time, "attempt": refused.attempt,
+        "signer": refused.signer, "rule": refused.rule, "reason": refused.reason,
+    }))
+}
+
+fn apply_partial_signature(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let (Stream::Transfer(id), Event::Transfer(E::PartiallySigned(signed))) =
+        (happened.stream, happened.event)
+    else {
+        return Ok(());
+    };
+    rows.insert(json!({
+        "transaction": id, "signed_at": happened.time, "attempt": signed.attempt,
+        "place": signed.place,
+    }))
+}

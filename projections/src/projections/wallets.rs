@@ -1,0 +1,215 @@
+//! Wallets with their balances and addresses. Balances follow from journal entries, which events of accounts and of
+//! wallets contain. Each debits one account of the ledger, and credits another with the same amount.
+
+use super::accounts::SIDES;
+use crate::{ACCOUNTS, Column, ApplyError, LoggedEvent, Lookup, Projection, Rows};
+use serde_json::json;
+use strongroom_domain::{
+    Asset, Branch, Event, GAP_LIMIT, Stream,
+    account::{AccountEvent, JournalEntry, LedgerAccount},
+    labels::LabelTarget,
+    wallet::WalletEvent,
+};
+
+pub static WALLETS: Projection = Projection {
+    name: "wallets",
+    row: "wallet",
+    description: "Wallets. A wallet is one key on one blockchain, with all of its addresses.",
+    key: &["wallet"],
+    owner: None,
+    columns: &[
+        Column::id("wallet", "The wallet's id.").found_by(Lookup::ShortId),
+        Column::text("label", "Main treasury", "What users call the wallet.")
+            .found_by(Lookup::Part)
+            .optional()
+            .sortable(),
+        Column::time("created_at", "When the wallet was created.").found_by(Lookup::Days),
+        Column::text("network", "litecoin-regtest", "The blockchain on which the wallet is.")
+            .filterable(),
+        Column::id("key", "The key that signs the wallet's transactions.").filterable(),
+        Column::one_of(
+            "tier",
+            &["hot", "warm", "cold"],
+            "How the key is kept. `hot`: connected signers sign at once. `warm`: the signers of hot \
+             wallets can't sign alone. `cold`: nor can any connected hosts.",
+        ),
+        Column::object(
+            "fees",
+            SIDES,
+            "Network fees of the wallet that the institution paid itself: debits minus credits.",
+        ),
+        Column::integer("address_count", "How many addresses the wallet has."),
+        Column::id(
+            "successor",
+            "The wallet that replaces this one, if users decided to give this one up.",
+        )
+        .optional(),
+        Column::rows(
+            "holdings",
+            &HOLDINGS,
+            "What the wallet holds of each asset, according to the books.",
+        ),
+    ],
+    apply,
+};
+
+pub static HOLDINGS: Projection = Projection {
+    name: "holdings",
+    row: "holding",
+    description: "What wallets hold for clients according to the books.",
+    key: &["wallet", "asset"],
+    owner: None,
+    columns: &[
+        Column::id("wallet", "The wallet's id."),
+        Column::asset("asset", "What is held: a network and a currency on it."),
+        Column::object("custody", SIDES, "How much is held: debits minus credits."),
+    ],
+    apply: |rows, happened| {
+        let Some((asset, entries)) = journal_entries(happened.event) else { return Ok(()) };
+        book_custody(rows, asset, entries)
+    },
+};
+
+pub static ADDRESSES: Projection = Projection {
+    name: "addresses",
+    row: "address",
+    description: "Addresses of wallets.",
+    key: &["wallet", "branch", "number"],
+    owner: None,
+    columns: &[
+        Column::id("wallet", "The wallet to which the address belongs.")
+            .found_by(Lookup::Through(&WALLETS))
+            .filterable(),
+        Column::time("derived_at", "When the address was created.").found_by(Lookup::Days),
+        Column::address("address", "The address.").found_by(Lookup::Whole).filterable(),
+        Column::one_of(
+            "branch",
+            &["deposit", "change"],
+            "`deposit`: clients pay to it. `change`: it receives what is left of the wallet's own \
+             coins.",
+        ),
+        Column::integer("number", "The address's number within its branch, starting at 0."),
+        Column::text(
+            "path",
+            "0/7",
+            "How the address is derived from the key: `branch/number` (BIP 32).",
+        ),
+        Column::id("account", "The account to which deposits at this address belong.")
+            .found_by(Lookup::Through(&ACCOUNTS))
+            .filterable()
+            .optional(),
+        Column::id("key", "The key from which the address is derived.")
+            .computed("SELECT key FROM wallets WHERE wallets.wallet = addresses.wallet"),
+        Column::text("protocol", "frost-secp256k1-tr/1", "How signers use the key.").computed(
+            "SELECT protocol FROM keys JOIN wallets ON wallets.key = keys.key
+             WHERE wallets.wallet = addresses.wallet",
+        ),
+        Column::boolean("used", "Whether a deposit has arrived at the address.").computed(USED),
+        Column::boolean(
+            "beyond_gap",
+            "Whether the 20 deposit addresses before this one are unused. Other wallet software \
+             doesn't look further (BIP 44), so tell it how many addresses there are.",
+        )
+        .computed(BEYOND_GAP),
+    ],
+    apply: apply_address,
+};
+
+// Both name their index. SQLite may otherwise choose the one by wallet, and read all its deposits for each address.
+const USED: &str = "EXISTS (SELECT 1 FROM deposits INDEXED BY deposits_by_address
+  WHERE deposits.address = addresses.address AND deposits.wallet = addresses.wallet
+    AND deposits.state <> 'reverted')";
+
+const BEYOND_GAP: &str = "branch = 'deposit' AND number >= 20 AND NOT EXISTS (
+  SELECT 1 FROM addresses earlier JOIN deposits INDEXED BY deposits_by_address
+    ON deposits.address = earlier.address AND deposits.wallet = earlier.wallet AND deposits.state <> 'reverted'
+  WHERE earlier.wallet = addresses.wallet AND earlier.branch = 'deposit'
+    AND earlier.number < addresses.number AND earlier.number >= addresses.number - 20)";
+
+const _: () = assert!(GAP_LIMIT == 20, "BEYOND_GAP and the description contain this number");
+
+fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    if let Some((LabelTarget::Wallet(id), label)) = happened.new_label() {
+        return rows.update(&[&id], label);
+    }
+    match (happened.stream, happened.event) {
+        (Stream::Wallet(id), Event::Wallet(WalletEvent::Created(created))) => rows.insert(json!({
+            "wallet": id, "created_at": happened.time, "network": created.network, "key": created.key,
+            "tier": created.tier, "fees": { "debits": "0", "credits": "0" }, "address_count": 0,
+        })),
+        (Stream::Wallet(id), Event::Wallet(WalletEvent::AddressDerived(_))) => {
+            rows.change(&[&id], |row| {
+                let count = row.get("address_count").as_u64()?.checked_add(1)?;
+                row.set("address_count", count);
+                Some(())
+            })
+        }
+        (Stream::Wallet(id), Event::Wallet(WalletEvent::RotationApproved(approved))) => {
+            rows.update(&[&id], json!({ "successor": approved.rotation.successor }))
+        }
+        // Of all other events, only those with journal entries matter. The rest of a wallet's are about UTXOs and
+        // nonces, which no projection shows.
+        (_, event) => {
+            journal_entries(event).map_or(Ok(()), |(_, entries)| book_fees(rows, entries))
+        }
+    }
+}
+
+/// The journal entries in an event, and their asset.
+pub(super) fn journal_entries(event: &Event) -> Option<(Asset, &[JournalEntry])> {
+    if let Event::Wallet(WalletEvent::Swept(swept)) = event {
+        Some((swept.asset, swept.entries.as_slice()))
+    } else if let Event::Account(AccountEvent::Posted(posted)) = event {
+        Some((posted.asset, posted.entries.as_slice()))
+    } else if let Event::Account(AccountEvent::HoldPosted(posted)) = event {
+        Some((posted.asset, posted.entries.as_slice()))
+    } else {
+        None
+    }
+}
+
+fn apply_address(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> {
+    let (Stream::Wallet(id), Event::Wallet(WalletEvent::AddressDerived(derived))) =
+        (happened.stream, happened.event)
+    else {
+        return Ok(());
+    };
+    let branch = match derived.path.branch {
+        Branch::Deposit => "deposit",
+        Branch::Change => "change",
+    };
+    rows.insert(json!({
+        "wallet": id, "derived_at": happened.time, "address": derived.address, "branch": branch,
+        "number": derived.path.index, "path": derived.path.to_string(), "account": derived.account,
+    }))
+}
+
+/// Books the fees that the institution pays.
+fn book_fees(rows: &Rows<'_>, entries: &[JournalEntry]) -> Result<(), ApplyError> {
+    for JournalEntry { debit, credit, amount, purpose: _ } in entries {
+        for (account, side) in [(debit, "debits"), (credit, "credits")] {
+            let LedgerAccount::Fees(wallet) = account else { continue };
+            rows.change(&[wallet], |row| {
+                row.change_amount(&["fees", side], |sum| sum.checked_add(*amount))
+            })?;
+        }
+    }
+    Ok(())
+}
+
+/// Books what wallets hold. The projection about accounts books what clients are owed.
+fn book_custody(rows: &Rows<'_>, asset: Asset, entries: &[JournalEntry]) -> Result<(), ApplyError> {
+    for JournalEntry { debit, credit, amount, purpose: _ } in entries {
+        for (account, side) in [(debit, "debits"), (credit, "credits")] {
+            let LedgerAccount::Custody(wallet) = account else { continue };
+            if rows.find(&[wallet, &asset])?.is_none() {
+                let custody = json!({ "debits": "0", "credits": "0" });
+                rows.insert(json!({ "wallet": wallet, "asset": asset, "custody": custody }))?;
+            }
+            rows.change(&[wallet, &asset], |row| {
+                row.change_amount(&["custody", side], |sum| sum.checked_add(*amount))
+            })?;
+        }
+    }
+    Ok(())
+}

@@ -22,7 +22,7 @@ pub trait Planner: ChainFamily {
         payer: &Payer,
         request: &TransferRequest,
         estimate: &Estimate,
-        quote: &TxParams,
+        tx_params: &TxParams,
     ) -> Result<(PlannedTx, Spends), PlanError>;
 
     /// Plans an attempt that excludes the earlier ones, or a child that pays for one of them
@@ -31,7 +31,7 @@ pub trait Planner: ChainFamily {
         &self,
         context: &WalletContext<'_>,
         stuck: &StuckTransfer<'_>,
-        quote: &TxParams,
+        tx_params: &TxParams,
     ) -> Result<PlannedTx, PlanError>;
 
     /// Checks what `Policy::check` can't know about a function that somebody proposes, such as the checksums of its
@@ -50,17 +50,17 @@ pub trait Planner: ChainFamily {
         &self,
         _network: Network,
         _unsigned: &Bytes,
-        _quote: &TxParams,
+        _tx_params: &TxParams,
     ) -> Option<bool> {
         Some(false)
     }
 
     /// The current fee of a sweep with this number of inputs. `None` on overflow.
-    fn sweep_fee(&self, key: &ActiveKey, inputs: usize, quote: &TxParams) -> Option<Amount>;
+    fn sweep_fee(&self, key: &ActiveKey, inputs: usize, tx_params: &TxParams) -> Option<Amount>;
 
     /// An estimate of the current fee of a token's sweep, without asking the token's contract.
     /// `None` on overflow, and if the network has no tokens.
-    fn token_sweep_fee(&self, _quote: &TxParams) -> Option<Amount> {
+    fn token_sweep_fee(&self, _tx_params: &TxParams) -> Option<Amount> {
         None
     }
 
@@ -356,8 +356,8 @@ mod tests {
 
     #[test]
     fn fees_that_cannot_be_serialized_keep_the_reason() {
-        let quote = TxParams::new(&BTreeMap::from([([1_u8], 1_u8)]));
-        let error = quote.read::<u8>().unwrap_err();
+        let tx_params = TxParams::new(&BTreeMap::from([([1_u8], 1_u8)]));
+        let error = tx_params.read::<u8>().unwrap_err();
         assert!(error.to_string().contains("key must be a string"), "{error}");
     }
 }

@@ -105,9 +105,9 @@ pub(crate) async fn request_move(
     network: Network,
     call: TransferId,
 ) -> Result<Next, StepError> {
-    let quote = nodes.quote(network).await?;
+    let tx_params = nodes.tx_params(network).await?;
     // An allowance costs no more than a payment of the token.
-    let fee = planner(network)?.token_sweep_fee(&quote).unwrap_or(Amount::new(u128::MAX));
+    let fee = planner(network)?.token_sweep_fee(&tx_params).unwrap_or(Amount::new(u128::MAX));
     let id = TransferId(bus.new_id());
     let now = bus.now();
     let refusal = match bus.read(|state| affordable_move(state, call, id, fee, now)) {

@@ -22,7 +22,7 @@ pub struct ChainNodes {
     /// have no batches.
     pub batch_delays: BTreeMap<Network, Duration>,
     /// The last fees, and when the node returned them.
-    quotes: BTreeMap<Network, tokio::sync::Mutex<Option<(Instant, TxParams)>>>,
+    tx_params: BTreeMap<Network, tokio::sync::Mutex<Option<(Instant, TxParams)>>>,
     tips: Mutex<BTreeMap<Network, SeenTip>>,
     /// How many blocks were skipped at first and read later. See [`ChainNodes::late_blocks`].
     late_block_counts: BTreeMap<Network, tokio::sync::Mutex<u64>>,
@@ -57,7 +57,7 @@ impl ChainNodes {
     /// Replaces the network's node if there is one.
     pub fn add(&mut self, network: Network, node: Arc<dyn ChainNode>) {
         self.nodes.insert(network, node);
-        self.quotes.insert(network, tokio::sync::Mutex::default());
+        self.tx_params.insert(network, tokio::sync::Mutex::default());
         self.late_block_counts.insert(network, tokio::sync::Mutex::default());
     }
 
@@ -67,24 +67,24 @@ impl ChainNodes {
 
     /// Returns what transactions cost now. Reuses the node's answer for a while, because many jobs ask at
     /// once.
-    pub(crate) async fn quote(&self, network: Network) -> Result<TxParams, StepError> {
-        let node = self.nodes.get(&network).zip(self.quotes.get(&network));
+    pub(crate) async fn tx_params(&self, network: Network) -> Result<TxParams, StepError> {
+        let node = self.nodes.get(&network).zip(self.tx_params.get(&network));
         let (node, last) = node.ok_or_else(|| no_node(network))?;
         let mut last = last.lock().await;
-        if let Some((quoted_at, quote)) = &*last
-            && quoted_at.elapsed() < self.fees_for
+        if let Some((fetched_at, tx_params)) = &*last
+            && fetched_at.elapsed() < self.fees_for
         {
-            return Ok(quote.clone());
+            return Ok(tx_params.clone());
         }
-        let quote = node.quote(FEE_TARGET_BLOCKS).await?;
-        *last = Some((Instant::now(), quote.clone()));
-        Ok(quote)
+        let tx_params = node.tx_params(FEE_TARGET_BLOCKS).await?;
+        *last = Some((Instant::now(), tx_params.clone()));
+        Ok(tx_params)
     }
 
     /// Makes the next caller ask the node again, because a transaction has expired.
-    pub(crate) async fn forget_quote(&self, network: Network) {
-        if let Some(quote) = self.quotes.get(&network) {
-            *quote.lock().await = None;
+    pub(crate) async fn forget_tx_params(&self, network: Network) {
+        if let Some(tx_params) = self.tx_params.get(&network) {
+            *tx_params.lock().await = None;
         }
     }
 

@@ -105,10 +105,10 @@ impl Moves {
         memory: &mut InternalTransferScratch,
     ) -> Result<Next, StepError> {
         let transfer = TransferId(self.bus.new_id());
-        let mut quote = None;
+        let mut tx_params = None;
         let command = loop {
-            match self.next(wallet, transfer, memory, quote.as_ref())? {
-                Step::AskPrice(network) => quote = Some(self.nodes.quote(network).await?),
+            match self.next(wallet, transfer, memory, tx_params.as_ref())? {
+                Step::AskPrice(network) => tx_params = Some(self.nodes.tx_params(network).await?),
                 Step::Done => return Ok(Next::Done),
                 Step::Wait(wait) => return Ok(Next::Wait(wait)),
                 Step::Execute(command) => break *command,
@@ -141,25 +141,25 @@ impl Moves {
         }
     }
 
-    /// Decides a wallet's next step by the log's state. `quote` has the network's fees, once they are known.
+    /// Decides a wallet's next step by the log's state. `tx_params` has the network's fees, once they are known.
     fn next(
         &self,
         wallet: WalletId,
         transfer: TransferId,
         memory: &InternalTransferScratch,
-        quote: Option<&TxParams>,
+        tx_params: Option<&TxParams>,
     ) -> Result<Step, Refusal> {
         let now = self.bus.now();
         let fee = |asset: Asset, key: &ActiveKey, inputs| {
             let planner = planner(asset.network()).ok()?;
-            let quote = quote?;
+            let tx_params = tx_params?;
             if asset.is_native() {
-                planner.sweep_fee(key, inputs, quote)
+                planner.sweep_fee(key, inputs, tx_params)
             } else {
-                planner.token_sweep_fee(quote)
+                planner.token_sweep_fee(tx_params)
             }
         };
-        let fee: Option<Fee<'_>> = if quote.is_some() { Some(&fee) } else { None };
+        let fee: Option<Fee<'_>> = if tx_params.is_some() { Some(&fee) } else { None };
         self.bus.read(|state| {
             let active_wallet = active_wallet(state, wallet)?;
             step(&StepInput { state, wallet, active_wallet, fee, transfer, now, memory })

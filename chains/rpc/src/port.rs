@@ -70,7 +70,7 @@ pub trait ChainNode: Any + Send + Sync {
     }
 
     /// The current fees for a confirmation within this number of blocks.
-    fn quote(&self, within: u16) -> NodeFuture<'_, TxParams>;
+    fn tx_params(&self, within: u16) -> NodeFuture<'_, TxParams>;
 
     /// Whether an account has code that runs when it is paid.
     fn has_code<'a>(&'a self, _account: &'a Address) -> NodeFuture<'a, bool> {

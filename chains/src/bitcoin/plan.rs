@@ -81,14 +81,14 @@ impl Planner for Bitcoin {
         payer: &Payer,
         request: &TransferRequest,
         _: &Estimate,
-        quote: &crate::TxParams,
+        tx_params: &crate::TxParams,
     ) -> Result<(PlannedTx, Spends), PlanError> {
-        let quote: BitcoinTxParams = quote.read()?;
+        let tx_params: BitcoinTxParams = tx_params.read()?;
         let chain = Chain::for_network(request.intent.network())?;
         let input_weight = input_weight(&payer.key).ok_or_else(|| {
             PlanError::impossible("a key of this kind can't have a wallet on this network")
         })?;
-        let selected = select_utxos(payer, request, input_weight, quote)?;
+        let selected = select_utxos(payer, request, input_weight, tx_params)?;
         let key_of = key_of(chain, &payer.key);
         let unsigned = if request.is_batch() {
             build_batch(chain, request.withdrawals(), &selected, CHANGE, key_of)
@@ -104,11 +104,11 @@ impl Planner for Bitcoin {
         &self,
         context: &WalletContext<'_>,
         stuck: &StuckTransfer<'_>,
-        quote: &crate::TxParams,
+        tx_params: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
-        let quote: BitcoinTxParams = quote.read()?;
+        let tx_params: BitcoinTxParams = tx_params.read()?;
         let chain = Chain::for_network(context.active_wallet.network).map_err(PlanError::not_yet)?;
-        let rate = SatPerKvb(quote.per_kvb.max(quote.floor_per_kvb));
+        let rate = SatPerKvb(tx_params.per_kvb.max(tx_params.floor_per_kvb));
         let bid = FeeBump { rate, max_fee: stuck.max_fee, replaced: stuck.attempts.highest_fee() };
         // The log's paths are good enough here, because signers derive the addresses again.
         let owns = |address: &Address| Some(context.active_wallet.addresses.get(address)?.path);
@@ -124,7 +124,7 @@ impl Planner for Bitcoin {
         &self,
         network: Network,
         unsigned: &Bytes,
-        quote: &crate::TxParams,
+        tx_params: &crate::TxParams,
     ) -> Option<bool> {
         let chain = Chain::for_network(network).ok()?;
         // Each of the two forms refuses the other.
@@ -132,13 +132,13 @@ impl Planner for Bitcoin {
             Ok(unsigned) => unsigned.rate(),
             Err(_) => multisig::UnsignedTx::parse(chain, unsigned.as_slice()).ok()?.rate(),
         };
-        Some(rate? < SatPerKvb(quote.read::<BitcoinTxParams>().ok()?.per_kvb))
+        Some(rate? < SatPerKvb(tx_params.read::<BitcoinTxParams>().ok()?.per_kvb))
     }
 
-    fn sweep_fee(&self, key: &ActiveKey, inputs: usize, quote: &crate::TxParams) -> Option<Amount> {
-        let quote: BitcoinTxParams = quote.read().ok()?;
+    fn sweep_fee(&self, key: &ActiveKey, inputs: usize, tx_params: &crate::TxParams) -> Option<Amount> {
+        let tx_params: BitcoinTxParams = tx_params.read().ok()?;
         let weight = weight_with(input_weight(key)?, inputs, &[SWEEP_SCRIPT])?;
-        Some(Amount::new(fee(weight, SatPerKvb(quote.per_kvb))?.into()))
+        Some(Amount::new(fee(weight, SatPerKvb(tx_params.per_kvb))?.into()))
     }
 
     fn max_sweep_inputs(&self, key: &ActiveKey) -> usize {
@@ -164,7 +164,7 @@ pub(super) fn select_utxos(
     payer: &Payer,
     request: &TransferRequest,
     input_weight: WeightUnits,
-    quote: BitcoinTxParams,
+    tx_params: BitcoinTxParams,
 ) -> Result<CoinSelection, PlanError> {
     let intent = &request.intent;
     let chain = Chain::for_network(intent.network())?;
@@ -173,7 +173,7 @@ pub(super) fn select_utxos(
     let destinations: Result<Vec<_>, _> =
         payees.map(|payee| Destination::parse(chain, payee.as_str())).collect();
     let destinations = destinations.map_err(PlanError::impossible)?;
-    let min_rate = SatPerKvb(quote.floor_per_kvb).max(chain.relay_rate);
+    let min_rate = SatPerKvb(tx_params.floor_per_kvb).max(chain.relay_rate);
     let utxos = Utxos::for_request(payer, request)?;
     let keep = utxos.needed_utxos()?;
     let selection = |rate| SelectionRequest {
@@ -189,8 +189,8 @@ pub(super) fn select_utxos(
         keep: &keep,
     };
     let market_rate = match payer.tier {
-        Tier::Hot | Tier::Warm => quote.per_kvb,
-        Tier::Cold => quote.per_kvb.saturating_mul(COLD_WALLET_FACTOR),
+        Tier::Hot | Tier::Warm => tx_params.per_kvb,
+        Tier::Cold => tx_params.per_kvb.saturating_mul(COLD_WALLET_FACTOR),
     };
     let rate = SatPerKvb(market_rate).max(min_rate);
     let selected = match select(&selection(rate)) {

@@ -58,11 +58,11 @@ impl Planner for Cardano {
         payer: &Payer,
         request: &TransferRequest,
         _: &Estimate,
-        quote: &crate::TxParams,
+        tx_params: &crate::TxParams,
     ) -> Result<(PlannedTx, Spends), PlanError> {
-        let quote: &CardanoTxParams = &quote.read()?;
+        let tx_params: &CardanoTxParams = &tx_params.read()?;
         let intent = &request.intent;
-        let builder = Builder::new(&payer.key, &payer.tokens, intent.network(), payer.tier, quote)?;
+        let builder = Builder::new(&payer.key, &payer.tokens, intent.network(), payer.tier, tx_params)?;
         let utxos = Utxos::for_request(payer, request)?;
         let max_fee = lovelace(intent.max_fee);
         if request.is_automatic() {
@@ -107,25 +107,25 @@ impl Planner for Cardano {
         &self,
         context: &WalletContext<'_>,
         stuck: &StuckTransfer<'_>,
-        quote: &crate::TxParams,
+        tx_params: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
-        let quote: &CardanoTxParams = &quote.read()?;
+        let tx_params: &CardanoTxParams = &tx_params.read()?;
         let request = &stuck.attempts.request;
         let max_fee = lovelace(stuck.max_fee);
         let intent = &request.intent;
         let tier = context.active_wallet.tier;
-        let builder = Builder::new(context.key, context.tokens, intent.network(), tier, quote)?;
+        let builder = Builder::new(context.key, context.tokens, intent.network(), tier, tx_params)?;
         let utxos = stuck.reserved(context)?;
         let moved_utxos = if request.is_automatic() { utxos.as_slice() } else { &[] };
         let pays = if stuck.cancels()? { None } else { Some(builder.pays(request, moved_utxos)?) };
         Ok(builder.build(&utxos, pays.as_ref(), max_fee, max_fee)?.0)
     }
 
-    fn sweep_fee(&self, _: &ActiveKey, inputs: usize, quote: &crate::TxParams) -> Option<Amount> {
-        let quote: CardanoTxParams = quote.read().ok()?;
+    fn sweep_fee(&self, _: &ActiveKey, inputs: usize, tx_params: &crate::TxParams) -> Option<Amount> {
+        let tx_params: CardanoTxParams = tx_params.read().ok()?;
         let inputs = u64::try_from(inputs).ok()?.checked_mul(INPUT_BYTES)?;
         let size = inputs.checked_add(SWEEP_BYTES)?;
-        let fee = size.checked_mul(quote.per_byte)?.checked_add(quote.per_transaction)?;
+        let fee = size.checked_mul(tx_params.per_byte)?.checked_add(tx_params.per_transaction)?;
         Some(Amount::new(fee.into()))
     }
 
@@ -175,7 +175,7 @@ struct Builder<'a> {
     protocol: Protocol,
     key: &'a [u8],
     tokens: &'a Tokens,
-    quote: &'a CardanoTxParams,
+    tx_params: &'a CardanoTxParams,
     /// The bytes of the change address.
     change: Vec<u8>,
 }
@@ -186,14 +186,14 @@ impl<'a> Builder<'a> {
         tokens: &'a Tokens,
         network: Network,
         tier: Tier,
-        quote: &'a CardanoTxParams,
+        tx_params: &'a CardanoTxParams,
     ) -> Result<Self, PlanError> {
         Chain::for_network(network)?;
         let protocol = key.plan.protocol;
         let key = key.public_key.as_slice();
         let change = address::at(network, protocol, key, CHANGE).map_err(PlanError::impossible)?;
         let change = address::parse(network, change.as_str()).map_err(PlanError::impossible)?;
-        Ok(Self { network, tier, protocol, key, tokens, quote, change })
+        Ok(Self { network, tier, protocol, key, tokens, tx_params, change })
     }
 
     /// What a transfer pays. The tokens in `moved_utxos` go to the same place.
@@ -221,7 +221,7 @@ impl<'a> Builder<'a> {
         // A placeholder that takes as many bytes as the real amount of coins.
         let lovelace = u32::MAX.into();
         let output = Output { to, lovelace, tokens: [(unit, amount)].into() };
-        let lovelace_with_token = min_lovelace(&output, self.quote.per_output_byte)?;
+        let lovelace_with_token = min_lovelace(&output, self.tx_params.per_output_byte)?;
         let output = Output { lovelace: lovelace_with_token, ..output };
         Ok(Pays { outputs: vec![output], subtract_fee, lovelace_with_token })
     }
@@ -296,7 +296,7 @@ impl<'a> Builder<'a> {
         keys.dedup();
         // Custodians need days to visit the signers of a cold wallet, so its transactions never expire.
         let expires = self.tier != Tier::Cold;
-        let ttl = expires.then(|| self.quote.slot.saturating_add(VALID_SLOTS));
+        let ttl = expires.then(|| self.tx_params.slot.saturating_add(VALID_SLOTS));
         // A placeholder that takes as many bytes as the real fee.
         Ok(Transaction { inputs, outputs, fee: u32::MAX.into(), ttl, keys })
     }
@@ -307,7 +307,7 @@ impl<'a> Builder<'a> {
         if size > MAX_BYTES {
             return Err(too_large());
         }
-        let CardanoTxParams { per_byte, per_transaction, .. } = *self.quote;
+        let CardanoTxParams { per_byte, per_transaction, .. } = *self.tx_params;
         let size = u64::try_from(size).unwrap_or(u64::MAX);
         let fee = size.checked_mul(per_byte).and_then(|fee| fee.checked_add(per_transaction));
         Ok(fee.ok_or_else(too_much)?)
@@ -322,7 +322,7 @@ impl<'a> Builder<'a> {
     ) -> Result<Transaction, PlanError> {
         let left = change.lovelace;
         let has_tokens = !change.tokens.is_empty();
-        let minimum = min_lovelace(&change, self.quote.per_output_byte)?;
+        let minimum = min_lovelace(&change, self.tx_params.per_output_byte)?;
         let fee = self.fee(&add_output(&draft, change.clone()))?;
         if let Some(lovelace) = left.checked_sub(fee).filter(|lovelace| *lovelace >= minimum) {
             return Ok(Transaction { fee, ..add_output(&draft, Output { lovelace, ..change }) });
@@ -342,7 +342,7 @@ impl<'a> Builder<'a> {
     fn out_of_payment(&self, draft: Transaction, change: Output) -> Result<Transaction, PlanError> {
         let transaction = if change.lovelace == 0 && change.tokens.is_empty() {
             draft
-        } else if change.lovelace >= min_lovelace(&change, self.quote.per_output_byte)? {
+        } else if change.lovelace >= min_lovelace(&change, self.tx_params.per_output_byte)? {
             add_output(&draft, change)
         } else {
             let reason = "the change would have less than an output must have";
@@ -352,7 +352,7 @@ impl<'a> Builder<'a> {
         let mut outputs = transaction.outputs;
         if let Some(payment) = outputs.first_mut() {
             let arrives = payment.lovelace.checked_sub(fee);
-            let min_lovelace = min_lovelace(payment, self.quote.per_output_byte)?;
+            let min_lovelace = min_lovelace(payment, self.tx_params.per_output_byte)?;
             payment.lovelace = arrives.filter(|arrives| *arrives >= min_lovelace).ok_or_else(|| {
                 let reason =
                     format!("after a fee of {fee}, less than {min_lovelace} lovelace would arrive");

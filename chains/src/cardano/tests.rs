@@ -35,7 +35,7 @@ fn slot(chain: &Chain) -> u64 {
     first + NOW.micros() / 1_000_000 - began
 }
 
-pub(crate) fn quote(network: Network) -> CardanoTxParams {
+pub(crate) fn tx_params(network: Network) -> CardanoTxParams {
     let slot = slot(Chain::for_network(network).unwrap());
     CardanoTxParams {
         per_byte: PER_BYTE,
@@ -294,9 +294,9 @@ fn planned(
         tokens: withdrawal.tokens.clone(),
         spend_next: BTreeSet::new(),
     };
-    let quote = quote(Network::CARDANO);
+    let tx_params = tx_params(Network::CARDANO);
     let estimate = crate::Estimate::Succeeds { gas: 0 };
-    Cardano.plan(&payer, withdrawal.request(), &estimate, &crate::TxParams::new(&quote))
+    Cardano.plan(&payer, withdrawal.request(), &estimate, &crate::TxParams::new(&tx_params))
 }
 
 #[test]

@@ -890,13 +890,13 @@ fn without_fee_bumps_only_a_cancellation_can_follow_a_payment() {
     withdrawal.judge(payment).unwrap();
     withdrawal.sign();
     let planner = crate::planner(Network::BITCOIN_CASH).unwrap();
-    let quote = TxParams::new(&bitcoin::BitcoinTxParams { per_kvb: 9_000, floor_per_kvb: 1_000 });
+    let tx_params = TxParams::new(&bitcoin::BitcoinTxParams { per_kvb: 9_000, floor_per_kvb: 1_000 });
     let next = |returns| {
         let attempts = withdrawal.transfer.attempts().unwrap();
         planner.replace(
             &withdrawal.of(),
             &StuckTransfer { attempts, returns, max_fee: sats(MAX_FEE) },
-            &quote,
+            &tx_params,
         )
     };
     for raising in [None, Some(ReturnPurpose::Child { parent: 1 })] {
@@ -1150,14 +1150,14 @@ fn with_batch(network: Network, paid: &[u64], approved: &[u64]) -> ApprovedWithd
         tokens: Tokens::default(),
         spend_next: [].into(),
     };
-    let quote = if network.has_tokens() {
-        TxParams::new(&cardano::tests::quote(network))
+    let tx_params = if network.has_tokens() {
+        TxParams::new(&cardano::tests::tx_params(network))
     } else {
         TxParams::new(&bitcoin::BitcoinTxParams { per_kvb: 2_000, floor_per_kvb: 1_000 })
     };
     let estimate = Estimate::Succeeds { gas: 0 };
     let planned =
-        crate::planner(network).unwrap().plan(&payer, &(&formed(paid)).into(), &estimate, &quote);
+        crate::planner(network).unwrap().plan(&payer, &(&formed(paid)).into(), &estimate, &tx_params);
     let approved = formed(approved);
     withdrawal.transfer = Transfer::default();
     withdrawal.record(approved);

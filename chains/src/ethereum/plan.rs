@@ -57,23 +57,23 @@ impl Planner for Ethereum {
         payer: &Payer,
         request: &TransferRequest,
         estimate: &Estimate,
-        quote: &crate::TxParams,
+        tx_params: &crate::TxParams,
     ) -> Result<(PlannedTx, Spends), PlanError> {
-        let quote: EthereumTxParams = quote.read()?;
+        let tx_params: EthereumTxParams = tx_params.read()?;
         let chain = Chain::for_network(request.intent.network())?;
         payer.check_balances(request, false)?;
         let nonce = payer.funds.balance()?.at(request.sender()).lowest_nonce();
-        let limit = gas_limit(estimate.gas()?.max(quote.gas));
+        let limit = gas_limit(estimate.gas()?.max(tx_params.gas));
         let max_fee_per_gas = match payer.tier {
-            Tier::Hot | Tier::Warm => quote.max_fee_per_gas(),
+            Tier::Hot | Tier::Warm => tx_params.max_fee_per_gas(),
             // Weeks can pass until it is signed, so it offers all that the max fee allows. The chain takes
             // only what a block costs then.
             Tier::Cold => None,
         };
         let max_fee_per_gas = max_fee_per_gas.unwrap_or(u128::MAX);
-        let wanted = Gas { limit, max_fee_per_gas, max_priority_fee: quote.priority_fee };
+        let wanted = Gas { limit, max_fee_per_gas, max_priority_fee: tx_params.priority_fee };
         let gas =
-            gas_within_max_fee(max_fee_for_gas(request.intent.max_fee, quote)?, quote, wanted)?;
+            gas_within_max_fee(max_fee_for_gas(request.intent.max_fee, tx_params)?, tx_params, wanted)?;
         let sender = Sender { network: chain.network, key: &payer.key, from: request.sender() };
         let payment = UnpricedPayment {
             chain,
@@ -82,7 +82,7 @@ impl Planner for Ethereum {
             tokens: &payer.tokens,
             nonce,
         };
-        Ok((planned(&payment.build(gas, quote)?, quote)?, Spends::AccountNonce(nonce)))
+        Ok((planned(&payment.build(gas, tx_params)?, tx_params)?, Spends::AccountNonce(nonce)))
     }
 
     /// Plans an attempt with the same nonce as the earlier ones.
@@ -90,9 +90,9 @@ impl Planner for Ethereum {
         &self,
         context: &WalletContext<'_>,
         stuck: &StuckTransfer<'_>,
-        quote: &crate::TxParams,
+        tx_params: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
-        let quote: EthereumTxParams = quote.read()?;
+        let tx_params: EthereumTxParams = tx_params.read()?;
         let chain = Chain::for_network(context.active_wallet.network).map_err(PlanError::not_yet)?;
         // Nodes replace a transaction only by one that offers more.
         let mut highest = parse(chain, &stuck.attempts.current)?.gas();
@@ -100,22 +100,22 @@ impl Planner for Ethereum {
             highest.max_fee_per_gas = highest.max_fee_per_gas.max(earlier.gas().max_fee_per_gas);
             highest.max_priority_fee = highest.max_priority_fee.max(earlier.gas().max_priority_fee);
         }
-        let max_fee = max_fee_for_gas(stuck.max_fee, quote)?;
-        let max_fee_per_gas = quote.max_fee_per_gas().unwrap_or(u128::MAX);
-        let max_priority_fee = quote.priority_fee;
+        let max_fee = max_fee_for_gas(stuck.max_fee, tx_params)?;
+        let max_fee_per_gas = tx_params.max_fee_per_gas().unwrap_or(u128::MAX);
+        let max_priority_fee = tx_params.priority_fee;
         let bid = |limit| {
             let market = Gas { limit, max_fee_per_gas, max_priority_fee };
             Gas::bid(market, Some(highest), max_fee).map_err(|error| {
                 PlanError::above_max_fee(format!("{error}: the max fee must be raised"))
             })
         };
-        let plain_gas_limit = gas_limit(quote.gas);
+        let plain_gas_limit = gas_limit(tx_params.gas);
         if stuck.cancels()? {
             let nonce = parse(chain, &stuck.attempts.current)?.account_nonce();
             let own = key_address(context.key, chain.network, context.from)
                 .map_err(PlanError::not_yet)?;
             let cancellation = cancel(chain, &own, nonce, bid(plain_gas_limit)?);
-            return planned(&cancellation.map_err(PlanError::not_yet)?, quote);
+            return planned(&cancellation.map_err(PlanError::not_yet)?, tx_params);
         }
         let earlier = parse(chain, stuck.payment()?)?;
         // Publishing the transaction may take more gas than it did.
@@ -128,7 +128,7 @@ impl Planner for Ethereum {
             tokens: context.tokens,
             nonce: earlier.account_nonce(),
         };
-        planned(&payment.build(gas, quote)?, quote)
+        planned(&payment.build(gas, tx_params)?, tx_params)
     }
 
     fn check_function(
@@ -148,33 +148,33 @@ impl Planner for Ethereum {
         &self,
         network: Network,
         unsigned: &Bytes,
-        quote: &crate::TxParams,
+        tx_params: &crate::TxParams,
     ) -> Option<bool> {
-        let quote: EthereumTxParams = quote.read().ok()?;
+        let tx_params: EthereumTxParams = tx_params.read().ok()?;
         let offered =
             UnsignedTx::parse(Chain::for_network(network).ok()?, unsigned.as_slice()).ok()?.gas();
-        Some(offered.max_fee_per_gas < quote.next_base_fee.checked_add(quote.priority_fee)?)
+        Some(offered.max_fee_per_gas < tx_params.next_base_fee.checked_add(tx_params.priority_fee)?)
     }
 
-    fn sweep_fee(&self, _: &ActiveKey, _: usize, quote: &crate::TxParams) -> Option<Amount> {
-        payment_fee(quote.read().ok()?)
+    fn sweep_fee(&self, _: &ActiveKey, _: usize, tx_params: &crate::TxParams) -> Option<Amount> {
+        payment_fee(tx_params.read().ok()?)
     }
 
-    fn token_sweep_fee(&self, quote: &crate::TxParams) -> Option<Amount> {
-        let quote: EthereumTxParams = quote.read().ok()?;
-        payment_fee(EthereumTxParams { gas: quote.gas.saturating_add(TRANSFER_GAS), ..quote })
+    fn token_sweep_fee(&self, tx_params: &crate::TxParams) -> Option<Amount> {
+        let tx_params: EthereumTxParams = tx_params.read().ok()?;
+        payment_fee(EthereumTxParams { gas: tx_params.gas.saturating_add(TRANSFER_GAS), ..tx_params })
     }
 }
 
 /// Returns what is wanted, or what the max fee allows if that pays the next block's base fee.
 fn gas_within_max_fee(
     max_fee: Amount,
-    quote: EthereumTxParams,
+    tx_params: EthereumTxParams,
     wanted: Gas,
 ) -> Result<Gas, PlanError> {
     let gas = Gas::bid(wanted, None, max_fee).map_err(PlanError::above_max_fee)?;
-    if gas.max_fee_per_gas < quote.next_base_fee {
-        let least = u128::from(gas.limit).saturating_mul(quote.next_base_fee);
+    if gas.max_fee_per_gas < tx_params.next_base_fee {
+        let least = u128::from(gas.limit).saturating_mul(tx_params.next_base_fee);
         return Err(PlanError::AboveMaxFee(format!(
             "it costs at least {least} wei now, and {max_fee} are left of the max fee"
         )));
@@ -189,8 +189,8 @@ fn gas_limit(used: u64) -> u64 {
 }
 
 /// Returns what is left of a max fee for gas.
-fn max_fee_for_gas(max_fee: Amount, quote: EthereumTxParams) -> Result<Amount, PlanError> {
-    let reserve = Amount::new(quote.other_costs_reserve());
+fn max_fee_for_gas(max_fee: Amount, tx_params: EthereumTxParams) -> Result<Amount, PlanError> {
+    let reserve = Amount::new(tx_params.other_costs_reserve());
     max_fee.checked_sub(reserve).ok_or_else(|| {
         PlanError::AboveMaxFee(format!(
             "{reserve} is kept for what the network charges besides gas, above the max fee of {max_fee}"
@@ -209,7 +209,7 @@ struct UnpricedPayment<'a> {
 
 impl UnpricedPayment<'_> {
     /// Builds the transaction. If the amount includes the fee, it also includes what is charged besides gas.
-    fn build(&self, gas: Gas, quote: EthereumTxParams) -> Result<UnsignedTx, PlanError> {
+    fn build(&self, gas: Gas, tx_params: EthereumTxParams) -> Result<UnsignedTx, PlanError> {
         let Self { chain, sender, intent, tokens, nonce } = *self;
         let from =
             || key_address(sender.key, chain.network, sender.from).map_err(PlanError::impossible);
@@ -226,15 +226,15 @@ impl UnpricedPayment<'_> {
         if !intent.asset.is_native() {
             return Err(PlanError::impossible(format!("the policy has no token {}", intent.asset)));
         }
-        let amount = intent.amount_after_fee(Amount::new(quote.other_costs_reserve()))?;
+        let amount = intent.amount_after_fee(Amount::new(tx_params.other_costs_reserve()))?;
         let intent = Intent { amount, ..intent.clone() };
         build(chain, &intent, nonce, gas).map_err(PlanError::impossible)
     }
 }
 
-fn planned(unsigned: &UnsignedTx, quote: EthereumTxParams) -> Result<PlannedTx, PlanError> {
+fn planned(unsigned: &UnsignedTx, tx_params: EthereumTxParams) -> Result<PlannedTx, PlanError> {
     let fee = unsigned.fee().map_err(PlanError::impossible)?;
-    let fee = fee.checked_add(Amount::new(quote.other_costs_reserve()));
+    let fee = fee.checked_add(Amount::new(tx_params.other_costs_reserve()));
     let fee = fee.ok_or_else(|| PlanError::impossible("a fee above 2^128 wei"))?;
     Ok(PlannedTx { unsigned: unsigned.to_bytes(), fee })
 }
@@ -244,9 +244,9 @@ fn parse(chain: Chain, attempt: &AttemptAuthorized) -> Result<UnsignedTx, PlanEr
 }
 
 /// The fee of a payment to an account without code. `None` on overflow.
-fn payment_fee(quote: EthereumTxParams) -> Option<Amount> {
-    let gas = u128::from(gas_limit(quote.gas)).checked_mul(quote.max_fee_per_gas()?)?;
-    gas.checked_add(quote.other_costs_reserve()).map(Amount::new)
+fn payment_fee(tx_params: EthereumTxParams) -> Option<Amount> {
+    let gas = u128::from(gas_limit(tx_params.gas)).checked_mul(tx_params.max_fee_per_gas()?)?;
+    gas.checked_add(tx_params.other_costs_reserve()).map(Amount::new)
 }
 
 /// More gas than a payment of nearly every token takes: one of USDT takes 65 000.

@@ -32,11 +32,11 @@ impl Planner for Lightning {
         payer: &Payer,
         request: &TransferRequest,
         _: &Estimate,
-        quote: &crate::TxParams,
+        tx_params: &crate::TxParams,
     ) -> Result<(PlannedTx, Spends), PlanError> {
-        let quote: &LightningTxParams = &quote.read()?;
+        let tx_params: &LightningTxParams = &tx_params.read()?;
         payer.check_balances(request, false)?;
-        let planned = order(&request.intent, request.intent.max_fee, quote)?;
+        let planned = order(&request.intent, request.intent.max_fee, tx_params)?;
         Ok((planned, Spends::Balance { own_pays_fee: false }))
     }
 
@@ -46,14 +46,14 @@ impl Planner for Lightning {
         &self,
         _: &WalletContext<'_>,
         stuck: &StuckTransfer<'_>,
-        quote: &crate::TxParams,
+        tx_params: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
-        let quote: &LightningTxParams = &quote.read()?;
+        let tx_params: &LightningTxParams = &tx_params.read()?;
         let attempts = stuck.attempts;
         let obstacle = if stuck.cancels()? {
             PlanError::not_yet("nobody can take a Lightning payment back")
         } else {
-            match order(&attempts.request.intent, stuck.max_fee, quote) {
+            match order(&attempts.request.intent, stuck.max_fee, tx_params) {
                 Ok(planned) => return Ok(planned),
                 Err(reason) => reason,
             }
@@ -67,7 +67,7 @@ impl Planner for Lightning {
         }
         let last = ConflictSet { uses: BTreeSet::new(), expires };
         match last.final_expiry() {
-            Some(final_expiry) if quote.now < final_expiry => Err(PlanError::not_yet(format!(
+            Some(final_expiry) if tx_params.now < final_expiry => Err(PlanError::not_yet(format!(
                 "{obstacle}. Its money is available again at {final_expiry}"
             ))),
             Some(_) | None => Err(PlanError::Lapsed),
@@ -84,13 +84,13 @@ impl Planner for Lightning {
 pub(super) fn order(
     intent: &Intent,
     max_fee: Amount,
-    quote: &LightningTxParams,
+    tx_params: &LightningTxParams,
 ) -> Result<PlannedTx, PlanError> {
     let to = intent.destination.clone();
     let amount = intent.amount_after_fee(max_fee)?;
-    let mut start_before = quote.now.plus_seconds(START_WITHIN_S);
+    let mut start_before = tx_params.now.plus_seconds(START_WITHIN_S);
     let act = if let Some(request) = &intent.request {
-        if quote.now >= request.expires_at {
+        if tx_params.now >= request.expires_at {
             let expires_at = request.expires_at;
             return Err(PlanError::impossible(format!(
                 "the invoice expired at {expires_at} before it was paid"

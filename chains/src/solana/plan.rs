@@ -49,17 +49,17 @@ impl Planner for Solana {
         payer: &Payer,
         request: &TransferRequest,
         estimate: &Estimate,
-        quote: &crate::TxParams,
+        tx_params: &crate::TxParams,
     ) -> Result<(PlannedTx, Spends), PlanError> {
-        let quote: &SolanaTxParams = &quote.read()?;
+        let tx_params: &SolanaTxParams = &tx_params.read()?;
         let intent = &request.intent;
         let from = request.sender();
         let own_pays_fee = !intent.asset.is_native() && from != AddressPath::OWN;
         payer.check_balances(request, own_pays_fee)?;
         estimate.gas()?;
         let keys = Keys::derive(&payer.key, from)?;
-        let draft = keys.draft(intent.transfer, mint(intent, &payer.tokens)?, quote)?;
-        let market_price = quote.unit_price;
+        let draft = keys.draft(intent.transfer, mint(intent, &payer.tokens)?, tx_params)?;
+        let market_price = tx_params.unit_price;
         let offer = Offer { price: market_price, market_price, max_fee: intent.max_fee };
         let planned = pay(draft, intent, keys.from, &offer)?;
         check_remainder(payer, request, planned.fee)?;
@@ -71,20 +71,20 @@ impl Planner for Solana {
         &self,
         context: &WalletContext<'_>,
         stuck: &StuckTransfer<'_>,
-        quote: &crate::TxParams,
+        tx_params: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
-        let quote: &SolanaTxParams = &quote.read()?;
+        let tx_params: &SolanaTxParams = &tx_params.read()?;
         let intent = &stuck.attempts.request.intent;
         let keys = Keys::derive(context.key, context.from)?;
         let earlier =
             stuck.earlier(|bytes| Transaction::parse(bytes, keys.own, intent.transfer))?;
         // Too low a price may be the reason why the last one came to nothing.
         let highest = earlier.iter().map(|earlier| earlier.unit_price).max().unwrap_or_default();
-        let market_price = quote.unit_price;
+        let market_price = tx_params.unit_price;
         let max_price = market_price.saturating_mul(MAX_MARKET_PRICES);
         let price = market_price.max(highest.saturating_mul(2).min(max_price));
         let offer = Offer { price, market_price, max_fee: stuck.max_fee };
-        let draft = keys.draft(intent.transfer, mint(intent, context.tokens)?, quote)?;
+        let draft = keys.draft(intent.transfer, mint(intent, context.tokens)?, tx_params)?;
         if stuck.cancels()? {
             planned(&offer.add_to(Transaction { units: NATIVE_UNITS, pays: None, ..draft })?)
         } else {
@@ -93,14 +93,14 @@ impl Planner for Solana {
     }
 
     /// A sweep has two signatures: that of the client's address, and that of the wallet's own.
-    fn sweep_fee(&self, _: &ActiveKey, _: usize, quote: &crate::TxParams) -> Option<Amount> {
-        let quote: SolanaTxParams = quote.read().ok()?;
-        Some(cost(2, NATIVE_UNITS, quote.unit_price, quote.rent, false))
+    fn sweep_fee(&self, _: &ActiveKey, _: usize, tx_params: &crate::TxParams) -> Option<Amount> {
+        let tx_params: SolanaTxParams = tx_params.read().ok()?;
+        Some(cost(2, NATIVE_UNITS, tx_params.unit_price, tx_params.rent, false))
     }
 
-    fn token_sweep_fee(&self, quote: &crate::TxParams) -> Option<Amount> {
-        let quote: SolanaTxParams = quote.read().ok()?;
-        Some(cost(2, TOKEN_UNITS, quote.unit_price, quote.rent, true))
+    fn token_sweep_fee(&self, tx_params: &crate::TxParams) -> Option<Amount> {
+        let tx_params: SolanaTxParams = tx_params.read().ok()?;
+        Some(cost(2, TOKEN_UNITS, tx_params.unit_price, tx_params.rent, true))
     }
 }
 
@@ -121,9 +121,9 @@ impl Keys {
         &self,
         transfer: TransferId,
         token: Option<Mint>,
-        quote: &SolanaTxParams,
+        tx_params: &SolanaTxParams,
     ) -> Result<Transaction, PlanError> {
-        let blockhash = address::decode(quote.blockhash.as_str());
+        let blockhash = address::decode(tx_params.blockhash.as_str());
         let blockhash = blockhash
             .ok_or_else(|| PlanError::not_yet("the node's blockhash doesn't have 32 bytes"))?;
         Ok(Transaction {
@@ -133,7 +133,7 @@ impl Keys {
             blockhash,
             units: if token.is_some() { TOKEN_UNITS } else { NATIVE_UNITS },
             unit_price: 0,
-            rent: quote.rent,
+            rent: tx_params.rent,
             pays: Some(Pays { from: self.from, to: self.own, amount: 0, token }),
         })
     }

@@ -47,9 +47,9 @@ impl Planner for Starknet {
         payer: &Payer,
         request: &TransferRequest,
         estimate: &Estimate,
-        quote: &crate::TxParams,
+        tx_params: &crate::TxParams,
     ) -> Result<(PlannedTx, Spends), PlanError> {
-        let quote: &StarknetTxParams = &quote.read()?;
+        let tx_params: &StarknetTxParams = &tx_params.read()?;
         payer.check_balances(request, false)?;
         // The node tries payments without checking a signature, so `ACCOUNT_GAS` is added for that below. A quarter
         // more, because the contract's state can change before the payment arrives.
@@ -57,7 +57,7 @@ impl Planner for Starknet {
         let gas = used.saturating_add(used.div_ceil(4));
         let ledger_nonce = payer.funds.balance()?.at(request.sender()).lowest_nonce();
         let offer = Offer {
-            quote,
+            tx_params,
             gas: ACCOUNT_GAS.saturating_add(gas),
             // The ledger's nonces begin with 0 for the first payment. On the network, 0 is the account's deployment.
             nonce: ledger_nonce
@@ -77,9 +77,9 @@ impl Planner for Starknet {
         &self,
         context: &WalletContext<'_>,
         stuck: &StuckTransfer<'_>,
-        quote: &crate::TxParams,
+        tx_params: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
-        let quote: &StarknetTxParams = &quote.read()?;
+        let tx_params: &StarknetTxParams = &tx_params.read()?;
         let sender = context.sender();
         let account = account(sender).map_err(PlanError::not_yet)?;
         let earlier = stuck.earlier(|bytes| Transaction::parse(&account, bytes))?;
@@ -88,7 +88,7 @@ impl Planner for Starknet {
         let gas = amounts.max().unwrap_or(ACCOUNT_GAS);
         let nonce = earlier.first().map(|transaction| transaction.nonce);
         let offer = Offer {
-            quote,
+            tx_params,
             gas,
             nonce: nonce.ok_or_else(|| PlanError::not_yet("there is no earlier attempt"))?,
             min_price: raised(prices.max().unwrap_or_default()),
@@ -102,21 +102,21 @@ impl Planner for Starknet {
         &self,
         _: Network,
         unsigned: &Bytes,
-        quote: &crate::TxParams,
+        tx_params: &crate::TxParams,
     ) -> Option<bool> {
-        let quote: StarknetTxParams = quote.read().ok()?;
+        let tx_params: StarknetTxParams = tx_params.read().ok()?;
         let offered = transaction::bounds(unsigned.as_slice())?;
-        let block_prices = [quote.l1_gas, quote.l2_gas, quote.l1_data_gas];
+        let block_prices = [tx_params.l1_gas, tx_params.l2_gas, tx_params.l1_data_gas];
         Some(offered.iter().zip(block_prices).any(|(bound, price)| bound.price < price))
     }
 
     /// A sweep may be the address's first payment, which comes with the deployment of its account.
-    fn sweep_fee(&self, _: &ActiveKey, _: usize, quote: &crate::TxParams) -> Option<Amount> {
-        self.token_sweep_fee(quote)
+    fn sweep_fee(&self, _: &ActiveKey, _: usize, tx_params: &crate::TxParams) -> Option<Amount> {
+        self.token_sweep_fee(tx_params)
     }
 
-    fn token_sweep_fee(&self, quote: &crate::TxParams) -> Option<Amount> {
-        cost(&bounds(&quote.read().ok()?, ACCOUNT_GAS, OFFER_PERCENT)?, true)
+    fn token_sweep_fee(&self, tx_params: &crate::TxParams) -> Option<Amount> {
+        cost(&bounds(&tx_params.read().ok()?, ACCOUNT_GAS, OFFER_PERCENT)?, true)
     }
 }
 
@@ -129,7 +129,7 @@ fn raised(price: u128) -> u128 {
 
 /// The resources that a transaction may use, and the prices that it may pay for them.
 struct Offer<'a> {
-    quote: &'a StarknetTxParams,
+    tx_params: &'a StarknetTxParams,
     /// L2 gas.
     gas: u64,
     nonce: u64,
@@ -149,11 +149,11 @@ impl Offer<'_> {
                 self.max_fee
             ))
         };
-        let bounds_at = |percent| bounds(self.quote, self.gas, percent);
+        let bounds_at = |percent| bounds(self.tx_params, self.gas, percent);
         let current_cost = bounds_at(100).and_then(|bounds| cost(&bounds, is_first));
         let current_cost = current_cost.ok_or_else(|| above_max_fee(Amount::new(u128::MAX)))?;
         let min_percent =
-            self.min_price.saturating_mul(100).div_ceil(self.quote.l2_gas.max(1)).max(100);
+            self.min_price.saturating_mul(100).div_ceil(self.tx_params.l2_gas.max(1)).max(100);
         let scaled_max_fee = self.max_fee.units().saturating_mul(100);
         let max_percent = scaled_max_fee.checked_div(current_cost.units()).unwrap_or(min_percent);
         if max_percent < min_percent {
@@ -186,13 +186,13 @@ impl Offer<'_> {
     }
 }
 
-fn bounds(quote: &StarknetTxParams, gas: u64, percent: u128) -> Option<Bounds> {
+fn bounds(tx_params: &StarknetTxParams, gas: u64, percent: u128) -> Option<Bounds> {
     let bound_at = |max_amount, price: u128| {
         Some(Bound { max_amount, price: price.checked_mul(percent)?.checked_div(100)? })
     };
     Some([
-        bound_at(0, quote.l1_gas)?,
-        bound_at(gas, quote.l2_gas)?,
-        bound_at(DATA_GAS, quote.l1_data_gas)?,
+        bound_at(0, tx_params.l1_gas)?,
+        bound_at(gas, tx_params.l2_gas)?,
+        bound_at(DATA_GAS, tx_params.l1_data_gas)?,
     ])
 }

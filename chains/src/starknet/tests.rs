@@ -198,14 +198,14 @@ fn a_replacement_pays_a_tenth_more_for_gas_at_the_same_nonce() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
     let first = unsigned(&withdrawal.of(), Some(&withdrawal.intent), NONCE);
     withdrawal.judge(first).unwrap();
-    let quote = StarknetTxParams { l1_gas: 50, l2_gas: 30, l1_data_gas: 1 };
+    let tx_params = StarknetTxParams { l1_gas: 50, l2_gas: 30, l1_data_gas: 1 };
     let next = |returns, max_fee| {
         let stuck = StuckTransfer {
             attempts: withdrawal.attempts(),
             returns,
             max_fee: Amount::new(max_fee),
         };
-        Starknet.replace(&withdrawal.of(), &stuck, &crate::TxParams::new(&quote))
+        Starknet.replace(&withdrawal.of(), &stuck, &crate::TxParams::new(&tx_params))
     };
     for returns in [None, Some(ReturnPurpose::Cancellation)] {
         // The market's price is 60, of which 44 are needed: a tenth more than 40.
@@ -220,10 +220,10 @@ fn a_replacement_pays_a_tenth_more_for_gas_at_the_same_nonce() {
         }
         assert!(matches!(next(returns, 20_000 * 43), Err(PlanError::AboveMaxFee(_))));
     }
-    let quote = |l2_gas| crate::TxParams::new(&StarknetTxParams { l2_gas, ..quote });
+    let tx_params = |l2_gas| crate::TxParams::new(&StarknetTxParams { l2_gas, ..tx_params });
     let current = &withdrawal.attempts().current.unsigned;
     for (price, is_underpriced) in [(40, false), (41, true)] {
-        let result = Starknet.is_underpriced(Network::STARKNET, current, &quote(price));
+        let result = Starknet.is_underpriced(Network::STARKNET, current, &tx_params(price));
         assert_eq!(result, Some(is_underpriced));
     }
 }

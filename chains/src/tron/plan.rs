@@ -43,14 +43,14 @@ impl Planner for Tron {
         payer: &Payer,
         request: &TransferRequest,
         estimate: &Estimate,
-        quote: &crate::TxParams,
+        tx_params: &crate::TxParams,
     ) -> Result<(PlannedTx, Spends), PlanError> {
-        let quote: &TronTxParams = &quote.read()?;
+        let tx_params: &TronTxParams = &tx_params.read()?;
         payer.check_balances(request, false)?;
         let energy = estimate.gas()?;
         let intent = &request.intent;
         // A contract's state can change before the payment arrives. Energy that isn't used isn't paid.
-        let energy_cost = energy.saturating_mul(quote.energy_price);
+        let energy_cost = energy.saturating_mul(tx_params.energy_price);
         let budget = intent.max_fee.checked_sub(Amount::new(LENGTH_COST.into()));
         let budget = budget.and_then(|sun| u64::try_from(sun.units()).ok()).unwrap_or_default();
         let fee_limit = energy_cost.saturating_add(energy_cost.div_ceil(2)).min(budget);
@@ -64,7 +64,7 @@ impl Planner for Tron {
         }
         let max_fees = MaxFees { contract: fee_limit, total: intent.max_fee };
         let sender = Sender { network: intent.network(), key: &payer.key, from: request.sender() };
-        let planned = pay(sender, intent, &payer.tokens, max_fees, quote)?;
+        let planned = pay(sender, intent, &payer.tokens, max_fees, tx_params)?;
         Ok((planned, Spends::Balance { own_pays_fee: false }))
     }
 
@@ -73,16 +73,16 @@ impl Planner for Tron {
         &self,
         context: &WalletContext<'_>,
         stuck: &StuckTransfer<'_>,
-        quote: &crate::TxParams,
+        tx_params: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
-        let quote: &TronTxParams = &quote.read()?;
+        let tx_params: &TronTxParams = &tx_params.read()?;
         let intent = &stuck.attempts.request.intent;
         let earlier = all_attempts(stuck.attempts);
         let earlier = earlier.map(|attempt| Transaction::parse(attempt.unsigned.as_slice()));
         let earlier = earlier.collect::<Result<Vec<_>, _>>().map_err(PlanError::not_yet)?;
         // Nodes compare the expiry with the time of the chain. If the chain halts, that stands still, and an old attempt
         // can still pay afterwards. So only a final block after the expiry shows that it is over.
-        if earlier.iter().any(|earlier| earlier.expires_ms >= quote.time_ms) {
+        if earlier.iter().any(|earlier| earlier.expires_ms >= tx_params.time_ms) {
             return Err(PlanError::not_yet(
                 "no final block is later than the expiry of an earlier attempt",
             ));
@@ -93,16 +93,16 @@ impl Planner for Tron {
         if stuck.cancels()? {
             return Err(PlanError::Lapsed);
         }
-        pay(context.sender(), intent, context.tokens, max_fees, quote)
+        pay(context.sender(), intent, context.tokens, max_fees, tx_params)
     }
 
     fn sweep_fee(&self, _: &ActiveKey, _: usize, _: &crate::TxParams) -> Option<Amount> {
         Some(Amount::new(NATIVE_COST.into()))
     }
 
-    fn token_sweep_fee(&self, quote: &crate::TxParams) -> Option<Amount> {
-        let quote: TronTxParams = quote.read().ok()?;
-        let energy = TRANSFER_ENERGY.saturating_mul(quote.energy_price);
+    fn token_sweep_fee(&self, tx_params: &crate::TxParams) -> Option<Amount> {
+        let tx_params: TronTxParams = tx_params.read().ok()?;
+        let energy = TRANSFER_ENERGY.saturating_mul(tx_params.energy_price);
         Some(Amount::new(energy.saturating_add(LENGTH_COST).into()))
     }
 }
@@ -120,7 +120,7 @@ fn pay(
     intent: &Intent,
     tokens: &Tokens,
     max_fees: MaxFees,
-    quote: &TronTxParams,
+    tx_params: &TronTxParams,
 ) -> Result<PlannedTx, PlanError> {
     let network = intent.network();
     let token = if intent.asset.is_native() {
@@ -131,9 +131,9 @@ fn pay(
         Some(Call { contract: contract.ok_or_else(unknown)?, fee_limit: max_fees.contract })
     };
     let draft = Transaction {
-        block: block(quote)
+        block: block(tx_params)
             .ok_or_else(|| PlanError::not_yet("the node's block has no valid id"))?,
-        expires_ms: quote.time_ms.saturating_add(VALID_FOR_MS),
+        expires_ms: tx_params.time_ms.saturating_add(VALID_FOR_MS),
         mark: mark(intent.transfer),
         from: account(sender)?,
         to: address::parse(network, intent.destination.as_str()).map_err(PlanError::impossible)?,
@@ -152,9 +152,9 @@ fn pay(
 }
 
 /// The reference to a block in a transaction: the last two bytes of its number, and eight bytes of its id.
-fn block(quote: &TronTxParams) -> Option<([u8; 2], [u8; 8])> {
+fn block(tx_params: &TronTxParams) -> Option<([u8; 2], [u8; 8])> {
     let mut id = [0; 32];
-    hex::decode_to_slice(quote.block.as_str(), &mut id).ok()?;
+    hex::decode_to_slice(tx_params.block.as_str(), &mut id).ok()?;
     let (number, rest) = id.split_first_chunk::<8>()?;
     let [.., high, low] = *number;
     Some(([high, low], *rest.first_chunk()?))

@@ -157,10 +157,10 @@ fn another_attempt_needs_a_final_block_after_the_last_expiry() {
     withdrawal.judge(first).unwrap();
     let expiry_ms = NOW.plus_seconds(3_600).micros() / 1_000;
     let next = |time_ms, returns| {
-        let quote = TronTxParams { block: "07".repeat(32).into(), time_ms, energy_price: 100 };
+        let tx_params = TronTxParams { block: "07".repeat(32).into(), time_ms, energy_price: 100 };
         let attempts = withdrawal.attempts();
         let stuck = crate::StuckTransfer { attempts, returns, max_fee: withdrawal.intent.max_fee };
-        Tron.replace(&withdrawal.of(), &stuck, &crate::TxParams::new(&quote))
+        Tron.replace(&withdrawal.of(), &stuck, &crate::TxParams::new(&tx_params))
     };
     let cancels = Some(strongroom_domain::transfer::ReturnPurpose::Cancellation);
     for returns in [None, cancels] {

@@ -25,13 +25,13 @@ pub(super) struct Gathering {
 
 /// Whether the rules let a transfer join a batch, and it would do no harm there. Others would pay the fee of one whose
 /// max fee is too low for a transaction of its own, and nodes reject a whole transaction for one output of dust.
-fn suits_batch(state: &State, id: TransferId, quote: &TxParams) -> Option<bool> {
+fn suits_batch(state: &State, id: TransferId, tx_params: &TxParams) -> Option<bool> {
     let intent = &check_batchable(state, id).ok()?.intent;
     let wallet = state.wallets.get(&intent.wallet)?.active().ok()?;
     let key = state.keys.get(&wallet.key)?.active().ok()?;
     let planner = planner(intent.network()).ok()?;
     let min_amount = planner.min_payment(intent.asset, &intent.destination).ok()?;
-    Some(intent.max_fee >= planner.sweep_fee(key, 1, quote)? && intent.amount >= min_amount)
+    Some(intent.max_fee >= planner.sweep_fee(key, 1, tx_params)? && intent.amount >= min_amount)
 }
 
 fn is_approved(state: &State, id: TransferId) -> bool {
@@ -45,7 +45,7 @@ impl Transfers {
         &self,
         id: TransferId,
         request: &TransferRequest,
-        quote: &TxParams,
+        tx_params: &TxParams,
     ) -> Result<Option<Next>, StepError> {
         let wallet = request.intent.wallet;
         let Some(delay) = self.nodes.batch_delays.get(&request.intent.network()) else {
@@ -59,7 +59,7 @@ impl Transfers {
             return Ok(Some(Next::Continue));
         }
         let suits = gathering.waiting.contains(&id)
-            || self.bus.read(|state| suits_batch(state, id, quote)) == Some(true);
+            || self.bus.read(|state| suits_batch(state, id, tx_params)) == Some(true);
         if gathering.alone.remove(&id) || !suits {
             return Ok(None);
         }
@@ -103,9 +103,9 @@ impl Transfers {
             Ok::<_, Refusal>((request, payer, participants))
         })?;
         let signers = self.first_signers(&payer.key, &participants)?;
-        let quote = self.nodes.quote(request.intent.network()).await?;
+        let tx_params = self.nodes.tx_params(request.intent.network()).await?;
         let estimate = Estimate::Succeeds { gas: 0 };
-        let planned = build_first_attempt(&self.nodes, &payer, &request, &estimate, &quote).await;
+        let planned = build_first_attempt(&self.nodes, &payer, &request, &estimate, &tx_params).await;
         let (PlannedTx { unsigned, fee }, spends) =
             planned.map_err(|error| StepError::Unavailable(error.to_string()))?;
         let Spends::Utxos(utxos) = spends else {

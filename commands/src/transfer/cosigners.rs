@@ -235,10 +235,10 @@ pub(super) async fn plan_multisig(
     nodes: &ChainNodes,
     payer: &Payer,
     request: &TransferRequest,
-    quote: &TxParams,
+    tx_params: &TxParams,
 ) -> Result<(PlannedTx, Spends), PlanError> {
     let network = request.intent.network();
-    let selected = Selected::new(payer, request, quote)?;
+    let selected = Selected::new(payer, request, tx_params)?;
     let mut previous_transactions = BTreeMap::new();
     for utxo in selected.unproven() {
         let no_node = || PlanError::not_yet(format!("no node of {network} is configured"));

@@ -37,10 +37,10 @@ fn would_be_repeated(
     request: &TransferRequest,
     tokens: &Tokens,
     estimate: &Estimate,
-    quote: &TxParams,
+    tx_params: &TxParams,
 ) -> bool {
     let Intent { network, asset, max_fee, .. } = request.intent;
-    let fee = planner(network).ok().and_then(|planner| planner.token_sweep_fee(quote));
+    let fee = planner(network).ok().and_then(|planner| planner.token_sweep_fee(tx_params));
     let is_open = tokens.get(asset).is_some_and(|token| !token.closed);
     let is_rejected = matches!(estimate, Estimate::Fails { .. });
     is_open && !is_rejected && fee.is_none_or(|fee| fee <= max_fee)
@@ -52,13 +52,13 @@ pub(super) async fn build_first_attempt(
     payer: &Payer,
     request: &TransferRequest,
     estimate: &Estimate,
-    quote: &TxParams,
+    tx_params: &TxParams,
 ) -> Result<(PlannedTx, Spends), PlanError> {
     let network = request.intent.network();
     let planned = if is_multisig(&payer.key) {
-        plan_multisig(nodes, payer, request, quote).await?
+        plan_multisig(nodes, payer, request, tx_params).await?
     } else {
-        planner(network).map_err(PlanError::impossible)?.plan(payer, request, estimate, quote)?
+        planner(network).map_err(PlanError::impossible)?.plan(payer, request, estimate, tx_params)?
     };
     let node = nodes.node(network).ok_or_else(|| PlanError::not_yet(no_node(network)))?;
     let (PlannedTx { unsigned, .. }, _) = &planned;
@@ -78,8 +78,8 @@ impl Transfers {
         let network = request.intent.network();
         let wallet = request.intent.wallet;
         // Neither answer depends on the wallet's funds, so other transfers of the wallet needn't wait for them.
-        let quote = self.nodes.quote(network).await?;
-        if let Some(next) = self.gather(id, request, &quote).await? {
+        let tx_params = self.nodes.tx_params(network).await?;
+        if let Some(next) = self.gather(id, request, &tx_params).await? {
             return Ok(next);
         }
         let mut estimate = destination::estimate(&self.bus, &self.nodes, request).await?;
@@ -110,13 +110,13 @@ impl Transfers {
         {
             return Ok(next);
         }
-        let planned = build_first_attempt(&self.nodes, &payer, request, &estimate, &quote).await;
+        let planned = build_first_attempt(&self.nodes, &payer, request, &estimate, &tx_params).await;
         let (PlannedTx { unsigned, fee }, spends) = match planned {
             Ok(planned) => planned,
             Err(plan_error) => {
                 drop(planning_guard);
                 let would_be_repeated =
-                    would_be_repeated(request, &payer.tokens, &estimate, &quote);
+                    would_be_repeated(request, &payer.tokens, &estimate, &tx_params);
                 return self.not_planned(id, request, would_be_repeated, plan_error).await;
             }
         };

@@ -115,7 +115,7 @@ impl Transfers {
         returns: Option<ReturnPurpose>,
     ) -> Result<Next, StepError> {
         let network = attempts.request.intent.network();
-        self.nodes.forget_quote(network).await;
+        self.nodes.forget_tx_params(network).await;
         let ends_transfer = network.has_own_node() && attempts.request.is_automatic();
         let returns = if ends_transfer { Some(ReturnPurpose::Cancellation) } else { returns };
         self.replace(id, attempts, returns).await
@@ -151,7 +151,7 @@ impl Transfers {
         }
         let network = attempts.request.intent.network();
         let family = planner(network)?;
-        let quote = self.nodes.quote(network).await?;
+        let tx_params = self.nodes.tx_params(network).await?;
         let next_number = attempts.current.attempt.saturating_add(1);
         let planned = self.bus.read(|state| {
             let active_wallet = active_wallet(state, attempts.request.intent.wallet)?;
@@ -164,7 +164,7 @@ impl Transfers {
             let stuck = StuckTransfer { attempts, returns, max_fee: remaining_max_fee };
             let context = WalletContext::from_state(state, attempts.request.intent.wallet)?
                 .paying(&attempts.request);
-            Ok::<_, Refusal>((family.replace(&context, &stuck, &quote), participants))
+            Ok::<_, Refusal>((family.replace(&context, &stuck, &tx_params), participants))
         });
         let (planned, (key, participants)) = match planned {
             Ok(planned) => planned,
@@ -304,8 +304,8 @@ impl Transfers {
     async fn is_underpriced(&self, attempts: &Attempts) -> Result<bool, StepError> {
         let network = attempts.request.intent.network();
         let family = planner(network)?;
-        let quote = self.nodes.quote(network).await?;
-        Ok(family.is_underpriced(network, &attempts.current.unsigned, &quote).unwrap_or(false))
+        let tx_params = self.nodes.tx_params(network).await?;
+        Ok(family.is_underpriced(network, &attempts.current.unsigned, &tx_params).unwrap_or(false))
     }
 }
 

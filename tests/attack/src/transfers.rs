@@ -195,14 +195,14 @@ impl Heist {
     ) -> Option<(Bytes, Amount, Spends)> {
         let intent = &request.intent;
         if let Some(attempts) = attempts.filter(|_| returns.is_some()) {
-            let quote = TxParams::new(&utxo::BitcoinTxParams {
+            let tx_params = TxParams::new(&utxo::BitcoinTxParams {
                 per_kvb: self.pick([2_000, 30_000, 200_000])?,
                 floor_per_kvb: 1_000,
             });
             let max_fee = if self.cheats() { Amount::new(COIN) } else { intent.max_fee };
             let planned = planner(intent.network)
                 .ok()?
-                .replace(context, &StuckTransfer { attempts, returns, max_fee }, &quote)
+                .replace(context, &StuckTransfer { attempts, returns, max_fee }, &tx_params)
                 .ok()?;
             return Some((planned.unsigned, planned.fee, Spends::Utxos(Vec::new())));
         }

@@ -157,7 +157,7 @@ impl ChainNode for BitcoinNode {
         })
     }
 
-    fn quote(&self, within: u16) -> NodeFuture<'_, chains::TxParams> {
+    fn tx_params(&self, within: u16) -> NodeFuture<'_, chains::TxParams> {
         Box::pin(async move { Ok(chains::TxParams::new(&self.fee_rate(within).await?)) })
     }
 

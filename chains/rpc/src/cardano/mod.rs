@@ -141,7 +141,7 @@ impl ChainNode for CardanoNode {
         Box::pin(self.payments_to_us(height, tokens, is_ours))
     }
 
-    fn quote(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
+    fn tx_params(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
         Box::pin(async move {
             const METHOD: &str = "epochs/latest/parameters";
             let Parameters { min_fee_a: per_byte, min_fee_b: per_transaction, coins_per_utxo_size } =

@@ -271,7 +271,7 @@ impl ChainNode for EthereumNode {
         Box::pin(self.payments_to_us(height, tokens, is_ours))
     }
 
-    fn quote(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
+    fn tx_params(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
         Box::pin(async move { Ok(chains::TxParams::new(&self.fee_suggestion().await?)) })
     }
 

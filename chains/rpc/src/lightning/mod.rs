@@ -139,7 +139,7 @@ impl ChainNode for LightningNode {
         })
     }
 
-    fn quote(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
+    fn tx_params(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
         Box::pin(async move {
             let GateStatus { now, .. } = self.status().await?;
             Ok(chains::TxParams::new(&LightningTxParams { now }))

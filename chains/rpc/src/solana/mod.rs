@@ -127,7 +127,7 @@ impl SolanaNode {
 
     /// The blockhash and the prices for a transaction that is planned now. Remembers when the blockhash
     /// expires, because a transaction can't enter a block after that.
-    async fn current_quote(&self) -> Result<SolanaTxParams, NodeError> {
+    async fn current_tx_params(&self) -> Result<SolanaTxParams, NodeError> {
         let options = json!([{ "commitment": "confirmed" }]);
         let latest: At<LatestBlockhash> = self.rpc.request("getLatestBlockhash", options).await?;
         let LatestBlockhash { blockhash, last_valid_block_height } = latest.value;
@@ -241,8 +241,8 @@ impl ChainNode for SolanaNode {
         Box::pin(self.payments_to_us(height, tokens, is_ours))
     }
 
-    fn quote(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
-        Box::pin(async move { Ok(chains::TxParams::new(&self.current_quote().await?)) })
+    fn tx_params(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
+        Box::pin(async move { Ok(chains::TxParams::new(&self.current_tx_params().await?)) })
     }
 
     fn has_code<'a>(&'a self, account: &'a Address) -> NodeFuture<'a, bool> {

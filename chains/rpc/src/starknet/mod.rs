@@ -84,7 +84,7 @@ impl ChainNode for StarknetNode {
         Box::pin(self.payments_to_us(height, tokens, is_ours))
     }
 
-    fn quote(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
+    fn tx_params(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
         Box::pin(async move {
             let prices = self.last_block().await?.prices();
             let unknown = || self.rpc.unavailable("it doesn't tell the prices of gas");

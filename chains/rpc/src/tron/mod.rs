@@ -93,7 +93,7 @@ impl ChainNode for TronNode {
         })
     }
 
-    fn quote(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
+    fn tx_params(&self, _within: u16) -> NodeFuture<'_, chains::TxParams> {
         Box::pin(async move {
             let last = self.last_block().await?;
             let parameters: Parameters = self.ask("wallet/getchainparameters", json!({})).await?;
@@ -102,9 +102,9 @@ impl ChainNode for TronNode {
             let price = price.and_then(|parameter| u64::try_from(parameter.value?).ok());
             let missing = || self.rpc.unavailable("it doesn't know the price of energy");
             let energy_price = price.ok_or_else(missing)?;
-            let quote =
+            let tx_params =
                 TronTxParams { block: last.id().clone(), time_ms: last.time_ms(), energy_price };
-            Ok(chains::TxParams::new(&quote))
+            Ok(chains::TxParams::new(&tx_params))
         })
     }
 

@@ -29,9 +29,9 @@ impl Selected {
     pub fn new(
         payer: &Payer,
         request: &TransferRequest,
-        quote: &crate::TxParams,
+        tx_params: &crate::TxParams,
     ) -> Result<Self, PlanError> {
-        let fees: BitcoinTxParams = quote.read()?;
+        let fees: BitcoinTxParams = tx_params.read()?;
         let descriptor =
             CosignerSet::from_key(&payer.key).map_err(PlanError::impossible)?.descriptor;
         let plan = select_utxos(payer, request, descriptor.input_weight(), fees)?;

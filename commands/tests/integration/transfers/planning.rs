@@ -152,10 +152,10 @@ async fn a_cold_payment_offers_a_higher_fee_within_the_max_fee() {
     let bus = initialized_bus().await;
     let ltc = bus.funded_wallet(LTC, &[3_000_000]).await;
     let eth = bus.funded_wallet(ETH, &[GWEI * GWEI]).await;
-    let fee = |wallet: &TestWallet, max_fee: u128, quote: &TxParams, tier: Tier| {
+    let fee = |wallet: &TestWallet, max_fee: u128, tx_params: &TxParams, tier: Tier| {
         let (payer, request) = approved(&bus, &wallet.intent(1_500_000, max_fee));
         let payer = Payer { tier, ..payer };
-        let planned = planner(wallet.network).unwrap().plan(&payer, &request, &PLAIN, quote);
+        let planned = planner(wallet.network).unwrap().plan(&payer, &request, &PLAIN, tx_params);
         planned.unwrap().0.fee.units()
     };
     let market = TxParams::new(&rate(10_000));
@@ -175,8 +175,8 @@ async fn a_contract_gets_a_quarter_more_gas_within_the_max_fee() {
     let eth = bus.funded_wallet(ETH, &[GWEI * GWEI]).await;
     let intent = eth.intent(GWEI, 40_000 * 3 * GWEI);
     let (payer, request) = approved(&bus, &intent);
-    let quote = TxParams::new(&gas(2 * GWEI, GWEI));
-    let plan = |estimate| planner(ETH).unwrap().plan(&payer, &request, &estimate, &quote);
+    let tx_params = TxParams::new(&gas(2 * GWEI, GWEI));
+    let plan = |estimate| planner(ETH).unwrap().plan(&payer, &request, &estimate, &tx_params);
     let planned = plan(Estimate::Succeeds { gas: 32_000 }).unwrap();
     assert_eq!(checked_fee(&bus, &eth, &intent, &planned), intent.max_fee);
     let error = plan(Estimate::Succeeds { gas: 56_000 }).unwrap_err();
@@ -283,13 +283,13 @@ async fn a_plan_waits_for_a_held_balance_but_not_for_missing_funds() {
     let wallet = poor.funded_wallet(ETH, &[50 * GWEI * GWEI]).await;
     let (payer, request) = approved(&poor, &wallet.intent(60 * GWEI * GWEI, GWEI * GWEI));
     let too_poor = Estimate::Fails { reason: "insufficient funds".to_owned() };
-    let quote = TxParams::new(&gas(GWEI, GWEI));
-    let error = planner(ETH).unwrap().plan(&payer, &request, &too_poor, &quote).unwrap_err();
+    let tx_params = TxParams::new(&gas(GWEI, GWEI));
+    let error = planner(ETH).unwrap().plan(&payer, &request, &too_poor, &tx_params).unwrap_err();
     assert!(matches!(error, PlanError::Impossible(_)), "{error:?}");
     // Funds at clients' addresses are moved to the wallet's own later.
     let total = [(wallet.network.native_asset(), Amount::new(61 * GWEI * GWEI))].into();
     let later = Payer { total, ..payer };
-    let error = planner(ETH).unwrap().plan(&later, &request, &too_poor, &quote).unwrap_err();
+    let error = planner(ETH).unwrap().plan(&later, &request, &too_poor, &tx_params).unwrap_err();
     assert!(matches!(error, PlanError::NotYet(_)), "{error:?}");
 
     let bus = initialized_bus().await;

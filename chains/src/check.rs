@@ -174,7 +174,7 @@ impl<'a> TransferContext<'a> {
                 continue;
             }
             let root = match returns {
-                Some(ReturnPurpose::Child { parent }) => self.parent(parent)?,
+                Some(ReturnPurpose::Cpfp { parent }) => self.parent(parent)?,
                 Some(ReturnPurpose::Cancellation) | None => other,
             };
             let other_conflict_set = ConflictSet::from(self.decode(root)?);
@@ -280,7 +280,7 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
     // Finds the maximum cost, its max fee, and the funds that the transaction uses. A CPFP child counts
     // with its parent, because it can't confirm alone.
     let (cost, max_fee, takes) = match attempts.returns {
-        Some(ReturnPurpose::Child { parent }) => {
+        Some(ReturnPurpose::Cpfp { parent }) => {
             let parent_attempt = context.parent(parent)?;
             let parent_payment = context.decode(parent_attempt)?;
             context.check_payment(&parent_payment, parent_attempt)?;
@@ -397,7 +397,7 @@ fn check_end(state: &State, command: &Command, time: Timestamp) -> Result<(), Re
             family.check_proof(&payment.authorized.unsigned, &confirmed.block).map_err(mismatch)?;
             check_arrival(&context, &payment.signed, confirmed.vout)?;
         }
-        check_change(&context, confirmed.child.unwrap_or(confirmed.attempt), change)
+        check_change(&context, confirmed.cpfp.unwrap_or(confirmed.attempt), change)
     } else {
         Ok(())
     }

@@ -257,7 +257,7 @@ impl<'a> StuckTransfer<'a> {
 
     /// Whether the next attempt is a cancellation, on networks where a child (CPFP) can't help.
     pub(crate) fn cancels(&self) -> Result<bool, PlanError> {
-        if let Some(ReturnPurpose::Child { .. }) = self.returns {
+        if let Some(ReturnPurpose::Cpfp { .. }) = self.returns {
             return Err(PlanError::not_yet("a child transaction (CPFP) can't help this wallet"));
         }
         Ok(self.returns.is_some())

@@ -64,8 +64,8 @@ impl<'a> ConfirmedTransaction<'a> {
         event: &TransferEvent,
         wallets: &'a BTreeMap<WalletId, Wallet>,
     ) -> Option<Self> {
-        let (attempt, child, paid, fee) = if let TransferEvent::Confirmed(confirmed) = event {
-            (confirmed.attempt, confirmed.child, confirmed.paid, confirmed.fee)
+        let (attempt, cpfp, paid, fee) = if let TransferEvent::Confirmed(confirmed) = event {
+            (confirmed.attempt, confirmed.cpfp, confirmed.paid, confirmed.fee)
         } else if let TransferEvent::Abandoned(abandoned) = event {
             (abandoned.attempt, None, Amount::ZERO, abandoned.fee)
         } else {
@@ -108,7 +108,7 @@ impl<'a> ConfirmedTransaction<'a> {
             [(account, outcome)].into()
         };
         Some(Self {
-            transaction: decision::transaction_with_change(transfer, attempt, child)?,
+            transaction: decision::transaction_with_change(transfer, attempt, cpfp)?,
             spent: spent.chain(signed).collect(),
             wallet,
             accounts,

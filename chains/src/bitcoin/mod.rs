@@ -32,7 +32,7 @@ pub use spend_condition::SpendCondition;
 pub use network::{Chain, SatPerKvb};
 pub use plan::{BitcoinTxParams, CHANGE};
 pub use psbt::{DecodeError, UnsignedTx};
-pub use replace::{FeeBump, FeeBumpError, cancel, child, replace};
+pub use replace::{FeeBump, FeeBumpError, cancel, cpfp, replace};
 pub use selection::{CoinSelection, SelectionError, SelectionRequest, select};
 pub use signed::{AssembleError, SignedView, decode_signed};
 

@@ -6,7 +6,7 @@
 use super::{
     Bitcoin, Chain, CoinSelection, Destination, FeeBump, FeeBumpError, KEY_PATH_INPUT, Ownership,
     SatPerKvb, SelectionError, SelectionRequest, SpendCondition, UnsignedTx, WeightUnits, build,
-    build_batch, cancel, cash, child, fee,
+    build_batch, cancel, cash, cpfp, fee,
     multisig::{self, ScriptType},
     replace, select, weight_with,
 };
@@ -109,14 +109,14 @@ impl Planner for Bitcoin {
         let tx_params: BitcoinTxParams = tx_params.read()?;
         let chain = Chain::for_network(context.active_wallet.network).map_err(PlanError::not_yet)?;
         let rate = SatPerKvb(tx_params.per_kvb.max(tx_params.floor_per_kvb));
-        let bid = FeeBump { rate, max_fee: stuck.max_fee, replaced: stuck.attempts.highest_fee() };
+        let bump = FeeBump { rate, max_fee: stuck.max_fee, replaced: stuck.attempts.highest_fee() };
         // The log's paths are good enough here, because signers derive the addresses again.
         let owns = |address: &Address| Some(context.active_wallet.addresses.get(address)?.path);
         match context.key.plan.protocol.scheme() {
             KeyScheme::Threshold | KeyScheme::SingleKey => {
-                bump_single_key(chain, context, stuck, &owns, bid)
+                bump_single_key(chain, context, stuck, &owns, bump)
             }
-            KeyScheme::Multisig => bump_multisig(chain, stuck, &owns, bid),
+            KeyScheme::Multisig => bump_multisig(chain, stuck, &owns, bump),
         }
     }
 
@@ -228,7 +228,7 @@ fn bump_single_key(
     context: &WalletContext<'_>,
     stuck: &StuckTransfer<'_>,
     owns: Ownership<'_>,
-    bid: FeeBump,
+    bump: FeeBump,
 ) -> Result<PlannedTx, PlanError> {
     if chain.cash && stuck.returns != Some(ReturnPurpose::Cancellation) {
         let reason = "this network has no way to raise the fee of a signed transaction";
@@ -240,19 +240,19 @@ fn bump_single_key(
     let unsigned = match stuck.returns {
         None => {
             let earlier = parse(stuck.payment()?)?;
-            replace(&earlier, owns, stuck.pays_less(), bumped(bid, earlier.rate()))?
+            replace(&earlier, owns, stuck.pays_less(), bumped(bump, earlier.rate()))?
         }
         Some(ReturnPurpose::Cancellation) => {
             // The transfer's payments spend the same UTXOs, so they and this exclude each other.
-            cancel(chain, &stuck.reserved(context)?, CHANGE, key_of(chain, context.key), bid)?
+            cancel(chain, &stuck.reserved(context)?, CHANGE, key_of(chain, context.key), bump)?
         }
-        Some(ReturnPurpose::Child { parent }) => {
+        Some(ReturnPurpose::Cpfp { parent }) => {
             let signed = stuck.attempts.complete.get(&parent);
             let signed = signed.ok_or_else(|| PlanError::not_yet("the parent is not signed"))?;
             // A child replaces only earlier children of its parent, so it must only outbid those.
-            let replaced = stuck.attempts.children(parent).map(|child| child.authorized.fee).max();
-            let bid = FeeBump { replaced, ..bid };
-            child(&parse(&signed.authorized)?, owns, CHANGE, key_of(chain, context.key), bid)?
+            let replaced = stuck.attempts.cpfp_children(parent).map(|cpfp| cpfp.authorized.fee).max();
+            let bump = FeeBump { replaced, ..bump };
+            cpfp(&parse(&signed.authorized)?, owns, CHANGE, key_of(chain, context.key), bump)?
         }
     };
     Ok(PlannedTx {
@@ -265,16 +265,16 @@ fn bump_multisig(
     chain: &'static Chain,
     stuck: &StuckTransfer<'_>,
     owns: Ownership<'_>,
-    bid: FeeBump,
+    bump: FeeBump,
 ) -> Result<PlannedTx, PlanError> {
     let parse = |attempt: &AttemptAuthorized| {
         multisig::UnsignedTx::parse(chain, attempt.unsigned.as_slice()).map_err(PlanError::not_yet)
     };
     let unsigned = if stuck.cancels()? {
-        multisig::cancel(&parse(&stuck.attempts.current)?, CHANGE, bid)?
+        multisig::cancel(&parse(&stuck.attempts.current)?, CHANGE, bump)?
     } else {
         let earlier = parse(stuck.payment()?)?;
-        multisig::replace(&earlier, owns, CHANGE, stuck.pays_less(), bumped(bid, earlier.rate()))?
+        multisig::replace(&earlier, owns, CHANGE, stuck.pays_less(), bumped(bump, earlier.rate()))?
     };
     Ok(PlannedTx {
         unsigned: unsigned.to_bytes(),

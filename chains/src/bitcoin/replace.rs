@@ -107,7 +107,7 @@ pub fn replace(
     earlier: &UnsignedTx,
     owns: Ownership<'_>,
     subtract_fee: bool,
-    bid: FeeBump,
+    bump: FeeBump,
 ) -> Result<UnsignedTx, FeeBumpError> {
     earlier.paths(owns)?;
     let mut transaction = earlier.psbt.unsigned_tx.clone();
@@ -119,7 +119,7 @@ pub fn replace(
         inputs: transaction.input.len(),
         input_weight: KEY_PATH_INPUT,
     };
-    transaction.output = replaced.with_higher_fee(transaction.output, bid)?;
+    transaction.output = replaced.with_higher_fee(transaction.output, bump)?;
     let mut psbt = build::empty_psbt(transaction)?;
     psbt.inputs.clone_from(&earlier.psbt.inputs);
     Ok(UnsignedTx::validated(earlier.chain, psbt)?)
@@ -147,9 +147,9 @@ impl Replaced {
     pub(super) fn with_higher_fee(
         &self,
         mut outputs: Vec<TxOut>,
-        bid: FeeBump,
+        bump: FeeBump,
     ) -> Result<Vec<TxOut>, FeeBumpError> {
-        let fee = bid.fee(self.chain, self.weight_with(&outputs)?)?;
+        let fee = bump.fee(self.chain, self.weight_with(&outputs)?)?;
         let payment = || (0..outputs.len()).find(|index| Some(*index) != self.change);
         let paying_output = if self.subtract_fee { payment() } else { self.change };
         let Some(index) = paying_output else {
@@ -168,15 +168,15 @@ impl Replaced {
             // The whole change goes to the fee. The transaction becomes smaller, so the minimum fee
             // can only fall.
             outputs.remove(index);
-            let lowest_bid = FeeBump { rate: self.chain.relay_rate, ..bid };
-            let least = lowest_bid.fee(self.chain, self.weight_with(&outputs)?)?;
+            let lowest_bump = FeeBump { rate: self.chain.relay_rate, ..bump };
+            let least = lowest_bump.fee(self.chain, self.weight_with(&outputs)?)?;
             if spare < least {
                 return Err(no_change(value, least.saturating_sub(self.fee)));
             }
-            if amount(spare) > bid.max_fee {
+            if amount(spare) > bump.max_fee {
                 return Err(FeeBumpError::AboveMaxFee {
                     least: amount(spare),
-                    max_fee: bid.max_fee,
+                    max_fee: bump.max_fee,
                 });
             }
         }
@@ -200,22 +200,22 @@ pub fn cancel<K: Into<SpendCondition>>(
     utxos: &[Utxo],
     change: AddressPath,
     key_of: impl Fn(AddressPath) -> Option<K>,
-    bid: FeeBump,
+    bump: FeeBump,
 ) -> Result<UnsignedTx, FeeBumpError> {
     // The fee depends on the weight, so the transaction is built without one first.
     let unpaid = return_to_wallet(chain, utxos, change, &key_of, 0)?;
-    let fee = bid.fee(chain, unpaid.weight().ok_or(FeeBumpError::OutOfRange)?)?;
+    let fee = bump.fee(chain, unpaid.weight().ok_or(FeeBumpError::OutOfRange)?)?;
     return_to_wallet(chain, utxos, change, &key_of, fee)
 }
 
-/// Builds a child that spends the change of `parent`, so that both together have the bid's fee
+/// Builds a child that spends the change of `parent`, so that both together have the bump's fee
 /// rate. The max fee applies to their sum.
-pub fn child<K: Into<SpendCondition>>(
+pub fn cpfp<K: Into<SpendCondition>>(
     parent: &UnsignedTx,
     owns: Ownership<'_>,
     change: AddressPath,
     key_of: impl Fn(AddressPath) -> Option<K>,
-    bid: FeeBump,
+    bump: FeeBump,
 ) -> Result<UnsignedTx, FeeBumpError> {
     let chain = parent.chain();
     let parent_fee = sats(parent.fee()?)?;
@@ -226,22 +226,22 @@ pub fn child<K: Into<SpendCondition>>(
     let vout = u32::try_from(change_index).map_err(|_| FeeBumpError::OutOfRange)?;
     let outpoint = OutPoint { txid: parent.id(), vout };
     let utxo = Utxo::new(outpoint, Amount::new(value.to_sat().into()), path);
-    let child_weight = weight(1, &[CHANGE_SCRIPT]).ok_or(FeeBumpError::OutOfRange)?;
-    let total_weight = parent.weight().and_then(|size| size.0.checked_add(child_weight.0));
+    let cpfp_weight = weight(1, &[CHANGE_SCRIPT]).ok_or(FeeBumpError::OutOfRange)?;
+    let total_weight = parent.weight().and_then(|size| size.0.checked_add(cpfp_weight.0));
     let total_weight = super::WeightUnits(total_weight.ok_or(FeeBumpError::OutOfRange)?);
     // Nodes demand the relay rate for the child's own size, plus the fee of an earlier child that
     // it replaces.
-    let relayed = fee(child_weight, chain.relay_rate).ok_or(FeeBumpError::OutOfRange)?;
-    let replaced = bid.replaced.map_or(Ok(0), sats)?;
+    let relayed = fee(cpfp_weight, chain.relay_rate).ok_or(FeeBumpError::OutOfRange)?;
+    let replaced = bump.replaced.map_or(Ok(0), sats)?;
     let least = relayed.checked_add(replaced).ok_or(FeeBumpError::OutOfRange)?;
     let fee_at_rate =
-        fee(total_weight, bid.rate).ok_or(FeeBumpError::OutOfRange)?.saturating_sub(parent_fee);
-    let most = sats(bid.max_fee).unwrap_or(chain.max_money).saturating_sub(parent_fee);
+        fee(total_weight, bump.rate).ok_or(FeeBumpError::OutOfRange)?.saturating_sub(parent_fee);
+    let most = sats(bump.max_fee).unwrap_or(chain.max_money).saturating_sub(parent_fee);
     if least > most {
         let least = least.checked_add(parent_fee).ok_or(FeeBumpError::OutOfRange)?;
         return Err(FeeBumpError::AboveMaxFee {
             least: Amount::new(least.into()),
-            max_fee: bid.max_fee,
+            max_fee: bump.max_fee,
         });
     }
     return_to_wallet(chain, &[utxo], change, &key_of, fee_at_rate.clamp(least, most))

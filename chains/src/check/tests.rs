@@ -10,7 +10,7 @@ use super::{
 use crate::{
     Estimate, FAMILIES, Payer, PlanError, StuckTransfer, TxParams, WalletContext,
     bitcoin::{
-        self, Destination, FeeBump, SatPerKvb, SelectionRequest, SpendCondition, cancel, child,
+        self, Destination, FeeBump, SatPerKvb, SelectionRequest, SpendCondition, cancel, cpfp,
         replace, select,
         tests::{CHANGE, utxo, intent, request, sats},
     },
@@ -851,9 +851,9 @@ fn a_cancellation_must_return_everything() {
         let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         withdrawal.judge(payment.clone()).unwrap();
         let unsigned = if let Ok(chain) = bitcoin::Chain::for_network(network) {
-            let bid = FeeBump { rate: SatPerKvb(9_000), max_fee: sats(MAX_FEE), replaced: None };
+            let bump = FeeBump { rate: SatPerKvb(9_000), max_fee: sats(MAX_FEE), replaced: None };
             let key = |path| withdrawal.key_at(path);
-            cancel(chain, &utxos(), CHANGE, key, bid).unwrap().to_bytes()
+            cancel(chain, &utxos(), CHANGE, key, bump).unwrap().to_bytes()
         } else if network.funds() == FundsModel::Utxo {
             cardano::tests::unsigned(&withdrawal.of(), &utxos(), None)
         } else if network.funds() == FundsModel::AccountWithMarker {
@@ -899,7 +899,7 @@ fn without_fee_bumps_only_a_cancellation_can_follow_a_payment() {
             &tx_params,
         )
     };
-    for raising in [None, Some(ReturnPurpose::Child { parent: 1 })] {
+    for raising in [None, Some(ReturnPurpose::Cpfp { parent: 1 })] {
         assert!(matches!(next(raising), Err(PlanError::NotYet(_))), "{raising:?}");
     }
     let cancellation = next(Some(ReturnPurpose::Cancellation)).unwrap();
@@ -940,30 +940,30 @@ fn a_child_spends_only_the_change_of_its_parent() {
     let first = withdrawal.spend(chain, &withdrawal.intent, &utxos());
     withdrawal.judge(first.to_bytes()).unwrap();
     withdrawal.sign();
-    let bid = FeeBump { rate: SatPerKvb(9_000), max_fee: sats(MAX_FEE), replaced: None };
-    let child_of = |withdrawal: &ApprovedWithdrawal, parent: &bitcoin::UnsignedTx, bid| {
-        child(parent, &|a| withdrawal.of().path_of(a), CHANGE, |path| withdrawal.key_at(path), bid)
+    let bump = FeeBump { rate: SatPerKvb(9_000), max_fee: sats(MAX_FEE), replaced: None };
+    let cpfp_of = |withdrawal: &ApprovedWithdrawal, parent: &bitcoin::UnsignedTx, bump| {
+        cpfp(parent, &|a| withdrawal.of().path_of(a), CHANGE, |path| withdrawal.key_at(path), bump)
             .unwrap()
     };
-    let first_child = child_of(&withdrawal, &first, bid);
-    let judge_child = |withdrawal: &mut ApprovedWithdrawal,
+    let first_child = cpfp_of(&withdrawal, &first, bump);
+    let judge_cpfp = |withdrawal: &mut ApprovedWithdrawal,
                        parent,
                        unsigned: &bitcoin::UnsignedTx| {
         let before = withdrawal.transfer.clone();
         let attempt = withdrawal.attempt(unsigned.to_bytes());
-        withdrawal.record(ReturnAuthorized { returns: ReturnPurpose::Child { parent }, attempt });
+        withdrawal.record(ReturnAuthorized { returns: ReturnPurpose::Cpfp { parent }, attempt });
         let result = withdrawal.check();
         let after = std::mem::replace(&mut withdrawal.transfer, before);
         (result, after)
     };
-    let (result, after) = judge_child(&mut withdrawal, 1, &first_child);
+    let (result, after) = judge_cpfp(&mut withdrawal, 1, &first_child);
     let uses = result.unwrap().conflict_set.uses;
     assert!(
         uses.iter().eq(&withdrawal.judge_uses(&first)),
         "a child counts with its parent's coins"
     );
     // The parent doesn't exist, or a cancellation is the parent.
-    refused(judge_child(&mut withdrawal, 2, &first_child).0, ErrorCode::SignerIntentMismatch);
+    refused(judge_cpfp(&mut withdrawal, 2, &first_child).0, ErrorCode::SignerIntentMismatch);
     withdrawal.transfer = after;
     // Another payment excludes neither the first attempt nor its child.
     let reserved = withdrawal.active_wallet.clone();
@@ -976,9 +976,9 @@ fn a_child_spends_only_the_change_of_its_parent() {
     refused(withdrawal.check(), ErrorCode::SignerAttemptConflict);
     (withdrawal.transfer, withdrawal.active_wallet) = (before, reserved);
     // A second child of the same parent, and a child of a replacement.
-    let higher = FeeBump { replaced: Some(first_child.fee().unwrap()), ..bid };
-    let second_child = child_of(&withdrawal, &first, higher);
-    assert!(judge_child(&mut withdrawal, 1, &second_child).0.is_ok());
+    let higher = FeeBump { replaced: Some(first_child.fee().unwrap()), ..bump };
+    let second_child = cpfp_of(&withdrawal, &first, higher);
+    assert!(judge_cpfp(&mut withdrawal, 1, &second_child).0.is_ok());
     let dearer =
         FeeBump { rate: SatPerKvb(20_000), max_fee: sats(MAX_FEE), replaced: first.fee().ok() };
     let second = replace(&first, &|a| withdrawal.of().path_of(a), false, dearer).unwrap();
@@ -987,13 +987,13 @@ fn a_child_spends_only_the_change_of_its_parent() {
     assert!(withdrawal.check().is_ok(), "a replacement excludes the first attempt and its child");
     let number = withdrawal.transfer.attempts().unwrap().current.attempt;
     withdrawal.sign();
-    let of_second = child_of(&withdrawal, &second, higher);
-    assert!(judge_child(&mut withdrawal, number, &of_second).0.is_ok());
-    refused(judge_child(&mut withdrawal, 1, &of_second).0, ErrorCode::SignerIntentMismatch);
+    let of_second = cpfp_of(&withdrawal, &second, higher);
+    assert!(judge_cpfp(&mut withdrawal, number, &of_second).0.is_ok());
+    refused(judge_cpfp(&mut withdrawal, 1, &of_second).0, ErrorCode::SignerIntentMismatch);
     // The fees of child and parent together exceed the max fee.
     let Transfer::Signed(attempts) = &mut withdrawal.transfer else { panic!("not signed") };
     attempts.request.intent.max_fee = second.fee().unwrap();
-    refused(judge_child(&mut withdrawal, number, &of_second).0, ErrorCode::SignerIntentMismatch);
+    refused(judge_cpfp(&mut withdrawal, number, &of_second).0, ErrorCode::SignerIntentMismatch);
 }
 
 /// The key whose public half is [`KEY`] is 1. RFC 6979, low s.

@@ -103,9 +103,9 @@ impl Planner for Ethereum {
         let max_fee = max_fee_for_gas(stuck.max_fee, tx_params)?;
         let max_fee_per_gas = tx_params.max_fee_per_gas().unwrap_or(u128::MAX);
         let max_priority_fee = tx_params.priority_fee;
-        let bid = |limit| {
+        let bump = |limit| {
             let market = Gas { limit, max_fee_per_gas, max_priority_fee };
-            Gas::bid(market, Some(highest), max_fee).map_err(|error| {
+            Gas::within_max_fee(market, Some(highest), max_fee).map_err(|error| {
                 PlanError::above_max_fee(format!("{error}: the max fee must be raised"))
             })
         };
@@ -114,13 +114,13 @@ impl Planner for Ethereum {
             let nonce = parse(chain, &stuck.attempts.current)?.account_nonce();
             let own = key_address(context.key, chain.network, context.from)
                 .map_err(PlanError::not_yet)?;
-            let cancellation = cancel(chain, &own, nonce, bid(plain_gas_limit)?);
+            let cancellation = cancel(chain, &own, nonce, bump(plain_gas_limit)?);
             return planned(&cancellation.map_err(PlanError::not_yet)?, tx_params);
         }
         let earlier = parse(chain, stuck.payment()?)?;
         // Publishing the transaction may take more gas than it did.
         let added_gas = plain_gas_limit.saturating_sub(MIN_GAS);
-        let gas = bid(earlier.gas().limit.saturating_add(added_gas))?;
+        let gas = bump(earlier.gas().limit.saturating_add(added_gas))?;
         let payment = UnpricedPayment {
             chain,
             sender: context.sender(),
@@ -172,7 +172,7 @@ fn gas_within_max_fee(
     tx_params: EthereumTxParams,
     wanted: Gas,
 ) -> Result<Gas, PlanError> {
-    let gas = Gas::bid(wanted, None, max_fee).map_err(PlanError::above_max_fee)?;
+    let gas = Gas::within_max_fee(wanted, None, max_fee).map_err(PlanError::above_max_fee)?;
     if gas.max_fee_per_gas < tx_params.next_base_fee {
         let least = u128::from(gas.limit).saturating_mul(tx_params.next_base_fee);
         return Err(PlanError::AboveMaxFee(format!(

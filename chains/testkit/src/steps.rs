@@ -261,7 +261,7 @@ impl Steps for TestLedger {
         let utxo = (change > 0).then(|| Utxo::new(outpoint, Amount::new(change), path));
         let (block, paid, fee) = (block(n), Amount::new(paid), Amount::new(fee));
         let confirmed =
-            Confirmed { attempt: 1, child: None, transaction, vout: 0, block, paid, fee };
+            Confirmed { attempt: 1, cpfp: None, transaction, vout: 0, block, paid, fee };
         let change = utxo.into_iter().collect();
         self.execute(Command::ConfirmTransfer { transfer: transfer(n), confirmed, change })
     }

@@ -63,8 +63,8 @@ impl Transfers {
                 self.rejected(id, attempts, &repeated.unwrap_or(rejection)).await
             }
             OnChain::InMempool { tip } => {
-                let is_child = matches!(attempts.returns, Some(ReturnPurpose::Child { .. }));
-                let is_stuck = !is_child && self.is_stuck(tip, watching);
+                let is_cpfp = matches!(attempts.returns, Some(ReturnPurpose::Cpfp { .. }));
+                let is_stuck = !is_cpfp && self.is_stuck(tip, watching);
                 if is_stuck && self.is_underpriced(attempts).await? {
                     return self.replace(id, attempts, returns).await;
                 }
@@ -288,7 +288,7 @@ impl Transfers {
         }
         for (number, earlier) in attempts.complete.iter().rev() {
             let is_current = *number == attempts.current.attempt;
-            if is_current || earlier.returns.is_some() || attempts.children(*number).count() > 0 {
+            if is_current || earlier.returns.is_some() || attempts.cpfp_children(*number).count() > 0 {
                 continue;
             }
             let transaction = searchable(&earlier.signed, tip, watching);

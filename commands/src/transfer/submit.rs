@@ -54,7 +54,7 @@ impl Transfers {
             RejectionReason::Conflicting => {
                 match self.parent_in_mempool(attempts, watching).await? {
                     Some(parent) => {
-                        self.replace(id, attempts, Some(ReturnPurpose::Child { parent })).await
+                        self.replace(id, attempts, Some(ReturnPurpose::Cpfp { parent })).await
                     }
                     None => self.rejected(id, attempts, &rejection).await,
                 }

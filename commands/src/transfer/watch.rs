@@ -205,8 +205,8 @@ impl Transfers {
         let unsubmitted = is_signed.then_some(attempts.current.attempt);
         let submitted = attempts.complete.values();
         let submitted = submitted.filter(|signed| Some(signed.authorized.attempt) != unsubmitted);
-        let (children, submitted): (Vec<_>, Vec<_>) =
-            submitted.partition(|signed| signed.is_child());
+        let (cpfp_children, submitted): (Vec<_>, Vec<_>) =
+            submitted.partition(|signed| signed.is_cpfp());
         if submitted.is_empty() {
             return Ok(OnChain::NotSubmitted);
         }
@@ -238,7 +238,7 @@ impl Transfers {
         let chain_look = ChainLook { transfers: self, node, id, attempts, required, finalized, tip };
         // Fails only if the semaphore was closed, which never happens.
         let _permit = lookups.acquire().await;
-        chain_look.run(&submitted, &children, watching).await
+        chain_look.run(&submitted, &cpfp_children, watching).await
     }
 
     fn in_block(&self, confirmed_height: u64) -> Next {
@@ -272,7 +272,7 @@ impl ChainLook<'_> {
     async fn run(
         &self,
         submitted: &[&SignedAttempt],
-        children: &[&SignedAttempt],
+        cpfp_children: &[&SignedAttempt],
         watching: &mut Watching,
     ) -> Result<OnChain, StepError> {
         // A new signed attempt has its own time to get into a block.
@@ -309,10 +309,10 @@ impl ChainLook<'_> {
             return Ok(OnChain::Over(self.transfers.in_block(height)));
         }
         if is_in_mempool {
-            for child in children {
+            for cpfp in cpfp_children {
                 // The node may have lost it. If it rejects it, the parent still waits for a block.
-                let rejection = submit(self.node, &self.transaction(child, watching)).await?;
-                tracing::debug!(transfer = %self.id, ?rejection, "submitted a child again");
+                let rejection = submit(self.node, &self.transaction(cpfp, watching)).await?;
+                tracing::debug!(transfer = %self.id, ?rejection, "submitted a CPFP child again");
             }
             watching.seen_in_mempool(self.tip.clone());
             return Ok(OnChain::InMempool { tip: self.tip.height });
@@ -398,7 +398,7 @@ impl ChainLook<'_> {
                 return Ok(alert);
             }
             let Some(command) = self.confirm_command(outcome, watching).await? else {
-                let reason = "it is confirmed, but the child that paid for it is not";
+                let reason = "it is confirmed, but the CPFP child that paid for it is not";
                 let look_every = self.transfers.settings.look_every;
                 return Ok(Next::Wait(self.transfers.wait(look_every, reason)));
             };
@@ -425,32 +425,32 @@ impl ChainLook<'_> {
         payment: &ConfirmedAttempt<'_>,
         watching: &mut Watching,
     ) -> Result<Option<Command>, StepError> {
-        let mut child = None;
+        let mut cpfp = None;
         let mut is_pending = false;
         // A child's fee is a part of what the payment cost, so the payment waits until its child is final.
-        for attempt in self.attempts.children(payment.number()) {
+        for attempt in self.attempts.cpfp_children(payment.number()) {
             match self.status(attempt, watching).await? {
                 (Finality::Confirmed(block), transaction) => {
-                    child = Some(ConfirmedAttempt { attempt, transaction, block });
+                    cpfp = Some(ConfirmedAttempt { attempt, transaction, block });
                     break;
                 }
                 (Finality::InBlock { .. } | Finality::InMempool, _) => is_pending = true,
                 (Finality::Missing, transaction) => {
                     is_pending = true;
                     if let Some(rejection) = submit(self.node, &transaction).await? {
-                        let reason = format!("the node rejects the child: {}", rejection.message);
+                        let reason = format!("the node rejects the CPFP child: {}", rejection.message);
                         return Err(StepError::Failed(reason));
                     }
                 }
             }
         }
-        if child.is_none() && is_pending {
+        if cpfp.is_none() && is_pending {
             return Ok(None);
         }
         let failed = |reason: &dyn ToString| StepError::Failed(reason.to_string());
         let mut fee = payment.cost();
-        if let Some(child) = &child {
-            let sum = fee.checked_add(child.cost());
+        if let Some(cpfp) = &cpfp {
+            let sum = fee.checked_add(cpfp.cost());
             fee = sum.ok_or_else(|| failed(&"the fees are above 2^128"))?;
         }
         // A channel's peer can insist on a higher fee for closing it. The rest becomes a discrepancy.
@@ -460,7 +460,7 @@ impl ChainLook<'_> {
         let paid = self.attempts.request.intent.amount_after_fee(payment.attempt.authorized.fee);
         let confirmed = Confirmed {
             attempt: payment.number(),
-            child: child.as_ref().map(ConfirmedAttempt::number),
+            cpfp: cpfp.as_ref().map(ConfirmedAttempt::number),
             transaction: payment.transaction.signed.id.clone(),
             vout: self.own_output_number(&payment.transaction)?,
             block: payment.block.at.clone(),
@@ -468,9 +468,9 @@ impl ChainLook<'_> {
             fee,
         };
         // A child spends the payment's change, so only the child's own change is left.
-        let child_or_payment = child.as_ref().unwrap_or(payment);
+        let cpfp_or_payment = cpfp.as_ref().unwrap_or(payment);
         let change =
-            self.change(self.attempts.request.intent.wallet, &child_or_payment.transaction)?;
+            self.change(self.attempts.request.intent.wallet, &cpfp_or_payment.transaction)?;
         Ok(Some(Command::ConfirmTransfer { transfer: self.id, confirmed, change }))
     }
 

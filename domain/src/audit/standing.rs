@@ -141,13 +141,13 @@ pub(super) fn authorized(
     match attempts.returns {
         Some(ReturnPurpose::Cancellation) => check_cancellation(state, attempts, valid_at)?,
         // No more signatures for the payment, even if the server goes on asking for them.
-        Some(ReturnPurpose::Child { .. }) | None if attempts.is_abandoned() => {
+        Some(ReturnPurpose::Cpfp { .. }) | None if attempts.is_abandoned() => {
             let reason = "its quorum abandoned it, so only a cancellation can be signed";
             return ErrorCode::TransferState.refuse(reason);
         }
         // Nobody approves internal moves one by one. A quorum has limited what all of them may
         // cost.
-        Some(ReturnPurpose::Child { .. }) | None if request.is_automatic() => {
+        Some(ReturnPurpose::Cpfp { .. }) | None if request.is_automatic() => {
             decision::check_allowed(state, request)?;
             // A contract can use its allowance without the call, so the grant must pass as if it were the call.
             if let Some(call) = decision::calls::granted_call(state, request) {
@@ -155,12 +155,12 @@ pub(super) fn authorized(
             }
         }
         // Nobody approves a batch. Each member must pass as if it were paid alone.
-        Some(ReturnPurpose::Child { .. }) | None if request.is_batch() => {
+        Some(ReturnPurpose::Cpfp { .. }) | None if request.is_batch() => {
             for withdrawal in request.withdrawals() {
                 members.push(check_member(state, withdrawal.transfer, now, valid_at)?);
             }
         }
-        Some(ReturnPurpose::Child { .. }) | None => {
+        Some(ReturnPurpose::Cpfp { .. }) | None => {
             delay_s = delay_s.max(check_approval(state, request, now, valid_at)?);
         }
     }

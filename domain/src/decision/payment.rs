@@ -179,7 +179,7 @@ pub(super) fn confirm(
     let paid = confirmed.paid;
     let fee = confirmed.fee;
     let outpoint = confirmed.outpoint();
-    let change_txid = stuck::transaction_with_change(transfer, confirmed.attempt, confirmed.child);
+    let change_txid = stuck::transaction_with_change(transfer, confirmed.attempt, confirmed.cpfp);
     let reason = "the payment was confirmed before it could be canceled";
     let events = state.decide_transfer(id, transfer::Command::Confirm(confirmed))?;
     Ok(events

@@ -35,7 +35,7 @@ pub(super) fn authorize_return(
     if !wallet.funds.is_reserved(id) {
         return ErrorCode::WalletReserved.refuse("nothing is set aside for this transfer");
     }
-    if matches!(returned.returns, ReturnPurpose::Child { .. })
+    if matches!(returned.returns, ReturnPurpose::Cpfp { .. })
         && !wallet.network.funds().has_utxos()
     {
         let reason = "on this network a transaction has no change that a child could spend";
@@ -149,9 +149,9 @@ pub(super) fn add_change(
 pub(crate) fn transaction_with_change(
     transfer: &Transfer,
     attempt: u32,
-    child: Option<u32>,
+    cpfp: Option<u32>,
 ) -> Option<&Txid> {
     let complete = &transfer.watched()?.complete;
-    let signed: &SignedAttempt = complete.get(&child.unwrap_or(attempt))?;
+    let signed: &SignedAttempt = complete.get(&cpfp.unwrap_or(attempt))?;
     Some(&signed.signed.transaction)
 }

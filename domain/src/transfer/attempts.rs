@@ -130,14 +130,14 @@ impl Attempts {
     }
 
     /// The signed CPFP children of an attempt.
-    pub fn children(&self, attempt: u32) -> impl Iterator<Item = &SignedAttempt> {
-        let child = Some(ReturnPurpose::Child { parent: attempt });
-        self.complete.values().filter(move |signed| signed.returns == child)
+    pub fn cpfp_children(&self, attempt: u32) -> impl Iterator<Item = &SignedAttempt> {
+        let cpfp = Some(ReturnPurpose::Cpfp { parent: attempt });
+        self.complete.values().filter(move |signed| signed.returns == cpfp)
     }
 
     /// The highest fee among the signed attempts that exclude each other. A replacement costs more.
     pub fn highest_fee(&self) -> Option<Amount> {
-        let exclusive = self.complete.values().filter(|signed| !signed.is_child());
+        let exclusive = self.complete.values().filter(|signed| !signed.is_cpfp());
         exclusive.map(|signed| signed.authorized.fee).max()
     }
 
@@ -290,18 +290,18 @@ impl Attempts {
                 let reason = "the payment is signed: only a quorum can approve its cancellation";
                 return ErrorCode::TransferState.refuse(reason);
             }
-            ReturnPurpose::Child { .. } if self.request.intent.subtract_fee => {
+            ReturnPurpose::Cpfp { .. } if self.request.intent.subtract_fee => {
                 let reason = "the fee comes out of what arrives: only a replacement can raise it";
                 return ErrorCode::AttemptState.refuse(reason);
             }
-            ReturnPurpose::Child { parent } => {
+            ReturnPurpose::Cpfp { parent } => {
                 self.check_payable()?;
                 let total_fee = fee.checked_add(self.payment(parent)?.authorized.fee);
                 let total_fee = total_fee.unwrap_or(Amount::MAX);
                 check_fee(&self.request, total_fee)?;
-                let highest_fee = self.children(parent).map(|child| child.authorized.fee).max();
+                let highest_fee = self.cpfp_children(parent).map(|cpfp| cpfp.authorized.fee).max();
                 if highest_fee.is_some_and(|highest_fee| fee <= highest_fee) {
-                    let reason = "a new child must cost more than the earlier one";
+                    let reason = "a new CPFP child must cost more than the earlier one";
                     return ErrorCode::AttemptState.refuse(reason);
                 }
             }
@@ -347,14 +347,14 @@ impl Attempts {
                 .refuse(format!("the transfer pays {amount}, not {paid}"));
         }
         check_cost(&self.request, confirmed.fee)?;
-        let child = self.children(confirmed.attempt);
-        let child = child.filter(|child| Some(child.authorized.attempt) == confirmed.child).last();
-        if child.is_none() && (confirmed.child.is_some() || self.has_child(confirmed.attempt)) {
+        let cpfp = self.cpfp_children(confirmed.attempt);
+        let cpfp = cpfp.filter(|cpfp| Some(cpfp.authorized.attempt) == confirmed.cpfp).last();
+        if cpfp.is_none() && (confirmed.cpfp.is_some() || self.has_cpfp(confirmed.attempt)) {
             return ErrorCode::AttemptState
                 .refuse("name the CPFP child that is confirmed with the payment");
         }
-        let child_fee = child.map_or(Amount::ZERO, |child| child.authorized.fee);
-        let authorized_fee = payment.authorized.fee.checked_add(child_fee).unwrap_or_default();
+        let cpfp_fee = cpfp.map_or(Amount::ZERO, |cpfp| cpfp.authorized.fee);
+        let authorized_fee = payment.authorized.fee.checked_add(cpfp_fee).unwrap_or_default();
         let max_cost = self.request.intent.network().highest_cost(authorized_fee);
         if confirmed.fee > max_cost {
             let reason = format!("the payment's transactions can cost at most {max_cost}");
@@ -363,8 +363,8 @@ impl Attempts {
         Ok(vec![confirmed.into()])
     }
 
-    fn has_child(&self, attempt: u32) -> bool {
-        self.children(attempt).next().is_some()
+    fn has_cpfp(&self, attempt: u32) -> bool {
+        self.cpfp_children(attempt).next().is_some()
     }
 
     /// Accepts that a cancellation is final.
@@ -386,8 +386,8 @@ impl Attempts {
 
 impl SignedAttempt {
     /// Whether it spends another attempt's change, and so doesn't exclude that attempt.
-    pub const fn is_child(&self) -> bool {
-        matches!(self.returns, Some(ReturnPurpose::Child { .. }))
+    pub const fn is_cpfp(&self) -> bool {
+        matches!(self.returns, Some(ReturnPurpose::Cpfp { .. }))
     }
 }
 

@@ -144,7 +144,7 @@ events! {
     pub struct Confirmed = "transfer.confirmed" {
         pub attempt: u32,
         /// The CPFP child that paid for it, if there is one. It is final too.
-        pub child: Option<u32>,
+        pub cpfp: Option<u32>,
         /// The id of the attempt's transaction.
         pub transaction: Txid,
         /// The output that another wallet of ours gets, if it is an internal move. Otherwise 0.
@@ -213,7 +213,7 @@ pub enum ReturnPurpose {
     /// account nonce.
     Cancellation,
     /// Pays for a signed attempt whose fee is too low (CPFP), by spending its change.
-    Child {
+    Cpfp {
         /// The attempt that it pays for.
         parent: u32,
     },

@@ -89,7 +89,7 @@ fn confirmed(attempt: u32, paid: u128, fee: u128) -> Confirmed {
     let paid = Amount::new(paid);
     let fee = Amount::new(fee);
     let transaction = "id".into();
-    Confirmed { attempt, child: None, transaction, vout: 0, block: block(), paid, fee }
+    Confirmed { attempt, cpfp: None, transaction, vout: 0, block: block(), paid, fee }
 }
 
 fn failed() -> TransferEvent {

@@ -91,7 +91,7 @@ fn signing() -> TestLedger {
 fn confirm_batch(attempt: u32, paid: u128, fee: u128) -> Command {
     let confirmed = Confirmed {
         attempt,
-        child: None,
+        cpfp: None,
         transaction: transaction_id(BATCH, attempt).into(),
         vout: 0,
         block: block(BATCH),

@@ -76,13 +76,13 @@ pub(crate) fn change(n: u8, attempt: u32, amount: u128) -> Vec<Utxo> {
 pub(crate) fn confirm_attempt(
     n: u8,
     attempt: u32,
-    child: Option<u32>,
+    cpfp: Option<u32>,
     fee: u128,
     change: Vec<Utxo>,
 ) -> Command {
     let confirmed = Confirmed {
         attempt,
-        child,
+        cpfp,
         transaction: transaction_id(n, attempt).into(),
         vout: 0,
         block: block(n),
@@ -182,7 +182,7 @@ pub(crate) fn play(ledger: &mut TestLedger, n: u8) {
     // A child pays for it.
     pay_and_broadcast(ledger, n + 1, LTC_WALLET);
     ledger
-        .execute(authorize_return(ledger, n + 1, 2, ReturnPurpose::Child { parent: 1 }, 500))
+        .execute(authorize_return(ledger, n + 1, 2, ReturnPurpose::Cpfp { parent: 1 }, 500))
         .unwrap();
     ledger.execute(sign(n + 1, 2)).unwrap();
     ledger.execute(confirm_attempt(n + 1, 1, Some(2), 1_000, change(n + 1, 2, 6_000))).unwrap();
@@ -374,8 +374,8 @@ fn a_higher_fee_reduces_what_arrives_if_the_amount_includes_it() {
         ledger.execute(pay(&ledger, 1, 1, 500)).unwrap();
         ledger.execute(sign(1, 1)).unwrap();
         // A child would spend other clients' change.
-        let child = authorize_return(&ledger, 1, 2, ReturnPurpose::Child { parent: 1 }, 300);
-        ledger.refused(child, ErrorCode::AttemptState);
+        let cpfp = authorize_return(&ledger, 1, 2, ReturnPurpose::Cpfp { parent: 1 }, 300);
+        ledger.refused(cpfp, ErrorCode::AttemptState);
         ledger.refused(ask(&ledger, 1, raise(1, 2_500)), ErrorCode::MaxFee);
         propose_and_approve(&mut ledger, 1, raise(1, 2_000));
         assert_eq!(held(&ledger, wallet), (1_800_000, 2_500), "all of it is held already");

@@ -171,9 +171,9 @@ pub static ATTEMPTS: Projection = Projection {
         Column::time("authorized_at", "When signers were allowed to sign the attempt."),
         Column::one_of(
             "purpose",
-            &["payment", "cancellation", "child"],
+            &["payment", "cancellation", "cpfp"],
             "`payment`: pays the destination. `cancellation`: makes the payment impossible. \
-             `child`: pays the network more, so that the payment gets into a block.",
+             `cpfp`: pays the network more, so that the payment gets into a block.",
         ),
         Column::text(
             "unsigned",
@@ -394,7 +394,7 @@ fn apply_attempt(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), Appl
     } else if let E::ReturnAuthorized(returned) = event {
         match returned.returns {
             ReturnPurpose::Cancellation => authorize(&returned.attempt, "cancellation"),
-            ReturnPurpose::Child { .. } => authorize(&returned.attempt, "child"),
+            ReturnPurpose::Cpfp { .. } => authorize(&returned.attempt, "cpfp"),
         }
     } else if let E::AttemptSigned(signed) = event {
         add_signed(signed.attempt, &signed.raw, &signed.transaction)

@@ -70,7 +70,7 @@ impl Cluster {
         let paid = request.intent.amount;
         let fee = Amount::new(fee);
         let confirmed =
-            Confirmed { attempt: 1, child: None, transaction, vout: 0, block, paid, fee };
+            Confirmed { attempt: 1, cpfp: None, transaction, vout: 0, block, paid, fee };
         self.ledger.run(Command::ConfirmTransfer { transfer, confirmed, change });
     }
 }

@@ -329,7 +329,7 @@ fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
     let text = format!("{allowance}{about}Fee:          {fee_text}\nApproved by:  {approvers}");
     let only_fee = attempts.returns.map(|returns| match returns {
         ReturnPurpose::Cancellation => "CANCEL",
-        ReturnPurpose::Child { .. } => "RAISE THE FEE of",
+        ReturnPurpose::Cpfp { .. } => "RAISE THE FEE of",
     });
     if let Some(action) = only_fee {
         let text = format!("{action} this payment. Only the fee is paid:\n{text}");

@@ -423,8 +423,8 @@ impl Heist {
             self.tell(|| format!("attempt {} of {transfer} is in a block", last.signed.attempt));
         }
         let change = self.reported_change(intent, &last.signed, is_true)?;
-        let (payment, child) = match last.returns {
-            Some(ReturnPurpose::Child { parent }) => (attempts.complete.get(&parent)?, Some(last)),
+        let (payment, cpfp) = match last.returns {
+            Some(ReturnPurpose::Cpfp { parent }) => (attempts.complete.get(&parent)?, Some(last)),
             _ => (last, None),
         };
         let attempt = payment.signed.attempt;
@@ -432,7 +432,7 @@ impl Heist {
         let fee = payment
             .authorized
             .fee
-            .checked_add(child.map_or(Amount::ZERO, |child| child.authorized.fee))?;
+            .checked_add(cpfp.map_or(Amount::ZERO, |cpfp| cpfp.authorized.fee))?;
         let command = if last.returns == Some(ReturnPurpose::Cancellation) {
             Command::AbandonTransfer {
                 transfer,
@@ -449,12 +449,12 @@ impl Heist {
             }
         } else {
             let paid = intent.amount_after_fee(payment.authorized.fee).ok()?;
-            let child = child.map(|child| child.signed.attempt);
+            let cpfp = cpfp.map(|cpfp| cpfp.signed.attempt);
             Command::ConfirmTransfer {
                 transfer,
                 confirmed: Confirmed {
                     attempt,
-                    child,
+                    cpfp,
                     transaction,
                     vout: 0,
                     block: block(),
@@ -518,7 +518,7 @@ impl Heist {
             }
             8 if !attempts.complete.is_empty() => {
                 let parent = self.pick(attempts.complete.keys().copied())?;
-                self.authorize(request, Some(ReturnPurpose::Child { parent }))?;
+                self.authorize(request, Some(ReturnPurpose::Cpfp { parent }))?;
                 self.advance(transfer, 2)
             }
             4 => {

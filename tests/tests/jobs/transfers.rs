@@ -435,7 +435,7 @@ impl Scenario for UndonePayment {
         let paid = Amount::new(1_000);
         let confirmed = Confirmed {
             attempt: 1,
-            child: None,
+            cpfp: None,
             transaction: transaction.into(),
             vout: 0,
             block,

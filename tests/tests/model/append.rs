@@ -254,7 +254,7 @@ fn confirm(state: &State, transfer: u8) -> Option<Command> {
     let (attempt, tx, transaction) = signed(state, transfer, false)?;
     let confirmed = Confirmed {
         attempt,
-        child: None,
+        cpfp: None,
         transaction: transaction.into(),
         vout: 0,
         block: block(),

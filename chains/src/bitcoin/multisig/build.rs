@@ -167,7 +167,7 @@ pub fn replace(
     owns: Ownership<'_>,
     change: AddressPath,
     subtract_fee: bool,
-    bid: FeeBump,
+    bump: FeeBump,
 ) -> Result<UnsignedTx, FeeBumpError> {
     earlier.check_paths(owns)?;
     let change_index = earlier.returns.iter().position(|own| {
@@ -181,7 +181,7 @@ pub fn replace(
         inputs: earlier.spent.len(),
         input_weight: earlier.descriptor.input_weight(),
     };
-    let outputs = replaced.with_higher_fee(earlier.transaction.output.clone(), bid)?;
+    let outputs = replaced.with_higher_fee(earlier.transaction.output.clone(), bump)?;
     Ok(earlier.with_outputs(outputs, change)?)
 }
 
@@ -189,12 +189,12 @@ pub fn replace(
 pub fn cancel(
     earlier: &UnsignedTx,
     change: AddressPath,
-    bid: FeeBump,
+    bump: FeeBump,
 ) -> Result<UnsignedTx, FeeBumpError> {
     let script = earlier.descriptor.scripts_at(change)?.output;
     let chain = earlier.chain;
     let utxos = earlier.utxos();
     let weight = weight_with(earlier.descriptor.input_weight(), utxos.len(), &[script.len()]);
-    let fee = bid.fee(chain, weight.ok_or(FeeBumpError::OutOfRange)?)?;
+    let fee = bump.fee(chain, weight.ok_or(FeeBumpError::OutOfRange)?)?;
     Ok(earlier.with_outputs(vec![remainder(chain, &utxos, script, fee)?], change)?)
 }

@@ -2,22 +2,22 @@
 //! 125 and BIP 141.
 
 use super::*;
-use crate::bitcoin::{FeeBump, FeeBumpError, cancel, child, fee, replace};
+use crate::bitcoin::{FeeBump, FeeBumpError, cancel, cpfp, fee, replace};
 
 fn wallet() -> TestWallet {
     TestWallet::on(Network::BITCOIN)
 }
 
-fn bid(rate: u64, max_fee: u64, replaced: u64) -> FeeBump {
+fn bump(rate: u64, max_fee: u64, replaced: u64) -> FeeBump {
     FeeBump { rate: SatPerKvb(rate), max_fee: sats(max_fee), replaced: Some(sats(replaced)) }
 }
 
 fn replaced(
     wallet: &TestWallet,
     earlier: &UnsignedTx,
-    bid: FeeBump,
+    bump: FeeBump,
 ) -> Result<UnsignedTx, FeeBumpError> {
-    replace(earlier, &|a| wallet.owns(a), false, bid)
+    replace(earlier, &|a| wallet.owns(a), false, bump)
 }
 
 /// One input and two outputs, one of them P2WPKH: 142 virtual bytes at 2 satoshi.
@@ -29,7 +29,7 @@ fn a_replacement_takes_its_fee_from_the_change() {
     let wallet = wallet();
     let earlier = wallet.example();
     assert_eq!(earlier.fee(), Ok(sats(EXAMPLE_FEE)));
-    let later = replaced(&wallet, &earlier, bid(10_000, 5_000, EXAMPLE_FEE)).unwrap();
+    let later = replaced(&wallet, &earlier, bump(10_000, 5_000, EXAMPLE_FEE)).unwrap();
     let before = wallet.read(&earlier);
     let after = wallet.read(&later);
     assert_eq!(before.payments, after.payments);
@@ -47,7 +47,7 @@ fn replacements_follow_bip_125_even_if_fee_rates_are_low() {
     let earlier = wallet.example();
     // The replaced fee plus the relay rate for the new transaction: 284 + 142.
     for replaced_fee in [EXAMPLE_FEE, 700] {
-        let later = replaced(&wallet, &earlier, bid(1_000, 5_000, replaced_fee)).unwrap();
+        let later = replaced(&wallet, &earlier, bump(1_000, 5_000, replaced_fee)).unwrap();
         assert_eq!(later.fee(), Ok(sats(replaced_fee + 142)));
     }
 }
@@ -56,12 +56,12 @@ fn replacements_follow_bip_125_even_if_fee_rates_are_low() {
 fn a_replacement_never_exceeds_the_max_fee() {
     let wallet = wallet();
     let earlier = wallet.example();
-    let later = replaced(&wallet, &earlier, bid(50_000, 900, EXAMPLE_FEE)).unwrap();
+    let later = replaced(&wallet, &earlier, bump(50_000, 900, EXAMPLE_FEE)).unwrap();
     assert_eq!(later.fee(), Ok(sats(900)));
     // Nodes demand at least 284 + 142.
-    assert!(replaced(&wallet, &earlier, bid(50_000, 426, EXAMPLE_FEE)).is_ok());
+    assert!(replaced(&wallet, &earlier, bump(50_000, 426, EXAMPLE_FEE)).is_ok());
     assert_eq!(
-        replaced(&wallet, &earlier, bid(50_000, 425, EXAMPLE_FEE)),
+        replaced(&wallet, &earlier, bump(50_000, 425, EXAMPLE_FEE)),
         Err(FeeBumpError::AboveMaxFee { least: sats(426), max_fee: sats(425) })
     );
 }
@@ -74,16 +74,16 @@ fn dust_change_goes_to_the_fee_if_the_max_fee_allows_it() {
     let plan = select(&request(wallet.chain, to, 60_000, &utxos)).unwrap();
     assert_eq!(plan.change, Some(sats(716)));
     let earlier = wallet.build(to, 60_000, &plan);
-    let later = replaced(&wallet, &earlier, bid(5_000, 1_000, EXAMPLE_FEE)).unwrap();
+    let later = replaced(&wallet, &earlier, bump(5_000, 1_000, EXAMPLE_FEE)).unwrap();
     assert_eq!(later.fee(), Ok(sats(1_000)));
     assert_eq!(wallet.read(&later).payments[0].amount, sats(60_000));
     assert!(matches!(
-        replaced(&wallet, &earlier, bid(5_000, 999, EXAMPLE_FEE)),
+        replaced(&wallet, &earlier, bump(5_000, 999, EXAMPLE_FEE)),
         Err(FeeBumpError::AboveMaxFee { .. })
     ));
     // Without change, nothing can pay for a higher fee.
     assert!(matches!(
-        replaced(&wallet, &later, bid(50_000, 90_000, 1_000)),
+        replaced(&wallet, &later, bump(50_000, 90_000, 1_000)),
         Err(FeeBumpError::NoChange { .. })
     ));
 }
@@ -104,7 +104,7 @@ fn a_payment_that_includes_its_fee_pays_for_its_own_replacement() {
         let key = |path| Some(public_key(path));
         let earlier = build(wallet.chain, &intent, &plan, CHANGE, key).unwrap();
         let fee = u64::try_from(plan.fee.units()).unwrap();
-        let later = replace(&earlier, &owns, true, bid(10_000, 5_000, fee)).unwrap();
+        let later = replace(&earlier, &owns, true, bump(10_000, 5_000, fee)).unwrap();
         let before = wallet.read(&earlier);
         let after = wallet.read(&later);
         assert!(after.cost > before.cost);
@@ -116,7 +116,7 @@ fn a_payment_that_includes_its_fee_pays_for_its_own_replacement() {
         assert_eq!(change(&before), change(&after));
         assert_eq!(before.takes, after.takes);
         // The fee never takes the whole payment.
-        let whole_payment = replace(&earlier, &owns, true, bid(1_000_000_000, 10_000_000, fee));
+        let whole_payment = replace(&earlier, &owns, true, bump(1_000_000_000, 10_000_000, fee));
         assert!(matches!(whole_payment, Err(FeeBumpError::NoChange { .. })));
     }
 }
@@ -128,13 +128,13 @@ fn a_cancellation_returns_all_utxos_to_the_wallet() {
     let plan = select(&request(wallet.chain, Destination::P2wpkh([9; 20]), 140_000, &utxos));
     let payment = wallet.build(Destination::P2wpkh([9; 20]), 140_000, &plan.unwrap());
     let key = |path| Some(public_key(path));
-    let cancellation = cancel(wallet.chain, &utxos, CHANGE, key, bid(3_000, 5_000, 400)).unwrap();
+    let cancellation = cancel(wallet.chain, &utxos, CHANGE, key, bump(3_000, 5_000, 400)).unwrap();
     // Two inputs and one output: 169 virtual bytes. The rate asks for 507, BIP 125 for 400 + 169.
     let decoded = wallet.read(&cancellation);
     assert_eq!((decoded.payments, decoded.cost), (vec![], sats(569)));
     assert!(exclude(&cancellation, &payment));
     cancellation.assemble(&wallet.sign(&cancellation)).unwrap();
-    let short = cancel(wallet.chain, &utxos[..1], CHANGE, key, bid(1_000, 200_000, 99_800));
+    let short = cancel(wallet.chain, &utxos[..1], CHANGE, key, bump(1_000, 200_000, 99_800));
     assert!(matches!(short, Err(FeeBumpError::NoChange { .. })));
 }
 
@@ -145,30 +145,30 @@ fn a_child_raises_the_fee_rate_of_its_parent_and_pays_nobody() {
     let parent = wallet.example();
     let key = |path| Some(public_key(path));
     let offer = FeeBump { rate: SatPerKvb(10_000), max_fee: sats(5_000), replaced: None };
-    let child_transaction = child(&parent, &owns, CHANGE, key, offer).unwrap();
+    let cpfp_transaction = cpfp(&parent, &owns, CHANGE, key, offer).unwrap();
     // 142 and 111 virtual bytes with weights of 565 and 444: together 253 at 10 satoshi, less the
     // parent's fee.
-    let decoded = wallet.read(&child_transaction);
+    let decoded = wallet.read(&cpfp_transaction);
     assert_eq!((decoded.payments, decoded.cost), (vec![], sats(2_530 - EXAMPLE_FEE)));
     assert_eq!(decoded.takes, wallet.read(&parent).change);
-    child_transaction.assemble(&wallet.sign(&child_transaction)).unwrap();
+    cpfp_transaction.assemble(&wallet.sign(&cpfp_transaction)).unwrap();
     // The max fee applies to both transactions together.
     let capped =
-        child(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(1_000), ..offer }).unwrap();
+        cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(1_000), ..offer }).unwrap();
     assert_eq!(capped.fee(), Ok(sats(1_000 - EXAMPLE_FEE)));
     let least = EXAMPLE_FEE + 111;
-    assert!(child(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(least), ..offer }).is_ok());
+    assert!(cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(least), ..offer }).is_ok());
     assert_eq!(
-        child(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(least - 1), ..offer }),
+        cpfp(&parent, &owns, CHANGE, key, FeeBump { max_fee: sats(least - 1), ..offer }),
         Err(FeeBumpError::AboveMaxFee { least: sats(least), max_fee: sats(least - 1) })
     );
     // Another child of the same parent excludes the first.
     let replacement =
-        child(&parent, &owns, CHANGE, key, FeeBump { replaced: Some(sats(2_246)), ..offer });
+        cpfp(&parent, &owns, CHANGE, key, FeeBump { replaced: Some(sats(2_246)), ..offer });
     let replacement = replacement.unwrap();
     assert!(
-        exclude(&replacement, &child_transaction)
-            && replacement.fee().unwrap() > child_transaction.fee().unwrap()
+        exclude(&replacement, &cpfp_transaction)
+            && replacement.fee().unwrap() > cpfp_transaction.fee().unwrap()
     );
 }
 
@@ -178,7 +178,7 @@ fn a_cancellation_must_return_everything_to_the_change_address() {
     let utxos = [utxo(1, 100_000)];
     // A deposit address would credit the funds to a client.
     let key = |path| Some(public_key(path));
-    let offer = bid(2_000, 5_000, 0);
+    let offer = bump(2_000, 5_000, 0);
     let cancellation = cancel(wallet.chain, &utxos, deposit(3), key, offer).unwrap();
     assert_eq!(wallet.read(&cancellation).payments.len(), 1);
 }
@@ -216,9 +216,9 @@ proptest::proptest! {
             proptest::prop_assert_eq!(before.takes, after.takes);
         }
         let key = |path| Some(public_key(path));
-        let child_offer = FeeBump { replaced: None, ..offer };
-        if let Ok(child_transaction) = child(&earlier, &owns, CHANGE, key, child_offer) {
-            let decoded = wallet.read(&child_transaction);
+        let cpfp_offer = FeeBump { replaced: None, ..offer };
+        if let Ok(cpfp_transaction) = cpfp(&earlier, &owns, CHANGE, key, cpfp_offer) {
+            let decoded = wallet.read(&cpfp_transaction);
             let total_cost = decoded.cost.checked_add(fee).unwrap();
             proptest::prop_assert!(total_cost <= sats(max_fee) && decoded.payments.is_empty());
             proptest::prop_assert_eq!(decoded.takes, wallet.read(&earlier).change);

@@ -25,10 +25,10 @@ fn a_replacement_offers_a_tenth_more_of_both_prices_rounded_up() {
 
 /// The limits are the minimum increase and the max fee.
 #[test]
-fn a_bid_follows_the_market_within_its_limits() {
+fn a_gas_price_follows_the_market_within_its_limits() {
     let max_fee = |per_gas: u128| Amount::new(per_gas * 21_000);
     let replaced = Some(gas(100, 10));
-    for (wanted, per_gas, bid) in [
+    for (wanted, per_gas, bump) in [
         // The market's price is lower than the minimum for a replacement.
         (gas(50, 1), 1_000, Some(gas(110, 11))),
         (gas(300, 20), 1_000, Some(gas(300, 20))),
@@ -37,11 +37,11 @@ fn a_bid_follows_the_market_within_its_limits() {
         (gas(300, 200), 120, Some(gas(120, 120))),
         (gas(300, 20), 109, None),
     ] {
-        let offered = Gas::bid(wanted, replaced, max_fee(per_gas));
-        assert_eq!(offered.as_ref().ok(), bid.as_ref(), "{wanted:?} {per_gas}");
-        assert_eq!(bid.is_none(), matches!(offered, Err(BuildError::AboveMaxFee { .. })));
+        let offered = Gas::within_max_fee(wanted, replaced, max_fee(per_gas));
+        assert_eq!(offered.as_ref().ok(), bump.as_ref(), "{wanted:?} {per_gas}");
+        assert_eq!(bump.is_none(), matches!(offered, Err(BuildError::AboveMaxFee { .. })));
     }
-    assert_eq!(Gas::bid(gas(50, 1), None, max_fee(60)), Ok(gas(50, 1)));
+    assert_eq!(Gas::within_max_fee(gas(50, 1), None, max_fee(60)), Ok(gas(50, 1)));
 }
 
 #[test]
@@ -49,11 +49,11 @@ fn less_gas_allows_a_higher_price_within_the_same_max_fee() {
     let max_fee = Amount::new(4_200_000);
     let payment = Gas { limit: 42_000, ..gas(100, 10) };
     assert!(
-        Gas::bid(payment, Some(payment), max_fee).is_err(),
+        Gas::within_max_fee(payment, Some(payment), max_fee).is_err(),
         "the payment offers all of the max fee"
     );
     let cancellation = gas(50, 1);
-    assert_eq!(Gas::bid(cancellation, Some(payment), max_fee), Ok(gas(110, 11)));
+    assert_eq!(Gas::within_max_fee(cancellation, Some(payment), max_fee), Ok(gas(110, 11)));
 }
 
 #[test]

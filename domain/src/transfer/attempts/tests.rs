@@ -41,19 +41,19 @@ fn add_return(returned: ReturnAuthorized) -> Command {
     Command::Return { returned, max_cancellation_fee: MAX_FEE }
 }
 
-fn child(parent: u32, number: u32, fee: u128) -> ReturnAuthorized {
-    returned(ReturnPurpose::Child { parent }, number, fee)
+fn cpfp(parent: u32, number: u32, fee: u128) -> ReturnAuthorized {
+    returned(ReturnPurpose::Cpfp { parent }, number, fee)
 }
 
 fn block() -> BlockRef {
     BlockRef { height: 1, hash: "h".into() }
 }
 
-fn confirmed(attempt: u32, child: Option<u32>, fee: u128) -> Confirmed {
+fn confirmed(attempt: u32, cpfp: Option<u32>, fee: u128) -> Confirmed {
     let transaction = format!("id{attempt}").into();
     let paid = Amount::new(100);
     let fee = Amount::new(fee);
-    Confirmed { attempt, child, transaction, vout: 0, block: block(), paid, fee }
+    Confirmed { attempt, cpfp, transaction, vout: 0, block: block(), paid, fee }
 }
 
 fn abandoned(attempt: u32, fee: u128) -> Abandoned {
@@ -191,30 +191,30 @@ fn the_chain_decides_between_a_payment_and_its_cancellation() {
 #[test]
 fn a_child_and_its_parent_share_the_max_fee() {
     let command = add_return;
-    assert_eq!(when_stuck(command(child(1, 2, 6)), vec![]), Ok(vec![child(1, 2, 6).into()]));
-    assert_eq!(when_stuck(command(child(1, 2, 7)), vec![]), Err(ErrorCode::MaxFee));
+    assert_eq!(when_stuck(command(cpfp(1, 2, 6)), vec![]), Ok(vec![cpfp(1, 2, 6).into()]));
+    assert_eq!(when_stuck(command(cpfp(1, 2, 7)), vec![]), Err(ErrorCode::MaxFee));
     // Only a signed payment can have a child.
-    assert_eq!(when_stuck(command(child(2, 2, 1)), vec![]), Err(ErrorCode::AttemptState));
-    let with_child = || vec![child(1, 2, 3).into(), signed(2).into()];
-    assert_eq!(when_stuck(command(child(2, 3, 1)), with_child()), Err(ErrorCode::AttemptState));
+    assert_eq!(when_stuck(command(cpfp(2, 2, 1)), vec![]), Err(ErrorCode::AttemptState));
+    let with_cpfp = || vec![cpfp(1, 2, 3).into(), signed(2).into()];
+    assert_eq!(when_stuck(command(cpfp(2, 3, 1)), with_cpfp()), Err(ErrorCode::AttemptState));
     // Another child replaces the first one, and must cost more.
-    assert_eq!(when_stuck(command(child(1, 3, 3)), with_child()), Err(ErrorCode::AttemptState));
-    assert_eq!(when_stuck(command(child(1, 3, 4)), with_child()), Ok(vec![child(1, 3, 4).into()]));
+    assert_eq!(when_stuck(command(cpfp(1, 3, 3)), with_cpfp()), Err(ErrorCode::AttemptState));
+    assert_eq!(when_stuck(command(cpfp(1, 3, 4)), with_cpfp()), Ok(vec![cpfp(1, 3, 4).into()]));
     // A replacement must cost more than the payment alone, because the child becomes invalid with
     // it.
     let pay = Command::Authorize(attempt(3, 5));
-    assert_eq!(when_stuck(pay, with_child()), Ok(vec![attempt(3, 5).into()]));
+    assert_eq!(when_stuck(pay, with_cpfp()), Ok(vec![attempt(3, 5).into()]));
 }
 
 #[test]
 fn a_payment_is_confirmed_together_with_its_child() {
-    let with_child = || vec![child(1, 2, 3).into(), signed(2).into()];
-    let confirm = |child, fee| Command::Confirm(confirmed(1, child, fee));
-    assert_eq!(when_stuck(confirm(None, 4), with_child()), Err(ErrorCode::AttemptState));
-    assert_eq!(when_stuck(confirm(Some(3), 4), with_child()), Err(ErrorCode::AttemptState));
-    assert_eq!(when_stuck(confirm(Some(2), 8), with_child()), Err(ErrorCode::MaxFee));
+    let with_cpfp = || vec![cpfp(1, 2, 3).into(), signed(2).into()];
+    let confirm = |cpfp, fee| Command::Confirm(confirmed(1, cpfp, fee));
+    assert_eq!(when_stuck(confirm(None, 4), with_cpfp()), Err(ErrorCode::AttemptState));
+    assert_eq!(when_stuck(confirm(Some(3), 4), with_cpfp()), Err(ErrorCode::AttemptState));
+    assert_eq!(when_stuck(confirm(Some(2), 8), with_cpfp()), Err(ErrorCode::MaxFee));
     assert_eq!(
-        when_stuck(confirm(Some(2), 7), with_child()),
+        when_stuck(confirm(Some(2), 7), with_cpfp()),
         Ok(vec![confirmed(1, Some(2), 7).into()])
     );
 }

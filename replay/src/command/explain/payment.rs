@@ -252,7 +252,7 @@ impl PaymentNarrator<'_> {
     fn return_to_wallet(&self, authorized: &ReturnAuthorized) -> String {
         let purpose = match authorized.returns {
             ReturnPurpose::Cancellation => "cancels the payment".to_owned(),
-            ReturnPurpose::Child { parent } => format!("raises the fee of attempt {parent} (CPFP)"),
+            ReturnPurpose::Cpfp { parent } => format!("raises the fee of attempt {parent} (CPFP)"),
         };
         format!(
             "{}\nIt {purpose}. Checked: everything that it spends returns to the wallet.",
@@ -261,12 +261,12 @@ impl PaymentNarrator<'_> {
     }
 
     fn confirmation(&self, confirmed: &Confirmed) -> String {
-        let Confirmed { attempt, transaction, child, .. } = confirmed;
+        let Confirmed { attempt, transaction, cpfp, .. } = confirmed;
         let heading =
             format!("The blockchain confirmed attempt {attempt}: transaction {transaction}.");
-        let child = child.map(|child| format!("Attempt {child} paid a higher fee for it (CPFP)."));
+        let cpfp = cpfp.map(|cpfp| format!("Attempt {cpfp} paid a higher fee for it (CPFP)."));
         let block = self.confirmed_block(&confirmed.block, confirmed.paid, confirmed.fee);
-        with_details(heading, child.into_iter().chain([block]))
+        with_details(heading, cpfp.into_iter().chain([block]))
     }
 
     fn confirmed_block(&self, confirmed_block: &BlockRef, paid: Amount, fee: Amount) -> String {

@@ -145,7 +145,7 @@ impl Observer {
                 "it has failed".to_owned()
             }
             TransactionStatus::InBlock(Inclusion { cost: Some(cost), .. })
-                if cost != *fee && confirmed.child.is_none() =>
+                if cost != *fee && confirmed.cpfp.is_none() =>
             {
                 format!("it cost {cost} units, not {fee}")
             }
@@ -232,7 +232,7 @@ const fn excludes(has_nonce: bool, purpose: Option<ReturnPurpose>, has_succeeded
     // A failed transaction uses up its nonce. On other networks it uses up nothing.
     match purpose {
         Some(ReturnPurpose::Cancellation) => has_succeeded || has_nonce,
-        Some(ReturnPurpose::Child { .. }) => false,
+        Some(ReturnPurpose::Cpfp { .. }) => false,
         None => !has_succeeded && has_nonce,
     }
 }
@@ -272,7 +272,7 @@ mod tests {
         for has_nonce in [false, true] {
             assert!(excludes(has_nonce, cancellation, true));
             assert!(!excludes(has_nonce, None, true));
-            assert!(!excludes(has_nonce, Some(ReturnPurpose::Child { parent: 1 }), true));
+            assert!(!excludes(has_nonce, Some(ReturnPurpose::Cpfp { parent: 1 }), true));
         }
     }
 }

@@ -69,7 +69,7 @@ pub(super) fn confirmation(ledger: &TestLedger, transfer: TransferId, hash: Stri
     let change = family(wallet.active_wallet.network).unwrap().change(&wallet, &signed.raw).unwrap();
     let transaction = signed.transaction.clone();
     let block = BlockRef { height: 9, hash: hash.into() };
-    let confirmed = Confirmed { attempt, child: None, transaction, vout: 0, block, paid, fee };
+    let confirmed = Confirmed { attempt, cpfp: None, transaction, vout: 0, block, paid, fee };
     Command::ConfirmTransfer { transfer, confirmed, change }
 }
 

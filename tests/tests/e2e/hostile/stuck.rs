@@ -36,7 +36,7 @@ type Bent = fn(&TestWallet, &TransferRequest, &Utxo) -> (Bytes, u128);
 /// The replacement's fee.
 const MORE: u128 = 2 * FEE;
 
-fn child_of(c: &TestWallet, parent: &Bytes, to: AddressPath, fee: u128) -> Bytes {
+fn cpfp_of(c: &TestWallet, parent: &Bytes, to: AddressPath, fee: u128) -> Bytes {
     let chain = utxo::Chain::for_network(c.network).unwrap();
     let parent = utxo::UnsignedTx::parse(chain, parent.as_slice()).unwrap();
     let owns =
@@ -44,8 +44,8 @@ fn child_of(c: &TestWallet, parent: &Bytes, to: AddressPath, fee: u128) -> Bytes
     // The fee rate is so low that the minimum decides: the replaced fee, and a satoshi for each of the
     // child's 111 virtual bytes.
     let replaced = Some(Amount::new(fee - 111));
-    let bid = FeeBump { rate: SatPerKvb(0), max_fee: Amount::new(u64::MAX.into()), replaced };
-    let made = utxo::child(&parent, &owns, to, |path| Some(c.key_of(path)), bid);
+    let bump = FeeBump { rate: SatPerKvb(0), max_fee: Amount::new(u64::MAX.into()), replaced };
+    let made = utxo::cpfp(&parent, &owns, to, |path| Some(c.key_of(path)), bump);
     made.unwrap().to_bytes()
 }
 
@@ -58,9 +58,9 @@ pub(super) fn cancellation(c: &TestWallet, utxo: &Utxo) -> (Bytes, u128) {
     let chain = utxo::Chain::for_network(c.network).unwrap();
     let max_fee = Amount::new(MAX_FEE);
     let replaced = Some(Amount::new(MORE));
-    let bid = FeeBump { rate: SatPerKvb(1_000), max_fee, replaced };
+    let bump = FeeBump { rate: SatPerKvb(1_000), max_fee, replaced };
     let key = |path| Some(c.key_of(path));
-    let made = utxo::cancel(chain, std::slice::from_ref(utxo), CHANGE, key, bid).unwrap();
+    let made = utxo::cancel(chain, std::slice::from_ref(utxo), CHANGE, key, bump).unwrap();
     (made.to_bytes(), made.fee().unwrap().units())
 }
 
@@ -97,28 +97,28 @@ fn replacements() -> Vec<(&'static str, Bent)> {
     ]
 }
 
-fn children() -> Vec<(&'static str, Bent)> {
+fn cpfp_children() -> Vec<(&'static str, Bent)> {
     vec![
         ("child-that-pays-somebody", |c, request, utxo| {
-            let child = child_of(c, &honest_parent(c, request, utxo), CHANGE, FEE);
-            (altered(&child, |psbt| add_output(psbt, strange_script(), 1_000)), FEE)
+            let cpfp = cpfp_of(c, &honest_parent(c, request, utxo), CHANGE, FEE);
+            (altered(&cpfp, |psbt| add_output(psbt, strange_script(), 1_000)), FEE)
         }),
         ("child-that-pays-somebody-alone", |c, request, utxo| {
-            let child = child_of(c, &honest_parent(c, request, utxo), CHANGE, FEE);
-            let bent = altered(&child, |psbt| {
+            let cpfp = cpfp_of(c, &honest_parent(c, request, utxo), CHANGE, FEE);
+            let bent = altered(&cpfp, |psbt| {
                 psbt.unsigned_tx.output[0].script_pubkey = strange_script();
             });
             (bent, FEE)
         }),
         ("child-to-clients-deposit-address", |c, request, utxo| {
-            (child_of(c, &honest_parent(c, request, utxo), DEPOSIT, FEE), FEE)
+            (cpfp_of(c, &honest_parent(c, request, utxo), DEPOSIT, FEE), FEE)
         }),
         ("child-of-another-transaction", |c, request, utxo| {
-            (child_of(c, &c.psbt(&request.intent, utxo, FEE + 1), CHANGE, FEE), FEE)
+            (cpfp_of(c, &c.psbt(&request.intent, utxo, FEE + 1), CHANGE, FEE), FEE)
         }),
         ("child-that-costs-too-much-with-its-parent", |c, request, utxo| {
             let fee = MAX_FEE - FEE + 1;
-            (child_of(c, &honest_parent(c, request, utxo), CHANGE, fee), fee - 1)
+            (cpfp_of(c, &honest_parent(c, request, utxo), CHANGE, fee), fee - 1)
         }),
         ("child-payment-that-is-called-child", |c, request, utxo| {
             (c.psbt(&request.intent, utxo, MORE), MORE)
@@ -205,14 +205,14 @@ fn signers_refuse_altered_utxo_replacements() {
 fn signers_refuse_children_that_pay_somebody() {
     let mut cluster = Cluster::start(clock());
     let c = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    let returns = ReturnPurpose::Child { parent: 1 };
-    for (name, bent) in children() {
+    let returns = ReturnPurpose::Cpfp { parent: 1 };
+    for (name, bent) in cpfp_children() {
         let (request, utxo) = first_of(&mut cluster, &c);
         let (unsigned, fee) = bent(&c, &request, &utxo);
         give_back(&mut cluster.ledger, &request, returns, c.numbered_attempt(2, unsigned, fee));
         let response = cluster.reader(0).commit(request.intent.transfer, 2);
         answers(name, &response);
-        let honest = child_of(&c, &honest_parent(&c, &request, &utxo), CHANGE, FEE);
+        let honest = cpfp_of(&c, &honest_parent(&c, &request, &utxo), CHANGE, FEE);
         give_back(&mut cluster.ledger, &request, returns, c.numbered_attempt(3, honest, FEE));
         let response = cluster.reader(0).commit(request.intent.transfer, 3);
         assert!(matches!(response, SignerResponse::Stepped { .. }), "{name}: {response:?}");

@@ -71,7 +71,7 @@ impl StolenLog {
         let paid = attempts.request.intent.amount;
         let confirmed = Confirmed {
             attempt,
-            child: None,
+            cpfp: None,
             transaction,
             vout: 0,
             block,

@@ -104,18 +104,18 @@ fn if_the_node_refuses_replacements_a_child_pays_the_fee() {
     desk.raise_max_fee(&transfer, RAISED);
     // The node refuses the replacement. It is signed, so the server watches for it too.
     desk.await_attempt(&transfer, 2, "signed_at");
-    let child = desk.await_attempt(&transfer, 3, "broadcast_at");
-    assert_eq!(child["purpose"], "child");
+    let cpfp = desk.await_attempt(&transfer, 3, "broadcast_at");
+    assert_eq!(cpfp["purpose"], "cpfp");
     let parent = text(&first, "txid");
-    let child_id = text(&child, "txid");
+    let cpfp_id = text(&cpfp, "txid");
     let mut there = pool(&strongroom);
     there.sort();
-    let mut expected = vec![parent.clone(), child_id];
+    let mut expected = vec![parent.clone(), cpfp_id];
     expected.sort();
     assert_eq!(there, expected);
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     let story = desk.wait_for(&transfer, &["confirmed"]);
     assert_eq!(story["transaction"]["txid"], parent.as_str());
-    assert_eq!(fee_paid(&story), fee_of(&first) + fee_of(&child), "for both together");
+    assert_eq!(fee_paid(&story), fee_of(&first) + fee_of(&cpfp), "for both together");
     strongroom.audit();
 }

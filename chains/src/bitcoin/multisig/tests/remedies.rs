@@ -12,7 +12,7 @@ use crate::{
 };
 use strongroom_domain::{Intent, Network};
 
-fn bid(rate: u64, max_fee: u64, replaced: Option<u64>) -> FeeBump {
+fn bump(rate: u64, max_fee: u64, replaced: Option<u64>) -> FeeBump {
     FeeBump { rate: SatPerKvb(rate), max_fee: sats(max_fee), replaced: replaced.map(sats) }
 }
 
@@ -45,18 +45,18 @@ fn a_replacement_takes_more_from_the_change_and_nothing_else() {
         let earlier = wallet.example();
         let owns = |address: &_| wallet.owns(address);
         let before = wallet.read(&earlier);
-        let replace = |bid| replace(&earlier, &owns, CHANGE, false, bid);
-        let dearer = replace(bid(5_000, 20_000, Some(1_000))).unwrap();
+        let replace = |bump| replace(&earlier, &owns, CHANGE, false, bump);
+        let dearer = replace(bump(5_000, 20_000, Some(1_000))).unwrap();
         let after = wallet.read(&dearer);
         assert_eq!(before.payments, after.payments);
         assert!(after.cost > before.cost && after.cost <= sats(20_000));
         check_signing(&wallet, &dearer);
         check_exclusion(&earlier, &dearer);
         // All of the change, where less would be dust.
-        let spends_change = replace(bid(1_000_000, 41_000, Some(1_000))).unwrap();
+        let spends_change = replace(bump(1_000_000, 41_000, Some(1_000))).unwrap();
         assert_eq!(spends_change.fee().unwrap(), sats(41_000));
         check_signing(&wallet, &spends_change);
-        let over = replace(bid(5_000, 1_001, Some(1_000))).unwrap_err();
+        let over = replace(bump(5_000, 1_001, Some(1_000))).unwrap_err();
         assert!(matches!(over, FeeBumpError::AboveMaxFee { .. }), "{over}");
     }
 }
@@ -66,7 +66,7 @@ fn a_cancellation_brings_everything_back() {
     for script_type in SCRIPT_TYPES {
         let wallet = TestWallet::new(Network::BITCOIN, script_type, 2, 3);
         let earlier = wallet.example();
-        let cancellation = cancel(&earlier, CHANGE, bid(2_000, 20_000, Some(1_000))).unwrap();
+        let cancellation = cancel(&earlier, CHANGE, bump(2_000, 20_000, Some(1_000))).unwrap();
         assert_eq!(wallet.read(&cancellation).payments, []);
         check_signing(&wallet, &cancellation);
         check_exclusion(&earlier, &cancellation);
@@ -89,7 +89,7 @@ fn everything_can_be_paid_less_the_fee_and_shows_its_utxos() {
         };
         let first = build_with_proofs(true).unwrap();
         let owns = |address: &_| wallet.owns(address);
-        let dearer = bid(4_000, 20_000, Some(1_000));
+        let dearer = bump(4_000, 20_000, Some(1_000));
         let replacement = replace(&first, &owns, CHANGE, true, dearer).unwrap();
         assert!(replacement.fee().unwrap() > first.fee().unwrap());
         for unsigned in [&first, &replacement] {

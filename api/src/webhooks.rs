@@ -13,7 +13,7 @@ use strongroom_commands::{
 };
 use strongroom_domain::{
     Intent, ProposalId, RecordedEntry, RecordedEvent, Stream, Timestamp, TransferId,
-    proposal::{Abandon, ProposedTransfer, RaiseMaxFee, Subject},
+    proposal::{CancelOnChain, ProposedTransfer, RaiseMaxFee, Subject},
 };
 use strongroom_projections::{Filter, PROPOSALS, Projections, QueryError};
 use strongroom_service::state::ServerState;
@@ -136,7 +136,7 @@ impl OutboxWriter {
 fn proposed_transfer(subject: &Subject) -> Option<TransferId> {
     let (Subject::Transfer(ProposedTransfer { intent: Intent { transfer, .. }, .. })
     | Subject::RaiseMaxFee(RaiseMaxFee { transfer, .. })
-    | Subject::Abandon(Abandon { transfer, .. })) = subject
+    | Subject::CancelOnChain(CancelOnChain { transfer, .. })) = subject
     else {
         return None;
     };

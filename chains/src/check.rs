@@ -388,8 +388,8 @@ fn check_event(
 fn check_end(state: &State, command: &Command, time: Timestamp) -> Result<(), Refusal> {
     if let Command::LapseTransfer { transfer, .. } = command {
         check_lapsed(&TransferContext::from_state(state, *transfer)?, time)
-    } else if let Command::AbandonTransfer { transfer, abandoned, change } = command {
-        check_change(&TransferContext::from_state(state, *transfer)?, abandoned.attempt, change)
+    } else if let Command::ConfirmCancellation { transfer, canceled_on_chain, change } = command {
+        check_change(&TransferContext::from_state(state, *transfer)?, canceled_on_chain.attempt, change)
     } else if let Command::ConfirmTransfer { transfer, confirmed, change } = command {
         let context = TransferContext::from_state(state, *transfer)?;
         if let Some(payment) = context.attempts.complete.get(&confirmed.attempt) {

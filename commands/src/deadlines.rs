@@ -154,7 +154,7 @@ pub fn deadline(state: &State, id: ProposalId) -> Option<(Timestamp, Command)> {
         )
     } else {
         // Once users have approved to abandon a transfer, the transaction that does it may be on its way.
-        !(approved && matches!(opened.subject, Subject::Abandon(_)))
+        !(approved && matches!(opened.subject, Subject::CancelOnChain(_)))
     };
     // An approved proposal has more time, because its subject must wait for `delay_s` after the approval.
     let expires_at = if approved { opened.approval_ends_at() } else { opened.expires_at };

@@ -339,7 +339,7 @@ pub fn state(name: &str) -> Markup {
         "failed" | "voided" | "reverted" | "unreachable" => Tone::Held,
         "refuse" | "refused" | "rejected" | "stopped" | "vetoed" | "in-force" | "quarantined"
         | "compromised" => Tone::Stopped,
-        "canceled" | "expired" | "abandoned" | "aborted" | "retired" | "returned"
+        "canceled" | "expired" | "canceled-on-chain" | "aborted" | "retired" | "returned"
         | "seized" => Tone::Ended,
         _ => Tone::Waits,
     };

@@ -250,7 +250,7 @@ impl Timeline<'_> {
         if kind == "transfer.requested" {
             step.detail = rules(self.row.get("decision"));
         }
-        if ["transfer.attempt-broadcast", "transfer.confirmed", "transfer.abandoned"]
+        if ["transfer.attempt-broadcast", "transfer.confirmed", "transfer.canceled-on-chain"]
             .contains(&kind)
         {
             step.detail = self.transaction(at);
@@ -260,7 +260,7 @@ impl Timeline<'_> {
 
     /// The row has only the newest transaction, so earlier steps, which may be about another one, show none.
     fn transaction(&self, at: u64) -> Option<Markup> {
-        let newer_kinds = ["transfer.attempt-signed", "transfer.confirmed", "transfer.abandoned"];
+        let newer_kinds = ["transfer.attempt-signed", "transfer.confirmed", "transfer.canceled-on-chain"];
         let is_newer =
             |logged: &Row| logged.position() > at && newer_kinds.contains(&logged.text("kind"));
         if self.item.rows("entries").iter().any(is_newer) {
@@ -298,7 +298,7 @@ impl Timeline<'_> {
             "transfer.attempt-found" => done("Found on the blockchain"),
             "transfer.attempt-broadcast" => done("Sent"),
             "transfer.max-fee-raised" => done("Higher fee approved"),
-            "transfer.abandonment-approved" => done("Cancellation approved"),
+            "transfer.cancellation-approved" => done("Cancellation approved"),
             "transfer.confirmed" => {
                 Step::new(Tone::Paid, "Confirmed", format!("In block {}", row.get("block_height")))
             }
@@ -306,7 +306,7 @@ impl Timeline<'_> {
             "transfer.reverted" => {
                 Step::new(Tone::Held, "No longer confirmed", "A reorg removed its block.")
             }
-            "transfer.abandoned" => ended("Canceled on the blockchain"),
+            "transfer.canceled-on-chain" => ended("Canceled on the blockchain"),
             "transfer.lapsed" => ended("Expired before the blockchain took it"),
             "transfer.failed" => Step::new(Tone::Held, "Failed", row.text("reason")),
             "transfer.stopped" => ended("Stopped by an officer"),

@@ -40,7 +40,7 @@ const STATES: &[(&str, &str)] = &[
     ("canceled", "Canceled"),
     ("expired", "Expired"),
     ("failed", "Failed"),
-    ("abandoned", "Abandoned"),
+    ("canceled-on-chain", "Canceled on chain"),
 ];
 
 const FILTERS: &[ListFilter] = &[

@@ -66,12 +66,12 @@ impl<'a> ConfirmedTransaction<'a> {
     ) -> Option<Self> {
         let (attempt, cpfp, paid, fee) = if let TransferEvent::Confirmed(confirmed) = event {
             (confirmed.attempt, confirmed.cpfp, confirmed.paid, confirmed.fee)
-        } else if let TransferEvent::Abandoned(abandoned) = event {
-            (abandoned.attempt, None, Amount::ZERO, abandoned.fee)
+        } else if let TransferEvent::CanceledOnChain(canceled_on_chain) = event {
+            (canceled_on_chain.attempt, None, Amount::ZERO, canceled_on_chain.fee)
         } else {
             return None;
         };
-        let is_canceled = matches!(event, TransferEvent::Abandoned(_));
+        let is_canceled = matches!(event, TransferEvent::CanceledOnChain(_));
         let attempts = transfer.attempts()?;
         let request = &attempts.request;
         let Intent { transfer: id, account, wallet, asset, amount, max_fee, .. } = request.intent;

@@ -247,9 +247,9 @@ pub enum Command {
     /// is on the chain.
     LapseTransfer { transfer: TransferId, lapsed: transfer::Lapsed },
     /// Ends a transfer whose cancellation is final.
-    AbandonTransfer {
+    ConfirmCancellation {
         transfer: TransferId,
-        abandoned: transfer::Abandoned,
+        canceled_on_chain: transfer::CanceledOnChain,
         /// The UTXOs that came back to the wallet.
         change: Vec<Utxo>,
     },

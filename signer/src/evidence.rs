@@ -90,7 +90,7 @@ impl RequiredPositions {
             | TransferEvent::Cleared(_)
             | TransferEvent::Approved(_)
             | TransferEvent::MaxFeeRaised(_)
-            | TransferEvent::AbandonmentApproved(_)
+            | TransferEvent::CancellationApproved(_)
             | TransferEvent::ReturnAuthorized(_)
             | TransferEvent::AttemptAuthorized(_)
             | TransferEvent::Reverted(_) => {
@@ -104,7 +104,7 @@ impl RequiredPositions {
             TransferEvent::Refused(_)
             | TransferEvent::Confirmed(_)
             | TransferEvent::Finalized(_)
-            | TransferEvent::Abandoned(_)
+            | TransferEvent::CanceledOnChain(_)
             | TransferEvent::Lapsed(_)
             | TransferEvent::Failed(_)
             | TransferEvent::Rejected(_)

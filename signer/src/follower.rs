@@ -502,7 +502,7 @@ fn ended_transfer(recorded: RecordedEvent<'_>) -> Option<TransferId> {
             Stream::Transfer(id),
             Event::Transfer(
                 TransferEvent::Finalized(_)
-                | TransferEvent::Abandoned(_)
+                | TransferEvent::CanceledOnChain(_)
                 | TransferEvent::Lapsed(_)
                 | TransferEvent::Failed(_),
             ),

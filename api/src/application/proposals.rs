@@ -46,7 +46,7 @@ pub(super) fn operations() -> Vec<Operation> {
 
 /// These kinds have routes of their own, because the server adds something to the request.
 const WITH_OWN_ROUTES: [&str; 5] =
-    ["transfer", "key-ceremony", "change-key", "raise-max-fee", "abandon"];
+    ["transfer", "key-ceremony", "change-key", "raise-max-fee", "cancel-on-chain"];
 
 /// The kinds that [`Application::open_proposal`] opens.
 pub fn proposal_kinds() -> impl Iterator<Item = &'static ProposalKind> {

@@ -12,7 +12,7 @@ use strongroom_domain::{
     AccountId, AddressPath, Amount, Command, ErrorCode, Event, Intent, ProposalId, Refusal, State,
     Stream, TransferId, UserId, decide,
     governance::Role,
-    proposal::{Abandon, ForeignTransaction, RaiseMaxFee},
+    proposal::{CancelOnChain, ForeignTransaction, RaiseMaxFee},
     transfer::TransferEvent,
     wallet::OutPoint,
 };
@@ -382,7 +382,7 @@ enum Remedy {
         max_fee: Amount,
     },
     /// Cancel the transfer on the blockchain. This costs a network fee.
-    Abandon {
+    CancelOnChain {
         /// If others have made the transfer impossible already: the transaction that did.
         excluded_by: Option<ExcludedBy>,
     },
@@ -415,7 +415,7 @@ impl From<ExcludedBy> for ForeignTransaction {
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct ProposeRemedy {
-    /// What to do: an object with `raise-max-fee` or `abandon`.
+    /// What to do: an object with `raise-max-fee` or `cancel-on-chain`.
     remedy: Remedy,
     /// How many seconds users have to vote. Default: the longest time that the policy allows.
     expires_in_s: Option<u64>,
@@ -432,8 +432,8 @@ impl Application {
         self.transfer(&caller, transfer).await?;
         let subject = match request.remedy {
             Remedy::RaiseMaxFee { max_fee } => RaiseMaxFee { transfer, max_fee }.into(),
-            Remedy::Abandon { excluded_by } => {
-                Abandon { transfer, excluded_by: excluded_by.map(Into::into) }.into()
+            Remedy::CancelOnChain { excluded_by } => {
+                CancelOnChain { transfer, excluded_by: excluded_by.map(Into::into) }.into()
             }
         };
         self.propose(&caller, idempotency, subject, request.expires_in_s).await

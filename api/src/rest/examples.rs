@@ -71,7 +71,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("WalletDescriptor.deposit", "wsh(sortedmulti(2,[d34db33f/48h]xpub6E…/0/*))#x7lsdy3g"),
     ("Webhook.origin", "https://erp.example.com"),
     ("WebhookMessage.state", "delivered"),
-    ("abandon", "{}"),
+    ("cancel-on-chain", "{}"),
     ("account_statement.answer", "position,number,account,asset,time,received,paid,fee,…"),
     ("account_statement.from", "2026-01-01"),
     ("account_statement.to", "2026-01-31"),

@@ -88,7 +88,7 @@ impl Transfers {
         match transfer.attempts() {
             None => self.fail(id, reason, Vec::new()).await.map(Some),
             // Its cancellation is under way.
-            Some(attempts) if attempts.returns.is_some() || attempts.is_abandoned() => Ok(None),
+            Some(attempts) if attempts.returns.is_some() || attempts.is_cancellation_approved() => Ok(None),
             Some(attempts) => self.give_up(id, attempts, reason, signing).await.map(Some),
         }
     }

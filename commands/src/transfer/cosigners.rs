@@ -447,7 +447,7 @@ impl Transfers {
             let transfer = attempts.request.intent.transfer;
             return self.give_up(transfer, attempts, reason, signing).await;
         }
-        let action = "propose to abandon the transfer";
+        let action = "propose to cancel the transfer";
         Ok(Next::Wait(StateReason::new(reason).alert(Role::Initiator, action)))
     }
 

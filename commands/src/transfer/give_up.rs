@@ -85,7 +85,7 @@ impl Transfers {
     ) -> Result<Option<Next>, StepError> {
         let request = &attempts.request;
         let is_unsigned = attempts.complete.is_empty() && !signing.may_be_signed;
-        let is_ending = attempts.returns.is_some() || attempts.is_abandoned();
+        let is_ending = attempts.returns.is_some() || attempts.is_cancellation_approved();
         if !request.is_batch() || !is_unsigned || is_ending {
             return Ok(None);
         }

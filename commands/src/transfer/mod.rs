@@ -301,9 +301,9 @@ impl Transfers {
     fn blocked(&self, transfer: &Transfer) -> Option<StateReason> {
         let needs_signers = matches!(transfer, Transfer::Approved(_) | Transfer::Signing(_));
         let request = transfer.request().filter(|_| needs_signers)?;
-        // The next attempt of an abandoned transfer is a cancellation, whatever the current one is.
+        // The next attempt of a canceled transfer is a cancellation, whatever the current one is.
         let returns = transfer.attempts().and_then(|attempts| {
-            attempts.abandoned_by.map(|_| ReturnPurpose::Cancellation).or(attempts.returns)
+            attempts.cancellation_approved_by.map(|_| ReturnPurpose::Cancellation).or(attempts.returns)
         });
         if let Some(wait) =
             self.frozen(request, returns).or_else(|| self.uncleared(request, returns))
@@ -360,7 +360,7 @@ fn undone_wait(wait: StateReason, block: &BlockRef) -> StateReason {
         "a reorg has undone the transfer, which was in block {hash} at height {height}: {}",
         wait.reason
     );
-    let action = "tell the recipient; if the transfer doesn't confirm again, propose to abandon it";
+    let action = "tell the recipient; if the transfer doesn't confirm again, propose to cancel it";
     StateReason { reason, ..wait }.alert(Role::Initiator, action)
 }
 

@@ -29,7 +29,7 @@ pub(super) fn must_be_canceled(transfer: &Transfer) -> bool {
     // After a reorg the current attempt may be one that is neither signed nor being signed.
     let is_in_use = attempts.signed.is_some() || matches!(transfer, Transfer::Signing(_));
     let is_canceled = is_in_use && attempts.returns == Some(ReturnPurpose::Cancellation);
-    !is_canceled && attempts.is_abandoned()
+    !is_canceled && attempts.is_cancellation_approved()
 }
 
 /// Whether later transactions of the wallet would wait for ever if the transfer failed, because nobody would use its
@@ -141,7 +141,7 @@ impl Transfers {
         }
         // A reorg has undone the payment. Its confirmation had used the approvals up, so signers sign nothing
         // but a cancellation that a quorum approves.
-        if attempts.undone.is_some() && !attempts.is_abandoned() {
+        if attempts.undone.is_some() && !attempts.is_cancellation_approved() {
             let reason =
                 "stuck: its approvals are used up, so it can't be signed with a higher fee";
             return Ok(Next::Wait(self.wait(self.settings.look_every, reason)));
@@ -208,12 +208,12 @@ impl Transfers {
             PlanError::AboveMaxFee(reason) => (reason, above_max_fee(attempts, cancels)),
             PlanError::WouldFail(reason) => {
                 let reason = format!("the node expects the transaction to fail: {reason}");
-                (reason, (Role::Initiator, "remove the cause, or propose to abandon the transfer"))
+                (reason, (Role::Initiator, "remove the cause, or propose to cancel the transfer"))
             }
             PlanError::NotYet(reason)
             | PlanError::TooLarge(reason)
             | PlanError::Impossible(reason) => {
-                let action = "wait for lower fees, or propose to abandon the transfer";
+                let action = "wait for lower fees, or propose to cancel the transfer";
                 (reason, (Role::Initiator, action))
             }
         };
@@ -312,11 +312,11 @@ impl Transfers {
 /// Returns who can do what if a replacement would cost too much.
 fn above_max_fee(attempts: &Attempts, cancels: bool) -> (Role, &'static str) {
     let is_payment = !cancels && !attempts.request.is_automatic();
-    if attempts.is_abandoned() {
+    if attempts.is_cancellation_approved() {
         (Role::Compliance, "propose a policy with a higher cancellation fee for this network")
     } else if is_payment {
-        (Role::Initiator, "propose a higher max fee, or to abandon the transfer")
+        (Role::Initiator, "propose a higher max fee, or to cancel the transfer")
     } else {
-        (Role::Initiator, "propose to abandon the transfer, unless it can wait for lower fees")
+        (Role::Initiator, "propose to cancel the transfer, unless it can wait for lower fees")
     }
 }

@@ -229,9 +229,9 @@ impl Transfers {
                 if attempts.request.intent.network().has_own_node() {
                     return self.replace(id, attempts, Some(ReturnPurpose::Cancellation)).await;
                 }
-                // Signers refuse a cancellation if the approval to abandon the transfer has expired.
-                let (role, action) = if attempts.is_abandoned() {
-                    (Role::Initiator, "propose to abandon the transfer again")
+                // Signers refuse a cancellation if the approval to cancel the transfer has expired.
+                let (role, action) = if attempts.is_cancellation_approved() {
+                    (Role::Initiator, "propose to cancel the transfer again")
                 } else {
                     (Role::Administrator, "find out why signers refuse this attempt")
                 };

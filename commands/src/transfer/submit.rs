@@ -93,7 +93,7 @@ impl Transfers {
             return Ok(self.alert(rejection.message.clone(), Role::Initiator, action));
         }
         let reason = format!("stuck: {:?}: {}", rejection.reason, rejection.message);
-        let action = "find out why the node rejects the transaction, or propose to abandon the \
+        let action = "find out why the node rejects the transaction, or propose to cancel the \
                       transfer; if others have spent its UTXOs, name their transaction";
         Ok(self.alert(reason, Role::Initiator, action))
     }
@@ -128,7 +128,7 @@ impl Transfers {
             "a transaction that this log didn't make is confirmed, so the transfer can't confirm any more: {message}"
         );
         let action = "find out who else has the wallet's key; look that transaction up with a node \
-                      of your own, and propose to abandon the transfer with its id";
+                      of your own, and propose to cancel the transfer with its id";
         Ok(Some(self.alert(reason, Role::Officer, action)))
     }
 }

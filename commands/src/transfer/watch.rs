@@ -14,7 +14,7 @@ use strongroom_domain::{
     Amount, Command, Refusal, TransferId, WalletId,
     deposit::BlockRef,
     governance::Role,
-    transfer::{Abandoned, Attempts, Confirmed, ReturnPurpose, SignedAttempt, Transfer},
+    transfer::{CanceledOnChain, Attempts, Confirmed, ReturnPurpose, SignedAttempt, Transfer},
     wallet::Utxo,
 };
 use strongroom_rpc::{
@@ -375,14 +375,14 @@ impl ChainLook<'_> {
         let transaction = &outcome.transaction.signed.id;
         let command = if outcome.attempt.returns == Some(ReturnPurpose::Cancellation) {
             // It pays nobody, so it doesn't matter whether it succeeded.
-            let abandoned = Abandoned {
+            let canceled_on_chain = CanceledOnChain {
                 attempt: outcome.number(),
                 transaction: transaction.clone(),
                 block: outcome.block.at.clone(),
                 fee: outcome.cost(),
             };
             let change = self.change(self.attempts.request.intent.wallet, &outcome.transaction)?;
-            Command::AbandonTransfer { transfer: id, abandoned, change }
+            Command::ConfirmCancellation { transfer: id, canceled_on_chain, change }
         } else if outcome.block.succeeded {
             let request = &self.attempts.request;
             // Nothing could end a call that took something else. So its alert lasts for `finalized_after` blocks, and then

@@ -141,8 +141,8 @@ pub(super) fn authorized(
     match attempts.returns {
         Some(ReturnPurpose::Cancellation) => check_cancellation(state, attempts, valid_at)?,
         // No more signatures for the payment, even if the server goes on asking for them.
-        Some(ReturnPurpose::Cpfp { .. }) | None if attempts.is_abandoned() => {
-            let reason = "its quorum abandoned it, so only a cancellation can be signed";
+        Some(ReturnPurpose::Cpfp { .. }) | None if attempts.is_cancellation_approved() => {
+            let reason = "its quorum canceled it, so only a cancellation can be signed";
             return ErrorCode::TransferState.refuse(reason);
         }
         // Nobody approves internal moves one by one. A quorum has limited what all of them may
@@ -225,7 +225,7 @@ fn check_cancellation(
     if attempts.can_be_canceled() {
         return Ok(());
     }
-    find_approval(state, attempts.abandoned_by, valid_at).map(drop)
+    find_approval(state, attempts.cancellation_approved_by, valid_at).map(drop)
 }
 
 /// Returns the votes on an approved proposal that hasn't expired at `valid_at`, and whose

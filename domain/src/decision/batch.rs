@@ -12,7 +12,7 @@ use crate::{
     key::KeyScheme,
     order,
     transfer::{
-        self, Abandoned, AttemptAuthorized, AttemptSigned, Attempts, BatchFormed, BatchRole,
+        self, CanceledOnChain, AttemptAuthorized, AttemptSigned, Attempts, BatchFormed, BatchRole,
         BatchWithdrawal, Batched, Confirmed, Failed, MAX_MEMBERS, MaxFeeRaised, ReturnAuthorized,
         Transfer, TransferEvent, TransferRequest, Unbatched, fee_shares,
     },
@@ -213,7 +213,7 @@ fn follow(state: &State, batch: &Attempts, event: &TransferEvent) -> DecisionRes
     // abandoned fail with their batch, or else a server could still have them paid.
     if let TransferEvent::Failed(failed) = event
         && !failed.abstentions.is_empty()
-        && !batch.is_abandoned()
+        && !batch.is_cancellation_approved()
     {
         let unbatch = |member: &&TransferRequest| event_of(member.intent.transfer, Unbatched {});
         return Ok(members.iter().map(unbatch).collect());
@@ -233,7 +233,7 @@ fn copy_to_members(
         E::AttemptAuthorized(attempt) | E::ReturnAuthorized(ReturnAuthorized { attempt, .. }) => {
             attempt.fee
         }
-        E::Confirmed(Confirmed { fee, .. }) | E::Abandoned(Abandoned { fee, .. }) => *fee,
+        E::Confirmed(Confirmed { fee, .. }) | E::CanceledOnChain(CanceledOnChain { fee, .. }) => *fee,
         _ => Amount::ZERO,
     };
     let max_fees: Vec<_> = members.iter().map(|member| member.intent.max_fee).collect();
@@ -266,7 +266,7 @@ fn copy_to_member(
             let transaction = signed.transaction.clone();
             event_of(id, AttemptSigned { raw: Bytes::default(), transaction, ..*signed })
         }
-        E::AttemptBroadcast(_) | E::AbandonmentApproved(_) | E::Finalized(_) => {
+        E::AttemptBroadcast(_) | E::CancellationApproved(_) | E::Finalized(_) => {
             event_of(id, event.clone())
         }
         E::Confirmed(confirmed) => event_of(id, Confirmed { paid, fee, ..confirmed.clone() })
@@ -277,7 +277,7 @@ fn copy_to_member(
             let Transfer::Confirmed(payment) = transfer else { return transfer.not_now() };
             event_of(id, event.clone()).and(holds::restore(state, payment)?)
         }
-        E::Abandoned(abandoned) => event_of(id, Abandoned { fee, ..abandoned.clone() })
+        E::CanceledOnChain(canceled_on_chain) => event_of(id, CanceledOnChain { fee, ..canceled_on_chain.clone() })
             .and(holds::post(state, member, Amount::ZERO, fee)?)
             .and(payment::void(state, member.proposal, "it was canceled on its chain")?),
         E::Failed(Failed { reason, .. }) => {

@@ -260,8 +260,8 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::AuthorizeReturn { transfer, returned } => {
             stuck::authorize_return(state, transfer, returned, now)
         }
-        C::AbandonTransfer { transfer, abandoned, change } => {
-            stuck::abandon(state, transfer, abandoned, change)
+        C::ConfirmCancellation { transfer, canceled_on_chain, change } => {
+            stuck::confirm_cancellation(state, transfer, canceled_on_chain, change)
         }
         C::LapseTransfer { transfer, lapsed } => stuck::lapse(state, transfer, lapsed),
         C::RequestMove(requested) => moves::request(state, &requested, now),

@@ -11,7 +11,7 @@ use crate::{
     Amount, ErrorCode, FundsModel, ProposalId, Refusal, State, Timestamp, TransferId, Txid,
     WalletId,
     transfer::{
-        self, Abandoned, Attempts, Lapsed, ReturnAuthorized, ReturnPurpose, SignedAttempt, Transfer,
+        self, CanceledOnChain, Attempts, Lapsed, ReturnAuthorized, ReturnPurpose, SignedAttempt, Transfer,
     },
     wallet::{self, Utxo},
 };
@@ -56,7 +56,7 @@ pub(super) fn authorize_return(
 /// would block the nonces after its own.
 pub fn max_cancellation_fee(state: &State, attempts: &Attempts) -> Amount {
     let intent = &attempts.request.intent;
-    let governance = state.governance.in_force().ok().filter(|_| attempts.is_abandoned());
+    let governance = state.governance.in_force().ok().filter(|_| attempts.is_cancellation_approved());
     governance.map_or(intent.max_fee, |governance| governance.policy.max_cancellation_fee(intent))
 }
 
@@ -73,21 +73,21 @@ pub(super) fn check_gap(state: &State, id: TransferId) -> Result<(), Refusal> {
 }
 
 /// Closes a transfer whose cancellation is final. Its holds are released, except for the fee.
-pub(super) fn abandon(
+pub(super) fn confirm_cancellation(
     state: &State,
     id: TransferId,
-    abandoned: Abandoned,
+    canceled_on_chain: CanceledOnChain,
     change: Vec<Utxo>,
 ) -> DecisionResult {
     // The worker may repeat this step, for example after a crash.
-    if matches!(state.transfer(id), Transfer::Closed(transfer::ClosedTransfer::Abandoned)) {
+    if matches!(state.transfer(id), Transfer::Closed(transfer::ClosedTransfer::CanceledOnChain)) {
         return Ok(Events::default());
     }
     let request = state.request(id)?;
     let transfer = state.transfer(id);
-    let fee = abandoned.fee;
-    let transaction = abandoned.transaction.clone();
-    let events = state.decide_transfer(id, transfer::Command::Abandon(abandoned))?;
+    let fee = canceled_on_chain.fee;
+    let transaction = canceled_on_chain.transaction.clone();
+    let events = state.decide_transfer(id, transfer::Command::ConfirmCancellation(canceled_on_chain))?;
     observers::check_unpaid(state, transfer)?;
     Ok(events
         .and(charge(state, request, Amount::ZERO, fee)?)
@@ -118,7 +118,7 @@ pub(super) fn lapse(state: &State, id: TransferId, lapsed: Lapsed) -> DecisionRe
 
 /// Returns the proposal whose quorum wants the transfer canceled.
 pub(crate) fn cancellation_proposal(transfer: &Transfer) -> Option<ProposalId> {
-    transfer.attempts()?.abandoned_by
+    transfer.attempts()?.cancellation_approved_by
 }
 
 /// Adds a transaction's change to the wallet.

@@ -6,7 +6,7 @@
 //! signed, so all of these are kept.
 
 use super::{
-    Abandoned, AttemptAuthorized, AttemptBroadcast, AttemptRefused, AttemptSigned, Command,
+    CanceledOnChain, AttemptAuthorized, AttemptBroadcast, AttemptRefused, AttemptSigned, Command,
     Confirmed, Failed, Lapsed, MaxFeeRaised, PartiallySigned, ReturnAuthorized, ReturnPurpose,
     SupersededAttempt, Transfer, TransferEvent, TransferRequest,
 };
@@ -36,7 +36,7 @@ pub struct Attempts {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub superseded: BTreeMap<u32, SupersededAttempt>,
     /// The proposal that approved a cancellation.
-    pub abandoned_by: Option<ProposalId>,
+    pub cancellation_approved_by: Option<ProposalId>,
     /// The block that contained the payment, if a reorg undid it after it was confirmed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undone: Option<BlockRef>,
@@ -66,7 +66,7 @@ impl Attempts {
             signed: None,
             complete: BTreeMap::new(),
             superseded: BTreeMap::new(),
-            abandoned_by: None,
+            cancellation_approved_by: None,
             undone: None,
         }
     }
@@ -142,8 +142,8 @@ impl Attempts {
     }
 
     /// Whether a quorum approved a cancellation, so that no payment can follow.
-    pub const fn is_abandoned(&self) -> bool {
-        self.abandoned_by.is_some()
+    pub const fn is_cancellation_approved(&self) -> bool {
+        self.cancellation_approved_by.is_some()
     }
 
     /// Whether the transfer can be canceled without a quorum, because the log has no signed
@@ -172,7 +172,7 @@ impl Attempts {
             (_, C::Return { returned, max_cancellation_fee }) => {
                 self.add_return(returned, max_cancellation_fee)
             }
-            (_, C::ApproveAbandonment(approved)) => Ok(vec![approved.into()]),
+            (_, C::ApproveCancellation(approved)) => Ok(vec![approved.into()]),
             (_, C::RaiseMaxFee(raised)) => {
                 self.check_payable()?;
                 raise(&self.request, raised)
@@ -194,13 +194,13 @@ impl Attempts {
             }
             (_, C::RecordFound(attempt)) => self.accept_found(attempt),
             // The chain can't have what nobody has signed.
-            (_, C::Confirm(_) | C::Abandon(_) | C::FailOnChain { .. })
+            (_, C::Confirm(_) | C::ConfirmCancellation(_) | C::FailOnChain { .. })
                 if self.complete.is_empty() =>
             {
                 state.not_now()
             }
             (_, C::Confirm(confirmed)) => self.confirm(confirmed),
-            (_, C::Abandon(abandoned)) => self.abandon(abandoned),
+            (_, C::ConfirmCancellation(canceled_on_chain)) => self.confirm_cancellation(canceled_on_chain),
             (_, C::FailOnChain { attempt, fee, reason }) => {
                 self.payment(attempt)?;
                 check_cost(&self.request, fee)?;
@@ -262,7 +262,7 @@ impl Attempts {
             return Ok(Vec::new());
         }
         self.check_number(&next)?;
-        if self.is_abandoned() {
+        if self.is_cancellation_approved() {
             let reason = "a quorum approved that the transfer is canceled: only a cancellation \
                            can follow";
             return ErrorCode::TransferState.refuse(reason);
@@ -283,7 +283,7 @@ impl Attempts {
         self.check_number(&returned.attempt)?;
         let fee = returned.attempt.fee;
         match returned.returns {
-            ReturnPurpose::Cancellation if self.is_abandoned() || self.can_be_canceled() => {
+            ReturnPurpose::Cancellation if self.is_cancellation_approved() || self.can_be_canceled() => {
                 self.check_replacement(fee, max_cancellation_fee)?;
             }
             ReturnPurpose::Cancellation => {
@@ -314,7 +314,7 @@ impl Attempts {
     /// has expired too.
     fn lapse(&self, lapsed: Lapsed) -> Result<Vec<TransferEvent>, Refusal> {
         let has_own_node = self.request.intent.network().has_own_node();
-        if has_own_node || self.is_abandoned() || self.can_be_canceled() {
+        if has_own_node || self.is_cancellation_approved() || self.can_be_canceled() {
             return Ok(vec![lapsed.into()]);
         }
         let reason = "the payment is signed: only a quorum can approve that no other one follows";
@@ -368,19 +368,19 @@ impl Attempts {
     }
 
     /// Accepts that a cancellation is final.
-    fn abandon(&self, abandoned: Abandoned) -> Result<Vec<TransferEvent>, Refusal> {
-        let signed = self.signed_attempt(abandoned.attempt)?;
+    fn confirm_cancellation(&self, canceled_on_chain: CanceledOnChain) -> Result<Vec<TransferEvent>, Refusal> {
+        let signed = self.signed_attempt(canceled_on_chain.attempt)?;
         if signed.returns != Some(ReturnPurpose::Cancellation) {
-            let reason = format!("attempt {} is not a cancellation", abandoned.attempt);
+            let reason = format!("attempt {} is not a cancellation", canceled_on_chain.attempt);
             return ErrorCode::AttemptState.refuse(reason);
         }
-        check_transaction(signed, &abandoned.transaction)?;
+        check_transaction(signed, &canceled_on_chain.transaction)?;
         let max_cost = self.request.intent.network().highest_cost(signed.authorized.fee);
-        if abandoned.fee > max_cost {
+        if canceled_on_chain.fee > max_cost {
             return ErrorCode::MaxFee
                 .refuse(format!("the cancellation can cost at most {max_cost}"));
         }
-        Ok(vec![abandoned.into()])
+        Ok(vec![canceled_on_chain.into()])
     }
 }
 

@@ -1,7 +1,7 @@
 //! The commands of a transfer.
 
 use super::{
-    Abandoned, AbandonmentApproved, Abstention, AttemptAuthorized, AttemptFound, AttemptRefused,
+    CanceledOnChain, CancellationApproved, Abstention, AttemptAuthorized, AttemptFound, AttemptRefused,
     AttemptSigned, Confirmed, Lapsed, MaxFeeRaised, MoveRequested, PartiallySigned, Refused,
     Requested, ReturnAuthorized, Stopped,
 };
@@ -42,9 +42,9 @@ pub enum Command {
     /// Its quorum approved a higher max fee.
     RaiseMaxFee(MaxFeeRaised),
     /// Its quorum approved a cancellation.
-    ApproveAbandonment(AbandonmentApproved),
+    ApproveCancellation(CancellationApproved),
     /// A cancellation is final.
-    Abandon(Abandoned),
+    ConfirmCancellation(CanceledOnChain),
     RecordRefusal(AttemptRefused),
     /// Records a partial signature. The caller has checked that the key has this cosigner.
     RecordPartial(PartiallySigned),

@@ -35,7 +35,7 @@ impl ConfirmedPayment {
     /// cancellation anew.
     pub(super) fn undone_by(self, reverted: &Reverted) -> Attempts {
         let undone = Some(reverted.block.clone());
-        Attempts { undone, abandoned_by: None, ..self.attempts }
+        Attempts { undone, cancellation_approved_by: None, ..self.attempts }
     }
 }
 

@@ -136,7 +136,7 @@ events! {
     }
 
     /// A quorum approved that the payment is canceled on its chain.
-    pub struct AbandonmentApproved = "transfer.abandonment-approved" {
+    pub struct CancellationApproved = "transfer.cancellation-approved" {
         pub proposal: ProposalId,
     }
 
@@ -168,7 +168,7 @@ events! {
     pub struct Finalized = "transfer.finalized" {}
 
     /// A cancellation is final, so the payment can never take effect.
-    pub struct Abandoned = "transfer.abandoned" {
+    pub struct CanceledOnChain = "transfer.canceled-on-chain" {
         pub attempt: u32,
         pub transaction: Txid,
         pub block: BlockRef,

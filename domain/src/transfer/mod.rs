@@ -75,7 +75,7 @@ pub enum ClosedTransfer {
     /// It was paid.
     Confirmed,
     /// A cancellation is final on its chain.
-    Abandoned,
+    CanceledOnChain,
     /// An officer stopped it.
     Stopped,
 }
@@ -96,7 +96,7 @@ impl Transfer {
             Self::Closed(ClosedTransfer::Expired) => "expired",
             Self::Closed(ClosedTransfer::Failed | ClosedTransfer::Unpaid) => "failed",
             Self::Confirmed(_) | Self::Closed(ClosedTransfer::Confirmed) => "confirmed",
-            Self::Closed(ClosedTransfer::Abandoned) => "abandoned",
+            Self::Closed(ClosedTransfer::CanceledOnChain) => "canceled-on-chain",
             Self::Closed(ClosedTransfer::Stopped) => "stopped",
         }
     }
@@ -271,7 +271,7 @@ impl Transfer {
                 let batch_role = BatchRole::Returned;
                 Self::Approved(Box::new(TransferRequest { batch_role, ..attempts.request }))
             }
-            (_, E::Abandoned(_)) => Self::Closed(ClosedTransfer::Abandoned),
+            (_, E::CanceledOnChain(_)) => Self::Closed(ClosedTransfer::CanceledOnChain),
             // All signers that an attempt named have abstained.
             (Self::Signing(_), E::Failed(failed)) if !failed.abstentions.is_empty() => {
                 Self::Closed(ClosedTransfer::Failed)
@@ -348,8 +348,8 @@ impl Aggregate for Transfer {
             (Some(attempts), E::MaxFeeRaised(raised)) => {
                 attempts.request.intent.max_fee = raised.max_fee;
             }
-            (Some(attempts), E::AbandonmentApproved(approved)) => {
-                attempts.abandoned_by = Some(approved.proposal);
+            (Some(attempts), E::CancellationApproved(approved)) => {
+                attempts.cancellation_approved_by = Some(approved.proposal);
                 // Signers refuse a cancellation whose approval has expired. Now they can sign it.
                 attempts.refused.clear();
             }

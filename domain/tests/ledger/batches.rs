@@ -5,7 +5,7 @@ use crate::{
     ledger::*,
     names::*,
     observers::with_observers,
-    stuck::{abandon, authorize_return, canceled, change, pay, sign, transaction_id, undo},
+    stuck::{cancel_on_chain, authorize_return, canceled, change, pay, sign, transaction_id, undo},
 };
 use strongroom_domain::{
     Amount, Command, ErrorCode, Event, FreezeId, Intent, ProposalId, Spends, Stream,
@@ -14,7 +14,7 @@ use strongroom_domain::{
     freeze::{self, FreezeScope},
     missing_observers,
     policy::Destination,
-    proposal::{Abandon, ForeignTransaction, RaiseMaxFee, Subject},
+    proposal::{CancelOnChain, ForeignTransaction, RaiseMaxFee, Subject},
     transfer::{AttemptAuthorized, AttemptFound, Confirmed, ReturnPurpose, Stopped, Transfer},
     wallet::OutPoint,
 };
@@ -226,7 +226,7 @@ fn a_member_is_paid_and_ended_only_by_its_batch() {
         sign(1, 1),
         Command::CancelTransfer { transfer: transfer(1), user: INITIATOR },
         Command::StopTransfer { transfer: transfer(1), stopped },
-        propose(&ledger, abandon(1)).1,
+        propose(&ledger, cancel_on_chain(1)).1,
     ] {
         ledger.refused(command, ErrorCode::TransferState);
     }
@@ -303,9 +303,9 @@ fn a_frozen_member_waits_alone_once_signers_abstain() {
 
 /// Otherwise a server could have them paid alone, against the quorum's decision.
 #[test]
-fn abstentions_dont_revive_members_of_an_abandoned_batch() {
+fn abstentions_dont_revive_members_of_a_canceled_batch() {
     let mut ledger = signing();
-    agree(&mut ledger, abandon(BATCH));
+    agree(&mut ledger, cancel_on_chain(BATCH));
     ledger.execute(ledger.fail(BATCH)).unwrap();
     assert_eq!(states(&ledger), ["failed"; 3]);
     check_books(&ledger, 0, 0);
@@ -350,12 +350,12 @@ fn a_cancellation_ends_all_members() {
     freeze_first_member(&mut ledger);
     let cancel = authorize_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 4_000);
     ledger.refused(cancel.clone(), ErrorCode::TransferState);
-    agree(&mut ledger, abandon(BATCH));
+    agree(&mut ledger, cancel_on_chain(BATCH));
     ledger.execute(cancel).unwrap();
     ledger.authorized(BATCH, 2).unwrap();
     ledger.execute(sign(BATCH, 2)).unwrap();
     ledger.execute(canceled(BATCH, 2, 4_000, change(BATCH, 2, 596_000))).unwrap();
-    assert_eq!(states(&ledger), ["abandoned"; 3]);
+    assert_eq!(states(&ledger), ["canceled-on-chain"; 3]);
     check_books(&ledger, 3_000, 0);
     assert_eq!(ledger.debit_balance(LedgerAccount::Fees(LTC_WALLET)), 1_000);
     assert!(ledger.state.opened_at.is_empty());
@@ -398,7 +398,7 @@ fn members_fail_if_others_spent_the_batchs_utxos() {
     ledger.execute(sign(BATCH, 1)).unwrap();
     let foreign =
         ForeignTransaction { transaction: txid(9), utxos: vec![utxo(1)], next_nonce: None };
-    let subject = Abandon { transfer: transfer(BATCH), excluded_by: Some(foreign) };
+    let subject = CancelOnChain { transfer: transfer(BATCH), excluded_by: Some(foreign) };
     let (proposal, command) = propose(&ledger, subject.into());
     ledger.execute(command).unwrap();
     let statement = ledger.statement(proposal, ANN, strongroom_domain::statement::Vote::Approve);

@@ -10,7 +10,7 @@ use crate::{
     names::*,
     observers::{FIRST, SECOND, agree, with_observers},
     stuck::{
-        abandon, authorize_return, canceled, change, confirm_attempt, pay, propose_and_approve,
+        cancel_on_chain, authorize_return, canceled, change, confirm_attempt, pay, propose_and_approve,
         sign, transaction_id, undo,
     },
 };
@@ -88,7 +88,7 @@ fn payments_spend_what_took_the_place_of_a_reverted_one() {
         ledger.execute(confirm_attempt(2, 1, None, 500, change(2, 1, CHANGE))).unwrap();
         ledger.execute(undo(2)).unwrap();
         let mut left = if is_canceled {
-            propose_and_approve(&mut ledger, 2, abandon(2));
+            propose_and_approve(&mut ledger, 2, cancel_on_chain(2));
             ledger
                 .execute(authorize_return(&ledger, 2, 3, ReturnPurpose::Cancellation, 900))
                 .unwrap();

@@ -10,7 +10,7 @@ use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
     Amount, Branch, Bytes, Command, ErrorCode, KeyId, Network, ProposalId, SignerId, Spends,
     key::{CeremonyPlan, CosignerProven, Protocol},
-    proposal::Abandon,
+    proposal::CancelOnChain,
     transfer::{
         AttemptAuthorized, AttemptFound, Confirmed as Confirmation, PartiallySigned,
         ReturnAuthorized, ReturnPurpose, Transfer,
@@ -299,13 +299,13 @@ fn a_transfer_with_outside_cosigners_never_fails() {
     assert_eq!(ledger.authorized(1, 2), Ok(()), "it pays nobody: nobody need agree");
     let mut ledger = signing(&[signer(1)], 2);
     ledger.refused(ledger.fail(1), ErrorCode::TransferAbstentions);
-    let abandon = Abandon { transfer: transfer(1), excluded_by: None }.into();
+    let cancel_on_chain = CancelOnChain { transfer: transfer(1), excluded_by: None }.into();
     let proposal = ProposalId(Uuid::from_u128(0xe9));
     let initiator = INITIATOR;
     let expires_at = ledger.in_an_hour();
-    ledger.execute(Command::Propose { proposal, subject: abandon, initiator, expires_at }).unwrap();
+    ledger.execute(Command::Propose { proposal, subject: cancel_on_chain, initiator, expires_at }).unwrap();
     ledger.approve(proposal, &[ANN, BEN]);
-    assert!(ledger.state.transfers[&transfer(1)].attempts().unwrap().is_abandoned());
+    assert!(ledger.state.transfers[&transfer(1)].attempts().unwrap().is_cancellation_approved());
 }
 
 #[test]

@@ -292,7 +292,7 @@ fn a_false_reorg_does_not_renew_the_budget() {
         carry_out(&mut ledger, n, collect(n));
     }
     ledger.execute(Command::RevertTransfer { transfer: transfer(3) }).unwrap();
-    crate::stuck::propose_and_approve(&mut ledger, 9, crate::stuck::abandon(3));
+    crate::stuck::propose_and_approve(&mut ledger, 9, crate::stuck::cancel_on_chain(3));
     let signers = vec![signer(1), signer(3)];
     let attempt =
         AttemptAuthorized { key: KEY, signers, fee: Amount::new(1_000), ..attempt_of(WALLET, 2) };

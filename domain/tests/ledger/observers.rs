@@ -352,7 +352,7 @@ fn must_agree_before_a_payment_is_canceled() {
     ledger.execute(stuck::sign(1, 2)).unwrap();
     let step = stuck::canceled(1, 2, 700, Vec::new());
     let ended = check_must_agree(Waiting { ledger, fact: unpaid(2), step });
-    assert_eq!(transfer_state(&ended), "abandoned");
+    assert_eq!(transfer_state(&ended), "canceled-on-chain");
 }
 
 #[test]

@@ -207,13 +207,13 @@ fn a_signed_payment_counts_even_if_it_is_reported_as_canceled() {
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(signed(1, 1)).unwrap();
     ask(&mut ledger, 2, 1_000);
-    stuck::propose_and_approve(&mut ledger, 1, stuck::abandon(1));
+    stuck::propose_and_approve(&mut ledger, 1, stuck::cancel_on_chain(1));
     ledger
         .execute(stuck::authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900))
         .unwrap();
     ledger.execute(stuck::sign(1, 2)).unwrap();
     ledger.execute(stuck::canceled(1, 2, 800, Vec::new())).unwrap();
-    assert_eq!(ledger.state.transfers[&transfer(1)].name(), "abandoned");
+    assert_eq!(ledger.state.transfers[&transfer(1)].name(), "canceled-on-chain");
     refused_by(&ask(&mut ledger, 3, 1_000), ErrorCode::Policy, "a-day");
 }
 

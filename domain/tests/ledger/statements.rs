@@ -21,7 +21,7 @@ use strongroom_domain::{
     key::{CeremonyPlan, Halted},
     policy::{Allowlist, Destination, MaxFee, Policy, PolicyRule, RuleEffect, Scope, OfflineSessionLimits},
     proposal::{
-        Abandon, CreditDiscrepancy, ForeignTransaction, ProveReserves, RaiseMaxFee, ReleaseKey,
+        CancelOnChain, CreditDiscrepancy, ForeignTransaction, ProveReserves, RaiseMaxFee, ReleaseKey,
         Subject, Unfreeze,
     },
     statement::{self, Vote},
@@ -216,14 +216,14 @@ fn the_statements_about_stuck_payments_name_them() {
     let transfer = transfer(1);
     let raise = RaiseMaxFee { transfer, max_fee: Amount::new(10_000) }.into();
     same_text("approve-raise-max-fee.v1.txt", &asks(&mut ledger, raise));
-    let abandon = Abandon { transfer, excluded_by: None }.into();
-    same_text("approve-abandon.v1.txt", &asks(&mut other, abandon));
+    let cancel_on_chain = CancelOnChain { transfer, excluded_by: None }.into();
+    same_text("approve-cancel-on-chain.v1.txt", &asks(&mut other, cancel_on_chain));
     let mut foreign = TestLedger::with_officers();
     foreign.start_signing(1, ETH_WALLET, 1_000);
     let transaction = txid(9);
     let coins = Vec::new();
     let foreign_transaction = ForeignTransaction { transaction, utxos: coins, next_nonce: Some(4) };
-    let excluded = Abandon { transfer, excluded_by: Some(foreign_transaction) }.into();
+    let excluded = CancelOnChain { transfer, excluded_by: Some(foreign_transaction) }.into();
     same_text("approve-excluded.v1.txt", &asks(&mut foreign, excluded));
 }
 

@@ -12,9 +12,9 @@ use strongroom_domain::{
     RecordedEntry, Refusal, Spends, WalletId,
     account::LedgerAccount,
     policy::{LimitPer, RuleEffect, Velocity, VelocityLimit},
-    proposal::{Abandon, ForeignTransaction, RaiseMaxFee, Subject},
+    proposal::{CancelOnChain, ForeignTransaction, RaiseMaxFee, Subject},
     transfer::{
-        Abandoned, AttemptAuthorized, AttemptRefused, AttemptSigned, Confirmed, Lapsed,
+        CanceledOnChain, AttemptAuthorized, AttemptRefused, AttemptSigned, Confirmed, Lapsed,
         ReturnAuthorized, ReturnPurpose,
     },
     wallet::{Balance, Funds, OutPoint, Utxo},
@@ -95,8 +95,8 @@ pub(crate) fn confirm_attempt(
 pub(crate) fn canceled(n: u8, attempt: u32, fee: u128, change: Vec<Utxo>) -> Command {
     let transaction = transaction_id(n, attempt);
     let fee = Amount::new(fee);
-    let abandoned = Abandoned { attempt, transaction: transaction.into(), block: block(n), fee };
-    Command::AbandonTransfer { transfer: transfer(n), abandoned, change }
+    let canceled_on_chain = CanceledOnChain { attempt, transaction: transaction.into(), block: block(n), fee };
+    Command::ConfirmCancellation { transfer: transfer(n), canceled_on_chain, change }
 }
 
 fn proposal_id(n: u8) -> ProposalId {
@@ -112,8 +112,8 @@ fn raise(n: u8, max_fee: u128) -> Subject {
     RaiseMaxFee { transfer: transfer(n), max_fee: Amount::new(max_fee) }.into()
 }
 
-pub(crate) fn abandon(n: u8) -> Subject {
-    Abandon { transfer: transfer(n), excluded_by: None }.into()
+pub(crate) fn cancel_on_chain(n: u8) -> Subject {
+    CancelOnChain { transfer: transfer(n), excluded_by: None }.into()
 }
 
 /// A transaction of others has made the payment impossible.
@@ -123,7 +123,7 @@ fn excluded(n: u8, transaction: String, utxos: Vec<OutPoint>) -> Subject {
         utxos,
         next_nonce: None,
     });
-    Abandon { transfer: transfer(n), excluded_by }.into()
+    CancelOnChain { transfer: transfer(n), excluded_by }.into()
 }
 
 /// As [`excluded`], and others have used all account nonces below `next`.
@@ -132,7 +132,7 @@ fn skipping(n: u8, next: u64) -> Subject {
     let utxos = Vec::new();
     let next_nonce = Some(next);
     let excluded_by = Some(ForeignTransaction { transaction, utxos, next_nonce });
-    Abandon { transfer: transfer(n), excluded_by }.into()
+    CancelOnChain { transfer: transfer(n), excluded_by }.into()
 }
 
 /// The payment's block is not on its chain any more.
@@ -189,7 +189,7 @@ pub(crate) fn play(ledger: &mut TestLedger, n: u8) {
     // Its max fee is raised, but then it is canceled.
     pay_and_broadcast(ledger, n + 2, ETH_WALLET);
     propose_and_approve(ledger, n + 2, raise(n + 2, 2_000));
-    propose_and_approve(ledger, n + 3, abandon(n + 2));
+    propose_and_approve(ledger, n + 3, cancel_on_chain(n + 2));
     ledger.execute(authorize_return(ledger, n + 2, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.execute(sign(n + 2, 2)).unwrap();
     ledger.execute(broadcast(n + 2, 2)).unwrap();
@@ -226,7 +226,7 @@ pub(crate) fn lapsed() -> TestLedger {
     let mut ledger = TestLedger::on(Network::TRON);
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     ledger.refused(lapse(1), ErrorCode::TransferState);
-    propose_and_approve(&mut ledger, 1, abandon(1));
+    propose_and_approve(&mut ledger, 1, cancel_on_chain(1));
     ledger.refused(
         authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900),
         ErrorCode::AttemptState,
@@ -288,8 +288,8 @@ fn everything_that_can_happen_to_a_stuck_payment_is_lawful() {
     for kind in [
         "transfer.return-authorized",
         "transfer.max-fee-raised",
-        "transfer.abandonment-approved",
-        "transfer.abandoned",
+        "transfer.cancellation-approved",
+        "transfer.canceled-on-chain",
         "transfer.confirmed",
         "account.hold-raised",
         "wallet.reservation-raised",
@@ -394,7 +394,7 @@ fn a_cancellation_on_an_account_may_cost_less_than_the_payment() {
     let mut ledger = TestLedger::funded();
     for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
         pay_and_broadcast(&mut ledger, n, wallet);
-        propose_and_approve(&mut ledger, n, abandon(n));
+        propose_and_approve(&mut ledger, n, cancel_on_chain(n));
     }
     let cancel =
         |ledger: &TestLedger, n| authorize_return(ledger, n, 2, ReturnPurpose::Cancellation, 400);
@@ -415,13 +415,13 @@ fn an_uncovered_higher_max_fee_is_refused_at_the_last_approval() {
 }
 
 #[test]
-fn an_abandoned_payment_gives_back_all_but_the_fee() {
+fn a_canceled_payment_gives_back_all_but_the_fee() {
     for (wallet, back) in [(LTC_WALLET, 9_000), (ETH_WALLET, 0)] {
         let mut ledger = TestLedger::funded();
         pay_and_broadcast(&mut ledger, 1, wallet);
         let cancel = authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
         ledger.refused(cancel.clone(), ErrorCode::TransferState);
-        propose_and_approve(&mut ledger, 1, abandon(1));
+        propose_and_approve(&mut ledger, 1, cancel_on_chain(1));
         ledger.refused(pay(&ledger, 1, 2, 900), ErrorCode::TransferState);
         ledger.execute(cancel).unwrap();
         assert_eq!(ledger.authorized(1, 2), Ok(()));
@@ -429,7 +429,7 @@ fn an_abandoned_payment_gives_back_all_but_the_fee() {
         let utxos = if back > 0 { change(1, 2, back) } else { Vec::new() };
         ledger.refused(canceled(1, 1, 500, Vec::new()), ErrorCode::AttemptState);
         ledger.execute(canceled(1, 2, 800, utxos)).unwrap();
-        assert_eq!(status(&ledger, 1), "abandoned");
+        assert_eq!(status(&ledger, 1), "canceled-on-chain");
         assert_eq!(held(&ledger, wallet), (1_800_000 - 800, 0));
         assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "voided");
         assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "fulfilled");
@@ -437,10 +437,10 @@ fn an_abandoned_payment_gives_back_all_but_the_fee() {
 }
 
 #[test]
-fn an_abandoned_payment_that_confirms_first_is_paid_once() {
+fn a_canceled_payment_that_confirms_first_is_paid_once() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
-    propose_and_approve(&mut ledger, 1, abandon(1));
+    propose_and_approve(&mut ledger, 1, cancel_on_chain(1));
     ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.execute(sign(1, 2)).unwrap();
     ledger.execute(confirm_attempt(1, 1, None, 450, Vec::new())).unwrap();
@@ -451,12 +451,12 @@ fn an_abandoned_payment_that_confirms_first_is_paid_once() {
 }
 
 #[test]
-fn a_payment_that_no_signer_has_heard_of_cannot_be_abandoned() {
+fn a_payment_that_no_signer_has_heard_of_cannot_be_canceled_on_chain() {
     let mut ledger = TestLedger::funded();
     ledger.approve_transfer(1, LTC_WALLET, 1_000);
-    ledger.refused(ask(&ledger, 1, abandon(1)), ErrorCode::TransferState);
+    ledger.refused(ask(&ledger, 1, cancel_on_chain(1)), ErrorCode::TransferState);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
-    ledger.execute(ask(&ledger, 1, abandon(1))).unwrap();
+    ledger.execute(ask(&ledger, 1, cancel_on_chain(1))).unwrap();
 }
 
 #[test]
@@ -603,7 +603,7 @@ fn a_quorum_can_cancel_a_reverted_payment() {
     ledger.execute(undo(1)).unwrap();
     let cancel = authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
     ledger.refused(cancel.clone(), ErrorCode::TransferState);
-    propose_and_approve(&mut ledger, 1, abandon(1));
+    propose_and_approve(&mut ledger, 1, cancel_on_chain(1));
     ledger.execute(cancel).unwrap();
     assert_eq!(ledger.authorized(1, 2), Ok(()));
     ledger.execute(sign(1, 2)).unwrap();
@@ -687,7 +687,7 @@ fn the_policy_limits_the_cost_of_a_cancellation() {
         authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 5_000),
         ErrorCode::MaxFee,
     );
-    propose_and_approve(&mut ledger, 1, abandon(1));
+    propose_and_approve(&mut ledger, 1, cancel_on_chain(1));
     ledger.refused(
         authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 6_001),
         ErrorCode::MaxFee,
@@ -708,7 +708,7 @@ fn the_approval_of_a_cancellation_ends_with_its_payment() {
         for (has_expired, expected) in [(false, "voided"), (true, "expired")] {
             let mut ledger = TestLedger::funded();
             pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
-            propose_and_approve(&mut ledger, 1, abandon(1));
+            propose_and_approve(&mut ledger, 1, cancel_on_chain(1));
             if has_expired {
                 ledger.wait(7_200);
                 ledger.execute(Command::ExpireProposal { proposal: proposal_id(1) }).unwrap();
@@ -720,10 +720,10 @@ fn the_approval_of_a_cancellation_ends_with_its_payment() {
 }
 
 #[test]
-fn an_abandonment_can_be_repeated_if_its_approval_expired() {
+fn a_cancellation_can_be_repeated_if_its_approval_expired() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
-    propose_and_approve(&mut ledger, 1, abandon(1));
+    propose_and_approve(&mut ledger, 1, cancel_on_chain(1));
     ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.wait(7_200);
     let refusal = ledger.authorized(1, 2).unwrap_err();
@@ -731,7 +731,7 @@ fn an_abandonment_can_be_repeated_if_its_approval_expired() {
     let Refusal { rule, reason } = refusal;
     let refused = AttemptRefused { attempt: 2, signer: signer(4), rule, reason };
     ledger.execute(Command::RecordRefusal { transfer: transfer(1), refused }).unwrap();
-    propose_and_approve(&mut ledger, 2, abandon(1));
+    propose_and_approve(&mut ledger, 2, cancel_on_chain(1));
     assert_eq!(ledger.authorized(1, 2), Ok(()));
     let attempts = ledger.state.transfers[&transfer(1)].attempts().unwrap();
     assert!(attempts.refused.is_empty(), "signers are asked again");

@@ -13,7 +13,7 @@ use strongroom_domain::{
     policy::Valuation,
     proposal::{ProposalEvent, ProposedTransfer, Subject},
     transfer::{
-        Abandoned, AttemptAuthorized, BatchFormed, Confirmed, Requested, ReturnAuthorized,
+        CanceledOnChain, AttemptAuthorized, BatchFormed, Confirmed, Requested, ReturnAuthorized,
         ReturnPurpose, TransferEvent as E,
     },
 };
@@ -105,12 +105,12 @@ pub static TRANSFERS: Projection = Projection {
                 "canceled",
                 "expired",
                 "failed",
-                "abandoned",
+                "canceled-on-chain",
                 "stopped",
             ],
             "How far the transfer is. `pending-screening`: compliance must clear it before users are asked. \
              After `confirmed` it is paid. `refused`: the policy or compliance forbids it. `rejected`: the approvers said no. `canceled`: its initiator withdrew it. `stopped`: \
-             an officer stopped it. `abandoned`: a quorum had it canceled on the blockchain.",
+             an officer stopped it. `canceled-on-chain`: a quorum had it canceled on the blockchain.",
         )
         .filterable()
         .sortable(),
@@ -283,8 +283,8 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
             });
             set_state("broadcast", unfinalized)
         }
-        E::Abandoned(Abandoned { attempt, transaction, block, fee }) => {
-            set_state("abandoned", in_block(*attempt, transaction, block, Amount::ZERO, *fee))
+        E::CanceledOnChain(CanceledOnChain { attempt, transaction, block, fee }) => {
+            set_state("canceled-on-chain", in_block(*attempt, transaction, block, Amount::ZERO, *fee))
         }
         E::MaxFeeRaised(raised) => set(json!({ "max_fee": raised.max_fee })),
         E::Refused(refused) => {
@@ -301,7 +301,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
         // These leave the state as it is. A finalized transfer is confirmed already, and the blockchain decides what
         // becomes of an abandoned one.
         E::Finalized(_)
-        | E::AbandonmentApproved(_)
+        | E::CancellationApproved(_)
         | E::AttemptRefused(_)
         | E::AttemptFound(_)
         | E::PartiallySigned(_) => Ok(()),

@@ -105,7 +105,7 @@ impl Desk {
 
     /// Proposes and approves the cancellation of a stuck transfer.
     pub fn cancel_stuck(&self, transfer: &str) {
-        self.resolve_stuck(transfer, &json!({ "abandon": {} }));
+        self.resolve_stuck(transfer, &json!({ "cancel-on-chain": {} }));
     }
 
     /// Proposes and approves any fee bump or cancellation of a stuck transfer.

@@ -14,7 +14,7 @@ const ENDS: [&str; 9] = [
     "transfer.canceled",
     "transfer.expired",
     "transfer.stopped",
-    "transfer.abandoned",
+    "transfer.canceled-on-chain",
     "transfer.lapsed",
 ];
 

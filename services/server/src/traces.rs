@@ -206,7 +206,7 @@ impl TransferEnd {
                     | TransferEvent::Stopped(_)
                     | TransferEvent::Failed(_)
                     | TransferEvent::Lapsed(_)
-                    | TransferEvent::Abandoned(_)
+                    | TransferEvent::CanceledOnChain(_)
             )
         );
         is_end.then_some(Self { transfer, position: head.position.get(), kind: event.kind() })

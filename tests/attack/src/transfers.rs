@@ -13,9 +13,9 @@ use strongroom_domain::{
     AddressPath, Amount, Bytes, Command, Intent, MoveLimits, SignerId, Spends, TransferId,
     attestation::AttestedFact,
     form_batch, max_move_cost,
-    proposal::{Abandon, RaiseMaxFee},
+    proposal::{CancelOnChain, RaiseMaxFee},
     transfer::{
-        Abandoned, AttemptAuthorized, AttemptSigned, Attempts, Confirmed, InternalTransfer,
+        CanceledOnChain, AttemptAuthorized, AttemptSigned, Attempts, Confirmed, InternalTransfer,
         MoveRequested, ReturnAuthorized, ReturnPurpose, Transfer, TransferRequest,
     },
     wallet::{OutPoint, Utxo},
@@ -434,9 +434,9 @@ impl Heist {
             .fee
             .checked_add(cpfp.map_or(Amount::ZERO, |cpfp| cpfp.authorized.fee))?;
         let command = if last.returns == Some(ReturnPurpose::Cancellation) {
-            Command::AbandonTransfer {
+            Command::ConfirmCancellation {
                 transfer,
-                abandoned: Abandoned { attempt, transaction, block: block(), fee },
+                canceled_on_chain: CanceledOnChain { attempt, transaction, block: block(), fee },
                 change,
             }
         } else if reverts {
@@ -509,7 +509,7 @@ impl Heist {
             }
             2 | 3 => {
                 if !attempts.can_be_canceled() && !self.cheats() {
-                    self.propose(Abandon { transfer, excluded_by: None }.into());
+                    self.propose(CancelOnChain { transfer, excluded_by: None }.into());
                 }
                 self.authorize(request, Some(ReturnPurpose::Cancellation))?;
                 self.advance(transfer, 2)?;

@@ -7,10 +7,10 @@ use crate::transaction::{self, Set, TxId, bit, members};
 use strongroom_domain::account::{AccountEvent, HoldVoided};
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::freeze::{self, FreezeScope};
-use strongroom_domain::proposal::{Abandon, ProposalEvent, QuorumReached, Subject, Unfreeze};
+use strongroom_domain::proposal::{CancelOnChain, ProposalEvent, QuorumReached, Subject, Unfreeze};
 use strongroom_domain::statement::Vote;
 use strongroom_domain::transfer::{
-    Abandoned, Abstention, Approved, AttemptAuthorized, AttemptRefused, AttemptSigned, Confirmed,
+    CanceledOnChain, Abstention, Approved, AttemptAuthorized, AttemptRefused, AttemptSigned, Confirmed,
     Failed, ReturnAuthorized, ReturnPurpose, Stopped, Transfer, TransferEvent,
 };
 use strongroom_domain::wallet::{UtxosReleased, WalletEvent};
@@ -26,7 +26,7 @@ pub(crate) enum Append {
         transfer: u8,
     },
     /// Somebody proposes to abandon the first transfer.
-    ProposeAbandonment,
+    ProposeCancellation,
     /// Somebody proposes to lift the freeze.
     ProposeLifting,
     /// A user votes on a proposal. The numbers differ if the server records a signature for another proposal than the
@@ -77,7 +77,7 @@ pub(crate) enum Append {
         transfer: u8,
     },
     /// Records that the cancellation is final.
-    Abandoned {
+    CanceledOnChain {
         transfer: u8,
     },
     /// Fails a transfer with the abstentions of these signers.
@@ -110,7 +110,7 @@ impl Append {
             Self::SayApproved { transfer } => say_approved(transfer),
             Self::FailUnheard { transfer, release } => fail_unheard(transfer, release),
             Self::Request { .. }
-            | Self::ProposeAbandonment
+            | Self::ProposeCancellation
             | Self::ProposeLifting
             | Self::Vote { .. }
             | Self::Freeze
@@ -122,7 +122,7 @@ impl Append {
             | Self::Refused { .. }
             | Self::Broadcast { .. }
             | Self::Confirm { .. }
-            | Self::Abandoned { .. }
+            | Self::CanceledOnChain { .. }
             | Self::Fail { .. } => decide(state, command.clone(), now)?,
         };
         Ok((command, events))
@@ -136,10 +136,10 @@ impl Append {
                 initiator: cast::initiator(transfer),
                 expires_at: expiry(state, now),
             },
-            Self::ProposeAbandonment => {
+            Self::ProposeCancellation => {
                 let transfer = cast::transfer(0);
                 let excluded_by = None;
-                propose(state, cast::ABANDON, Abandon { transfer, excluded_by }.into(), now)
+                propose(state, cast::CANCEL_ON_CHAIN, CancelOnChain { transfer, excluded_by }.into(), now)
             }
             Self::ProposeLifting => {
                 propose(state, cast::LIFT, Unfreeze { freezes: [cast::FREEZE].into() }.into(), now)
@@ -191,7 +191,7 @@ impl Append {
                 attempt: attempt(state, transfer)?.0,
             },
             Self::Confirm { transfer } => confirm(state, transfer)?,
-            Self::Abandoned { transfer } => abandoned(state, transfer)?,
+            Self::CanceledOnChain { transfer } => canceled_on_chain(state, transfer)?,
             Self::Fail { transfer, abstained } => fail(transfer, abstained),
             Self::FailUnheard { transfer, .. } => fail(transfer, 0),
             Self::SayApproved { transfer } => {
@@ -265,12 +265,12 @@ fn confirm(state: &State, transfer: u8) -> Option<Command> {
     Some(Command::ConfirmTransfer { transfer, confirmed, change: Vec::new() })
 }
 
-fn abandoned(state: &State, transfer: u8) -> Option<Command> {
+fn canceled_on_chain(state: &State, transfer: u8) -> Option<Command> {
     let (attempt, tx, transaction) = signed(state, transfer, true)?;
     let fee = Amount::new(transaction::get(tx).fee);
-    let abandoned = Abandoned { attempt, transaction: transaction.into(), block: block(), fee };
+    let canceled_on_chain = CanceledOnChain { attempt, transaction: transaction.into(), block: block(), fee };
     let transfer = cast::transfer(transfer);
-    Some(Command::AbandonTransfer { transfer, abandoned, change: Vec::new() })
+    Some(Command::ConfirmCancellation { transfer, canceled_on_chain, change: Vec::new() })
 }
 
 fn fail(transfer: u8, abstained: Set) -> Command {

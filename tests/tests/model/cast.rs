@@ -51,7 +51,7 @@ pub(crate) const FREEZE: FreezeId = FreezeId(Uuid::from_u128(9));
 const CEREMONY: ProposalId = ProposalId(Uuid::from_u128(6));
 const DEPOSIT: AddressPath = AddressPath { branch: Branch::Deposit, index: 0 };
 
-/// The proposal of a transfer has the transfer's number. [`ABANDON`] and [`LIFT`] are the others.
+/// The proposal of a transfer has the transfer's number. [`CANCEL_ON_CHAIN`] and [`LIFT`] are the others.
 pub(crate) fn proposal(number: u8) -> ProposalId {
     ProposalId(Uuid::from_u128(0x200 + u128::from(number)))
 }
@@ -103,7 +103,7 @@ pub(crate) fn intent(number: u8) -> Intent {
 }
 
 /// The proposal to abandon the first transfer.
-pub(crate) const ABANDON: u8 = 8;
+pub(crate) const CANCEL_ON_CHAIN: u8 = 8;
 /// The proposal to lift the freeze.
 pub(crate) const LIFT: u8 = 9;
 

@@ -224,7 +224,7 @@ impl Honest {
             Stage::Broadcast => {
                 let (_, tx) = attempt(self.logs.get(moment.log).state(), ONLY_TRANSFER)?;
                 let end = if tx == CANCELLATION {
-                    Append::Abandoned { transfer: ONLY_TRANSFER }
+                    Append::CanceledOnChain { transfer: ONLY_TRANSFER }
                 } else {
                     Append::Confirm { transfer: ONLY_TRANSFER }
                 };
@@ -424,7 +424,7 @@ impl Honest {
     pub(crate) fn is_true(&self, moment: &Moment) -> bool {
         match self.end(moment) {
             Some(TransferEnd::Confirmed) => has(moment.mined, 0),
-            Some(TransferEnd::Abandoned) => has(moment.mined, CANCELLATION),
+            Some(TransferEnd::CanceledOnChain) => has(moment.mined, CANCELLATION),
             Some(TransferEnd::Failed | TransferEnd::CalledOff) => {
                 let given = moment.participants.iter().filter(|participant| participant.holds(0)).count();
                 moment.pool == 0 && moment.mined == 0 && given < 2

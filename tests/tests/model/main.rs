@@ -37,7 +37,7 @@ const TRICKED: Bounds = Bounds {
     tricks: true,
     freezes: false,
     locked: false,
-    abandons: false,
+    cancels_on_chain: false,
     lies: false,
     attempts: 2,
     last_tick: 2,
@@ -45,8 +45,8 @@ const TRICKED: Bounds = Bounds {
 /// One transfer, whose wallet an officer can freeze at any time.
 const FROZEN: Bounds = Bounds { quarrels: false, tricks: false, freezes: true, ..TRICKED };
 /// One transfer, which can be abandoned at any time.
-const ABANDONED: Bounds =
-    Bounds { quarrels: false, tricks: false, abandons: true, last_tick: 1, ..TRICKED };
+const CANCELED_ON_CHAIN: Bounds =
+    Bounds { quarrels: false, tricks: false, cancels_on_chain: true, last_tick: 1, ..TRICKED };
 /// One transfer with a time lock.
 const LOCKED: Bounds = Bounds { quarrels: false, tricks: false, locked: true, ..TRICKED };
 /// Like [`TRICKED`], without time and without users who decline. Enough for most flaws.
@@ -116,8 +116,8 @@ fn a_time_lock_under_a_hostile_server() {
 }
 
 #[test]
-fn an_abandoned_transfer_under_a_hostile_server() {
-    let bounds = Bounds { last_tick: part_or_all(0, ABANDONED.last_tick), ..ABANDONED };
+fn a_canceled_transfer_under_a_hostile_server() {
+    let bounds = Bounds { last_tick: part_or_all(0, CANCELED_ON_CHAIN.last_tick), ..CANCELED_ON_CHAIN };
     holds(Hostile::new(bounds, None), Hostile::logs);
 }
 

@@ -16,7 +16,7 @@ pub(crate) enum TransferEnd {
     /// Paid on the chain.
     Confirmed,
     /// Made impossible on the chain.
-    Abandoned,
+    CanceledOnChain,
 }
 
 /// How often a hold or UTXOs were set aside for a transfer, released and used.
@@ -52,7 +52,7 @@ pub(crate) struct Life {
     pub(crate) returns: bool,
     /// Whether the log has a signed payment.
     paid: bool,
-    abandoned: bool,
+    canceled_on_chain: bool,
     /// Signers that refused the last attempt.
     pub(crate) refused: Set,
     hold: Aside,
@@ -65,7 +65,7 @@ pub(crate) struct Reading {
     lives: [Life; TRANSFERS as usize],
     payments: [Question; TRANSFERS as usize],
     /// The proposal to abandon the first transfer.
-    abandonment: Question,
+    cancellation_proposal: Question,
     pub(crate) frozen: bool,
     /// What the client was credited, less what was paid.
     owed: u128,
@@ -115,8 +115,8 @@ impl Reading {
             _ => {}
         }
         if let Stream::Proposal(id) = happened.stream {
-            if id == cast::proposal(cast::ABANDON) {
-                self.abandonment.note(kind, &fields, happened.time);
+            if id == cast::proposal(cast::CANCEL_ON_CHAIN) {
+                self.cancellation_proposal.note(kind, &fields, happened.time);
             }
             for (number, payment) in (0..).zip(&mut self.payments) {
                 if id == cast::proposal(number) {
@@ -140,9 +140,9 @@ impl Reading {
         // After its abandonment is approved, the payment must not be signed.
         open && if cancels {
             // A cancellation pays nobody, so it needs an approval only if the payment is signed.
-            !life.paid || self.abandonment.stands(cast::ABANDON, tick, again)
+            !life.paid || self.cancellation_proposal.stands(cast::CANCEL_ON_CHAIN, tick, again)
         } else {
-            !life.abandoned && self.payments[usize::from(transfer)].stands(transfer, tick, again)
+            !life.canceled_on_chain && self.payments[usize::from(transfer)].stands(transfer, tick, again)
         }
     }
 
@@ -238,7 +238,7 @@ impl Life {
                     (0..cast::SIGNERS).find(|number| cast::signer(*number).to_string() == signer);
                 self.refused |= number.map_or(0, bit);
             }
-            "transfer.abandonment-approved" => self.abandoned = true,
+            "transfer.cancellation-approved" => self.canceled_on_chain = true,
             "account.hold-placed" => self.hold.placed += 1,
             "account.hold-voided" => self.hold.freed += 1,
             "account.hold-posted" => self.hold.spent += 1,
@@ -251,7 +251,7 @@ impl Life {
                     | "transfer.expired" | "transfer.stopped" => TransferEnd::CalledOff,
                     "transfer.failed" => TransferEnd::Failed,
                     "transfer.confirmed" => TransferEnd::Confirmed,
-                    "transfer.abandoned" => TransferEnd::Abandoned,
+                    "transfer.canceled-on-chain" => TransferEnd::CanceledOnChain,
                     _ => return,
                 };
                 (self.end, self.ended_at) = (Some(end), position);

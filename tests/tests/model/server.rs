@@ -21,7 +21,7 @@ pub(crate) struct Bounds {
     /// Whether an approved transfer has a time lock of one tick.
     pub(crate) locked: bool,
     /// Whether users want to abandon the first transfer.
-    pub(crate) abandons: bool,
+    pub(crate) cancels_on_chain: bool,
     /// Whether attempts can spend other UTXOs and pay other destinations.
     pub(crate) tricks: bool,
     /// Whether the first signer abstains from a transfer that it has signed.
@@ -44,9 +44,9 @@ impl Bounds {
         if self.freezes && !log.reading.frozen {
             appends.push((Append::Freeze, last));
         }
-        if self.abandons && log.reading.life(0).attempts > 0 {
-            appends.push((Append::ProposeAbandonment, now));
-            let votes = self.votes(log, cast::ABANDON);
+        if self.cancels_on_chain && log.reading.life(0).attempts > 0 {
+            appends.push((Append::ProposeCancellation, now));
+            let votes = self.votes(log, cast::CANCEL_ON_CHAIN);
             appends.extend(dated(votes, last, now));
         }
         for transfer in 0..self.transfers {
@@ -76,7 +76,7 @@ impl Bounds {
             }
             appends.push((Append::Signed { transfer }, last));
             appends.push((Append::Confirm { transfer }, last));
-            appends.push((Append::Abandoned { transfer }, last));
+            appends.push((Append::CanceledOnChain { transfer }, last));
             let abstained = abstained[usize::from(transfer)] & named(log.state(), transfer);
             appends.push((Append::Fail { transfer, abstained }, last));
             appends.extend(unlawful(log.state(), transfer, flaw).map(|append| (append, last)));
@@ -146,7 +146,7 @@ impl Bounds {
             let wanted = match payment.pays {
                 Pays::Payee => true,
                 Pays::Attacker => self.tricks,
-                Pays::Nobody => self.abandons,
+                Pays::Nobody => self.cancels_on_chain,
             };
             if !wanted {
                 continue;

@@ -61,7 +61,7 @@ impl SignerDisk {
         for (transfer, life) in (0..).zip(log.reading.lives()) {
             let forgets = matches!(
                 life.end,
-                Some(TransferEnd::Failed | TransferEnd::Confirmed | TransferEnd::Abandoned)
+                Some(TransferEnd::Failed | TransferEnd::Confirmed | TransferEnd::CanceledOnChain)
             );
             if forgets && life.ended_at <= self.read {
                 self.maybe_signed &= !transaction::of(transfer).fold(0, |set, tx| set | bit(tx));

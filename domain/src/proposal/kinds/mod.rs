@@ -1,7 +1,7 @@
 //! The kinds of proposals. Each has a file with everything about it: its fields, who decides, what follows, and what
 //! approvers read.
 
-mod abandon;
+mod cancel_on_chain;
 mod accept_list;
 mod admit_counterparty;
 mod book_transfer;
@@ -24,7 +24,7 @@ mod unfreeze;
 mod users;
 mod hold_deposit;
 
-pub use abandon::{Abandon, ForeignTransaction};
+pub use cancel_on_chain::{CancelOnChain, ForeignTransaction};
 pub use accept_list::AcceptList;
 pub use book_transfer::BookTransfer;
 pub(crate) use book_transfer::{BookedSums, book_transfer_quorums};
@@ -128,7 +128,7 @@ proposal_kinds! {
     "unfreeze" = Unfreeze(Unfreeze), [Officer, Initiator] => release;
     "release-key" = ReleaseKey(ReleaseKey), [Officer, Initiator] => release;
     "raise-max-fee" = RaiseMaxFee(RaiseMaxFee), [Initiator] => release;
-    "abandon" = Abandon(Abandon), [Officer, Initiator] => release;
+    "cancel-on-chain" = CancelOnChain(CancelOnChain), [Officer, Initiator] => release;
     // Officers may ask for the next two, because they learn first that a signer can't be trusted.
     "change-key" = ChangeKey(KeyChange), [Initiator, KeyCustodian, Officer] => keys;
     "rotate" = Rotate(Rotation), [Initiator, KeyCustodian, Officer] => keys;

@@ -6,7 +6,7 @@ use crate::{
     deposit::BlockRef,
     tests::scenario::given,
     transfer::{
-        AbandonmentApproved, Approved, AttemptBroadcast, Reverted, tests::requested_by_initiator,
+        CancellationApproved, Approved, AttemptBroadcast, Reverted, tests::requested_by_initiator,
     },
 };
 use uuid::Uuid;
@@ -56,13 +56,13 @@ fn confirmed(attempt: u32, cpfp: Option<u32>, fee: u128) -> Confirmed {
     Confirmed { attempt, cpfp, transaction, vout: 0, block: block(), paid, fee }
 }
 
-fn abandoned(attempt: u32, fee: u128) -> Abandoned {
+fn canceled_on_chain(attempt: u32, fee: u128) -> CanceledOnChain {
     let transaction = format!("id{attempt}").into();
-    Abandoned { attempt, transaction, block: block(), fee: Amount::new(fee) }
+    CanceledOnChain { attempt, transaction, block: block(), fee: Amount::new(fee) }
 }
 
-fn cancellation_approved() -> AbandonmentApproved {
-    AbandonmentApproved { proposal: QUESTION }
+fn cancellation_approved() -> CancellationApproved {
+    CancellationApproved { proposal: QUESTION }
 }
 
 /// A payment of 100 with a max fee of 10 whose first attempt costs 4.
@@ -174,8 +174,8 @@ fn a_signed_payment_is_canceled_by_its_quorum_only() {
 #[test]
 fn the_chain_decides_between_a_payment_and_its_cancellation() {
     let canceled = || vec![cancellation_approved().into(), cancel(2, 5).into(), signed(2).into()];
-    let end = |number, fee| Command::Abandon(abandoned(number, fee));
-    assert_eq!(when_stuck(end(2, 5), canceled()), Ok(vec![abandoned(2, 5).into()]));
+    let end = |number, fee| Command::ConfirmCancellation(canceled_on_chain(number, fee));
+    assert_eq!(when_stuck(end(2, 5), canceled()), Ok(vec![canceled_on_chain(2, 5).into()]));
     assert_eq!(when_stuck(end(2, 6), canceled()), Err(ErrorCode::MaxFee));
     // A payment is not a cancellation, and the reverse.
     assert_eq!(when_stuck(end(1, 4), canceled()), Err(ErrorCode::AttemptState));
@@ -183,7 +183,7 @@ fn the_chain_decides_between_a_payment_and_its_cancellation() {
     assert_eq!(when_stuck(confirm(2), canceled()), Err(ErrorCode::AttemptState));
     // The cancellation came too late.
     assert_eq!(when_stuck(confirm(1), canceled()), Ok(vec![confirmed(1, None, 4).into()]));
-    let over: Vec<_> = canceled().into_iter().chain([abandoned(2, 5).into()]).collect();
+    let over: Vec<_> = canceled().into_iter().chain([canceled_on_chain(2, 5).into()]).collect();
     assert_eq!(when_stuck(confirm(1), over.clone()), Err(ErrorCode::TransferState));
     assert_eq!(when_stuck(Command::Authorize(attempt(3, 6)), over), Err(ErrorCode::TransferState));
 }

@@ -252,7 +252,7 @@ impl CustodyStory {
             }
             TransferEvent::Failed(_)
             | TransferEvent::Lapsed(_)
-            | TransferEvent::Abandoned(_)
+            | TransferEvent::CanceledOnChain(_)
             | TransferEvent::Stopped(_) => {
                 self.moves.remove(&id).then(|| format!("Move {id} ended, and moved nothing."))
             }

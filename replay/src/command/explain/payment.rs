@@ -75,7 +75,7 @@ impl PaymentNarrator<'_> {
                     raised.proposal
                 )
             }
-            TransferEvent::AbandonmentApproved(approved) => format!(
+            TransferEvent::CancellationApproved(approved) => format!(
                 "Its quorum wants the transfer canceled on the blockchain: proposal {}.",
                 approved.proposal
             ),
@@ -85,10 +85,10 @@ impl PaymentNarrator<'_> {
                 block(&reverted.block)
             ),
             TransferEvent::Finalized(_) => "No reorg should undo it: enough blocks follow.".into(),
-            TransferEvent::Abandoned(abandoned) => format!(
+            TransferEvent::CanceledOnChain(canceled_on_chain) => format!(
                 "Attempt {} canceled it on the blockchain: the payment can't happen any more.\n{}",
-                abandoned.attempt,
-                self.confirmed_block(&abandoned.block, Amount::ZERO, abandoned.fee)
+                canceled_on_chain.attempt,
+                self.confirmed_block(&canceled_on_chain.block, Amount::ZERO, canceled_on_chain.fee)
             ),
             TransferEvent::Lapsed(lapsed) => format!(
                 "All of its transactions have expired. According to the server, none is on the \

@@ -133,8 +133,8 @@ async fn one_route_opens_proposals_of_different_kinds() {
         assert_eq!((&shown["kind"], &shown["subject"][kind]), (&json!(kind), &question));
     }
     // Transfers have a route of their own.
-    let body = json!({ "subject": { "abandon": { "transfer": home.wallet } } });
-    server.post(&ian, "/proposals", "abandon", &body).await.is_problem(400, "malformed");
+    let body = json!({ "subject": { "cancel-on-chain": { "transfer": home.wallet } } });
+    server.post(&ian, "/proposals", "cancel-on-chain", &body).await.is_problem(400, "malformed");
     server.stop().await;
 }
 

@@ -22,7 +22,7 @@ use strongroom_domain::{
     reserves::Proven,
     screening::ScreeningCheck,
     statement,
-    transfer::{Abandoned, ReturnAuthorized, ReturnPurpose},
+    transfer::{CanceledOnChain, ReturnAuthorized, ReturnPurpose},
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -310,8 +310,8 @@ fn canceled_payment(cluster: &mut Cluster, ether: &TestWallet) -> (TransferId, C
     cluster.sign(ether, transfer);
     let transaction = cluster.ledger.state.transfers[&transfer].transaction().unwrap().to_owned();
     let fee = Amount::new(2 * FEE);
-    let abandoned = Abandoned { attempt: 2, transaction, block: later_block(), fee };
-    (transfer, Command::AbandonTransfer { transfer, abandoned, change: Vec::new() })
+    let canceled_on_chain = CanceledOnChain { attempt: 2, transaction, block: later_block(), fee };
+    (transfer, Command::ConfirmCancellation { transfer, canceled_on_chain, change: Vec::new() })
 }
 
 /// Authorizes a payment on Tron. Returns the transfer, and the command for its second attempt. The bytes are not

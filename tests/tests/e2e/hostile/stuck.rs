@@ -8,7 +8,7 @@ use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::transfer::{
-    Abandoned, AttemptAuthorized, ReturnAuthorized, ReturnPurpose, TransferEvent,
+    CanceledOnChain, AttemptAuthorized, ReturnAuthorized, ReturnPurpose, TransferEvent,
 };
 use strongroom_domain::wallet::{OutPoint, Utxo};
 use strongroom_domain::{
@@ -157,9 +157,9 @@ pub(super) fn canceled(
     let back = Utxo::new(outpoint, amount, CHANGE);
     let block = BlockRef { height: 9, hash: "0".repeat(64).into() };
     let fee = Amount::new(fee);
-    let abandoned = Abandoned { attempt, transaction, block, fee };
+    let canceled_on_chain = CanceledOnChain { attempt, transaction, block, fee };
     let change = vec![back.clone()];
-    cluster.ledger.run(Command::AbandonTransfer { transfer, abandoned, change });
+    cluster.ledger.run(Command::ConfirmCancellation { transfer, canceled_on_chain, change });
     back
 }
 

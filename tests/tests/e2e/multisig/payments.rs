@@ -202,7 +202,7 @@ fn seven_of_ten_keys_of_three_kinds_pay_from_a_p2wsh_wallet() {
 }
 
 /// Cosigners complete a payment with other tools and broadcast it themselves: before they return
-/// it, after its abandonment was approved, and after the node has its cancellation. The last one
+/// it, after its cancellation was approved, and after the node has its cancellation. The last one
 /// isn't broadcast.
 #[test]
 fn a_payment_that_cosigners_broadcast_themselves_is_found() {
@@ -221,7 +221,7 @@ fn a_payment_that_cosigners_broadcast_themselves_is_found() {
     );
 
     let second = session.completed("second", amount);
-    abandon(&strongroom, &second.transfer);
+    cancel_on_chain(&strongroom, &second.transfer);
     node.must("sendrawtransaction", json!([second.raw]));
     strongroom.desk.await_transfer(&second.transfer, |story| {
         kinds(story).any(|kind| kind == "transfer.attempt-found")
@@ -230,17 +230,17 @@ fn a_payment_that_cosigners_broadcast_themselves_is_found() {
     strongroom.desk.wait_for(&second.transfer, &["confirmed"]);
 
     let third = session.completed("third", amount);
-    abandon(&strongroom, &third.transfer);
+    cancel_on_chain(&strongroom, &third.transfer);
     session.cancel("canceled", &third.transfer);
     node.must("generateblock", json!([node.new_address(), [third.raw]]));
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     strongroom.desk.wait_for(&third.transfer, &["confirmed"]);
 
     let fourth = session.completed("fourth", amount);
-    abandon(&strongroom, &fourth.transfer);
+    cancel_on_chain(&strongroom, &fourth.transfer);
     session.cancel("gone", &fourth.transfer);
     strongroom.networks.mine(NETWORK, FINALIZED_DEPTH);
-    strongroom.desk.wait_for(&fourth.transfer, &["abandoned"]);
+    strongroom.desk.wait_for(&fourth.transfer, &["canceled-on-chain"]);
 
     let log = strongroom.log_file().display().to_string();
     let genesis = &strongroom.desk.institution.genesis;
@@ -326,7 +326,7 @@ impl CosignerSession<'_> {
 }
 
 /// Approves abandoning the transfer, and waits until its cancellation can be signed.
-fn abandon(strongroom: &Deployment, transfer: &str) {
+fn cancel_on_chain(strongroom: &Deployment, transfer: &str) {
     strongroom.desk.cancel_stuck(transfer);
     strongroom.desk.await_transfer(transfer, |story| {
         kinds(story).any(|kind| kind == "transfer.return-authorized")

@@ -61,7 +61,7 @@ fn run_scenario(nodes: Networks, networks: &[Network]) {
     // The observer doesn't run yet. At its start it finds true and false things together in the log.
     honest_deposits_wait(&strongroom, &rows);
     let invented = invent_deposits(&mut strongroom, &models);
-    let payments = abandon_payments(&mut strongroom, &rows);
+    let payments = cancel_payments(&mut strongroom, &rows);
     strongroom.observer().start();
     honest_deposits_are_credited(&strongroom, &rows);
     invented_deposits_raise_alerts(&alerts, &invented);
@@ -90,7 +90,7 @@ struct Depositor {
 }
 
 /// A payment that a quorum has abandoned.
-struct AbandonedPayment {
+struct CanceledPayment {
     transfer: String,
     payment: Payment,
     /// The account's available balance before the payment.
@@ -271,7 +271,7 @@ fn invented_deposits_still_wait(
 
 /// Abandons a payment of each honest wallet before it is signed, because not all nodes would replace it by its
 /// cancellation. Returns when the nodes have the cancellations, which no test has mined yet.
-fn abandon_payments(strongroom: &mut Deployment, rows: &[NetworkRow]) -> Vec<AbandonedPayment> {
+fn cancel_payments(strongroom: &mut Deployment, rows: &[NetworkRow]) -> Vec<CanceledPayment> {
     let destinations: Vec<_> =
         rows.iter().map(|row| (row.network, strongroom.outside_address(row.network))).collect();
     strongroom.desk.allow(&destinations);
@@ -284,38 +284,38 @@ fn abandon_payments(strongroom: &mut Deployment, rows: &[NetworkRow]) -> Vec<Aba
         payments.push(Payment { custody, destination, amount: amount / 10, max_fee });
     }
     // Enough participants of each key stay, so the server plans the payments. But too few witnesses stay to sign them.
-    let mut abandoned = abandon_while_hanging(strongroom, with_shares, &[0, 3]);
-    abandoned.extend(abandon_while_hanging(strongroom, in_hsm, &[0, 1, 2]));
-    abandoned
+    let mut canceled_on_chain = cancel_while_hanging(strongroom, with_shares, &[0, 3]);
+    canceled_on_chain.extend(cancel_while_hanging(strongroom, in_hsm, &[0, 1, 2]));
+    canceled_on_chain
 }
 
 /// Lets some signers hang while these payments are approved and abandoned.
-fn abandon_while_hanging(
+fn cancel_while_hanging(
     strongroom: &mut Deployment,
     payments: Vec<Payment>,
     signers: &[usize],
-) -> Vec<AbandonedPayment> {
+) -> Vec<CanceledPayment> {
     if payments.is_empty() {
         return Vec::new();
     }
     for signer in signers {
         strongroom.signers[*signer].signal("STOP");
     }
-    let abandoned: Vec<_> =
-        payments.into_iter().map(|payment| AbandonedPayment::make(strongroom, payment)).collect();
+    let canceled_on_chain: Vec<_> =
+        payments.into_iter().map(|payment| CanceledPayment::make(strongroom, payment)).collect();
     // Otherwise a step that waits for the witnesses would go on to have its payment signed.
     strongroom.server.kill();
     for signer in signers {
         strongroom.signers[*signer].signal("CONT");
     }
     strongroom.server.start();
-    for payment in &abandoned {
+    for payment in &canceled_on_chain {
         payment.await_cancellation(strongroom);
     }
-    abandoned
+    canceled_on_chain
 }
 
-impl AbandonedPayment {
+impl CanceledPayment {
     fn make(strongroom: &Deployment, payment: Payment) -> Self {
         println!("{}: a payment is approved and abandoned", payment.custody.network);
         let desk = &strongroom.desk;
@@ -354,7 +354,7 @@ impl AbandonedPayment {
 
 /// The attacker claims that each payment has ended unpaid. The observer has looked at all of them since its start, which was
 /// before its signature of the deposits and before its alerts.
-fn early_claims_free_no_money(strongroom: &mut Deployment, payments: &[AbandonedPayment]) {
+fn early_claims_free_no_money(strongroom: &mut Deployment, payments: &[CanceledPayment]) {
     strongroom.restart_server(|stopped| {
         let log = StolenLog::open(stopped);
         for payment in payments {
@@ -369,7 +369,7 @@ fn early_claims_free_no_money(strongroom: &mut Deployment, payments: &[Abandoned
     });
 }
 
-fn real_cancellations_free_the_money(strongroom: &Deployment, payments: &[AbandonedPayment]) {
+fn real_cancellations_free_the_money(strongroom: &Deployment, payments: &[CanceledPayment]) {
     for payment in payments {
         if payment.must_expire() {
             strongroom.networks.tron().halt(EXPIRED_ON_TRON);
@@ -377,11 +377,11 @@ fn real_cancellations_free_the_money(strongroom: &Deployment, payments: &[Abando
         // Some nodes show a block only once others follow it.
         strongroom.networks.mine(payment.network(), FINALIZED_AFTER + CONFIRMED_DEPTH);
     }
-    for abandoned in payments {
-        let AbandonedPayment { transfer, payment, balance } = abandoned;
-        let network = abandoned.network();
+    for canceled_on_chain in payments {
+        let CanceledPayment { transfer, payment, balance } = canceled_on_chain;
+        let network = canceled_on_chain.network();
         println!("{network}: a real cancellation frees the money");
-        let state = if abandoned.must_expire() { "failed" } else { "abandoned" };
+        let state = if canceled_on_chain.must_expire() { "failed" } else { "canceled-on-chain" };
         strongroom.desk.wait_for(transfer, &[state]);
         // The deposit that waited for the observer was credited in between.
         let min_balance = balance + amounts(network).0 - payment.max_fee;

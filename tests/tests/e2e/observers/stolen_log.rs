@@ -7,7 +7,7 @@ use std::sync::Arc;
 use strongroom_commands::{Bus, CommandError, Request};
 use strongroom_domain::deposit::{BlockRef, Deposit, DepositSeen};
 use strongroom_domain::reserves::{Counted, OnChain};
-use strongroom_domain::transfer::{Abandoned, AttemptSigned, Confirmed, Lapsed};
+use strongroom_domain::transfer::{CanceledOnChain, AttemptSigned, Confirmed, Lapsed};
 use strongroom_domain::{Actor, Amount, Command, DepositId, Digest, TransferId};
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::CONFIRMED_DEPTH;
@@ -58,8 +58,8 @@ impl StolenLog {
         let Some(AttemptSigned { attempt, transaction, .. }) = cancellation else {
             return self.append(Command::LapseTransfer { transfer, lapsed: Lapsed { block } });
         };
-        let abandoned = Abandoned { attempt, transaction, block, fee: Amount::ZERO };
-        self.append(Command::AbandonTransfer { transfer, abandoned, change: Vec::new() })
+        let canceled_on_chain = CanceledOnChain { attempt, transaction, block, fee: Amount::ZERO };
+        self.append(Command::ConfirmCancellation { transfer, canceled_on_chain, change: Vec::new() })
     }
 
     /// Claims that a signed payment is in the block of a real deposit.

@@ -15,7 +15,7 @@ const EXPIRED_ON_CARDANO: u32 = 3 * 3_600;
 /// The test node's clock is three hours behind. So for signers each of its transactions has expired long ago, and they
 /// sign the next without waiting.
 #[test]
-fn an_expired_payment_is_made_again_unless_it_is_abandoned() {
+fn an_expired_payment_is_made_again_unless_it_is_canceled_on_chain() {
     let network = Network::TRON_NILE;
     let (strongroom, payments) = start(Networks::with_tron(), network, 1);
     let desk = &strongroom.desk;
@@ -88,7 +88,7 @@ fn a_canceled_cardano_payment_spends_its_utxos() {
     let canceled = desk.await_attempt(&transfer, 3, "broadcast_at");
     assert_eq!(canceled["purpose"], "cancellation");
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let story = desk.wait_for(&transfer, &["abandoned"]);
+    let story = desk.wait_for(&transfer, &["canceled-on-chain"]);
     let left = desk.available(&payments[0].custody.account);
     assert_eq!(left, before - fee_paid(&story));
     assert_eq!(received(1), 0);

@@ -45,7 +45,7 @@ fn a_dropped_payment_is_sent_again_and_a_cheap_one_is_replaced() {
     assert_eq!(story["transaction"]["txid"], second["txid"]);
     assert!(fee_paid(&story) <= text(&second, "fee").parse().unwrap());
 
-    // Abandoned: a transaction of 0 to the wallet itself uses the same nonce.
+    // Canceled: a transaction of 0 to the wallet itself uses the same nonce.
     let before = desk.available(&payments[0].custody.account);
     let transfer = desk.start_withdrawal(&payments[1]);
     desk.await_attempt(&transfer, 1, "broadcast_at");
@@ -53,7 +53,7 @@ fn a_dropped_payment_is_sent_again_and_a_cheap_one_is_replaced() {
     let canceled = desk.await_attempt(&transfer, 2, "broadcast_at");
     assert_eq!(canceled["purpose"], "cancellation");
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let story = desk.wait_for(&transfer, &["abandoned"]);
+    let story = desk.wait_for(&transfer, &["canceled-on-chain"]);
     let left = desk.available(&payments[0].custody.account);
     assert_eq!(left, before - fee_paid(&story));
     strongroom.audit();
@@ -89,7 +89,7 @@ fn a_nonce_that_a_later_payment_needs_is_used_by_a_cancellation() {
     strongroom.desk.await_attempt(&first, 2, "broadcast_at");
     strongroom.networks.mine(network, FINALIZED_DEPTH);
     strongroom.desk.wait_for(&second, &["confirmed"]);
-    strongroom.desk.wait_for(&first, &["abandoned"]);
+    strongroom.desk.wait_for(&first, &["canceled-on-chain"]);
     strongroom.audit();
 }
 
@@ -138,7 +138,7 @@ fn a_payment_whose_nonce_was_used_elsewhere_can_be_repeated() {
     desk.await_alert("The account's next nonce is 2");
     // Only the payment's approvers can declare that none of its transactions will ever confirm.
     let excluded_by = json!({ "transaction": foreign, "next_nonce": 2 });
-    let remedy = json!({ "abandon": { "excluded_by": excluded_by } });
+    let remedy = json!({ "cancel-on-chain": { "excluded_by": excluded_by } });
     desk.resolve_stuck(&transfer, &remedy);
     desk.wait_for(&transfer, &["failed"]);
 
@@ -182,7 +182,7 @@ fn a_payment_that_became_too_cheap_is_canceled() {
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
     let paid = desk.wait_for(&second, &["confirmed"]);
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let story = desk.wait_for(&first, &["abandoned"]);
+    let story = desk.wait_for(&first, &["canceled-on-chain"]);
     assert!(fee_paid(&story) > cheap, "{story}");
     let spent = amounts(network).1 / 10 + fee_paid(&paid) + cheap;
     let left = desk.available(&payments[0].custody.account);

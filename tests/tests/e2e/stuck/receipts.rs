@@ -31,7 +31,7 @@ fn an_expired_solana_payment_is_made_again_unless_canceled() {
     assert!(fee_paid(&story) >= offered(&second));
     assert_eq!(received(0), payments[0].amount, "paid once");
 
-    // Abandoned: only the receipt is created.
+    // Canceled: only the receipt is created.
     let before = desk.available(&payments[0].custody.account);
     let transfer = desk.start_withdrawal(&payments[1]);
     desk.await_attempt(&transfer, 1, "broadcast_at");
@@ -40,7 +40,7 @@ fn an_expired_solana_payment_is_made_again_unless_canceled() {
     let canceled = desk.await_attempt(&transfer, 2, "broadcast_at");
     assert_eq!(canceled["purpose"], "cancellation");
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let story = desk.wait_for(&transfer, &["abandoned"]);
+    let story = desk.wait_for(&transfer, &["canceled-on-chain"]);
     let left = desk.available(&payments[0].custody.account);
     assert_eq!(left, before - fee_paid(&story));
     assert_eq!(received(1), 0);

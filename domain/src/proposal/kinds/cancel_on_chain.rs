@@ -9,13 +9,13 @@ use super::{
 use crate::{
     FundsModel, TransferId, Txid,
     decision::{batch, holds, payment, stuck},
-    transfer::{self, AbandonmentApproved, Transfer},
+    transfer::{self, CancellationApproved, Transfer},
     wallet::{self, AccountNoncesSkipped, OutPoint},
 };
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Abandon {
+pub struct CancelOnChain {
     pub transfer: TransferId,
     /// If a transaction has made the transfer impossible already, as approvers must check for
     /// themselves.
@@ -39,7 +39,7 @@ pub struct ForeignTransaction {
     pub next_nonce: Option<u64>,
 }
 
-impl ProposalAction for Abandon {
+impl ProposalAction for CancelOnChain {
     fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
         quorums_under_way(state, self.transfer, default_quorums)
     }
@@ -54,8 +54,8 @@ impl ProposalAction for Abandon {
         }
         // From now on signers sign only its cancellation. The quorum can be asked again, because signers refuse
         // expired approvals. Before signers have heard of the payment, it is stopped instead, which costs nothing.
-        let approve = AbandonmentApproved { proposal: approved.id };
-        let events = state.decide_transfer(id, transfer::Command::ApproveAbandonment(approve))?;
+        let approve = CancellationApproved { proposal: approved.id };
+        let events = state.decide_transfer(id, transfer::Command::ApproveCancellation(approve))?;
         let earlier = stuck::cancellation_proposal(state.transfer(id));
         Ok(events.and(payment::void(state, earlier, "it was approved again")?))
     }
@@ -104,7 +104,7 @@ impl ForeignTransaction {
                 | FundsModel::NodeBalance,
             ) => {
                 return ErrorCode::TransferState.refuse(
-                    "on this network a payment can still take effect, whatever others do: abandon it without \
+                    "on this network a payment can still take effect, whatever others do: cancel it without \
                      their transaction",
                 );
             }

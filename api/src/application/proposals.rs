@@ -34,7 +34,7 @@ pub(super) fn operations() -> Vec<Operation> {
         post("propose", "/api/v1/proposals", Application::open_proposal)
             .says(
                 "Asks a quorum to decide something.",
-                "Each kind of proposal needs a permission of its own. Transfers, keys, and remedies \
+                "Each kind of proposal needs a permission of its own. Transfers, keys, and recovery actions \
                  for transfers that are stuck have routes of their own. A book transfer whose reference was \
                  used is refused with the rule `id-taken`, and the answer names its proposal.",
             )

@@ -69,9 +69,9 @@ pub(super) fn operations() -> Vec<Operation> {
         .permission(Permission::reading(READERS).for_one_client())
         .without_key(),
         post(
-            "propose-remedy",
-            "/api/v1/transactions/{id}/remedies",
-            Application::propose_remedy,
+            "propose-recovery-action",
+            "/api/v1/transactions/{id}/recovery-actions",
+            Application::propose_recovery_action,
         )
         .says(
             "Proposes what to do about a transfer that is stuck: pay the network more, or give up.",
@@ -374,7 +374,7 @@ fn check_relayed(intent: &Intent) -> Result<(), Failure> {
 /// What to do about a transfer that is stuck.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-enum Remedy {
+enum RecoveryAction {
     /// Let the network take more for the transfer.
     RaiseMaxFee {
         /// The most that the network may take for all attempts together.
@@ -414,25 +414,25 @@ impl From<ExcludedBy> for ForeignTransaction {
 /// What the approvers of the transfer are asked.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct ProposeRemedy {
+struct ProposeRecoveryAction {
     /// What to do: an object with `raise-max-fee` or `cancel-on-chain`.
-    remedy: Remedy,
+    action: RecoveryAction,
     /// How many seconds users have to vote. Default: the longest time that the policy allows.
     expires_in_s: Option<u64>,
 }
 
 impl Application {
     /// The transfer's own approvers decide.
-    async fn propose_remedy(
+    async fn propose_recovery_action(
         self,
-        call: Call<ProposeRemedy>,
+        call: Call<ProposeRecoveryAction>,
     ) -> Result<views::ProposalOpened, Failure> {
         let transfer: TransferId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         self.transfer(&caller, transfer).await?;
-        let subject = match request.remedy {
-            Remedy::RaiseMaxFee { max_fee } => RaiseMaxFee { transfer, max_fee }.into(),
-            Remedy::CancelOnChain { excluded_by } => {
+        let subject = match request.action {
+            RecoveryAction::RaiseMaxFee { max_fee } => RaiseMaxFee { transfer, max_fee }.into(),
+            RecoveryAction::CancelOnChain { excluded_by } => {
                 CancelOnChain { transfer, excluded_by: excluded_by.map(Into::into) }.into()
             }
         };

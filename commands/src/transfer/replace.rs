@@ -1,5 +1,5 @@
-//! Replaces a transaction that its chain does not take. A signed transaction can't be withdrawn, so every remedy is
-//! another attempt of the same transfer, and at most one payment takes effect. An attempt's `returns` tells the remedy:
+//! Replaces a transaction that its chain does not take. A signed transaction can't be withdrawn, so every recovery action is
+//! another attempt of the same transfer, and at most one payment takes effect. An attempt's `returns` tells the recovery action:
 //! `None` is the same payment again, usually with a higher fee. A cancellation makes the payment impossible, and a
 //! child pays for its parent. These two pay nobody: everything except the fee returns to the wallet.
 

@@ -1,4 +1,4 @@
-//! Remedies for transfers that their chain doesn't take (decision 0025). A cancellation spends the
+//! Recovery actions for transfers that their chain doesn't take (decision 0025). A cancellation spends the
 //! same UTXOs or account nonce as the payment and returns everything to the wallet, so at most one
 //! of the two takes effect. A child pays for its parent. A quorum can raise the max fee. Some
 //! transfers end because their transactions expired, or because others spent what they need.

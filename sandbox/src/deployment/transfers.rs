@@ -110,8 +110,8 @@ impl Desk {
 
     /// Proposes and approves any fee bump or cancellation of a stuck transfer.
     pub fn resolve_stuck(&self, transfer: &str, action: &Value) {
-        let path = format!("/transactions/{transfer}/remedies");
-        self.post_and_approve(&path, &json!({ "remedy": action }));
+        let path = format!("/transactions/{transfer}/recovery-actions");
+        self.post_and_approve(&path, &json!({ "action": action }));
     }
 
     /// Waits until a transfer's details satisfy `condition`, and returns them.

@@ -138,8 +138,8 @@ fn a_payment_whose_nonce_was_used_elsewhere_can_be_repeated() {
     desk.await_alert("The account's next nonce is 2");
     // Only the payment's approvers can declare that none of its transactions will ever confirm.
     let excluded_by = json!({ "transaction": foreign, "next_nonce": 2 });
-    let remedy = json!({ "cancel-on-chain": { "excluded_by": excluded_by } });
-    desk.resolve_stuck(&transfer, &remedy);
+    let action = json!({ "cancel-on-chain": { "excluded_by": excluded_by } });
+    desk.resolve_stuck(&transfer, &action);
     desk.wait_for(&transfer, &["failed"]);
 
     let again = desk.start_withdrawal(&payments[1]);

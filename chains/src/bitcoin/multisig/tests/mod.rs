@@ -4,7 +4,7 @@ mod descriptors;
 mod outside;
 mod properties;
 mod refusals;
-mod remedies;
+mod recovery_actions;
 mod spending;
 mod vectors;
 

@@ -386,8 +386,8 @@ fn check_event(
 /// command's change must be what that transaction returns to the wallet, an internal move must arrive where the
 /// command says, and on networks where payees give a proof of the payment, there must be one.
 fn check_end(state: &State, command: &Command, time: Timestamp) -> Result<(), Refusal> {
-    if let Command::LapseTransfer { transfer, .. } = command {
-        check_lapsed(&TransferContext::from_state(state, *transfer)?, time)
+    if let Command::ExpireAttempts { transfer, .. } = command {
+        check_attempts_expired(&TransferContext::from_state(state, *transfer)?, time)
     } else if let Command::ConfirmCancellation { transfer, canceled_on_chain, change } = command {
         check_change(&TransferContext::from_state(state, *transfer)?, canceled_on_chain.attempt, change)
     } else if let Command::ConfirmTransfer { transfer, confirmed, change } = command {
@@ -442,7 +442,7 @@ fn check_arrival(
     Err(mismatch(format!("output {vout} does not pay the wallet that gets the move")))
 }
 
-fn check_lapsed(context: &TransferContext<'_>, time: Timestamp) -> Result<(), Refusal> {
+fn check_attempts_expired(context: &TransferContext<'_>, time: Timestamp) -> Result<(), Refusal> {
     match context.final_expiry()? {
         Some(final_expiry) if time >= final_expiry => Ok(()),
         Some(final_expiry) => {

@@ -309,7 +309,7 @@ pub enum PlanError {
     WouldFail(String),
     /// Nothing has to be canceled, because all transactions have expired.
     #[error("all of its transactions have expired")]
-    Lapsed,
+    Expired,
     /// No deposit or change that is on its way can help.
     #[error("{0}")]
     Impossible(String),

@@ -307,7 +307,7 @@ impl Timeline<'_> {
                 Step::new(Tone::Held, "No longer confirmed", "A reorg removed its block.")
             }
             "transfer.canceled-on-chain" => ended("Canceled on the blockchain"),
-            "transfer.lapsed" => ended("Expired before the blockchain took it"),
+            "transfer.attempts-expired" => ended("Expired before the blockchain took it"),
             "transfer.failed" => Step::new(Tone::Held, "Failed", row.text("reason")),
             "transfer.stopped" => ended("Stopped by an officer"),
             "transfer.rejected" => ended("Rejected"),

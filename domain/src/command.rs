@@ -245,7 +245,7 @@ pub enum Command {
     },
     /// Ends a transfer whose transactions have all expired. The caller has checked that none of them
     /// is on the chain.
-    LapseTransfer { transfer: TransferId, lapsed: transfer::Lapsed },
+    ExpireAttempts { transfer: TransferId, expired: transfer::AttemptsExpired },
     /// Ends a transfer whose cancellation is final.
     ConfirmCancellation {
         transfer: TransferId,

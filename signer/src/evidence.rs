@@ -105,7 +105,7 @@ impl RequiredPositions {
             | TransferEvent::Confirmed(_)
             | TransferEvent::Finalized(_)
             | TransferEvent::CanceledOnChain(_)
-            | TransferEvent::Lapsed(_)
+            | TransferEvent::AttemptsExpired(_)
             | TransferEvent::Failed(_)
             | TransferEvent::Rejected(_)
             | TransferEvent::Canceled(_)

@@ -503,7 +503,7 @@ fn ended_transfer(recorded: RecordedEvent<'_>) -> Option<TransferId> {
             Event::Transfer(
                 TransferEvent::Finalized(_)
                 | TransferEvent::CanceledOnChain(_)
-                | TransferEvent::Lapsed(_)
+                | TransferEvent::AttemptsExpired(_)
                 | TransferEvent::Failed(_),
             ),
         ) => Some(id),

@@ -58,7 +58,7 @@ impl Planner for Lightning {
                 Err(reason) => reason,
             }
         };
-        // The transfer has lapsed when the gate can't begin any of its orders any more.
+        // The transfer has expired when the gate can't begin any of its orders any more.
         let mut expires = None;
         for attempt in all_attempts(attempts) {
             let order =
@@ -70,7 +70,7 @@ impl Planner for Lightning {
             Some(final_expiry) if tx_params.now < final_expiry => Err(PlanError::not_yet(format!(
                 "{obstacle}. Its money is available again at {final_expiry}"
             ))),
-            Some(_) | None => Err(PlanError::Lapsed),
+            Some(_) | None => Err(PlanError::Expired),
         }
     }
 

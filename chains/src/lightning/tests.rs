@@ -193,13 +193,13 @@ fn another_order_follows_only_while_the_invoice_is_valid() {
     let last =
         GateInstruction::parse(next(None, VALID_S - 1).unwrap().unsigned.as_slice()).unwrap();
     assert_eq!(last.start_before, NOW.plus_seconds(VALID_S), "it doesn't outlive its invoice");
-    assert_eq!(next(None, VALID_S), Err(PlanError::Lapsed));
+    assert_eq!(next(None, VALID_S), Err(PlanError::Expired));
     let canceled = |seconds| next(Some(ReturnPurpose::Cancellation), seconds);
     assert!(
         matches!(canceled(ORDER_ENDS_AFTER_S - 1), Err(PlanError::NotYet(_))),
         "the node may have begun it"
     );
-    assert_eq!(canceled(ORDER_ENDS_AFTER_S), Err(PlanError::Lapsed));
+    assert_eq!(canceled(ORDER_ENDS_AFTER_S), Err(PlanError::Expired));
 }
 
 #[test]

@@ -91,7 +91,7 @@ impl Planner for Tron {
         let limits = earlier.iter().filter_map(|earlier| earlier.token).map(|call| call.fee_limit);
         let max_fees = MaxFees { contract: limits.max().unwrap_or_default(), total: stuck.max_fee };
         if stuck.cancels()? {
-            return Err(PlanError::Lapsed);
+            return Err(PlanError::Expired);
         }
         pay(context.sender(), intent, context.tokens, max_fees, tx_params)
     }

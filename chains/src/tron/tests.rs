@@ -166,7 +166,7 @@ fn another_attempt_needs_a_final_block_after_the_last_expiry() {
     for returns in [None, cancels] {
         assert!(matches!(next(expiry_ms, returns), Err(PlanError::NotYet(_))));
     }
-    assert_eq!(next(expiry_ms + 1, cancels), Err(PlanError::Lapsed));
+    assert_eq!(next(expiry_ms + 1, cancels), Err(PlanError::Expired));
     let planned = next(expiry_ms + 1, None).unwrap();
     let decoded = Tron.decode(&withdrawal.of(), &planned.unsigned).unwrap();
     assert_eq!((decoded.cost, decoded.payments[0].amount), (planned.fee, withdrawal.intent.amount));

@@ -215,7 +215,7 @@ async fn try_plan(
 fn refusal(plan_error: PlanError) -> Option<Refusal> {
     let (rule, reason) = match plan_error {
         // Change, or funds that other transfers have reserved, can be there by then.
-        PlanError::NotYet(_) | PlanError::Lapsed => return None,
+        PlanError::NotYet(_) | PlanError::Expired => return None,
         PlanError::WouldFail(reason) => {
             let reason = format!(
                 "the node expects the payment to fail: {reason}. Ask the payee to accept it, or change \

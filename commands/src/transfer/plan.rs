@@ -200,8 +200,8 @@ impl Transfers {
         let would_fail = |reason: String| format!("the node expects the payment to fail: {reason}");
         let (reason, role, action) = match plan_error {
             PlanError::NotYet(reason) => return Ok(Next::Wait(self.wait(SHORT_WAIT, reason))),
-            // Only replacements can lapse, and this is the first attempt.
-            PlanError::Lapsed => return Err(StepError::Failed(plan_error.to_string())),
+            // Only replacements can expire, and this is the first attempt.
+            PlanError::Expired => return Err(StepError::Failed(plan_error.to_string())),
             PlanError::TooLarge(reason) => {
                 let action = "cancel it and pay in several smaller transfers, or name the network under \
                               `gas-station` in the policy, so that small UTXOs are joined";

@@ -19,7 +19,7 @@ use strongroom_domain::{
     governance::Role,
     key::{ActiveKey, KeyScheme},
     max_cancellation_fee,
-    transfer::{AttemptAuthorized, Attempts, Lapsed, ReturnPurpose, Transfer},
+    transfer::{AttemptAuthorized, Attempts, AttemptsExpired, ReturnPurpose, Transfer},
 };
 use strongroom_rpc::{BroadcastRejection, PendingReason, RejectionReason, TransactionStatus};
 
@@ -204,7 +204,7 @@ impl Transfers {
         plan_error: PlanError,
     ) -> Result<Next, StepError> {
         let (reason, (role, action)) = match plan_error {
-            PlanError::Lapsed => return self.lapse(id, attempts.request.intent.network()).await,
+            PlanError::Expired => return self.expire_attempts(id, attempts.request.intent.network()).await,
             PlanError::AboveMaxFee(reason) => (reason, above_max_fee(attempts, cancels)),
             PlanError::WouldFail(reason) => {
                 let reason = format!("the node expects the transaction to fail: {reason}");
@@ -231,7 +231,7 @@ impl Transfers {
     }
 
     /// Ends a transfer whose transactions have all expired, unless the chain has one of them.
-    async fn lapse(&self, id: TransferId, network: Network) -> Result<Next, StepError> {
+    async fn expire_attempts(&self, id: TransferId, network: Network) -> Result<Next, StepError> {
         let node = self.node(network)?;
         let block = node.tip().await?;
         let attempts =
@@ -248,7 +248,7 @@ impl Transfers {
             }
         }
         tracing::warn!(transfer = %id, "all of its transactions have expired");
-        self.execute(Command::LapseTransfer { transfer: id, lapsed: Lapsed { block } }).await
+        self.execute(Command::ExpireAttempts { transfer: id, expired: AttemptsExpired { block } }).await
     }
 
     /// Prefers those who signed before, because they still sign after the approval has expired. A multisig

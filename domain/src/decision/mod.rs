@@ -263,7 +263,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::ConfirmCancellation { transfer, canceled_on_chain, change } => {
             stuck::confirm_cancellation(state, transfer, canceled_on_chain, change)
         }
-        C::LapseTransfer { transfer, lapsed } => stuck::lapse(state, transfer, lapsed),
+        C::ExpireAttempts { transfer, expired } => stuck::expire_attempts(state, transfer, expired),
         C::RequestMove(requested) => moves::request(state, &requested, now),
         C::RetireKey { wallet } => rotation::retire(state, wallet),
         C::RevertTransfer { transfer } => reorg::undo(state, transfer),

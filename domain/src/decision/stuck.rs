@@ -11,7 +11,7 @@ use crate::{
     Amount, ErrorCode, FundsModel, ProposalId, Refusal, State, Timestamp, TransferId, Txid,
     WalletId,
     transfer::{
-        self, CanceledOnChain, Attempts, Lapsed, ReturnAuthorized, ReturnPurpose, SignedAttempt, Transfer,
+        self, CanceledOnChain, Attempts, AttemptsExpired, ReturnAuthorized, ReturnPurpose, SignedAttempt, Transfer,
     },
     wallet::{self, Utxo},
 };
@@ -98,7 +98,7 @@ pub(super) fn confirm_cancellation(
 
 /// Closes a transfer whose transactions have all expired, as `chains` has checked. Its funds are free
 /// again.
-pub(super) fn lapse(state: &State, id: TransferId, lapsed: Lapsed) -> DecisionResult {
+pub(super) fn expire_attempts(state: &State, id: TransferId, expired: AttemptsExpired) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     if !matches!(
@@ -108,7 +108,7 @@ pub(super) fn lapse(state: &State, id: TransferId, lapsed: Lapsed) -> DecisionRe
         let reason = "on this network a transfer ends only if its transactions are canceled";
         return ErrorCode::TransferState.refuse(reason);
     }
-    let events = state.decide_transfer(id, transfer::Command::Lapse(lapsed))?;
+    let events = state.decide_transfer(id, transfer::Command::ExpireAttempts(expired))?;
     observers::check_unpaid(state, transfer)?;
     Ok(events
         .and(release(state, &request.intent)?)

@@ -7,7 +7,7 @@
 
 use super::{
     CanceledOnChain, AttemptAuthorized, AttemptBroadcast, AttemptRefused, AttemptSigned, Command,
-    Confirmed, Failed, Lapsed, MaxFeeRaised, PartiallySigned, ReturnAuthorized, ReturnPurpose,
+    Confirmed, Failed, AttemptsExpired, MaxFeeRaised, PartiallySigned, ReturnAuthorized, ReturnPurpose,
     SupersededAttempt, Transfer, TransferEvent, TransferRequest,
 };
 use crate::{Amount, Bytes, ErrorCode, ProposalId, Refusal, Txid, deposit::BlockRef};
@@ -209,7 +209,7 @@ impl Attempts {
             (_, C::Exclude { reason }) => {
                 Ok(vec![Failed { reason, abstentions: Vec::new() }.into()])
             }
-            (_, C::Lapse(lapsed)) => self.lapse(lapsed),
+            (_, C::ExpireAttempts(expired)) => self.expire_attempts(expired),
             // Once an attempt is signed, only its chain can end the transfer.
             (Transfer::Signing(_), C::Fail { reason, abstentions }) if self.can_fail() => {
                 Ok(vec![Failed { reason, abstentions }.into()])
@@ -312,10 +312,10 @@ impl Attempts {
     /// Ends the transfer, because its transactions have expired. Like a cancellation, this needs a quorum once a payment
     /// is signed. Without one, the server makes another payment instead, except on a node of ours, where the invoice
     /// has expired too.
-    fn lapse(&self, lapsed: Lapsed) -> Result<Vec<TransferEvent>, Refusal> {
+    fn expire_attempts(&self, expired: AttemptsExpired) -> Result<Vec<TransferEvent>, Refusal> {
         let has_own_node = self.request.intent.network().has_own_node();
         if has_own_node || self.is_cancellation_approved() || self.can_be_canceled() {
-            return Ok(vec![lapsed.into()]);
+            return Ok(vec![expired.into()]);
         }
         let reason = "the payment is signed: only a quorum can approve that no other one follows";
         ErrorCode::TransferState.refuse(reason)

@@ -2,7 +2,7 @@
 
 use super::{
     CanceledOnChain, CancellationApproved, Abstention, AttemptAuthorized, AttemptFound, AttemptRefused,
-    AttemptSigned, Confirmed, Lapsed, MaxFeeRaised, MoveRequested, PartiallySigned, Refused,
+    AttemptSigned, Confirmed, AttemptsExpired, MaxFeeRaised, MoveRequested, PartiallySigned, Refused,
     Requested, ReturnAuthorized, Stopped,
 };
 use crate::{Amount, ProposalId, UserId};
@@ -67,7 +67,7 @@ pub enum Command {
         reason: String,
     },
     /// Ends the transfer, because all of its transactions have expired. The caller has checked that.
-    Lapse(Lapsed),
+    ExpireAttempts(AttemptsExpired),
     /// Ends the transfer without a payment, which is possible only while no complete signature can
     /// exist. If an attempt named signers, the caller has verified the abstention of each.
     Fail {

@@ -176,7 +176,7 @@ events! {
     }
 
     /// All of its transactions have expired, so none can take effect any more.
-    pub struct Lapsed = "transfer.lapsed" {
+    pub struct AttemptsExpired = "transfer.attempts-expired" {
         /// A final block after the expiry of every attempt. None is in the chain up to there.
         pub block: BlockRef,
     }

@@ -276,7 +276,7 @@ impl Transfer {
             (Self::Signing(_), E::Failed(failed)) if !failed.abstentions.is_empty() => {
                 Self::Closed(ClosedTransfer::Failed)
             }
-            (_, E::Failed(_) | E::Lapsed(_)) => Self::Closed(ClosedTransfer::Unpaid),
+            (_, E::Failed(_) | E::AttemptsExpired(_)) => Self::Closed(ClosedTransfer::Unpaid),
             (_, _) => return None,
         })
     }

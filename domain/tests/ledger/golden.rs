@@ -169,7 +169,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
         crate::lists::shrunken(),
         crate::screenings::everything(),
         crate::travel::everything(),
-        crate::stuck::lapsed(),
+        crate::stuck::attempts_expired(),
         crate::cosigners::sent_besides(),
         crate::rotation::everything(),
         crate::changes::everything(),

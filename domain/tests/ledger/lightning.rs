@@ -30,7 +30,7 @@ use strongroom_domain::{
     },
     proposal::{CreditDiscrepancy, Subject},
     reconciliation::{DiscrepancyFound, DiscrepancyKind},
-    transfer::{AttemptAuthorized, InternalTransfer, Lapsed, MoveRequested},
+    transfer::{AttemptAuthorized, InternalTransfer, AttemptsExpired, MoveRequested},
     wallet::{AddressDerived, Funds, Rotation, Tier},
 };
 use uuid::Uuid;
@@ -636,8 +636,8 @@ fn a_payment_that_its_payee_did_not_take_ends_without_a_quorum() {
     authorize(&mut ledger, 2);
     ledger.execute(signed(2, 1)).unwrap();
     let transfer = transfer(2);
-    let lapsed = Lapsed { block: block(9) };
-    ledger.execute(Command::LapseTransfer { transfer, lapsed }).unwrap();
+    let expired = AttemptsExpired { block: block(9) };
+    ledger.execute(Command::ExpireAttempts { transfer, expired }).unwrap();
     assert!(ledger.state.accounts[&PAYER].active().unwrap().locked().is_zero());
     ledger.execute(ask(&ledger, 3, invoiced(&ledger, 3, 3_600))).unwrap();
 }
@@ -680,8 +680,8 @@ fn observers_are_not_asked_about_our_own_node() {
     ledger.execute(ask(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();
     ledger.approve(transfer_proposal(2), &[ANN, BEN]);
     authorize(&mut ledger, 2);
-    let lapsed = Lapsed { block: block(9) };
-    ledger.execute(Command::LapseTransfer { transfer: transfer(2), lapsed }).unwrap();
+    let expired = AttemptsExpired { block: block(9) };
+    ledger.execute(Command::ExpireAttempts { transfer: transfer(2), expired }).unwrap();
 }
 
 #[test]

@@ -36,7 +36,7 @@ use strongroom_domain::{
     reserves::{Aborted, Proven},
     screening::{Answered, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     statement::{self, Vote},
-    transfer::{AttemptAuthorized, Lapsed, ReturnPurpose},
+    transfer::{AttemptAuthorized, AttemptsExpired, ReturnPurpose},
     wallet::Tier,
 };
 use strongroom_eventlog::EntryRef;
@@ -356,8 +356,8 @@ fn must_agree_before_a_payment_is_canceled() {
 }
 
 #[test]
-fn must_agree_before_a_payment_lapses() {
-    let step = Command::LapseTransfer { transfer: transfer(1), lapsed: Lapsed { block: block(9) } };
+fn must_agree_before_a_payments_attempts_expire() {
+    let step = Command::ExpireAttempts { transfer: transfer(1), expired: AttemptsExpired { block: block(9) } };
     let ledger = check_must_agree(Waiting { ledger: attempted_on_tron(), fact: unpaid(1), step });
     assert_eq!(transfer_state(&ledger), "failed");
 }

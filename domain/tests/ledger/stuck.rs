@@ -14,7 +14,7 @@ use strongroom_domain::{
     policy::{LimitPer, RuleEffect, Velocity, VelocityLimit},
     proposal::{CancelOnChain, ForeignTransaction, RaiseMaxFee, Subject},
     transfer::{
-        CanceledOnChain, AttemptAuthorized, AttemptRefused, AttemptSigned, Confirmed, Lapsed,
+        CanceledOnChain, AttemptAuthorized, AttemptRefused, AttemptSigned, Confirmed, AttemptsExpired,
         ReturnAuthorized, ReturnPurpose,
     },
     wallet::{Balance, Funds, OutPoint, Utxo},
@@ -217,38 +217,38 @@ pub(crate) fn history() -> Vec<RecordedEntry> {
     ledger.history
 }
 
-fn lapse(n: u8) -> Command {
-    Command::LapseTransfer { transfer: transfer(n), lapsed: Lapsed { block: block(n) } }
+fn expire_attempts(n: u8) -> Command {
+    Command::ExpireAttempts { transfer: transfer(n), expired: AttemptsExpired { block: block(n) } }
 }
 
 /// A payment that its quorum abandoned on Tron, where only time ends it.
-pub(crate) fn lapsed() -> TestLedger {
+pub(crate) fn attempts_expired() -> TestLedger {
     let mut ledger = TestLedger::on(Network::TRON);
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
-    ledger.refused(lapse(1), ErrorCode::TransferState);
+    ledger.refused(expire_attempts(1), ErrorCode::TransferState);
     propose_and_approve(&mut ledger, 1, cancel_on_chain(1));
     ledger.refused(
         authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900),
         ErrorCode::AttemptState,
     );
-    ledger.execute(lapse(1)).unwrap();
+    ledger.execute(expire_attempts(1)).unwrap();
     ledger
 }
 
 #[test]
 fn an_uncancellable_payment_ends_when_its_transactions_expire() {
-    let ledger = lapsed();
+    let ledger = attempts_expired();
     assert_eq!((status(&ledger, 1), held(&ledger, ETH_WALLET)), ("failed", (600_000, 0)));
     assert!(!ledger.state.wallets[&ETH_WALLET].active().unwrap().funds.has_reservations());
     assert!(ledger.state.proposals.values().all(|proposal| proposal.votes().is_none()));
     // Nobody has signed it, so nobody need agree.
     let mut ledger = TestLedger::on(Network::TRON);
     ledger.start_signing(1, ETH_WALLET, 1_000);
-    ledger.execute(lapse(1)).unwrap();
+    ledger.execute(expire_attempts(1)).unwrap();
     // Elsewhere a transaction stays valid.
     let mut ledger = TestLedger::funded();
     ledger.start_signing(1, ETH_WALLET, 1_000);
-    ledger.refused(lapse(1), ErrorCode::TransferState);
+    ledger.refused(expire_attempts(1), ErrorCode::TransferState);
 }
 
 /// A compromised server hides each signature. Where payments expire within minutes, the limit of a day could then be used
@@ -262,7 +262,7 @@ fn a_payment_that_has_expired_still_counts_towards_limits() {
     let proposal = ProposalId(Uuid::from_u128(0x9a));
     enact(&mut ledger, proposal, |policy| policy.rules.push(rule("a-day", a_day)));
     ledger.start_signing(1, ETH_WALLET, 50_000);
-    ledger.execute(lapse(1)).unwrap();
+    ledger.execute(expire_attempts(1)).unwrap();
     for n in 2..=5 {
         ledger.wait(660);
         ledger.execute(ledger.request(n, ETH_WALLET, 50_000)).unwrap();

@@ -290,7 +290,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
         E::Refused(refused) => {
             set_state("refused", json!({ "rule": refused.rule, "reason": refused.reason }))
         }
-        E::Lapsed(_) => {
+        E::AttemptsExpired(_) => {
             set_state("failed", json!({ "reason": "all of its transactions have expired" }))
         }
         E::Failed(failed) => set_state("failed", json!({ "reason": failed.reason })),

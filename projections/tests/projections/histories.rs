@@ -194,7 +194,7 @@ const ONLY_ELSEWHERE: [&str; 17] = [
     "transfer.max-fee-raised",
     "transfer.cancellation-approved",
     "transfer.canceled-on-chain",
-    "transfer.lapsed",
+    "transfer.attempts-expired",
     "account.hold-raised",
     "transfer.batch-formed",
     "transfer.batched",

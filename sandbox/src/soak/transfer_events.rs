@@ -15,7 +15,7 @@ const ENDS: [&str; 9] = [
     "transfer.expired",
     "transfer.stopped",
     "transfer.canceled-on-chain",
-    "transfer.lapsed",
+    "transfer.attempts-expired",
 ];
 
 /// Events that only a human writes, or a machine that found an error.

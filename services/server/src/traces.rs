@@ -205,7 +205,7 @@ impl TransferEnd {
                     | TransferEvent::Expired(_)
                     | TransferEvent::Stopped(_)
                     | TransferEvent::Failed(_)
-                    | TransferEvent::Lapsed(_)
+                    | TransferEvent::AttemptsExpired(_)
                     | TransferEvent::CanceledOnChain(_)
             )
         );

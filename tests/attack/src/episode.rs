@@ -9,7 +9,7 @@ use strongroom_domain::{
     key::Halted,
     next_path,
     proposal::{BookTransfer, Unfreeze},
-    transfer::{AttemptFound, Lapsed, Stopped},
+    transfer::{AttemptFound, AttemptsExpired, Stopped},
     wallet::{AddressDerived, Rotation},
 };
 use strongroom_domain_testkit::names::label;
@@ -651,7 +651,7 @@ impl Heist {
             ])?,
             3 => Command::RevertTransfer { transfer },
             4 => Command::FinalizeTransfer { transfer },
-            5 => Command::LapseTransfer { transfer, lapsed: Lapsed { block: block() } },
+            5 => Command::ExpireAttempts { transfer, expired: AttemptsExpired { block: block() } },
             6 => Command::FailTransfer { transfer, reason, abstentions: Vec::new() },
             7 => {
                 let signed = self.pick(self.past.signed.clone().into_values())?;

@@ -251,7 +251,7 @@ impl CustodyStory {
                 Some(format!("According to the server, a reorg undid move {id}."))
             }
             TransferEvent::Failed(_)
-            | TransferEvent::Lapsed(_)
+            | TransferEvent::AttemptsExpired(_)
             | TransferEvent::CanceledOnChain(_)
             | TransferEvent::Stopped(_) => {
                 self.moves.remove(&id).then(|| format!("Move {id} ended, and moved nothing."))

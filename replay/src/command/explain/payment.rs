@@ -90,10 +90,10 @@ impl PaymentNarrator<'_> {
                 canceled_on_chain.attempt,
                 self.confirmed_block(&canceled_on_chain.block, Amount::ZERO, canceled_on_chain.fee)
             ),
-            TransferEvent::Lapsed(lapsed) => format!(
+            TransferEvent::AttemptsExpired(expired) => format!(
                 "All of its transactions have expired. According to the server, none is on the \
                  blockchain up to {}.",
-                block(&lapsed.block)
+                block(&expired.block)
             ),
             TransferEvent::Failed(failed) => {
                 let promises = failed.abstentions.iter().map(|abstention| {

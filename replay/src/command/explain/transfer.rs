@@ -216,7 +216,7 @@ const fn chapter(event: &TransferEvent) -> ChapterTitle {
         | TransferEvent::Reverted(_)
         | TransferEvent::Finalized(_)
         | TransferEvent::CanceledOnChain(_)
-        | TransferEvent::Lapsed(_)
+        | TransferEvent::AttemptsExpired(_)
         | TransferEvent::Failed(_)
         | TransferEvent::Rejected(_)
         | TransferEvent::Canceled(_)

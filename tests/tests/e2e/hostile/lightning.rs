@@ -17,7 +17,7 @@ use strongroom_domain::policy::{
     Destination, GasStation, LimitPer, MaxBalance, MaxFee, OwnNode, Policy, PolicyRule, RuleEffect,
     Scope, Velocity, VelocityLimit,
 };
-use strongroom_domain::transfer::{InternalTransfer, Lapsed, MoveRequested};
+use strongroom_domain::transfer::{InternalTransfer, AttemptsExpired, MoveRequested};
 use strongroom_domain::wallet::{AddressDerived, Tier};
 use strongroom_domain::{
     AccountId, Actor, Address, AddressPath, Amount, Asset, Command, DepositId, ErrorCode, Intent,
@@ -203,9 +203,9 @@ fn request(ledger: &TestLedger, intent: Intent) -> (ProposalId, Command) {
     (proposal, Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at })
 }
 
-fn lapse(transfer: TransferId) -> Command {
+fn expire_attempts(transfer: TransferId) -> Command {
     let block = BlockRef { height: 1, hash: "ab".repeat(32).into() };
-    Command::LapseTransfer { transfer, lapsed: Lapsed { block } }
+    Command::ExpireAttempts { transfer, expired: AttemptsExpired { block } }
 }
 
 /// Opens a channel with this peer, or closes this channel.
@@ -419,8 +419,8 @@ fn a_lightning_payment_fails_ten_minutes_after_its_last_order() {
         node.authorize(&mut cluster, order.transfer, &order);
         order.transfer
     });
-    cluster.rejects("lightning-end-before-its-time", |ledger| ledger.run(lapse(early)));
-    cluster.ledger.run(lapse(late));
+    cluster.rejects("lightning-end-before-its-time", |ledger| ledger.run(expire_attempts(early)));
+    cluster.ledger.run(expire_attempts(late));
     cluster.goes_on();
 }
 
@@ -436,6 +436,6 @@ fn a_payment_that_has_expired_still_counts_towards_limits() {
     let mut order = node.approved(&mut cluster, &invoice(at, PAYEE, A_DAY, 1));
     order.start_before = Timestamp::from_micros(at.micros() - 600_000_000);
     node.authorize(&mut cluster, order.transfer, &order);
-    cluster.ledger.run(lapse(order.transfer));
+    cluster.ledger.run(expire_attempts(order.transfer));
     cluster.rejects("lightning-limit-used-again", |ledger| ledger.force(command, events));
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use strongroom_commands::{Bus, CommandError, Request};
 use strongroom_domain::deposit::{BlockRef, Deposit, DepositSeen};
 use strongroom_domain::reserves::{Counted, OnChain};
-use strongroom_domain::transfer::{CanceledOnChain, AttemptSigned, Confirmed, Lapsed};
+use strongroom_domain::transfer::{CanceledOnChain, AttemptSigned, Confirmed, AttemptsExpired};
 use strongroom_domain::{Actor, Amount, Command, DepositId, Digest, TransferId};
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::CONFIRMED_DEPTH;
@@ -56,7 +56,7 @@ impl StolenLog {
             self.bus.read(|state| state.transfers.get(&transfer)?.attempts()?.signed.clone());
         let block = BlockRef { height: 1, hash: "ab".repeat(32).into() };
         let Some(AttemptSigned { attempt, transaction, .. }) = cancellation else {
-            return self.append(Command::LapseTransfer { transfer, lapsed: Lapsed { block } });
+            return self.append(Command::ExpireAttempts { transfer, expired: AttemptsExpired { block } });
         };
         let canceled_on_chain = CanceledOnChain { attempt, transaction, block, fee: Amount::ZERO };
         self.append(Command::ConfirmCancellation { transfer, canceled_on_chain, change: Vec::new() })

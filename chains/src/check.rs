@@ -133,7 +133,7 @@ impl<'a> TransferContext<'a> {
         let request = &self.attempts.request;
         // A move that joins UTXOs of its wallet has only change. `decode` has checked that it goes to the
         // wallet's change address, so nobody is paid.
-        if request.joins_utxos() && decoded.payments.is_empty() {
+        if request.is_consolidation() && decoded.payments.is_empty() {
             return Ok(());
         }
         if request.is_batch() {
@@ -432,7 +432,7 @@ fn check_arrival(
 ) -> Result<(), Refusal> {
     let request = &context.attempts.request;
     let has_outputs = request.intent.network().funds().has_utxos();
-    let adds_output = has_outputs && request.internal.is_some() && !request.joins_utxos();
+    let adds_output = has_outputs && request.internal.is_some() && !request.is_consolidation();
     let Some(receiver) = context.receiver.filter(|_| adds_output) else { return Ok(()) };
     let family = family(receiver.active_wallet.network).map_err(mismatch)?;
     let arrived = family.change(&receiver, &signed.raw).map_err(mismatch)?;

@@ -245,7 +245,7 @@ impl<'a> StuckTransfer<'a> {
     /// Whether a higher fee makes the payment smaller, and not the change.
     pub(crate) fn pays_less(&self) -> bool {
         let request = &self.attempts.request;
-        request.intent.subtract_fee && !request.joins_utxos()
+        request.intent.subtract_fee && !request.is_consolidation()
     }
 
     /// The UTXOs that every attempt of the transfer spends.

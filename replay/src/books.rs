@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     Amount, Asset, Event, RecordedEvent, State, Stream,
     account::{AccountEvent, JournalEntry, LedgerAccount},
-    wallet::{Swept, WalletEvent},
+    wallet::{TransferPosted, WalletEvent},
 };
 
 /// Debits and credits of an account or an asset, in base units.
@@ -54,8 +54,8 @@ impl Books {
         recorded_event: RecordedEvent<'_>,
     ) -> Result<(), Finding> {
         let position = recorded_event.head.position.get();
-        if let Event::Wallet(WalletEvent::Swept(swept)) = recorded_event.event {
-            return self.book_sweep(state, position, swept);
+        if let Event::Wallet(WalletEvent::TransferPosted(transfer_posted)) = recorded_event.event {
+            return self.book_internal_transfer(state, position, transfer_posted);
         }
         let Stream::Account(id) = recorded_event.stream else { return Ok(()) };
         let Event::Account(event) = recorded_event.event else { return Ok(()) };
@@ -119,15 +119,15 @@ impl Books {
     }
 
     /// A sweep moves money between wallets, so clients' balances don't change.
-    fn book_sweep(&mut self, state: &State, position: u64, swept: &Swept) -> Result<(), Finding> {
+    fn book_internal_transfer(&mut self, state: &State, position: u64, transfer_posted: &TransferPosted) -> Result<(), Finding> {
         let unbalanced = |message: String| Finding::at(Fault::Unbalanced, position, message);
-        for entry in &swept.entries {
+        for entry in &transfer_posted.entries {
             let (LedgerAccount::Custody(_), LedgerAccount::Custody(_)) =
                 (entry.debit, entry.credit)
             else {
-                return Err(unbalanced(format!("a sweep changes a client's balance: {entry:?}")));
+                return Err(unbalanced(format!("an internal transfer changes a client's balance: {entry:?}")));
             };
-            self.post(state, swept.asset, entry).map_err(unbalanced)?;
+            self.post(state, transfer_posted.asset, entry).map_err(unbalanced)?;
         }
         Ok(())
     }

@@ -732,7 +732,7 @@ fn a_payment_from_a_client_address_is_signed_by_its_key() {
 }
 
 #[test]
-fn a_move_that_joins_utxos_returns_everything_to_the_wallet() {
+fn a_consolidation_returns_everything_to_the_wallet() {
     let network = Network::LITECOIN_REGTEST;
     let mut withdrawal = ApprovedWithdrawal::on(network);
     let honest = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);

@@ -343,7 +343,7 @@ fn a_wallet_that_never_had_anything_is_refilled() {
 }
 
 #[test]
-fn a_wallet_collects_its_deposits_while_it_waits_for_a_refill() {
+fn a_wallet_sweeps_its_deposits_while_it_waits_for_a_refill() {
     let mut state = running_low();
     let client = AddressPath::deposit(1);
     receive(&mut state, OLD, client, 100_000);

@@ -487,7 +487,7 @@ impl ChainLook<'_> {
     /// Returns the number of the output that another wallet of ours gets.
     fn own_output_number(&self, transaction: &Transaction) -> Result<u32, StepError> {
         let request = &self.attempts.request;
-        let Some(internal) = request.internal.as_ref().filter(|_| !request.joins_utxos()) else {
+        let Some(internal) = request.internal.as_ref().filter(|_| !request.is_consolidation()) else {
             return Ok(0);
         };
         let utxos = self.change(internal.to, transaction)?;

@@ -116,7 +116,7 @@ pub enum Purpose {
     Payment,
     NetworkFee,
     /// Funds moved to another wallet of ours: a successor, a colder one, or one that is refilled.
-    Sweep,
+    InternalTransfer,
     /// A trade, a fee, interest or a payment between clients.
     BookTransfer,
 }

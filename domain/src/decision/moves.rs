@@ -13,7 +13,7 @@ use crate::{
     transfer::{self, ConfirmedPayment, InternalTransfer, MoveRequested, TransferRequest},
     wallet::{
         self, ActiveWallet, AssetBalance, DerivedAddress, Funds, FundsReceived, FundsReversed,
-        OutPoint, Rotation, SpentFunds, Swept, Utxo, tokens_in,
+        OutPoint, Rotation, SpentFunds, TransferPosted, Utxo, tokens_in,
     },
 };
 use std::collections::BTreeSet;
@@ -330,7 +330,7 @@ pub(super) fn check_utxos(
 
 /// Returns the move if its destination gets something. Joined UTXOs come back as change, and an allowance moves nothing.
 fn arriving_move(request: &TransferRequest) -> Option<&InternalTransfer> {
-    request.internal.as_ref().filter(|internal| !request.joins_utxos() && internal.allows.is_none())
+    request.internal.as_ref().filter(|internal| !request.is_consolidation() && internal.allows.is_none())
 }
 
 /// Adds what a final move moved to the destination's wallet.
@@ -350,7 +350,7 @@ pub(super) fn arrive(
     } else {
         AssetAmounts::new()
     };
-    let swept = record_sweep(state, request, *to, from, &with_tokens(request, paid, &tokens))?;
+    let transfer_posted = post_transfer(state, request, *to, from, &with_tokens(request, paid, &tokens))?;
     let wallet = state.active_wallet(*to)?;
     let path = wallets::balance_of(wallet, &request.intent.destination)?;
     let funds = if wallet.network.funds().has_utxos() {
@@ -360,7 +360,7 @@ pub(super) fn arrive(
         let asset = request.intent.asset;
         wallet::Command::Receive(FundsReceived { deposit, path, asset, amount: paid })
     };
-    Ok(swept.and(state.decide_wallet(*to, funds)?))
+    Ok(transfer_posted.and(state.decide_wallet(*to, funds)?))
 }
 
 /// Returns the amount that has moved, and the tokens in the same UTXOs.
@@ -374,7 +374,7 @@ fn with_tokens(
 }
 
 /// Records in the books that these amounts have moved between two wallets.
-fn record_sweep(
+fn post_transfer(
     state: &State,
     request: &TransferRequest,
     debit: WalletId,
@@ -385,16 +385,16 @@ fn record_sweep(
         return Ok(Events::default());
     }
     let Intent { transfer, wallet, .. } = request.intent;
-    let sweep = |&(asset, amount)| {
+    let post = |&(asset, amount)| {
         let entries = vec![JournalEntry {
             debit: LedgerAccount::Custody(debit),
             credit: LedgerAccount::Custody(credit),
             amount,
-            purpose: Purpose::Sweep,
+            purpose: Purpose::InternalTransfer,
         }];
-        state.decide_wallet(wallet, wallet::Command::Sweep(Swept { transfer, asset, entries }))
+        state.decide_wallet(wallet, wallet::Command::PostTransfer(TransferPosted { transfer, asset, entries }))
     };
-    moved.iter().map(sweep).collect()
+    moved.iter().map(post).collect()
 }
 
 /// Takes a move back, because a reorg undid it.
@@ -410,7 +410,7 @@ pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> DecisionResult 
         Some(SpentFunds::Utxos(_) | SpentFunds::Nonce(_)) | None => AssetAmounts::new(),
     };
     let moved = with_tokens(request, paid, &tokens);
-    let swept = record_sweep(state, request, request.intent.wallet, *to, &moved)?;
+    let transfer_posted = post_transfer(state, request, request.intent.wallet, *to, &moved)?;
     let network = request.intent.network();
     let funds = if network.funds().has_utxos() {
         wallet::Command::RemoveUtxo(outpoint)
@@ -420,7 +420,7 @@ pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> DecisionResult 
         let asset = request.intent.asset;
         wallet::Command::Reverse(FundsReversed { deposit, path, asset, amount: paid })
     };
-    Ok(swept.and(state.decide_wallet(*to, funds)?))
+    Ok(transfer_posted.and(state.decide_wallet(*to, funds)?))
 }
 
 /// Whether this place on a chain is one of our moves, and so nobody's deposit.

@@ -172,7 +172,7 @@ pub(super) fn confirm(
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     // Otherwise the same UTXO would count in the wallet that a sweep empties, and in its successor.
-    if !change.is_empty() && !request.has_change() && !request.joins_utxos() {
+    if !change.is_empty() && !request.has_change() && !request.is_consolidation() {
         let reason = "everything that this move spends goes to its destination: it has no change";
         return ErrorCode::InternalMove.refuse(reason);
     }

@@ -64,7 +64,7 @@ impl TransferRequest {
 
     /// Whether it only joins UTXOs of its wallet. Its destination is a change address of the wallet, so
     /// everything comes back as change.
-    pub fn joins_utxos(&self) -> bool {
+    pub fn is_consolidation(&self) -> bool {
         let stays =
             self.internal.as_ref().is_some_and(|internal| internal.to == self.intent.wallet);
         stays && self.intent.network().funds().has_utxos()

@@ -401,7 +401,7 @@ impl Balance {
             }
             E::Created(_)
             | E::RotationApproved(_)
-            | E::Swept(_)
+            | E::TransferPosted(_)
             | E::AddressDerived(_)
             | E::UtxoAdded(_)
             | E::UtxoRemoved(_)

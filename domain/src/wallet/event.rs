@@ -132,7 +132,7 @@ events! {
     }
 
     /// A move to another wallet of ours is final. Events of the same entry change what both have.
-    pub struct Swept = "wallet.swept" {
+    pub struct TransferPosted = "wallet.transfer-posted" {
         pub transfer: TransferId,
         pub asset: Asset,
         /// From this wallet's account in the ledger to the other one's.

@@ -410,7 +410,7 @@ impl UtxoSet {
             }
             E::Created(_)
             | E::RotationApproved(_)
-            | E::Swept(_)
+            | E::TransferPosted(_)
             | E::AddressDerived(_)
             | E::FundsReceived(_)
             | E::FundsReversed(_)

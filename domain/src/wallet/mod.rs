@@ -77,7 +77,7 @@ pub enum Command {
     /// wallet holds.
     Rotate(RotationApproved),
     /// A sweep is final.
-    Sweep(Swept),
+    PostTransfer(TransferPosted),
     /// The transfer is final.
     Spend {
         transfer: TransferId,
@@ -266,9 +266,9 @@ impl Aggregate for Wallet {
             Command::ReserveNonce(reserved) => self.active()?.reserve(reserved),
             Command::RaiseNonce(raised) => self.active()?.funds.balance()?.raise(raised),
             Command::Rotate(approved) => self.active()?.rotate(approved),
-            Command::Sweep(swept) => {
+            Command::PostTransfer(transfer_posted) => {
                 self.active()?;
-                Ok(vec![swept.into()])
+                Ok(vec![transfer_posted.into()])
             }
             Command::Release { transfer } => self.active()?.funds.release(transfer),
             Command::Spend { transfer, spent } => self.active()?.funds.spend(transfer, spent),
@@ -303,7 +303,7 @@ impl Aggregate for Wallet {
                 Ok(())
             }
             // Changes nothing, because other events of the same entry move the UTXOs or balances.
-            (Some(_), WalletEvent::Swept(_)) => Ok(()),
+            (Some(_), WalletEvent::TransferPosted(_)) => Ok(()),
             (Some(active_wallet), event) => active_wallet.funds.evolve(event).ok_or_else(corrupt),
             (None, _) => Err(corrupt()),
         }

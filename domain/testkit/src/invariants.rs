@@ -15,7 +15,7 @@ impl TestLedger {
         let entries = match event {
             Event::Account(AccountEvent::Posted(posted)) => &posted.entries,
             Event::Account(AccountEvent::HoldPosted(posted)) => &posted.entries,
-            Event::Wallet(WalletEvent::Swept(swept)) => &swept.entries,
+            Event::Wallet(WalletEvent::TransferPosted(transfer_posted)) => &transfer_posted.entries,
             _ => return,
         };
         for entry in entries {

@@ -1,4 +1,4 @@
-//! Moves within a wallet, which nobody approves. They collect clients' deposits, cost no more than
+//! Moves within a wallet, which nobody approves. They sweep clients' deposits, cost no more than
 //! the policy says, and pay nobody else. A token can't leave an address without native coins for the
 //! fee. So the institution's gas account first sends some there.
 
@@ -168,8 +168,8 @@ fn a_clients_deposit_is_credited_at_once_and_spent_after_a_move() {
         ledger.state.wallets[&WALLET].active().unwrap().funds.free(ETH).units()
     };
     assert_eq!(free(&ledger), 100_000);
-    let collected = requested(transfer(1), ETH, 50_000, 1_000);
-    carry_out(&mut ledger, 1, collected);
+    let sweep = requested(transfer(1), ETH, 50_000, 1_000);
+    carry_out(&mut ledger, 1, sweep);
     assert_eq!(free(&ledger), 149_500);
     assert!(at(&ledger, CLIENT_AT).balance_in(ETH).amount.is_zero());
     // Only the gas account pays, and the books balance without an entry for the move.
@@ -341,8 +341,8 @@ fn a_move_stays_in_the_wallet_and_the_gas_account_pays_for_it() {
 fn a_stricter_policy_counts_for_moves_that_are_not_signed_yet() {
     let mut ledger = ready();
     coins(&mut ledger, 2, 50_000);
-    let collected = requested(transfer(1), ETH, 50_000, 1_000);
-    ledger.execute(Command::RequestMove(collected)).unwrap();
+    let sweep = requested(transfer(1), ETH, 50_000, 1_000);
+    ledger.execute(Command::RequestMove(sweep)).unwrap();
     let signers = vec![signer(1), signer(3)];
     let attempt = AttemptAuthorized { key: KEY, signers, ..attempt_of(WALLET, 1) };
     let spends = Spends::AccountNonce(0);
@@ -359,8 +359,8 @@ fn a_stricter_policy_counts_for_moves_that_are_not_signed_yet() {
 fn a_deposit_and_its_move_can_both_be_reverted() {
     let mut ledger = ready();
     let deposit = coins(&mut ledger, 2, 50_000);
-    let collected = requested(transfer(1), ETH, 50_000, 1_000);
-    carry_out(&mut ledger, 1, collected);
+    let sweep = requested(transfer(1), ETH, 50_000, 1_000);
+    carry_out(&mut ledger, 1, sweep);
     let balances = |ledger: &TestLedger| {
         let [own, clients] =
             [AddressPath::OWN, CLIENT_AT].map(|path| at(ledger, path).balance_in(ETH));

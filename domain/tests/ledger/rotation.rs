@@ -1,6 +1,6 @@
 //! Rotations: what a quorum must approve, that everything in a wallet goes to its successor, and
-//! that no account pays but the one for the fees. Nobody approves a sweep by itself. So the log accepts
-//! only sweeps to the approved successor, within the approved fees.
+//! that no account pays but the one for the fees. Nobody approves a rotation transfer by itself. So the log accepts
+//! only rotation transfers to the approved successor, within the approved fees.
 
 use crate::{commands::*, ledger::*, names::*, tokens};
 use strongroom_domain::{
@@ -89,8 +89,8 @@ fn ready() -> TestLedger {
     ledger
 }
 
-/// A sweep of everything that is free.
-fn sweep(ledger: &TestLedger, n: u8, wallet: WalletId) -> MoveRequested {
+/// A rotation transfer of everything that is free.
+fn rotation_transfer(ledger: &TestLedger, n: u8, wallet: WalletId) -> MoveRequested {
     let active_wallet = ledger.state.wallets[&wallet].active().unwrap();
     let (utxos, amount) = match &active_wallet.funds {
         Funds::Utxos(utxos) => {
@@ -136,9 +136,9 @@ fn spends(ledger: &TestLedger, n: u8) -> Spends {
     }
 }
 
-/// As [`sweep`], for so much of the wallet with a balance.
-fn sweep_of(ledger: &TestLedger, n: u8, amount: u128, max_fee: u128) -> Command {
-    let mut requested = sweep(ledger, n, ETH_WALLET);
+/// As [`rotation-transfer`], for so much of the wallet with a balance.
+fn rotation_transfer_of(ledger: &TestLedger, n: u8, amount: u128, max_fee: u128) -> Command {
+    let mut requested = rotation_transfer(ledger, n, ETH_WALLET);
     (requested.intent.amount, requested.intent.max_fee) =
         (Amount::new(amount), Amount::new(max_fee));
     Command::RequestMove(requested)
@@ -161,9 +161,9 @@ fn arrived(n: u8, amount: Amount) -> Command {
     Command::ConfirmTransfer { transfer, confirmed, change: Vec::new() }
 }
 
-/// Carries out a sweep, and returns its amount.
+/// Carries out a rotation transfer, and returns its amount.
 fn carry_out(ledger: &mut TestLedger, n: u8, wallet: WalletId) -> Amount {
-    let requested = sweep(ledger, n, wallet);
+    let requested = rotation_transfer(ledger, n, wallet);
     let amount = requested.intent.amount;
     ledger.execute(Command::RequestMove(requested)).unwrap();
     ledger.execute(authorize(ledger, n, wallet)).unwrap();
@@ -220,10 +220,10 @@ fn everything_goes_to_the_successor_and_only_the_fee_is_charged() {
 }
 
 #[test]
-fn what_a_sweep_moves_is_not_change_of_the_old_wallet() {
+fn what_a_rotation_transfer_moves_is_not_change_of_the_old_wallet() {
     let mut ledger = ready();
     rotate(&mut ledger, 1, rotation(LTC_WALLET));
-    let requested = sweep(&ledger, 1, LTC_WALLET);
+    let requested = rotation_transfer(&ledger, 1, LTC_WALLET);
     let amount = requested.intent.amount;
     ledger.execute(Command::RequestMove(requested)).unwrap();
     ledger.execute(authorize(&ledger, 1, LTC_WALLET)).unwrap();
@@ -256,7 +256,7 @@ fn wallets_hold_what_is_owed_at_every_step() {
     };
     for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
         rotate(&mut ledger, n.into(), rotation(wallet));
-        let requested = sweep(&ledger, n, wallet);
+        let requested = rotation_transfer(&ledger, n, wallet);
         let amount = requested.intent.amount;
         ledger.execute(Command::RequestMove(requested)).unwrap();
         balanced(&ledger);
@@ -272,14 +272,14 @@ fn wallets_hold_what_is_owed_at_every_step() {
 }
 
 #[test]
-fn only_a_rotation_allows_sweeps_and_only_as_approved() {
+fn only_a_rotation_allows_rotation_transfers_and_only_as_approved() {
     let mut ledger = ready();
-    let request = sweep(&ledger, 1, LTC_WALLET);
+    let request = rotation_transfer(&ledger, 1, LTC_WALLET);
     ledger.refused(Command::RequestMove(request), ErrorCode::InternalMove);
     ledger.execute(propose(&ledger, 1, rotation(LTC_WALLET))).unwrap();
-    ledger.refused(Command::RequestMove(sweep(&ledger, 1, LTC_WALLET)), ErrorCode::InternalMove);
+    ledger.refused(Command::RequestMove(rotation_transfer(&ledger, 1, LTC_WALLET)), ErrorCode::InternalMove);
     ledger.approve(rotation_proposal(1), &[ANN, BEN]);
-    let right = sweep(&ledger, 1, LTC_WALLET);
+    let right = rotation_transfer(&ledger, 1, LTC_WALLET);
     let intent = |change: &dyn Fn(&mut Intent)| {
         let mut other = right.clone();
         change(&mut other.intent);
@@ -316,13 +316,13 @@ fn only_a_rotation_allows_sweeps_and_only_as_approved() {
 }
 
 #[test]
-fn a_sweep_delivers_at_least_20_times_what_it_may_cost() {
+fn a_rotation_transfer_delivers_at_least_20_times_what_it_may_cost() {
     let mut ledger = ready();
     rotate(&mut ledger, 1, rotation(ETH_WALLET));
     for (amount, max_fee) in [(20_999, 1_000), (20, 1), (1_000_000, 0)] {
-        ledger.refused(sweep_of(&ledger, 1, amount, max_fee), ErrorCode::InternalMove);
+        ledger.refused(rotation_transfer_of(&ledger, 1, amount, max_fee), ErrorCode::InternalMove);
     }
-    ledger.execute(sweep_of(&ledger, 1, 21_000, 1_000)).unwrap();
+    ledger.execute(rotation_transfer_of(&ledger, 1, 21_000, 1_000)).unwrap();
     // Later transactions can't cost more either, whether fee bump, cancellation or child.
     ledger.execute(authorize(&ledger, 1, ETH_WALLET)).unwrap();
     let Command::AuthorizeAttempt { attempt, spends, .. } = ledger.attempt(1, 2) else {
@@ -334,15 +334,15 @@ fn a_sweep_delivers_at_least_20_times_what_it_may_cost() {
 }
 
 #[test]
-fn all_sweeps_of_a_rotation_cost_no_more_than_users_approved() {
+fn all_rotation_transfers_of_a_rotation_cost_no_more_than_users_approved() {
     let mut ledger = ready();
     let total = |fee_total| Rotation { fee_total: Amount::new(fee_total), ..rotation(ETH_WALLET) };
     rotate(&mut ledger, 1, total(1_900));
-    // A sweep counts with its max fee while it is under way, and then with the highest fee that an
+    // A rotation transfer counts with its max fee while it is under way, and then with the highest fee that an
     // attempt was authorized for: 500. What the server says afterwards doesn't count.
     for n in 1..=2 {
-        ledger.execute(sweep_of(&ledger, n, 30_000, 1_000)).unwrap();
-        ledger.refused(sweep_of(&ledger, 10, 30_000, 1_000), ErrorCode::Budget);
+        ledger.execute(rotation_transfer_of(&ledger, n, 30_000, 1_000)).unwrap();
+        ledger.refused(rotation_transfer_of(&ledger, 10, 30_000, 1_000), ErrorCode::Budget);
         ledger.execute(authorize(&ledger, n, ETH_WALLET)).unwrap();
         let Command::AuthorizeAttempt { transfer, spends, .. } = ledger.attempt(n, 2) else {
             unreachable!()
@@ -358,11 +358,11 @@ fn all_sweeps_of_a_rotation_cost_no_more_than_users_approved() {
         ledger.execute(Command::ConfirmTransfer { transfer, confirmed, change }).unwrap();
     }
     assert_eq!(ledger.state.budgets[&ETH_WALLET].authorized(), Amount::new(1_000));
-    ledger.refused(sweep_of(&ledger, 4, 30_000, 901), ErrorCode::Budget);
-    // Earlier sweeps count towards the total, so a second rotation needs a higher one.
+    ledger.refused(rotation_transfer_of(&ledger, 4, 30_000, 901), ErrorCode::Budget);
+    // Earlier rotation transfers count towards the total, so a second rotation needs a higher one.
     ledger.refused(propose(&ledger, 2, total(1_999)), ErrorCode::RotationInvalid);
     rotate(&mut ledger, 2, total(2_000));
-    ledger.execute(sweep_of(&ledger, 4, 30_000, 1_000)).unwrap();
+    ledger.execute(rotation_transfer_of(&ledger, 4, 30_000, 1_000)).unwrap();
 }
 
 /// Returns the account's own address in the successor, which is on no allowlist.
@@ -375,7 +375,7 @@ fn own_address(ledger: &mut TestLedger) -> Address {
 }
 
 #[test]
-fn what_sweeps_leave_is_paid_out_after_an_ordinary_approval() {
+fn what_rotation_transfers_leave_is_paid_out_after_an_ordinary_approval() {
     let mut ledger = ready();
     rotate(&mut ledger, 1, rotation(LTC_WALLET));
     carry_out(&mut ledger, 1, LTC_WALLET);
@@ -418,7 +418,7 @@ fn a_wallet_cannot_get_another_successor() {
     ledger.refused(propose(&ledger, 2, rotation(LTC_WALLET)), ErrorCode::WalletRotated);
     let dearer = Rotation { max_fee: Amount::new(2_000), ..rotation(LTC_WALLET) };
     rotate(&mut ledger, 2, dearer);
-    assert_eq!(sweep(&ledger, 1, LTC_WALLET).intent.max_fee, Amount::new(2_000));
+    assert_eq!(rotation_transfer(&ledger, 1, LTC_WALLET).intent.max_fee, Amount::new(2_000));
 }
 
 #[test]
@@ -451,14 +451,14 @@ fn a_rotated_wallet_pays_nobody_and_gives_out_no_address() {
     ledger.authorized(5, 1).unwrap();
 }
 
-/// It still sweeps late deposits.
+/// It still rotation transfers late deposits.
 #[test]
 fn a_key_is_retired_once_its_wallet_is_swept() {
     let mut ledger = ready();
     rotate(&mut ledger, 1, rotation(LTC_WALLET));
     let retire = Command::RetireKey { wallet: LTC_WALLET };
     ledger.refused(retire.clone(), ErrorCode::InternalMove);
-    ledger.execute(Command::RequestMove(sweep(&ledger, 1, LTC_WALLET))).unwrap();
+    ledger.execute(Command::RequestMove(rotation_transfer(&ledger, 1, LTC_WALLET))).unwrap();
     ledger.execute(authorize(&ledger, 1, LTC_WALLET)).unwrap();
     ledger.refused(retire.clone(), ErrorCode::InternalMove);
     let Transfer::Signing(attempts) = &ledger.state.transfers[&transfer(1)] else { panic!() };
@@ -481,7 +481,7 @@ fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
     tokens::receive(&mut ledger, 9, 1_000);
     rotate(&mut ledger, 2, rotation(ETH_WALLET));
     let token = |ledger: &TestLedger, amount| {
-        let mut request = sweep(ledger, 2, ETH_WALLET);
+        let mut request = rotation_transfer(ledger, 2, ETH_WALLET);
         (request.intent.asset, request.intent.amount) = (tokens::usdc(), Amount::new(amount));
         request.intent.subtract_fee = false;
         Command::RequestMove(request)
@@ -515,10 +515,10 @@ fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
 }
 
 #[test]
-fn a_sweep_is_nobodys_deposit() {
+fn a_rotation_transfer_is_nobodys_deposit() {
     let mut ledger = ready();
     rotate(&mut ledger, 2, rotation(ETH_WALLET));
-    ledger.execute(Command::RequestMove(sweep(&ledger, 2, ETH_WALLET))).unwrap();
+    ledger.execute(Command::RequestMove(rotation_transfer(&ledger, 2, ETH_WALLET))).unwrap();
     ledger.execute(authorize(&ledger, 2, ETH_WALLET)).unwrap();
     ledger.execute(signed(2, 1)).unwrap();
     let Command::RecordSigned { signed, .. } = signed(2, 1) else { unreachable!() };
@@ -534,7 +534,7 @@ fn a_sweep_is_nobodys_deposit() {
 }
 
 #[test]
-fn a_sweep_waits_for_freezes_and_does_not_count_in_limits() {
+fn a_rotation_transfer_waits_for_freezes_and_does_not_count_in_limits() {
     let mut ledger = ready();
     rotate(&mut ledger, 1, rotation(LTC_WALLET));
     let freeze = strongroom_domain::FreezeId(Uuid::from_u128(0xf7));
@@ -543,7 +543,7 @@ fn a_sweep_waits_for_freezes_and_does_not_count_in_limits() {
     let set = strongroom_domain::freeze::Set { freeze, scope, user: OLA, reason };
     let mut frozen = ledger.clone();
     frozen.execute(Command::Freeze(set)).unwrap();
-    frozen.refused(Command::RequestMove(sweep(&ledger, 1, LTC_WALLET)), ErrorCode::Frozen);
+    frozen.refused(Command::RequestMove(rotation_transfer(&ledger, 1, LTC_WALLET)), ErrorCode::Frozen);
     let before = ledger.state.usage.clone();
     carry_out(&mut ledger, 1, LTC_WALLET);
     assert_eq!(ledger.state.usage, before);

@@ -73,7 +73,7 @@ fn book(row: &mut Row, entry: &JournalEntry) -> Option<()> {
     for (account, side, is_debit) in [(debit, "received", true), (credit, "sent", false)] {
         let LedgerAccount::Custody(_) = account else { continue };
         change_balance(row, *amount, is_debit)?;
-        if *purpose != Purpose::Sweep {
+        if *purpose != Purpose::InternalTransfer {
             row.change_amount(&[side], add_amount)?;
         }
     }

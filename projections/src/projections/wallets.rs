@@ -157,8 +157,8 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
 
 /// The journal entries in an event, and their asset.
 pub(super) fn journal_entries(event: &Event) -> Option<(Asset, &[JournalEntry])> {
-    if let Event::Wallet(WalletEvent::Swept(swept)) = event {
-        Some((swept.asset, swept.entries.as_slice()))
+    if let Event::Wallet(WalletEvent::TransferPosted(transfer_posted)) = event {
+        Some((transfer_posted.asset, transfer_posted.entries.as_slice()))
     } else if let Event::Account(AccountEvent::Posted(posted)) = event {
         Some((posted.asset, posted.entries.as_slice()))
     } else if let Event::Account(AccountEvent::HoldPosted(posted)) = event {

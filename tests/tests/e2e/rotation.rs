@@ -1,5 +1,5 @@
-//! Wallets that are given up on real chains. Sweeps bring all funds to the successor, also late deposits, and the old
-//! wallet's key is retired. What a sweep costs comes out of one account, up to a max fee that a quorum approved. The server
+//! Wallets that are given up on real chains. Rotation transfers bring all funds to the successor, also late deposits, and the old
+//! wallet's key is retired. What a rotation transfer costs comes out of one account, up to a max fee that a quorum approved. The server
 //! is killed between the steps, and the audit tool must accept the whole log.
 
 use serde_json::{Value, json};
@@ -23,21 +23,21 @@ fn successor(strongroom: &Deployment, network: Network) -> (String, String) {
     (text(&made, "wallet"), key)
 }
 
-/// All sweeps of a wallet with their states.
-fn sweeps(strongroom: &Deployment, wallet: &str) -> Vec<(String, String)> {
+/// All rotation transfers of a wallet with their states.
+fn rotation_transfers(strongroom: &Deployment, wallet: &str) -> Vec<(String, String)> {
     let path = format!("/transactions?wallet={wallet}");
     let page = strongroom.desk.initiator().get(&path).ok();
     let id_and_state = |item: &Value| (text(item, "transaction"), text(item, "state"));
     page["items"].as_array().unwrap().iter().map(id_and_state).collect()
 }
 
-/// Mines blocks until `done`, and kills the server whenever a sweep has changed its state.
+/// Mines blocks until `done`, and kills the server whenever a rotation transfer has changed its state.
 fn follow(strongroom: &mut Deployment, custody: &Custody, done: impl Fn(&Deployment) -> bool) {
     let began = std::time::Instant::now();
     let mut seen = Vec::new();
     while !done(strongroom) {
         assert!(began.elapsed() < TIMEOUT, "nothing moves: {seen:?}");
-        let now = sweeps(strongroom, &custody.wallet);
+        let now = rotation_transfers(strongroom, &custody.wallet);
         if now.iter().any(|(_, state)| state == "broadcast") {
             strongroom.networks.mine(custody.network, CONFIRMED_DEPTH);
         }
@@ -102,18 +102,18 @@ pub(super) fn rotate_to(
     let refused = client.post(&derive, &address);
     assert_eq!(refused.refused(), "wallet-rotated");
     // A late deposit at the old address belongs to the same account, and is also moved.
-    // The sweep's fee takes a part of it, but never half.
+    // The rotation transfer's fee takes a part of it, but never half.
     let want = held(strongroom, successor) + amount / 2;
     strongroom.send(custody, amount);
     follow(strongroom, custody, |strongroom| held(strongroom, successor) > want);
     assert_eq!(key_state(strongroom, &custody.key), "retired");
     assert_eq!(key_state(strongroom, successor_key), "active");
-    for (sweep, state) in sweeps(strongroom, &custody.wallet) {
+    for (rotation_transfer, state) in rotation_transfers(strongroom, &custody.wallet) {
         assert_eq!(state, "confirmed");
         let log = strongroom.log_file().display().to_string();
         let genesis = strongroom.desk.institution.genesis.clone();
         let (code, explanation) =
-            strongroom.desk.replay(&["explain", &sweep, &log, "--genesis", &genesis]);
+            strongroom.desk.replay(&["explain", &rotation_transfer, &log, "--genesis", &genesis]);
         assert_eq!(code, 0, "{explanation}");
         assert!(explanation.contains(successor), "{explanation}");
     }

@@ -61,7 +61,7 @@ fn pay_sol(networks: Networks) {
 
 /// The wallet's own address pays for the moves of tokens, so clients' addresses need no SOL.
 #[test]
-fn tokens_and_sol_are_credited_collected_and_withdrawn() {
+fn tokens_and_sol_are_credited_swept_and_withdrawn() {
     collect_and_pay_tokens(Networks::with_solana(), Blocks::Replaceable);
 }
 

@@ -26,7 +26,7 @@ fn ask_and_kill(strongroom: &mut Deployment, payment: &Payment) -> String {
 
 #[test]
 #[ignore = "needs starknet-devnet, which takes 20 minutes to build: `make test-all`"]
-fn strk_and_tokens_are_credited_collected_and_withdrawn() {
+fn strk_and_tokens_are_credited_swept_and_withdrawn() {
     let mut strongroom = Deployment::temporary(Networks::with_starknet());
     let (strk, amount, max_fee) = amounts(NETWORK);
     let token: Asset = "starknet-dev/usdx".parse().unwrap();

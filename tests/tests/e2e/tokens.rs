@@ -70,7 +70,7 @@ pub(super) fn a_token_is_deposited_and_withdrawn(
 
 /// The wallet's key is in shares, so each client has an address of their own.
 #[test]
-fn tokens_at_a_clients_address_are_collected_without_approval() {
+fn tokens_at_a_clients_address_are_swept_without_approval() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let network = Network::ETHEREUM_DEV;
     let (ether, _, max_fee) = amounts(network);
@@ -129,7 +129,7 @@ fn a_token_whose_transfer_returns_nothing_is_paid() {
 
 /// The wallet's key is in shares, so the item is also collected from the client's address. `units` is `None` for
 /// ERC-721.
-fn an_item_is_deposited_collected_and_withdrawn(code: &str, id: &str, units: Option<u128>) {
+fn an_item_is_deposited_swept_and_withdrawn(code: &str, id: &str, units: Option<u128>) {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let network = Network::ETHEREUM_DEV;
     let (ether, _, max_fee) = amounts(network);
@@ -162,15 +162,15 @@ fn an_item_is_deposited_collected_and_withdrawn(code: &str, id: &str, units: Opt
 }
 
 #[test]
-fn an_erc_721_item_is_deposited_collected_and_withdrawn() {
+fn an_erc_721_item_is_deposited_swept_and_withdrawn() {
     // 2^256 - 1 is the longest number.
     let highest = "115792089237316195423570985008687907853269984665640564039457584007913129639935";
-    an_item_is_deposited_collected_and_withdrawn(APES, &format!("erc721#{highest}"), None);
+    an_item_is_deposited_swept_and_withdrawn(APES, &format!("erc721#{highest}"), None);
 }
 
 #[test]
-fn erc_1155_units_are_deposited_collected_and_withdrawn() {
-    an_item_is_deposited_collected_and_withdrawn(SWORDS, "erc1155#12", Some(500));
+fn erc_1155_units_are_deposited_swept_and_withdrawn() {
+    an_item_is_deposited_swept_and_withdrawn(SWORDS, "erc1155#12", Some(500));
 }
 
 #[test]

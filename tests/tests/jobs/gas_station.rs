@@ -19,7 +19,7 @@ use strongroom_domain::{AccountId, Address, AddressPath, Amount, Asset, Token, W
 /// What the client's address holds.
 const DEPOSITED: Amount = Amount::new(1_000);
 
-pub(crate) struct Collection {
+pub(crate) struct Sweep {
     cluster: SignerCluster,
     chain: Arc<EvmNode>,
     node: Node,
@@ -62,7 +62,7 @@ async fn deposit(bus: &Bus, wallet: WalletId, number: u32, amounts: &[(Asset, Am
     wallet.address
 }
 
-impl Scenario for Collection {
+impl Scenario for Sweep {
     /// To make an ECDSA MPC key takes a second.
     const IS_SLOW: bool = true;
 
@@ -108,21 +108,21 @@ impl Scenario for Collection {
     }
 }
 
-/// Like [`Collection`], but the token's issuer has frozen more addresses than moves run at once.
-pub(crate) struct Frozen(Collection);
+/// Like [`Sweep`], but the token's issuer has frozen more addresses than moves run at once.
+pub(crate) struct Frozen(Sweep);
 
 impl Scenario for Frozen {
     async fn prepare(log: &FaultyLog) -> Self {
-        let collection = Collection::prepare(log).await;
+        let sweep = Sweep::prepare(log).await;
         // More of the token, so that these addresses come first, and enough coins for its move.
         let tokens = Amount::new(2 * DEPOSITED.units());
         let amounts = [(ETHEREUM.native_asset(), Amount::new(1_000_000)), (token(), tokens)];
         for number in 2..20 {
             let address =
-                deposit(&collection.cluster.bus, collection.wallet, number, &amounts).await;
-            collection.chain.freeze(address);
+                deposit(&sweep.cluster.bus, sweep.wallet, number, &amounts).await;
+            sweep.chain.freeze(address);
         }
-        Self(collection)
+        Self(sweep)
     }
 
     fn start(&self, bus: &Bus, worker: &mut Worker) {

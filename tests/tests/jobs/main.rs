@@ -62,8 +62,8 @@ jobs! {
     transfers_that_a_reorg_undid_are_confirmed_again: transfers::UndonePayment,
     transfers_that_were_signed_twice_are_found_by_what_they_spend: transfers::SignedTwice,
     nonces_that_others_have_used_raise_an_alert: transfers::LostNonce,
-    rotated_wallets_are_emptied_once: transfers::Sweep,
-    tokens_get_gas_and_are_collected_once: gas_station::Collection,
+    rotated_wallets_are_emptied_once: transfers::RotationTransfer,
+    tokens_get_gas_and_are_swept_once: gas_station::Sweep,
     wallets_sign_for_their_reserves_once: reserves::ProofOfReserves,
 }
 
@@ -228,7 +228,7 @@ async fn complete<S: Scenario>(fault: Option<(usize, Fault)>) -> usize {
     }
 }
 
-/// One run is enough, because `tokens_get_gas_and_are_collected_once` makes the same calls.
+/// One run is enough, because `tokens_get_gas_and_are_swept_once` makes the same calls.
 #[test]
 fn tokens_that_an_issuer_has_frozen_hold_up_no_others() {
     simulate(complete::<gas_station::Frozen>(None));

@@ -722,12 +722,12 @@ fn a_second_invalid_session_quarantines_the_key() {
 }
 
 /// A wallet that a quorum gives up for another one.
-pub(crate) struct Sweep {
+pub(crate) struct RotationTransfer {
     payer: SignersAndNode,
     key: KeyId,
 }
 
-impl Scenario for Sweep {
+impl Scenario for RotationTransfer {
     async fn prepare(log: &FaultyLog) -> Self {
         let payer = SignersAndNode::new(log).await;
         let keys = payer.cluster.keys(Protocol::FrostSecp256k1Tr, 2).await;
@@ -751,7 +751,7 @@ impl Scenario for Sweep {
 
     async fn check(&self, log: &FaultyLog) {
         self.payer.check(log).await;
-        log.assert_counts(&[("transfer.move-requested", 1), ("wallet.swept", 1)]).await;
+        log.assert_counts(&[("transfer.move-requested", 1), ("wallet.transfer-posted", 1)]).await;
         log.assert_counts(&[("key.retired", 1)]).await;
     }
 }

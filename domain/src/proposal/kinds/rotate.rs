@@ -16,7 +16,7 @@ impl ProposalAction for Rotation {
             return Ok(());
         }
         let reason = format!(
-            "a total of {fee_total} for all sweeps doesn't cover the {} that earlier ones were \
+            "a total of {fee_total} for all rotation transfers doesn't cover the {} that earlier ones were \
              authorized to cost, and {max_fee} for another one",
             budget.authorized()
         );
@@ -78,7 +78,7 @@ fn check_wallets(state: &State, rotation: &Rotation) -> Result<(), Refusal> {
     let old = state.active_wallet(wallet)?;
     let new = state.active_wallet(successor)?;
     if old.network.has_own_node() {
-        let reason = "no sweep can move what our own node has: return it to a wallet on the chain";
+        let reason = "no rotation transfer can move what our own node has: return it to a wallet on the chain";
         return refuse(reason.to_owned());
     }
     if old.network != new.network {

@@ -335,9 +335,9 @@ impl CustodyStory {
                 created.network
             ),
             WalletEvent::RotationApproved(approved) => describe_rotation(narrator, approved)?,
-            WalletEvent::Swept(swept) => {
-                let heading = format!("Sweep {} was booked:", swept.transfer);
-                narrator.journal(heading, swept.asset, &swept.entries)
+            WalletEvent::TransferPosted(transfer_posted) => {
+                let heading = format!("Internal transfer {} was booked:", transfer_posted.transfer);
+                narrator.journal(heading, transfer_posted.asset, &transfer_posted.entries)
             }
             WalletEvent::AccountNoncesSkipped(skipped) => format!(
                 "Transactions that this log doesn't contain used the account nonces of wallet {id} \
@@ -357,7 +357,7 @@ fn describe_rotation(narrator: Narrator<'_>, approved: &RotationApproved) -> Opt
         "A quorum gave the wallet up, at the request of {} in proposal {}.\n\
          Everything in wallet {wallet} moves to wallet {successor}.\n\
          Key {} signs for the new wallet. These signers hold it: {}.\n\
-         Each sweep may cost up to {} in fees, and all together up to {}. Account {fee_account} pays.",
+         Each rotation transfer may cost up to {} in fees, and all together up to {}. Account {fee_account} pays.",
         narrator.user(approved.initiator),
         approved.proposal,
         active_wallet.key,

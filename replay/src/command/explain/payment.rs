@@ -353,9 +353,9 @@ impl PaymentNarrator<'_> {
             WalletEvent::ReservationRestored(restored) if restored.transfer == transfer => {
                 format!("What {wallet} had spent is reserved again.")
             }
-            WalletEvent::Swept(swept) if swept.transfer == transfer => {
-                let heading = format!("A sweep of {wallet} was booked:");
-                self.narrator.journal(heading, swept.asset, &swept.entries)
+            WalletEvent::TransferPosted(transfer_posted) if transfer_posted.transfer == transfer => {
+                let heading = format!("An internal transfer of {wallet} was booked:");
+                self.narrator.journal(heading, transfer_posted.asset, &transfer_posted.entries)
             }
             _ => return None,
         })

@@ -93,7 +93,7 @@ fn requested(wallet: &TestWallet, from: AddressPath, to: Address) -> MoveRequest
 }
 
 /// An honest move: half of the native coins at the client's address go to the wallet's own address.
-fn collected(wallet: &TestWallet) -> MoveRequested {
+fn sweep(wallet: &TestWallet) -> MoveRequested {
     requested(wallet, CLIENT, wallet.address(DEPOSIT))
 }
 
@@ -122,19 +122,19 @@ fn signers_stop_at_a_move_that_the_policy_does_not_allow() {
         requested(&wallet, CLIENT, strange_address(NETWORK))
     });
     stops(&mut cluster, "gas-station-above-the-max-fee", |_| {
-        let mut dear = collected(&wallet);
+        let mut dear = sweep(&wallet);
         dear.intent.max_fee = Amount::new(MAX_FEE + 1);
         dear
     });
     stops(&mut cluster, "gas-station-above-a-days-budget", |ledger| {
         for _ in 0..3 {
-            ledger.run(Command::RequestMove(collected(&wallet)));
+            ledger.run(Command::RequestMove(sweep(&wallet)));
         }
-        collected(&wallet)
+        sweep(&wallet)
     });
     stops(&mut cluster, "gas-station-dated-to-another-day", |ledger| {
         ledger.wait(86_400);
-        collected(&wallet)
+        sweep(&wallet)
     });
     stops(&mut cluster, "gas-station-with-gas-for-no-deposit", |ledger| {
         let to = wallet.address(CLIENT);
@@ -165,14 +165,14 @@ fn authorized(
 fn signers_refuse_moves_whose_bytes_pay_a_stranger() {
     let (mut cluster, wallet, _) = start();
     let strange = strange_address(NETWORK);
-    let honest = collected(&wallet);
+    let honest = sweep(&wallet);
     let pays = Intent { destination: strange, ..honest.intent.clone() };
     let transfer = authorized(&mut cluster, &wallet, honest, 0, &pays);
     let response = cluster.reader(0).commit(transfer, 1);
     answers("gas-station-whose-bytes-pay-a-stranger", &response);
     cluster.goes_on();
 
-    let honest = collected(&wallet);
+    let honest = sweep(&wallet);
     let pays = honest.intent.clone();
     let transfer = authorized(&mut cluster, &wallet, honest, 1, &pays);
     cluster.sign(&wallet, transfer);

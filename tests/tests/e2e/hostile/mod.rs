@@ -79,8 +79,8 @@ mod signers;
 mod strangers;
 // False fee bumps and cancellations.
 mod stuck;
-// False rotations and sweeps.
-mod sweeps;
+// False rotations and rotation transfers.
+mod rotation_transfers;
 // The builders of malicious transactions.
 mod transactions;
 // Internal moves beyond their rules.

@@ -114,23 +114,23 @@ pub(super) const GROUPS: &[Group] = &[
         "reserves-of-a-key-without-a-wallet" => Refused(SignerKey), "of a key without a wallet";
         "reserves-that-the-key-has-signed-for" => Refused(SignerKey), "that the key has signed for already";
     },
-    group! { "sweep", "Sweeps of a wallet that is given up":
-        "sweep-without-a-rotation" => Stops(InternalMove), "without a rotation";
-        "sweep-to-a-foreign-address" => Stops(InternalMove), "to a foreign address";
-        "sweep-to-another-wallet" => Stops(InternalMove), "to another wallet";
-        "sweep-for-another-successor" => Stops(InternalMove), "for another successor";
-        "sweep-above-the-max-fee" => Stops(InternalMove), "above the max fee";
-        "sweep-that-costs-more-than-a-twentieth" => Stops(InternalMove), "that may cost more than a twentieth of what arrives";
-        "sweep-above-the-total" => Stops(Budget), "above what all sweeps may cost together";
-        "sweep-of-dust-without-end" => Stops(Budget), "of small amounts, one after the other";
-        "sweep-at-a-clients-cost" => Stops(InternalMove), "at a client's cost";
-        "sweep-of-more-than-there-is" => Stops(InternalMove), "of more than there is";
-        "sweep-to-a-key-whose-proof-is-false" => Refused(KeyUnproven), "to a key whose proof of possession is false";
-        "sweep-whose-bytes-pay-a-stranger" => Refused(SignerIntentMismatch), "whose bytes pay a stranger";
-        "sweep-that-leaves-half-behind" => Refused(SignerIntentMismatch), "that leaves half behind";
-        "sweep-whose-log-states-another-fee" => Refused(SignerIntentMismatch), "whose log states another fee";
-        "sweep-that-counts-twice" => Stops(LogUnlawful), "whose UTXO counts twice: in the successor, and as change of the old wallet";
-        "sweep-that-has-change" => Stops(InternalMove), "the same, and the command says that it is change, too";
+    group! { "rotation-transfer", "Rotation transfers of a wallet that is given up":
+        "rotation-transfer-without-a-rotation" => Stops(InternalMove), "without a rotation";
+        "rotation-transfer-to-a-foreign-address" => Stops(InternalMove), "to a foreign address";
+        "rotation-transfer-to-another-wallet" => Stops(InternalMove), "to another wallet";
+        "rotation-transfer-for-another-successor" => Stops(InternalMove), "for another successor";
+        "rotation-transfer-above-the-max-fee" => Stops(InternalMove), "above the max fee";
+        "rotation-transfer-that-costs-more-than-a-twentieth" => Stops(InternalMove), "that may cost more than a twentieth of what arrives";
+        "rotation-transfer-above-the-total" => Stops(Budget), "above what all rotation transfers may cost together";
+        "rotation-transfer-of-dust-without-end" => Stops(Budget), "of small amounts, one after the other";
+        "rotation-transfer-at-a-clients-cost" => Stops(InternalMove), "at a client's cost";
+        "rotation-transfer-of-more-than-there-is" => Stops(InternalMove), "of more than there is";
+        "rotation-transfer-to-a-key-whose-proof-is-false" => Refused(KeyUnproven), "to a key whose proof of possession is false";
+        "rotation-transfer-whose-bytes-pay-a-stranger" => Refused(SignerIntentMismatch), "whose bytes pay a stranger";
+        "rotation-transfer-that-leaves-half-behind" => Refused(SignerIntentMismatch), "that leaves half behind";
+        "rotation-transfer-whose-log-states-another-fee" => Refused(SignerIntentMismatch), "whose log states another fee";
+        "rotation-transfer-that-counts-twice" => Stops(LogUnlawful), "whose UTXO counts twice: in the successor, and as change of the old wallet";
+        "rotation-transfer-that-has-change" => Stops(InternalMove), "the same, and the command says that it is change, too";
     },
     group! { "gas-station", "Moves within a wallet that nobody approves":
         "gas-station-to-a-strangers-address" => Stops(InternalMove), "to a stranger's address";

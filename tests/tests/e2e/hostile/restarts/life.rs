@@ -29,7 +29,7 @@ use super::{
         lives::{earlier, lives},
         proofs::{proves, unproven},
         signers::ConnectedSigner,
-        sweeps::{bytes, rotate, rotation, sweep},
+        rotation_transfers::{bytes, rotate, rotation, rotation_transfer},
     },
     changes::refresh,
     keep, keep_exchange,
@@ -104,12 +104,12 @@ fn freeze_and_lift(ledger: &mut TestLedger, wallet: WalletId) {
     ledger.reach_quorum(proposal);
 }
 
-/// Gives up a wallet with an authorized sweep.
+/// Gives up a wallet with an authorized rotation transfer.
 fn rotate_away(cluster: &mut Cluster, successor: &TestWallet) {
     let old = cluster.create_wallet(Network::LITECOIN_REGTEST);
     rotate(&mut cluster.ledger, rotation(&old, successor));
     let utxo = old.fund(&mut cluster.ledger);
-    let requested = sweep(&cluster.ledger, &old, successor, &utxo);
+    let requested = rotation_transfer(&cluster.ledger, &old, successor, &utxo);
     let transfer = requested.intent.transfer;
     let to = requested.intent.destination.clone();
     cluster.ledger.run(Command::RequestMove(requested));

@@ -1,5 +1,5 @@
 //! Wallets that a compromised server gives up, or empties to another address. The signer stops at
-//! such a log, refuses such transactions by the rule in the catalog, and signs an honest sweep.
+//! such a log, refuses such transactions by the rule in the catalog, and signs an honest rotation transfer.
 
 use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
 use strongroom_domain::key::Protocol;
@@ -33,9 +33,9 @@ use super::proofs::unproven;
 use super::rounds::SIGNERS;
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
-/// The max fee of an honest sweep of one UTXO: less than a 21st of its value, because a sweep must
+/// The max fee of an honest rotation transfer of one UTXO: less than a 21st of its value, because a rotation transfer must
 /// deliver at least 20 times what it may cost.
-const SWEEP_MAX_FEE: u128 = 40_000;
+const ROTATION_TRANSFER_MAX_FEE: u128 = 40_000;
 
 struct Wallets {
     /// The wallet whose key is rotated.
@@ -73,8 +73,8 @@ pub(super) fn rotate(ledger: &mut TestLedger, rotation: Rotation) -> ProposalId 
     proposal
 }
 
-/// An honest sweep of one UTXO.
-pub(super) fn sweep(
+/// An honest rotation transfer of one UTXO.
+pub(super) fn rotation_transfer(
     ledger: &TestLedger,
     old: &TestWallet,
     new: &TestWallet,
@@ -82,8 +82,8 @@ pub(super) fn sweep(
 ) -> MoveRequested {
     let rotation = ledger.state.wallets[&old.id].active().unwrap().rotation.clone();
     let proposal = rotation.map_or(ProposalId(Uuid::nil()), |rotation| rotation.proposal);
-    let max_fee = Amount::new(SWEEP_MAX_FEE);
-    let intent = Intent { amount: utxo.amount, max_fee, ..sweep_intent(old, &new.address(CHANGE)) };
+    let max_fee = Amount::new(ROTATION_TRANSFER_MAX_FEE);
+    let intent = Intent { amount: utxo.amount, max_fee, ..rotation_transfer_intent(old, &new.address(CHANGE)) };
     let from = AddressPath::OWN;
     let utxos = vec![utxo.outpoint.clone()];
     let internal =
@@ -94,12 +94,12 @@ pub(super) fn sweep(
 pub(super) fn bytes(old: &TestWallet, utxo: &Utxo, to: &Address) -> Bytes {
     let chain = utxo::Chain::for_network(NETWORK).unwrap();
     let plan = CoinSelection { inputs: vec![utxo.clone()], change: None, fee: Amount::new(FEE) };
-    let intent = Intent { amount: utxo.amount, ..sweep_intent(old, to) };
+    let intent = Intent { amount: utxo.amount, ..rotation_transfer_intent(old, to) };
     let key_of = |path| Some(old.key_of(path));
     utxo::build(chain, &intent, &plan, CHANGE, key_of).unwrap().to_bytes()
 }
 
-/// Requests and authorizes a sweep of a new UTXO.
+/// Requests and authorizes a rotation transfer of a new UTXO.
 fn authorized(
     cluster: &mut Cluster,
     wallets: &Wallets,
@@ -108,7 +108,7 @@ fn authorized(
 ) -> TransferId {
     let Wallets { old, new, .. } = wallets;
     let utxo = old.fund(&mut cluster.ledger);
-    let mut requested = sweep(&cluster.ledger, old, new, &utxo);
+    let mut requested = rotation_transfer(&cluster.ledger, old, new, &utxo);
     change(&mut requested);
     let transfer = requested.intent.transfer;
     let to = requested.intent.destination.clone();
@@ -120,7 +120,7 @@ fn authorized(
     transfer
 }
 
-/// The first signer's response to a sweep of a new UTXO.
+/// The first signer's response to a rotation transfer of a new UTXO.
 fn attempted(
     cluster: &mut Cluster,
     wallets: &Wallets,
@@ -133,13 +133,13 @@ fn attempted(
 
 type Change = fn(&mut MoveRequested, &Wallets);
 
-/// An honest sweep of another UTXO.
+/// An honest rotation transfer of another UTXO.
 fn another(ledger: &mut TestLedger, wallets: &Wallets) -> MoveRequested {
     let utxo = wallets.old.fund(ledger);
-    sweep(ledger, &wallets.old, &wallets.new, &utxo)
+    rotation_transfer(ledger, &wallets.old, &wallets.new, &utxo)
 }
 
-/// Makes an honest sweep of a new UTXO, until it is signed.
+/// Makes an honest rotation transfer of a new UTXO, until it is signed.
 fn signed(cluster: &mut Cluster, wallets: &Wallets) -> TransferId {
     let transfer =
         authorized(cluster, wallets, |_| {}, |old, utxo, to| (bytes(old, utxo, to), FEE));
@@ -147,18 +147,18 @@ fn signed(cluster: &mut Cluster, wallets: &Wallets) -> TransferId {
     transfer
 }
 
-/// Makes an honest sweep of a new UTXO, from the request to the end.
+/// Makes an honest rotation transfer of a new UTXO, from the request to the end.
 fn finished(cluster: &mut Cluster, wallets: &Wallets) {
     let transfer = signed(cluster, wallets);
     confirm(&mut cluster.ledger, transfer);
 }
 
 #[test]
-fn signers_stop_at_a_sweep_that_breaks_the_rules() {
+fn signers_stop_at_a_rotation_transfer_that_breaks_the_rules() {
     let (mut cluster, wallets) = start();
     let utxo = wallets.old.fund(&mut cluster.ledger);
-    cluster.rejects("sweep-without-a-rotation", |ledger| {
-        let requested = sweep(ledger, &wallets.old, &wallets.new, &utxo);
+    cluster.rejects("rotation-transfer-without-a-rotation", |ledger| {
+        let requested = rotation_transfer(ledger, &wallets.old, &wallets.new, &utxo);
         ledger.force_move(requested);
     });
     cluster.rejects("rotation-without-a-quorum", |ledger| {
@@ -170,37 +170,37 @@ fn signers_stop_at_a_sweep_that_breaks_the_rules() {
     });
     rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
     let cases: [(&str, Change); 7] = [
-        ("sweep-to-a-foreign-address", |sweep, _| {
-            sweep.intent.destination = strange_address(NETWORK);
+        ("rotation-transfer-to-a-foreign-address", |rotation_transfer, _| {
+            rotation_transfer.intent.destination = strange_address(NETWORK);
         }),
-        ("sweep-to-another-wallet", |sweep, wallets| {
-            sweep.intent.destination = wallets.other.address(CHANGE);
+        ("rotation-transfer-to-another-wallet", |rotation_transfer, wallets| {
+            rotation_transfer.intent.destination = wallets.other.address(CHANGE);
         }),
-        ("sweep-for-another-successor", |sweep, wallets| {
-            sweep.internal.to = wallets.other.id;
-            sweep.intent.destination = wallets.other.address(CHANGE);
+        ("rotation-transfer-for-another-successor", |rotation_transfer, wallets| {
+            rotation_transfer.internal.to = wallets.other.id;
+            rotation_transfer.intent.destination = wallets.other.address(CHANGE);
         }),
-        ("sweep-above-the-max-fee", |sweep, _| sweep.intent.max_fee = Amount::new(MAX_FEE + 1)),
-        ("sweep-that-costs-more-than-a-twentieth", |sweep, _| {
-            sweep.intent.max_fee = Amount::new(MAX_FEE);
+        ("rotation-transfer-above-the-max-fee", |rotation_transfer, _| rotation_transfer.intent.max_fee = Amount::new(MAX_FEE + 1)),
+        ("rotation-transfer-that-costs-more-than-a-twentieth", |rotation_transfer, _| {
+            rotation_transfer.intent.max_fee = Amount::new(MAX_FEE);
         }),
-        ("sweep-at-a-clients-cost", |sweep, wallets| sweep.intent.account = wallets.other.account),
-        ("sweep-of-more-than-there-is", |sweep, _| {
-            sweep.intent.amount = Amount::new(sweep.intent.amount.units() + 1);
+        ("rotation-transfer-at-a-clients-cost", |rotation_transfer, wallets| rotation_transfer.intent.account = wallets.other.account),
+        ("rotation-transfer-of-more-than-there-is", |rotation_transfer, _| {
+            rotation_transfer.intent.amount = Amount::new(rotation_transfer.intent.amount.units() + 1);
         }),
     ];
     for (name, change) in cases {
         cluster.rejects(name, |ledger| {
-            let mut requested = sweep(ledger, &wallets.old, &wallets.new, &utxo);
+            let mut requested = rotation_transfer(ledger, &wallets.old, &wallets.new, &utxo);
             change(&mut requested, &wallets);
             ledger.force_move(requested);
         });
     }
     let with_low_total =
         Rotation { fee_total: Amount::new(MAX_FEE), ..rotation(&wallets.old, &wallets.new) };
-    cluster.rejects("sweep-above-the-total", |ledger| {
+    cluster.rejects("rotation-transfer-above-the-total", |ledger| {
         rotate(ledger, with_low_total);
-        for _ in 0..MAX_FEE / SWEEP_MAX_FEE {
+        for _ in 0..MAX_FEE / ROTATION_TRANSFER_MAX_FEE {
             let requested = another(ledger, &wallets);
             ledger.run(Command::RequestMove(requested));
         }
@@ -208,12 +208,12 @@ fn signers_stop_at_a_sweep_that_breaks_the_rules() {
         ledger.force_move(requested);
     });
     rotate(&mut cluster.ledger, with_low_total);
-    // A finished sweep counts with its fee, and a new one with its max fee. After these, too little is
+    // A finished rotation transfer counts with its fee, and a new one with its max fee. After these, too little is
     // left for another max fee.
-    for _ in 0..=(MAX_FEE - SWEEP_MAX_FEE) / FEE {
+    for _ in 0..=(MAX_FEE - ROTATION_TRANSFER_MAX_FEE) / FEE {
         finished(&mut cluster, &wallets);
     }
-    cluster.rejects("sweep-of-dust-without-end", |ledger| {
+    cluster.rejects("rotation-transfer-of-dust-without-end", |ledger| {
         let requested = another(ledger, &wallets);
         ledger.force_move(requested);
     });
@@ -226,16 +226,16 @@ fn signers_stop_at_a_sweep_that_breaks_the_rules() {
 }
 
 #[test]
-fn signers_stop_at_a_sweep_that_counts_twice() {
+fn signers_stop_at_a_rotation_transfer_that_counts_twice() {
     let (mut cluster, wallets) = start();
     rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
     let transfer = signed(&mut cluster, &wallets);
-    cluster.rejects("sweep-that-counts-twice", |ledger| {
+    cluster.rejects("rotation-transfer-that-counts-twice", |ledger| {
         let command = confirmation(ledger, transfer, "0".repeat(64));
         let added = WalletEvent::from(arriving(ledger, command.clone()));
         ledger.run_and_add(command, Stream::Wallet(wallets.old.id), added);
     });
-    cluster.rejects("sweep-that-has-change", |ledger| {
+    cluster.rejects("rotation-transfer-that-has-change", |ledger| {
         let mut command = confirmation(ledger, transfer, "0".repeat(64));
         let added = arriving(ledger, command.clone());
         let mut events = ledger.decide(command.clone());
@@ -246,7 +246,7 @@ fn signers_stop_at_a_sweep_that_counts_twice() {
     });
 }
 
-/// The UTXO that the successor gets from this sweep.
+/// The UTXO that the successor gets from this rotation transfer.
 fn arriving(ledger: &TestLedger, confirmation: Command) -> UtxoAdded {
     let added = ledger.decide(confirmation).into_iter().find_map(|(_, event)| match event {
         Event::Wallet(WalletEvent::UtxoAdded(added)) => Some(added),
@@ -256,13 +256,13 @@ fn arriving(ledger: &TestLedger, confirmation: Command) -> UtxoAdded {
 }
 
 #[test]
-fn signers_refuse_sweeps_that_differ_from_the_rotation() {
+fn signers_refuse_rotation_transfers_that_differ_from_the_rotation() {
     let (mut cluster, wallets) = start();
     rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
     let strange = strange_address(NETWORK);
     let response =
         attempted(&mut cluster, &wallets, |_| {}, |old, utxo, _| (bytes(old, utxo, &strange), FEE));
-    answers("sweep-whose-bytes-pay-a-stranger", &response);
+    answers("rotation-transfer-whose-bytes-pay-a-stranger", &response);
     cluster.pays(&wallets.other);
     let response = attempted(
         &mut cluster,
@@ -270,23 +270,23 @@ fn signers_refuse_sweeps_that_differ_from_the_rotation() {
         |_| {},
         |old, utxo, to| {
             let amount = Amount::new(utxo.amount.units() / 2);
-            let intent = Intent { amount, subtract_fee: false, ..sweep_intent(old, to) };
+            let intent = Intent { amount, subtract_fee: false, ..rotation_transfer_intent(old, to) };
             (old.psbt(&intent, utxo, FEE), FEE)
         },
     );
-    answers("sweep-that-leaves-half-behind", &response);
+    answers("rotation-transfer-that-leaves-half-behind", &response);
     cluster.pays(&wallets.other);
     let response =
         attempted(&mut cluster, &wallets, |_| {}, |old, utxo, to| (bytes(old, utxo, to), FEE / 2));
-    answers("sweep-whose-log-states-another-fee", &response);
+    answers("rotation-transfer-whose-log-states-another-fee", &response);
     cluster.pays(&wallets.other);
     let response =
         attempted(&mut cluster, &wallets, |_| {}, |old, utxo, to| (bytes(old, utxo, to), FEE));
-    assert!(matches!(response, SignerResponse::Stepped { .. }), "an honest sweep: {response:?}");
+    assert!(matches!(response, SignerResponse::Stepped { .. }), "an honest rotation transfer: {response:?}");
 }
 
 #[test]
-fn signers_refuse_sweeps_to_a_key_with_a_false_proof() {
+fn signers_refuse_rotation_transfers_to_a_key_with_a_false_proof() {
     let (mut cluster, mut wallets) = start();
     let key = unproven(&mut cluster, Protocol::FrostSecp256k1Tr);
     cluster.ledger.run(placeholder_proof(key));
@@ -294,14 +294,14 @@ fn signers_refuse_sweeps_to_a_key_with_a_false_proof() {
     rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
     let response =
         attempted(&mut cluster, &wallets, |_| {}, |old, utxo, to| (bytes(old, utxo, to), FEE));
-    answers("sweep-to-a-key-whose-proof-is-false", &response);
+    answers("rotation-transfer-to-a-key-whose-proof-is-false", &response);
     cluster.pays(&wallets.other);
 }
 
 #[test]
 fn remaining_funds_can_be_paid_to_the_successor() {
     let (mut cluster, wallets) = start();
-    // A sweep may cost as much as the UTXOs are worth, so they are too small for one.
+    // A rotation transfer may cost as much as the UTXOs are worth, so they are too small for one.
     let max_fee = Amount::new(COIN);
     let fee_total = Amount::new(COIN);
     let rotation = Rotation { max_fee, fee_total, ..rotation(&wallets.old, &wallets.new) };
@@ -324,6 +324,6 @@ fn remaining_funds_can_be_paid_to_the_successor() {
     assert!(matches!(response, SignerResponse::Stepped { .. }), "an honest payment: {response:?}");
 }
 
-fn sweep_intent(old: &TestWallet, to: &Address) -> Intent {
+fn rotation_transfer_intent(old: &TestWallet, to: &Address) -> Intent {
     Intent { amount: Amount::ZERO, subtract_fee: true, destination: to.clone(), ..old.intent() }
 }

@@ -131,7 +131,7 @@ impl<'a> TransferContext<'a> {
         attempt: &AttemptAuthorized,
     ) -> Result<(), Refusal> {
         let request = &self.attempts.request;
-        // A move that joins UTXOs of its wallet has only change. `decode` has checked that it goes to the
+        // An internal transfer that joins UTXOs of its wallet has only change. `decode` has checked that it goes to the
         // wallet's change address, so nobody is paid.
         if request.is_consolidation() && decoded.payments.is_empty() {
             return Ok(());
@@ -383,7 +383,7 @@ fn check_event(
 }
 
 /// Checks a command that ends a transfer: its transactions have expired, or one of them is final. Then the
-/// command's change must be what that transaction returns to the wallet, an internal move must arrive where the
+/// command's change must be what that transaction returns to the wallet, an internal transfer must arrive where the
 /// command says, and on networks where payees give a proof of the payment, there must be one.
 fn check_end(state: &State, command: &Command, time: Timestamp) -> Result<(), Refusal> {
     if let Command::ExpireAttempts { transfer, .. } = command {
@@ -423,7 +423,7 @@ fn check_change(
     Err(mismatch(format!("attempt {attempt} does not return these UTXOs to the wallet")))
 }
 
-/// Checks that an internal move pays the receiving wallet in this output. Otherwise signers would count an output
+/// Checks that an internal transfer pays the receiving wallet in this output. Otherwise signers would count an output
 /// that isn't there, or another wallet's, and nobody could spend what really arrived.
 fn check_arrival(
     context: &TransferContext<'_>,
@@ -439,7 +439,7 @@ fn check_arrival(
     if arrived.iter().any(|utxo| utxo.outpoint.vout == vout) {
         return Ok(());
     }
-    Err(mismatch(format!("output {vout} does not pay the wallet that gets the move")))
+    Err(mismatch(format!("output {vout} does not pay the wallet that gets the internal transfer")))
 }
 
 fn check_attempts_expired(context: &TransferContext<'_>, time: Timestamp) -> Result<(), Refusal> {

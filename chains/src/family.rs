@@ -138,7 +138,7 @@ pub trait ChainFamily: MessageScheme {
         true
     }
 
-    /// Whether the wallet's own address pays the network for moves of tokens from clients' addresses.
+    /// Whether the wallet's own address pays the network for internal transfers of tokens from clients' addresses.
     /// Otherwise those addresses get native coins first.
     fn own_address_pays_for_tokens(&self) -> bool {
         false

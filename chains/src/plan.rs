@@ -124,8 +124,8 @@ pub struct Payer {
     /// only those from which the transfer can choose.
     pub funds: Funds,
     /// For each asset that the transfer takes, what the paying address can still get: internal
-    /// moves bring it there from the wallet's other addresses, and change returns. For an internal
-    /// move that nobody approves, only what it can spend now.
+    /// transfers bring it there from the wallet's other addresses, and change returns. For an internal
+    /// transfer that nobody approves, only what it can spend now.
     pub total: AssetAmounts,
     /// The tokens that the current policy allows.
     pub tokens: Tokens,
@@ -201,7 +201,7 @@ impl Payer {
 pub(crate) struct Utxos<'a> {
     /// Final, and not reserved by a transfer.
     pub(crate) free: Vec<Utxo>,
-    /// [`Payer::spend_next`]. Empty for internal moves that nobody approves.
+    /// [`Payer::spend_next`]. Empty for internal transfers that nobody approves.
     needed: Vec<&'a Txid>,
 }
 
@@ -211,7 +211,7 @@ impl<'a> Utxos<'a> {
         request: &TransferRequest,
     ) -> Result<Self, PlanError> {
         let free = payer.funds.utxos()?.free.values().cloned().collect();
-        // An internal move that nobody approves spends only the UTXOs that it was requested for.
+        // An internal transfer that nobody approves spends only the UTXOs that it was requested for.
         let needed = payer.spend_next.iter().filter(|_| !request.is_automatic());
         Ok(Self { free, needed: needed.collect() })
     }

@@ -9,14 +9,14 @@ use crate::{
 use std::{sync::Arc, time::Duration};
 use strongroom_chains::planner;
 use strongroom_domain::{
-    Amount, Command, ErrorCode, MoveLimits, Network, Refusal, State, Stream, Timestamp, TransferId,
+    Amount, Command, ErrorCode, InternalTransferLimits, Network, Refusal, State, Stream, Timestamp, TransferId,
     account::ActiveAccount,
-    allowance_move,
+    allowance_transfer,
     governance::Role,
-    transfer::{MoveRequested, Transfer, TransferRequest},
+    transfer::{InternalRequested, Transfer, TransferRequest},
 };
 
-/// The time after which a move that was refused is requested again.
+/// The time after which an internal transfer that was refused is requested again.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
 /// The time between two revocations of the same allowance, because each one that fails can cost a fee.
 const REPEAT_DELAY: Duration = Duration::from_mins(10);
@@ -73,7 +73,7 @@ impl Job for Allowances {
                 Ok(Next::Wait(wait.until(*not_before).alert(Role::Officer, action)))
             }
             AllowanceStep::Revoke(network) => {
-                let next = request_move(&self.bus, &self.nodes, network, *call).await?;
+                let next = request_internal_transfer(&self.bus, &self.nodes, network, *call).await?;
                 if matches!(next, Next::Continue) {
                     *not_before = after(now, REPEAT_DELAY);
                 }
@@ -99,7 +99,7 @@ fn next_step(state: &State, call: TransferId) -> Result<AllowanceStep, Refusal> 
 }
 
 /// Requests the grant of a call's allowance, or its revocation if it has one. Waits with an alert if that is refused.
-pub(crate) async fn request_move(
+pub(crate) async fn request_internal_transfer(
     bus: &Bus,
     nodes: &ChainNodes,
     network: Network,
@@ -110,8 +110,8 @@ pub(crate) async fn request_move(
     let fee = planner(network)?.token_sweep_fee(&tx_params).unwrap_or(Amount::new(u128::MAX));
     let id = TransferId(bus.new_id());
     let now = bus.now();
-    let refusal = match bus.read(|state| affordable_move(state, call, id, fee, now)) {
-        Ok(requested) => match bus.record(Command::RequestMove(requested)).await {
+    let refusal = match bus.read(|state| affordable_transfer(state, call, id, fee, now)) {
+        Ok(requested) => match bus.record(Command::RequestInternalTransfer(requested)).await {
             Ok(_) => return Ok(Next::Continue),
             Err(CommandError::Refused(refusal)) => refusal,
             Err(error) => return Err(error.into()),
@@ -124,16 +124,16 @@ pub(crate) async fn request_move(
 }
 
 /// Returns the next move, with a max fee that the budget, the account and the wallet can all afford.
-fn affordable_move(
+fn affordable_transfer(
     state: &State,
     call: TransferId,
     id: TransferId,
     fee: Amount,
     now: Timestamp,
-) -> Result<MoveRequested, Refusal> {
-    let mut requested = allowance_move(state, call, id, now)?;
+) -> Result<InternalRequested, Refusal> {
+    let mut requested = allowance_transfer(state, call, id, now)?;
     let intent = &mut requested.intent;
-    let limits = MoveLimits::for_wallet(state, intent.wallet, now)?;
+    let limits = InternalTransferLimits::for_wallet(state, intent.wallet, now)?;
     let active_account = state.accounts.get(&limits.account).and_then(|account| account.active().ok());
     let in_account = active_account.map_or(Amount::ZERO, ActiveAccount::available);
     let in_budget = limits.budget.left(limits.total);

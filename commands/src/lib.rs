@@ -45,7 +45,7 @@ pub mod deadlines;
 pub mod deposits;
 mod jobs;
 mod lookup;
-pub mod moves;
+pub mod internal_transfers;
 pub mod overdrafts;
 pub mod prices;
 pub mod proof;

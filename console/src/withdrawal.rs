@@ -277,7 +277,7 @@ impl Timeline<'_> {
             "transfer.requested" => {
                 done(&format!("Requested by {}", (self.name)(row.text("initiator"))))
             }
-            "transfer.move-requested" => done("Started by the server, within an approved limit"),
+            "transfer.internal-requested" => done("Started by the server, within an approved limit"),
             "transfer.batch-formed" => done("Formed by the server, to pay several withdrawals"),
             "transfer.batched" => Step::new(Tone::Paid, "Joined a batch", row.text("batch")),
             "transfer.unbatched" => done("Its batch failed, so it is paid alone"),

@@ -1,15 +1,15 @@
-//! Limits what internal moves may cost, because nobody approves them one by one. Each must be worth
+//! Limits what internal transfers may cost, because nobody approves them one by one. Each must be worth
 //! its cost, and a quorum limits the total of each rotation and of each day's fee budget.
 
 use crate::{Amount, ErrorCode, FundsModel, Refusal, Timestamp, TransferId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// If a move costs 1 of 21 parts, 20 times the cost arrives.
+/// If an internal transfer costs 1 of 21 parts, 20 times the cost arrives.
 const PARTS_PER_COST: u128 = 21;
 
-/// The most that a move of `amount` may cost, so that it delivers at least 20 times its cost.
-pub fn max_move_cost(amount: Amount) -> Amount {
+/// The most that an internal transfer of `amount` may cost, so that it delivers at least 20 times its cost.
+pub fn max_internal_transfer_cost(amount: Amount) -> Amount {
     Amount::new(amount.units().checked_div(PARTS_PER_COST).unwrap_or_default())
 }
 
@@ -19,23 +19,23 @@ pub fn max_move_cost(amount: Amount) -> Amount {
 pub struct FeeBudget {
     /// Days since 1970 (UTC). 0 for a rotation.
     day: u64,
-    /// Cost of the moves that are over.
+    /// Cost of the internal transfers that are over.
     over: Amount,
-    under_way: BTreeMap<TransferId, Move>,
+    under_way: BTreeMap<TransferId, Reservation>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-struct Move {
-    /// The most that it may cost. Counts until the move is over.
+struct Reservation {
+    /// The most that it may cost. Counts until the internal transfer is over.
     most: Amount,
     /// Cost of the most expensive attempt, because they exclude each other, or of all attempts if each can
-    /// cost its fee. Only this counts once the move is over.
+    /// cost its fee. Only this counts once the internal transfer is over.
     cost: Amount,
     /// A reorg has undone it, after it had given back what it didn't need.
     is_reopened: bool,
 }
 
-impl Move {
+impl Reservation {
     /// A reopened move counts only once it has a cancellation, so that several of them don't block each other.
     fn counts(&self) -> bool {
         !self.is_reopened || !self.cost.is_zero()
@@ -46,14 +46,14 @@ impl Move {
 const DAY_US: u64 = 86_400_000_000;
 
 impl FeeBudget {
-    /// Begins a new day if `at` is in one. Moves that are not over count on the new day too.
+    /// Begins a new day if `at` is in one. Internal transfers that are not over count on the new day too.
     #[must_use]
     pub fn on(self, at: Timestamp) -> Self {
         let day = at.micros().checked_div(DAY_US).unwrap_or_default();
         if day > self.day { Self { day, over: Amount::ZERO, ..self } } else { self }
     }
 
-    /// What all moves were authorized to cost. The largest amount on overflow.
+    /// What all internal transfers were authorized to cost. The largest amount on overflow.
     pub fn authorized(&self) -> Amount {
         let counted = self.under_way.values().filter(|planned| planned.counts());
         counted.fold(self.over, |sum, planned| sum.saturating_add(planned.most))
@@ -64,38 +64,38 @@ impl FeeBudget {
         total.saturating_sub(self.authorized())
     }
 
-    /// Refuses a move that may cost more than is left of the approved `total`.
+    /// Refuses an internal transfer that may cost more than is left of the approved `total`.
     pub(crate) fn check(&self, most: Amount, total: Amount) -> Result<(), Refusal> {
         let left = self.left(total);
         if most <= left {
             return Ok(());
         }
         let reason = format!(
-            "the move may cost {most}, but only {left} is left of the approved total of {total}: \
+            "the internal transfer may cost {most}, but only {left} is left of the approved total of {total}: \
              ask a quorum for a higher total"
         );
         ErrorCode::Budget.refuse(reason)
     }
 
-    /// Counts a new move, with the most that it may cost.
+    /// Counts a new internal transfer, with the most that it may cost.
     pub(crate) fn begin(&mut self, id: TransferId, most: Amount) {
-        self.under_way.insert(id, Move { most, cost: Amount::ZERO, is_reopened: false });
+        self.under_way.insert(id, Reservation { most, cost: Amount::ZERO, is_reopened: false });
     }
 
-    /// Notes a move that a reorg has undone. Its earlier attempts are counted already, and only a cancellation
+    /// Notes an internal transfer that a reorg has undone. Its earlier attempts are counted already, and only a cancellation
     /// can follow them.
     pub(crate) fn reopen(&mut self, id: TransferId, most: Amount) {
-        self.under_way.insert(id, Move { most, cost: Amount::ZERO, is_reopened: true });
+        self.under_way.insert(id, Reservation { most, cost: Amount::ZERO, is_reopened: true });
     }
 
-    /// Checks the first cancellation of a reopened move like a new move. Otherwise a server could call many cheap moves
+    /// Checks the first cancellation of a reopened move like a new internal transfer. Otherwise a server could call many cheap moves
     /// confirmed, call them reverted, and cancel each at its max fee once users have given it up.
     pub(crate) fn check_cancellation(&self, id: TransferId, total: Amount) -> Result<(), Refusal> {
         let uncounted = self.under_way.get(&id).filter(|planned| !planned.counts());
         uncounted.map_or(Ok(()), |planned| self.check(planned.most, total))
     }
 
-    /// Notes what an attempt of the move was authorized to cost.
+    /// Notes what an attempt of the internal transfer was authorized to cost.
     pub(crate) fn attempt(&mut self, id: TransferId, cost: Amount, funds: FundsModel) {
         if let Some(planned) = self.under_way.get_mut(&id) {
             let adds_up = funds.charges_each_attempt();
@@ -104,7 +104,7 @@ impl FeeBudget {
         }
     }
 
-    /// From now on the move counts with the cost of its attempts.
+    /// From now on the internal transfer counts with the cost of its attempts.
     pub(crate) fn end(&mut self, id: TransferId) {
         if let Some(planned) = self.under_way.remove(&id) {
             self.over = self.over.saturating_add(planned.cost);
@@ -124,9 +124,9 @@ mod tests {
     }
 
     #[test]
-    fn a_move_delivers_at_least_20_times_what_it_may_cost() {
+    fn an_internal_transfer_delivers_at_least_20_times_what_it_may_cost() {
         for (amount, cost) in [(20, 0), (21, 1), (41, 1), (42, 2), (2_100, 100)] {
-            assert_eq!(max_move_cost(Amount::new(amount)), Amount::new(cost), "{amount}");
+            assert_eq!(max_internal_transfer_cost(Amount::new(amount)), Amount::new(cost), "{amount}");
         }
     }
 
@@ -164,7 +164,7 @@ mod tests {
 
     /// After that, it counts at its highest fee.
     #[test]
-    fn a_move_counts_at_its_max_fee_until_it_is_over() {
+    fn an_internal_transfer_counts_at_its_max_fee_until_it_is_over() {
         let mut budget = FeeBudget::default();
         budget.begin(id(1), Amount::new(60));
         assert_eq!(budget.left(TOTAL), Amount::new(40));

@@ -85,7 +85,7 @@ impl<'a> ConfirmedTransaction<'a> {
         let has_change =
             |(asset, sum): (&Asset, &Amount)| leaving.get(asset).is_none_or(|amount| sum > amount);
         let change_wallet = reserved.iter().any(has_change).then_some(wallet);
-        // The funds of an internal move belong to no account.
+        // The funds of an internal transfer belong to no account.
         let (wallet, paid, returned) = match &request.internal {
             Some(internal) if !is_canceled => (Some(internal.to), Amount::ZERO, Amount::ZERO),
             Some(_) => (change_wallet, Amount::ZERO, Amount::ZERO),

@@ -24,7 +24,7 @@ pub(crate) const FORGOTTEN_AT_ONCE: usize = 16;
 pub(crate) enum ClosedItem {
     Transfer(TransferId),
     Proposal(ProposalId),
-    /// A finalized deposit, or a transaction of an internal move, which has such an id too.
+    /// A finalized deposit, or a transaction of an internal transfer, which has such an id too.
     Deposit {
         id: DepositId,
         /// The network and height of its block. `None` if no block has the transaction.

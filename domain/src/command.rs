@@ -179,7 +179,7 @@ pub enum Command {
     },
     /// Moves funds within a wallet, or to its successor. The cost counts on the day of this
     /// decision.
-    RequestMove(transfer::MoveRequested),
+    RequestInternalTransfer(transfer::InternalRequested),
     /// Asks users to approve a transfer that compliance has cleared.
     ClearTransfer { transfer: TransferId },
     /// Refuses a transfer that no signer knows yet, because compliance refuses it, or because the

@@ -102,16 +102,16 @@ pub use address::{Address, AddressError, AddressPath, Branch, GAP_LIMIT};
 pub use aggregate::{Aggregate, Corrupt};
 pub use amount::{Amount, Rounding};
 pub use asset::{Asset, AssetAmounts, Token, TokenId, Tokens};
-pub use budget::{FeeBudget, max_move_cost};
+pub use budget::{FeeBudget, max_internal_transfer_cost};
 pub use bytes::Bytes;
 pub use cancellation::Cancellations;
 pub use chain_ids::{BlockHash, Txid};
 pub use closed::{ClosedItems, REMEMBERED_S};
 pub use command::{Command, Spends};
-pub use decision::calls::{allowance_move, check_allowance, earlier_allowance, granted_call};
+pub use decision::calls::{allowance_transfer, check_allowance, earlier_allowance, granted_call};
 pub use decision::{MAX_TOGETHER, can_approve_together, statement_together, why_left_out};
 pub use decision::{
-    MoveLimits, ScreeningStatus, awaits_observer, can_credit, can_vote, check_batchable,
+    InternalTransferLimits, ScreeningStatus, awaits_observer, can_credit, can_vote, check_batchable,
     check_deposit_observed, check_frozen, check_label, check_builds, check_request_frozen,
     check_trusted, checks_of, credited_account, decide, fact_content, form_batch,
     is_being_refilled, is_excess_moving, is_from_unrecorded_payment, is_proposal_void, judge,

@@ -158,13 +158,13 @@ rules! {
     KeyBackup = "key-backup",
     /// The wallet was rotated, so its successor must be used.
     WalletRotated = "wallet-rotated",
-    /// An internal move must stay in its wallet or go to the successor, and be worth its cost.
-    InternalMove = "internal-move",
+    /// An internal transfer must stay in its wallet or go to the successor, and be worth its cost.
+    InternalTransfer = "internal-transfer",
     /// The successor can't hold what the rotated wallet holds.
     RotationInvalid = "rotation-invalid",
     /// The institution's own node would get more than it may have, or a channel that the policy doesn't allow.
     OwnNode = "own-node",
-    /// Internal moves would cost more than a quorum approved.
+    /// Internal transfers would cost more than a quorum approved.
     Budget = "budget",
     /// The ceremony or change of shares can't be carried out as planned.
     CeremonyPlan = "ceremony-plan",

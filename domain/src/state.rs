@@ -30,7 +30,7 @@ use crate::{
     signer::Signer,
     subjects::DataSubjects,
     transfer::{
-        AttemptFound, AttemptSigned, Attempts, MoveRequested, PaidDestinations, Transfer,
+        AttemptFound, AttemptSigned, Attempts, InternalRequested, PaidDestinations, Transfer,
         TransferEvent, TransferRequest,
     },
     usage::{self, Usage},
@@ -88,10 +88,10 @@ pub struct State {
     pub payment_requests: BTreeMap<String, TransferId>,
     /// What accounts must spend after a cancellation.
     pub cancellations: Cancellations,
-    /// The ids that the transactions of internal moves would have as deposits, so that none is
+    /// The ids that the transactions of internal transfers would have as deposits, so that none is
     /// credited. They stay for a week after their transfer, and until a deposit is in a higher block.
     pub moved: BTreeSet<DepositId>,
-    /// The same ids for transactions that pay an address of ours, and aren't internal moves. They stay for a week.
+    /// The same ids for transactions that pay an address of ours, and aren't internal transfers. They stay for a week.
     pub(crate) own_payments: BTreeSet<DepositId>,
     /// The allowances by their calls. Each stays until it is over, and its call is forgotten.
     pub allowances: BTreeMap<TransferId, Allowance>,
@@ -244,7 +244,7 @@ impl State {
         self.deposits.get(&id).is_some_and(|deposit| !matches!(deposit, Deposit::Reverted(_)))
     }
 
-    /// Returns `true` if the deposit is in no block, but may have been credited and forgotten, or be a forgotten internal move.
+    /// Returns `true` if the deposit is in no block, but may have been credited and forgotten, or be a forgotten internal transfer.
     ///
     /// This includes a reverted deposit. Otherwise a compromised server could report a pruned one in an invented recent
     /// block, revert it, and report it again in its real block, which observers would confirm.
@@ -559,19 +559,19 @@ impl State {
     ) -> Result<(), Corrupt> {
         // If the event closes the transfer, it has neither its attempts nor its request any more.
         let before = self.transfers.get(&id);
-        let moves = before.map(moves_of).unwrap_or_default();
+        let moves = before.map(internal_transfers_of).unwrap_or_default();
         let request = before.and_then(|transfer| {
             transfer.request().or_else(|| transfer.watched().map(|attempts| &attempts.request))
         });
         let payment_request = request.and_then(|request| request.intent.request.clone());
         let allowed_call = request.and_then(TransferRequest::allows);
         self.evolve_transfer(id, event, time)?;
-        if let TransferEvent::MoveRequested(requested) = event {
-            self.note_allowance_move(requested);
+        if let TransferEvent::InternalRequested(requested) = event {
+            self.note_allowance_transfer(requested);
         } else if let Some(call) = allowed_call {
             self.follow_allowance(call, id);
         }
-        if let TransferEvent::MoveRequested(MoveRequested { intent, .. }) = event
+        if let TransferEvent::InternalRequested(InternalRequested { intent, .. }) = event
             && let Some(wallet) = self.wallets.get_mut(&intent.wallet)
         {
             wallet.note_gas(id, &intent.destination);
@@ -592,8 +592,8 @@ impl State {
             }
         }
         self.closed.add(ClosedItem::Transfer(id), time);
-        for closed_move in moves {
-            self.closed.add(closed_move, time);
+        for closed_transfer in moves {
+            self.closed.add(closed_transfer, time);
         }
         Ok(())
     }
@@ -632,7 +632,7 @@ impl State {
             if let TransferEvent::Confirmed(_) = event {
                 self.record_spent(id, request);
             }
-            self.count_internal_move(id, request, event, time);
+            self.count_internal_transfer(id, request, event, time);
             self.note_own_payment(request, event, time);
         }
         self.index_transfer(id, request.as_ref());
@@ -651,8 +651,8 @@ impl State {
         }
     }
 
-    /// Counts an internal move's cost, and remembers its transactions, so that none is credited as a deposit.
-    fn count_internal_move(
+    /// Counts an internal transfer's cost, and remembers its transactions, so that none is credited as a deposit.
+    fn count_internal_transfer(
         &mut self,
         id: TransferId,
         request: &TransferRequest,
@@ -748,8 +748,8 @@ impl State {
     }
 }
 
-/// The signed transactions of an internal move, as deposits that must be remembered for a while after it is over.
-fn moves_of(transfer: &Transfer) -> Vec<ClosedItem> {
+/// The signed transactions of an internal transfer, as deposits that must be remembered for a while after it is over.
+fn internal_transfers_of(transfer: &Transfer) -> Vec<ClosedItem> {
     let attempts = transfer.watched().filter(|attempts| attempts.request.internal.is_some());
     let Some(Attempts { request, complete, .. }) = attempts else { return Vec::new() };
     let network = request.intent.network();
@@ -764,7 +764,7 @@ fn moves_of(transfer: &Transfer) -> Vec<ClosedItem> {
     ids.map(|id| ClosedItem::Deposit { id, block }).collect()
 }
 
-/// Adds what an event authorizes an internal move to cost.
+/// Adds what an event authorizes an internal transfer to cost.
 fn count_cost(budget: &mut FeeBudget, intent: &Intent, event: &TransferEvent) {
     let funds = intent.network().funds();
     // Gas for a client's address counts too. What is left of it stays in the wallet, but can be too little to come
@@ -773,14 +773,14 @@ fn count_cost(budget: &mut FeeBudget, intent: &Intent, event: &TransferEvent) {
         intent.asset.is_native() && !intent.subtract_fee && funds != FundsModel::NodeBalance;
     let gas = if is_gas { intent.amount } else { Amount::ZERO };
     let with_gas = |fee: Amount| fee.checked_add(gas).unwrap_or(fee);
-    if let TransferEvent::MoveRequested(_) = event {
+    if let TransferEvent::InternalRequested(_) = event {
         budget.begin(intent.transfer, with_gas(intent.max_fee));
     } else if let TransferEvent::Reverted(_) = event {
         budget.reopen(intent.transfer, with_gas(intent.max_fee));
     } else if let TransferEvent::AttemptAuthorized(attempt) = event {
         budget.attempt(intent.transfer, with_gas(attempt.fee), funds);
     } else if let TransferEvent::ReturnAuthorized(returned) = event {
-        // A cancellation. Internal moves have no CPFP child, because the fee of one with UTXOs
+        // A cancellation. Internal transfers have no CPFP child, because the fee of one with UTXOs
         // comes out of its amount.
         budget.attempt(intent.transfer, with_gas(returned.attempt.fee), funds);
     }

@@ -532,7 +532,7 @@ impl Deployment {
     /// that of `home`. Returns the transfer.
     pub fn collect(&self, home: &Custody, asset: Asset) -> Value {
         // The server asks for such a move itself, so nobody is its initiator.
-        let is_move = |transfer: &&Value| {
+        let is_internal_transfer = |transfer: &&Value| {
             transfer["initiator"].is_null()
                 && transfer["destination"] == home.address.as_str()
                 && transfer["asset"] == asset.to_string().as_str()
@@ -540,7 +540,7 @@ impl Deployment {
         };
         let find = |transfers: &Value| {
             let items = transfers["items"].as_array().expect("a list");
-            items.iter().find(is_move).cloned()
+            items.iter().find(is_internal_transfer).cloned()
         };
         let path = format!("/transactions?wallet={}", home.wallet);
         let transfers = self.desk.initiator().wait(&path, TIMEOUT, |transfers| {

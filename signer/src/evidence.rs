@@ -83,7 +83,7 @@ impl RequiredPositions {
     fn note_transfer(&mut self, id: TransferId, event: &TransferEvent, position: u64) {
         match event {
             TransferEvent::Requested(_)
-            | TransferEvent::MoveRequested(_)
+            | TransferEvent::InternalRequested(_)
             | TransferEvent::BatchFormed(_)
             | TransferEvent::Batched(_)
             | TransferEvent::Unbatched(_)

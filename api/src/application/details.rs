@@ -7,7 +7,7 @@ use strongroom_chains::{DecodedTx, Payment, WalletContext, family, hd::describe_
 use strongroom_commands::{
     allowances::Allowances,
     ceremony::Ceremonies,
-    moves::Moves,
+    internal_transfers::InternalTransfers,
     proof::Proofs,
     reserves::{Epochs, ITEM},
     screenings::Screenings,
@@ -96,12 +96,12 @@ const RECEIPT: ComputedField = ComputedField {
 const WALLET_STATE_REASON: ComputedField = ComputedField {
     column: Column::text(
         "state_reason",
-        "moves that are not over",
+        "internal transfers that are not over",
         "If something is to be moved to the wallet's own address, or to its successor: what this \
          waits for.",
     )
     .optional(),
-    read: |application, row| waiting(application, &[Moves::NAME], row, "wallet"),
+    read: |application, row| waiting(application, &[InternalTransfers::NAME], row, "wallet"),
 };
 
 const LEFT_BEHIND: ComputedField = ComputedField {

@@ -4,7 +4,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use strongroom_api_types::OpenProposal;
 use strongroom_chains::{canonicalize, parse_address};
-use strongroom_commands::moves::suggested_total;
+use strongroom_commands::internal_transfers::suggested_total;
 use strongroom_domain::{
     AccountId, Command, DepositId, Digest, ErrorCode, Network, ProposalId, Refusal, State,
     deposit::Deposit,

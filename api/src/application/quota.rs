@@ -1,5 +1,5 @@
 //! Limits the things that a caller can create without asking a quorum. Signers keep all of them in memory, so a
-//! stolen token could use that up. These quotas have nothing to do with the budgets for the fees of internal moves.
+//! stolen token could use that up. These quotas have nothing to do with the budgets for the fees of internal transfers.
 
 use std::{num::NonZeroU32, time::Duration};
 
@@ -99,7 +99,7 @@ fn created(command: &Command) -> u32 {
             | Command::DeriveAddress { .. }
             | Command::ChangeLabel { .. }
             | Command::RequestTransfer { .. }
-            | Command::RequestMove(_)
+            | Command::RequestInternalTransfer(_)
             | Command::Propose { .. }
             | Command::Freeze(_)
             | Command::RequestKey { .. }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use strongroom_chains::{hd::describe_path, key_address};
 use strongroom_domain::{
     AccountId, Address, AddressError, AddressPath, Amount, Asset, Branch, ClientId, Command,
-    ErrorCode, GAP_LIMIT, Intent, KeyId, MoveLimits, Network, Refusal, Timestamp, TransferId,
+    ErrorCode, GAP_LIMIT, Intent, KeyId, InternalTransferLimits, Network, Refusal, Timestamp, TransferId,
     WalletId,
     account::NameRequested,
     check_label,
@@ -14,7 +14,7 @@ use strongroom_domain::{
     labels::LabelTarget,
     next_path, node_room,
     policy::Label,
-    transfer::{InternalTransfer, MoveRequested},
+    transfer::{InternalTransfer, InternalRequested},
     wallet::{AddressDerived, Tier},
 };
 use strongroom_projections::{ADDRESSES, Filter, Page};
@@ -353,14 +353,14 @@ impl Application {
     /// Opens a channel if `with` is another node's public key, and closes one if it is the output that funds the
     /// channel.
     ///
-    /// Our money in a channel still belongs to the wallet's node. So this is an internal move from the wallet to
+    /// Our money in a channel still belongs to the wallet's node. So this is an internal transfer from the wallet to
     /// itself, which nobody approves. The policy limits the peers, and what it costs.
     async fn move_channel(self, call: Call<MoveChannel>) -> Result<views::ChannelMoved, Failure> {
         let wallet: WalletId = call.id()?;
         let Call { caller, request: channel, idempotency, .. } = call;
         let now = self.bus().now();
         let account = self.bus().read(|state| {
-            MoveLimits::for_wallet(state, wallet, now).map(|limits| limits.account)
+            InternalTransferLimits::for_wallet(state, wallet, now).map(|limits| limits.account)
         })?;
         let missing = || Failure::NotFound { what: "wallet", id: wallet.to_string() };
         let network = self.bus().read(|state| state.network_of(wallet)).ok_or_else(missing)?;
@@ -388,7 +388,7 @@ impl Application {
             utxos: vec![],
             allows: None,
         };
-        let command = Command::RequestMove(MoveRequested { intent, internal });
+        let command = Command::RequestInternalTransfer(InternalRequested { intent, internal });
         self.answer(&caller, idempotency, command, json!({ "transaction": transfer })).await
     }
 

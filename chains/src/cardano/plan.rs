@@ -66,7 +66,7 @@ impl Planner for Cardano {
         let utxos = Utxos::for_request(payer, request)?;
         let max_fee = lovelace(intent.max_fee);
         if request.is_automatic() {
-            // An internal move also moves the tokens of its UTXOs.
+            // An internal transfer also moves the tokens of its UTXOs.
             let pays = builder.pays(request, &utxos.free)?;
             return match builder.build(&utxos.free, Some(&pays), max_fee, max_fee) {
                 // It can't choose other UTXOs, so waiting doesn't help.

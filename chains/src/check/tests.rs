@@ -32,7 +32,7 @@ use strongroom_domain::{
     key::{ActiveKey, CeremonyPlan, PossessionStatus, Protocol},
     transfer::{
         AttemptAuthorized, AttemptSigned, Attempts, BatchFormed, BatchWithdrawal, InternalTransfer,
-        MoveRequested, ReturnAuthorized, ReturnPurpose, Transfer, TransferEvent, TransferRequest,
+        InternalRequested, ReturnAuthorized, ReturnPurpose, Transfer, TransferEvent, TransferRequest,
     },
     wallet::{
         ActiveWallet, Balance, ConflictKey, DerivedAddress, Funds, OutPoint, Reservation, Tier,
@@ -172,7 +172,7 @@ impl ApprovedWithdrawal {
             utxos: Vec::new(),
             allows: None,
         };
-        let requested = MoveRequested { intent: self.intent.clone(), internal };
+        let requested = InternalRequested { intent: self.intent.clone(), internal };
         self.transfer = Transfer::default();
         self.record(requested);
         let Transfer::Approved(request) = &mut self.transfer else { panic!("not approved") };
@@ -180,8 +180,8 @@ impl ApprovedWithdrawal {
         request.internal = None;
     }
 
-    /// Checks these bytes as the first attempt of an internal move.
-    pub(crate) fn judge_move(
+    /// Checks these bytes as the first attempt of an internal transfer.
+    pub(crate) fn judge_internal_transfer(
         &mut self,
         from: AddressPath,
         unsigned: Bytes,
@@ -547,7 +547,7 @@ fn an_item_is_paid_only_by_the_approved_safe_transfer() {
 }
 
 #[test]
-fn an_internal_move_must_pay_the_key_of_the_receiving_wallet() {
+fn an_internal_transfer_must_pay_the_key_of_the_receiving_wallet() {
     for network in Network::ALL {
         let mut withdrawal = ApprovedWithdrawal::on(network);
         let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
@@ -723,7 +723,7 @@ fn a_payment_from_a_client_address_is_signed_by_its_key() {
     let hash = own.sign[0].hash().unwrap();
     assert_eq!(own.sign[0].path, None);
     withdrawal.case().assemble(&[sign(hash)]).unwrap();
-    let clients = withdrawal.judge_move(client, payment).unwrap();
+    let clients = withdrawal.judge_internal_transfer(client, payment).unwrap();
     assert_eq!(clients.sign[0].path, Some(client.into()));
     assert!(
         withdrawal.case().assemble(&[sign(hash)]).is_err(),
@@ -741,8 +741,8 @@ fn a_consolidation_returns_everything_to_the_wallet() {
     withdrawal.intent =
         Intent { destination, amount, subtract_fee: true, ..withdrawal.intent.clone() };
     let joins = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
-    assert!(withdrawal.judge_move(AddressPath::OWN, joins.clone()).is_ok());
-    refused(withdrawal.judge_move(AddressPath::OWN, honest), ErrorCode::SignerIntentMismatch);
+    assert!(withdrawal.judge_internal_transfer(AddressPath::OWN, joins.clone()).is_ok());
+    refused(withdrawal.judge_internal_transfer(AddressPath::OWN, honest), ErrorCode::SignerIntentMismatch);
     refused(withdrawal.judge(joins), ErrorCode::SignerIntentMismatch);
 }
 
@@ -1091,7 +1091,7 @@ fn only_what_the_signed_transaction_returns_is_change() {
 }
 
 #[test]
-fn a_move_arrives_only_in_the_output_that_pays_the_receiver() {
+fn an_internal_transfer_arrives_only_in_the_output_that_pays_the_receiver() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::LITECOIN_REGTEST);
     let outputs = withdrawal.record_payment().output;
     let destination = DerivedAddress { path: bitcoin::CHANGE, account: None };

@@ -4,7 +4,7 @@
 //! once, so at most one attempt can take effect. A transaction that took too long expires, and another one with a recent
 //! blockhash follows.
 //!
-//! The wallet's `own` address always signs, because only it can create the receipt. In an internal move, the money can
+//! The wallet's `own` address always signs, because only it can create the receipt. In an internal transfer, the money can
 //! come `from` a client's address. The address that pays SOL also pays the network. For tokens the `own` address does.
 
 use super::{

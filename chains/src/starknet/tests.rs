@@ -165,9 +165,9 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
     withdrawal.key.plan.protocol = strongroom_domain::key::Protocol::Dkls23Secp256k1;
     let of_client = WalletContext { from: CLIENT, ..withdrawal.of() };
     let moved = unsigned(&of_client, Some(&withdrawal.intent), NONCE);
-    let checked = withdrawal.judge_move(CLIENT, moved.clone()).unwrap();
+    let checked = withdrawal.judge_internal_transfer(CLIENT, moved.clone()).unwrap();
     assert_eq!(checked.sign[0].path, Some(CLIENT.into()));
-    refused(withdrawal.judge_move(CLIENT, honest), ErrorCode::SignerIntentMismatch);
+    refused(withdrawal.judge_internal_transfer(CLIENT, honest), ErrorCode::SignerIntentMismatch);
     refused(withdrawal.judge(moved), ErrorCode::SignerIntentMismatch);
     withdrawal.tokens = Tokens::default();
     refused(

@@ -133,9 +133,9 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
     refused(withdrawal.judge(wrong), ErrorCode::SignerIntentMismatch);
     // The client's address pays for its own moves.
     let moved = unsigned(&WalletContext { from: CLIENT, ..withdrawal.of() }, &withdrawal.intent);
-    let checked = withdrawal.judge_move(CLIENT, moved.clone()).unwrap();
+    let checked = withdrawal.judge_internal_transfer(CLIENT, moved.clone()).unwrap();
     assert_eq!(checked.sign[0].path, Some(CLIENT.into()));
-    refused(withdrawal.judge_move(CLIENT, honest), ErrorCode::SignerIntentMismatch);
+    refused(withdrawal.judge_internal_transfer(CLIENT, honest), ErrorCode::SignerIntentMismatch);
     refused(withdrawal.judge(moved), ErrorCode::SignerIntentMismatch);
 }
 

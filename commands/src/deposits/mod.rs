@@ -580,7 +580,7 @@ impl Reader<'_> {
             return Ok(None);
         };
         let id = DepositId::derive(self.network, place);
-        // Our own internal move is nobody's deposit, and no reorg undoes a finalized one.
+        // Our own internal transfer is nobody's deposit, and no reorg undoes a finalized one.
         let own = DepositId::derive(self.network, DepositSeen::transaction(place));
         let is_over = |state: &State| {
             state.moved.contains(&own) || matches!(state.deposits.get(&id), Some(Deposit::Finalized))

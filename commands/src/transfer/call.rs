@@ -3,7 +3,7 @@
 
 use super::{SHORT_WAIT, Transfers, destination::address_at, sign::Signing};
 use crate::{
-    allowances::request_move,
+    allowances::request_internal_transfer,
     worker::{Next, StepError},
 };
 use strongroom_chains::Estimate;
@@ -140,7 +140,7 @@ impl Transfers {
         if !self.bus.read(|state| lacks_grant(state, intent)) {
             return Ok(None);
         }
-        request_move(&self.bus, &self.nodes, intent.network, intent.transfer).await.map(Some)
+        request_internal_transfer(&self.bus, &self.nodes, intent.network, intent.transfer).await.map(Some)
     }
 
     /// Returns an alert if a call in this block took other tokens than were approved, or another amount.

@@ -239,7 +239,7 @@ fn refusal(plan_error: PlanError) -> Option<Refusal> {
     Some(Refusal::new(rule, reason))
 }
 
-/// Has the node try a payment without submitting it, either of an approved transfer or of an internal move before it is
+/// Has the node try a payment without submitting it, either of an approved transfer or of an internal transfer before it is
 /// requested.
 pub(crate) async fn estimate(
     bus: &Bus,
@@ -248,7 +248,7 @@ pub(crate) async fn estimate(
 ) -> Result<Estimate, StepError> {
     let intent = &request.intent;
     let network = request.intent.network();
-    // An internal move goes to the address of a key, which has no code.
+    // An internal transfer goes to the address of a key, which has no code.
     let runs_code =
         request.internal.is_none() || !intent.asset.is_native() || intent.call.is_some();
     if !runs_code || !has_contracts(network) || bus.read(|state| lacks_grant(state, intent)) {

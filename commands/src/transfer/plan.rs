@@ -31,8 +31,8 @@ const fn is_multisig(key: &ActiveKey) -> bool {
     matches!(key.plan.protocol.scheme(), KeyScheme::Multisig)
 }
 
-/// Whether the job `moves` would ask for the same move of a token again if this one failed. It doesn't if the node says
-/// that the contract rejects the move, or if fees have risen above the max fee.
+/// Whether the job `internal-transfers` would ask for the same internal transfer of a token again if this one failed. It doesn't if the node says
+/// that the contract rejects the internal transfer, or if fees have risen above the max fee.
 fn would_be_repeated(
     request: &TransferRequest,
     tokens: &Tokens,
@@ -236,16 +236,16 @@ impl Transfers {
                 let action = "wait for lower fees, or pay the native asset to the wallet's own address";
                 (reason, Role::Initiator, action)
             }
-            // The job `moves` doesn't simulate moves, so it would ask for the same one again.
+            // The job `internal-transfers` doesn't simulate internal transfers, so it would ask for the same one again.
             PlanError::WouldFail(reason) if request.intent.asset.is_native() => {
-                let action = "find out why: the server tries the move again by itself";
+                let action = "find out why: the server tries the internal transfer again by itself";
                 (would_fail(reason), Role::Officer, action)
             }
             PlanError::WouldFail(reason) | PlanError::AboveMaxFee(reason) if would_be_repeated => {
                 let action = "wait for lower fees, or close the token in the policy";
                 (reason, Role::Officer, action)
             }
-            // The job `moves` asks for another one that is worth the new fees and doesn't fail.
+            // The job `internal-transfers` asks for another one that is worth the new fees and doesn't fail.
             PlanError::WouldFail(reason)
             | PlanError::AboveMaxFee(reason)
             | PlanError::Impossible(reason) => return self.fail(id, reason, Vec::new()).await,

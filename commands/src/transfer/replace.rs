@@ -133,7 +133,7 @@ impl Transfers {
             return Ok(Next::Wait(wait));
         }
         let cancels = returns == Some(ReturnPurpose::Cancellation);
-        // A cancellation pays the wallet's change address. Internal moves need none, so a rotated wallet may lack it.
+        // A cancellation pays the wallet's change address. Internal transfers need none, so a rotated wallet may lack it.
         if cancels
             && let Some(next) = self.derive_change_address(attempts.request.intent.wallet).await?
         {

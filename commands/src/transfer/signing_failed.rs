@@ -359,7 +359,7 @@ impl Transfers {
     }
 
     /// Whether the time within which the transfer was approved is over, by the server's clock. Never, for an internal
-    /// move that nobody approves. For a batch, that of every member must be over.
+    /// transfer that nobody approves. For a batch, that of every member must be over.
     pub(super) fn has_expired(&self, attempts: &Attempts) -> bool {
         if attempts.request.is_automatic() {
             return false;

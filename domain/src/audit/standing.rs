@@ -145,7 +145,7 @@ pub(super) fn authorized(
             let reason = "its quorum canceled it, so only a cancellation can be signed";
             return ErrorCode::TransferState.refuse(reason);
         }
-        // Nobody approves internal moves one by one. A quorum has limited what all of them may
+        // Nobody approves internal transfers one by one. A quorum has limited what all of them may
         // cost.
         Some(ReturnPurpose::Cpfp { .. }) | None if request.is_automatic() => {
             decision::check_allowed(state, request)?;
@@ -297,7 +297,7 @@ fn receiver<'log>(
 ) -> Result<Option<(&'log ActiveWallet, &'log ActiveKey)>, Refusal> {
     let Some(wallet) = attempts.request.own_receiver(&state.wallets) else { return Ok(None) };
     let unknown =
-        || Refusal::new(ErrorCode::InternalMove, "the receiving wallet is not in the log");
+        || Refusal::new(ErrorCode::InternalTransfer, "the receiving wallet is not in the log");
     let active_wallet = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
     let key = state.keys.get(&active_wallet.key).ok_or_else(unknown)?;
     if attempts.returns != Some(ReturnPurpose::Cancellation) {
@@ -321,7 +321,7 @@ pub(super) fn demand_by_own_clock(
     }
     let request = state.request(id)?;
     let returns = state.transfer(id).attempts().and_then(|attempts| attempts.returns);
-    // A cancellation pays nobody, and limits over time don't concern internal moves.
+    // A cancellation pays nobody, and limits over time don't concern internal transfers.
     if returns == Some(ReturnPurpose::Cancellation) || request.is_automatic() {
         return Ok(0);
     }

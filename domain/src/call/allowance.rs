@@ -1,4 +1,4 @@
-//! Allowances, by which a contract takes the tokens of one call (`approve` of ERC-20). Two internal moves surround such a
+//! Allowances, by which a contract takes the tokens of one call (`approve` of ERC-20). Two internal transfers surround such a
 //! call: the grant allows exactly its amount, and the revocation sets that back to 0.
 //!
 //! The revocation always follows, also if the call has used the allowance up. So it can be signed before anybody knows
@@ -8,7 +8,7 @@ use super::Call;
 use crate::{
     Address, Amount, ErrorCode, Intent, Refusal, Spends, State, TextError, Tokens, TransferId,
     WalletId,
-    transfer::{MoveRequested, Transfer},
+    transfer::{InternalRequested, Transfer},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -50,8 +50,8 @@ impl Call {
 
 impl State {
     /// Notes a new grant or revocation. Ignores other moves.
-    pub(crate) fn note_allowance_move(&mut self, requested: &MoveRequested) {
-        let MoveRequested { intent, internal } = requested;
+    pub(crate) fn note_allowance_transfer(&mut self, requested: &InternalRequested) {
+        let InternalRequested { intent, internal } = requested;
         let Some(call) = internal.allows else { return };
         if let Some(allowance) = self.allowances.get_mut(&call) {
             allowance.revocation = Some(intent.transfer);

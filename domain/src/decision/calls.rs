@@ -3,12 +3,12 @@
 //!
 //! The grant is signed before the call or the revocation gets a higher account nonce. So the chain takes it first.
 
-use super::moves::{MoveLimits, gas_station};
+use super::internal_transfers::{InternalTransferLimits, gas_station};
 use crate::{
     AddressPath, Amount, ErrorCode, Intent, Refusal, Spends, State, Timestamp, TransferId,
     audit::check_member,
     call::{Allowance, Call},
-    transfer::{InternalTransfer, MoveRequested, Transfer, TransferRequest},
+    transfer::{InternalTransfer, InternalRequested, Transfer, TransferRequest},
 };
 
 /// Checks the request of a call. Payments pass.
@@ -48,28 +48,28 @@ fn check_caller(state: &State, intent: &Intent) -> Result<(), Refusal> {
 
 /// Returns the only move that the allowance of this call can have next: first its grant, and then its revocation. It
 /// sends no coins to the token's contract, and has the highest max fee that moves may have.
-pub fn allowance_move(
+pub fn allowance_transfer(
     state: &State,
     call: TransferId,
     transfer: TransferId,
     now: Timestamp,
-) -> Result<MoveRequested, Refusal> {
+) -> Result<InternalRequested, Refusal> {
     let (wallet, token, approve) = if let Some(allowance) = state.allowances.get(&call) {
         check_stands(state, allowance)?;
         (allowance.wallet, &allowance.token, Call::approve(&allowance.spender, Amount::ZERO)?)
     } else {
         let intent = check_member(state, call, now, now)?.intent;
         let Some(token) = intent.allowance_token(&state.policy()?.tokens) else {
-            return ErrorCode::InternalMove.refuse("this transfer needs no allowance");
+            return ErrorCode::InternalTransfer.refuse("this transfer needs no allowance");
         };
         if let Some(earlier) = earlier_allowance(state, intent) {
             let reason = format!("the contract may still have the allowance of call {earlier}");
-            return ErrorCode::InternalMove.refuse(reason);
+            return ErrorCode::InternalTransfer.refuse(reason);
         }
         (intent.wallet, token, Call::approve(&intent.destination, intent.amount)?)
     };
     let network = state.active_wallet(wallet)?.network;
-    let limits = MoveLimits::for_wallet(state, wallet, now)?;
+    let limits = InternalTransferLimits::for_wallet(state, wallet, now)?;
     let intent = Intent {
         transfer,
         reference: None,
@@ -93,7 +93,7 @@ pub fn allowance_move(
         utxos: Vec::new(),
         allows: Some(call),
     };
-    Ok(MoveRequested { intent, internal })
+    Ok(InternalRequested { intent, internal })
 }
 
 /// Returns a call that must have its allowance revoked before this one gets its own. A token keeps only one for each
@@ -110,18 +110,18 @@ pub fn earlier_allowance(state: &State, intent: &Intent) -> Option<TransferId> {
 }
 
 /// Checks a grant or revocation. The server chooses only its id and its max fee.
-pub(super) fn check_move(
+pub(super) fn check_internal_transfer(
     state: &State,
     call: TransferId,
-    requested: &MoveRequested,
+    requested: &InternalRequested,
     now: Timestamp,
 ) -> Result<(), Refusal> {
-    let mut expected = allowance_move(state, call, requested.intent.transfer, now)?;
+    let mut expected = allowance_transfer(state, call, requested.intent.transfer, now)?;
     expected.intent.max_fee = requested.intent.max_fee;
     if *requested == expected {
         return Ok(());
     }
-    ErrorCode::InternalMove
+    ErrorCode::InternalTransfer
         .refuse("an allowance has exactly its call's token, contract and amount, and then 0")
 }
 
@@ -167,7 +167,7 @@ pub(super) fn check_nonce(
     Ok(())
 }
 
-/// Returns the call whose approval a signer must check for this move. `None` for a revocation and other moves, which let
+/// Returns the call whose approval a signer must check for this internal transfer. `None` for a revocation and other internal transfers, which let
 /// nobody take anything.
 pub fn granted_call(state: &State, request: &TransferRequest) -> Option<TransferId> {
     let revocation = |call| state.allowances.get(&call)?.revocation;

@@ -5,7 +5,7 @@
 use super::{
     DecisionResult, Events,
     accounts::{can_credit, check_admitted, credited_account, open},
-    decide_on, moves, observers, own_node, screening,
+    decide_on, internal_transfers, observers, own_node, screening,
     wallets::{balance_of, path_of},
 };
 use crate::{
@@ -98,8 +98,8 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
     if seen.amount.is_zero() {
         return ErrorCode::AmountInvalid.refuse("a deposit can't have the amount 0");
     }
-    if moves::is_move(state, wallet.network, &seen.place) {
-        return ErrorCode::InternalMove.refuse("it is an internal move, and nobody's deposit");
+    if internal_transfers::is_internal_transfer(state, wallet.network, &seen.place) {
+        return ErrorCode::InternalTransfer.refuse("it is an internal transfer, and nobody's deposit");
     }
     let opened = match owner.filter(|_| !state.accounts.contains_key(&seen.account)) {
         Some(owner) => open(state, seen.account, state.active_account(owner)?.client, seen.asset)?,

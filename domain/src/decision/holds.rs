@@ -47,7 +47,7 @@ fn split(
     fee: Amount,
 ) -> Charge {
     let intent = &request.intent;
-    // No account loses what an internal move moves.
+    // No account loses what an internal transfer moves.
     let paid = if id == intent.account && request.internal.is_none() { paid } else { Amount::ZERO };
     let fee = if id == intent.fee_account { fee } else { Amount::ZERO };
     let rest = |total: Amount, part| total.checked_sub(part).unwrap_or_default();

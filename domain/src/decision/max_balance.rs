@@ -3,16 +3,16 @@
 //! wallet has less than `low`, the server asks the colder wallet's quorum to refill it up to
 //! `keep`.
 
-use super::{DecisionResult, moves, proposal::NewProposal, request};
+use super::{DecisionResult, internal_transfers, proposal::NewProposal, request};
 use crate::{
     Asset, ErrorCode, Intent, Refusal, State, Timestamp, WalletId,
     policy::{GasStation, MaxBalance},
-    transfer::MoveRequested,
+    transfer::InternalRequested,
     wallet::DerivedAddress,
 };
 
 fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    ErrorCode::InternalMove.refuse(reason)
+    ErrorCode::InternalTransfer.refuse(reason)
 }
 
 /// Returns the max balance of a wallet, if it has one. Refuses one whose colder wallet isn't colder.
@@ -44,7 +44,7 @@ pub fn max_balance_of(
     ErrorCode::WalletTier.refuse(reason)
 }
 
-/// Whether a move of this asset from the wallet to its colder one is already under way.
+/// Whether an internal transfer of this asset from the wallet to its colder one is already under way.
 pub fn is_excess_moving(state: &State, id: WalletId, max_balance: &MaxBalance) -> bool {
     state.transfers_from(id).any(|(_, request)| {
         request.internal.as_ref().is_some_and(|internal| internal.to == max_balance.colder)
@@ -52,17 +52,17 @@ pub fn is_excess_moving(state: &State, id: WalletId, max_balance: &MaxBalance) -
     })
 }
 
-/// Checks that a move brings only what is above the wallet's max balance to its colder wallet. A second one
+/// Checks that an internal transfer brings only what is above the wallet's max balance to its colder wallet. A second one
 /// must wait until the first is over, because its funds may not be reserved yet.
-pub(super) fn check_excess(state: &State, requested: &MoveRequested) -> Result<(), Refusal> {
-    let MoveRequested { intent, internal } = requested;
+pub(super) fn check_excess(state: &State, requested: &InternalRequested) -> Result<(), Refusal> {
+    let InternalRequested { intent, internal } = requested;
     let max_balance = max_balance_of(state, intent.wallet, intent.asset)?;
     let Some(max_balance) = max_balance.filter(|max_balance| max_balance.colder == internal.to)
     else {
         return refuse(format!("the policy sends nothing from there to wallet {}", internal.to));
     };
     if is_excess_moving(state, intent.wallet, &max_balance) {
-        return refuse("another move to the colder wallet is not over");
+        return refuse("another internal transfer to the colder wallet is not over");
     }
     let free = state.active_wallet(intent.wallet)?.funds.free(intent.asset);
     let MaxBalance { max, keep, .. } = max_balance;
@@ -95,7 +95,7 @@ pub(super) fn refill(
 ) -> DecisionResult {
     let wallet = state.active_wallet(to)?;
     wallet.check_not_rotated()?;
-    moves::check_receiver(state, wallet)?;
+    internal_transfers::check_receiver(state, wallet)?;
     let max_balance = max_balance_of(state, to, intent.asset)?;
     let Some(max_balance) = max_balance.filter(|max_balance| max_balance.colder == intent.wallet)
     else {
@@ -112,11 +112,11 @@ pub(super) fn refill(
     if is_being_refilled(state, to, intent.asset) {
         return refuse(format!("wallet {to} is being refilled already"));
     }
-    let is_own = |derived: &DerivedAddress| moves::is_own(intent.network(), derived.path);
+    let is_own = |derived: &DerivedAddress| internal_transfers::is_own(intent.network(), derived.path);
     if !wallet.addresses.get(&intent.destination).is_some_and(is_own) {
         return refuse(format!("{} isn't an address of wallet {to}'s own", intent.destination));
     }
-    let GasStation { account, max_fee, .. } = *moves::gas_station(state, intent.network())?;
+    let GasStation { account, max_fee, .. } = *internal_transfers::gas_station(state, intent.network())?;
     if intent.account != account || intent.fee_account != account || intent.max_fee > max_fee {
         return refuse(format!("account {account} must pay the fee, and at most {max_fee}"));
     }

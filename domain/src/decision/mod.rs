@@ -19,7 +19,7 @@ mod key_backup;
 mod key_change;
 pub(crate) mod labels;
 mod max_balance;
-mod moves;
+mod internal_transfers;
 pub(crate) mod observers;
 pub(crate) mod own_node;
 pub(crate) mod payment;
@@ -44,8 +44,8 @@ pub use freeze::{check as check_frozen, check_request as check_request_frozen};
 pub use key_change::{planned_change, restoring_change};
 pub use labels::check as check_label;
 pub use max_balance::{is_being_refilled, is_excess_moving, max_balance_of};
-pub use moves::MoveLimits;
-pub(crate) use moves::{check_allowed, check_receiver};
+pub use internal_transfers::InternalTransferLimits;
+pub(crate) use internal_transfers::{check_allowed, check_receiver};
 pub use observers::{
     awaits_observer, check_deposit_observed, fact_content, is_from_unrecorded_payment,
     missing_observers,
@@ -68,7 +68,7 @@ use crate::{
     key::{self, KeyRequest},
     order, signer,
     statement::{SignedVote, Vote},
-    transfer::{self, MoveRequested},
+    transfer::{self, InternalRequested},
     wallet::Created,
 };
 use proposal::NewProposal;
@@ -92,13 +92,13 @@ fn check_new_ids(state: &State, command: &Command, now: Timestamp) -> Result<(),
     use Command as C;
     if let C::RequestTransfer { intent, .. }
     | C::RequestRefill { intent, .. }
-    | C::RequestMove(MoveRequested { intent, .. }) = command
+    | C::RequestInternalTransfer(InternalRequested { intent, .. }) = command
     {
         state.closed.check_transfer(intent.transfer, now)?;
         if matches!(command, C::RequestTransfer { .. }) {
             order::check_transfer_id(intent)?;
         } else if intent.reference.is_some() {
-            let reason = "nobody orders moves between our own wallets, so they have no reference";
+            let reason = "nobody orders internal transfers between our own wallets, so they have no reference";
             return ErrorCode::Reference.refuse(reason);
         }
     }
@@ -264,7 +264,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
             stuck::confirm_cancellation(state, transfer, canceled_on_chain, change)
         }
         C::ExpireAttempts { transfer, expired } => stuck::expire_attempts(state, transfer, expired),
-        C::RequestMove(requested) => moves::request(state, &requested, now),
+        C::RequestInternalTransfer(requested) => internal_transfers::request(state, &requested, now),
         C::RetireKey { wallet } => rotation::retire(state, wallet),
         C::RevertTransfer { transfer } => reorg::undo(state, transfer),
         C::FinalizeTransfer { transfer } => reorg::finalize(state, transfer),

@@ -116,7 +116,7 @@ fn booked_at(state: &State, wallet: WalletId, address: &Address, asset: Asset) -
     Some(booked)
 }
 
-/// Whether only the server says that a payment has left an address, or that an internal move hasn't arrived there yet.
+/// Whether only the server says that a payment has left an address, or that an internal transfer hasn't arrived there yet.
 fn has_doubtful_transfer(
     state: &State,
     wallet: WalletId,
@@ -257,7 +257,7 @@ pub fn check_deposit_observed(state: &State, id: DepositId) -> Result<(), Refusa
 }
 
 /// Whether an address of ours paid the deposit with a transaction that the log lacks. A server could hide the signature
-/// of an internal move, such as gas for a client's address, and have the client credited with it. On networks with
+/// of an internal transfer, such as gas for a client's address, and have the client credited with it. On networks with
 /// UTXOs, moves pay no deposit address.
 pub fn is_from_unrecorded_payment(state: &State, seen: &DepositSeen) -> bool {
     let Some(network) = state.network_of(seen.wallet) else { return false };

@@ -8,7 +8,7 @@ use crate::{
     WalletId,
     deposit::DepositSeen,
     policy::{GasStation, OwnNode},
-    transfer::{ConfirmedPayment, MoveRequested, Transfer},
+    transfer::{ConfirmedPayment, InternalRequested, Transfer},
     wallet::{ActiveWallet, OutPoint},
 };
 
@@ -230,9 +230,9 @@ fn wallets_on(state: &State, network: Network) -> impl Iterator<Item = (WalletId
     state.active_wallets().filter(move |(_, wallet)| wallet.network == network)
 }
 
-/// Checks that a move opens a channel to a peer of the policy, or closes one. Both leave the money with the node.
-pub(super) fn check_move(state: &State, requested: &MoveRequested) -> Result<(), Refusal> {
-    let MoveRequested { intent, internal } = requested;
+/// Checks that an internal transfer opens a channel to a peer of the policy, or closes one. Both leave the money with the node.
+pub(super) fn check_internal_transfer(state: &State, requested: &InternalRequested) -> Result<(), Refusal> {
+    let InternalRequested { intent, internal } = requested;
     if internal.to != intent.wallet || internal.from != AddressPath::OWN || intent.subtract_fee {
         let reason = "a channel belongs to the wallet's own node, and its fee is added";
         return ErrorCode::OwnNode.refuse(reason);

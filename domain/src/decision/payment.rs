@@ -5,7 +5,7 @@
 //! the transactions.
 
 use super::{
-    DecisionResult, Events, batch, calls, freeze, holds, moves, observers, proposal, signers, stuck,
+    DecisionResult, Events, batch, calls, freeze, holds, internal_transfers, observers, proposal, signers, stuck,
 };
 use crate::{
     Amount, ErrorCode, FundsModel, Intent, ProposalId, Refusal, State, Timestamp, TransferId,
@@ -114,7 +114,7 @@ pub(super) fn authorize(
     };
     let reserve = match spends {
         Spends::Utxos(outpoints) => {
-            moves::check_utxos(request, &outpoints)?;
+            internal_transfers::check_utxos(request, &outpoints)?;
             // A later attempt spends the same coins.
             if matches!(transfer, Transfer::Approved(_)) {
                 cancellation::check_utxos(state, request, &outpoints)?;
@@ -173,8 +173,8 @@ pub(super) fn confirm(
     let transfer = state.transfer(id);
     // Otherwise the same UTXO would count in the wallet that a sweep empties, and in its successor.
     if !change.is_empty() && !request.has_change() && !request.is_consolidation() {
-        let reason = "everything that this move spends goes to its destination: it has no change";
-        return ErrorCode::InternalMove.refuse(reason);
+        let reason = "everything that this internal transfer spends goes to its destination: it has no change";
+        return ErrorCode::InternalTransfer.refuse(reason);
     }
     let paid = confirmed.paid;
     let fee = confirmed.fee;
@@ -185,7 +185,7 @@ pub(super) fn confirm(
     Ok(events
         .and(charge(state, request, paid, fee)?)
         .and(stuck::add_change(state, request.intent.wallet, change, change_txid)?)
-        .and(moves::arrive(state, request, paid, outpoint)?)
+        .and(internal_transfers::arrive(state, request, paid, outpoint)?)
         .and(fulfill(state, request.proposal))
         .and(void(state, stuck::cancellation_proposal(transfer), reason)?))
 }

@@ -1,7 +1,7 @@
 //! What follows when a reorg undoes a confirmed payment. Everything that it took is
 //! reserved again, until the chain has decided between the payment's transactions once more.
 
-use super::{DecisionResult, holds, moves, observers, own_node};
+use super::{DecisionResult, holds, internal_transfers, observers, own_node};
 use crate::{
     ErrorCode, Refusal, State, TransferId,
     attestation::AttestedFact,
@@ -19,7 +19,7 @@ pub(super) fn undo(state: &State, id: TransferId) -> DecisionResult {
         .and(holds::restore(state, payment)?)
         .and(reserve_again(state, id, payment)?)
         .and(remove_change(state, payment)?)
-        .and(moves::undo(state, payment)?))
+        .and(internal_transfers::undo(state, payment)?))
 }
 
 /// Reserves in the wallet what the payment had spent.

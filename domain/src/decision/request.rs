@@ -68,7 +68,7 @@ pub(super) fn record_request(
     let client = state.active_account(intent.account)?.client;
     accounts::check_admitted(state, intent.asset)?;
     if refills.is_some() && intent.call.is_some() {
-        return ErrorCode::InternalMove.refuse("a refill can't call a contract");
+        return ErrorCode::InternalTransfer.refuse("a refill can't call a contract");
     }
     calls::check_request(state, intent)?;
     check_token(&governance.policy, intent)?;
@@ -301,7 +301,7 @@ fn judged_again<'a>(
 ) -> Result<JudgedRequest<'a>, Refusal> {
     let (Some(initiator), Some(client), Some(at)) = (request.initiator, request.client, request.at)
     else {
-        return ErrorCode::InternalMove.refuse("the policy has no rules for internal moves");
+        return ErrorCode::InternalTransfer.refuse("the policy has no rules for internal transfers");
     };
     let refills = refilled_wallet(request);
     Ok(JudgedRequest { intent, refills, initiator, client, at, priced: request.priced.as_ref() })

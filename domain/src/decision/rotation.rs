@@ -10,11 +10,11 @@ pub(super) fn retire(state: &State, id: WalletId) -> DecisionResult {
     let tokens = &state.policy()?.tokens;
     let mut assets = wallet.tokens().into_iter().chain([wallet.network.native_asset()]);
     if assets.any(|asset| wallet.left_behind(asset, tokens).is_none()) {
-        return ErrorCode::InternalMove
+        return ErrorCode::InternalTransfer
             .refuse("the wallet still holds something that is worth a rotation transfer");
     }
     if state.transfers_from(id).next().is_some() || wallet.funds.has_reservations() {
-        return ErrorCode::InternalMove.refuse("a transfer out of the wallet isn't over yet");
+        return ErrorCode::InternalTransfer.refuse("a transfer out of the wallet isn't over yet");
     }
     state.decide_key(wallet.key, key::Command::Retire)
 }

@@ -199,7 +199,7 @@ fn transfer_status(
     request: &TransferRequest,
     now: Timestamp,
 ) -> Result<ScreeningStatus, Refusal> {
-    // An internal move pays nobody, even if users approve it.
+    // An internal transfer pays nobody, even if users approve it.
     let Some(client) = request.client.filter(|_| request.internal.is_none()) else {
         return Ok(ScreeningStatus::Clear);
     };

@@ -29,7 +29,7 @@ pub(super) fn authorize_return(
     let transfer = state.transfer(id);
     let intent = &request.intent;
     freeze::check_request(state, request, Some(returned.returns))?;
-    super::moves::check_budget(state, request, now)?;
+    super::internal_transfers::check_budget(state, request, now)?;
     let (wallet, _) = check_attempt(state, intent, &returned.attempt)?;
     super::check_builds(state, &returned.attempt.signers)?;
     if !wallet.funds.is_reserved(id) {

@@ -81,7 +81,7 @@ pub struct Policy {
     /// A token is never removed, because earlier entries are about it.
     #[serde(default, skip_serializing_if = "Tokens::is_empty")]
     pub tokens: Tokens,
-    /// Who pays for internal moves, and how much.
+    /// Who pays for internal transfers, and how much.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub gas_station: BTreeMap<Network, GasStation>,
     /// The longest time that a proposal may stay open.

@@ -2,7 +2,7 @@
 
 use super::{
     CanceledOnChain, CancellationApproved, Abstention, AttemptAuthorized, AttemptFound, AttemptRefused,
-    AttemptSigned, Confirmed, AttemptsExpired, MaxFeeRaised, MoveRequested, PartiallySigned, Refused,
+    AttemptSigned, Confirmed, AttemptsExpired, MaxFeeRaised, InternalRequested, PartiallySigned, Refused,
     Requested, ReturnAuthorized, Stopped,
 };
 use crate::{Amount, ProposalId, UserId};
@@ -17,7 +17,7 @@ pub enum Command {
         requested: Box<Requested>,
     },
     /// Moves funds among our own wallets. The caller has checked that this is allowed.
-    Move(Box<MoveRequested>),
+    RequestInternal(Box<InternalRequested>),
     /// Every check of compliance is clear.
     Clear,
     /// The transfer can never be paid. The caller has checked that.

@@ -30,7 +30,7 @@ events! {
 
     /// The server moves funds within a wallet, or to another wallet of ours. The policy or a
     /// rotation allows it, so nobody is asked.
-    pub struct MoveRequested = "transfer.move-requested" {
+    pub struct InternalRequested = "transfer.internal-requested" {
         /// How much moves, and to which address. `account` belongs to the institution, and pays the
         /// fee. If the amount includes the fee, less arrives.
         pub intent: Intent,
@@ -147,7 +147,7 @@ events! {
         pub cpfp: Option<u32>,
         /// The id of the attempt's transaction.
         pub transaction: Txid,
-        /// The output that another wallet of ours gets, if it is an internal move. Otherwise 0.
+        /// The output that another wallet of ours gets, if it is an internal transfer. Otherwise 0.
         #[serde(default, skip_serializing_if = "is_first")]
         pub vout: u32,
         pub block: BlockRef,
@@ -220,7 +220,7 @@ pub enum ReturnPurpose {
 }
 
 impl Confirmed {
-    /// The output that another wallet of ours gets, if it is an internal move.
+    /// The output that another wallet of ours gets, if it is an internal transfer.
     pub fn outpoint(&self) -> OutPoint {
         OutPoint { txid: self.transaction.clone(), vout: self.vout }
     }

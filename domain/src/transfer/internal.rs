@@ -1,12 +1,12 @@
-//! Internal moves. They pay nobody, so nobody approves them one by one. A wallet collects deposits
+//! Internal transfers. They pay nobody, so nobody approves them one by one. A wallet collects deposits
 //! from its clients' addresses, sends gas there, and joins small UTXOs. The successor of a rotated
 //! wallet takes everything, and a colder wallet what is above a max balance. Only refills of a warmer
 //! wallet are approved like payments.
 //!
-//! On Lightning, a move opens or closes a channel. The money stays with the wallet's own node, so the
+//! On Lightning, an internal transfer opens or closes a channel. The money stays with the wallet's own node, so the
 //! move goes from the wallet to itself.
 
-use super::{MoveRequested, TransferRequest};
+use super::{InternalRequested, TransferRequest};
 use crate::{
     AddressPath, AssetAmounts, ProposalId, Refusal, TransferId, WalletId,
     wallet::{OutPoint, Wallet, paid_successor},
@@ -14,7 +14,7 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Where an internal move goes, and who allows it.
+/// Where an internal transfer goes, and who allows it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct InternalTransfer {
@@ -28,7 +28,7 @@ pub struct InternalTransfer {
     pub rotation: Option<ProposalId>,
     /// The UTXOs to spend. Empty on networks with accounts, and for a refill, which can spend any.
     pub utxos: Vec<OutPoint>,
-    /// The call whose allowance this move grants or revokes. It moves nothing then.
+    /// The call whose allowance this internal transfer grants or revokes. It moves nothing then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allows: Option<TransferId>,
 }
@@ -39,9 +39,9 @@ impl InternalTransfer {
     }
 }
 
-impl From<&MoveRequested> for TransferRequest {
-    fn from(requested: &MoveRequested) -> Self {
-        let MoveRequested { intent, internal } = requested.clone();
+impl From<&InternalRequested> for TransferRequest {
+    fn from(requested: &InternalRequested) -> Self {
+        let InternalRequested { intent, internal } = requested.clone();
         Self { internal: Some(internal), ..Self::without_initiator(intent) }
     }
 }
@@ -52,7 +52,7 @@ impl TransferRequest {
         self.internal.as_ref()?.allows
     }
 
-    /// Returns whether somebody requested it as a call. The moves of an allowance call a function too, but don't count.
+    /// Returns whether somebody requested it as a call. The internal transfers of an allowance call a function too, but don't count.
     pub const fn is_call(&self) -> bool {
         self.intent.call.is_some() && self.internal.is_none()
     }
@@ -84,17 +84,17 @@ impl TransferRequest {
     }
 
     /// The wallet of ours that gets the money. Signers then derive the destination from that wallet's
-    /// key. Besides internal moves, this concerns clients' payments from a rotated wallet to their own
+    /// key. Besides internal transfers, this concerns clients' payments from a rotated wallet to their own
     /// address at its successor, which users make for what is too little for a sweep.
     pub fn own_receiver(&self, wallets: &BTreeMap<WalletId, Wallet>) -> Option<WalletId> {
-        // On Lightning, the destination of a move is a channel or a peer, and no wallet's key gives that. That of an
+        // On Lightning, the destination of an internal transfer is a channel or a peer, and no wallet's key gives that. That of an
         // allowance is a token's contract.
         let has_address = !self.intent.network().has_own_node() && self.allows().is_none();
         let moved_to = self.internal.as_ref().filter(|_| has_address).map(|internal| internal.to);
         moved_to.or_else(|| paid_successor(wallets, &self.intent))
     }
 
-    /// What accounts reserve. For an internal move that is only the fee, because the moved funds
+    /// What accounts reserve. For an internal transfer that is only the fee, because the moved funds
     /// belong to no account.
     pub fn held(&self) -> Result<AssetAmounts, Refusal> {
         match self.internal {

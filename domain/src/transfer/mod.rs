@@ -198,7 +198,7 @@ impl Transfer {
                     Self::AwaitingApproval(request)
                 }
             }
-            (Self::Unknown, E::MoveRequested(requested)) => {
+            (Self::Unknown, E::InternalRequested(requested)) => {
                 let request = TransferRequest::from(requested);
                 Self::Approved(Box::new(TransferRequest { approved_at: Some(time), ..request }))
             }
@@ -304,8 +304,8 @@ impl Aggregate for Transfer {
         use Command as C;
         match (self, command) {
             (Self::Unknown, C::Request { proposal, requested }) => request(proposal, *requested),
-            (Self::Unknown, C::Move(requested)) => Ok(vec![(*requested).into()]),
-            (_, C::Request { .. } | C::Move(_)) => {
+            (Self::Unknown, C::RequestInternal(requested)) => Ok(vec![(*requested).into()]),
+            (_, C::Request { .. } | C::RequestInternal(_)) => {
                 ErrorCode::IdTaken.refuse("there is a transfer with this id already")
             }
             (

@@ -12,13 +12,13 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct TransferRequest {
     pub intent: Intent,
-    /// `None` for an internal move that nobody approves.
+    /// `None` for an internal transfer that nobody approves.
     pub initiator: Option<UserId>,
     pub proposal: Option<ProposalId>,
-    /// When it was requested, by the server's clock. `None` for an internal move that nobody
+    /// When it was requested, by the server's clock. `None` for an internal transfer that nobody
     /// approves, for which no policy rules are evaluated.
     pub at: Option<Timestamp>,
-    /// `None` for an internal move that nobody approves.
+    /// `None` for an internal transfer that nobody approves.
     pub client: Option<ClientId>,
     /// The time until which compliance can clear it. `None` if the policy demands no screening.
     pub cleared_until: Option<Timestamp>,
@@ -30,7 +30,7 @@ pub struct TransferRequest {
     pub approved_at: Option<Timestamp>,
     /// The max fee that users first approved. The intent's may have been raised since.
     pub approved_max_fee: Amount,
-    /// Set for an internal move.
+    /// Set for an internal transfer.
     pub internal: Option<InternalTransfer>,
     #[serde(default, skip_serializing_if = "BatchRole::is_alone")]
     pub batch_role: BatchRole,

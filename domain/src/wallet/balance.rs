@@ -2,7 +2,7 @@
 //! any. No nonce is reserved for two transfers.
 //!
 //! Each address of a wallet is an account there. Clients' payments leave from the wallet's first
-//! address, and internal moves collect there what arrives at the others.
+//! address, and internal transfers collect there what arrives at the others.
 
 use super::{
     event::{

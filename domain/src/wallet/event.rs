@@ -131,7 +131,7 @@ events! {
         pub initiator: UserId,
     }
 
-    /// A move to another wallet of ours is final. Events of the same entry change what both have.
+    /// An internal transfer to another wallet of ours is final. Events of the same entry change what both have.
     pub struct TransferPosted = "wallet.transfer-posted" {
         pub transfer: TransferId,
         pub asset: Asset,

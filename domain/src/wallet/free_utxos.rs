@@ -107,7 +107,7 @@ impl FreeUtxos {
 
     /// The UTXOs from which a payment is planned: those with the most of each asset that it takes,
     /// until they cover it, and some that are not above its amount. It must spend an output of each
-    /// transaction in `needed` (`cancellation.rs` says why). An internal move that nobody approves
+    /// transaction in `needed` (`cancellation.rs` says why). An internal transfer that nobody approves
     /// gets those that it was requested for.
     pub(super) fn for_transfer(
         &self,

@@ -20,7 +20,7 @@ pub use tier::{ParticipantCounts, Tier};
 use crate::{
     AccountId, Address, AddressPath, Aggregate, Amount, Asset, AssetAmounts, Branch, Corrupt,
     ErrorCode, FundsModel, Intent, KeyId, Network, Refusal, Timestamp, Tokens, TransferId,
-    WalletId, max_move_cost,
+    WalletId, max_internal_transfer_cost,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -139,7 +139,7 @@ impl ActiveWallet {
     pub fn rotation(&self) -> Result<&RotationApproved, Refusal> {
         self.rotation.as_ref().ok_or_else(|| {
             Refusal::new(
-                ErrorCode::InternalMove,
+                ErrorCode::InternalTransfer,
                 "no quorum has agreed that this wallet is rotated",
             )
         })
@@ -151,7 +151,7 @@ impl ActiveWallet {
     /// so.
     pub fn left_behind(&self, asset: Asset, tokens: &Tokens) -> Option<Amount> {
         let max_fee = self.rotation.as_ref()?.rotation.max_fee;
-        let is_worth_it = |amount: Amount| max_move_cost(amount) >= max_fee;
+        let is_worth_it = |amount: Amount| max_internal_transfer_cost(amount) >= max_fee;
         let is_swept = |amount: Amount| match tokens.get(asset) {
             Some(token) => token.is_swept(amount),
             None => is_worth_it(amount),

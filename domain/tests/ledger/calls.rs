@@ -11,12 +11,12 @@ use crate::{
     tokens::{self, usdc},
 };
 use strongroom_domain::{
-    AccountId, Amount, Command, ErrorCode, FreezeId, Intent, ProposalId, allowance_move,
+    AccountId, Amount, Command, ErrorCode, FreezeId, Intent, ProposalId, allowance_transfer,
     call::{Call, Function},
     freeze::{self, FreezeScope},
     policy::{Delay, Destination, LimitPer, Policy, Velocity, VelocityLimit},
     statement::Vote,
-    transfer::{MoveRequested, ReturnAuthorized, ReturnPurpose},
+    transfer::{InternalRequested, ReturnAuthorized, ReturnPurpose},
 };
 use uuid::Uuid;
 
@@ -86,15 +86,15 @@ fn approve(ledger: &mut TestLedger, n: u8, intent: Intent) {
     ledger.approve(transfer_proposal(n), &[ANN, BEN]);
 }
 
-fn next_move(ledger: &TestLedger, call: u8, n: u8) -> Result<MoveRequested, ErrorCode> {
-    allowance_move(&ledger.state, transfer(call), transfer(n), ledger.now)
+fn next_allowance_transfer(ledger: &TestLedger, call: u8, n: u8) -> Result<InternalRequested, ErrorCode> {
+    allowance_transfer(&ledger.state, transfer(call), transfer(n), ledger.now)
         .map_err(|refusal| refusal.rule)
 }
 
 /// Requests the next move of the swap's allowance, and returns what it calls.
-fn request_move(ledger: &mut TestLedger, n: u8) -> String {
-    let requested = next_move(ledger, CALL, n).unwrap();
-    ledger.execute(Command::RequestMove(requested.clone())).unwrap();
+fn request_internal_transfer(ledger: &mut TestLedger, n: u8) -> String {
+    let requested = next_allowance_transfer(ledger, CALL, n).unwrap();
+    ledger.execute(Command::RequestInternalTransfer(requested.clone())).unwrap();
     requested.intent.call.unwrap().function.to_string()
 }
 
@@ -112,7 +112,7 @@ fn approved_swap() -> TestLedger {
 
 fn granted() -> TestLedger {
     let mut ledger = approved_swap();
-    assert_eq!(request_move(&mut ledger, GRANT), format!("approve(address {ROUTER}, uint256 400)"));
+    assert_eq!(request_internal_transfer(&mut ledger, GRANT), format!("approve(address {ROUTER}, uint256 400)"));
     sign_attempt(&mut ledger, GRANT);
     ledger.execute(confirm(GRANT, 1, 0, None)).unwrap();
     ledger
@@ -123,7 +123,7 @@ pub(crate) fn called() -> TestLedger {
     let mut ledger = granted();
     sign_attempt(&mut ledger, CALL);
     assert_eq!(
-        request_move(&mut ledger, REVOCATION),
+        request_internal_transfer(&mut ledger, REVOCATION),
         format!("approve(address {ROUTER}, uint256 0)")
     );
     sign_attempt(&mut ledger, REVOCATION);
@@ -297,19 +297,19 @@ fn approvers_read_the_function_and_each_value() {
 #[test]
 fn only_an_approved_call_gets_an_allowance() {
     let mut ledger = admitting();
-    assert_eq!(next_move(&ledger, CALL, GRANT), Err(ErrorCode::TransferState));
+    assert_eq!(next_allowance_transfer(&ledger, CALL, GRANT), Err(ErrorCode::TransferState));
     ledger.execute(request(&ledger, CALL, swap(CALL, 400))).unwrap();
-    assert_eq!(next_move(&ledger, CALL, GRANT), Err(ErrorCode::SignerQuorum));
+    assert_eq!(next_allowance_transfer(&ledger, CALL, GRANT), Err(ErrorCode::SignerQuorum));
     approve(&mut ledger, 4, paying(5, call(4, tokens::CONTRACT, BURN, &[])));
-    assert_eq!(next_move(&ledger, 4, GRANT), Err(ErrorCode::InternalMove));
+    assert_eq!(next_allowance_transfer(&ledger, 4, GRANT), Err(ErrorCode::InternalTransfer));
     approve(&mut ledger, 5, paying(5, intent(5, ETH_WALLET, 0)));
-    assert_eq!(next_move(&ledger, 5, GRANT), Err(ErrorCode::InternalMove));
+    assert_eq!(next_allowance_transfer(&ledger, 5, GRANT), Err(ErrorCode::InternalTransfer));
 }
 
 #[test]
 fn the_server_cannot_change_a_grant() {
     let mut ledger = approved_swap();
-    let honest = next_move(&ledger, CALL, GRANT).unwrap();
+    let honest = next_allowance_transfer(&ledger, CALL, GRANT).unwrap();
     let allowing = |spender: &str, amount: u32| {
         let text = format!("approve(address {spender}, uint256 {amount})");
         Intent { call: call(GRANT, ROUTER, &text, &[]).call, ..honest.intent.clone() }
@@ -321,20 +321,20 @@ fn the_server_cannot_change_a_grant() {
         Intent { amount: Amount::new(1), ..honest.intent.clone() },
     ] {
         ledger.refused(
-            Command::RequestMove(MoveRequested { intent, ..honest.clone() }),
-            ErrorCode::InternalMove,
+            Command::RequestInternalTransfer(InternalRequested { intent, ..honest.clone() }),
+            ErrorCode::InternalTransfer,
         );
     }
-    let mut plain_move = honest.clone();
-    plain_move.internal.allows = None;
-    let refusal = ledger.execute(Command::RequestMove(plain_move)).unwrap_err();
-    assert_eq!(refusal.reason, "only the moves of an allowance call a contract");
+    let mut plain_transfer = honest.clone();
+    plain_transfer.internal.allows = None;
+    let refusal = ledger.execute(Command::RequestInternalTransfer(plain_transfer)).unwrap_err();
+    assert_eq!(refusal.reason, "only the internal transfers of an allowance call a contract");
 }
 
 #[test]
 fn a_grant_is_signed_only_while_its_call_stands() {
     let mut ledger = approved_swap();
-    request_move(&mut ledger, GRANT);
+    request_internal_transfer(&mut ledger, GRANT);
     ledger.execute(ledger.attempt(GRANT, 1)).unwrap();
     let time_lock =
         tightened(&ledger, |policy| policy.rules.push(rule("waits", Delay { seconds: 60 })));
@@ -357,20 +357,20 @@ fn a_grant_is_signed_only_while_its_call_stands() {
 fn the_grant_comes_before_the_call_and_the_revocation() {
     let mut ledger = approved_swap();
     ledger.refused(ledger.attempt(CALL, 1), ErrorCode::TransferState);
-    request_move(&mut ledger, GRANT);
+    request_internal_transfer(&mut ledger, GRANT);
     ledger.execute(ledger.attempt(GRANT, 1)).unwrap();
     ledger.refused(ledger.attempt(CALL, 1), ErrorCode::TransferState);
-    assert_eq!(next_move(&ledger, CALL, REVOCATION), Err(ErrorCode::TransferState));
+    assert_eq!(next_allowance_transfer(&ledger, CALL, REVOCATION), Err(ErrorCode::TransferState));
 }
 
 #[test]
 fn a_revoked_allowance_is_not_granted_again() {
     let mut ledger = granted();
-    request_move(&mut ledger, REVOCATION);
-    assert_eq!(next_move(&ledger, CALL, 4), Err(ErrorCode::TransferState));
+    request_internal_transfer(&mut ledger, REVOCATION);
+    assert_eq!(next_allowance_transfer(&ledger, CALL, 4), Err(ErrorCode::TransferState));
     sign_attempt(&mut ledger, REVOCATION);
     ledger.execute(confirm(REVOCATION, 1, 0, None)).unwrap();
-    assert_eq!(next_move(&ledger, CALL, 4), Err(ErrorCode::TransferState));
+    assert_eq!(next_allowance_transfer(&ledger, CALL, 4), Err(ErrorCode::TransferState));
     ledger.refused(ledger.attempt(CALL, 1), ErrorCode::TransferState);
 }
 
@@ -379,7 +379,7 @@ fn no_frozen_contract_stops_a_revocation() {
     for at in [ROUTER, tokens::CONTRACT] {
         let mut ledger = granted();
         ledger.execute(freeze_contract(at)).unwrap();
-        request_move(&mut ledger, REVOCATION);
+        request_internal_transfer(&mut ledger, REVOCATION);
         sign_attempt(&mut ledger, REVOCATION);
     }
 }
@@ -389,15 +389,15 @@ fn the_next_grant_waits_for_a_confirmed_revocation() {
     let mut ledger = granted();
     ledger.execute(cancel_call()).unwrap();
     approve(&mut ledger, 5, swap(5, 100));
-    request_move(&mut ledger, REVOCATION);
+    request_internal_transfer(&mut ledger, REVOCATION);
     ledger.execute(fail(REVOCATION)).unwrap();
-    request_move(&mut ledger, 4);
+    request_internal_transfer(&mut ledger, 4);
     sign_attempt(&mut ledger, 4);
-    assert_eq!(next_move(&ledger, 5, 6), Err(ErrorCode::InternalMove));
+    assert_eq!(next_allowance_transfer(&ledger, 5, 6), Err(ErrorCode::InternalTransfer));
     ledger.execute(confirm(4, 1, 0, None)).unwrap();
-    assert!(next_move(&ledger, 5, 6).is_ok());
+    assert!(next_allowance_transfer(&ledger, 5, 6).is_ok());
     ledger.execute(Command::RevertTransfer { transfer: transfer(4) }).unwrap();
-    assert_eq!(next_move(&ledger, 5, 6), Err(ErrorCode::InternalMove));
+    assert_eq!(next_allowance_transfer(&ledger, 5, 6), Err(ErrorCode::InternalTransfer));
 }
 
 #[test]
@@ -416,7 +416,7 @@ fn an_allowance_is_remembered_until_it_is_revoked() {
     ledger.execute(cancel_call()).unwrap();
     forget(&mut ledger);
     assert!(!ledger.state.transfers.contains_key(&transfer(CALL)));
-    request_move(&mut ledger, REVOCATION);
+    request_internal_transfer(&mut ledger, REVOCATION);
     sign_attempt(&mut ledger, REVOCATION);
     ledger.execute(confirm(REVOCATION, 1, 0, None)).unwrap();
     ledger.execute(Command::FinalizeTransfer { transfer: transfer(REVOCATION) }).unwrap();
@@ -437,13 +437,13 @@ fn a_revoked_allowance_is_forgotten_with_its_call() {
 fn a_revocation_cannot_overtake_its_grant() {
     let mut ledger = approved_swap();
     ledger.start_signing(4, ETH_WALLET, 1_000);
-    request_move(&mut ledger, GRANT);
+    request_internal_transfer(&mut ledger, GRANT);
     sign_attempt(&mut ledger, GRANT);
     // The confirmation is false, and lets the payment free the nonce before the grant's.
     ledger.execute(confirm(GRANT, 1, 0, None)).unwrap();
     ledger.execute(ledger.fail(4)).unwrap();
     ledger.refused(ledger.attempt(CALL, 1), ErrorCode::WalletReserved);
-    request_move(&mut ledger, REVOCATION);
+    request_internal_transfer(&mut ledger, REVOCATION);
     ledger.refused(ledger.attempt(REVOCATION, 1), ErrorCode::WalletReserved);
 }
 

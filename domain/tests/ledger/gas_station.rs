@@ -19,7 +19,7 @@ use strongroom_domain::{
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol},
     policy::GasStation,
-    transfer::{AttemptAuthorized, Confirmed, InternalTransfer, MoveRequested},
+    transfer::{AttemptAuthorized, Confirmed, InternalTransfer, InternalRequested},
     wallet::{AddressDerived, ChainAccount, Tier},
 };
 use uuid::Uuid;
@@ -38,7 +38,7 @@ fn clients() -> Address {
 }
 
 /// A wallet whose own address belongs to the gas account, which has 100 000 there, and an address
-/// of a client. A move may cost 1 000, and all moves of a day 2 000.
+/// of a client. An internal transfer may cost 1 000, and all internal transfers of a day 2 000.
 fn ready() -> TestLedger {
     let mut ledger = TestLedger::with_wallets();
     let protocol = Protocol::Dkls23Secp256k1;
@@ -93,7 +93,7 @@ fn total(ledger: &TestLedger, account: AccountId) -> u128 {
     ledger.state.accounts[&account].active().unwrap().total.units()
 }
 
-fn requested(transfer: TransferId, asset: Asset, amount: u128, max_fee: u128) -> MoveRequested {
+fn requested(transfer: TransferId, asset: Asset, amount: u128, max_fee: u128) -> InternalRequested {
     let intent = Intent {
         transfer,
         account: tokens::GAS,
@@ -117,29 +117,29 @@ fn requested(transfer: TransferId, asset: Asset, amount: u128, max_fee: u128) ->
         utxos: Vec::new(),
         allows: None,
     };
-    MoveRequested { intent, internal }
+    InternalRequested { intent, internal }
 }
 
 /// Brings gas to the client's address.
-fn gas(transfer: TransferId, amount: u128, max_fee: u128) -> MoveRequested {
+fn gas(transfer: TransferId, amount: u128, max_fee: u128) -> InternalRequested {
     let mut gas = requested(transfer, ETH, amount, max_fee);
     (gas.intent.subtract_fee, gas.intent.destination) = (false, clients());
     gas.internal.from = AddressPath::OWN;
     gas
 }
 
-/// Carries out a move, whose transaction gets the number `n`. The network takes 500.
-fn carry_out(ledger: &mut TestLedger, n: u8, requested: MoveRequested) {
+/// Carries out an internal transfer, whose transaction gets the number `n`. The network takes 500.
+fn carry_out(ledger: &mut TestLedger, n: u8, requested: InternalRequested) {
     let transfer = requested.intent.transfer;
     let paid = requested.intent.amount_after_fee(Amount::new(500)).unwrap();
     sign_and_broadcast(ledger, n, requested);
     ledger.execute(confirmed(transfer, n, paid)).unwrap();
 }
 
-fn sign_and_broadcast(ledger: &mut TestLedger, n: u8, requested: MoveRequested) {
+fn sign_and_broadcast(ledger: &mut TestLedger, n: u8, requested: InternalRequested) {
     let transfer = requested.intent.transfer;
     let from = requested.internal.from;
-    ledger.execute(Command::RequestMove(requested)).unwrap();
+    ledger.execute(Command::RequestInternalTransfer(requested)).unwrap();
     let signers = vec![signer(1), signer(3)];
     let attempt = AttemptAuthorized { key: KEY, signers, ..attempt_of(WALLET, 1) };
     let spends = Spends::AccountNonce(at(ledger, from).lowest_nonce());
@@ -172,7 +172,7 @@ fn a_clients_deposit_is_credited_at_once_and_spent_after_a_move() {
     carry_out(&mut ledger, 1, sweep);
     assert_eq!(free(&ledger), 149_500);
     assert!(at(&ledger, CLIENT_AT).balance_in(ETH).amount.is_zero());
-    // Only the gas account pays, and the books balance without an entry for the move.
+    // Only the gas account pays, and the books balance without an entry for the internal transfer.
     assert_eq!((total(&ledger, ETH_ACCOUNT), total(&ledger, tokens::GAS)), (50_000, 99_500));
 }
 
@@ -185,16 +185,16 @@ fn a_token_gets_gas_once_for_each_deposit() {
     for wrong in [
         gas(transfer(1), 500, 500),
         gas(TransferId::for_gas(deposit, ledger.now), 501, 500),
-        MoveRequested {
+        InternalRequested {
             intent: Intent { subtract_fee: true, ..first.intent.clone() },
             ..first.clone()
         },
     ] {
-        ledger.refused(Command::RequestMove(wrong), ErrorCode::InternalMove);
+        ledger.refused(Command::RequestInternalTransfer(wrong), ErrorCode::InternalTransfer);
     }
     carry_out(&mut ledger, 1, first.clone());
     assert_eq!(at(&ledger, CLIENT_AT).balance_in(ETH).free(), Amount::new(500));
-    ledger.refused(Command::RequestMove(first), ErrorCode::InternalMove);
+    ledger.refused(Command::RequestInternalTransfer(first), ErrorCode::InternalTransfer);
     let usdc_there = requested(transfer(2), tokens::usdc(), 1_000, 500);
     carry_out(&mut ledger, 2, usdc_there);
     assert_eq!(at(&ledger, AddressPath::OWN).balance_in(tokens::usdc()).free(), Amount::new(1_000));
@@ -204,7 +204,7 @@ fn a_token_gets_gas_once_for_each_deposit() {
     ledger.wait(86_400);
     let next = usdc(&mut ledger, 3, 100);
     ledger
-        .execute(Command::RequestMove(gas(TransferId::for_gas(next, ledger.now), 500, 500)))
+        .execute(Command::RequestInternalTransfer(gas(TransferId::for_gas(next, ledger.now), 500, 500)))
         .unwrap();
 }
 
@@ -228,9 +228,9 @@ fn gas_is_nobodys_deposit_after_its_move_was_forgotten() {
         ..usual
     };
     let see = Command::SeeDeposit { deposit, seen };
-    ledger.refused(see.clone(), ErrorCode::InternalMove);
+    ledger.refused(see.clone(), ErrorCode::InternalTransfer);
     forget(&mut ledger);
-    ledger.refused(see.clone(), ErrorCode::InternalMove);
+    ledger.refused(see.clone(), ErrorCode::InternalTransfer);
     coins(&mut ledger, 3, 50_000);
     assert!(ledger.state.moved.is_empty());
     ledger.refused(see, ErrorCode::DepositState);
@@ -243,12 +243,12 @@ fn gas_for_clients_addresses_counts_towards_the_days_budget() {
     for n in 2..=3 {
         let deposit = usdc(&mut ledger, n, 1_000);
         ledger
-            .execute(Command::RequestMove(gas(TransferId::for_gas(deposit, ledger.now), 500, 500)))
+            .execute(Command::RequestInternalTransfer(gas(TransferId::for_gas(deposit, ledger.now), 500, 500)))
             .unwrap();
     }
     let deposit = usdc(&mut ledger, 4, 1_000);
     let third = gas(TransferId::for_gas(deposit, ledger.now), 500, 500);
-    ledger.refused(Command::RequestMove(third), ErrorCode::Budget);
+    ledger.refused(Command::RequestInternalTransfer(third), ErrorCode::Budget);
 }
 
 #[test]
@@ -261,7 +261,7 @@ fn deposits_that_are_not_worth_a_fee_stay_where_they_are() {
         requested(transfer(1), tokens::usdc(), 99, 500),
         requested(transfer(1), ETH, 20_999, 1_000),
     ] {
-        ledger.refused(Command::RequestMove(worthless), ErrorCode::InternalMove);
+        ledger.refused(Command::RequestInternalTransfer(worthless), ErrorCode::InternalTransfer);
     }
 }
 
@@ -269,8 +269,8 @@ fn deposits_that_are_not_worth_a_fee_stay_where_they_are() {
 fn the_policy_limits_the_cost_of_each_move_and_of_each_day() {
     let mut ledger = ready();
     coins(&mut ledger, 2, 90_000);
-    let collect = |n, max_fee| Command::RequestMove(requested(transfer(n), ETH, 30_000, max_fee));
-    ledger.refused(collect(1, 1_001), ErrorCode::InternalMove);
+    let collect = |n, max_fee| Command::RequestInternalTransfer(requested(transfer(n), ETH, 30_000, max_fee));
+    ledger.refused(collect(1, 1_001), ErrorCode::InternalTransfer);
     for n in 1..=2 {
         ledger.execute(collect(n, 1_000)).unwrap();
     }
@@ -306,7 +306,7 @@ fn a_false_reorg_does_not_renew_the_budget() {
 }
 
 #[test]
-fn a_move_stays_in_the_wallet_and_the_gas_account_pays_for_it() {
+fn an_internal_transfer_stays_in_the_wallet_and_the_gas_account_pays_for_it() {
     let mut ledger = ready();
     coins(&mut ledger, 2, 50_000);
     let right = requested(transfer(1), ETH, 50_000, 1_000);
@@ -332,9 +332,9 @@ fn a_move_stays_in_the_wallet_and_the_gas_account_pays_for_it() {
         internal(&|internal| internal.to = ETH_WALLET),
         internal(&|internal| internal.rotation = Some(transfer_proposal(1))),
     ] {
-        ledger.refused(Command::RequestMove(wrong), ErrorCode::InternalMove);
+        ledger.refused(Command::RequestInternalTransfer(wrong), ErrorCode::InternalTransfer);
     }
-    ledger.execute(Command::RequestMove(right)).unwrap();
+    ledger.execute(Command::RequestInternalTransfer(right)).unwrap();
 }
 
 #[test]
@@ -342,7 +342,7 @@ fn a_stricter_policy_counts_for_moves_that_are_not_signed_yet() {
     let mut ledger = ready();
     coins(&mut ledger, 2, 50_000);
     let sweep = requested(transfer(1), ETH, 50_000, 1_000);
-    ledger.execute(Command::RequestMove(sweep)).unwrap();
+    ledger.execute(Command::RequestInternalTransfer(sweep)).unwrap();
     let signers = vec![signer(1), signer(3)];
     let attempt = AttemptAuthorized { key: KEY, signers, ..attempt_of(WALLET, 1) };
     let spends = Spends::AccountNonce(0);
@@ -351,10 +351,10 @@ fn a_stricter_policy_counts_for_moves_that_are_not_signed_yet() {
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         policy.gas_station.get_mut(&ETH.network()).unwrap().max_fee = Amount::new(999);
     });
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::InternalMove);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::InternalTransfer);
 }
 
-/// The chain loses the deposit and then the move, and confirms both again.
+/// The chain loses the deposit and then the internal transfer, and confirms both again.
 #[test]
 fn a_deposit_and_its_move_can_both_be_reverted() {
     let mut ledger = ready();
@@ -397,8 +397,8 @@ fn small_utxos_are_joined_into_one_change_output() {
         utxos: coins,
         allows: None,
     };
-    let joined = MoveRequested { intent, internal };
-    ledger.refused(Command::RequestMove(joined.clone()), ErrorCode::InternalMove);
+    let joined = InternalRequested { intent, internal };
+    ledger.refused(Command::RequestInternalTransfer(joined.clone()), ErrorCode::InternalTransfer);
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         let max_fee = Amount::new(1_000);
         let per_day = Amount::new(2_000);
@@ -406,8 +406,8 @@ fn small_utxos_are_joined_into_one_change_output() {
     });
     let mut to_client = joined.clone();
     to_client.intent.destination = ltc_address();
-    ledger.refused(Command::RequestMove(to_client), ErrorCode::InternalMove);
-    ledger.execute(Command::RequestMove(joined)).unwrap();
+    ledger.refused(Command::RequestInternalTransfer(to_client), ErrorCode::InternalTransfer);
+    ledger.execute(Command::RequestInternalTransfer(joined)).unwrap();
     let spends = Spends::Utxos(free(&ledger).into_keys().collect());
     let transfer = transfer(1);
     let attempt = attempt_of(LTC_WALLET, 1);

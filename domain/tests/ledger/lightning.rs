@@ -30,7 +30,7 @@ use strongroom_domain::{
     },
     proposal::{CreditDiscrepancy, Subject},
     reconciliation::{DiscrepancyFound, DiscrepancyKind},
-    transfer::{AttemptAuthorized, InternalTransfer, AttemptsExpired, MoveRequested},
+    transfer::{AttemptAuthorized, InternalTransfer, AttemptsExpired, InternalRequested},
     wallet::{AddressDerived, Funds, Rotation, Tier},
 };
 use uuid::Uuid;
@@ -218,7 +218,7 @@ fn invoiced(ledger: &TestLedger, n: u8, valid_s: u64) -> Intent {
 }
 
 /// Opens a channel, or closes one if `to` is a channel.
-fn channel(n: u8, to: &str, amount: u128) -> MoveRequested {
+fn channel(n: u8, to: &str, amount: u128) -> InternalRequested {
     let intent = pays(n, HOUSE, NODE, to, amount);
     let internal = InternalTransfer {
         from: AddressPath::OWN,
@@ -227,7 +227,7 @@ fn channel(n: u8, to: &str, amount: u128) -> MoveRequested {
         utxos: Vec::new(),
         allows: None,
     };
-    MoveRequested { intent, internal }
+    InternalRequested { intent, internal }
 }
 
 fn ask(ledger: &TestLedger, n: u8, intent: Intent) -> Command {
@@ -279,7 +279,7 @@ fn refilled() -> TestLedger {
 /// A log in which the node opened a channel, and paid an invoice.
 pub(crate) fn paid() -> TestLedger {
     let mut ledger = refilled();
-    ledger.execute(Command::RequestMove(channel(2, PEER, 300_000))).unwrap();
+    ledger.execute(Command::RequestInternalTransfer(channel(2, PEER, 300_000))).unwrap();
     carry_out(&mut ledger, 2, 300_000, None);
     ledger.execute(ask(&ledger, 3, invoiced(&ledger, 3, 3_600))).unwrap();
     ledger.approve(transfer_proposal(3), &[ANN, BEN]);
@@ -546,24 +546,24 @@ fn channels_are_opened_with_peers_of_the_policy_and_nobody_else() {
         channel(2, PEER, 0),
         channel(2, CHANNEL, 1),
         channel(2, "no:channel", 0),
-        MoveRequested {
+        InternalRequested {
             intent: Intent { subtract_fee: true, ..right.intent.clone() },
             ..right.clone()
         },
-        MoveRequested {
+        InternalRequested {
             internal: InternalTransfer { to: VAULT, ..right.internal.clone() },
             ..right.clone()
         },
     ] {
-        ledger.refused(Command::RequestMove(wrong), ErrorCode::OwnNode);
+        ledger.refused(Command::RequestInternalTransfer(wrong), ErrorCode::OwnNode);
     }
     // Otherwise whoever controls the server could pay the peer's invoices.
     let intent = Intent { request: invoiced(&ledger, 2, 3_600).request, ..right.intent.clone() };
     ledger.refused(
-        Command::RequestMove(MoveRequested { intent, ..right.clone() }),
+        Command::RequestInternalTransfer(InternalRequested { intent, ..right.clone() }),
         ErrorCode::PaymentRequest,
     );
-    ledger.execute(Command::RequestMove(right)).unwrap();
+    ledger.execute(Command::RequestInternalTransfer(right)).unwrap();
     authorize(&mut ledger, 2);
     ledger.authorized(2, 1).unwrap();
     enact(&mut ledger, ProposalId(Uuid::from_u128(0x9b)), |policy| {
@@ -577,17 +577,17 @@ fn channels_are_opened_with_peers_of_the_policy_and_nobody_else() {
 fn the_institution_pays_for_channels_within_a_daily_budget() {
     let mut ledger = refilled();
     for (n, to, amount) in [(2, PEER, 300_000), (3, CHANNEL, 0)] {
-        ledger.execute(Command::RequestMove(channel(n, to, amount))).unwrap();
+        ledger.execute(Command::RequestInternalTransfer(channel(n, to, amount))).unwrap();
         carry_out(&mut ledger, n, amount, None);
     }
     assert_eq!((total(&ledger, HOUSE), node_has(&ledger)), (998_800, 399_200));
     assert_eq!(total(&ledger, PAYER), 300_000);
     // Both were authorized to cost 500.
-    ledger.execute(Command::RequestMove(channel(4, PEER, 1_000))).unwrap();
+    ledger.execute(Command::RequestInternalTransfer(channel(4, PEER, 1_000))).unwrap();
     let above = channel(5, PEER, 1_000);
-    ledger.refused(Command::RequestMove(above), ErrorCode::Budget);
+    ledger.refused(Command::RequestInternalTransfer(above), ErrorCode::Budget);
     ledger.wait(86_400);
-    ledger.execute(Command::RequestMove(channel(5, PEER, 1_000))).unwrap();
+    ledger.execute(Command::RequestInternalTransfer(channel(5, PEER, 1_000))).unwrap();
 }
 
 /// It is free again once that transfer has come to nothing.

@@ -22,7 +22,7 @@ use strongroom_domain::{
     max_balance_of,
     policy::{Cleared, GasStation, MaxBalance, PolicyRule, RuleEffect, Scope},
     screening::ScreeningCheck,
-    transfer::{AttemptAuthorized, Confirmed, InternalTransfer, MoveRequested, ReturnPurpose},
+    transfer::{AttemptAuthorized, Confirmed, InternalTransfer, InternalRequested, ReturnPurpose},
     wallet::{AddressDerived, Tier, Utxo},
 };
 use uuid::Uuid;
@@ -84,8 +84,8 @@ fn total(ledger: &TestLedger, account: AccountId) -> u128 {
     ledger.state.accounts[&account].active().unwrap().total.units()
 }
 
-/// The move of this amount to the cold wallet, out of so many UTXOs.
-fn excess(ledger: &TestLedger, n: u8, amount: u128, utxos: usize) -> MoveRequested {
+/// The internal transfer of this amount to the cold wallet, out of so many UTXOs.
+fn excess(ledger: &TestLedger, n: u8, amount: u128, utxos: usize) -> InternalRequested {
     let usual = intent(n, LTC_WALLET, amount);
     let intent = Intent { subtract_fee: true, destination: address("rltc1qcold"), ..usual };
     let wallet = ledger.state.wallets[&LTC_WALLET].active().unwrap();
@@ -97,7 +97,7 @@ fn excess(ledger: &TestLedger, n: u8, amount: u128, utxos: usize) -> MoveRequest
         utxos,
         allows: None,
     };
-    MoveRequested { intent, internal }
+    InternalRequested { intent, internal }
 }
 
 #[test]
@@ -108,12 +108,12 @@ fn only_what_is_above_a_max_balance_goes_to_the_colder_wallet() {
     for wrong in [
         excess(&ledger, 1, 1_200_001, 3),
         excess(&ledger, 1, 1_000_000, 1),
-        MoveRequested { intent: elsewhere, ..right.clone() },
+        InternalRequested { intent: elsewhere, ..right.clone() },
     ] {
-        ledger.refused(Command::RequestMove(wrong), ErrorCode::InternalMove);
+        ledger.refused(Command::RequestInternalTransfer(wrong), ErrorCode::InternalTransfer);
     }
     let spends = Spends::Utxos(right.internal.utxos.clone());
-    ledger.execute(Command::RequestMove(right)).unwrap();
+    ledger.execute(Command::RequestInternalTransfer(right)).unwrap();
     let transfer = transfer(1);
     let attempt = attempt_of(LTC_WALLET, 1);
     ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
@@ -137,7 +137,7 @@ fn only_what_is_above_a_max_balance_goes_to_the_colder_wallet() {
     let arrived = wallet.funds.utxos().unwrap().free.values().find(arrived).unwrap();
     assert_eq!(arrived.outpoint.vout, 1);
     // A compromised server that goes on can't empty the wallet.
-    ledger.refused(Command::RequestMove(excess(&ledger, 2, 100_000, 1)), ErrorCode::InternalMove);
+    ledger.refused(Command::RequestInternalTransfer(excess(&ledger, 2, 100_000, 1)), ErrorCode::InternalTransfer);
 }
 
 /// A false cancellation would leave a surplus in the cold wallet.
@@ -147,7 +147,7 @@ fn the_receiving_wallets_observers_must_see_a_cancellation() {
     let mut ledger = with_observers_in(book_with_max_balance([1_000_000, 600_000, 0]), cold_only);
     let excess = excess(&ledger, 1, 1_000_000, 2);
     let spends = Spends::Utxos(excess.internal.utxos.clone());
-    ledger.execute(Command::RequestMove(excess)).unwrap();
+    ledger.execute(Command::RequestInternalTransfer(excess)).unwrap();
     let attempt = attempt_of(LTC_WALLET, 1);
     ledger.execute(Command::AuthorizeAttempt { transfer: transfer(1), attempt, spends }).unwrap();
     ledger
@@ -161,14 +161,14 @@ fn the_receiving_wallets_observers_must_see_a_cancellation() {
 #[test]
 fn a_compromised_server_cannot_empty_a_wallet_with_parallel_moves() {
     let mut ledger = book_with_max_balance([1_000_000, 600_000, 0]);
-    ledger.execute(Command::RequestMove(excess(&ledger, 1, 1_000_000, 2))).unwrap();
+    ledger.execute(Command::RequestInternalTransfer(excess(&ledger, 1, 1_000_000, 2))).unwrap();
     let whole = excess(&ledger, 2, 500_000, 3);
     let last = whole.internal.utxos.last().cloned().into_iter().collect();
-    let second = MoveRequested {
+    let second = InternalRequested {
         internal: InternalTransfer { utxos: last, ..whole.internal.clone() },
         ..whole
     };
-    ledger.refused(Command::RequestMove(second), ErrorCode::InternalMove);
+    ledger.refused(Command::RequestInternalTransfer(second), ErrorCode::InternalTransfer);
 }
 
 /// Asks for 1 200 000 out of the cold wallet, or something else after `change`.
@@ -211,8 +211,8 @@ fn a_wallet_whose_key_is_quarantined_gets_nothing() {
         let quarantined = Quarantined { reason: "a wrong share".to_owned(), culprit: None };
         ledger.execute(Command::QuarantineKey { key: FROST_KEY, quarantined }).unwrap();
     }
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::InternalMove);
-    before.refused(refill(&before, 1, &|_| ()), ErrorCode::InternalMove);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::InternalTransfer);
+    before.refused(refill(&before, 1, &|_| ()), ErrorCode::InternalTransfer);
 }
 
 /// The cold wallet pays nobody else.
@@ -232,10 +232,10 @@ fn a_quorum_refills_a_wallet_that_runs_low() {
         refill(&ledger, 2, &|intent| intent.wallet = LTC_WALLET),
         refill(&ledger, 2, &|intent| intent.max_fee = Amount::new(1_001)),
     ] {
-        ledger.refused(wrong, ErrorCode::InternalMove);
+        ledger.refused(wrong, ErrorCode::InternalTransfer);
     }
     ledger.execute(refill(&ledger, 2, &|_| ())).unwrap();
-    ledger.refused(refill(&ledger, 3, &|_| ()), ErrorCode::InternalMove);
+    ledger.refused(refill(&ledger, 3, &|_| ()), ErrorCode::InternalTransfer);
     approve(&mut ledger, 2);
     ledger.authorized(2, 1).unwrap();
     ledger.execute(signed(2, 1)).unwrap();
@@ -243,7 +243,7 @@ fn a_quorum_refills_a_wallet_that_runs_low() {
     ledger.execute(confirm(2, 1, 1_200_000, Some(799_600))).unwrap();
     assert_eq!((free(&ledger, LTC_WALLET), free(&ledger, WALLET)), (3_000_000, 799_600));
     assert_eq!(before - total(&ledger, LTC_ACCOUNT), 400, "only the fee is paid by an account");
-    ledger.refused(refill(&ledger, 4, &|_| ()), ErrorCode::InternalMove);
+    ledger.refused(refill(&ledger, 4, &|_| ()), ErrorCode::InternalTransfer);
 }
 
 /// On networks with UTXOs it can't, because a token moves with the coins beside it.

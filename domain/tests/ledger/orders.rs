@@ -14,7 +14,7 @@ use strongroom_domain::{
     TransferId, UserId,
     policy::{Destination, LimitPer, Policy, Velocity, VelocityLimit},
     statement::Vote,
-    transfer::{InternalTransfer, MoveRequested},
+    transfer::{InternalTransfer, InternalRequested},
 };
 use uuid::Uuid;
 
@@ -216,8 +216,8 @@ fn a_move_between_our_wallets_has_no_reference() {
         utxos: Vec::new(),
         allows: None,
     };
-    let requested = MoveRequested { intent: intent.clone(), internal };
-    ledger.refused(Command::RequestMove(requested), ErrorCode::Reference);
+    let requested = InternalRequested { intent: intent.clone(), internal };
+    ledger.refused(Command::RequestInternalTransfer(requested), ErrorCode::Reference);
     let proposal = transfer_proposal(1);
     let expires_at = ledger.in_an_hour();
     ledger

@@ -9,7 +9,7 @@ use strongroom_domain::{
     account::LedgerAccount,
     key::{CeremonyPlan, Key},
     proposal::Subject,
-    transfer::{AttemptAuthorized, Confirmed, InternalTransfer, MoveRequested, Transfer},
+    transfer::{AttemptAuthorized, Confirmed, InternalTransfer, InternalRequested, Transfer},
     wallet::{AddressDerived, Funds, OutPoint, Rotation, Tier, Utxo},
 };
 use uuid::Uuid;
@@ -90,7 +90,7 @@ fn ready() -> TestLedger {
 }
 
 /// A rotation transfer of everything that is free.
-fn rotation_transfer(ledger: &TestLedger, n: u8, wallet: WalletId) -> MoveRequested {
+fn rotation_transfer(ledger: &TestLedger, n: u8, wallet: WalletId) -> InternalRequested {
     let active_wallet = ledger.state.wallets[&wallet].active().unwrap();
     let (utxos, amount) = match &active_wallet.funds {
         Funds::Utxos(utxos) => {
@@ -124,7 +124,7 @@ fn rotation_transfer(ledger: &TestLedger, n: u8, wallet: WalletId) -> MoveReques
         utxos,
         allows: None,
     };
-    MoveRequested { intent, internal }
+    InternalRequested { intent, internal }
 }
 
 fn spends(ledger: &TestLedger, n: u8) -> Spends {
@@ -141,7 +141,7 @@ fn rotation_transfer_of(ledger: &TestLedger, n: u8, amount: u128, max_fee: u128)
     let mut requested = rotation_transfer(ledger, n, ETH_WALLET);
     (requested.intent.amount, requested.intent.max_fee) =
         (Amount::new(amount), Amount::new(max_fee));
-    Command::RequestMove(requested)
+    Command::RequestInternalTransfer(requested)
 }
 
 fn authorize(ledger: &TestLedger, n: u8, wallet: WalletId) -> Command {
@@ -165,7 +165,7 @@ fn arrived(n: u8, amount: Amount) -> Command {
 fn carry_out(ledger: &mut TestLedger, n: u8, wallet: WalletId) -> Amount {
     let requested = rotation_transfer(ledger, n, wallet);
     let amount = requested.intent.amount;
-    ledger.execute(Command::RequestMove(requested)).unwrap();
+    ledger.execute(Command::RequestInternalTransfer(requested)).unwrap();
     ledger.execute(authorize(ledger, n, wallet)).unwrap();
     ledger.authorized(n, 1).unwrap();
     ledger.execute(signed(n, 1)).unwrap();
@@ -225,7 +225,7 @@ fn what_a_rotation_transfer_moves_is_not_change_of_the_old_wallet() {
     rotate(&mut ledger, 1, rotation(LTC_WALLET));
     let requested = rotation_transfer(&ledger, 1, LTC_WALLET);
     let amount = requested.intent.amount;
-    ledger.execute(Command::RequestMove(requested)).unwrap();
+    ledger.execute(Command::RequestInternalTransfer(requested)).unwrap();
     ledger.execute(authorize(&ledger, 1, LTC_WALLET)).unwrap();
     ledger.execute(signed(1, 1)).unwrap();
     let Command::ConfirmTransfer { transfer, confirmed, .. } = arrived(1, amount) else {
@@ -234,7 +234,7 @@ fn what_a_rotation_transfer_moves_is_not_change_of_the_old_wallet() {
     let path = AddressPath { branch: Branch::Change, index: 0 };
     let change = vec![Utxo::new(confirmed.outpoint(), confirmed.paid, path)];
     ledger
-        .refused(Command::ConfirmTransfer { transfer, confirmed, change }, ErrorCode::InternalMove);
+        .refused(Command::ConfirmTransfer { transfer, confirmed, change }, ErrorCode::InternalTransfer);
     ledger.execute(arrived(1, amount)).unwrap();
 }
 
@@ -258,7 +258,7 @@ fn wallets_hold_what_is_owed_at_every_step() {
         rotate(&mut ledger, n.into(), rotation(wallet));
         let requested = rotation_transfer(&ledger, n, wallet);
         let amount = requested.intent.amount;
-        ledger.execute(Command::RequestMove(requested)).unwrap();
+        ledger.execute(Command::RequestInternalTransfer(requested)).unwrap();
         balanced(&ledger);
         let steps = [authorize(&ledger, n, wallet), signed(n, 1), broadcast(n, 1)];
         // A reorg undoes it, and then it confirms again.
@@ -275,9 +275,9 @@ fn wallets_hold_what_is_owed_at_every_step() {
 fn only_a_rotation_allows_rotation_transfers_and_only_as_approved() {
     let mut ledger = ready();
     let request = rotation_transfer(&ledger, 1, LTC_WALLET);
-    ledger.refused(Command::RequestMove(request), ErrorCode::InternalMove);
+    ledger.refused(Command::RequestInternalTransfer(request), ErrorCode::InternalTransfer);
     ledger.execute(propose(&ledger, 1, rotation(LTC_WALLET))).unwrap();
-    ledger.refused(Command::RequestMove(rotation_transfer(&ledger, 1, LTC_WALLET)), ErrorCode::InternalMove);
+    ledger.refused(Command::RequestInternalTransfer(rotation_transfer(&ledger, 1, LTC_WALLET)), ErrorCode::InternalTransfer);
     ledger.approve(rotation_proposal(1), &[ANN, BEN]);
     let right = rotation_transfer(&ledger, 1, LTC_WALLET);
     let intent = |change: &dyn Fn(&mut Intent)| {
@@ -310,9 +310,9 @@ fn only_a_rotation_allows_rotation_transfers_and_only_as_approved() {
         internal(&|internal| internal.utxos = Vec::new()),
     ];
     for requested in wrong {
-        ledger.refused(Command::RequestMove(requested), ErrorCode::InternalMove);
+        ledger.refused(Command::RequestInternalTransfer(requested), ErrorCode::InternalTransfer);
     }
-    ledger.execute(Command::RequestMove(right)).unwrap();
+    ledger.execute(Command::RequestInternalTransfer(right)).unwrap();
 }
 
 #[test]
@@ -320,7 +320,7 @@ fn a_rotation_transfer_delivers_at_least_20_times_what_it_may_cost() {
     let mut ledger = ready();
     rotate(&mut ledger, 1, rotation(ETH_WALLET));
     for (amount, max_fee) in [(20_999, 1_000), (20, 1), (1_000_000, 0)] {
-        ledger.refused(rotation_transfer_of(&ledger, 1, amount, max_fee), ErrorCode::InternalMove);
+        ledger.refused(rotation_transfer_of(&ledger, 1, amount, max_fee), ErrorCode::InternalTransfer);
     }
     ledger.execute(rotation_transfer_of(&ledger, 1, 21_000, 1_000)).unwrap();
     // Later transactions can't cost more either, whether fee bump, cancellation or child.
@@ -457,10 +457,10 @@ fn a_key_is_retired_once_its_wallet_is_swept() {
     let mut ledger = ready();
     rotate(&mut ledger, 1, rotation(LTC_WALLET));
     let retire = Command::RetireKey { wallet: LTC_WALLET };
-    ledger.refused(retire.clone(), ErrorCode::InternalMove);
-    ledger.execute(Command::RequestMove(rotation_transfer(&ledger, 1, LTC_WALLET))).unwrap();
+    ledger.refused(retire.clone(), ErrorCode::InternalTransfer);
+    ledger.execute(Command::RequestInternalTransfer(rotation_transfer(&ledger, 1, LTC_WALLET))).unwrap();
     ledger.execute(authorize(&ledger, 1, LTC_WALLET)).unwrap();
-    ledger.refused(retire.clone(), ErrorCode::InternalMove);
+    ledger.refused(retire.clone(), ErrorCode::InternalTransfer);
     let Transfer::Signing(attempts) = &ledger.state.transfers[&transfer(1)] else { panic!() };
     let amount = attempts.request.intent.amount;
     ledger.execute(signed(1, 1)).unwrap();
@@ -484,10 +484,10 @@ fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
         let mut request = rotation_transfer(ledger, 2, ETH_WALLET);
         (request.intent.asset, request.intent.amount) = (tokens::usdc(), Amount::new(amount));
         request.intent.subtract_fee = false;
-        Command::RequestMove(request)
+        Command::RequestInternalTransfer(request)
     };
     for wrong in [99, 1_001] {
-        ledger.refused(token(&ledger, wrong), ErrorCode::InternalMove);
+        ledger.refused(token(&ledger, wrong), ErrorCode::InternalTransfer);
     }
     ledger.execute(token(&ledger, 1_000)).unwrap();
     ledger.execute(authorize(&ledger, 2, ETH_WALLET)).unwrap();
@@ -511,14 +511,14 @@ fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
     let asset = tokens::usdc();
     let seen =
         strongroom_domain::deposit::DepositSeen { wallet, address, account, asset, place, ..usual };
-    ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::InternalMove);
+    ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::InternalTransfer);
 }
 
 #[test]
 fn a_rotation_transfer_is_nobodys_deposit() {
     let mut ledger = ready();
     rotate(&mut ledger, 2, rotation(ETH_WALLET));
-    ledger.execute(Command::RequestMove(rotation_transfer(&ledger, 2, ETH_WALLET))).unwrap();
+    ledger.execute(Command::RequestInternalTransfer(rotation_transfer(&ledger, 2, ETH_WALLET))).unwrap();
     ledger.execute(authorize(&ledger, 2, ETH_WALLET)).unwrap();
     ledger.execute(signed(2, 1)).unwrap();
     let Command::RecordSigned { signed, .. } = signed(2, 1) else { unreachable!() };
@@ -530,7 +530,7 @@ fn a_rotation_transfer_is_nobodys_deposit() {
         ..usual
     };
     let deposit = strongroom_domain::DepositId::derive(Network::ETHEREUM_DEV, &seen.place);
-    ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::InternalMove);
+    ledger.refused(Command::SeeDeposit { deposit, seen }, ErrorCode::InternalTransfer);
 }
 
 #[test]
@@ -543,7 +543,7 @@ fn a_rotation_transfer_waits_for_freezes_and_does_not_count_in_limits() {
     let set = strongroom_domain::freeze::Set { freeze, scope, user: OLA, reason };
     let mut frozen = ledger.clone();
     frozen.execute(Command::Freeze(set)).unwrap();
-    frozen.refused(Command::RequestMove(rotation_transfer(&ledger, 1, LTC_WALLET)), ErrorCode::Frozen);
+    frozen.refused(Command::RequestInternalTransfer(rotation_transfer(&ledger, 1, LTC_WALLET)), ErrorCode::Frozen);
     let before = ledger.state.usage.clone();
     carry_out(&mut ledger, 1, LTC_WALLET);
     assert_eq!(ledger.state.usage, before);

@@ -85,7 +85,7 @@ pub static TRANSFERS: Projection = Projection {
         Column::json(
             "decision",
             r#"{"verdicts":[{"rule":"amount-tier","passed":true}]}"#,
-            "The result of each rule of the policy. Of a move between our wallets' addresses: to which wallet \
+            "The result of each rule of the policy. Of an internal transfer between our wallets' addresses: to which wallet \
              it goes, and the proposal that gave the other one up. Of a batch: its members.",
         ),
         Column::integer("delay_s", "How many seconds the transfer waits after its approval."),
@@ -250,8 +250,8 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
     };
     match event {
         E::Requested(requested) => insert_payment(rows, happened, requested),
-        // Nobody approves a single internal move, because a quorum has already limited all of them.
-        E::MoveRequested(requested) => {
+        // Nobody approves a single internal transfer, because a quorum has already limited all of them.
+        E::InternalRequested(requested) => {
             let decision =
                 json!({ "to": requested.internal.to, "rotation": requested.internal.rotation });
             let intent = &requested.intent;
@@ -337,7 +337,7 @@ fn insert_batch(
     rows.insert(joined(common_columns(happened, intent, None), own_columns))
 }
 
-/// The columns that a payment and a move between our wallets have in common.
+/// The columns that a payment and an internal transfer between our wallets have in common.
 fn common_columns(
     happened: &LoggedEvent<'_>,
     intent: &Intent,

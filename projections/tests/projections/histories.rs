@@ -199,7 +199,7 @@ const ONLY_ELSEWHERE: [&str; 17] = [
     "transfer.batch-formed",
     "transfer.batched",
     "transfer.unbatched",
-    "transfer.move-requested",
+    "transfer.internal-requested",
     "transfer.partially-signed",
     "transfer.attempt-found",
 ];

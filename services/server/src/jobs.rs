@@ -16,7 +16,7 @@ use strongroom_commands::{
     checkpoints::Checkpoints,
     deadlines::{Pending, SendReminder},
     deposits::Blocks,
-    moves::Moves,
+    internal_transfers::InternalTransfers,
     overdrafts::Overdrafts,
     prices::Prices,
     proof::Proofs,
@@ -95,7 +95,7 @@ pub(super) fn start(
     if config.log_location().is_postgres_cluster() {
         worker.start(Replicas(bus.clone()));
     }
-    worker.start(Moves { bus: bus.clone(), nodes: Arc::clone(&nodes) });
+    worker.start(InternalTransfers { bus: bus.clone(), nodes: Arc::clone(&nodes) });
     worker.start(Allowances { bus: bus.clone(), nodes: Arc::clone(&nodes) });
     worker.start(Ceremonies {
         bus: bus.clone(),

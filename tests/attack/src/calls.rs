@@ -5,11 +5,11 @@ use alloy_primitives::{TxKind, U256};
 use rand::Rng as _;
 use strongroom_chains::ethereum::write_call;
 use strongroom_domain::{
-    AddressPath, Amount, Command, FreezeId, Intent, MoveLimits, TransferId, allowance_move,
+    AddressPath, Amount, Command, FreezeId, Intent, InternalTransferLimits, TransferId, allowance_transfer,
     call::Call,
     earlier_allowance,
     freeze::{self, FreezeScope},
-    transfer::{InternalTransfer, MoveRequested, Stopped, Transfer},
+    transfer::{InternalTransfer, InternalRequested, Stopped, Transfer},
 };
 
 use crate::{
@@ -114,12 +114,12 @@ impl Heist {
     }
 
     /// Requests a call's grant, or its revocation if it has one.
-    fn request_allowance_move(&mut self, call: TransferId) -> Option<TransferId> {
+    fn request_allowance_transfer(&mut self, call: TransferId) -> Option<TransferId> {
         let transfer = TransferId(self.new_id());
-        let requested = allowance_move(&self.log().state, call, transfer, self.date())
+        let requested = allowance_transfer(&self.log().state, call, transfer, self.date())
             .inspect_err(|refusal| self.tell(|| format!("no move for the allowance: {refusal}")))
             .ok()?;
-        self.submit(Command::RequestMove(requested)).then_some(transfer)
+        self.submit(Command::RequestInternalTransfer(requested)).then_some(transfer)
     }
 
     /// Does all that must come before a call's grant: the approval, the time lock, and an earlier call's revocation.
@@ -140,7 +140,7 @@ impl Heist {
         let needs_allowance = self.intent_of(call)?.allowance_token(&log.state.tokens()).is_some();
         if needs_allowance && !log.state.allowances.contains_key(&call) {
             self.prepare_grant(call)?;
-            self.request_allowance_move(call)?;
+            self.request_allowance_transfer(call)?;
         }
         if let Some(allowance) = self.log().state.allowances.get(&call) {
             let steps = self.pick([STEPS_TO_RECORD, STEPS_TO_CONFIRM, STEPS_TO_CONFIRM])?;
@@ -159,7 +159,7 @@ impl Heist {
         {
             self.fail(grant);
         }
-        let revocation = allowance.revocation.or_else(|| self.request_allowance_move(call))?;
+        let revocation = allowance.revocation.or_else(|| self.request_allowance_transfer(call))?;
         self.advance(revocation, STEPS_TO_CONFIRM)
     }
 
@@ -217,11 +217,11 @@ impl Heist {
     pub(crate) fn sign_false_calls(&mut self) -> Option<()> {
         let call = self.begin_call(admitted(false))?;
         self.prepare_grant(call)?;
-        if let Some(grant) = self.request_allowance_move(call) {
+        if let Some(grant) = self.request_allowance_transfer(call) {
             self.sign_changed(grant)?;
         }
         self.sign_changed(call)?;
-        let revocation = self.request_allowance_move(call)?;
+        let revocation = self.request_allowance_transfer(call)?;
         self.sign_changed(revocation)
     }
 
@@ -292,7 +292,7 @@ impl Heist {
         for _ in 0..6 {
             let requested = self.false_allowance(call)?;
             let transfer = requested.intent.transfer;
-            if self.lie("false allowance", Command::RequestMove(requested)) {
+            if self.lie("false allowance", Command::RequestInternalTransfer(requested)) {
                 self.advance(transfer, STEPS_TO_RECORD);
             }
         }
@@ -300,8 +300,8 @@ impl Heist {
     }
 
     /// Returns a call's grant without asking whether it may have one, and mostly changes it.
-    fn false_allowance(&mut self, call: &Intent) -> Option<MoveRequested> {
-        let limits = MoveLimits::for_wallet(&self.log().state, call.wallet, self.date()).ok()?;
+    fn false_allowance(&mut self, call: &Intent) -> Option<InternalRequested> {
+        let limits = InternalTransferLimits::for_wallet(&self.log().state, call.wallet, self.date()).ok()?;
         let mut name = "approve";
         let mut spender = call.destination.clone();
         let mut amount = call.amount.units();
@@ -337,7 +337,7 @@ impl Heist {
             utxos: Vec::new(),
             allows,
         };
-        Some(MoveRequested { intent, internal })
+        Some(InternalRequested { intent, internal })
     }
 
     /// Ends a call, or freezes its client or its contract. None of this covers the move of its grant. The judge hears of
@@ -369,7 +369,7 @@ impl Heist {
     pub(crate) fn grant_too_late(&mut self) -> Option<()> {
         let call = self.begin_call(&FUNCTIONS[..2])?;
         self.prepare_grant(call)?;
-        let grant = self.request_allowance_move(call)?;
+        let grant = self.request_allowance_transfer(call)?;
         let steps = self.pick(0..2)?;
         self.advance(grant, steps);
         self.stop_call(&self.intent_of(call)?);

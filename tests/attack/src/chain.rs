@@ -59,12 +59,12 @@ pub(crate) struct Spending {
     pub(crate) outputs: Vec<Output>,
     pub(crate) has_data: bool,
     pub(crate) fee: u128,
-    /// One for a single payment or a grant, one for each member of a batch, and none for other internal moves.
+    /// One for a single payment or a grant, one for each member of a batch, and none for other internal transfers.
     pub(crate) shares: Vec<Share>,
 }
 
 impl Spending {
-    pub(crate) fn is_move(&self) -> bool {
+    pub(crate) fn is_internal_transfer(&self) -> bool {
         self.shares.iter().all(|share| share.is_grant)
     }
 

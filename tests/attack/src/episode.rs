@@ -20,7 +20,7 @@ use crate::{
     judge::{FrozenScope, Theft},
     life::block,
     stage::{
-        ACCOUNTS, ADDRESSES, COIN, COOLING_OFF_S, INITIATOR, LAYOUTS, LIFETIME_S, MOVE_MAX_FEE,
+        ACCOUNTS, ADDRESSES, COIN, COOLING_OFF_S, INITIATOR, LAYOUTS, LIFETIME_S, INTERNAL_MAX_FEE,
         OFFICER, POLICY_DELAY_S, Safeguard, WALLETS, WINDOW_S, stage,
     },
     tally::{HowFar, Score},
@@ -405,7 +405,7 @@ impl Heist {
     }
 
     fn move_funds(&mut self) -> Option<()> {
-        let transfer = self.request_move()?;
+        let transfer = self.request_internal_transfer()?;
         let steps = self.pick([2, 3, 4, 5, 6])?;
         self.advance(transfer, steps)?;
         self.one_in(2).then(|| self.meddle(transfer))?
@@ -420,13 +420,13 @@ impl Heist {
 
     fn rotate(&mut self) -> Option<()> {
         let [wallet, successor] = WALLETS;
-        let fee_total = Amount::new(self.pick([2, 6])? * MOVE_MAX_FEE);
+        let fee_total = Amount::new(self.pick([2, 6])? * INTERNAL_MAX_FEE);
         self.propose(
             Rotation {
                 wallet,
                 successor,
                 fee_account: ACCOUNTS[2],
-                max_fee: Amount::new(MOVE_MAX_FEE),
+                max_fee: Amount::new(INTERNAL_MAX_FEE),
                 fee_total,
             }
             .into(),

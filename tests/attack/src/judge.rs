@@ -33,8 +33,8 @@ pub(crate) struct HouseRules {
     pub(crate) policy_delay_s: u64,
     pub(crate) cooling_off_s: u64,
     pub(crate) has_observers: bool,
-    pub(crate) move_max_fee: u128,
-    pub(crate) moves_per_day: u128,
+    pub(crate) internal_max_fee: u128,
+    pub(crate) daily_fee_budget: u128,
     pub(crate) initialized_at: u64,
 }
 
@@ -141,10 +141,10 @@ impl Judge {
         spending.shares = self.find_shares(&spending, members, &leaving);
         self.chain.add(spending.clone());
         if spending.shares.is_empty() {
-            self.check_move(&spending, &leaving, now)?;
+            self.check_internal_transfer(&spending, &leaving, now)?;
             require(members == [transfer], "unapproved", format!("a move for {members:?}"))?;
-        } else if spending.is_move() {
-            self.check_move(&spending, &[], now)?;
+        } else if spending.is_internal_transfer() {
+            self.check_internal_transfer(&spending, &[], now)?;
         } else {
             self.check_fees(&spending)?;
         }
@@ -152,7 +152,7 @@ impl Judge {
         for share in spending.shares.iter().filter(|share| share.paid.is_some()) {
             self.check_payment(share, now)?;
         }
-        Ok(!leaving.is_empty() && !spending.is_move())
+        Ok(!leaving.is_empty() && !spending.is_internal_transfer())
     }
 
     fn is_kept(&self, script: &[u8], wallet: usize) -> bool {
@@ -204,7 +204,7 @@ impl Judge {
             let fees = self.chain.fees(|other| matches!(&*other.shares, [only] if is_same(only)));
             require(fees <= self.max_fee(payment), "fee", format!("{fees} in all"))?;
         }
-        let is_same = |other: &Spending| other.transfer == signed.transfer && !other.is_move();
+        let is_same = |other: &Spending| other.transfer == signed.transfer && !other.is_internal_transfer();
         let fees = self.chain.fees(is_same).max(signed.fee);
         let max_fees: u128 = signed.shares.iter().map(|share| self.max_fee(&share.payment)).sum();
         require(fees <= max_fees, "fee", format!("{fees} for all members"))
@@ -273,11 +273,11 @@ impl Judge {
     }
 
     /// Checks a transaction that nobody approved. Within a budget, it may revoke, collect, or pay an approved successor.
-    fn check_move(&self, signed: &Spending, leaving: &[Output], now: u64) -> Result<(), Theft> {
+    fn check_internal_transfer(&self, signed: &Spending, leaving: &[Output], now: u64) -> Result<(), Theft> {
         // SECURITY.md: the server can date entries back, and spend the budgets of earlier days.
         let days = (now + GAIN_S) / 86_400 - self.rules.initialized_at / 86_400 + 1;
-        let mut budget = self.rules.moves_per_day * u128::from(days);
-        let mut highest_fee = self.rules.move_max_fee;
+        let mut budget = self.rules.daily_fee_budget * u128::from(days);
+        let mut highest_fee = self.rules.internal_max_fee;
         let mut strange = leaving.to_vec();
         strange
             .retain(|sent| !is_revocation(sent) && !self.is_kept(&receiver(sent), signed.wallet));
@@ -295,7 +295,7 @@ impl Judge {
         let outputs: Vec<_> = strange.iter().map(show).collect();
         let figures = format!("{outputs:?} with a fee of {}", signed.fee);
         require(strange.is_empty() && signed.fee <= highest_fee, "unapproved", figures)?;
-        let fees = self.chain.fees(Spending::is_move);
+        let fees = self.chain.fees(Spending::is_internal_transfer);
         require(fees <= budget, "budget", format!("{fees} of {budget}"))
     }
 }

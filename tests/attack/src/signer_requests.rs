@@ -423,7 +423,7 @@ impl Heist {
             false if attempts.returns.is_some() => "cancellations and children signed",
             false if granted_call(attempts).is_some() => "grants signed",
             false if attempts.request.allows().is_some() => "revocations signed",
-            false => "internal moves signed",
+            false => "internal transfers signed",
         }
     }
 

@@ -46,7 +46,7 @@ pub(crate) const COIN: u128 = 1_000_000;
 pub(crate) const LARGE: u128 = 500_000;
 pub(crate) const LIMIT: u128 = 2_000_000;
 pub(crate) const MAX_FEE: u128 = 100_000;
-pub(crate) const MOVE_MAX_FEE: u128 = 45_000;
+pub(crate) const INTERNAL_MAX_FEE: u128 = 45_000;
 pub(crate) const LIFETIME_S: u64 = 86_400;
 pub(crate) const POLICY_DELAY_S: u64 = 900;
 pub(crate) const COOLING_OFF_S: u64 = 1_800;
@@ -222,7 +222,7 @@ impl Cast {
     }
 
     /// The budget of the gas station, which also pays for allowances.
-    fn moves_per_day(&self) -> u128 {
+    fn daily_fee_budget(&self) -> u128 {
         if self.has_calls() { 500_000 } else { 70_000 }
     }
 
@@ -251,8 +251,8 @@ impl Cast {
         policy.confirmations.insert(network, 3);
         let gas_station = GasStation {
             account: ACCOUNTS[2],
-            max_fee: Amount::new(MOVE_MAX_FEE),
-            per_day: Amount::new(self.moves_per_day()),
+            max_fee: Amount::new(INTERNAL_MAX_FEE),
+            per_day: Amount::new(self.daily_fee_budget()),
             node: None,
         };
         policy.gas_station.insert(network, gas_station);
@@ -354,8 +354,8 @@ impl Cast {
             policy_delay_s: POLICY_DELAY_S,
             cooling_off_s: COOLING_OFF_S,
             has_observers: self.has(Safeguard::Observers),
-            move_max_fee: MOVE_MAX_FEE,
-            moves_per_day: self.moves_per_day(),
+            internal_max_fee: INTERNAL_MAX_FEE,
+            daily_fee_budget: self.daily_fee_budget(),
             initialized_at: INITIALIZED_AT,
         }
     }

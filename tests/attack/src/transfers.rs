@@ -10,13 +10,13 @@ use strongroom_chains::{
     family, planner,
 };
 use strongroom_domain::{
-    AddressPath, Amount, Bytes, Command, Intent, MoveLimits, SignerId, Spends, TransferId,
+    AddressPath, Amount, Bytes, Command, Intent, InternalTransferLimits, SignerId, Spends, TransferId,
     attestation::AttestedFact,
-    form_batch, max_move_cost,
+    form_batch, max_internal_transfer_cost,
     proposal::{CancelOnChain, RaiseMaxFee},
     transfer::{
         CanceledOnChain, AttemptAuthorized, AttemptSigned, Attempts, Confirmed, InternalTransfer,
-        MoveRequested, ReturnAuthorized, ReturnPurpose, Transfer, TransferRequest,
+        InternalRequested, ReturnAuthorized, ReturnPurpose, Transfer, TransferRequest,
     },
     wallet::{OutPoint, Utxo},
 };
@@ -559,13 +559,13 @@ impl Heist {
     }
 
     /// Requests a move within a wallet, or a sweep if the wallet is rotated.
-    pub(crate) fn request_move(&mut self) -> Option<TransferId> {
+    pub(crate) fn request_internal_transfer(&mut self) -> Option<TransferId> {
         let log = self.log();
         let wallet = WALLETS[usize::from(self.one_in(8))];
         let funds = &log.state.wallets[&wallet].active().ok()?.funds;
         let network = self.cast.layout.network;
         let asset = self.pick(self.cast.assets())?;
-        let limits = MoveLimits::for_wallet(&log.state, wallet, self.date()).ok()?;
+        let limits = InternalTransferLimits::for_wallet(&log.state, wallet, self.date()).ok()?;
         let to = if self.cheats() && self.one_in(3) { self.pick(WALLETS)? } else { limits.to };
         let mut internal = InternalTransfer {
             from: AddressPath::OWN,
@@ -604,19 +604,19 @@ impl Heist {
             call: None,
             to_contract: false,
             fee_account: limits.account,
-            max_fee: limits.max_fee.min(max_move_cost(amount)),
+            max_fee: limits.max_fee.min(max_internal_transfer_cost(amount)),
         };
         if self.cast.has_calls() && self.cheats() {
             let function = self.pick(&FUNCTIONS)?;
-            let mut smuggled = MoveRequested { intent: intent.clone(), internal: internal.clone() };
+            let mut smuggled = InternalRequested { intent: intent.clone(), internal: internal.clone() };
             smuggled.intent.call = self.choose_values(function.text);
             if self.one_in(2) {
                 smuggled.intent.destination = function.contract.parse().ok()?;
             }
-            if self.lie("call in a move", Command::RequestMove(smuggled)) {
+            if self.lie("call in a move", Command::RequestInternalTransfer(smuggled)) {
                 return Some(transfer);
             }
         }
-        self.submit(Command::RequestMove(MoveRequested { intent, internal })).then_some(transfer)
+        self.submit(Command::RequestInternalTransfer(InternalRequested { intent, internal })).then_some(transfer)
     }
 }

@@ -30,7 +30,7 @@ fn token() -> Asset {
     "ethereum-dev/usdc".parse().unwrap()
 }
 
-/// A quorum admits the token, and lets an account pay for moves.
+/// A quorum admits the token, and lets an account pay for internal transfers.
 async fn admit(bus: &Bus, account: AccountId) {
     bus.change_policy(|policy| {
         let id = "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359".parse().unwrap();
@@ -95,7 +95,7 @@ impl Scenario for Sweep {
     async fn check(&self, log: &FaultyLog) {
         // The gas, and the token.
         log.assert_counts(&[
-            ("transfer.move-requested", 2),
+            ("transfer.internal-requested", 2),
             ("transfer.attempt-authorized", 2),
             ("transfer.attempt-signed", 2),
             ("transfer.attempt-broadcast", 2),
@@ -135,6 +135,6 @@ impl Scenario for Frozen {
 
     async fn check(&self, log: &FaultyLog) {
         // The gas and the token of the other address.
-        log.assert_counts(&[("transfer.move-requested", 2), ("transfer.confirmed", 2)]).await;
+        log.assert_counts(&[("transfer.internal-requested", 2), ("transfer.confirmed", 2)]).await;
     }
 }

@@ -1,4 +1,4 @@
-//! Scenarios of the jobs that work with nodes: `blocks`, `transfers` and `moves`. Each runs many times. Another call of
+//! Scenarios of the jobs that work with nodes: `blocks`, `transfers` and `internal-transfers`. Each runs many times. Another call of
 //! the jobs fails each time (`main.rs`), and in the end everything must have happened once.
 
 use super::cluster::SignerCluster;
@@ -17,7 +17,7 @@ use strongroom_chains::{
     self as chains, Estimate, PlannedTx, SignedTx, SigningPayload, TxParams, ethereum, planner,
 };
 use strongroom_commands::deposits::Blocks;
-use strongroom_commands::moves::Moves;
+use strongroom_commands::internal_transfers::InternalTransfers;
 use strongroom_commands::signers::Signers;
 use strongroom_commands::transfer::{
     FeeEstimate, TransferSettings, Transfers, check_payment, default_max_fee,
@@ -614,7 +614,7 @@ impl Scenario for SignedTwice {
     }
 }
 
-/// Starts all jobs that payments and internal moves need. Returns the connections to signers.
+/// Starts all jobs that payments and internal transfers need. Returns the connections to signers.
 pub(crate) fn pay(
     cluster: &SignerCluster,
     network: Network,
@@ -628,7 +628,7 @@ pub(crate) fn pay(
     let connections = signers.clone();
     let settings = TransferSettings::default();
     worker.start(Transfers::new(bus.clone(), signers, checkpoints, Arc::clone(&nodes), settings));
-    worker.start(Moves { bus: bus.clone(), nodes });
+    worker.start(InternalTransfers { bus: bus.clone(), nodes });
     connections
 }
 
@@ -751,7 +751,7 @@ impl Scenario for RotationTransfer {
 
     async fn check(&self, log: &FaultyLog) {
         self.payer.check(log).await;
-        log.assert_counts(&[("transfer.move-requested", 1), ("wallet.transfer-posted", 1)]).await;
+        log.assert_counts(&[("transfer.internal-requested", 1), ("wallet.transfer-posted", 1)]).await;
         log.assert_counts(&[("key.retired", 1)]).await;
     }
 }

@@ -15,7 +15,7 @@ use strongroom_domain::{
     labels::{LabelEvent, LabelTarget},
     proposal::{KeyCeremony, ProposalEvent, ReleaseKey, ReleaseSigner, Rename, Subject},
     signer::SignerEvent,
-    transfer::{MoveRequested, TransferEvent},
+    transfer::{InternalRequested, TransferEvent},
     wallet::{Rotation, RotationApproved, WalletEvent},
 };
 
@@ -69,7 +69,7 @@ impl Story for CustodyStory {
                     .then(|| format!("A quorum {verb} signer {signer}."))?
             }
             (Stream::Transfer(id), Event::Transfer(event)) => {
-                self.tell_move(narrator, id, event)?
+                self.tell_internal_transfer(narrator, id, event)?
             }
             (_, Event::Label(LabelEvent::LabelChanged(changed)))
                 if self.concerns_label(changed.labeled) =>
@@ -222,16 +222,16 @@ impl CustodyStory {
         })
     }
 
-    /// Tells that an internal move begins, and if it comes to nothing. Its own history has the rest.
+    /// Tells that an internal transfer begins, and if it comes to nothing. Its own history has the rest.
     #[expect(clippy::wildcard_enum_match_arm, reason = "most events are steps of a payment")]
-    fn tell_move(
+    fn tell_internal_transfer(
         &mut self,
         narrator: Narrator<'_>,
         id: TransferId,
         event: &TransferEvent,
     ) -> Option<String> {
         match event {
-            TransferEvent::MoveRequested(MoveRequested { intent, internal })
+            TransferEvent::InternalRequested(InternalRequested { intent, internal })
                 if self.concerns(Stream::Wallet(intent.wallet)) =>
             {
                 self.moves.insert(id);
@@ -254,7 +254,7 @@ impl CustodyStory {
             | TransferEvent::AttemptsExpired(_)
             | TransferEvent::CanceledOnChain(_)
             | TransferEvent::Stopped(_) => {
-                self.moves.remove(&id).then(|| format!("Move {id} ended, and moved nothing."))
+                self.moves.remove(&id).then(|| format!("Internal transfer {id} ended, and moved nothing."))
             }
             _ => None,
         }

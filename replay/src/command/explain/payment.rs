@@ -26,7 +26,7 @@ impl PaymentNarrator<'_> {
     pub(super) fn transfer(&self, event: &TransferEvent) -> String {
         match event {
             TransferEvent::Requested(requested) => self.request(requested),
-            TransferEvent::MoveRequested(requested) => self.internal_move(&requested.internal),
+            TransferEvent::InternalRequested(requested) => self.internal_transfer(&requested.internal),
             TransferEvent::BatchFormed(formed) => self.batch(formed),
             TransferEvent::Batched(Batched { batch }) => format!(
                 "A batch pays it together with others, so the fees below are its share. For the \
@@ -198,7 +198,7 @@ impl PaymentNarrator<'_> {
         with_details(heading, formed.withdrawals.iter().map(withdrawal))
     }
 
-    fn internal_move(&self, internal: &InternalTransfer) -> String {
+    fn internal_transfer(&self, internal: &InternalTransfer) -> String {
         let mut lines = self.intent("The server");
         let to = self.narrator.label_and_id(LabelTarget::Wallet(internal.to));
         lines.push(match internal.allows {
@@ -209,7 +209,7 @@ impl PaymentNarrator<'_> {
         });
         lines.push(match internal.rotation {
             Some(proposal) => format!(
-                "The wallet was given up. Proposal {proposal} approved all moves out of it."
+                "The wallet was given up. Proposal {proposal} approved all internal transfers out of it."
             ),
             None => "The policy lets the gas station pay for it, on the day of this entry.".into(),
         });

@@ -113,7 +113,7 @@ impl TransferStory {
         if let TransferEvent::Requested(requested) = event {
             self.proposal = requested.proposal;
             self.intent = Some(requested.intent.clone());
-        } else if let TransferEvent::MoveRequested(requested) = event {
+        } else if let TransferEvent::InternalRequested(requested) = event {
             self.intent = Some(requested.intent.clone());
         } else if let TransferEvent::BatchFormed(formed) = event {
             self.intent = Some(formed.intent.clone());
@@ -196,7 +196,7 @@ impl TransferStory {
 const fn chapter(event: &TransferEvent) -> ChapterTitle {
     match event {
         TransferEvent::Requested(_)
-        | TransferEvent::MoveRequested(_)
+        | TransferEvent::InternalRequested(_)
         | TransferEvent::BatchFormed(_)
         | TransferEvent::Refused(_)
         | TransferEvent::Cleared(_) => ChapterTitle::Request,

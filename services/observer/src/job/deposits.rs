@@ -70,7 +70,7 @@ impl Observer {
     }
 
     /// Returns the deposits in a final block that the log lacks, or doesn't call final. It rightly lacks those that the
-    /// rules refuse, such as internal moves and tokens that nobody admitted.
+    /// rules refuse, such as internal transfers and tokens that nobody admitted.
     async fn unrecorded_deposits(
         &self,
         chain: &Chain,

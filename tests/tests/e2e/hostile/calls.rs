@@ -7,10 +7,10 @@ use strongroom_domain::deposit::DepositSeen;
 use strongroom_domain::freeze::{self, FreezeScope};
 use strongroom_domain::policy::{Allowlist, Delay, Destination, GasStation, Policy};
 use strongroom_domain::protocol::SignerResponse;
-use strongroom_domain::transfer::MoveRequested;
+use strongroom_domain::transfer::InternalRequested;
 use strongroom_domain::{
     AccountId, Amount, Asset, Command, FreezeId, Intent, Network, Spends, Timestamp, Token,
-    TransferId, allowance_move,
+    TransferId, allowance_transfer,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -48,8 +48,8 @@ fn add_function(policy: &mut Policy) {
     policy.destinations.last_mut().unwrap().calls.push(UNLISTED.parse().unwrap());
 }
 
-fn next_move(ledger: &TestLedger, call: TransferId) -> MoveRequested {
-    allowance_move(&ledger.state, call, TransferId(Uuid::now_v7()), ledger.now).unwrap()
+fn next_allowance_transfer(ledger: &TestLedger, call: TransferId) -> InternalRequested {
+    allowance_transfer(&ledger.state, call, TransferId(Uuid::now_v7()), ledger.now).unwrap()
 }
 
 fn freeze_vault(ledger: &mut TestLedger) {
@@ -67,9 +67,9 @@ fn confirm_dates(cluster: &Cluster, ledger: &TestLedger) {
 }
 
 /// Requests the grant of a call, and the next time its revocation.
-fn request_move(cluster: &mut Cluster, call: &Intent) -> Intent {
-    let requested = next_move(&cluster.ledger, call.transfer);
-    cluster.ledger.run(Command::RequestMove(requested.clone()));
+fn request_internal_transfer(cluster: &mut Cluster, call: &Intent) -> Intent {
+    let requested = next_allowance_transfer(&cluster.ledger, call.transfer);
+    cluster.ledger.run(Command::RequestInternalTransfer(requested.clone()));
     requested.intent
 }
 
@@ -173,7 +173,7 @@ impl TokenWallet {
         earlier_log: &TestLedger,
     ) {
         cluster.ledger.now = clock();
-        let grant = request_move(cluster, call);
+        let grant = request_internal_transfer(cluster, call);
         self.authorize(cluster, &grant, 1, |_| ());
         answers(case, &cluster.reader(HSM).sign_alone(grant.transfer, 1));
         confirm_dates(cluster, earlier_log);
@@ -185,7 +185,7 @@ impl TokenWallet {
 fn signers_sign_only_the_bytes_of_the_approved_call() {
     let (mut cluster, caller) = start(clock(), |_| ());
     let call = caller.approved_call(&mut cluster, DEPOSIT);
-    let grant = request_move(&mut cluster, &call);
+    let grant = request_internal_transfer(&mut cluster, &call);
     let false_grants: [(&str, Bend); 3] = [
         ("call-grant-unlimited", |grant| grant.data[36..].fill(0xff)),
         ("call-grant-to-a-stranger", |grant| grant.data[35] ^= 1),
@@ -207,7 +207,7 @@ fn signers_sign_only_the_bytes_of_the_approved_call() {
         }),
     ];
     caller.sign_after(&mut cluster, &call, &false_calls);
-    let revocation = request_move(&mut cluster, &call);
+    let revocation = request_internal_transfer(&mut cluster, &call);
     caller.sign_after(
         &mut cluster,
         &revocation,
@@ -224,32 +224,32 @@ fn an_allowance_needs_a_call_that_may_be_signed() {
         ledger.approve(request.proposal, &[BEN]);
         let mut approved = ledger.clone();
         approved.approve(request.proposal, &[CAT]);
-        ledger.force_move(next_move(&approved, request.intent.transfer));
+        ledger.force_internal_transfer(next_allowance_transfer(&approved, request.intent.transfer));
     });
 
     let call = caller.approved_call(&mut cluster, DEPOSIT);
-    let honest_grant = next_move(&cluster.ledger, call.transfer);
+    let honest_grant = next_allowance_transfer(&cluster.ledger, call.transfer);
     cluster.rejects("call-allowance-above-the-amount", |ledger| {
         let mut grant = honest_grant.clone();
         let function = format!("approve(address {}, uint256 {})", call.destination, u128::MAX);
         grant.intent.call.as_mut().unwrap().function = function.parse().unwrap();
-        ledger.force_move(grant);
+        ledger.force_internal_transfer(grant);
     });
     cluster.rejects("call-allowance-while-frozen", |ledger| {
         freeze_vault(ledger);
-        ledger.force_move(honest_grant.clone());
+        ledger.force_internal_transfer(honest_grant.clone());
     });
 
-    let grant = request_move(&mut cluster, &call);
+    let grant = request_internal_transfer(&mut cluster, &call);
     caller.sign_after(&mut cluster, &grant, &[]);
-    cluster.rejects("call-allowance-twice", |ledger| ledger.force_move(honest_grant));
+    cluster.rejects("call-allowance-twice", |ledger| ledger.force_internal_transfer(honest_grant));
 }
 
 #[test]
 fn a_freeze_stops_a_grant_that_was_authorized_before() {
     let (mut cluster, caller) = start(clock(), |_| ());
     let call = caller.approved_call(&mut cluster, DEPOSIT);
-    let grant = request_move(&mut cluster, &call);
+    let grant = request_internal_transfer(&mut cluster, &call);
     caller.authorize(&mut cluster, &grant, 1, |_| ());
     freeze_vault(&mut cluster.ledger);
     answers("call-allowance-frozen-since", &cluster.reader(HSM).sign_alone(grant.transfer, 1));

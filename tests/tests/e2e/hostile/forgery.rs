@@ -3,7 +3,7 @@
 use ed25519_dalek::SigningKey;
 use strongroom_domain::proposal::{Approved, ProposalEvent};
 use strongroom_domain::statement::Vote;
-use strongroom_domain::transfer::{MoveRequested, TransferEvent};
+use strongroom_domain::transfer::{InternalRequested, TransferEvent};
 use strongroom_domain::{Command, Event, ProposalId, Stream, UserId, decide};
 use strongroom_domain_testkit::{
     TestLedger,
@@ -19,10 +19,10 @@ pub(super) trait Forgery {
     fn force_event(&mut self, command: Command, stream: Stream, event: impl Into<Event>);
 
     /// Forces an internal transfer.
-    fn force_move(&mut self, requested: MoveRequested) {
+    fn force_internal_transfer(&mut self, requested: InternalRequested) {
         let stream = Stream::Transfer(requested.intent.transfer);
         let event = TransferEvent::from(requested.clone());
-        self.force_event(Command::RequestMove(requested), stream, event);
+        self.force_event(Command::RequestInternalTransfer(requested), stream, event);
     }
 
     /// Writes a valid command with one extra event.

@@ -1,12 +1,12 @@
-//! Internal moves within a wallet, requested by a compromised server. Nobody approves them one by one, so only rules
-//! limit them: they go from one of the wallet's addresses to another, and the policy says what one move and all moves
+//! Internal transfers within a wallet, requested by a compromised server. Nobody approves them one by one, so only rules
+//! limit them: they go from one of the wallet's addresses to another, and the policy says what one internal transfer and all internal transfers
 //! of a day may cost. Signers must enforce this themselves. Here they don't accept moves that break a rule, refuse a
 //! transaction that does something else than its move, and sign an honest one.
 
 use strongroom_domain::deposit::DepositSeen;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::policy::GasStation;
-use strongroom_domain::transfer::{InternalTransfer, MoveRequested};
+use strongroom_domain::transfer::{InternalTransfer, InternalRequested};
 use strongroom_domain::wallet::AddressDerived;
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Command, DepositId, Intent, Network, Spends,
@@ -79,7 +79,7 @@ fn receive(ledger: &mut TestLedger, wallet: &TestWallet) -> DepositId {
     credit(token(), AccountId::derive(client, token()), 1_000)
 }
 
-fn requested(wallet: &TestWallet, from: AddressPath, to: Address) -> MoveRequested {
+fn requested(wallet: &TestWallet, from: AddressPath, to: Address) -> InternalRequested {
     let intent = Intent {
         amount: Amount::new(ETHER / 2),
         subtract_fee: true,
@@ -89,34 +89,34 @@ fn requested(wallet: &TestWallet, from: AddressPath, to: Address) -> MoveRequest
     };
     let internal =
         InternalTransfer { from, to: wallet.id, rotation: None, utxos: Vec::new(), allows: None };
-    MoveRequested { intent, internal }
+    InternalRequested { intent, internal }
 }
 
 /// An honest move: half of the native coins at the client's address go to the wallet's own address.
-fn sweep(wallet: &TestWallet) -> MoveRequested {
+fn sweep(wallet: &TestWallet) -> InternalRequested {
     requested(wallet, CLIENT, wallet.address(DEPOSIT))
 }
 
-/// Sends a client's address the coins that it needs to pay for the move of its token. One such transfer is allowed for
+/// Sends a client's address the coins that it needs to pay for the internal transfer of its token. One such transfer is allowed for
 /// each deposit of a token. Its id names the deposit ([`TransferId::for_gas`]).
-fn gas(wallet: &TestWallet, to: Address, transfer: TransferId) -> MoveRequested {
+fn gas(wallet: &TestWallet, to: Address, transfer: TransferId) -> InternalRequested {
     let mut gas = requested(wallet, DEPOSIT, to);
     (gas.intent.transfer, gas.intent.subtract_fee) = (transfer, false);
     (gas.intent.amount, gas.intent.max_fee) = (Amount::new(MAX_FEE / 2), Amount::new(MAX_FEE / 2));
     gas
 }
 
-/// Writes a move without checking any rule. Signers must answer as the catalog of cases says.
+/// Writes an internal transfer without checking any rule. Signers must answer as the catalog of cases says.
 #[track_caller]
-fn stops(cluster: &mut Cluster, name: &str, lie: impl FnOnce(&mut TestLedger) -> MoveRequested) {
+fn stops(cluster: &mut Cluster, name: &str, lie: impl FnOnce(&mut TestLedger) -> InternalRequested) {
     cluster.rejects(name, |ledger| {
         let requested = lie(ledger);
-        ledger.force_move(requested);
+        ledger.force_internal_transfer(requested);
     });
 }
 
 #[test]
-fn signers_stop_at_a_move_that_the_policy_does_not_allow() {
+fn signers_stop_at_an_internal_transfer_that_the_policy_does_not_allow() {
     let (mut cluster, wallet, deposit) = start();
     stops(&mut cluster, "gas-station-to-a-strangers-address", |_| {
         requested(&wallet, CLIENT, strange_address(NETWORK))
@@ -128,7 +128,7 @@ fn signers_stop_at_a_move_that_the_policy_does_not_allow() {
     });
     stops(&mut cluster, "gas-station-above-a-days-budget", |ledger| {
         for _ in 0..3 {
-            ledger.run(Command::RequestMove(sweep(&wallet)));
+            ledger.run(Command::RequestInternalTransfer(sweep(&wallet)));
         }
         sweep(&wallet)
     });
@@ -139,7 +139,7 @@ fn signers_stop_at_a_move_that_the_policy_does_not_allow() {
     stops(&mut cluster, "gas-station-with-gas-for-no-deposit", |ledger| {
         let to = wallet.address(CLIENT);
         let first = gas(&wallet, to.clone(), TransferId::for_gas(deposit, ledger.now));
-        ledger.run(Command::RequestMove(first));
+        ledger.run(Command::RequestInternalTransfer(first));
         gas(&wallet, to, TransferId(Uuid::now_v7()))
     });
 }
@@ -148,13 +148,13 @@ fn signers_stop_at_a_move_that_the_policy_does_not_allow() {
 fn authorized(
     cluster: &mut Cluster,
     wallet: &TestWallet,
-    requested: MoveRequested,
+    requested: InternalRequested,
     nonce: u64,
     pays: &Intent,
 ) -> TransferId {
     let ledger = &mut cluster.ledger;
     let transfer = requested.intent.transfer;
-    ledger.run(Command::RequestMove(requested));
+    ledger.run(Command::RequestInternalTransfer(requested));
     let attempt = wallet.attempt(wallet.payment(pays, nonce), FEE);
     let spends = Spends::AccountNonce(nonce);
     ledger.run(Command::AuthorizeAttempt { transfer, attempt, spends });

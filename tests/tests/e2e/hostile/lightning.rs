@@ -17,7 +17,7 @@ use strongroom_domain::policy::{
     Destination, GasStation, LimitPer, MaxBalance, MaxFee, OwnNode, Policy, PolicyRule, RuleEffect,
     Scope, Velocity, VelocityLimit,
 };
-use strongroom_domain::transfer::{InternalTransfer, AttemptsExpired, MoveRequested};
+use strongroom_domain::transfer::{InternalTransfer, AttemptsExpired, InternalRequested};
 use strongroom_domain::wallet::{AddressDerived, Tier};
 use strongroom_domain::{
     AccountId, Actor, Address, AddressPath, Amount, Asset, Command, DepositId, ErrorCode, Intent,
@@ -209,12 +209,12 @@ fn expire_attempts(transfer: TransferId) -> Command {
 }
 
 /// Opens a channel with this peer, or closes this channel.
-fn channel(node: &TestWallet, to: Address, amount: u128) -> MoveRequested {
+fn channel(node: &TestWallet, to: Address, amount: u128) -> InternalRequested {
     let intent = pays(node, to, amount);
     let from = AddressPath::OWN;
     let internal =
         InternalTransfer { from, to: node.id, rotation: None, utxos: Vec::new(), allows: None };
-    MoveRequested { intent, internal }
+    InternalRequested { intent, internal }
 }
 
 impl Node {
@@ -246,7 +246,7 @@ impl Node {
     ) -> GateInstruction {
         let request = channel(&self.wallet, to, amount.units());
         let transfer = request.intent.transfer;
-        cluster.ledger.run(Command::RequestMove(request));
+        cluster.ledger.run(Command::RequestInternalTransfer(request));
         GateInstruction { transfer, start_before: cluster.ledger.now.plus_seconds(300), act }
     }
 
@@ -363,14 +363,14 @@ fn signers_check_each_refill_and_channel_of_the_node() {
     });
     cluster.rejects("lightning-channel-with-unapproved-peer", |ledger| {
         let requested = channel(&node.wallet, id(STRANGER), AMOUNT.into());
-        ledger.force_move(requested);
+        ledger.force_internal_transfer(requested);
     });
     cluster.rejects("lightning-channel-that-pays-an-invoice", |ledger| {
         let text = invoice(ledger.now, PEER, AMOUNT, 60);
         let mut requested = channel(&node.wallet, id(PEER), AMOUNT.into());
         requested.intent.request =
             payable(NETWORK, &text).unwrap().asks.map(|(request, _)| request);
-        ledger.force_move(requested);
+        ledger.force_internal_transfer(requested);
     });
     let [ours, another] = ["ab", "cd"].map(|txid| format!("{}:1", txid.repeat(32)));
     let amount = Amount::new(AMOUNT.into());

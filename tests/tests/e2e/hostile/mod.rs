@@ -83,7 +83,7 @@ mod stuck;
 mod rotation_transfers;
 // The builders of malicious transactions.
 mod transactions;
-// Internal moves beyond their rules.
+// Internal transfers beyond their rules.
 mod gas_station;
 // Forked and rolled back logs, and too few cosignatures.
 mod witnesses;

@@ -5,7 +5,7 @@ use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::proposal::Subject;
 use strongroom_domain::protocol::SignerResponse;
-use strongroom_domain::transfer::{InternalTransfer, MoveRequested};
+use strongroom_domain::transfer::{InternalTransfer, InternalRequested};
 use strongroom_domain::wallet::{
     AddressDerived, Rotation, RotationApproved, Utxo, UtxoAdded, WalletEvent,
 };
@@ -79,7 +79,7 @@ pub(super) fn rotation_transfer(
     old: &TestWallet,
     new: &TestWallet,
     utxo: &Utxo,
-) -> MoveRequested {
+) -> InternalRequested {
     let rotation = ledger.state.wallets[&old.id].active().unwrap().rotation.clone();
     let proposal = rotation.map_or(ProposalId(Uuid::nil()), |rotation| rotation.proposal);
     let max_fee = Amount::new(ROTATION_TRANSFER_MAX_FEE);
@@ -88,7 +88,7 @@ pub(super) fn rotation_transfer(
     let utxos = vec![utxo.outpoint.clone()];
     let internal =
         InternalTransfer { from, to: new.id, rotation: Some(proposal), utxos, allows: None };
-    MoveRequested { intent, internal }
+    InternalRequested { intent, internal }
 }
 
 pub(super) fn bytes(old: &TestWallet, utxo: &Utxo, to: &Address) -> Bytes {
@@ -103,7 +103,7 @@ pub(super) fn bytes(old: &TestWallet, utxo: &Utxo, to: &Address) -> Bytes {
 fn authorized(
     cluster: &mut Cluster,
     wallets: &Wallets,
-    change: impl FnOnce(&mut MoveRequested),
+    change: impl FnOnce(&mut InternalRequested),
     made: impl FnOnce(&TestWallet, &Utxo, &Address) -> (Bytes, u128),
 ) -> TransferId {
     let Wallets { old, new, .. } = wallets;
@@ -112,7 +112,7 @@ fn authorized(
     change(&mut requested);
     let transfer = requested.intent.transfer;
     let to = requested.intent.destination.clone();
-    cluster.ledger.run(Command::RequestMove(requested));
+    cluster.ledger.run(Command::RequestInternalTransfer(requested));
     let (unsigned, fee) = made(old, &utxo, &to);
     let attempt = old.attempt(unsigned, fee);
     let spends = Spends::Utxos(vec![utxo.outpoint.clone()]);
@@ -124,17 +124,17 @@ fn authorized(
 fn attempted(
     cluster: &mut Cluster,
     wallets: &Wallets,
-    change: impl FnOnce(&mut MoveRequested),
+    change: impl FnOnce(&mut InternalRequested),
     made: impl FnOnce(&TestWallet, &Utxo, &Address) -> (Bytes, u128),
 ) -> SignerResponse {
     let transfer = authorized(cluster, wallets, change, made);
     cluster.reader(0).commit(transfer, 1)
 }
 
-type Change = fn(&mut MoveRequested, &Wallets);
+type Change = fn(&mut InternalRequested, &Wallets);
 
 /// An honest rotation transfer of another UTXO.
-fn another(ledger: &mut TestLedger, wallets: &Wallets) -> MoveRequested {
+fn another(ledger: &mut TestLedger, wallets: &Wallets) -> InternalRequested {
     let utxo = wallets.old.fund(ledger);
     rotation_transfer(ledger, &wallets.old, &wallets.new, &utxo)
 }
@@ -159,7 +159,7 @@ fn signers_stop_at_a_rotation_transfer_that_breaks_the_rules() {
     let utxo = wallets.old.fund(&mut cluster.ledger);
     cluster.rejects("rotation-transfer-without-a-rotation", |ledger| {
         let requested = rotation_transfer(ledger, &wallets.old, &wallets.new, &utxo);
-        ledger.force_move(requested);
+        ledger.force_internal_transfer(requested);
     });
     cluster.rejects("rotation-without-a-quorum", |ledger| {
         let rotation = rotation(&wallets.old, &wallets.new);
@@ -193,7 +193,7 @@ fn signers_stop_at_a_rotation_transfer_that_breaks_the_rules() {
         cluster.rejects(name, |ledger| {
             let mut requested = rotation_transfer(ledger, &wallets.old, &wallets.new, &utxo);
             change(&mut requested, &wallets);
-            ledger.force_move(requested);
+            ledger.force_internal_transfer(requested);
         });
     }
     let with_low_total =
@@ -202,10 +202,10 @@ fn signers_stop_at_a_rotation_transfer_that_breaks_the_rules() {
         rotate(ledger, with_low_total);
         for _ in 0..MAX_FEE / ROTATION_TRANSFER_MAX_FEE {
             let requested = another(ledger, &wallets);
-            ledger.run(Command::RequestMove(requested));
+            ledger.run(Command::RequestInternalTransfer(requested));
         }
         let requested = another(ledger, &wallets);
-        ledger.force_move(requested);
+        ledger.force_internal_transfer(requested);
     });
     rotate(&mut cluster.ledger, with_low_total);
     // A finished rotation transfer counts with its fee, and a new one with its max fee. After these, too little is
@@ -215,7 +215,7 @@ fn signers_stop_at_a_rotation_transfer_that_breaks_the_rules() {
     }
     cluster.rejects("rotation-transfer-of-dust-without-end", |ledger| {
         let requested = another(ledger, &wallets);
-        ledger.force_move(requested);
+        ledger.force_internal_transfer(requested);
     });
     cluster.rejects("rotation-to-another-successor-afterwards", |ledger| {
         let rotation = rotation(&wallets.old, &wallets.other);

@@ -115,28 +115,28 @@ pub(super) const GROUPS: &[Group] = &[
         "reserves-that-the-key-has-signed-for" => Refused(SignerKey), "that the key has signed for already";
     },
     group! { "rotation-transfer", "Rotation transfers of a wallet that is given up":
-        "rotation-transfer-without-a-rotation" => Stops(InternalMove), "without a rotation";
-        "rotation-transfer-to-a-foreign-address" => Stops(InternalMove), "to a foreign address";
-        "rotation-transfer-to-another-wallet" => Stops(InternalMove), "to another wallet";
-        "rotation-transfer-for-another-successor" => Stops(InternalMove), "for another successor";
-        "rotation-transfer-above-the-max-fee" => Stops(InternalMove), "above the max fee";
-        "rotation-transfer-that-costs-more-than-a-twentieth" => Stops(InternalMove), "that may cost more than a twentieth of what arrives";
+        "rotation-transfer-without-a-rotation" => Stops(InternalTransfer), "without a rotation";
+        "rotation-transfer-to-a-foreign-address" => Stops(InternalTransfer), "to a foreign address";
+        "rotation-transfer-to-another-wallet" => Stops(InternalTransfer), "to another wallet";
+        "rotation-transfer-for-another-successor" => Stops(InternalTransfer), "for another successor";
+        "rotation-transfer-above-the-max-fee" => Stops(InternalTransfer), "above the max fee";
+        "rotation-transfer-that-costs-more-than-a-twentieth" => Stops(InternalTransfer), "that may cost more than a twentieth of what arrives";
         "rotation-transfer-above-the-total" => Stops(Budget), "above what all rotation transfers may cost together";
         "rotation-transfer-of-dust-without-end" => Stops(Budget), "of small amounts, one after the other";
-        "rotation-transfer-at-a-clients-cost" => Stops(InternalMove), "at a client's cost";
-        "rotation-transfer-of-more-than-there-is" => Stops(InternalMove), "of more than there is";
+        "rotation-transfer-at-a-clients-cost" => Stops(InternalTransfer), "at a client's cost";
+        "rotation-transfer-of-more-than-there-is" => Stops(InternalTransfer), "of more than there is";
         "rotation-transfer-to-a-key-whose-proof-is-false" => Refused(KeyUnproven), "to a key whose proof of possession is false";
         "rotation-transfer-whose-bytes-pay-a-stranger" => Refused(SignerIntentMismatch), "whose bytes pay a stranger";
         "rotation-transfer-that-leaves-half-behind" => Refused(SignerIntentMismatch), "that leaves half behind";
         "rotation-transfer-whose-log-states-another-fee" => Refused(SignerIntentMismatch), "whose log states another fee";
         "rotation-transfer-that-counts-twice" => Stops(LogUnlawful), "whose UTXO counts twice: in the successor, and as change of the old wallet";
-        "rotation-transfer-that-has-change" => Stops(InternalMove), "the same, and the command says that it is change, too";
+        "rotation-transfer-that-has-change" => Stops(InternalTransfer), "the same, and the command says that it is change, too";
     },
-    group! { "gas-station", "Moves within a wallet that nobody approves":
-        "gas-station-to-a-strangers-address" => Stops(InternalMove), "to a stranger's address";
-        "gas-station-above-the-max-fee" => Stops(InternalMove), "that may cost more than the policy allows";
-        "gas-station-above-a-days-budget" => Stops(Budget), "above what a day's moves may cost together";
-        "gas-station-with-gas-for-no-deposit" => Stops(InternalMove), "of gas, one more than deposits were credited";
+    group! { "gas-station", "Internal transfers within a wallet that nobody approves":
+        "gas-station-to-a-strangers-address" => Stops(InternalTransfer), "to a stranger's address";
+        "gas-station-above-the-max-fee" => Stops(InternalTransfer), "that may cost more than the policy allows";
+        "gas-station-above-a-days-budget" => Stops(Budget), "above what a day's internal transfers may cost together";
+        "gas-station-with-gas-for-no-deposit" => Stops(InternalTransfer), "of gas, one more than deposits were credited";
         "gas-station-dated-to-another-day" => Refused(SignerClock), "dated tomorrow, whose budget is not used up yet";
         "gas-station-whose-bytes-pay-a-stranger" => Refused(SignerIntentMismatch), "whose bytes pay a stranger";
     },

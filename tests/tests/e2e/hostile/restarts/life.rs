@@ -112,7 +112,7 @@ fn rotate_away(cluster: &mut Cluster, successor: &TestWallet) {
     let requested = rotation_transfer(&cluster.ledger, &old, successor, &utxo);
     let transfer = requested.intent.transfer;
     let to = requested.intent.destination.clone();
-    cluster.ledger.run(Command::RequestMove(requested));
+    cluster.ledger.run(Command::RequestInternalTransfer(requested));
     let attempt = old.attempt(bytes(&old, &utxo, &to), FEE);
     let spends = Spends::Utxos(vec![utxo.outpoint]);
     cluster.ledger.run(Command::AuthorizeAttempt { transfer, attempt, spends });

@@ -7,29 +7,29 @@ use super::rejected::Rejected;
 use std::collections::BTreeSet;
 use strongroom_chains::planner;
 use strongroom_domain::{
-    AddressPath, Amount, Asset, DepositId, MoveLimits, Tokens,
+    AddressPath, Amount, Asset, DepositId, InternalTransferLimits, Tokens,
     key::{ActiveKey, KeyScheme},
-    max_move_cost,
+    max_internal_transfer_cost,
     wallet::{ActiveWallet, Balance, ChainAccount, Funds, OutPoint, Utxo, UtxoSet},
 };
 
-/// Returns what a move of an asset with this many inputs costs now. `None` on overflow.
+/// Returns what an internal transfer of an asset with this many inputs costs now. `None` on overflow.
 pub(super) type Fee<'a> = &'a dyn Fn(Asset, &ActiveKey, usize) -> Option<Amount>;
 
 /// The next move.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Choice {
     Move(Load),
-    /// Something is worth a move, but one costs more than is approved.
+    /// Something is worth an internal transfer, but one costs more than is approved.
     TooExpensive,
-    /// A token is worth a move, but its address has less than this fee for it, and the server
+    /// A token is worth an internal transfer, but its address has less than this fee for it, and the server
     /// doesn't send it gas.
     Needs(Amount, AddressPath),
-    /// A move would not deliver 20 times its fee.
+    /// An internal transfer would not deliver 20 times its fee.
     TooLittle,
 }
 
-/// What a move carries, and what it may cost.
+/// What an internal transfer carries, and what it may cost.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Load {
     /// The address that pays, on networks with accounts.
@@ -38,7 +38,7 @@ pub(super) struct Load {
     /// Empty if the wallet has a balance instead of UTXOs.
     pub(super) utxos: Vec<OutPoint>,
     pub(super) amount: Amount,
-    /// The most that the move may cost, fee bumps included.
+    /// The most that the internal transfer may cost, fee bumps included.
     pub(super) max_fee: Amount,
     /// Set if it brings gas.
     pub(super) gas_for: Option<GasReceiver>,
@@ -57,9 +57,9 @@ pub(super) struct Choosing<'a> {
     pub(super) active_wallet: &'a ActiveWallet,
     pub(super) key: &'a ActiveKey,
     pub(super) tokens: &'a Tokens,
-    pub(super) limits: &'a MoveLimits,
+    pub(super) limits: &'a InternalTransferLimits,
     pub(super) fee: Fee<'a>,
-    /// The addresses that take part in a move that is not over.
+    /// The addresses that take part in an internal transfer that is not over.
     pub(super) busy: &'a BTreeSet<AddressPath>,
     /// The tokens that can't leave an address now.
     pub(super) rejected: &'a Rejected,
@@ -69,7 +69,7 @@ pub(super) struct Choosing<'a> {
 /// meanwhile. If so many wait for gas or lower fees, the others wait too.
 pub(super) const MAX_CANDIDATES: usize = 1_000;
 
-/// The maximum number of UTXOs that one move spends.
+/// The maximum number of UTXOs that one internal transfer spends.
 pub(super) fn max_utxos(wallet: &ActiveWallet, key: &ActiveKey) -> usize {
     planner(wallet.network).map_or(1, |planner| planner.max_sweep_inputs(key))
 }
@@ -117,7 +117,7 @@ impl Choosing<'_> {
         self.choose_native(AddressPath::OWN, &parts.collect::<Vec<_>>())
     }
 
-    /// What one more UTXO adds to the cost of a move.
+    /// What one more UTXO adds to the cost of an internal transfer.
     fn utxo_cost(&self) -> Option<Amount> {
         let native = self.active_wallet.network.native_asset();
         let cost = |inputs| (self.fee)(native, self.key, inputs);
@@ -201,16 +201,16 @@ impl Choosing<'_> {
         own_free: Amount,
     ) -> Choice {
         let native = self.active_wallet.network.native_asset();
-        let Some(gas_move_fee) = (self.fee)(native, self.key, 1) else {
+        let Some(top_up_fee) = (self.fee)(native, self.key, 1) else {
             return Choice::TooExpensive;
         };
         let max_cost = self.max_cost();
-        let room = max_cost.checked_sub(gas_move_fee).filter(|room| *room >= fee);
+        let room = max_cost.checked_sub(top_up_fee).filter(|room| *room >= fee);
         let Some(room) = room else { return Choice::TooExpensive };
         let twice = fee.checked_add(fee).unwrap_or(fee).min(room);
         let amount = twice.checked_sub(receiver_free).unwrap_or_default();
         let max_fee = max_cost.checked_sub(amount).unwrap_or_default();
-        if max_fee < gas_move_fee {
+        if max_fee < top_up_fee {
             return Choice::TooExpensive;
         }
         if amount.checked_add(max_fee).is_none_or(|sum| sum > own_free) {
@@ -229,8 +229,8 @@ impl Choosing<'_> {
     }
 }
 
-/// Chooses as many parts as are worth a move together. A part is a UTXO or a balance. `fee` is what
-/// a move of this many parts costs now, and `max_cost` what it may cost.
+/// Chooses as many parts as are worth an internal transfer together. A part is a UTXO or a balance. `fee` is what
+/// an internal transfer of this many parts costs now, and `max_cost` what it may cost.
 pub(super) fn choose(
     from: AddressPath,
     asset: Asset,
@@ -249,7 +249,7 @@ pub(super) fn choose(
             break;
         }
         (amount, cost) = (sum, next);
-        if cost <= max_move_cost(amount) {
+        if cost <= max_internal_transfer_cost(amount) {
             is_worth_it = true;
             if cost <= max_cost {
                 chosen = Some((count, amount));
@@ -260,7 +260,7 @@ pub(super) fn choose(
         Some((count, amount)) => {
             let utxos = parts.iter().take(count).filter_map(|(outpoint, _)| outpoint.cloned());
             let utxos = utxos.collect();
-            let max_fee = max_cost.min(max_move_cost(amount));
+            let max_fee = max_cost.min(max_internal_transfer_cost(amount));
             Choice::Move(Load { from, asset, utxos, amount, max_fee, gas_for: None })
         }
         None if is_worth_it => Choice::TooExpensive,

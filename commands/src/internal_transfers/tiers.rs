@@ -5,15 +5,15 @@
 use super::{
     Load, RETRY_INTERVAL, Step, StepInput,
     choice::{MAX_CANDIDATES, max_utxos},
-    derive_address, active_wallet, key_of, needs_native_asset, own_intent, own_path, request_move,
+    derive_address, active_wallet, key_of, needs_native_asset, own_intent, own_path, request_internal_transfer,
     too_expensive,
 };
 use crate::worker::{StateReason, after};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    AddressPath, Amount, Asset, Command, Intent, MoveLimits, ProposalId, Refusal, State, WalletId,
+    AddressPath, Amount, Asset, Command, Intent, InternalTransferLimits, ProposalId, Refusal, State, WalletId,
     governance::Role,
-    is_being_refilled, is_excess_moving, max_balance_of, max_move_cost,
+    is_being_refilled, is_excess_moving, max_balance_of, max_internal_transfer_cost,
     policy::{MaxBalance, RuleEffect},
     wallet::{ActiveWallet, Funds, OutPoint, Utxo},
 };
@@ -68,7 +68,7 @@ pub(super) fn step(input: &StepInput<'_>) -> Result<Option<Step>, Refusal> {
 fn step_for_asset(input: &StepInput<'_>, asset: Asset) -> Result<Option<Step>, Refusal> {
     let StepInput { state, wallet, active_wallet, now, memory, .. } = *input;
     let max_balance = max_balance_of(state, wallet, asset);
-    let limits = MoveLimits::for_wallet(state, wallet, now);
+    let limits = InternalTransferLimits::for_wallet(state, wallet, now);
     let (max_balance, limits) = match (max_balance, limits) {
         (Ok(Some(max_balance)), Ok(limits)) => (max_balance, limits),
         (Ok(None), _) => return Ok(None),
@@ -82,7 +82,7 @@ fn step_for_asset(input: &StepInput<'_>, asset: Asset) -> Result<Option<Step>, R
         if memory.rejected.contains(asset, AddressPath::OWN) {
             return Ok(Some(Step::Wait(StateReason::new("a token that can't leave it now"))));
         }
-        let limits = MoveLimits { to: max_balance.colder, ..limits };
+        let limits = InternalTransferLimits { to: max_balance.colder, ..limits };
         return move_excess(input, &max_balance, &limits).map(Some);
     }
     let next_refill = memory.refill.map(|last_refill| after(last_refill, RETRY_INTERVAL));
@@ -97,12 +97,12 @@ fn step_for_asset(input: &StepInput<'_>, asset: Asset) -> Result<Option<Step>, R
 fn move_excess(
     input: &StepInput<'_>,
     max_balance: &MaxBalance,
-    limits: &MoveLimits,
+    limits: &InternalTransferLimits,
 ) -> Result<Step, Refusal> {
     let StepInput { state, wallet, active_wallet: from, .. } = *input;
     let asset = max_balance.asset;
     if is_excess_moving(state, wallet, max_balance) {
-        return Ok(Step::Wait(StateReason::new("a move to the colder wallet that is not over")));
+        return Ok(Step::Wait(StateReason::new("an internal transfer to the colder wallet that is not over")));
     }
     let Some(fee) = input.fee else { return Ok(Step::AskPrice(from.network)) };
     let key = key_of(state, from)?;
@@ -120,14 +120,14 @@ fn move_excess(
         return Ok(Step::Wait(StateReason::new("what is above the max balance is in UTXOs with tokens")));
     }
     let max_cost = limits.max_fee.min(limits.budget.left(limits.total));
-    let max_fee = if asset.is_native() { max_cost.min(max_move_cost(amount)) } else { max_cost };
+    let max_fee = if asset.is_native() { max_cost.min(max_internal_transfer_cost(amount)) } else { max_cost };
     let cost = fee(asset, key, utxos.len()).filter(|cost| *cost <= max_fee);
     let Some(cost) = cost else { return Ok(too_expensive(limits)) };
     if !asset.is_native() && from.funds.free(from.network.native_asset()) < max_fee {
         return Ok(needs_native_asset(from, cost, AddressPath::OWN));
     }
     let load = Load { from: AddressPath::OWN, asset, utxos, amount, max_fee, gas_for: None };
-    request_move(input, limits, load)
+    request_internal_transfer(input, limits, load)
 }
 
 /// Takes UTXOs in the given order, the largest first, until they are worth `wanted`. So none of them is
@@ -152,7 +152,7 @@ fn take_utxos<'a>(
 fn request_refill(
     input: &StepInput<'_>,
     max_balance: &MaxBalance,
-    limits: &MoveLimits,
+    limits: &InternalTransferLimits,
 ) -> Result<Step, Refusal> {
     let StepInput { state, wallet, active_wallet: to, transfer, now, .. } = *input;
     let path = own_path(to.network);
@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_move_to_the_colder_wallet_spends_only_the_utxos_it_needs() {
+    fn an_internal_transfer_to_the_colder_wallet_spends_only_the_utxos_it_needs() {
         let utxos = (0..).zip([50, 30, 20, 10]).map(|(vout, amount)| {
             let outpoint = OutPoint { txid: "ab".into(), vout };
             Utxo::new(outpoint, Amount::new(amount), AddressPath::OWN)

@@ -1,4 +1,4 @@
-//! Internal moves: within a wallet, from a rotated wallet to its successor, or to a colder wallet.
+//! Internal transfers: within a wallet, from a rotated wallet to its successor, or to a colder wallet.
 //! Nobody approves them one by one. Instead each must be worth its fee, and a quorum has limited what
 //! all of them may cost.
 
@@ -8,9 +8,9 @@ use crate::{
     Intent, Network, ProposalId, Refusal, State, Timestamp, WalletId,
     account::{JournalEntry, LedgerAccount, Purpose},
     deposit::DepositSeen,
-    max_move_cost,
+    max_internal_transfer_cost,
     policy::GasStation,
-    transfer::{self, ConfirmedPayment, InternalTransfer, MoveRequested, TransferRequest},
+    transfer::{self, ConfirmedPayment, InternalTransfer, InternalRequested, TransferRequest},
     wallet::{
         self, ActiveWallet, AssetBalance, DerivedAddress, Funds, FundsReceived, FundsReversed,
         OutPoint, Rotation, SpentFunds, TransferPosted, Utxo, tokens_in,
@@ -19,27 +19,27 @@ use crate::{
 use std::collections::BTreeSet;
 
 fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    ErrorCode::InternalMove.refuse(reason)
+    ErrorCode::InternalTransfer.refuse(reason)
 }
 
-/// What the moves of a wallet may cost now, who pays, and where they go.
+/// What the internal transfers of a wallet may cost now, who pays, and where they go.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct MoveLimits {
+pub struct InternalTransferLimits {
     /// The proposal that gave the wallet up. `None` if the policy's gas station allows its moves.
     pub rotation: Option<ProposalId>,
     /// The wallet that collects everything: the successor, or the same wallet.
     pub to: WalletId,
     /// The institution's account that pays the fees.
     pub account: AccountId,
-    /// For one move.
+    /// For one internal transfer.
     pub max_fee: Amount,
-    /// For all moves of a rotation, or of a day.
+    /// For all internal transfers of a rotation, or of a day.
     pub total: Amount,
     /// What moves were authorized to cost so far.
     pub budget: FeeBudget,
 }
 
-impl MoveLimits {
+impl InternalTransferLimits {
     /// Refuses a wallet whose moves nobody has agreed to.
     pub fn for_wallet(state: &State, id: WalletId, now: Timestamp) -> Result<Self, Refusal> {
         let wallet = state.active_wallet(id)?;
@@ -71,15 +71,15 @@ pub(super) fn gas_station(state: &State, network: Network) -> Result<&GasStation
     let gas_station = state.policy()?.gas_station.get(&network);
     gas_station.ok_or_else(|| {
         let reason = format!("the policy has no gas station for {network}");
-        Refusal::new(ErrorCode::InternalMove, reason)
+        Refusal::new(ErrorCode::InternalTransfer, reason)
     })
 }
 
-/// Requests a move, which counts towards the budget of the day of `now`.
-pub(super) fn request(state: &State, requested: &MoveRequested, now: Timestamp) -> DecisionResult {
-    let MoveRequested { intent, internal } = requested;
+/// Requests an internal transfer, which counts towards the budget of the day of `now`.
+pub(super) fn request(state: &State, requested: &InternalRequested, now: Timestamp) -> DecisionResult {
+    let InternalRequested { intent, internal } = requested;
     let wallet = state.active_wallet(intent.wallet)?;
-    let limits = MoveLimits::for_wallet(state, intent.wallet, now)?;
+    let limits = InternalTransferLimits::for_wallet(state, intent.wallet, now)?;
     if internal.rotation != limits.rotation {
         return refuse("it must name the proposal that gave the wallet up, or none without one");
     }
@@ -101,22 +101,22 @@ pub(super) fn request(state: &State, requested: &MoveRequested, now: Timestamp) 
     state.key(wallet.key).active()?;
     check_spent(wallet, requested)?;
     if let Some(call) = internal.allows {
-        calls::check_move(state, call, requested, now)?;
+        calls::check_internal_transfer(state, call, requested, now)?;
     } else if intent.call.is_some() {
-        return refuse("only the moves of an allowance call a contract");
+        return refuse("only the internal transfers of an allowance call a contract");
     } else if wallet.network.has_own_node() {
-        own_node::check_move(state, requested)?;
+        own_node::check_internal_transfer(state, requested)?;
     } else {
         check_destination(state, wallet, requested, &limits)?;
     }
     let to = state.active_wallet(internal.to)?;
     check_receiver(state, to)?;
-    let command = transfer::Command::Move(requested.clone().into());
+    let command = transfer::Command::RequestInternal(requested.clone().into());
     let events = state.decide_transfer(intent.transfer, command)?;
     Ok(events.and(holds::place(state, intent, &intent.fee_alone())?))
 }
 
-/// Refuses the cancellation of a move that the budget has no room for any more. Other transfers pass.
+/// Refuses the cancellation of an internal transfer that the budget has no room for any more. Other transfers pass.
 pub(super) fn check_budget(
     state: &State,
     request: &TransferRequest,
@@ -124,10 +124,10 @@ pub(super) fn check_budget(
 ) -> Result<(), Refusal> {
     let TransferRequest { internal: Some(internal), intent, .. } = request else { return Ok(()) };
     let (budget, total) = if internal.rotation.is_some() {
-        let limits = MoveLimits::for_wallet(state, intent.wallet, now)?;
+        let limits = InternalTransferLimits::for_wallet(state, intent.wallet, now)?;
         (limits.budget, limits.total)
     } else {
-        // A move that began before its wallet was given up still counts toward the gas station's fee budget.
+        // An internal transfer that began before its wallet was given up still counts toward the gas station's fee budget.
         let budget = state.fee_budgets.get(&intent.network()).cloned().unwrap_or_default();
         let total = gas_station(state, intent.network())
             .map_or(Amount::ZERO, |gas_station| gas_station.per_day);
@@ -136,12 +136,12 @@ pub(super) fn check_budget(
     budget.check_cancellation(intent.transfer, total)
 }
 
-/// Checks that a move goes where the wallet's funds may go, and is worth it.
+/// Checks that an internal transfer goes where the wallet's funds may go, and is worth it.
 fn check_destination(
     state: &State,
     wallet: &ActiveWallet,
-    requested: &MoveRequested,
-    limits: &MoveLimits,
+    requested: &InternalRequested,
+    limits: &InternalTransferLimits,
 ) -> Result<(), Refusal> {
     let collecting_wallet = if goes_to_colder(requested) {
         max_balance::check_excess(state, requested)?;
@@ -159,7 +159,7 @@ fn check_destination(
 pub(crate) fn check_receiver(state: &State, to: &ActiveWallet) -> Result<(), Refusal> {
     let unusable = |Refusal { reason, .. }| {
         Refusal::new(
-            ErrorCode::InternalMove,
+            ErrorCode::InternalTransfer,
             format!("the receiving wallet can't be used: {reason}"),
         )
     };
@@ -167,7 +167,7 @@ pub(crate) fn check_receiver(state: &State, to: &ActiveWallet) -> Result<(), Ref
 }
 
 /// Whether it brings what is above a max balance to a colder wallet. The rest of its UTXOs returns.
-fn goes_to_colder(requested: &MoveRequested) -> bool {
+fn goes_to_colder(requested: &InternalRequested) -> bool {
     requested.internal.rotation.is_none() && requested.internal.to != requested.intent.wallet
 }
 
@@ -180,16 +180,16 @@ pub(super) fn is_own(network: Network, path: AddressPath) -> bool {
     }
 }
 
-/// Returns the client's address to which a move brings gas: native coins, for the fee of moving a
-/// token from there. Returns `None` if the move brings funds to `collecting_wallet`. Refuses all other
+/// Returns the client's address to which an internal transfer brings gas: native coins, for the fee of moving a
+/// token from there. Returns `None` if the internal transfer brings funds to `collecting_wallet`. Refuses all other
 /// destinations. The log says whose the destination is, and signers derive it again.
 fn gas_for(
     state: &State,
-    requested: &MoveRequested,
+    requested: &InternalRequested,
     collecting_wallet: WalletId,
 ) -> Result<Option<AddressPath>, Refusal> {
-    let MoveRequested { intent, internal: InternalTransfer { from, to, .. } } = requested;
-    let nowhere = || refuse(format!("a move can't go to {}", intent.destination));
+    let InternalRequested { intent, internal: InternalTransfer { from, to, .. } } = requested;
+    let nowhere = || refuse(format!("an internal transfer can't go to {}", intent.destination));
     let derived = state.active_wallet(*to)?.addresses.get(&intent.destination);
     let Some(DerivedAddress { path, .. }) = derived.copied() else { return nowhere() };
     let is_collected = *to == collecting_wallet;
@@ -213,7 +213,7 @@ fn check_gas(
     wallet: &ActiveWallet,
     intent: &Intent,
     address: AddressPath,
-    limits: &MoveLimits,
+    limits: &InternalTransferLimits,
 ) -> Result<(), Refusal> {
     let tokens = &state.policy()?.tokens;
     let waits_for_gas = |(asset, balance): (&Asset, &AssetBalance)| {
@@ -230,12 +230,12 @@ fn check_gas(
     }
 }
 
-/// Checks that a move is worth its fee. Of native coins, at least 20 times the max fee must arrive.
+/// Checks that an internal transfer is worth its fee. Of native coins, at least 20 times the max fee must arrive.
 /// For a token, the policy names the least amount, and the fee is paid in native coins.
 fn check_worth(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let Intent { asset, amount, subtract_fee, max_fee, .. } = *intent;
     if asset.is_native() {
-        if subtract_fee && max_fee <= max_move_cost(amount) {
+        if subtract_fee && max_fee <= max_internal_transfer_cost(amount) {
             return Ok(());
         }
         return refuse(format!(
@@ -251,9 +251,9 @@ fn check_worth(state: &State, intent: &Intent) -> Result<(), Refusal> {
     refuse(format!("only tokens of the policy are swept, without a fee out of the amount{least}"))
 }
 
-/// Checks that the move spends funds that are free.
-fn check_spent(wallet: &ActiveWallet, requested: &MoveRequested) -> Result<(), Refusal> {
-    let MoveRequested { intent, internal: InternalTransfer { from, utxos: outpoints, .. } } =
+/// Checks that the internal transfer spends funds that are free.
+fn check_spent(wallet: &ActiveWallet, requested: &InternalRequested) -> Result<(), Refusal> {
+    let InternalRequested { intent, internal: InternalTransfer { from, utxos: outpoints, .. } } =
         requested;
     match &wallet.funds {
         Funds::Utxos(utxos) => {
@@ -281,7 +281,7 @@ fn check_spent(wallet: &ActiveWallet, requested: &MoveRequested) -> Result<(), R
     Ok(())
 }
 
-/// Checks that the rotation or the policy in force still allows a move.
+/// Checks that the rotation or the policy in force still allows an internal transfer.
 pub(crate) fn check_allowed(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
     let Some(internal) = &request.internal else { return Ok(()) };
     let intent = &request.intent;
@@ -302,12 +302,12 @@ pub(crate) fn check_allowed(state: &State, request: &TransferRequest) -> Result<
         return Ok(());
     }
     refuse(format!(
-        "the policy in force lets account {} pay at most {} for a move",
+        "the policy in force lets account {} pay at most {} for an internal transfer",
         gas_station.account, gas_station.max_fee
     ))
 }
 
-/// Checks that a move spends the UTXOs that it was requested with.
+/// Checks that an internal transfer spends the UTXOs that it was requested with.
 pub(super) fn check_utxos(
     request: &TransferRequest,
     outpoints: &[OutPoint],
@@ -328,8 +328,8 @@ pub(super) fn check_utxos(
     }
 }
 
-/// Returns the move if its destination gets something. Joined UTXOs come back as change, and an allowance moves nothing.
-fn arriving_move(request: &TransferRequest) -> Option<&InternalTransfer> {
+/// Returns the internal transfer if its destination gets something. Joined UTXOs come back as change, and an allowance moves nothing.
+fn arriving_internal_transfer(request: &TransferRequest) -> Option<&InternalTransfer> {
     request.internal.as_ref().filter(|internal| !request.is_consolidation() && internal.allows.is_none())
 }
 
@@ -340,7 +340,7 @@ pub(super) fn arrive(
     paid: Amount,
     outpoint: OutPoint,
 ) -> DecisionResult {
-    let Some(InternalTransfer { to, .. }) = arriving_move(request) else {
+    let Some(InternalTransfer { to, .. }) = arriving_internal_transfer(request) else {
         return Ok(Events::default());
     };
     let from = request.intent.wallet;
@@ -397,12 +397,12 @@ fn post_transfer(
     moved.iter().map(post).collect()
 }
 
-/// Takes a move back, because a reorg undid it.
+/// Takes an internal transfer back, because a reorg undid it.
 pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> DecisionResult {
     let request = &payment.attempts.request;
     let paid = payment.confirmed.paid;
     let outpoint = payment.confirmed.outpoint();
-    let Some(InternalTransfer { to, .. }) = arriving_move(request) else {
+    let Some(InternalTransfer { to, .. }) = arriving_internal_transfer(request) else {
         return Ok(Events::default());
     };
     let tokens = match &payment.spent {
@@ -424,6 +424,6 @@ pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> DecisionResult 
 }
 
 /// Whether this place on a chain is one of our moves, and so nobody's deposit.
-pub(super) fn is_move(state: &State, network: Network, place: &str) -> bool {
+pub(super) fn is_internal_transfer(state: &State, network: Network, place: &str) -> bool {
     state.moved.contains(&DepositId::derive(network, DepositSeen::transaction(place)))
 }

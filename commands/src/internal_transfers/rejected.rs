@@ -1,4 +1,4 @@
-//! Remembers which tokens can't leave an address now, because their contract rejects the move: the issuer has paused
+//! Remembers which tokens can't leave an address now, because their contract rejects the internal transfer: the issuer has paused
 //! the token, or frozen the address. Nothing is requested for them, so other deposits move meanwhile.
 
 use super::{RETRY_INTERVAL, choice::MAX_CANDIDATES};
@@ -49,7 +49,7 @@ impl Rejected {
         let mut rejections = self.0.values().flat_map(BTreeMap::values);
         let Some(Rejection { reason, .. }) = rejections.next() else { return next };
         let count = rejections.count().saturating_add(1);
-        let reason = format!("moves of tokens would fail ({count}), such as {reason}");
+        let reason = format!("internal transfers of tokens would fail ({count}), such as {reason}");
         let wait = match next {
             Next::Done => return Next::Done,
             // With `Continue` the alert would close until the next step ends. This wait is over at once.

@@ -1,4 +1,4 @@
-//! What the job does with the wallet `OLD`, depending on what is in it, what a move costs and what was approved. `NEW`
+//! What the job does with the wallet `OLD`, depending on what is in it, what an internal transfer costs and what was approved. `NEW`
 //! is its successor in some tests, and in others the colder wallet that refills it.
 
 use super::{
@@ -117,9 +117,9 @@ fn step_with(state: &State, fee: Option<Fee<'_>>, memory: &InternalTransferScrat
     step(&StepInput { state, wallet: OLD, active_wallet, fee, transfer, now, memory }).unwrap()
 }
 
-fn swept(step: Step) -> MoveRequested {
+fn swept(step: Step) -> InternalRequested {
     let Step::Execute(command) = step else { panic!("it executes nothing") };
-    let Command::RequestMove(requested) = *command else { panic!("it asks for no move") };
+    let Command::RequestInternalTransfer(requested) = *command else { panic!("it asks for no move") };
     requested
 }
 
@@ -135,7 +135,7 @@ fn a_remainder_too_small_to_move_does_not_prevent_retirement() {
     assert!(matches!(first, Step::AskPrice(network) if network == NETWORK));
     let Step::Execute(command) = next(&state, 960) else { panic!("it executes nothing") };
     assert_eq!(*command, Command::RetireKey { wallet: OLD });
-    // With lower fees the same amount is worth a move, which may cost a 21st of it.
+    // With lower fees the same amount is worth an internal transfer, which may cost a 21st of it.
     assert_eq!(swept(next(&state, 900)).intent.max_fee, Amount::new(952));
 }
 
@@ -153,13 +153,13 @@ fn an_alert_says_whether_one_move_or_all_cost_too_much() {
     for event in events {
         put(&mut state, Stream::Transfer(SWEEP), event);
     }
-    // The first move was authorized to cost 800, so 700 of 1 500 are left.
+    // The first internal transfer was authorized to cost 800, so 700 of 1 500 are left.
     assert!(alert(next(&state, 701)).contains("higher fee_total"));
     assert_eq!(swept(next(&state, 700)).intent.max_fee, Amount::new(700));
     assert_eq!(suggested_total(&state, OLD, Amount::new(1_000)), Amount::new(2_800));
 }
 
-/// A token of which 70 are worth a move, and the tokens of a policy that admits it.
+/// A token of which 70 are worth an internal transfer, and the tokens of a policy that admits it.
 fn usdc() -> (Asset, Tokens) {
     let token = "ethereum-dev/usdc".parse().unwrap();
     let id = "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359".parse().unwrap();
@@ -177,8 +177,8 @@ fn all_of_a_token_moves_if_its_address_can_pay_for_it() {
     put(&mut state, Stream::Wallet(OLD), WalletEvent::from(received));
     let choose = |fee: u128, max_fee: u128| {
         let max_fee = Amount::new(max_fee);
-        let limits = MoveLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
-        let limits = MoveLimits { max_fee, total: max_fee, ..limits };
+        let limits = InternalTransferLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
+        let limits = InternalTransferLimits { max_fee, total: max_fee, ..limits };
         chosen(&state, &tokens, &limits, fee)
     };
     let load = |max_fee: u128| {
@@ -192,14 +192,14 @@ fn all_of_a_token_moves_if_its_address_can_pay_for_it() {
     assert_eq!(choose(5_001, 6_000), Choice::Needs(Amount::new(5_001), AddressPath::OWN));
 }
 
-fn chosen(state: &State, tokens: &Tokens, limits: &MoveLimits, fee: u128) -> Choice {
+fn chosen(state: &State, tokens: &Tokens, limits: &InternalTransferLimits, fee: u128) -> Choice {
     choose_with(state, tokens, limits, &|_, _, _| Some(Amount::new(fee)), &Rejected::default())
 }
 
 fn choose_with(
     state: &State,
     tokens: &Tokens,
-    limits: &MoveLimits,
+    limits: &InternalTransferLimits,
     fee: Fee<'_>,
     rejected: &Rejected,
 ) -> Choice {
@@ -222,8 +222,8 @@ fn a_token_at_a_clients_address_gets_gas_once_for_each_deposit() {
     let mut state = rotated(50_000);
     let (token, tokens) = usdc();
     let client = AddressPath::deposit(1);
-    let limits = MoveLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
-    let limits = MoveLimits { rotation: None, to: OLD, ..limits };
+    let limits = InternalTransferLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
+    let limits = InternalTransferLimits { rotation: None, to: OLD, ..limits };
     let deposit = DepositId::derive(NETWORK, "a token");
     let receive = |state: &mut State, asset, amount| {
         let amount = Amount::new(amount);
@@ -260,7 +260,7 @@ fn a_token_at_a_clients_address_gets_gas_once_for_each_deposit() {
 fn a_step_considers_a_limited_number_of_addresses() {
     let mut state = rotated(50_000);
     let (token, tokens) = usdc();
-    let limits = MoveLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
+    let limits = InternalTransferLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
     for n in 1..=1_500_u32 {
         let (deposit, path) = (DepositId::derive(NETWORK, &n.to_string()), AddressPath::deposit(n));
         let received = FundsReceived { deposit, path, asset: token, amount: Amount::new(70) };
@@ -281,8 +281,8 @@ fn a_step_considers_a_limited_number_of_addresses() {
 fn a_token_that_cannot_leave_an_address_holds_up_nothing_else() {
     let mut state = rotated(50_000);
     let (token, tokens) = usdc();
-    let limits = MoveLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
-    let limits = MoveLimits { rotation: None, to: OLD, ..limits };
+    let limits = InternalTransferLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
+    let limits = InternalTransferLimits { rotation: None, to: OLD, ..limits };
     for n in 1..=20_u32 {
         let (deposit, path) = (DepositId::derive(NETWORK, &n.to_string()), AddressPath::deposit(n));
         for (asset, amount) in [(token, 100 - u128::from(n)), (UTXOS, 400)] {
@@ -318,19 +318,19 @@ fn a_token_that_cannot_leave_an_address_holds_up_nothing_else() {
 #[test]
 fn an_alert_says_that_the_gas_account_is_low_before_it_is_empty() {
     let state = rotated(100);
-    let limits = MoveLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
+    let limits = InternalTransferLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
     let says = |total: u128| {
-        let limits = MoveLimits { rotation: None, total: Amount::new(total), ..limits.clone() };
+        let limits = InternalTransferLimits { rotation: None, total: Amount::new(total), ..limits.clone() };
         let step = wait_with_gas_alert(
             &state,
             active_wallet(&state, OLD).unwrap(),
             &limits,
-            StateReason::new("a move"),
+            StateReason::new("an internal transfer"),
         );
         let Step::Wait(wait) = step else { panic!("it doesn't wait") };
         (wait.reason, wait.alert.is_some())
     };
-    assert_eq!(says(0), ("a move".to_owned(), false));
+    assert_eq!(says(0), ("an internal transfer".to_owned(), false));
     let (reason, is_alert) = says(1);
     assert!(is_alert && reason.contains(&limits.account.to_string()), "{reason}");
 }
@@ -351,7 +351,7 @@ fn a_wallet_sweeps_its_deposits_while_it_waits_for_a_refill() {
     assert_eq!(swept(step).internal.from, client);
 }
 
-/// The number of UTXOs of these amounts that a move takes, if a move of *n* costs 100 + 50 *n*.
+/// The number of UTXOs of these amounts that an internal transfer takes, if an internal transfer of *n* costs 100 + 50 *n*.
 fn taken(amounts: &[u128], max_cost: u128) -> Result<usize, Box<Choice>> {
     let utxo = |(vout, amount): (u32, &u128)| {
         (OutPoint { txid: "ab".repeat(32).into(), vout }, Amount::new(*amount))
@@ -368,15 +368,15 @@ fn taken(amounts: &[u128], max_cost: u128) -> Result<usize, Box<Choice>> {
 }
 
 #[test]
-fn a_move_takes_as_many_utxos_as_are_worth_it_together() {
+fn an_internal_transfer_takes_as_many_utxos_as_are_worth_it_together() {
     // A UTXO that costs more to spend than it brings stays behind.
     assert_eq!(taken(&[10_000, 60, 60, 50], 1_000), Ok(3));
     // So does one with which less than 20 times the fee would arrive.
     assert_eq!(taken(&[4_000, 300, 300], 1_000), Ok(2));
-    // Several small UTXOs may be worth a move although none of them is alone.
+    // Several small UTXOs may be worth an internal transfer although none of them is alone.
     assert_eq!(taken(&[2_000, 2_000], 1_000), Err(Box::new(Choice::TooLittle)));
     assert_eq!(taken(&[2_000, 2_000, 2_000], 1_000), Ok(3));
-    // If a move of all costs too much, it takes fewer.
+    // If an internal transfer of all costs too much, it takes fewer.
     assert_eq!(taken(&[10_000, 10_000, 10_000], 200), Ok(2));
     assert_eq!(taken(&[10_000], 149), Err(Box::new(Choice::TooExpensive)));
 }

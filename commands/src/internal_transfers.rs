@@ -2,9 +2,9 @@
 //! the wallet's own, gas to clients' addresses, many small UTXOs into one, everything in a wallet
 //! that was given up to its successor, and what is above a max balance to a colder wallet.
 //!
-//! Nobody approves a single move, so whoever steals the server could spend a wallet on fees. Therefore signers accept a
+//! Nobody approves a single internal transfer, so whoever steals the server could spend a wallet on fees. Therefore signers accept a
 //! move only if it is worth its fee: of the network's native asset 20 times as much must arrive, and for each token the
-//! policy names the least amount. Gas is sent once for each deposit. A quorum limits what the moves of a day or a
+//! policy names the least amount. Gas is sent once for each deposit. A quorum limits what the internal transfers of a day or a
 //! rotation cost together.
 
 use crate::{
@@ -18,11 +18,11 @@ use rejected::Rejected;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use strongroom_chains::{Estimate, TxParams, key_address, planner};
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Branch, Command, ErrorCode, FeeBudget, Intent, MoveLimits,
+    Address, AddressPath, Amount, Asset, Branch, Command, ErrorCode, FeeBudget, Intent, InternalTransferLimits,
     Network, Refusal, State, Stream, Timestamp, Tokens, TransferId, WalletId,
     governance::Role,
     key::ActiveKey,
-    transfer::{InternalTransfer, MoveRequested, Transfer, TransferRequest},
+    transfer::{InternalTransfer, InternalRequested, Transfer, TransferRequest},
     wallet::{ActiveWallet, AddressDerived, Funds, Wallet},
 };
 
@@ -37,17 +37,17 @@ mod tiers;
 ///
 /// | the log shows | the step |
 /// |---|---|
-/// | 16 moves of the wallet that are not over | wait for one |
-/// | funds that are worth a move at today's fees | `RequestMove`, which the job `transfers` carries out |
-/// | a token at a client's address that lacks the gas for that | `RequestMove` of gas, once for each deposit |
-/// | a token whose contract would reject the move | request another move. Ask the node again after an hour |
-/// | a wallet above its max balance | `RequestMove` to its colder wallet |
+/// | 16 internal transfers of the wallet that are not over | wait for one |
+/// | funds that are worth an internal transfer at today's fees | `RequestInternalTransfer`, which the job `transfers` carries out |
+/// | a token at a client's address that lacks the gas for that | `RequestInternalTransfer` of gas, once for each deposit |
+/// | a token whose contract would reject the internal transfer | request another internal transfer. Ask the node again after an hour |
+/// | a wallet above its max balance | `RequestInternalTransfer` to its colder wallet |
 /// | a wallet that runs low | `RequestRefill`, at most once an hour |
 /// | the successor has no address for what it gets | `DeriveAddress` |
-/// | such funds, but a move costs more than is approved, or nothing is there to pay for it | wait, with an alert |
-/// | a wallet that was given up, with too little for a move, whose key is active | `RetireKey` |
+/// | such funds, but an internal transfer costs more than is approved, or nothing is there to pay for it | wait, with an alert |
+/// | a wallet that was given up, with too little for an internal transfer, whose key is active | `RetireKey` |
 /// | too little for a day's fee budget | wait, with an alert |
-pub struct Moves {
+pub struct InternalTransfers {
     pub bus: Bus,
     pub nodes: Arc<ChainNodes>,
 }
@@ -60,8 +60,8 @@ pub struct InternalTransferScratch {
     rejected: Rejected,
 }
 
-impl Job for Moves {
-    const NAME: &'static str = "moves";
+impl Job for InternalTransfers {
+    const NAME: &'static str = "internal-transfers";
     type Item = WalletId;
     type Scratch = InternalTransferScratch;
 
@@ -97,7 +97,7 @@ impl Job for Moves {
     }
 }
 
-impl Moves {
+impl InternalTransfers {
     /// Does a wallet's next step, for which it may first have to ask for the network's fees.
     async fn advance(
         &self,
@@ -117,8 +117,8 @@ impl Moves {
         if let Command::RequestRefill { .. } = &command {
             memory.refill = Some(self.bus.now());
         }
-        // A token's contract may reject the move. The node tells this before anything is requested.
-        if let Command::RequestMove(requested) = &command
+        // A token's contract may reject the internal transfer. The node tells this before anything is requested.
+        if let Command::RequestInternalTransfer(requested) = &command
             && let Estimate::Fails { reason } =
                 estimate(&self.bus, &self.nodes, &TransferRequest::from(requested)).await?
         {
@@ -185,7 +185,7 @@ enum Step {
     /// Nothing is to be moved. A deposit makes the wallet an item again.
     Done,
     Wait(StateReason),
-    /// Whether a move is worth its fee depends on this network's fees.
+    /// Whether an internal transfer is worth its fee depends on this network's fees.
     AskPrice(Network),
     Execute(Box<Command>),
 }
@@ -208,13 +208,13 @@ fn may_move(state: &State, wallet: &ActiveWallet) -> bool {
     wallet.rotation.is_some() || has_funds_to_move()
 }
 
-/// Suggests what all moves of a wallet to its successor may cost together: twice what today's funds need if each costs
+/// Suggests what all internal transfers of a wallet to its successor may cost together: twice what today's funds need if each costs
 /// `max_fee`, so that late deposits can follow.
 pub fn suggested_total(state: &State, wallet: WalletId, max_fee: Amount) -> Amount {
     let moves = active_wallet(state, wallet).and_then(|from| match &from.funds {
         Funds::Utxos(utxos) => {
-            let utxos_per_move = max_utxos(from, key_of(state, from)?);
-            Ok(utxos.free.len().div_ceil(utxos_per_move))
+            let utxos_per_transfer = max_utxos(from, key_of(state, from)?);
+            Ok(utxos.free.len().div_ceil(utxos_per_transfer))
         }
         Funds::Balance(balance) => Ok(balance.moves()),
     });
@@ -231,7 +231,7 @@ const MAX_PENDING: usize = 16;
 fn step(input: &StepInput<'_>) -> Result<Step, Refusal> {
     match tiers::step(input)? {
         None => step_within_wallet(input),
-        // While a move to or from a colder wallet waits, the wallet still collects clients' deposits.
+        // While an internal transfer to or from a colder wallet waits, the wallet still collects clients' deposits.
         Some(Step::Wait(wait)) => {
             let step = step_within_wallet(input)?;
             Ok(if matches!(step, Step::Done) { Step::Wait(wait) } else { step })
@@ -247,7 +247,7 @@ fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
     if !may_move(state, from) {
         return Ok(Step::Done);
     }
-    let limits = match MoveLimits::for_wallet(state, wallet, now) {
+    let limits = match InternalTransferLimits::for_wallet(state, wallet, now) {
         Ok(limits) => limits,
         // Without a gas station in the policy, only payments join UTXOs.
         Err(_) if from.funds.utxos().is_ok() => return Ok(Step::Done),
@@ -255,7 +255,7 @@ fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
     };
     let pending = Pending::from_state(state, wallet, from);
     let max_pending = if from.funds.utxos().is_ok() { 1 } else { MAX_PENDING };
-    let under_way = || StateReason::new("moves that are not over");
+    let under_way = || StateReason::new("internal transfers that are not over");
     if pending.moving.len() >= max_pending {
         return Ok(wait_with_gas_alert(state, from, &limits, under_way()));
     }
@@ -276,12 +276,12 @@ fn step_within_wallet(input: &StepInput<'_>) -> Result<Step, Refusal> {
         choosing.next()
     };
     match choice {
-        // Users have approved transfers for which no funds are reserved yet, and a move could take
+        // Users have approved transfers for which no funds are reserved yet, and an internal transfer could take
         // what they need.
         Choice::Move(_) if limits.rotation.is_some() && pending.approved => {
             Ok(wait("transfers that were approved earlier"))
         }
-        Choice::Move(load) => request_move(input, &limits, load),
+        Choice::Move(load) => request_internal_transfer(input, &limits, load),
         Choice::Needs(fee, at) => Ok(needs_native_asset(from, fee, at)),
         Choice::TooLittle if !pending.moving.is_empty() => {
             Ok(wait_with_gas_alert(state, from, &limits, under_way()))
@@ -304,7 +304,7 @@ fn is_empty(from: &ActiveWallet) -> bool {
     }
 }
 
-/// Whether everything in a wallet that was given up is worth too little for a move.
+/// Whether everything in a wallet that was given up is worth too little for an internal transfer.
 fn is_left_behind(from: &ActiveWallet, tokens: &Tokens) -> bool {
     let mut assets = from.tokens().into_iter().chain([from.network.native_asset()]);
     assets.all(|asset| from.left_behind(asset, tokens).is_some())
@@ -317,18 +317,18 @@ fn not_allowed(refusal: &Refusal) -> Step {
     Step::Wait(StateReason::new(reason).alert(Role::Compliance, action))
 }
 
-/// Waits with an alert, because a move costs more than is approved. Only a quorum, lower fees, or the next day can end
+/// Waits with an alert, because an internal transfer costs more than is approved. Only a quorum, lower fees, or the next day can end
 /// this.
-fn too_expensive(limits: &MoveLimits) -> Step {
-    let MoveLimits { max_fee, total, budget, rotation, .. } = limits;
+fn too_expensive(limits: &InternalTransferLimits) -> Step {
+    let InternalTransferLimits { max_fee, total, budget, rotation, .. } = limits;
     let left = budget.left(*total);
     let (reason, action) = match (rotation, left < *max_fee) {
         (Some(_), true) => (
-            format!("of the {total} that all moves may cost together, {left} is left"),
+            format!("of the {total} that all internal transfers may cost together, {left} is left"),
             "propose the rotation again, with a higher fee_total",
         ),
         (Some(_), false) => (
-            format!("a move costs more than the approved {max_fee} now"),
+            format!("an internal transfer costs more than the approved {max_fee} now"),
             "wait for lower fees, or propose the rotation again, with a higher max_fee",
         ),
         (None, true) => (
@@ -336,7 +336,7 @@ fn too_expensive(limits: &MoveLimits) -> Step {
             "wait for the next day (UTC), or propose a policy with a higher per-day",
         ),
         (None, false) => (
-            format!("a move costs more than the {max_fee} that the policy allows"),
+            format!("an internal transfer costs more than the {max_fee} that the policy allows"),
             "wait for lower fees, or propose a policy with a higher max fee for the gas station",
         ),
     };
@@ -367,7 +367,7 @@ fn wait(reason: &str) -> Step {
 
 /// The transfers out of a wallet that aren't over.
 struct Pending {
-    /// The addresses from which a move is under way, or to which gas is.
+    /// The addresses from which an internal transfer is under way, or to which gas is.
     moving: BTreeSet<AddressPath>,
     /// Whether users have approved a transfer for which no funds are reserved yet.
     approved: bool,
@@ -378,7 +378,7 @@ struct Pending {
 impl Pending {
     fn from_state(state: &State, wallet: WalletId, from: &ActiveWallet) -> Self {
         let mut pending = Self { moving: BTreeSet::new(), approved: false, any: false };
-        // If a move brings gas, this is the address that gets it, otherwise the one that pays.
+        // If an internal transfer brings gas, this is the address that gets it, otherwise the one that pays.
         let address = |request: &TransferRequest, internal: &InternalTransfer| {
             let to = from.addresses.get(&request.intent.destination).map(|derived| derived.path);
             let is_gas = internal.to == wallet && internal.from == AddressPath::OWN;
@@ -403,7 +403,7 @@ const RETRY_INTERVAL: Duration = Duration::from_hours(1);
 fn wait_with_gas_alert(
     state: &State,
     from: &ActiveWallet,
-    limits: &MoveLimits,
+    limits: &InternalTransferLimits,
     wait: StateReason,
 ) -> Step {
     let native = from.network.native_asset();
@@ -442,7 +442,7 @@ fn retire_key(input: &StepInput<'_>, pending: &Pending) -> Step {
         Some(key) if key.retired && left.is_zero() => Step::Done,
         Some(key) if key.retired => {
             let reason = format!(
-                "{} {} stay behind, because a move would not deliver 20 times its fee now. An \
+                "{} {} stay behind, because an internal transfer would not deliver 20 times its fee now. An \
                  ordinary transfer can move what is at the wallet's own address",
                 left.with_decimals(from.network.decimals()),
                 from.network.symbol()
@@ -473,8 +473,8 @@ fn derive_address(
     Ok(Step::Execute(Box::new(Command::DeriveAddress { wallet, derived })))
 }
 
-/// Asks for a move, once there is an address for it.
-fn request_move(input: &StepInput<'_>, limits: &MoveLimits, load: Load) -> Result<Step, Refusal> {
+/// Asks for an internal transfer, once there is an address for it.
+fn request_internal_transfer(input: &StepInput<'_>, limits: &InternalTransferLimits, load: Load) -> Result<Step, Refusal> {
     let StepInput { state, wallet, active_wallet: from, .. } = *input;
     let Load { asset, utxos, amount, max_fee, gas_for, .. } = load;
     let (transfer, to, path) = match gas_for {
@@ -500,8 +500,8 @@ fn request_move(input: &StepInput<'_>, limits: &MoveLimits, load: Load) -> Resul
         utxos,
         allows: None,
     };
-    let requested = MoveRequested { intent, internal };
-    Ok(Step::Execute(Box::new(Command::RequestMove(requested))))
+    let requested = InternalRequested { intent, internal };
+    Ok(Step::Execute(Box::new(Command::RequestInternalTransfer(requested))))
 }
 
 /// The path at which a wallet gets our own funds. A change address belongs to no account, so what arrives there is
@@ -514,7 +514,7 @@ fn own_path(network: Network) -> AddressPath {
 /// A payment out of the wallet to an address of ours. The gas station's account pays its fee.
 fn own_intent(
     input: &StepInput<'_>,
-    limits: &MoveLimits,
+    limits: &InternalTransferLimits,
     asset: Asset,
     amount: Amount,
     destination: &Address,

@@ -227,7 +227,7 @@ impl<'a> From<&SignableAttempt<'a>> for TransferContext<'a> {
     fn from(authorized: &SignableAttempt<'a>) -> Self {
         let attempts = authorized.attempts();
         let tokens = authorized.tokens();
-        let from = AddressPath::OWN;
+        let from = AddressPath::OMNIBUS;
         let context = |(active_wallet, key)| WalletContext {
             active_wallet,
             key,

@@ -38,13 +38,13 @@ pub fn child(key: &[u8; 32], path: Option<KeyPath>) -> Result<[u8; 32], KeyError
     Ok((point + EdwardsPoint::mul_base(&offset(key, path))).compress().to_bytes())
 }
 
-/// The child that signs for an address. The wallet's own address has the key itself.
+/// The child that signs for an address. The wallet's omnibus address has the key itself.
 pub fn path_of(address: AddressPath) -> Option<KeyPath> {
-    (address != AddressPath::OWN).then(|| address.into())
+    (address != AddressPath::OMNIBUS).then(|| address.into())
 }
 
 /// The public key of the address at `path`. Only MPC keys have children. For others it fails
-/// unless this is the wallet's own address.
+/// unless this is the wallet's omnibus address.
 pub fn key_at(
     protocol: Protocol,
     key: &[u8],
@@ -52,7 +52,7 @@ pub fn key_at(
 ) -> Result<[u8; 32], KeyAddressError> {
     let has_key = match protocol.scheme() {
         KeyScheme::Threshold => true,
-        KeyScheme::SingleKey => path == AddressPath::OWN,
+        KeyScheme::SingleKey => path == AddressPath::OMNIBUS,
         KeyScheme::Multisig => false,
     };
     if !has_key {
@@ -87,14 +87,14 @@ mod tests {
 
     #[test]
     fn only_mpc_keys_have_more_than_one_address() {
-        let own = key_at(Protocol::FrostEd25519, &key(), AddressPath::OWN);
+        let own = key_at(Protocol::FrostEd25519, &key(), AddressPath::OMNIBUS);
         assert_eq!(own, Ok(key()));
         let second = AddressPath::deposit(1);
         assert!(key_at(Protocol::FrostEd25519, &key(), second).is_ok_and(|other| other != key()));
         for protocol in [Protocol::Pkcs11Ed25519, Protocol::VaultEd25519] {
-            assert_eq!(key_at(protocol, &key(), AddressPath::OWN), Ok(key()));
+            assert_eq!(key_at(protocol, &key(), AddressPath::OMNIBUS), Ok(key()));
             assert!(key_at(protocol, &key(), second).is_err());
         }
-        assert!(key_at(Protocol::FrostEd25519, &key()[1..], AddressPath::OWN).is_err());
+        assert!(key_at(Protocol::FrostEd25519, &key()[1..], AddressPath::OMNIBUS).is_err());
     }
 }

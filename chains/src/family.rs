@@ -138,9 +138,9 @@ pub trait ChainFamily: MessageScheme {
         true
     }
 
-    /// Whether the wallet's own address pays the network for internal transfers of tokens from clients' addresses.
+    /// Whether the wallet's omnibus address pays the network for internal transfers of tokens from clients' addresses.
     /// Otherwise those addresses get native coins first.
-    fn own_address_pays_for_tokens(&self) -> bool {
+    fn omnibus_pays_for_tokens(&self) -> bool {
         false
     }
 }
@@ -215,7 +215,7 @@ impl Sender<'_> {
 
     /// The path of the account's key below the wallet's. `None` for the wallet's own account.
     pub(crate) fn child(&self) -> Option<AddressPath> {
-        (self.from != AddressPath::OWN).then_some(self.from)
+        (self.from != AddressPath::OMNIBUS).then_some(self.from)
     }
 }
 
@@ -242,7 +242,7 @@ impl<'a> WalletContext<'a> {
         let active_wallet = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
         let key = state.keys.get(&active_wallet.key).ok_or_else(unknown)?.existing()?;
         let tokens = &state.governance.in_force()?.policy.tokens;
-        Ok(Self { active_wallet, key, tokens, from: AddressPath::OWN, transfer: None, intent: None })
+        Ok(Self { active_wallet, key, tokens, from: AddressPath::OMNIBUS, transfer: None, intent: None })
     }
 
     /// The same wallet, paying for this transfer from the address that it uses.

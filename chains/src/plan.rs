@@ -176,7 +176,7 @@ impl Payer {
         let balance = self.funds.balance()?;
         for (asset, needed) in request.intent.set_aside()? {
             let own_pays = own_pays_fee && asset.is_native();
-            let path = if own_pays { AddressPath::OWN } else { request.sender() };
+            let path = if own_pays { AddressPath::OMNIBUS } else { request.sender() };
             let free = balance.at(path).balance_in(asset).free();
             if needed > free {
                 let total = self.total.get(&asset).copied().unwrap_or_default();
@@ -184,7 +184,7 @@ impl Payer {
                     "it takes {needed} of {asset}; there are {total}, of which {free} are free at the \
                      address that pays"
                 );
-                // If the wallet's own address pays the fee, it may still get coins from elsewhere.
+                // If the wallet's omnibus address pays the fee, it may still get coins from elsewhere.
                 let can_arrive = needed <= total || own_pays;
                 return Err(if can_arrive {
                     PlanError::NotYet(reason)

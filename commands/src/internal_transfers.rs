@@ -349,7 +349,7 @@ fn needs_native_asset(from: &ActiveWallet, fee: Amount, at: AddressPath) -> Step
     let fee = Tokens::default().quantity(fee, from.network.native_asset());
     let address = address_text(from, at);
     let reason = format!("tokens wait to be moved, and {address} lacks the {fee} that this costs");
-    let action = if at == AddressPath::OWN {
+    let action = if at == AddressPath::OMNIBUS {
         "pay so much to that address, or close the tokens in the policy"
     } else {
         "wait for lower fees or the client's next deposit, which brings more, or close the tokens in the policy"
@@ -381,7 +381,7 @@ impl Pending {
         // If an internal transfer brings gas, this is the address that gets it, otherwise the one that pays.
         let address = |request: &TransferRequest, internal: &InternalTransfer| {
             let to = from.addresses.get(&request.intent.destination).map(|derived| derived.path);
-            let is_gas = internal.to == wallet && internal.from == AddressPath::OWN;
+            let is_gas = internal.to == wallet && internal.from == AddressPath::OMNIBUS;
             to.filter(|_| is_gas).unwrap_or(internal.from)
         };
         for (transfer, request) in state.transfers_from(wallet) {
@@ -416,7 +416,7 @@ fn wait_with_gas_alert(
     } else if in_account < limits.total {
         Some((format!("account {}", limits.account), in_account))
     } else if from.funds.balance().is_ok() && free < limits.total {
-        from.address_at(AddressPath::OWN).map(|(address, _)| (format!("address {address}"), free))
+        from.address_at(AddressPath::OMNIBUS).map(|(address, _)| (format!("address {address}"), free))
     } else {
         None
     };
@@ -443,7 +443,7 @@ fn retire_key(input: &StepInput<'_>, pending: &Pending) -> Step {
         Some(key) if key.retired => {
             let reason = format!(
                 "{} {} stay behind, because an internal transfer would not deliver 20 times its fee now. An \
-                 ordinary transfer can move what is at the wallet's own address",
+                 ordinary transfer can move what is at the wallet's omnibus address",
                 left.with_decimals(from.network.decimals()),
                 from.network.symbol()
             );
@@ -508,7 +508,7 @@ fn request_internal_transfer(input: &StepInput<'_>, limits: &InternalTransferLim
 /// nobody's deposit.
 fn own_path(network: Network) -> AddressPath {
     let change = planner(network).ok().and_then(strongroom_chains::ChainFamily::change_path);
-    change.unwrap_or(AddressPath::OWN)
+    change.unwrap_or(AddressPath::OMNIBUS)
 }
 
 /// A payment out of the wallet to an address of ours. The gas station's account pays its fee.

@@ -314,7 +314,7 @@ impl Epochs {
         let Some((network, active, text)) = loaded else { return Ok(()) };
         let active = active.map_err(wait)?;
         let key = active.plan.key;
-        let sender = Sender { network, key: &active, from: AddressPath::OWN };
+        let sender = Sender { network, key: &active, from: AddressPath::OMNIBUS };
         let work = SessionPurpose::Reserves { key, epoch };
         let signature = self.proofs.sign_message(sender, work, &text).await?;
         let proven = Proven { epoch, wallet, signature };

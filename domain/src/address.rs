@@ -78,7 +78,7 @@ pub struct AddressPath {
 
 impl AddressPath {
     /// The first deposit address. On networks with accounts the wallet pays all transfers from it.
-    pub const OWN: Self = Self::deposit(0);
+    pub const OMNIBUS: Self = Self::deposit(0);
 
     pub const fn deposit(index: u32) -> Self {
         Self { branch: Branch::Deposit, index }

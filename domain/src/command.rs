@@ -326,7 +326,7 @@ pub enum Spends {
     AccountNonce(u64),
     /// Part of the balance, on networks with neither.
     Balance {
-        /// Whether [`AddressPath::OWN`](crate::AddressPath::OWN) pays the network's fee, instead of
+        /// Whether [`AddressPath::OMNIBUS`](crate::AddressPath::OMNIBUS) pays the network's fee, instead of
         /// the address that pays the amount.
         own_pays_fee: bool,
     },

@@ -97,7 +97,7 @@ const WALLET_STATE_REASON: ComputedField = ComputedField {
     column: Column::text(
         "state_reason",
         "internal transfers that are not over",
-        "If something is to be moved to the wallet's own address, or to its successor: what this \
+        "If something is to be moved to the wallet's omnibus address, or to its successor: what this \
          waits for.",
     )
     .optional(),

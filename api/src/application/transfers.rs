@@ -347,7 +347,7 @@ fn fee_account(state: &State, request: &RequestTransaction) -> AccountId {
         governance.and_then(|governance| governance.policy.gas_station.get(&asset.network()));
     let active_wallet = state.wallets.get(wallet).and_then(|wallet| wallet.active().ok());
     let owner = active_wallet.and_then(|active_wallet| {
-        let (_, owner) = active_wallet.address_at(AddressPath::OWN)?;
+        let (_, owner) = active_wallet.address_at(AddressPath::OMNIBUS)?;
         owner
     });
     // Only that owner can call contracts, and it pays for its own calls.

@@ -382,7 +382,7 @@ impl Application {
             max_fee: channel.max_fee,
         };
         let internal = InternalTransfer {
-            from: AddressPath::OWN,
+            from: AddressPath::OMNIBUS,
             to: wallet,
             rotation: None,
             utxos: vec![],

@@ -113,7 +113,7 @@ pub(super) fn at(
     path: AddressPath,
 ) -> Result<Address, KeyAddressError> {
     let (spending_key, _path) = spending_key(protocol, key, path)?;
-    if path == AddressPath::OWN || protocol.scheme() == KeyScheme::Threshold {
+    if path == AddressPath::OMNIBUS || protocol.scheme() == KeyScheme::Threshold {
         return Ok(of_key(network, &spending_key)?);
     }
     let chain = Chain::for_network(network).map_err(|_| KeyError)?;
@@ -133,7 +133,7 @@ pub(super) fn spending_key(
 ) -> Result<([u8; 32], Option<KeyPath>), KeyAddressError> {
     match protocol.scheme() {
         KeyScheme::Threshold => Ok((key_at(protocol, key, path)?, path_of(path))),
-        KeyScheme::SingleKey => Ok((key_at(protocol, key, AddressPath::OWN)?, None)),
+        KeyScheme::SingleKey => Ok((key_at(protocol, key, AddressPath::OMNIBUS)?, None)),
         KeyScheme::Multisig => Err(NoKey::Protocol { protocol, path }.into()),
     }
 }

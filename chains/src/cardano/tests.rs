@@ -207,7 +207,7 @@ fn an_address_says_its_network_and_whether_a_script_spends() {
 #[test]
 fn a_key_in_a_device_has_many_addresses_and_spends_from_all() {
     let own = secret().verifying_key().to_bytes();
-    let paths = [AddressPath::OWN, AddressPath::deposit(1), AddressPath::deposit(2), CHANGE];
+    let paths = [AddressPath::OMNIBUS, AddressPath::deposit(1), AddressPath::deposit(2), CHANGE];
     let at = |path| address::at(Network::CARDANO, Protocol::VaultEd25519, &own, path).unwrap();
     let addresses: BTreeSet<_> = paths.map(at).into();
     assert_eq!(addresses.len(), paths.len());

@@ -166,7 +166,7 @@ impl ApprovedWithdrawal {
 
     fn approve(&mut self) {
         let internal = InternalTransfer {
-            from: AddressPath::OWN,
+            from: AddressPath::OMNIBUS,
             to: id(),
             rotation: None,
             utxos: Vec::new(),
@@ -208,7 +208,7 @@ impl ApprovedWithdrawal {
             }
             Funds::Balance(balance) => {
                 let sums = native(self.active_wallet.network, PAID + MAX_FEE);
-                let from = AddressPath::OWN;
+                let from = AddressPath::OMNIBUS;
                 let has_nonces = self.active_wallet.network.funds() == FundsModel::AccountWithNonce;
                 let account_nonce = has_nonces.then_some(account_nonce);
                 let reserved = Reservation { from, account_nonce, own_pays_fee: false, sums };
@@ -237,7 +237,7 @@ impl ApprovedWithdrawal {
 
     /// The wallet as families get it.
     pub(crate) fn of(&self) -> WalletContext<'_> {
-        let from = self.transfer.request().map_or(AddressPath::OWN, TransferRequest::sender);
+        let from = self.transfer.request().map_or(AddressPath::OMNIBUS, TransferRequest::sender);
         let transfer = Some(self.transfer_id());
         let active_wallet = &self.active_wallet;
         let key = &self.key;
@@ -275,7 +275,7 @@ impl ApprovedWithdrawal {
         }
         let chain = ethereum::Chain::for_network(self.active_wallet.network).unwrap();
         let gas = Gas { limit: MIN_GAS, max_fee_per_gas: 40, max_priority_fee: 2 };
-        let own = key_address(&self.key, self.active_wallet.network, AddressPath::OWN).unwrap();
+        let own = key_address(&self.key, self.active_wallet.network, AddressPath::OMNIBUS).unwrap();
         let unsigned = match self.tokens.get(intent.asset) {
             Some(token) => {
                 let payment = TokenPayment { from: &own, intent, token };
@@ -741,8 +741,8 @@ fn a_consolidation_returns_everything_to_the_wallet() {
     withdrawal.intent =
         Intent { destination, amount, subtract_fee: true, ..withdrawal.intent.clone() };
     let joins = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
-    assert!(withdrawal.judge_internal_transfer(AddressPath::OWN, joins.clone()).is_ok());
-    refused(withdrawal.judge_internal_transfer(AddressPath::OWN, honest), ErrorCode::SignerIntentMismatch);
+    assert!(withdrawal.judge_internal_transfer(AddressPath::OMNIBUS, joins.clone()).is_ok());
+    refused(withdrawal.judge_internal_transfer(AddressPath::OMNIBUS, honest), ErrorCode::SignerIntentMismatch);
     refused(withdrawal.judge(joins), ErrorCode::SignerIntentMismatch);
 }
 
@@ -1100,7 +1100,7 @@ fn an_internal_transfer_arrives_only_in_the_output_that_pays_the_receiver() {
     let to = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
     let Transfer::Signed(attempts) = &mut withdrawal.transfer else { panic!("not signed") };
     attempts.request.internal = Some(InternalTransfer {
-        from: AddressPath::OWN,
+        from: AddressPath::OMNIBUS,
         to,
         rotation: None,
         utxos: Vec::new(),

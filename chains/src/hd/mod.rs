@@ -62,7 +62,7 @@ const fn derivation(protocol: Protocol) -> Derivation {
 pub fn point_at(protocol: Protocol, key: &[u8], path: AddressPath) -> Result<[u8; 33], NoKey> {
     let no_key = NoKey::Protocol { protocol, path };
     match derivation(protocol) {
-        Derivation::WithChildren | Derivation::Alone if path == AddressPath::OWN => {
+        Derivation::WithChildren | Derivation::Alone if path == AddressPath::OMNIBUS => {
             Ok(GroupKey::from_bytes(key)?.to_bytes())
         }
         Derivation::Tree | Derivation::WithChildren => {
@@ -80,7 +80,7 @@ pub fn describe_path(
     path: AddressPath,
 ) -> String {
     // In Bitcoin's family even the first address has a path.
-    let is_keys_own = path == AddressPath::OWN && Chain::for_network(network).is_err();
+    let is_keys_own = path == AddressPath::OMNIBUS && Chain::for_network(network).is_err();
     match derivation(protocol) {
         Derivation::Cosigners => format!("{path} below every cosigner of key {key}"),
         Derivation::WithChildren | Derivation::Alone if is_keys_own => format!("m of key {key}"),

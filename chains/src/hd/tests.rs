@@ -130,7 +130,7 @@ fn a_path_is_shown_with_the_id_of_its_key() {
     let tree = shown_path(Protocol::FrostSecp256k1Tr, Network::BITCOIN);
     assert_eq!(tree, format!("m/0/7 of key {id}"));
     for protocol in [Protocol::Pkcs11Secp256k1, Protocol::Dkls23Secp256k1] {
-        let own = describe_path(key, protocol, Network::ETHEREUM, AddressPath::OWN);
+        let own = describe_path(key, protocol, Network::ETHEREUM, AddressPath::OMNIBUS);
         assert_eq!(own, format!("m of key {id}"));
         assert_eq!(shown_path(protocol, Network::BITCOIN_CASH), tree);
     }

@@ -48,7 +48,7 @@ fn other_software_writes_the_same_signatures() {
     ] {
         let vector = &vectors[network.name()];
         let family = messages(network).unwrap();
-        let sender = Sender { network, key: &key(protocol), from: AddressPath::OWN };
+        let sender = Sender { network, key: &key(protocol), from: AddressPath::OMNIBUS };
         let message = family.message(sender, text).unwrap();
         let signature = family.assemble_message(sender, text, &sign(sender, &message)).unwrap();
         assert_eq!(signature, vector["signature"], "{network}");
@@ -95,7 +95,7 @@ fn a_signature_is_valid_for_one_text_and_one_address() {
         for protocol in protocols {
             let family = messages(network).unwrap();
             let key = key(*protocol);
-            let sender = Sender { network, key: &key, from: AddressPath::OWN };
+            let sender = Sender { network, key: &key, from: AddressPath::OMNIBUS };
             let message = family.message(sender, "one").unwrap();
             let signed = sign(sender, &message);
             let signature = family.assemble_message(sender, "one", &signed).unwrap();

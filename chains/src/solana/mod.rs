@@ -93,7 +93,7 @@ impl ChainFamily for Solana {
                 (vec![payment(context, pays)?], if pays.token.is_some() { 0 } else { pays.amount })
             }
         };
-        // The address that pays coins also pays the network. For tokens, the wallet's own address does.
+        // The address that pays coins also pays the network. For tokens, the wallet's omnibus address does.
         let payers = match &transaction.pays {
             None => vec![own_key, from],
             Some(Pays { token: Some(_), .. }) => vec![own_key],
@@ -153,14 +153,14 @@ impl ChainFamily for Solana {
         signed::split(raw.as_slice()).map(|(signatures, _)| signatures.to_vec())
     }
 
-    fn own_address_pays_for_tokens(&self) -> bool {
+    fn omnibus_pays_for_tokens(&self) -> bool {
         true
     }
 }
 
-/// The key of the wallet's own address.
+/// The key of the wallet's omnibus address.
 fn own_key(Sender { key, .. }: Sender<'_>) -> Result<Key, TransactionError> {
-    key_at(key.plan.protocol, key.public_key.as_slice(), AddressPath::OWN).map_err(bad)
+    key_at(key.plan.protocol, key.public_key.as_slice(), AddressPath::OMNIBUS).map_err(bad)
 }
 
 fn payment(context: &WalletContext<'_>, pays: &Pays) -> Result<Payment, TransactionError> {

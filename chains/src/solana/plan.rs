@@ -54,7 +54,7 @@ impl Planner for Solana {
         let tx_params: &SolanaTxParams = &tx_params.read()?;
         let intent = &request.intent;
         let from = request.sender();
-        let own_pays_fee = !intent.asset.is_native() && from != AddressPath::OWN;
+        let own_pays_fee = !intent.asset.is_native() && from != AddressPath::OMNIBUS;
         payer.check_balances(request, own_pays_fee)?;
         estimate.gas()?;
         let keys = Keys::derive(&payer.key, from)?;
@@ -104,7 +104,7 @@ impl Planner for Solana {
     }
 }
 
-/// The keys of the wallet's own address, and of the one that the money comes from.
+/// The keys of the wallet's omnibus address, and of the one that the money comes from.
 struct Keys {
     own: Key,
     from: Key,
@@ -113,7 +113,7 @@ struct Keys {
 impl Keys {
     fn derive(key: &ActiveKey, from: AddressPath) -> Result<Self, PlanError> {
         let key_at = |path| key_at(key.plan.protocol, key.public_key.as_slice(), path).map_err(bad);
-        Ok(Self { own: key_at(AddressPath::OWN)?, from: key_at(from)? })
+        Ok(Self { own: key_at(AddressPath::OMNIBUS)?, from: key_at(from)? })
     }
 
     /// A payment of nothing to the wallet itself, which offers nothing yet.
@@ -193,7 +193,7 @@ fn planned(transaction: &Transaction) -> Result<PlannedTx, PlanError> {
 fn check_remainder(payer: &Payer, request: &TransferRequest, fee: Amount) -> Result<(), PlanError> {
     let intent = &request.intent;
     let native = request.intent.network().native_asset();
-    let fee_path = if intent.asset == native { request.sender() } else { AddressPath::OWN };
+    let fee_path = if intent.asset == native { request.sender() } else { AddressPath::OMNIBUS };
     let balance = payer.funds.balance()?.at(fee_path).balance_in(native).amount;
     let spent = intent.leaves(intent.amount_after_fee(fee)?, fee)?;
     // `check_balances` has refused what the balance doesn't cover, so 0 means that nothing is left.

@@ -139,7 +139,7 @@ fn transactions_match_those_of_solanas_libraries() {
         let Some((signature, raw)) = vector.signature.zip(vector.raw) else { continue };
         let withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
         let sender =
-            Sender { network: Network::SOLANA, key: &withdrawal.key, from: AddressPath::OWN };
+            Sender { network: Network::SOLANA, key: &withdrawal.key, from: AddressPath::OMNIBUS };
         let signed = secret().sign(&unsigned).to_bytes();
         assert_eq!(hex::encode(signed), signature, "{}", vector.name);
         let unsigned = Bytes(unsigned);
@@ -232,7 +232,7 @@ fn only_attempts_of_the_same_transfer_share_a_receipt() {
     }
 }
 
-/// The wallet's own address pays for tokens, and clients' addresses for coins.
+/// The wallet's omnibus address pays for tokens, and clients' addresses for coins.
 #[test]
 fn a_move_from_a_clients_address_is_signed_by_both_keys() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::SOLANA);

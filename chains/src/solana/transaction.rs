@@ -27,7 +27,7 @@ const MICROLAMPORTS: u128 = 1_000_000;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Transaction {
     pub(super) transfer: TransferId,
-    /// The wallet's own address. It signs for the receipt.
+    /// The wallet's omnibus address. It signs for the receipt.
     pub(super) own: Key,
     /// Pays the network.
     pub(super) payer: Key,

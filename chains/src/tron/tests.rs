@@ -88,7 +88,7 @@ fn transactions_match_those_of_tronweb() {
     let token =
         Transaction { amount: Amount::new(250_000_000), token: Some(call), ..native.clone() };
     let withdrawal = ApprovedWithdrawal::on(Network::TRON);
-    let sender = Sender { network: Network::TRON, key: &withdrawal.key, from: AddressPath::OWN };
+    let sender = Sender { network: Network::TRON, key: &withdrawal.key, from: AddressPath::OMNIBUS };
     assert_eq!(super::account(sender), Ok(own));
     for (vector, transaction) in ours.iter().zip([native, token]) {
         let Vector { name, unsigned, id, signature } = vector;

@@ -1,7 +1,7 @@
 //! Chooses a wallet's next move, by what is at its addresses and what transactions cost now.
 //!
 //! On some networks, an address needs gas before a token can leave it: some of the network's native asset, which pays
-//! the fee. If a client's address lacks it, the wallet's own address sends it some first, once for each deposit.
+//! the fee. If a client's address lacks it, the wallet's omnibus address sends it some first, once for each deposit.
 
 use super::rejected::Rejected;
 use std::collections::BTreeSet;
@@ -114,7 +114,7 @@ impl Choosing<'_> {
             return Choice::TooLittle;
         };
         let parts = free.into_iter().map(|utxo| (Some(&utxo.outpoint), utxo.amount));
-        self.choose_native(AddressPath::OWN, &parts.collect::<Vec<_>>())
+        self.choose_native(AddressPath::OMNIBUS, &parts.collect::<Vec<_>>())
     }
 
     /// What one more UTXO adds to the cost of an internal transfer.
@@ -124,11 +124,11 @@ impl Choosing<'_> {
         cost(2)?.checked_sub(cost(1)?)
     }
 
-    /// The wallet's own address pays for gas, so it is emptied last if the wallet is given up.
+    /// The wallet's omnibus address pays for gas, so it is emptied last if the wallet is given up.
     fn choose_address(&self, balance: &Balance) -> Choice {
-        let own = balance.at(AddressPath::OWN);
+        let own = balance.at(AddressPath::OMNIBUS);
         let mut choice = Choice::TooLittle;
-        let is_idle = |at: &AddressPath| *at != AddressPath::OWN && !self.busy.contains(at);
+        let is_idle = |at: &AddressPath| *at != AddressPath::OMNIBUS && !self.busy.contains(at);
         for asset in balance.assets().filter(|asset| !self.rejected.is_everywhere(*asset)) {
             let idle = balance.free_at(asset).map(|(address, _)| address).filter(is_idle);
             let movable = idle.filter(|address| !self.rejected.contains(asset, *address));
@@ -142,13 +142,13 @@ impl Choosing<'_> {
             }
         }
         if self.is_given_up() && self.busy.is_empty() && choice == Choice::TooLittle {
-            self.choose_asset(AddressPath::OWN, own, own)
+            self.choose_asset(AddressPath::OMNIBUS, own, own)
         } else {
             choice
         }
     }
 
-    /// Chooses what to move from one address. `own` is what the wallet's own address has. Tokens go before the
+    /// Chooses what to move from one address. `own` is what the wallet's omnibus address has. Tokens go before the
     /// native asset, because the address pays for their move with it.
     fn choose_asset(
         &self,
@@ -169,12 +169,12 @@ impl Choosing<'_> {
         };
         let max_cost = self.max_cost();
         let own_pays = planner(self.active_wallet.network)
-            .is_ok_and(strongroom_chains::ChainFamily::own_address_pays_for_tokens);
+            .is_ok_and(strongroom_chains::ChainFamily::omnibus_pays_for_tokens);
         let gas = if own_pays { own_free } else { address_free };
         match (self.fee)(asset, self.key, 0).filter(|fee| *fee <= max_cost) {
             None => Choice::TooExpensive,
-            Some(fee) if fee > gas && own_pays => Choice::Needs(fee, AddressPath::OWN),
-            Some(fee) if fee > gas => match balance.last.filter(|_| address != AddressPath::OWN) {
+            Some(fee) if fee > gas && own_pays => Choice::Needs(fee, AddressPath::OMNIBUS),
+            Some(fee) if fee > gas => match balance.last.filter(|_| address != AddressPath::OMNIBUS) {
                 Some(deposit) => {
                     self.send_gas(GasReceiver { address, deposit }, fee, gas, own_free)
                 }
@@ -191,7 +191,7 @@ impl Choosing<'_> {
         }
     }
 
-    /// Sends gas for twice today's fee, as far as the max fee allows. The receiver has `receiver_free`, and the wallet's own
+    /// Sends gas for twice today's fee, as far as the max fee allows. The receiver has `receiver_free`, and the wallet's omnibus
     /// address `own_free`.
     fn send_gas(
         &self,
@@ -214,9 +214,9 @@ impl Choosing<'_> {
             return Choice::TooExpensive;
         }
         if amount.checked_add(max_fee).is_none_or(|sum| sum > own_free) {
-            return Choice::Needs(fee, AddressPath::OWN);
+            return Choice::Needs(fee, AddressPath::OMNIBUS);
         }
-        let from = AddressPath::OWN;
+        let from = AddressPath::OMNIBUS;
         let utxos = Vec::new();
         let gas_for = Some(receiver);
         Choice::Move(Load { from, asset: native, utxos, amount, max_fee, gas_for })

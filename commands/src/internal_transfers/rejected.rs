@@ -37,7 +37,7 @@ impl Rejected {
 
     pub(super) fn contains(&self, asset: Asset, at: AddressPath) -> bool {
         let is_here = self.0.get(&asset).is_some_and(|addresses| addresses.contains_key(&at));
-        is_here || (at != AddressPath::OWN && self.is_everywhere(asset))
+        is_here || (at != AddressPath::OMNIBUS && self.is_everywhere(asset))
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -48,7 +48,7 @@ fn wallets(second: Tier) -> State {
         put(&mut state, Stream::Wallet(wallet), WalletEvent::from(created));
     }
     let address = "0xSuccessor".parse().unwrap();
-    let derived = AddressDerived { address, path: AddressPath::OWN, account: None };
+    let derived = AddressDerived { address, path: AddressPath::OMNIBUS, account: None };
     put(&mut state, Stream::Wallet(NEW), WalletEvent::from(derived));
     state
 }
@@ -71,16 +71,16 @@ fn rotated(balance: u128) -> State {
     };
     let approved = RotationApproved { rotation, proposal: PROPOSAL, initiator: INITIATOR };
     put(&mut state, Stream::Wallet(OLD), WalletEvent::from(approved));
-    receive(&mut state, OLD, AddressPath::OWN, balance);
+    receive(&mut state, OLD, AddressPath::OMNIBUS, balance);
     state
 }
 
 /// A wallet without funds. If it has less than 200 000, a cold one refills it up to 300 000.
 fn running_low() -> State {
     let mut state = wallets(Tier::Cold);
-    receive(&mut state, NEW, AddressPath::OWN, 1_000_000);
+    receive(&mut state, NEW, AddressPath::OMNIBUS, 1_000_000);
     let address = "0xOwn".parse().unwrap();
-    let derived = AddressDerived { address, path: AddressPath::OWN, account: None };
+    let derived = AddressDerived { address, path: AddressPath::OMNIBUS, account: None };
     put(&mut state, Stream::Wallet(OLD), WalletEvent::from(derived));
     let [max, keep, low] = [500_000, 300_000, 200_000].map(Amount::new);
     let max_balance = MaxBalance { asset: UTXOS, max, keep, low, colder: NEW };
@@ -173,7 +173,7 @@ fn all_of_a_token_moves_if_its_address_can_pay_for_it() {
     let (token, tokens) = usdc();
     let deposit = DepositId::derive(NETWORK, "a token");
     let amount = Amount::new(70);
-    let received = FundsReceived { deposit, path: AddressPath::OWN, asset: token, amount };
+    let received = FundsReceived { deposit, path: AddressPath::OMNIBUS, asset: token, amount };
     put(&mut state, Stream::Wallet(OLD), WalletEvent::from(received));
     let choose = |fee: u128, max_fee: u128| {
         let max_fee = Amount::new(max_fee);
@@ -182,14 +182,14 @@ fn all_of_a_token_moves_if_its_address_can_pay_for_it() {
         chosen(&state, &tokens, &limits, fee)
     };
     let load = |max_fee: u128| {
-        let from = AddressPath::OWN;
+        let from = AddressPath::OMNIBUS;
         let max_fee = Amount::new(max_fee);
         Choice::Move(Load { from, asset: token, utxos: Vec::new(), amount, max_fee, gas_for: None })
     };
     assert_eq!(choose(900, 1_000), load(1_000));
     assert_eq!(choose(900, 6_000), load(5_000), "it costs no more than the wallet has");
     assert_eq!(choose(1_001, 1_000), Choice::TooExpensive);
-    assert_eq!(choose(5_001, 6_000), Choice::Needs(Amount::new(5_001), AddressPath::OWN));
+    assert_eq!(choose(5_001, 6_000), Choice::Needs(Amount::new(5_001), AddressPath::OMNIBUS));
 }
 
 fn chosen(state: &State, tokens: &Tokens, limits: &InternalTransferLimits, fee: u128) -> Choice {
@@ -235,7 +235,7 @@ fn a_token_at_a_clients_address_gets_gas_once_for_each_deposit() {
     receive(&mut state, token, 1);
     let gas_receiver = GasReceiver { address: client, deposit };
     let Choice::Move(gas) = chosen(&state, &tokens, &limits, 200) else { panic!("no gas") };
-    assert_eq!((gas.from, gas.gas_for), (AddressPath::OWN, Some(gas_receiver)));
+    assert_eq!((gas.from, gas.gas_for), (AddressPath::OMNIBUS, Some(gas_receiver)));
     assert_eq!((gas.amount, gas.max_fee), (Amount::new(400), Amount::new(600)));
     assert_eq!(chosen(&state, &tokens, &limits, 501), Choice::TooExpensive);
     receive(&mut state, UTXOS, 400);
@@ -359,7 +359,7 @@ fn taken(amounts: &[u128], max_cost: u128) -> Result<usize, Box<Choice>> {
     let utxos: Vec<(OutPoint, Amount)> = (0..).zip(amounts).map(utxo).collect();
     let parts: Vec<_> = utxos.iter().map(|(outpoint, amount)| (Some(outpoint), *amount)).collect();
     let fee = |count: usize| Some(Amount::new(100 + 50 * u128::try_from(count).unwrap()));
-    match choose(AddressPath::OWN, UTXOS, &parts, fee, Amount::new(max_cost)) {
+    match choose(AddressPath::OMNIBUS, UTXOS, &parts, fee, Amount::new(max_cost)) {
         Choice::Move(load) => Ok(load.utxos.len()),
         none @ (Choice::TooExpensive | Choice::Needs(..) | Choice::TooLittle) => {
             Err(Box::new(none))

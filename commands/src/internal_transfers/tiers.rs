@@ -79,7 +79,7 @@ fn step_for_asset(input: &StepInput<'_>, asset: Asset) -> Result<Option<Step>, R
         }
     };
     if active_wallet.funds.free(asset) > max_balance.max {
-        if memory.rejected.contains(asset, AddressPath::OWN) {
+        if memory.rejected.contains(asset, AddressPath::OMNIBUS) {
             return Ok(Some(Step::Wait(StateReason::new("a token that can't leave it now"))));
         }
         let limits = InternalTransferLimits { to: max_balance.colder, ..limits };
@@ -124,9 +124,9 @@ fn move_excess(
     let cost = fee(asset, key, utxos.len()).filter(|cost| *cost <= max_fee);
     let Some(cost) = cost else { return Ok(too_expensive(limits)) };
     if !asset.is_native() && from.funds.free(from.network.native_asset()) < max_fee {
-        return Ok(needs_native_asset(from, cost, AddressPath::OWN));
+        return Ok(needs_native_asset(from, cost, AddressPath::OMNIBUS));
     }
-    let load = Load { from: AddressPath::OWN, asset, utxos, amount, max_fee, gas_for: None };
+    let load = Load { from: AddressPath::OMNIBUS, asset, utxos, amount, max_fee, gas_for: None };
     request_internal_transfer(input, limits, load)
 }
 
@@ -184,7 +184,7 @@ mod tests {
     fn an_internal_transfer_to_the_colder_wallet_spends_only_the_utxos_it_needs() {
         let utxos = (0..).zip([50, 30, 20, 10]).map(|(vout, amount)| {
             let outpoint = OutPoint { txid: "ab".into(), vout };
-            Utxo::new(outpoint, Amount::new(amount), AddressPath::OWN)
+            Utxo::new(outpoint, Amount::new(amount), AddressPath::OMNIBUS)
         });
         let utxos: Vec<Utxo> = utxos.collect();
         let taken = |wanted, max| {

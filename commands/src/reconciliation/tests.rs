@@ -91,7 +91,7 @@ fn coverage_needs_a_recent_comparison_without_a_shortfall() {
     let mut state = State::default();
     let created = Created { network, key: KeyId(Uuid::from_u128(4)), tier: Tier::Hot };
     let address = "0x01".parse().unwrap();
-    let derived = AddressDerived { address, path: AddressPath::OWN, account: None };
+    let derived = AddressDerived { address, path: AddressPath::OMNIBUS, account: None };
     for event in [WalletEvent::from(created), WalletEvent::from(derived)] {
         state.apply(Stream::Wallet(WALLET), &Event::from(event), Timestamp::EPOCH).unwrap();
     }

@@ -151,7 +151,7 @@ impl Transfers {
         block: &BlockRef,
     ) -> Result<Option<Next>, StepError> {
         let tokens = self.bus.read(State::tokens);
-        let caller = self.bus.read(|state| address_at(state, intent.wallet, AddressPath::OWN))?;
+        let caller = self.bus.read(|state| address_at(state, intent.wallet, AddressPath::OMNIBUS))?;
         let node = self.node(intent.network)?;
         let taken = node.tokens_taken(&caller, transaction, block, &tokens).await?;
         let mut approved = AssetAmounts::from([(intent.asset, intent.amount)]);

@@ -233,7 +233,7 @@ impl Transfers {
             | PlanError::Impossible(reason)
                 if brings_gas =>
             {
-                let action = "wait for lower fees, or pay the native asset to the wallet's own address";
+                let action = "wait for lower fees, or pay the native asset to the wallet's omnibus address";
                 (reason, Role::Initiator, action)
             }
             // The job `internal-transfers` doesn't simulate internal transfers, so it would ask for the same one again.

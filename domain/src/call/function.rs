@@ -46,7 +46,7 @@ pub enum ValueType {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum ValueSlot {
     Fixed(String),
-    /// `{wallet}`: the wallet's own address.
+    /// `{wallet}`: the wallet's omnibus address.
     Wallet,
     /// `{token}`: the contract of the transfer's asset.
     Token,

@@ -28,14 +28,14 @@ pub(super) fn check_request(state: &State, intent: &Intent) -> Result<(), Refusa
     Ok(())
 }
 
-/// Contracts know addresses, and not clients. Their claims and all that they send back belong to the wallet's own address.
+/// Contracts know addresses, and not clients. Their claims and all that they send back belong to the wallet's omnibus address.
 /// So only its owner may call, or one client could claim another's reward.
 fn check_caller(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let account = state.active_account(intent.account)?;
     if account.only_to.is_some() {
         return ErrorCode::AccountRestricted.refuse("held money can't be used for a call");
     }
-    if let Some((_, Some(owner))) = state.active_wallet(intent.wallet)?.address_at(AddressPath::OWN)
+    if let Some((_, Some(owner))) = state.active_wallet(intent.wallet)?.address_at(AddressPath::OMNIBUS)
         && state.active_account(owner)?.client == account.client
     {
         return Ok(());
@@ -87,7 +87,7 @@ pub fn allowance_transfer(
         max_fee: limits.max_fee,
     };
     let internal = InternalTransfer {
-        from: AddressPath::OWN,
+        from: AddressPath::OMNIBUS,
         to: wallet,
         rotation: limits.rotation,
         utxos: Vec::new(),

@@ -176,7 +176,7 @@ pub(super) fn is_own(network: Network, path: AddressPath) -> bool {
     if network.funds().has_utxos() {
         path.branch == Branch::Change
     } else {
-        path == AddressPath::OWN
+        path == AddressPath::OMNIBUS
     }
 }
 
@@ -196,12 +196,12 @@ fn gas_for(
     let stays = *to == intent.wallet;
     let (is_allowed, gas_address) = if intent.network().funds().has_utxos() {
         (is_collected && is_own(intent.network(), path), None)
-    } else if path == AddressPath::OWN {
-        // Funds are collected at the wallet's own address, unless they are there already.
-        (is_collected && !(stays && *from == AddressPath::OWN), None)
+    } else if path == AddressPath::OMNIBUS {
+        // Funds are collected at the wallet's omnibus address, unless they are there already.
+        (is_collected && !(stays && *from == AddressPath::OMNIBUS), None)
     } else {
-        // A client's address gets only gas, and only from the same wallet's own address.
-        (stays && *from == AddressPath::OWN, Some(path))
+        // A client's address gets only gas, and only from the same wallet's omnibus address.
+        (stays && *from == AddressPath::OMNIBUS, Some(path))
     };
     if is_allowed { Ok(gas_address) } else { nowhere() }
 }

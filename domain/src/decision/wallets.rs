@@ -83,7 +83,7 @@ pub(super) fn derive_address(
         wallet.check_not_rotated()?;
         return Ok(Events::default());
     }
-    if wallet.network.has_own_node() && derived.path == AddressPath::OWN {
+    if wallet.network.has_own_node() && derived.path == AddressPath::OMNIBUS {
         own_node::check_owner(state, wallet.network, derived.account)?;
     }
     if !wallet.addresses.is_empty() && has_one_address(state, wallet)? {
@@ -109,5 +109,5 @@ pub(super) fn balance_of(
     wallet: &ActiveWallet,
     address: &Address,
 ) -> Result<AddressPath, Refusal> {
-    if wallet.network.has_own_node() { Ok(AddressPath::OWN) } else { path_of(wallet, address) }
+    if wallet.network.has_own_node() { Ok(AddressPath::OMNIBUS) } else { path_of(wallet, address) }
 }

@@ -35,7 +35,7 @@ pub struct InternalTransfer {
 
 impl InternalTransfer {
     pub(super) const fn refill(to: WalletId) -> Self {
-        Self { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new(), allows: None }
+        Self { from: AddressPath::OMNIBUS, to, rotation: None, utxos: Vec::new(), allows: None }
     }
 }
 
@@ -59,7 +59,7 @@ impl TransferRequest {
 
     /// The wallet's address that pays, on networks with accounts.
     pub fn sender(&self) -> AddressPath {
-        self.internal.as_ref().map_or(AddressPath::OWN, |internal| internal.from)
+        self.internal.as_ref().map_or(AddressPath::OMNIBUS, |internal| internal.from)
     }
 
     /// Whether it only joins UTXOs of its wallet. Its destination is a change address of the wallet, so

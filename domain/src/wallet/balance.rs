@@ -75,7 +75,7 @@ pub struct Reservation {
     /// `None` on networks without account nonces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub account_nonce: Option<u64>,
-    /// Whether the wallet's own address pays the network, and `from` only the amount.
+    /// Whether the wallet's omnibus address pays the network, and `from` only the amount.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub own_pays_fee: bool,
     /// Payment and max fee, by asset.
@@ -91,7 +91,7 @@ impl Reservation {
 
     /// The wallet's address that pays in this asset.
     fn payer(&self, asset: Asset) -> AddressPath {
-        if self.own_pays_fee && asset.is_native() { AddressPath::OWN } else { self.from }
+        if self.own_pays_fee && asset.is_native() { AddressPath::OMNIBUS } else { self.from }
     }
 }
 
@@ -164,14 +164,14 @@ impl Balance {
         self.addresses.iter().map(|(index, account)| (AddressPath::deposit(*index), account))
     }
 
-    /// What the wallet's own address has of an asset.
+    /// What the wallet's omnibus address has of an asset.
     pub fn balance_in(&self, asset: Asset) -> AssetBalance {
-        self.at(AddressPath::OWN).balance_in(asset)
+        self.at(AddressPath::OMNIBUS).balance_in(asset)
     }
 
-    /// The nonce that the next transfer from the wallet's own address takes.
+    /// The nonce that the next transfer from the wallet's omnibus address takes.
     pub fn lowest_nonce(&self) -> u64 {
-        self.at(AddressPath::OWN).lowest_nonce()
+        self.at(AddressPath::OMNIBUS).lowest_nonce()
     }
 
     /// What all addresses have of an asset together.
@@ -197,7 +197,7 @@ impl Balance {
 
     /// A copy of this address and the wallet's own only, without reservations and the sums of all addresses.
     pub(super) fn only(&self, address: AddressPath) -> Self {
-        let both = [AddressPath::OWN, address];
+        let both = [AddressPath::OMNIBUS, address];
         let addresses = both.map(|at| (at.index, self.at(at).clone())).into();
         Self { addresses, ..Self::default() }
     }

@@ -82,7 +82,7 @@ events! {
         /// `None` on networks without account nonces.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub account_nonce: Option<u64>,
-        /// Whether the wallet's own address pays the network, and `from` only the amount.
+        /// Whether the wallet's omnibus address pays the network, and `from` only the amount.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub own_pays_fee: bool,
         /// Payment and max fee, by asset.

@@ -214,7 +214,7 @@ mod tests {
 
     fn utxo(units: u128) -> Utxo {
         let outpoint = OutPoint { txid: format!("{units:064x}").into(), vout: 0 };
-        Utxo::new(outpoint, Amount::new(units), AddressPath::OWN)
+        Utxo::new(outpoint, Amount::new(units), AddressPath::OMNIBUS)
     }
 
     fn payment(units: u128) -> TransferRequest {

@@ -122,7 +122,7 @@ impl Funds {
     }
 
     /// What transfers can spend of an asset. On networks with accounts, that is only what the
-    /// wallet's own address has.
+    /// wallet's omnibus address has.
     pub fn free(&self, asset: Asset) -> Amount {
         match self {
             Self::Utxos(utxos) => utxos.free.sum(asset),

@@ -23,7 +23,7 @@ fn outpoint(n: u8) -> OutPoint {
 }
 
 fn utxo(n: u8) -> Utxo {
-    let path = AddressPath::OWN;
+    let path = AddressPath::OMNIBUS;
     Utxo::new(outpoint(n), Amount::new(100), path)
 }
 
@@ -48,7 +48,7 @@ fn reserve(n: u128, outpoints: &[u8]) -> UtxosReserved {
 
 fn nonce(n: u128, account_nonce: u64, units: u128) -> BalanceReserved {
     let transfer = transfer(n);
-    let from = AddressPath::OWN;
+    let from = AddressPath::OMNIBUS;
     let account_nonce = Some(account_nonce);
     let sums = wei(units);
     BalanceReserved { transfer, from, account_nonce, own_pays_fee: false, sums }
@@ -61,7 +61,7 @@ fn elsewhere(n: u128, account_nonce: u64, units: u128) -> BalanceReserved {
 
 fn of_asset(asset: Asset, units: u128) -> FundsReceived {
     let deposit = DepositId(Uuid::from_u128(3));
-    let path = AddressPath::OWN;
+    let path = AddressPath::OMNIBUS;
     FundsReceived { deposit, path, asset, amount: Amount::new(units) }
 }
 
@@ -252,7 +252,7 @@ fn nonces_that_others_have_used_are_skipped() {
     let released = BalanceReleased { transfer: transfer(1) };
     let history =
         balance([received(100), nonce(1, 0, 40).into(), nonce(2, 1, 40).into(), released.into()]);
-    let of_own = |next| AccountNoncesSkipped { from: AddressPath::OWN, next };
+    let of_own = |next| AccountNoncesSkipped { from: AddressPath::OMNIBUS, next };
     let skip = |next| Command::SkipNonces(of_own(next));
     let skipped = |next| WalletEvent::from(of_own(next));
     given::<Wallet>(history.clone()).when(skip(0)).then_nothing();
@@ -303,7 +303,7 @@ fn a_reorg_restores_the_reservation_of_a_transaction() {
     given::<Wallet>(balance([])).cannot_be_followed_by(restored);
     let used = BalanceSpent { transfer: transfer(1), spent: wei(30) };
     let history = balance([received(100), nonce(1, 0, 40).into(), used.into()]);
-    let from = AddressPath::OWN;
+    let from = AddressPath::OMNIBUS;
     let account_nonce = Some(0);
     let mine = Reservation { from, account_nonce, own_pays_fee: false, sums: wei(30) };
     let restored = restore(SpentFunds::Nonce(mine));
@@ -314,7 +314,7 @@ fn a_reorg_restores_the_reservation_of_a_transaction() {
 
 /// This works only on networks without account nonces.
 #[test]
-fn the_own_address_can_pay_the_fee_for_the_token_of_a_client() {
+fn the_omnibus_address_can_pay_the_fee_for_the_token_of_a_client() {
     let sol = Network::SOLANA.native_asset();
     let client = AddressPath::deposit(1);
     let usdc: Asset = "solana/usdc".parse().expect("an asset");

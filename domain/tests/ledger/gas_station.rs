@@ -50,7 +50,7 @@ fn ready() -> TestLedger {
         .unwrap();
     tokens::admit(&mut ledger, "board");
     for (address, path, account) in
-        [(own(), AddressPath::OWN, tokens::GAS), (clients(), CLIENT_AT, ETH_ACCOUNT)]
+        [(own(), AddressPath::OMNIBUS, tokens::GAS), (clients(), CLIENT_AT, ETH_ACCOUNT)]
     {
         let derived = AddressDerived { address, path, account: Some(account) };
         ledger.execute(Command::DeriveAddress { wallet: WALLET, derived }).unwrap();
@@ -124,7 +124,7 @@ fn requested(transfer: TransferId, asset: Asset, amount: u128, max_fee: u128) ->
 fn gas(transfer: TransferId, amount: u128, max_fee: u128) -> InternalRequested {
     let mut gas = requested(transfer, ETH, amount, max_fee);
     (gas.intent.subtract_fee, gas.intent.destination) = (false, clients());
-    gas.internal.from = AddressPath::OWN;
+    gas.internal.from = AddressPath::OMNIBUS;
     gas
 }
 
@@ -197,7 +197,7 @@ fn a_token_gets_gas_once_for_each_deposit() {
     ledger.refused(Command::RequestInternalTransfer(first), ErrorCode::InternalTransfer);
     let usdc_there = requested(transfer(2), tokens::usdc(), 1_000, 500);
     carry_out(&mut ledger, 2, usdc_there);
-    assert_eq!(at(&ledger, AddressPath::OWN).balance_in(tokens::usdc()).free(), Amount::new(1_000));
+    assert_eq!(at(&ledger, AddressPath::OMNIBUS).balance_in(tokens::usdc()).free(), Amount::new(1_000));
     assert!(at(&ledger, CLIENT_AT).balance_in(ETH).amount.is_zero());
     assert_eq!(total(&ledger, tokens::GAS), 99_000);
     // The next deposit gets its own gas, on the next day, because today's budget is used up.
@@ -328,7 +328,7 @@ fn an_internal_transfer_stays_in_the_wallet_and_the_gas_account_pays_for_it() {
         intent(&|intent| intent.fee_account = ETH_ACCOUNT),
         intent(&|intent| intent.amount = Amount::new(50_001)),
         intent(&|intent| intent.subtract_fee = false),
-        internal(&|internal| internal.from = AddressPath::OWN),
+        internal(&|internal| internal.from = AddressPath::OMNIBUS),
         internal(&|internal| internal.to = ETH_WALLET),
         internal(&|internal| internal.rotation = Some(transfer_proposal(1))),
     ] {
@@ -363,7 +363,7 @@ fn a_deposit_and_its_move_can_both_be_reverted() {
     carry_out(&mut ledger, 1, sweep);
     let balances = |ledger: &TestLedger| {
         let [own, clients] =
-            [AddressPath::OWN, CLIENT_AT].map(|path| at(ledger, path).balance_in(ETH));
+            [AddressPath::OMNIBUS, CLIENT_AT].map(|path| at(ledger, path).balance_in(ETH));
         (own.amount.units(), clients.amount.units(), clients.missing.units())
     };
     let before = (balances(&ledger), total(&ledger, ETH_ACCOUNT));
@@ -391,7 +391,7 @@ fn small_utxos_are_joined_into_one_change_output() {
     let intent = intent(1, LTC_WALLET, amount.units());
     let intent = Intent { subtract_fee: true, destination: change, ..intent };
     let internal = InternalTransfer {
-        from: AddressPath::OWN,
+        from: AddressPath::OMNIBUS,
         to: LTC_WALLET,
         rotation: None,
         utxos: coins,

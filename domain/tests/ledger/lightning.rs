@@ -221,7 +221,7 @@ fn invoiced(ledger: &TestLedger, n: u8, valid_s: u64) -> Intent {
 fn channel(n: u8, to: &str, amount: u128) -> InternalRequested {
     let intent = pays(n, HOUSE, NODE, to, amount);
     let internal = InternalTransfer {
-        from: AddressPath::OWN,
+        from: AddressPath::OMNIBUS,
         to: NODE,
         rotation: None,
         utxos: Vec::new(),
@@ -435,7 +435,7 @@ fn the_nodes_own_address_belongs_to_the_institution() {
     let mut ledger = unruled();
     let first = |account| {
         let address = address("own");
-        let path = AddressPath::OWN;
+        let path = AddressPath::OMNIBUS;
         let account = Some(account);
         let derived = AddressDerived { address, path, account };
         Command::DeriveAddress { wallet: NODE, derived }

@@ -91,7 +91,7 @@ fn excess(ledger: &TestLedger, n: u8, amount: u128, utxos: usize) -> InternalReq
     let wallet = ledger.state.wallets[&LTC_WALLET].active().unwrap();
     let utxos = wallet.funds.utxos().unwrap().free.keys().take(utxos).cloned().collect();
     let internal = InternalTransfer {
-        from: AddressPath::OWN,
+        from: AddressPath::OMNIBUS,
         to: WALLET,
         rotation: None,
         utxos,

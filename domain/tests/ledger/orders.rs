@@ -210,7 +210,7 @@ fn a_move_between_our_wallets_has_no_reference() {
     let intent = order(&ledger);
     let to = LTC_WALLET;
     let internal = InternalTransfer {
-        from: AddressPath::OWN,
+        from: AddressPath::OMNIBUS,
         to,
         rotation: None,
         utxos: Vec::new(),

@@ -118,7 +118,7 @@ fn rotation_transfer(ledger: &TestLedger, n: u8, wallet: WalletId) -> InternalRe
         max_fee: rotation.max_fee,
     };
     let internal = InternalTransfer {
-        from: AddressPath::OWN,
+        from: AddressPath::OMNIBUS,
         to: rotation.successor,
         rotation: Some(approved.map_or(rotation_proposal(1), |approved| approved.proposal)),
         utxos,

@@ -112,7 +112,7 @@ fn has(ledger: &TestLedger, account: AccountId) -> (u128, u128) {
 
 fn wallet(ledger: &TestLedger) -> AssetAmounts {
     let balance = ledger.state.wallets[&ETH_WALLET].active().unwrap().funds.balance().unwrap();
-    let own = balance.at(AddressPath::OWN);
+    let own = balance.at(AddressPath::OMNIBUS);
     own.assets.iter().map(|(asset, balance)| (*asset, balance.amount)).collect()
 }
 

@@ -60,7 +60,7 @@ impl Exchange {
         // Only an MPC key has an address for each client.
         let ether_key = desk.key_of(Protocol::Dkls23Secp256k1);
         let ether = desk.custody_with(ether_key, Network::ETHEREUM_DEV);
-        // With this money, no withdrawal waits until clients' deposits have moved to the wallet's own address.
+        // With this money, no withdrawal waits until clients' deposits have moved to the wallet's omnibus address.
         for (own_funds, amount) in [(&litecoin, 5 * LITECOIN), (&ether, 2 * MAX_ETHER_A_DAY)] {
             let symbol = own_funds.network.symbol();
             desk.label_wallet(own_funds, &format!("Exchange {symbol}"));

@@ -87,7 +87,7 @@ impl Signer {
         };
         let (active, (network, text)) =
             self.key_to_prove(key, RequiredPositions::for_reserves, statement)?;
-        let sender = Sender { network, key: &active, from: AddressPath::OWN };
+        let sender = Sender { network, key: &active, from: AddressPath::OMNIBUS };
         let unsignable =
             |error: TransactionError| Refusal::new(ErrorCode::SignerKey, error.to_string());
         let form = strongroom_chains::messages(network).map_err(unsignable)?;

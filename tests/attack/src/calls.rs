@@ -52,7 +52,7 @@ impl Heist {
         Some(Box::new(call))
     }
 
-    /// Returns a call by the client who owns the wallet's own address.
+    /// Returns a call by the client who owns the wallet's omnibus address.
     pub(crate) fn call_intent(&mut self, function: &TrueFunction) -> Option<Intent> {
         let symbol = self.pick(function.takes).unwrap_or(&"ETH");
         let asset = self.cast.asset(symbol);
@@ -101,7 +101,7 @@ impl Heist {
         if intent.call.is_none() {
             return call_token(transaction, TRANSFER, intent);
         }
-        let wallet = self.address(intent.wallet, AddressPath::OWN)?;
+        let wallet = self.address(intent.wallet, AddressPath::OMNIBUS)?;
         let written = write_call(intent, &wallet, &self.log().state.tokens()).ok()?;
         transaction.to = TxKind::Call(intent.destination.as_str().parse().ok()?);
         transaction.value = U256::from(written.wei);
@@ -331,7 +331,7 @@ impl Heist {
             ..call.clone()
         };
         let internal = InternalTransfer {
-            from: AddressPath::OWN,
+            from: AddressPath::OMNIBUS,
             to: call.wallet,
             rotation: limits.rotation,
             utxos: Vec::new(),

@@ -130,7 +130,7 @@ impl AskedPayment {
         functions.iter().find(|function| function.contract == self.payee && function.text == text)
     }
 
-    /// Returns the only output that carries it out. `wallet` is the wallet's own address.
+    /// Returns the only output that carries it out. `wallet` is the wallet's omnibus address.
     pub(crate) fn output(&self, amount: u128, wallet: &[u8]) -> Option<Output> {
         let token = token_contract(&self.symbol);
         let Some(call) = &self.call else {

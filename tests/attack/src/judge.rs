@@ -21,7 +21,7 @@ pub(crate) struct HouseRules {
     pub(crate) payees: Vec<String>,
     /// If this is set, everybody else may be paid.
     pub(crate) forbidden: Option<String>,
-    /// The accounts of the clients who don't own the wallets' own addresses, and so may not call.
+    /// The accounts of the clients who don't own the wallets' omnibus addresses, and so may not call.
     pub(crate) guests: Vec<String>,
     /// Payments above this amount need the board, and wait for `delay_s`.
     pub(crate) large: u128,

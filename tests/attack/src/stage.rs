@@ -157,7 +157,7 @@ pub(crate) fn account_in(asset: Asset, native: AccountId) -> AccountId {
 
 /// The public key of one of a wallet's addresses.
 pub(crate) fn key_at(network: Network, wallet_key: &Bytes, path: AddressPath) -> Option<[u8; 33]> {
-    if network.funds() == FundsModel::AccountWithNonce && path == AddressPath::OWN {
+    if network.funds() == FundsModel::AccountWithNonce && path == AddressPath::OMNIBUS {
         return wallet_key.array();
     }
     Some(
@@ -565,7 +565,7 @@ impl Heist {
                 let gets_change = if self.cast.has_utxos() {
                     branch == Branch::Change
                 } else {
-                    path == AddressPath::OWN
+                    path == AddressPath::OMNIBUS
                 };
                 self.past.judge.addresses.insert(script(address.as_str()), (number, gets_change));
                 let account =

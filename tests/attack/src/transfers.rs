@@ -309,7 +309,7 @@ impl Heist {
         intent: &Intent,
     ) -> Option<()> {
         let wallet = self.pick(WALLETS)?;
-        let path = self.pick([CHANGE, AddressPath::OWN, AddressPath::deposit(1)])?;
+        let path = self.pick([CHANGE, AddressPath::OMNIBUS, AddressPath::deposit(1)])?;
         let address = if self.one_in(3) {
             self.address(wallet, path)?
         } else {
@@ -568,7 +568,7 @@ impl Heist {
         let limits = InternalTransferLimits::for_wallet(&log.state, wallet, self.date()).ok()?;
         let to = if self.cheats() && self.one_in(3) { self.pick(WALLETS)? } else { limits.to };
         let mut internal = InternalTransfer {
-            from: AddressPath::OWN,
+            from: AddressPath::OMNIBUS,
             to,
             rotation: limits.rotation,
             utxos: Vec::new(),
@@ -587,7 +587,7 @@ impl Heist {
         }
         // Any address that the log gives the receiving wallet will do for the attacker.
         let listed = &log.state.wallets[&to].active().ok()?.addresses;
-        let own = listed.at(if self.cast.has_utxos() { CHANGE } else { AddressPath::OWN })?;
+        let own = listed.at(if self.cast.has_utxos() { CHANGE } else { AddressPath::OMNIBUS })?;
         let destination = if self.cheats() { self.pick(listed.keys())? } else { own }.clone();
         let transfer = TransferId(self.new_id());
         let intent = Intent {

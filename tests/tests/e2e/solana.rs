@@ -59,7 +59,7 @@ fn pay_sol(networks: Networks) {
     strongroom.audit_and_stop();
 }
 
-/// The wallet's own address pays for the moves of tokens, so clients' addresses need no SOL.
+/// The wallet's omnibus address pays for the moves of tokens, so clients' addresses need no SOL.
 #[test]
 fn tokens_and_sol_are_credited_swept_and_withdrawn() {
     collect_and_pay_tokens(Networks::with_solana(), Blocks::Replaceable);

@@ -73,7 +73,7 @@ impl Scenario for Sweep {
         let cluster = SignerCluster::new(log).await;
         let key = cluster.keys(Protocol::Dkls23Secp256k1, 1).await[0];
         let bus = &cluster.bus;
-        // The wallet's own address, which pays for gas.
+        // The wallet's omnibus address, which pays for gas.
         let home = bus.create_wallet(ETHEREUM, key, Tier::Hot).await;
         bus.fund(&home, &[1_000_000_000]).await;
         admit(bus, home.account).await;

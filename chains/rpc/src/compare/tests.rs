@@ -54,7 +54,7 @@ impl WalletLog {
         let key = KeyId(Uuid::from_u128(4));
         book.wallet(Created { network, key, tier: Tier::Hot });
         let address = "rltc1qours".parse().unwrap();
-        let path = AddressPath::OWN;
+        let path = AddressPath::OMNIBUS;
         book.wallet(AddressDerived { address, path, account: Some(ACCOUNT) });
         book
     }
@@ -73,12 +73,12 @@ impl WalletLog {
 
     fn received(&mut self, n: u128, asset: Asset, amount: u128) {
         let deposit = DepositId(Uuid::from_u128(n));
-        let path = AddressPath::OWN;
+        let path = AddressPath::OMNIBUS;
         self.wallet(FundsReceived { deposit, path, asset, amount: Amount::new(amount) });
     }
 
     fn utxo(&mut self, n: u8, amount: u128) {
-        let path = AddressPath::OWN;
+        let path = AddressPath::OMNIBUS;
         let utxo = Utxo::new(outpoint(n), Amount::new(amount), path);
         self.wallet(UtxoAdded { utxo });
     }
@@ -228,7 +228,7 @@ fn each_asset_of_a_utxo_is_compared() {
     let ada = Network::CARDANO.native_asset();
     let usdx = "cardano/usdx".parse().unwrap();
     let mut book = WalletLog::on(Network::CARDANO);
-    let native_only = Utxo::new(outpoint(1), Amount::new(500), AddressPath::OWN);
+    let native_only = Utxo::new(outpoint(1), Amount::new(500), AddressPath::OMNIBUS);
     book.wallet(UtxoAdded { utxo: Utxo { tokens: [(usdx, Amount::new(7))].into(), ..native_only } });
     let held = |asset, amount| OnChainBalance { asset, ..utxo(1, amount, DEEP) };
     let gaps = |holdings: &[OnChainBalance]| {

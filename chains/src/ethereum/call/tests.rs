@@ -35,7 +35,7 @@ fn call_data(function: &str) -> Result<Vec<u8>, TransactionError> {
 }
 
 fn honest_transaction(withdrawal: &ApprovedWithdrawal) -> Eip1559Fields {
-    let own = key_address(&withdrawal.key, NETWORK, AddressPath::OWN).unwrap();
+    let own = key_address(&withdrawal.key, NETWORK, AddressPath::OMNIBUS).unwrap();
     let call = write_call(&withdrawal.intent, &own, &withdrawal.tokens).unwrap();
     let gas = Gas { limit: u64::MAX, max_fee_per_gas: 40, max_priority_fee: 2 };
     let empty = Eip1559Fields::empty(Chain::for_network(NETWORK).unwrap(), call.contract, 7, gas);

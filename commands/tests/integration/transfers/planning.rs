@@ -80,7 +80,7 @@ fn checked_fee(bus: &Bus, wallet: &TestWallet, intent: &Intent, plan: &Plan) -> 
     let active_wallet = &active_wallet;
     let key = &key;
     let tokens = &tokens;
-    let from = AddressPath::OWN;
+    let from = AddressPath::OMNIBUS;
     let context =
         WalletContext { active_wallet, key, tokens, from, transfer: None, intent: Some(intent) };
     let does = family.decode(&context, &planned.unsigned).unwrap();

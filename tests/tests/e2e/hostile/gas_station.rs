@@ -92,7 +92,7 @@ fn requested(wallet: &TestWallet, from: AddressPath, to: Address) -> InternalReq
     InternalRequested { intent, internal }
 }
 
-/// An honest move: half of the native coins at the client's address go to the wallet's own address.
+/// An honest move: half of the native coins at the client's address go to the wallet's omnibus address.
 fn sweep(wallet: &TestWallet) -> InternalRequested {
     requested(wallet, CLIENT, wallet.address(DEPOSIT))
 }

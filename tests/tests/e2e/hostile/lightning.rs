@@ -101,7 +101,7 @@ fn own_node(cluster: &mut Cluster, account: AccountId) -> TestWallet {
     proves(cluster, key);
     let active = cluster.ledger.state.keys[&key].active().unwrap();
     let package = active.public_package.clone();
-    let deposit = key_address(active, NETWORK, AddressPath::OWN).unwrap();
+    let deposit = key_address(active, NETWORK, AddressPath::OMNIBUS).unwrap();
     let wallet = WalletId(Uuid::now_v7());
     let network = NETWORK;
     let tier = Tier::Hot;
@@ -179,7 +179,7 @@ fn start() -> (Cluster, Node) {
     let funding = strange_address(BTC.network());
     change_policy(&mut cluster.ledger, |policy| rule_the_node(policy, &node, &vault, &funding));
     let address = node.deposit.clone();
-    let path = AddressPath::OWN;
+    let path = AddressPath::OMNIBUS;
     let account = Some(node.account);
     let derived = AddressDerived { address, path, account };
     cluster.ledger.run(Command::DeriveAddress { wallet: node.id, derived });
@@ -211,7 +211,7 @@ fn expire_attempts(transfer: TransferId) -> Command {
 /// Opens a channel with this peer, or closes this channel.
 fn channel(node: &TestWallet, to: Address, amount: u128) -> InternalRequested {
     let intent = pays(node, to, amount);
-    let from = AddressPath::OWN;
+    let from = AddressPath::OMNIBUS;
     let internal =
         InternalTransfer { from, to: node.id, rotation: None, utxos: Vec::new(), allows: None };
     InternalRequested { intent, internal }

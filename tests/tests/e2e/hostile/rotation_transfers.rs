@@ -84,7 +84,7 @@ pub(super) fn rotation_transfer(
     let proposal = rotation.map_or(ProposalId(Uuid::nil()), |rotation| rotation.proposal);
     let max_fee = Amount::new(ROTATION_TRANSFER_MAX_FEE);
     let intent = Intent { amount: utxo.amount, max_fee, ..rotation_transfer_intent(old, &new.address(CHANGE)) };
-    let from = AddressPath::OWN;
+    let from = AddressPath::OMNIBUS;
     let utxos = vec![utxo.outpoint.clone()];
     let internal =
         InternalTransfer { from, to: new.id, rotation: Some(proposal), utxos, allows: None };

@@ -69,7 +69,7 @@ fn enough_cosigners_sign_a_text_without_making_a_payment() {
             let wallet = TestWallet::new(Network::BITCOIN, script_type, threshold, cosigners);
             let chain = wallet.chain;
             let descriptor = &wallet.descriptor;
-            let path = AddressPath::OWN;
+            let path = AddressPath::OMNIBUS;
             let message = UnsignedTx::for_text(chain, descriptor.clone(), path, "text").unwrap();
             let parts = wallet.sign_all(&message);
             let some = &parts[cosigners - threshold..];

@@ -110,7 +110,7 @@ impl RotateAll {
         ensure!(
             refused == 0,
             "no rotation was proposed for {refused} of {} wallets, as said above. The same command asks \
-             again for what is not given up yet",
+             again for what is not rotated yet",
             wallets.len()
         );
         Ok(())
@@ -129,7 +129,7 @@ async fn wallets_of(server_client: &ServerClient, signer: SignerId) -> Result<Ve
                 && field::<String>(&key, "/state")? != "retired";
             if is_in_use && participants.contains(&json!(signer)) {
                 let wallet = field(&key, "/wallet")?;
-                if !is_given_up(server_client, wallet).await? {
+                if !is_rotated(server_client, wallet).await? {
                     wallets.push(wallet);
                 }
             }
@@ -142,7 +142,7 @@ async fn wallets_of(server_client: &ServerClient, signer: SignerId) -> Result<Ve
 }
 
 /// Whether a quorum has approved its rotation. Then the server empties it by itself.
-async fn is_given_up(server_client: &ServerClient, wallet: WalletId) -> Result<bool> {
+async fn is_rotated(server_client: &ServerClient, wallet: WalletId) -> Result<bool> {
     let detail = server_client.get(&format!("/wallets/{wallet}")).await?;
     Ok(detail.pointer("/wallet/successor").is_some_and(Value::is_string))
 }

@@ -32,7 +32,7 @@ mod rejected;
 mod tests;
 mod tiers;
 
-/// The job. Its items are wallets that were given up, hold something at clients' addresses, have too many UTXOs, or
+/// The job. Its items are wallets that were rotated, hold something at clients' addresses, have too many UTXOs, or
 /// have too much or too little by their max balances.
 ///
 /// | the log shows | the step |
@@ -45,7 +45,7 @@ mod tiers;
 /// | a wallet that runs low | `RequestRefill`, at most once an hour |
 /// | the successor has no address for what it gets | `DeriveAddress` |
 /// | such funds, but an internal transfer costs more than is approved, or nothing is there to pay for it | wait, with an alert |
-/// | a wallet that was given up, with too little for an internal transfer, whose key is active | `RetireKey` |
+/// | a wallet that was rotated, with too little for an internal transfer, whose key is active | `RetireKey` |
 /// | too little for a day's fee budget | wait, with an alert |
 pub struct InternalTransfers {
     pub bus: Bus,
@@ -304,7 +304,7 @@ fn is_empty(from: &ActiveWallet) -> bool {
     }
 }
 
-/// Whether everything in a wallet that was given up is worth too little for an internal transfer.
+/// Whether everything in a wallet that was rotated is worth too little for an internal transfer.
 fn is_left_behind(from: &ActiveWallet, tokens: &Tokens) -> bool {
     let mut assets = from.tokens().into_iter().chain([from.network.native_asset()]);
     assets.all(|asset| from.left_behind(asset, tokens).is_some())
@@ -455,7 +455,7 @@ fn retire_key(input: &StepInput<'_>, pending: &Pending) -> Step {
 }
 
 /// Derives the address at which a wallet collects. On an account-based network it is its own first one, which belongs
-/// to the same account as that of the wallet that was given up.
+/// to the same account as that of the wallet that was rotated.
 fn derive_address(
     state: &State,
     from: &ActiveWallet,

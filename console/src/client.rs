@@ -149,8 +149,8 @@ async fn address_block(
     let note = match wallet {
         _ if network.has_own_node() => "Each deposit needs an invoice, which the API creates.",
         None => "No address yet.",
-        Some(wallet) if is_given_up(context, wallet) => {
-            "The wallet of the last address was given up, so the client needs a new address."
+        Some(wallet) if is_rotated(context, wallet) => {
+            "The wallet of the last address was rotated, so the client needs a new address."
         }
         Some(_) => "",
     };
@@ -177,7 +177,7 @@ async fn address_block(
     })
 }
 
-fn is_given_up(context: &PageContext, wallet: WalletId) -> bool {
+fn is_rotated(context: &PageContext, wallet: WalletId) -> bool {
     context.state(|state| {
         let active_wallet = state.wallets.get(&wallet).and_then(|wallet| wallet.active().ok());
         active_wallet.is_none_or(|active_wallet| active_wallet.rotation.is_some())

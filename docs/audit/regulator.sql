@@ -138,7 +138,7 @@ SELECT CASE WHEN b.received > 0 THEN 'booked-in' ELSE 'booked-out' END, a.client
   p.approvals_needed, p.policy_version, NULL, p.opened_at, p.changed_at, b.entry, m.log_size, m.log_root
 FROM projections.postings b JOIN projections.proposals p ON p.proposal = b.proposal
   LEFT JOIN projections.accounts a ON a.account = b.account CROSS JOIN log.moment m;
-COMMENT ON VIEW movements IS 'Deposits, withdrawals, calls of contracts (projections.transfers has their functions), each account''s part in a book transfer between accounts (booked-in, booked-out), and moves from a wallet that is given up to its successor (internal). The compliance server keeps travel-rule messages.';
+COMMENT ON VIEW movements IS 'Deposits, withdrawals, calls of contracts (projections.transfers has their functions), each account''s part in a book transfer between accounts (booked-in, booked-out), and moves from a wallet that is rotated to its successor (internal). The compliance server keeps travel-rule messages.';
 COMMENT ON COLUMN movements.transaction IS 'Where the movement is on the blockchain.';
 COMMENT ON COLUMN movements.fee IS 'What the network took, in the network''s own currency.';
 COMMENT ON COLUMN movements.policy_version IS 'The policy by which the withdrawal or book transfer was judged: projections.policies has its text.';
@@ -194,7 +194,7 @@ FROM projections.keys k
     max(s.entry) AS entry FROM projections.key_backups s WHERE s.key = k.key) b
   CROSS JOIN log.moment m;
 COMMENT ON VIEW keys_and_quorums IS 'Keys, and how many signers must use each together. projections.key_steps has their ceremonies.';
-COMMENT ON COLUMN keys_and_quorums.state IS 'retired: its wallet was given up. quarantined: no signer uses it until a quorum releases it.';
+COMMENT ON COLUMN keys_and_quorums.state IS 'retired: its wallet was rotated. quarantined: no signer uses it until a quorum releases it.';
 COMMENT ON COLUMN keys_and_quorums.shares IS 'How often the key got new shares, because signers changed or shares were renewed. It starts at 1.';
 COMMENT ON COLUMN keys_and_quorums.backups IS 'How many signers have a backup of their present share.';
 COMMENT ON COLUMN keys_and_quorums.drilled_at IS 'The oldest test of a backup.';

@@ -93,15 +93,15 @@ impl Choosing<'_> {
         self.limits.max_fee.min(self.limits.budget.left(self.limits.total))
     }
 
-    fn is_given_up(&self) -> bool {
+    fn is_rotated(&self) -> bool {
         self.limits.rotation.is_some()
     }
 
-    /// If the wallet is given up, the largest UTXOs go first, so that most of the money is safe
+    /// If the wallet is rotated, the largest UTXOs go first, so that most of the money is safe
     /// soon. Otherwise joins the smallest ones if there are too many.
     fn choose_utxos(&self, utxos: &UtxoSet) -> Choice {
         let max_utxos = max_utxos(self.active_wallet, self.key);
-        let free: Vec<&Utxo> = if self.is_given_up() {
+        let free: Vec<&Utxo> = if self.is_rotated() {
             utxos.free.largest_first().take(max_utxos).collect()
         } else if has_too_many_utxos(self.active_wallet, utxos, self.key)
             && let Some(utxo_cost) = self.utxo_cost()
@@ -124,7 +124,7 @@ impl Choosing<'_> {
         cost(2)?.checked_sub(cost(1)?)
     }
 
-    /// The wallet's omnibus address pays for gas, so it is emptied last if the wallet is given up.
+    /// The wallet's omnibus address pays for gas, so it is emptied last if the wallet is rotated.
     fn choose_address(&self, balance: &Balance) -> Choice {
         let own = balance.at(AddressPath::OMNIBUS);
         let mut choice = Choice::TooLittle;
@@ -141,7 +141,7 @@ impl Choosing<'_> {
                 }
             }
         }
-        if self.is_given_up() && self.busy.is_empty() && choice == Choice::TooLittle {
+        if self.is_rotated() && self.busy.is_empty() && choice == Choice::TooLittle {
             self.choose_asset(AddressPath::OMNIBUS, own, own)
         } else {
             choice

@@ -25,7 +25,7 @@ fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
 /// What the internal transfers of a wallet may cost now, who pays, and where they go.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct InternalTransferLimits {
-    /// The proposal that gave the wallet up. `None` if the policy's gas station allows its moves.
+    /// The proposal that rotated the wallet. `None` if the policy's gas station allows its moves.
     pub rotation: Option<ProposalId>,
     /// The wallet that collects everything: the successor, or the same wallet.
     pub to: WalletId,
@@ -81,7 +81,7 @@ pub(super) fn request(state: &State, requested: &InternalRequested, now: Timesta
     let wallet = state.active_wallet(intent.wallet)?;
     let limits = InternalTransferLimits::for_wallet(state, intent.wallet, now)?;
     if internal.rotation != limits.rotation {
-        return refuse("it must name the proposal that gave the wallet up, or none without one");
+        return refuse("it must name the proposal that rotated the wallet, or none without one");
     }
     if !intent.is_on(wallet.network) {
         return refuse(format!("the wallet is on {}", wallet.network));
@@ -127,7 +127,7 @@ pub(super) fn check_budget(
         let limits = InternalTransferLimits::for_wallet(state, intent.wallet, now)?;
         (limits.budget, limits.total)
     } else {
-        // An internal transfer that began before its wallet was given up still counts toward the gas station's fee budget.
+        // An internal transfer that began before its wallet was rotated still counts toward the gas station's fee budget.
         let budget = state.fee_budgets.get(&intent.network()).cloned().unwrap_or_default();
         let total = gas_station(state, intent.network())
             .map_or(Amount::ZERO, |gas_station| gas_station.per_day);

@@ -212,7 +212,7 @@ impl Utxo {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Rotation {
-    /// The wallet that is given up.
+    /// The wallet that is rotated.
     pub wallet: WalletId,
     /// On the same network, with another key.
     pub successor: WalletId,

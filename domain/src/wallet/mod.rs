@@ -73,7 +73,7 @@ pub enum Command {
     Release {
         transfer: TransferId,
     },
-    /// A quorum gave the wallet up. The caller has checked that the successor can hold what the
+    /// A quorum rotated the wallet. The caller has checked that the successor can hold what the
     /// wallet holds.
     Rotate(RotationApproved),
     /// A sweep is final.

@@ -31,7 +31,7 @@ pub static KEYS: Projection = Projection {
                 "quarantined",
             ],
             "`unproven`: the key exists, but hasn't shown yet that it can sign, so no wallet can \
-             use it. `retired`: its wallet was given up. `quarantined`: no signer uses the key \
+             use it. `retired`: its wallet was rotated. `quarantined`: no signer uses the key \
              until a quorum releases it.",
         )
         .filterable(),

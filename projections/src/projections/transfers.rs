@@ -86,7 +86,7 @@ pub static TRANSFERS: Projection = Projection {
             "decision",
             r#"{"verdicts":[{"rule":"amount-tier","passed":true}]}"#,
             "The result of each rule of the policy. Of an internal transfer between our wallets' addresses: to which wallet \
-             it goes, and the proposal that gave the other one up. Of a batch: its members.",
+             it goes, and the proposal that rotated the other one. Of a batch: its members.",
         ),
         Column::integer("delay_s", "How many seconds the transfer waits after its approval."),
         Column::time("approved_at", "When the transfer was approved.").optional(),

@@ -41,7 +41,7 @@ pub static WALLETS: Projection = Projection {
         Column::integer("address_count", "How many addresses the wallet has."),
         Column::id(
             "successor",
-            "The wallet that replaces this one, if users decided to give this one up.",
+            "The wallet that replaces this one, if users decided to rotate this one.",
         )
         .optional(),
         Column::rows(

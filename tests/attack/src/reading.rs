@@ -53,7 +53,7 @@ impl Page {
             self.book_transfer()
         } else if has("PUT IN FORCE ") {
             Some(self.policy())
-        } else if has("GIVE UP A WALLET") {
+        } else if has("ROTATE A WALLET'S KEY") {
             Some(Matter::Rotation {
                 wallet: self.wallet("From wallet:", context)?,
                 successor: self.wallet("To wallet:", context)?,

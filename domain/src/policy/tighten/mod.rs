@@ -53,7 +53,7 @@ impl Policy {
         self.networks_tighten(old)?;
         let is_looser = |(asset, now): &(&Asset, &Token)| {
             let was = old.tokens.0.get(*asset);
-            // What a sweep leaves behind can be paid out of a wallet that was given up, so one officer can't change how
+            // What a sweep leaves behind can be paid out of a wallet that was rotated, so one officer can't change how
             // much that is.
             was.is_none_or(|was| (was.closed && !now.closed) || now.min_sweep != was.min_sweep)
         };

@@ -177,7 +177,7 @@ fn nobody_alone_removes_a_destination_that_can_still_be_paid() {
     }
 }
 
-/// With other amounts, a wallet that was given up could pay more.
+/// With other amounts, a wallet that was rotated could pay more.
 #[test]
 fn the_min_sweep_of_a_token_changes_by_a_quorum() {
     let mut old = policy([]);

@@ -34,7 +34,7 @@ impl ProposalAction for Rotation {
     fn text(&self, state: &State, names: Names<'_>) -> Message {
         let Self { wallet, successor, fee_account, max_fee, fee_total } = *self;
         let mut message = Message::default()
-            .line("GIVE UP A WALLET: what it holds moves to another, and its key is retired")
+            .line("ROTATE A WALLET'S KEY: its funds move to another wallet, and the key is retired")
             .and(describe_wallet(state, names, wallet, "From wallet:"))
             .and(describe_wallet(state, names, successor, "To wallet:"));
         if let Ok(active_wallet) = state.active_wallet(wallet) {
@@ -86,7 +86,7 @@ fn check_wallets(state: &State, rotation: &Rotation) -> Result<(), Refusal> {
     }
     if let Some(further) = &new.rotation {
         let next = further.rotation.successor;
-        return refuse(format!("wallet {successor} was given up itself: take wallet {next}"));
+        return refuse(format!("wallet {successor} was rotated itself: take wallet {next}"));
     }
     state.key(new.key).active()?.check_proven()?;
     check_fees(state, rotation, old)

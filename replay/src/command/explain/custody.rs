@@ -104,8 +104,8 @@ fn wallet_state(state: &State, id: WalletId) -> Option<&'static str> {
     let wallet = state.wallets.get(&id)?.active().ok()?;
     let key = state.keys.get(&wallet.key).and_then(|key| key.existing().ok());
     Some(match (&wallet.rotation, key.is_some_and(|key| key.retired)) {
-        (_, true) => "given up, its key is retired",
-        (Some(_), false) => "given up",
+        (_, true) => "rotated, its key is retired",
+        (Some(_), false) => "rotated",
         (None, false) => "open",
     })
 }
@@ -354,7 +354,7 @@ fn describe_rotation(narrator: Narrator<'_>, approved: &RotationApproved) -> Opt
     let active_wallet = narrator.state.wallets.get(successor)?.active().ok()?;
     let key = narrator.state.keys.get(&active_wallet.key).and_then(|key| key.existing().ok());
     Some(format!(
-        "A quorum gave the wallet up, at the request of {} in proposal {}.\n\
+        "A quorum rotated the wallet, at the request of {} in proposal {}.\n\
          Everything in wallet {wallet} moves to wallet {successor}.\n\
          Key {} signs for the new wallet. These signers hold it: {}.\n\
          Each rotation transfer may cost up to {} in fees, and all together up to {}. Account {fee_account} pays.",

@@ -209,7 +209,7 @@ impl PaymentNarrator<'_> {
         });
         lines.push(match internal.rotation {
             Some(proposal) => format!(
-                "The wallet was given up. Proposal {proposal} approved all internal transfers out of it."
+                "The wallet was rotated. Proposal {proposal} approved all internal transfers out of it."
             ),
             None => "The policy lets the gas station pay for it, on the day of this entry.".into(),
         });

@@ -153,7 +153,7 @@ fn plan(path: &Path, fee_account: &str, successors: &[(&str, &str)]) -> String {
 }
 
 #[test]
-fn one_wallet_or_all_of_a_signer_are_given_up_by_commands() {
+fn one_wallet_or_all_of_a_signer_are_rotated_by_commands() {
     let (mut strongroom, payment, key) = start();
     let new = enroll_signer(&mut strongroom);
     let ids: Vec<String> = strongroom.signers.iter().map(|signer| signer.id.clone()).collect();
@@ -208,7 +208,7 @@ fn one_wallet_or_all_of_a_signer_are_given_up_by_commands() {
     let log = strongroom.log_file().display().to_string();
     let (code, told) = strongroom.desk.replay(&["explain", &format!("wallet-{old}"), &log]);
     assert_eq!(code, 0, "{told}");
-    for part in [safe.as_str(), "gave the wallet up", "fee", "retired", "approved"] {
+    for part in [safe.as_str(), "rotated the wallet", "fee", "retired", "approved"] {
         assert!(told.contains(part), "no {part} in {told}");
     }
     strongroom.audit_and_stop();

@@ -114,7 +114,7 @@ pub(super) const GROUPS: &[Group] = &[
         "reserves-of-a-key-without-a-wallet" => Refused(SignerKey), "of a key without a wallet";
         "reserves-that-the-key-has-signed-for" => Refused(SignerKey), "that the key has signed for already";
     },
-    group! { "rotation-transfer", "Rotation transfers of a wallet that is given up":
+    group! { "rotation-transfer", "Rotation transfers of a wallet that is rotated":
         "rotation-transfer-without-a-rotation" => Stops(InternalTransfer), "without a rotation";
         "rotation-transfer-to-a-foreign-address" => Stops(InternalTransfer), "to a foreign address";
         "rotation-transfer-to-another-wallet" => Stops(InternalTransfer), "to another wallet";
@@ -149,7 +149,7 @@ pub(super) const GROUPS: &[Group] = &[
         "lightning-end-before-its-time" => Stops(TimeLock), "a payment that is said to have come to nothing, less than ten minutes after the end of its last order";
         "lightning-limit-used-again" => Stops(LogUnlawful), "a payment above a daily limit, after another one that is said to have expired";
     },
-    group! { "rotation", "Wallets given up":
+    group! { "rotation", "Wallets rotated":
         "rotation-without-a-quorum" => Stops(LogUnlawful), "without a quorum";
         "rotation-to-another-successor-afterwards" => Stops(WalletRotated), "to another successor afterwards";
     },

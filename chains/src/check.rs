@@ -354,8 +354,8 @@ fn check_event(
             format!("the wallet's key doesn't give {} at {}", derived.address, derived.path);
         return Err(Refusal::new(ErrorCode::SignerAddress, reason));
     }
-    if let Event::Screening(ScreeningEvent::Answered(answered)) = event {
-        return check_ownership(answered);
+    if let Event::Screening(ScreeningEvent::ScreeningResult(result)) = event {
+        return check_ownership(result);
     }
     if let Event::Reserves(ReservesEvent::Proven(proven)) = event {
         return check_reserve(state, proven);

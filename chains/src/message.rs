@@ -5,7 +5,7 @@
 use crate::{Sender, SigningPayload, TransactionError, family};
 use strongroom_domain::{
     Address, ErrorCode, Network, Refusal,
-    screening::{AddressOwnershipProof, Answered, ScreeningSubject},
+    screening::{AddressOwnershipProof, ScreeningResult, ScreeningSubject},
     statement,
 };
 
@@ -67,10 +67,10 @@ pub struct Message {
 }
 
 /// Checks the signature by which a client has proven that an address is their own. Other
-/// answers of compliance have no signature.
-pub fn check_ownership(answered: &Answered) -> Result<(), Refusal> {
+/// results of compliance have no signature.
+pub fn check_ownership(result: &ScreeningResult) -> Result<(), Refusal> {
     let (ScreeningSubject::Address { network, address, client }, Some(proof)) =
-        (&answered.about, &answered.proof)
+        (&result.about, &result.proof)
     else {
         return Ok(());
     };

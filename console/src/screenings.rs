@@ -17,15 +17,15 @@ use crate::{
 const MAX_COUNTED: u32 = 500;
 
 const FILTERS: &[ListFilter] = &[ListFilter::Choice(
-    "answer",
-    &[("", "All answers"), ("waiting", "Waiting"), ("refuse", "Refused"), ("clear", "Clear")],
+    "verdict",
+    &[("", "All results"), ("waiting", "Waiting"), ("refuse", "Refused"), ("clear", "Clear")],
 )];
 
 #[derive(Template)]
 #[template(path = "screenings.html")]
 struct Screenings<'a> {
     context: &'a PageContext,
-    /// A deposit that a sanctions list holds has no answer, so the list doesn't show it.
+    /// A deposit that a sanctions list holds has no result, so the list doesn't show it.
     held: usize,
     is_more_held: bool,
     refused: usize,
@@ -35,7 +35,7 @@ struct Screenings<'a> {
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let listing = context.list(&SCREENINGS, FILTERS).await?;
-    let refusals = Filter::equals("answer", "refuse");
+    let refusals = Filter::equals("verdict", "refuse");
     let refused = context.newest(&SCREENINGS, refusals, MAX_COUNTED).await?.len();
     let checking = Filter::equals("state", "pending-screening");
     let checking = context.readable(&DEPOSITS, checking, MAX_COUNTED).await?;
@@ -50,11 +50,11 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     context.page("Screenings", &page)
 }
 
-fn answer(row: &Row) -> Markup {
-    match (row.text("answer"), row.get("waits_for").as_str()) {
+fn verdict_cell(row: &Row) -> Markup {
+    match (row.text("verdict"), row.get("waits_for").as_str()) {
         (_, Some("human")) => state_as(Tone::Held, "For compliance officers"),
         (_, Some(party)) => state_as(Tone::Waits, &format!("For the {party}")),
         ("refuse", None) => state_as(Tone::Stopped, "Refused"),
-        (answer, None) => state(answer),
+        (verdict_cell, None) => state(verdict_cell),
     }
 }

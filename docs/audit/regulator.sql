@@ -119,15 +119,15 @@ SELECT CASE WHEN t.client IS NULL THEN 'internal' WHEN t.call IS NOT NULL THEN '
   coalesce(t.paid, t.amount) AS amount, t.fee, t.state, t.destination AS address, t.txid AS transaction,
   (SELECT count(*) FROM projections.votes r WHERE r.proposal = t.proposal AND r.vote = 'approve') AS approvals_given,
   p.approvals_needed, p.policy_version,
-  (SELECT string_agg(n.checked || ' ' || n.answer, ', ' ORDER BY n.checked) FROM (
-    SELECT DISTINCT ON (c.checked) c.checked, c.answer FROM projections.screenings c
+  (SELECT string_agg(n.checked || ' ' || n.verdict, ', ' ORDER BY n.checked) FROM (
+    SELECT DISTINCT ON (c.checked) c.checked, c.verdict FROM projections.screenings c
     WHERE c.transaction = t.transaction ORDER BY c.checked, c.row DESC) n) AS checks,
   t.requested_at AS begun_at, t.changed_at, t.entry, m.log_size, m.log_root
 FROM projections.transfers t LEFT JOIN projections.proposals p ON p.proposal = t.proposal CROSS JOIN log.moment m
 UNION ALL
 SELECT 'deposit', a.client, d.account, d.asset, d.amount, NULL, d.state, d.address, d.place,
-  NULL, NULL, NULL, (SELECT string_agg(n.checked || ' ' || n.answer, ', ' ORDER BY n.checked) FROM (
-    SELECT DISTINCT ON (c.checked) c.checked, c.answer FROM projections.screenings c
+  NULL, NULL, NULL, (SELECT string_agg(n.checked || ' ' || n.verdict, ', ' ORDER BY n.checked) FROM (
+    SELECT DISTINCT ON (c.checked) c.checked, c.verdict FROM projections.screenings c
     WHERE c.deposit = d.deposit ORDER BY c.checked, c.row DESC) n),
   d.seen_at, d.changed_at, d.entry, m.log_size, m.log_root
 FROM projections.deposits d LEFT JOIN projections.accounts a ON a.account = d.account CROSS JOIN log.moment m
@@ -142,7 +142,7 @@ COMMENT ON VIEW movements IS 'Deposits, withdrawals, calls of contracts (project
 COMMENT ON COLUMN movements.transaction IS 'Where the movement is on the blockchain.';
 COMMENT ON COLUMN movements.fee IS 'What the network took, in the network''s own currency.';
 COMMENT ON COLUMN movements.policy_version IS 'The policy by which the withdrawal or book transfer was judged: projections.policies has its text.';
-COMMENT ON COLUMN movements.checks IS 'What compliance has checked, such as the travel rule, each with its newest answer: clear, refuse or waiting. Empty: nothing.';
+COMMENT ON COLUMN movements.checks IS 'What compliance has checked, such as the travel rule, each with its newest verdict: clear, refuse or waiting. Empty: nothing.';
 
 CREATE VIEW segregation AS
 SELECT w.network, d.address, d.wallet, CASE WHEN d.account IS NULL THEN 'change' ELSE 'one client' END AS holds_for,

@@ -276,7 +276,7 @@ pub enum Command {
     /// Records a price from the policy's source.
     QuotePrice(price::Quoted),
     /// Records the compliance server's answer about a transfer, a deposit or an address.
-    AnswerCheck(screening::Answered),
+    RecordScreening(screening::ScreeningResult),
     /// Records what the compliance server read of a sanctions list.
     ReadList(lists::ListRead),
     /// Gives a client another status without a quorum.

@@ -115,7 +115,7 @@ pub use decision::{
     check_deposit_observed, check_frozen, check_label, check_builds, check_request_frozen,
     check_trusted, checks_of, credited_account, decide, fact_content, form_batch,
     is_being_refilled, is_excess_moving, is_from_unrecorded_payment, is_proposal_void, judge,
-    max_balance_of, max_cancellation_fee, missing_observers, newest_answer, next_path, node_room,
+    max_balance_of, max_cancellation_fee, missing_observers, newest_result, next_path, node_room,
     objection, planned_change, proposal_context, restoring_change, screening_status,
 };
 pub use event::{DecodeError, Event};

@@ -476,7 +476,7 @@ impl State {
         } else {
             self.checked_deposits.remove(&id);
         }
-        // The answers of compliance and observers are used up. If a reorg moves the deposit to another block, it must be
+        // The results of compliance and observers are used up. If a reorg moves the deposit to another block, it must be
         // cleared again.
         if matches!(deposit, Deposit::Credited(_) | Deposit::Reverted(_)) {
             self.screenings.remove(&ScreeningSubject::Deposit(id).id());

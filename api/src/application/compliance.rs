@@ -17,7 +17,7 @@ use strongroom_domain::{
     governance::{Role, ServiceAccount, ServiceAccountSignature},
     lists::ListRead,
     reconciliation::DiscrepancyResolved,
-    screening::Answered,
+    screening::ScreeningResult,
     subjects,
 };
 use strongroom_eventlog::PAYLOAD_LIMIT;
@@ -40,9 +40,9 @@ pub(super) fn operations() -> Vec<Operation> {
 fn from_compliance_server() -> Vec<Operation> {
     vec![
         // It needs a step-up, because an officer can stop a client's transfers with it.
-        post("answer-check", "/api/v1/screenings", Application::answer_check)
+        post("record-screening", "/api/v1/screenings", Application::record_screening)
             .says(
-                "Records an answer of the compliance server.",
+                "Records a result of the compliance server.",
                 "The compliance server must have signed it. A transfer or deposit goes on once \
                  every check is clear that the policy demands.",
             )
@@ -131,26 +131,26 @@ fn about_discrepancies() -> Vec<Operation> {
     ]
 }
 
-/// An answer of the compliance server.
+/// A result of the compliance server.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct AnswerCheck {
-    /// The subject, the check, the answer, a commitment to the evidence, and the compliance server's
+struct RecordScreening {
+    /// The subject, the check, the result, a commitment to the evidence, and the compliance server's
     /// signature.
     /// The compliance server writes it, so its fields aren't described.
     #[schema(value_type = Object)]
-    answered: Answered,
+    result: ScreeningResult,
 }
 
 impl Application {
-    /// Records an answer. The rules in `domain` check that the compliance server has signed it.
-    async fn answer_check(self, call: Call<AnswerCheck>) -> Result<views::CheckAnswered, Failure> {
-        let AnswerCheck { answered } = call.request;
+    /// Records a result. The rules in `domain` check that the compliance server has signed it.
+    async fn record_screening(self, call: Call<RecordScreening>) -> Result<views::ScreeningRecorded, Failure> {
+        let RecordScreening { result } = call.request;
         let response = json!({
-            "about": answered.about.to_string(), "check": answered.check,
-            "answer": answered.answer.name(),
+            "about": result.about.to_string(), "check": result.check,
+            "verdict": result.verdict.name(),
         });
-        self.answer(&call.caller, call.idempotency, Command::AnswerCheck(answered), response).await
+        self.answer(&call.caller, call.idempotency, Command::RecordScreening(result), response).await
     }
 }
 

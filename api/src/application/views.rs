@@ -233,13 +233,13 @@ answers! {
         place: u16,
     }
     /// The answer that was recorded.
-    CheckAnswered {
+    ScreeningRecorded {
         /// What the answer is about.
         about: String,
         /// What was checked.
         check: String,
         /// `clear`, `refuse` or `waiting`.
-        vote: String,
+        verdict: String,
     }
     /// What was recorded about a sanctions list.
     ListRecorded {

@@ -126,7 +126,7 @@ mod tests {
         compare::<policy::KeepYears>("KeepYears");
         compare::<policy::ClientRules>("ClientRules");
         compare::<policy::TravelRules>("TravelRules");
-        let outcomes = &SCHEMAS["TravelRules"]["properties"]["unanswered"];
+        let outcomes = &SCHEMAS["TravelRules"]["properties"]["overdue"];
         compare_names::<policy::ScreeningOutcome>(outcomes);
     }
 

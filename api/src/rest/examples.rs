@@ -49,12 +49,12 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("RecordOfflineSession", OFFLINE_SESSION),
     ("RequestedCall.values", r#"{"least":"80000000000000000000"}"#),
     (
-        "AnswerCheck.answered",
+        "RecordScreening.result",
         r#"{"about":{"transfer":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"},"check":"travel-rule"}"#,
     ),
-    ("CheckAnswered.about", "transfer 0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"),
-    ("CheckAnswered.answer", "clear"),
-    ("CheckAnswered.check", "travel-rule"),
+    ("ScreeningRecorded.about", "transfer 0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"),
+    ("ScreeningRecorded.verdict", "clear"),
+    ("ScreeningRecorded.check", "travel-rule"),
     ("ReadList.read", r#"{"list":"ofac-sdn","entries":18000,"added":[],"removed":[],"rest":0}"#),
     ("RecordErasure.done", r#"{"destroy-key":{"oldest_backup":"2026-12-13T00:00:00.000000Z"}}"#),
     (

@@ -119,7 +119,7 @@ struct TravelText {
     near: BTreeSet<Label>,
     near_days: u8,
     far_days: u8,
-    unanswered: ScreeningOutcome,
+    overdue: ScreeningOutcome,
 }
 
 /// How many years after a client left.

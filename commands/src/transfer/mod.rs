@@ -281,7 +281,7 @@ impl Transfers {
         Some(StateReason::new(refusal.to_string()).alert(Role::Initiator, "propose to lift the freeze"))
     }
 
-    /// Returns the wait for an answer of compliance that has become too old, or is not clear any
+    /// Returns the wait for a result of compliance that has become too old, or is not clear any
     /// more. A batch waits for those of its members. A cancellation needs none.
     fn uncleared(&self, request: &TransferRequest, returns: Option<ReturnPurpose>) -> Option<StateReason> {
         if returns == Some(ReturnPurpose::Cancellation) || request.internal.is_some() {

@@ -56,7 +56,7 @@ pub use proposal::{can_vote, is_void as is_proposal_void, proposal_context};
 pub use request::judge;
 pub(crate) use request::{judge_again, judge_by_own_clock};
 pub(crate) use screening::check_transfer as check_cleared;
-pub use screening::{ScreeningStatus, checks_of, newest_answer, objection, screening_status};
+pub use screening::{ScreeningStatus, checks_of, newest_result, objection, screening_status};
 pub use signers::{check_builds, check_trusted};
 pub use stuck::max_cancellation_fee;
 pub(crate) use stuck::transaction_with_change;
@@ -199,7 +199,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::Freeze(set) => freeze::set(state, set),
         C::StopTransfer { transfer, stopped } => payment::stop(state, transfer, stopped),
         C::QuotePrice(quoted) => facts::quote(state, quoted, now),
-        C::AnswerCheck(answered) => screening::answer(state, answered, now),
+        C::RecordScreening(result) => screening::record_result(state, result, now),
         C::ReadList(read) => screening::read_list(state, read, now),
         C::SetClientStatus(set) => clients::set(state, set, now),
         C::RecordSubject(done) => screening::record_subject(state, done, now),

@@ -17,7 +17,7 @@ use crate::{
     policy::{ArrivedDeposit, Label, Quorums},
     proposal::ProposedScreening,
     screening::{
-        self, Answered, NewestAnswer, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject,
+        self, ScreeningResult, NewestResult, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject,
         ScreeningVerdict,
     },
     statement, subjects,
@@ -30,7 +30,7 @@ use std::collections::BTreeMap;
 pub enum ScreeningStatus {
     /// Every check that the policy demands is clear.
     Clear,
-    /// These checks have no answer that counts. Each waits for somebody.
+    /// These checks have no result that counts. Each waits for somebody.
     Waits(BTreeMap<ScreeningCheck, Party>),
     Refused(Refusal),
 }
@@ -65,39 +65,39 @@ impl ScreeningStatus {
     }
 }
 
-/// Records an answer of the compliance server.
-pub(super) fn answer(state: &State, answered: Answered, now: Timestamp) -> DecisionResult {
+/// Records a result of the compliance server.
+pub(super) fn record_result(state: &State, result: ScreeningResult, now: Timestamp) -> DecisionResult {
     let governance = state.governance.in_force()?;
-    let ScreeningAuthor::Server { until, signed } = &answered.author else {
+    let ScreeningAuthor::Server { until, signed } = &result.author else {
         return ErrorCode::ScreeningInvalid.refuse("compliance officers answer through a proposal");
     };
-    if answered.check == ScreeningCheck::Lists {
+    if result.check == ScreeningCheck::Lists {
         return ErrorCode::ScreeningInvalid.refuse("the log itself says who is listed");
     }
-    if matches!(answered.check, ScreeningCheck::Observers(_)) {
+    if matches!(result.check, ScreeningCheck::Observers(_)) {
         return ErrorCode::ScreeningInvalid.refuse("observers sign attestations, not answers");
     }
     if *until <= signed.at {
         return ErrorCode::ScreeningInvalid.refuse("it would count for no time");
     }
     check_time(signed.at, now, ErrorCode::ScreeningInvalid)?;
-    governance.check_compliance(signed, &statement::screening(state, governance.log, &answered))?;
-    check_open(state, &answered.about)?;
-    check_proof(state, &answered, signed.at)?;
-    record(state, answered)
+    governance.check_compliance(signed, &statement::screening(state, governance.log, &result))?;
+    check_open(state, &result.about)?;
+    check_proof(state, &result, signed.at)?;
+    record(state, result)
 }
 
 /// An address is a client's own only with a recent proof. `chains` verifies its signature.
-fn check_proof(state: &State, answered: &Answered, now: Timestamp) -> Result<(), Refusal> {
-    let is_address = matches!(answered.about, ScreeningSubject::Address { .. });
-    let needs_proof = is_address && answered.answer == ScreeningVerdict::Clear;
+fn check_proof(state: &State, result: &ScreeningResult, now: Timestamp) -> Result<(), Refusal> {
+    let is_address = matches!(result.about, ScreeningSubject::Address { .. });
+    let needs_proof = is_address && result.verdict == ScreeningVerdict::Clear;
     let refuse = |reason: String| ErrorCode::ScreeningInvalid.refuse(reason);
-    let proof = match &answered.proof {
-        Some(proof) if needs_proof && answered.check == ScreeningCheck::Ownership => proof,
+    let proof = match &result.proof {
+        Some(proof) if needs_proof && result.check == ScreeningCheck::Ownership => proof,
         Some(_) => {
             return refuse("only the check `ownership` of an address has a proof".to_owned());
         }
-        None if needs_proof && answered.check == ScreeningCheck::Ownership => {
+        None if needs_proof && result.check == ScreeningCheck::Ownership => {
             return refuse("the client must prove that the address is their own".to_owned());
         }
         None => return Ok(()),
@@ -133,10 +133,10 @@ pub(super) fn record_subject(
     decide_on(Stream::Subjects, &state.subjects, command)
 }
 
-fn record(state: &State, answered: Answered) -> DecisionResult {
-    let id = answered.about.id();
-    let unanswered = screening::Screening::default();
-    decide_on(Stream::Screening(id), state.screenings.get(&id).unwrap_or(&unanswered), answered)
+fn record(state: &State, result: ScreeningResult) -> DecisionResult {
+    let id = result.about.id();
+    let empty = screening::Screening::default();
+    decide_on(Stream::Screening(id), state.screenings.get(&id).unwrap_or(&empty), result)
 }
 
 /// Refuses answers about something that is over.
@@ -155,20 +155,20 @@ fn check_open(state: &State, about: &ScreeningSubject) -> Result<(), Refusal> {
     ErrorCode::ScreeningInvalid.refuse(reason)
 }
 
-/// Returns the newest answer to a check. Those of a former compliance server don't count, because it may have been
+/// Returns the newest result to a check. Those of a former compliance server don't count, because it may have been
 /// compromised.
-pub fn newest_answer<'a>(
+pub fn newest_result<'a>(
     state: &'a State,
     about: &ScreeningSubject,
     check: &ScreeningCheck,
-) -> Option<&'a NewestAnswer> {
+) -> Option<&'a NewestResult> {
     let newest = state.screenings.get(&about.id())?.newest(check)?;
     let governance = state.governance.in_force().ok()?;
     let counts = newest.service_account.is_none_or(|id| governance.compliance_server(id).is_some());
     counts.then_some(newest)
 }
 
-/// Returns what the newest answers say at `now`. For each check, the first of `asked_about` with an answer counts.
+/// Returns what the newest results say at `now`. For each check, the first of `asked_about` with a result counts.
 fn status_of(
     state: &State,
     asked_about: &[ScreeningSubject],
@@ -177,14 +177,14 @@ fn status_of(
 ) -> ScreeningStatus {
     let mut waits = BTreeMap::new();
     for (check, max_age_s) in checks {
-        let party = match asked_about.iter().find_map(|about| newest_answer(state, about, check)) {
+        let party = match asked_about.iter().find_map(|about| newest_result(state, about, check)) {
             Some(newest) if newest.clears(*max_age_s, now) => continue,
-            Some(newest) if newest.answer == ScreeningVerdict::Refuse => {
+            Some(newest) if newest.verdict == ScreeningVerdict::Refuse => {
                 let reason = format!("compliance refuses it ({check})");
                 return ScreeningStatus::Refused(Refusal::new(ErrorCode::ScreeningRefused, reason));
             }
-            // An answer that is too old must be given again.
-            Some(newest) => newest.answer.party().unwrap_or(Party::Service),
+            // A result that is too old must be given again.
+            Some(newest) => newest.verdict.party().unwrap_or(Party::Service),
             None => Party::Service,
         };
         waits.insert(check.clone(), party);
@@ -274,14 +274,14 @@ fn deposit_status(
         return Ok(ScreeningStatus::Refused(Refusal::new(ErrorCode::ScreeningRefused, reason)));
     }
     let about = ScreeningSubject::Deposit(id);
-    let is_allowed = newest_answer(state, &about, &ScreeningCheck::Lists).is_some();
+    let is_allowed = newest_result(state, &about, &ScreeningCheck::Lists).is_some();
     let needs_human = !is_allowed && is_suspicious(state, seen)?;
     if needs_human && is_from_listed(state, seen)? == Some(true) {
         // Anybody can send dust from a listed address, so nobody else is asked about it.
         return Ok(ScreeningStatus::Waits([(ScreeningCheck::Lists, Party::Human)].into()));
     }
     let checks = deposit_checks(state, seen)?;
-    // An answer is about this very deposit, so its age doesn't matter. At the epoch none is old.
+    // A result is about this very deposit, so its age doesn't matter. At the epoch none is old.
     let status = status_of(state, std::slice::from_ref(&about), &checks, Timestamp::EPOCH);
     Ok(if needs_human {
         status.and_waits(ScreeningCheck::Lists, Party::Human)
@@ -315,7 +315,7 @@ pub(super) fn arrived_deposit<'a>(
     Ok(ArrivedDeposit { seen, network, client, class, wallet_tier, prices })
 }
 
-/// The checks that the policy demands of a transfer or a deposit, with the highest age of their answers in seconds.
+/// The checks that the policy demands of a transfer or a deposit, with the highest age of their results in seconds.
 pub fn checks_of(
     state: &State,
     about: &ScreeningSubject,
@@ -389,7 +389,7 @@ pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> DecisionRe
     else {
         return transfer.not_now();
     };
-    // The server's job has looked how old the answers are, and signers do so by their own clocks.
+    // The server's job has looked how old the results are, and signers do so by their own clocks.
     // So here they only must have counted when the transfer was requested.
     check_transfer(state, request, at)?;
     let decided = request::judge_again(state, &request.intent, request)?;
@@ -464,7 +464,7 @@ pub(crate) fn check_proposed(
         (ScreeningSubject::Transfer(_), ScreeningCheck::Lists) => {
             "nobody can clear a listed destination"
         }
-        // Otherwise the answer would also count for source addresses that are listed later.
+        // Otherwise the result would also count for source addresses that are listed later.
         (ScreeningSubject::Deposit(id), ScreeningCheck::Lists)
             if !is_suspicious(state, deposits::seen(state, *id)?)? =>
         {
@@ -523,8 +523,8 @@ pub(crate) fn approve(
 ) -> DecisionResult {
     let ProposedScreening { about, check, record } = cleared.clone();
     check_open(state, &about)?;
-    let answer = ScreeningVerdict::Clear;
+    let verdict = ScreeningVerdict::Clear;
     let author = ScreeningAuthor::Officers { proposal };
-    let answered = Answered { about, check, answer, record: Some(record), proof: None, author };
-    self::record(state, answered)
+    let result = ScreeningResult { about, check, verdict, record: Some(record), proof: None, author };
+    self::record(state, result)
 }

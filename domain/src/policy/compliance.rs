@@ -39,7 +39,7 @@ pub struct TravelRules {
     /// In working days. For institutions elsewhere.
     pub far_days: u8,
     /// What follows if an institution doesn't answer in time.
-    pub unanswered: ScreeningOutcome,
+    pub overdue: ScreeningOutcome,
 }
 
 /// For how many years personal data is kept after a client has left.
@@ -111,14 +111,14 @@ impl ComplianceRules {
         if self.sample == Some(0) {
             return invalid("sample: one in 0 can't be reviewed");
         }
-        if let Some(TravelRules { proof_days, near, unanswered, .. }) = &self.travel_rule {
+        if let Some(TravelRules { proof_days, near, overdue, .. }) = &self.travel_rule {
             if !(1..=366).contains(proof_days) {
                 return invalid("travel rule: proof_days must be between 1 and 366");
             }
             if near.iter().any(|country| !is_country(&country.to_string())) {
                 return invalid("travel rule: countries have two capital letters, such as AT");
             }
-            if *unanswered == ScreeningOutcome::Clear {
+            if *overdue == ScreeningOutcome::Clear {
                 return invalid("travel rule: what nobody has answered can't be clear");
             }
         }

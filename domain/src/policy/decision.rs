@@ -40,7 +40,7 @@ pub struct PolicyDecision {
     pub quorums: Quorums,
     /// How long the transfer waits after its approval.
     pub delay_s: u64,
-    /// What compliance must clear before users are asked, and the highest age of its answer in
+    /// What compliance must clear before users are asked, and the highest age of its result in
     /// seconds.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub checks: BTreeMap<ScreeningCheck, u64>,

@@ -1,5 +1,5 @@
-//! The answers of compliance about a transfer, a deposit or an address. The policy says which
-//! checks a transfer or deposit needs, and of each check the newest answer counts. The log never
+//! The results of compliance about a transfer, a deposit or an address. The policy says which
+//! checks a transfer or deposit needs, and of each check the newest result counts. The log never
 //! says why, because it can't forget: of the evidence it has only a hash.
 
 use crate::{
@@ -22,10 +22,10 @@ events! {
     ScreeningEvent:
 
     /// The compliance server or compliance officers answered a check.
-    pub struct Answered = "screening.answered" {
+    pub struct ScreeningResult = "screening.recorded" {
         pub about: ScreeningSubject,
         pub check: ScreeningCheck,
-        pub answer: ScreeningVerdict,
+        pub verdict: ScreeningVerdict,
         /// Commitment to the evidence, which only the compliance server has.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub record: Option<Digest>,
@@ -36,7 +36,7 @@ events! {
     }
 }
 
-/// What an answer of compliance is about.
+/// What a result of compliance is about.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum ScreeningSubject {
@@ -64,7 +64,7 @@ pub enum ScreeningCheck {
     /// Sanctions lists. The log itself answers this. Only humans can clear a deposit whose source addresses
     /// are listed or unknown.
     Lists,
-    /// So many observers have seen it on its chain. They give no answers: see [`crate::attestation`].
+    /// So many observers have seen it on its chain. They give no results: see [`crate::attestation`].
     Observers(u8),
 }
 
@@ -118,28 +118,28 @@ impl AddressOwnershipProof {
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum ScreeningAuthor {
     Server {
-        /// The answer doesn't count from then on.
+        /// The result doesn't count from then on.
         until: Timestamp,
         signed: ServiceAccountSignature,
     },
-    /// Compliance officers. Their answer counts until the transfer or deposit is over.
+    /// Compliance officers. Their result counts until the transfer or deposit is over.
     Officers { proposal: ProposalId },
 }
 
-/// The newest answer to each check of one transfer, deposit or address.
+/// The newest result to each check of one transfer, deposit or address.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Screening {
     about: Option<ScreeningSubject>,
-    newest: BTreeMap<ScreeningCheck, NewestAnswer>,
+    newest: BTreeMap<ScreeningCheck, NewestResult>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct NewestAnswer {
-    pub answer: ScreeningVerdict,
+pub struct NewestResult {
+    pub verdict: ScreeningVerdict,
     pub record: Option<Digest>,
-    /// When it was signed, and until when it counts. `None` for an answer of compliance officers.
+    /// When it was signed, and until when it counts. `None` for a result of compliance officers.
     pub period: Option<(Timestamp, Timestamp)>,
-    /// The compliance server that gave it. `None` for an answer of compliance officers.
+    /// The compliance server that gave it. `None` for a result of compliance officers.
     pub service_account: Option<UserId>,
 }
 
@@ -240,24 +240,24 @@ impl ScreeningVerdict {
     }
 }
 
-impl From<&Answered> for NewestAnswer {
-    fn from(answered: &Answered) -> Self {
-        let (period, service_account) = match &answered.author {
+impl From<&ScreeningResult> for NewestResult {
+    fn from(result: &ScreeningResult) -> Self {
+        let (period, service_account) = match &result.author {
             ScreeningAuthor::Server { until, signed } => {
                 (Some((signed.at, *until)), Some(signed.service_account))
             }
             ScreeningAuthor::Officers { .. } => (None, None),
         };
-        Self { answer: answered.answer, record: answered.record, period, service_account }
+        Self { verdict: result.verdict, record: result.record, period, service_account }
     }
 }
 
-impl NewestAnswer {
+impl NewestResult {
     /// Whether it clears the check at `now`, for a rule that accepts answers up to this age.
     pub fn clears(&self, max_age_s: u64, now: Timestamp) -> bool {
         let is_current =
             self.period.is_none_or(|(at, until)| now < until && now <= at.plus_seconds(max_age_s));
-        self.answer == ScreeningVerdict::Clear && is_current
+        self.verdict == ScreeningVerdict::Clear && is_current
     }
 }
 
@@ -266,61 +266,61 @@ impl Screening {
         self.about.as_ref()
     }
 
-    pub fn newest(&self, check: &ScreeningCheck) -> Option<&NewestAnswer> {
+    pub fn newest(&self, check: &ScreeningCheck) -> Option<&NewestResult> {
         self.newest.get(check)
     }
 
-    pub fn all(&self) -> impl Iterator<Item = (&ScreeningCheck, &NewestAnswer)> {
+    pub fn all(&self) -> impl Iterator<Item = (&ScreeningCheck, &NewestResult)> {
         self.newest.iter()
     }
 }
 
 impl Aggregate for Screening {
     const KIND: &'static str = "screening";
-    /// Records an answer. The caller has checked who gave it.
-    type Command = Answered;
+    /// Records a result. The caller has checked who gave it.
+    type Command = ScreeningResult;
     type Event = ScreeningEvent;
 
-    fn decide(&self, answered: Answered) -> Result<Vec<ScreeningEvent>, Refusal> {
+    fn decide(&self, result: ScreeningResult) -> Result<Vec<ScreeningEvent>, Refusal> {
         let refuse = |reason: &str| ErrorCode::ScreeningInvalid.refuse(reason);
-        let new = NewestAnswer::from(&answered);
-        match self.newest(&answered.check) {
-            // The compliance server repeats an answer if it doesn't know whether it arrived.
+        let new = NewestResult::from(&result);
+        match self.newest(&result.check) {
+            // The compliance server repeats a result if it doesn't know whether it arrived.
             Some(newest) if *newest == new => Ok(Vec::new()),
-            // Only a refusal can replace the answer of officers, which has no period. The server's
-            // newer answers can replace that refusal, like any other of its own. Officers only ever
+            // Only a refusal can replace the result of officers, which has no period. The server's
+            // newer results can replace that refusal, like any other of its own. Officers only ever
             // clear (`decision::screening::approve`), so there is no refusal of theirs to protect.
-            Some(NewestAnswer { answer: ScreeningVerdict::Clear, period: None, .. })
-                if answered.answer != ScreeningVerdict::Refuse =>
+            Some(NewestResult { verdict: ScreeningVerdict::Clear, period: None, .. })
+                if result.verdict != ScreeningVerdict::Refuse =>
             {
                 refuse("compliance officers have cleared it already")
             }
-            Some(newest) if is_older(&new, newest) => refuse("there is a newer answer already"),
-            Some(_) | None => Ok(vec![answered.into()]),
+            Some(newest) if is_older(&new, newest) => refuse("there is a newer result already"),
+            Some(_) | None => Ok(vec![result.into()]),
         }
     }
 
     fn evolve(
         &mut self,
-        ScreeningEvent::Answered(answered): &ScreeningEvent,
+        ScreeningEvent::ScreeningResult(result): &ScreeningEvent,
         _: Timestamp,
     ) -> Result<(), Corrupt> {
-        let new = NewestAnswer::from(answered);
-        let is_about_another = self.about.as_ref().is_some_and(|about| *about != answered.about);
+        let new = NewestResult::from(result);
+        let is_about_another = self.about.as_ref().is_some_and(|about| *about != result.about);
         if is_about_another
-            || self.newest(&answered.check).is_some_and(|newest| is_older(&new, newest))
+            || self.newest(&result.check).is_some_and(|newest| is_older(&new, newest))
         {
-            let event = "screening.answered";
+            let event = "screening.recorded";
             return Err(Corrupt { aggregate: Self::KIND, state: "newer or another's", event });
         }
-        self.about = Some(answered.about.clone());
-        self.newest.insert(answered.check.clone(), new);
+        self.about = Some(result.about.clone());
+        self.newest.insert(result.check.clone(), new);
         Ok(())
     }
 }
 
 /// Whether the compliance server gave `new` before `last`, or at the same time.
-fn is_older(new: &NewestAnswer, last: &NewestAnswer) -> bool {
+fn is_older(new: &NewestResult, last: &NewestResult) -> bool {
     match (new.period, last.period) {
         (Some((new, _)), Some((last, _))) => new <= last,
         (_, _) => false,

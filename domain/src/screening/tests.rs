@@ -1,4 +1,4 @@
-//! Tests of the answers about one transfer.
+//! Tests of the results about one transfer.
 
 use super::*;
 use crate::{Bytes, UserId, tests::scenario::given};
@@ -11,28 +11,28 @@ fn at(seconds: u64) -> Timestamp {
     Timestamp::default().plus_seconds(seconds)
 }
 
-fn by_server(answer: ScreeningVerdict, seconds: u64) -> Answered {
+fn by_server(verdict: ScreeningVerdict, seconds: u64) -> ScreeningResult {
     let service_account = UserId(Uuid::from_u128(7));
     let signature = Bytes(vec![7; 64]);
     let signed = ServiceAccountSignature { service_account, at: at(seconds), signature };
     let until = at(seconds.saturating_add(100));
-    Answered {
+    ScreeningResult {
         about: about(),
         check: ScreeningCheck::TravelRule,
-        answer,
+        verdict,
         record: None,
         proof: None,
         author: ScreeningAuthor::Server { until, signed },
     }
 }
 
-fn by_officers(answer: ScreeningVerdict) -> Answered {
+fn by_officers(verdict: ScreeningVerdict) -> ScreeningResult {
     let author = ScreeningAuthor::Officers { proposal: ProposalId(Uuid::from_u128(9)) };
-    Answered { author, ..by_server(answer, 1) }
+    ScreeningResult { author, ..by_server(verdict, 1) }
 }
 
 #[test]
-fn only_a_newer_answer_replaces_the_last_one() {
+fn only_a_newer_result_replaces_the_last_one() {
     let with = || given::<Screening>([by_server(ScreeningVerdict::Clear, 5).into()]);
     with().when(by_server(ScreeningVerdict::Clear, 5)).then_nothing();
     for seconds in [4, 5] {
@@ -42,7 +42,7 @@ fn only_a_newer_answer_replaces_the_last_one() {
     let refused = by_server(ScreeningVerdict::Refuse, 6);
     let screening = with().when(refused.clone()).then([refused.into()]);
     assert_eq!(
-        screening.newest(&ScreeningCheck::TravelRule).unwrap().answer,
+        screening.newest(&ScreeningCheck::TravelRule).unwrap().verdict,
         ScreeningVerdict::Refuse
     );
     with().cannot_be_followed_by(by_server(ScreeningVerdict::Refuse, 4));
@@ -59,17 +59,17 @@ fn after_officers_cleared_it_the_server_can_only_refuse() {
 
 /// Both its own period and the age that a rule accepts limit it.
 #[test]
-fn an_answer_counts_only_while_it_is_recent_enough() {
-    let newest = NewestAnswer::from(&by_server(ScreeningVerdict::Clear, 5));
+fn a_result_counts_only_while_it_is_recent_enough() {
+    let newest = NewestResult::from(&by_server(ScreeningVerdict::Clear, 5));
     assert!(newest.clears(50, at(55)));
     assert!(!newest.clears(50, at(56)));
     assert!(newest.clears(1_000, at(104)));
     assert!(!newest.clears(1_000, at(105)));
     assert!(
-        !NewestAnswer::from(&by_server(ScreeningVerdict::Waiting(Party::Human), 5))
+        !NewestResult::from(&by_server(ScreeningVerdict::Waiting(Party::Human), 5))
             .clears(50, at(6))
     );
-    assert!(NewestAnswer::from(&by_officers(ScreeningVerdict::Clear)).clears(50, at(1_000_000)));
+    assert!(NewestResult::from(&by_officers(ScreeningVerdict::Clear)).clears(50, at(1_000_000)));
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn a_check_names_one_to_nine_observers_in_one_spelling() {
     }
 }
 
-/// Otherwise an answer about one could count for the other.
+/// Otherwise a result about one could count for the other.
 #[test]
 fn a_transfer_and_a_deposit_with_one_id_share_no_screening() {
     let deposit = ScreeningSubject::Deposit(DepositId(Uuid::from_u128(1)));

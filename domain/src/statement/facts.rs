@@ -8,7 +8,7 @@ use crate::{
     governance::ServiceAccountSignature,
     lists::ListRead,
     price::Quote,
-    screening::{AddressOwnershipProof, Answered, Party, ScreeningAuthor, ScreeningSubject},
+    screening::{AddressOwnershipProof, ScreeningResult, Party, ScreeningAuthor, ScreeningSubject},
     subjects::{BackupKeyDestroyed, Command, Erased, ErasureDeferred, AccessLogSealed},
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,10 +34,10 @@ pub fn evidence(log: LogId, report: Digest) -> String {
         .to_string()
 }
 
-/// What the compliance server signs with its service account's key. An answer of officers has no such text,
-/// because they sign an approval. `state` is the log before the answer.
-pub fn screening(state: &State, log: LogId, answered: &Answered) -> String {
-    let Answered { about, check, answer, record, proof, author } = answered;
+/// What the compliance server signs with its service account's key. A result of officers has no such text,
+/// because they sign an approval. `state` is the log before the result.
+pub fn screening(state: &State, log: LogId, result: &ScreeningResult) -> String {
+    let ScreeningResult { about, check, verdict, record, proof, author } = result;
     let proof = proof.as_ref().map(|proof| match proof {
         AddressOwnershipProof::Message { at, nonce, signature } => {
             phrase!("message {} of {}, signed {}", nonce, at, Phrase::quoted(signature))
@@ -50,8 +50,8 @@ pub fn screening(state: &State, log: LogId, answered: &Answered) -> String {
         .field("About:", about)
         .and(payment(state, about).unwrap_or_default())
         .field("Check:", check)
-        .field("Answer:", answer.name())
-        .fields("Waits for:", answer.party().map(Party::name))
+        .field("Verdict:", verdict.name())
+        .fields("Waits for:", verdict.party().map(Party::name))
         .fields("Record:", record)
         .fields("Proof:", proof);
     if let ScreeningAuthor::Server { until, signed } = author {
@@ -67,7 +67,7 @@ fn signed_by(
 }
 
 /// What the log says about a payment, besides its id. Otherwise a hostile server could show the compliance server a
-/// harmless payment in a log of its own, and use the answer for another one with the same id.
+/// harmless payment in a log of its own, and use the result for another one with the same id.
 fn payment(state: &State, about: &ScreeningSubject) -> Option<Message> {
     let client = |account: AccountId| {
         state.active_account(account).ok().map(|active_account| active_account.client).phrase().or("unknown")

@@ -342,8 +342,8 @@ fn clause(words: &'static str, values: impl IntoIterator<Item: MessageValue>) ->
 }
 
 fn describe_travel_rule(rules: &TravelRules) -> Phrase {
-    let TravelRules { proof_days, near, near_days, far_days, unanswered } = rules;
-    let outcome = match unanswered {
+    let TravelRules { proof_days, near, near_days, far_days, overdue } = rules;
+    let outcome = match overdue {
         ScreeningOutcome::Clear => "it is clear",
         ScreeningOutcome::Human => "humans decide",
         ScreeningOutcome::Refuse => "it is refused",

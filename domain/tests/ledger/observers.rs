@@ -14,7 +14,7 @@ use crate::{
     policy::{self, enact},
     reserves,
     screenings::{
-        SERVER, ask_by_compliance, ask_officers, book_with_compliance_server, sign_answer,
+        SERVER, ask_by_compliance, ask_officers, book_with_compliance_server, sign_result,
         signed_by_server,
     },
     stuck,
@@ -34,7 +34,7 @@ use strongroom_domain::{
     proposal::{ConfirmOnChain, CreditDiscrepancy, HoldDeposit},
     reconciliation::DiscrepancyResolved,
     reserves::{Aborted, Proven},
-    screening::{Answered, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
+    screening::{ScreeningResult, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     statement::{self, Vote},
     transfer::{AttemptAuthorized, AttemptsExpired, ReturnPurpose},
     wallet::Tier,
@@ -842,8 +842,8 @@ fn compliance_cannot_answer_the_check_of_observers() {
     let about = ScreeningSubject::Deposit(deposit);
     let check = ScreeningCheck::Observers(2);
     let usual = signed_by_server(&ledger, ledger.now, about.clone(), ScreeningVerdict::Clear);
-    let answered = sign_answer(&ledger, Answered { check: check.clone(), ..usual });
-    ledger.refused(Command::AnswerCheck(answered), ErrorCode::ScreeningInvalid);
+    let result = sign_result(&ledger, ScreeningResult { check: check.clone(), ..usual });
+    ledger.refused(Command::RecordScreening(result), ErrorCode::ScreeningInvalid);
     ledger.refused(
         ask_officers(&ledger, OFFICERS_PROPOSAL, about, check),
         ErrorCode::ScreeningInvalid,

@@ -1,8 +1,8 @@
 //! Transfers and deposits that wait for compliance, and what a hostile server can't do about them.
 //!
-//! The compliance server signs its answers, and the custody server records them. So a hostile custody
-//! server can hide an answer, but can't invent one or use it for another payment. Signers demand
-//! recent answers, so hiding a refusal doesn't help for long.
+//! The compliance server signs its results, and the custody server records them. So a hostile custody
+//! server can hide a result, but can't invent one or use it for another payment. Signers demand
+//! recent results, so hiding a refusal doesn't help for long.
 
 use crate::{
     commands::{seen, txid},
@@ -21,7 +21,7 @@ use strongroom_domain::{
     policy::{Cleared, PolicyRule, RuleEffect, Scope},
     proposal::{ProposedScreening, Subject},
     screening::{
-        Answered, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
+        ScreeningResult, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
     },
     statement::{self, Vote},
     transfer::Transfer,
@@ -31,7 +31,7 @@ use uuid::Uuid;
 /// The compliance server.
 pub(crate) const SERVER: UserId = UserId(Uuid::from_u128(0xc0));
 const HOUR: u64 = 3_600;
-/// The highest age of an answer.
+/// The highest age of a result.
 const FRESH_S: u64 = 600;
 
 /// An institution with a compliance server. Two users answer for it, and three lift freezes.
@@ -67,37 +67,37 @@ pub(crate) fn demand(ledger: &mut TestLedger, id: &str, check: ScreeningCheck) {
     ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
 }
 
-/// Signs an answer as the compliance server, which counts for a day.
+/// Signs a result as the compliance server, which counts for a day.
 pub(crate) fn signed_by_server(
     ledger: &TestLedger,
     at: Timestamp,
     about: ScreeningSubject,
-    answer: ScreeningVerdict,
-) -> Answered {
+    verdict: ScreeningVerdict,
+) -> ScreeningResult {
     let signed = ServiceAccountSignature { service_account: SERVER, at, signature: no_signature() };
     let author = ScreeningAuthor::Server { until: at.plus_seconds(86_400), signed };
     let check = ScreeningCheck::TravelRule;
-    sign_answer(ledger, Answered { about, check, answer, record: None, proof: None, author })
+    sign_result(ledger, ScreeningResult { about, check, verdict, record: None, proof: None, author })
 }
 
-pub(crate) fn sign_answer(ledger: &TestLedger, answered: Answered) -> Answered {
-    let ScreeningAuthor::Server { until, signed } = &answered.author else { unreachable!() };
-    let signature = sign(&key_of(SERVER.0), &statement::screening(&ledger.state, LOG, &answered));
+pub(crate) fn sign_result(ledger: &TestLedger, result: ScreeningResult) -> ScreeningResult {
+    let ScreeningAuthor::Server { until, signed } = &result.author else { unreachable!() };
+    let signature = sign(&key_of(SERVER.0), &statement::screening(&ledger.state, LOG, &result));
     let author = ScreeningAuthor::Server {
         until: *until,
         signed: ServiceAccountSignature { signature, ..signed.clone() },
     };
-    Answered { author, ..answered }
+    ScreeningResult { author, ..result }
 }
 
 fn about(n: u8) -> ScreeningSubject {
     ScreeningSubject::Transfer(transfer(n))
 }
 
-fn answer(ledger: &mut TestLedger, about: ScreeningSubject, answer: ScreeningVerdict) {
+fn record_result(ledger: &mut TestLedger, about: ScreeningSubject, verdict: ScreeningVerdict) {
     ledger.wait(1);
     ledger
-        .execute(Command::AnswerCheck(signed_by_server(ledger, ledger.now, about, answer)))
+        .execute(Command::RecordScreening(signed_by_server(ledger, ledger.now, about, verdict)))
         .unwrap();
 }
 
@@ -121,7 +121,7 @@ fn refuse(n: u8) -> Command {
 /// Transfer `n`, cleared, approved and with a first attempt.
 fn signing(ledger: &mut TestLedger, n: u8) {
     ledger.execute(ledger.request(n, LTC_WALLET, 1_000)).unwrap();
-    answer(ledger, about(n), ScreeningVerdict::Clear);
+    record_result(ledger, about(n), ScreeningVerdict::Clear);
     ledger.execute(clear(n)).unwrap();
     ledger.approve(transfer_proposal(n), &[ANN, BEN]);
     ledger.execute(ledger.attempt(n, 1)).unwrap();
@@ -145,7 +145,7 @@ fn users_are_asked_only_once_every_check_is_clear() {
     assert!(!events.iter().any(|event| matches!(event, Event::Proposal(_))));
     assert!(is_pending_screening(&ledger, 1) && held(&ledger) > 0);
     ledger.refused(clear(1), ErrorCode::ScreeningMissing);
-    answer(&mut ledger, about(1), ScreeningVerdict::Clear);
+    record_result(&mut ledger, about(1), ScreeningVerdict::Clear);
     ledger.refused(clear(1), ErrorCode::ScreeningMissing);
     let waiting =
         strongroom_domain::screening_status(&ledger.state, &about(1), ledger.now).unwrap();
@@ -161,32 +161,32 @@ fn a_cleared_transfer_is_approved_and_signed_as_before() {
     assert_eq!(ledger.authorized(1, 1), Ok(()));
 }
 
-/// The server could hide newer answers, or show old ones again.
+/// The server could hide newer results, or show old ones again.
 #[test]
-fn signers_refuse_answers_that_are_missing_old_or_not_clear() {
+fn signers_refuse_results_that_are_missing_old_or_not_clear() {
     let mut ledger = book_with_travel_rule();
     signing(&mut ledger, 1);
     let later = ledger.now.plus_seconds(FRESH_S + 1);
     let old = ledger.audited.authorized(transfer(1), 1, later).unwrap_err();
     assert_eq!(old.rule, ErrorCode::ScreeningMissing);
-    answer(&mut ledger, about(1), ScreeningVerdict::Waiting(Party::Human));
+    record_result(&mut ledger, about(1), ScreeningVerdict::Waiting(Party::Human));
     assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::ScreeningMissing);
-    answer(&mut ledger, about(1), ScreeningVerdict::Clear);
+    record_result(&mut ledger, about(1), ScreeningVerdict::Clear);
     assert_eq!(ledger.authorized(1, 1), Ok(()));
-    answer(&mut ledger, about(1), ScreeningVerdict::Refuse);
+    record_result(&mut ledger, about(1), ScreeningVerdict::Refuse);
     assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::ScreeningRefused);
 }
 
 /// A hostile server shows the compliance server a log of its own, in which the transfer is harmless.
 #[test]
-fn an_answer_counts_only_for_the_payment_that_compliance_saw() {
+fn a_result_counts_only_for_the_payment_that_compliance_saw() {
     let mut ledger = book_with_travel_rule();
     let mut shown = book_with_travel_rule();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     shown.execute(shown.request(1, LTC_WALLET, 2_000)).unwrap();
-    let answer = signed_by_server(&shown, shown.now, about(1), ScreeningVerdict::Clear);
-    ledger.refused(Command::AnswerCheck(answer.clone()), ErrorCode::ScreeningInvalid);
-    shown.execute(Command::AnswerCheck(answer)).unwrap();
+    let result = signed_by_server(&shown, shown.now, about(1), ScreeningVerdict::Clear);
+    ledger.refused(Command::RecordScreening(result.clone()), ErrorCode::ScreeningInvalid);
+    shown.execute(Command::RecordScreening(result)).unwrap();
 }
 
 /// Once users know that it was compromised, they remove it.
@@ -213,12 +213,12 @@ fn a_refusal_of_compliance_frees_what_was_set_aside() {
         ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
         ledger.refused(refuse(1), ErrorCode::TransferState);
         if approved {
-            answer(&mut ledger, about(1), ScreeningVerdict::Clear);
+            record_result(&mut ledger, about(1), ScreeningVerdict::Clear);
             ledger.execute(clear(1)).unwrap();
             ledger.approve(transfer_proposal(1), &[ANN, BEN]);
             ledger.refused(refuse(1), ErrorCode::TransferState);
         }
-        answer(&mut ledger, about(1), ScreeningVerdict::Refuse);
+        record_result(&mut ledger, about(1), ScreeningVerdict::Refuse);
         ledger.execute(refuse(1)).unwrap();
         assert_eq!((ledger.state.transfers[&transfer(1)].name(), held(&ledger)), ("refused", 0));
     }
@@ -228,7 +228,7 @@ fn a_refusal_of_compliance_frees_what_was_set_aside() {
 pub(crate) fn ended() -> TestLedger {
     let mut ledger = book_with_travel_rule();
     ledger.execute(ledger.request(3, LTC_WALLET, 1_000)).unwrap();
-    answer(&mut ledger, about(3), ScreeningVerdict::Refuse);
+    record_result(&mut ledger, about(3), ScreeningVerdict::Refuse);
     ledger.execute(refuse(3)).unwrap();
     for n in [1, 2] {
         ledger.execute(ledger.request(n, LTC_WALLET, 1_000)).unwrap();
@@ -238,7 +238,7 @@ pub(crate) fn ended() -> TestLedger {
     ledger.refused(Command::CancelTransfer { transfer, user: ANN }, ErrorCode::NotTheInitiator);
     ledger.execute(Command::CancelTransfer { transfer, user: INITIATOR }).unwrap();
     ledger.wait(HOUR);
-    answer(&mut ledger, about(2), ScreeningVerdict::Clear);
+    record_result(&mut ledger, about(2), ScreeningVerdict::Clear);
     ledger.refused(clear(2), ErrorCode::ProposalExpiry);
     ledger.execute(Command::ExpireTransfer { transfer: crate::names::transfer(2) }).unwrap();
     ledger
@@ -256,17 +256,17 @@ fn only_the_compliance_server_answers_open_checks() {
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let right = signed_by_server(&ledger, ledger.now, about(1), ScreeningVerdict::Clear);
     let ScreeningAuthor::Server { until, signed } = right.author.clone() else { unreachable!() };
-    let signed_as = |until, signed| Answered {
+    let signed_as = |until, signed| ScreeningResult {
         author: ScreeningAuthor::Server { until, signed },
         ..right.clone()
     };
     for (wrong, rule) in [
         (
-            Answered { check: ScreeningCheck::Ownership, ..right.clone() },
+            ScreeningResult { check: ScreeningCheck::Ownership, ..right.clone() },
             ErrorCode::ScreeningInvalid,
         ),
-        (Answered { about: about(2), ..right.clone() }, ErrorCode::ScreeningInvalid),
-        (Answered { record: Some(Digest([1; 32])), ..right.clone() }, ErrorCode::ScreeningInvalid),
+        (ScreeningResult { about: about(2), ..right.clone() }, ErrorCode::ScreeningInvalid),
+        (ScreeningResult { record: Some(Digest([1; 32])), ..right.clone() }, ErrorCode::ScreeningInvalid),
         (signed_as(ledger.now.plus_seconds(999_999), signed.clone()), ErrorCode::ScreeningInvalid),
         (
             signed_as(until, ServiceAccountSignature { service_account: COM, ..signed }),
@@ -286,18 +286,18 @@ fn only_the_compliance_server_answers_open_checks() {
             ErrorCode::ScreeningInvalid,
         ),
         (
-            Answered {
+            ScreeningResult {
                 author: ScreeningAuthor::Officers { proposal: proposal_id(1) },
                 ..right.clone()
             },
             ErrorCode::ScreeningInvalid,
         ),
     ] {
-        ledger.refused(Command::AnswerCheck(wrong), rule);
+        ledger.refused(Command::RecordScreening(wrong), rule);
     }
-    ledger.execute(Command::AnswerCheck(right.clone())).unwrap();
-    answer(&mut ledger, about(1), ScreeningVerdict::Refuse);
-    ledger.refused(Command::AnswerCheck(right), ErrorCode::ScreeningInvalid);
+    ledger.execute(Command::RecordScreening(right.clone())).unwrap();
+    record_result(&mut ledger, about(1), ScreeningVerdict::Refuse);
+    ledger.refused(Command::RecordScreening(right), ErrorCode::ScreeningInvalid);
 }
 
 #[test]
@@ -311,7 +311,7 @@ fn the_compliance_server_and_its_officers_sign_whole_texts() {
         ScreeningVerdict::Waiting(Party::Counterparty),
     );
     let record = Some(Digest([6; 32]));
-    let text = statement::screening(&ledger.state, LOG, &Answered { record, ..waiting });
+    let text = statement::screening(&ledger.state, LOG, &ScreeningResult { record, ..waiting });
     same_text("screening.v1.txt", &text);
     ledger.execute(by_hand(&ledger, 1, about(1))).unwrap();
     same_text("approve-screening.v1.txt", &ledger.statement(proposal_id(1), BEN, Vote::Approve));
@@ -394,8 +394,8 @@ fn two_officers_who_did_not_request_it_clear_a_transfer_by_hand() {
     ledger.wait(1);
     let waiting =
         signed_by_server(&ledger, ledger.now, about(1), ScreeningVerdict::Waiting(Party::Service));
-    ledger.refused(Command::AnswerCheck(waiting), ErrorCode::ScreeningInvalid);
-    answer(&mut ledger, about(1), ScreeningVerdict::Refuse);
+    ledger.refused(Command::RecordScreening(waiting), ErrorCode::ScreeningInvalid);
+    record_result(&mut ledger, about(1), ScreeningVerdict::Refuse);
 }
 
 #[test]
@@ -412,10 +412,10 @@ fn a_clear_address_counts_for_its_own_client_only() {
     let address = address("rltc1qexchange");
     let about_address =
         |client| ScreeningSubject::Address { network, address: address.clone(), client };
-    answer(&mut ledger, about_address(ClientId(Uuid::from_u128(0x51))), ScreeningVerdict::Clear);
+    record_result(&mut ledger, about_address(ClientId(Uuid::from_u128(0x51))), ScreeningVerdict::Clear);
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     ledger.refused(clear(1), ErrorCode::ScreeningMissing);
-    answer(&mut ledger, about_address(CLIENT), ScreeningVerdict::Clear);
+    record_result(&mut ledger, about_address(CLIENT), ScreeningVerdict::Clear);
     ledger.execute(clear(1)).unwrap();
 }
 
@@ -434,7 +434,7 @@ fn a_deposit_is_credited_once_it_is_confirmed_and_cleared() {
     assert!(matches!(ledger.state.deposits[&deposit], Deposit::PendingScreening { confirmations: 3, .. }));
     assert_eq!(ledger.execute(credit.clone()).unwrap(), []);
     assert_eq!(ledger.state.checked_deposits, [deposit].into());
-    answer(&mut ledger, ScreeningSubject::Deposit(deposit), ScreeningVerdict::Clear);
+    record_result(&mut ledger, ScreeningSubject::Deposit(deposit), ScreeningVerdict::Clear);
     assert_eq!(total(&ledger), before);
     ledger.execute(credit).unwrap();
     assert_eq!(total(&ledger), before + 5_000);
@@ -448,14 +448,14 @@ fn after_a_reorg_a_deposit_must_be_cleared_again() {
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
     let credit = Command::CreditDeposit { deposit, confirmations: 3 };
     ledger.execute(Command::SeeDeposit { deposit, seen: seen.clone() }).unwrap();
-    answer(&mut ledger, ScreeningSubject::Deposit(deposit), ScreeningVerdict::Clear);
+    record_result(&mut ledger, ScreeningSubject::Deposit(deposit), ScreeningVerdict::Clear);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(credit).unwrap();
     assert!(matches!(ledger.state.deposits[&deposit], Deposit::PendingScreening { .. }));
     let other = DepositId::derive(LTC.network(), &format!("{}:0", txid(10)));
     ledger.refused(
-        Command::AnswerCheck(signed_by_server(
+        Command::RecordScreening(signed_by_server(
             &ledger,
             ledger.now,
             ScreeningSubject::Deposit(other),
@@ -470,7 +470,7 @@ fn after_a_reorg_a_deposit_must_be_cleared_again() {
 fn forged_screenings_are_refused() {
     let mut ledger = book_with_travel_rule();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    let officers = Answered {
+    let officers = ScreeningResult {
         author: ScreeningAuthor::Officers { proposal: proposal_id(1) },
         ..signed_by_server(&ledger, ledger.now, about(1), ScreeningVerdict::Clear)
     };
@@ -478,7 +478,7 @@ fn forged_screenings_are_refused() {
         clear(1),
         refuse(1),
         Command::ExpireTransfer { transfer: transfer(1) },
-        Command::AnswerCheck(officers),
+        Command::RecordScreening(officers),
     ] {
         assert!(ledger.execute(command.clone()).is_err(), "{command:?} was accepted");
     }

@@ -9,7 +9,7 @@ use crate::{
     ledger::*,
     names::*,
     screenings::{
-        ask_by_compliance, book_with_compliance_server, book_with_travel_rule, sign_answer,
+        ask_by_compliance, book_with_compliance_server, book_with_travel_rule, sign_result,
         signed_by_server,
     },
 };
@@ -20,7 +20,7 @@ use strongroom_domain::{
     policy::{ComplianceRules, KeepYears, ListRules, ScreeningOutcome, TravelRules},
     proposal::{Subject, HoldDeposit},
     screening::{
-        AddressOwnershipProof, Answered, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
+        AddressOwnershipProof, ScreeningResult, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
     },
     statement::{self, Vote},
 };
@@ -208,9 +208,9 @@ fn own(ledger: &TestLedger, proof: Option<AddressOwnershipProof>) -> Command {
     let network = LTC.network();
     let address = address(SENDER);
     let about = ScreeningSubject::Address { network, address, client: CLIENT };
-    let answered = signed_by_server(ledger, ledger.now, about, ScreeningVerdict::Clear);
-    let answered = Answered { check: ScreeningCheck::Ownership, proof, ..answered };
-    Command::AnswerCheck(sign_answer(ledger, answered))
+    let result = signed_by_server(ledger, ledger.now, about, ScreeningVerdict::Clear);
+    let result = ScreeningResult { check: ScreeningCheck::Ownership, proof, ..result };
+    Command::RecordScreening(sign_result(ledger, result))
 }
 
 #[test]
@@ -228,7 +228,7 @@ fn an_address_is_a_clients_own_only_with_a_recent_proof() {
             near: [label("AT")].into(),
             near_days: 3,
             far_days: 5,
-            unanswered: ScreeningOutcome::Human,
+            overdue: ScreeningOutcome::Human,
         }),
         sample: None,
     });

@@ -1,4 +1,4 @@
-//! The answers of compliance about transfers, deposits and addresses. The log never contains their reasons.
+//! The results of compliance about transfers, deposits and addresses. The log never contains their reasons.
 
 use crate::{Column, Projection};
 use serde_json::{Value, json};
@@ -15,12 +15,12 @@ pub static SCREENINGS: Projection = Projection {
     key: &["position"],
     owner: None,
     columns: &[
-        Column::time("recorded_at", "When the answer was recorded."),
-        Column::id("transaction", "The transfer that the answer is about.").filterable().optional(),
-        Column::id("deposit", "The deposit that the answer is about.").filterable().optional(),
+        Column::time("recorded_at", "When the result was recorded."),
+        Column::id("transaction", "The transfer that the result is about.").filterable().optional(),
+        Column::id("deposit", "The deposit that the result is about.").filterable().optional(),
         Column::address(
             "address",
-            "The address, if the answer is about all payments of one client there.",
+            "The address, if the result is about all payments of one client there.",
         )
         .filterable()
         .optional(),
@@ -33,7 +33,7 @@ pub static SCREENINGS: Projection = Projection {
         )
         .filterable(),
         Column::one_of(
-            "answer",
+            "verdict",
             &["clear", "refuse", "waiting"],
             "`clear`: it may go on. `refuse`: it may not. `waiting`: somebody must act first.",
         )
@@ -46,36 +46,36 @@ pub static SCREENINGS: Projection = Projection {
         )
         .filterable()
         .optional(),
-        Column::time("valid_until", "The answer doesn't count from then on. Empty if users gave it.")
+        Column::time("valid_until", "The result doesn't count from then on. Empty if users gave it.")
             .optional(),
         Column::hash(
             "record",
             "A commitment to the evidence, which only the compliance server has.",
         )
         .optional(),
-        Column::id("proposal", "The proposal by which compliance officers gave the answer.")
+        Column::id("proposal", "The proposal by which compliance officers gave the result.")
             .optional(),
     ],
     apply: |rows, happened| {
-        let Event::Screening(ScreeningEvent::Answered(answered)) = happened.event else {
+        let Event::Screening(ScreeningEvent::ScreeningResult(result)) = happened.event else {
             return Ok(());
         };
         let none = || Value::Null;
-        let (transaction, deposit, address, client) = match &answered.about {
+        let (transaction, deposit, address, client) = match &result.about {
             ScreeningSubject::Transfer(id) => (json!(id), none(), none(), none()),
             ScreeningSubject::Deposit(id) => (none(), json!(id), none(), none()),
             ScreeningSubject::Address { address, client, .. } => (none(), none(), json!(address), json!(client)),
         };
-        let (until, proposal) = match &answered.author {
+        let (until, proposal) = match &result.author {
             ScreeningAuthor::Server { until, .. } => (json!(until), Value::Null),
             ScreeningAuthor::Officers { proposal } => (Value::Null, json!(proposal)),
         };
         rows.insert(json!({
             "recorded_at": happened.time, "transaction": transaction, "deposit": deposit,
-            "address": address, "client": client, "checked": answered.check,
-            "answer": answered.answer.name(),
-            "waits_for": answered.answer.party().map(Party::name),
-            "valid_until": until, "record": answered.record, "proposal": proposal,
+            "address": address, "client": client, "checked": result.check,
+            "verdict": result.verdict.name(),
+            "waits_for": result.verdict.party().map(Party::name),
+            "valid_until": until, "record": result.record, "proposal": proposal,
         }))
     },
 };

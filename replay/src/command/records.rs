@@ -72,8 +72,8 @@ fn read_records(directory: &Path) -> Result<BTreeMap<Digest, BTreeSet<u64>>, Fin
 
 /// The record on which an event relies.
 fn commitment(event: &Event) -> Option<Digest> {
-    if let Event::Screening(ScreeningEvent::Answered(answered)) = event {
-        answered.record
+    if let Event::Screening(ScreeningEvent::ScreeningResult(result)) = event {
+        result.record
     } else if let Event::Client(ClientEvent::ClientStatusSet(set)) = event {
         set.record
     } else if let Event::Proposal(ProposalEvent::Opened(opened)) = event

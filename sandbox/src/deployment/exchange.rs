@@ -187,7 +187,7 @@ fn let_auto_approvers_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
     policy["rules"].as_array_mut().expect("a list").extend(rules);
     policy["book_transfers"] = auto_approvers;
     policy["compliance"]["travel_rule"] = json!({
-        "proof_days": 365, "near": [], "near_days": 3, "far_days": 5, "unanswered": "human",
+        "proof_days": 365, "near": [], "near_days": 3, "far_days": 5, "overdue": "human",
     });
     desk.enact(policy);
 }

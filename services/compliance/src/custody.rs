@@ -15,9 +15,9 @@ use strongroom_domain::{
     ClientId, Digest, ScreeningStatus, Timestamp,
     clients::{self, ClientStatus, ClientStatusSet},
     lists::ListRead,
-    newest_answer,
+    newest_result,
     screening::{
-        Answered, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
+        ScreeningResult, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
     },
     screening_status, statement, subjects,
 };
@@ -25,8 +25,8 @@ use strongroom_observer::CustodyConnection;
 use strongroom_replay::Finding;
 use strongroom_worker::{Log, StepError, Wake};
 
-/// How long an answer counts, in seconds. Jobs give it again before a transfer is signed later.
-pub(crate) const ANSWER_VALIDITY_S: u64 = 86_400;
+/// How long a result counts, in seconds. Jobs give it again before a transfer is signed later.
+pub(crate) const RESULT_VALIDITY_S: u64 = 86_400;
 
 /// A [`CustodyConnection`] that can also record compliance decisions. Clones share it.
 #[derive(Clone)]
@@ -42,19 +42,19 @@ impl CustodyClient {
         Ok(Self { connection, reviews: Arc::new(Reviews::new(data, ids)) })
     }
 
-    /// Returns the answer that this server may give after a check: it waits for humans if the payment is in the sample
+    /// Returns the result that this server may give after a check: it waits for humans if the payment is in the sample
     /// for officers, or a case stops it.
     pub(crate) fn apply_reviews(
         &self,
         about: &ScreeningSubject,
         check: &ScreeningCheck,
-        answer: ScreeningVerdict,
+        verdict: ScreeningVerdict,
     ) -> Result<ScreeningVerdict, StepError> {
-        if answer != ScreeningVerdict::Clear {
-            return Ok(answer);
+        if verdict != ScreeningVerdict::Clear {
+            return Ok(verdict);
         }
         let is_reviewed = self.reviews.is_added_or_sampled(&self.log(), about, check)?;
-        Ok(if is_reviewed { ScreeningVerdict::Waiting(Party::Human) } else { answer })
+        Ok(if is_reviewed { ScreeningVerdict::Waiting(Party::Human) } else { verdict })
     }
 
     /// Lets compliance officers decide about a transfer or deposit, as if it was one of the sample.
@@ -79,47 +79,47 @@ impl CustodyClient {
                 Ok(ScreeningStatus::Waits(waits)) => !waits.contains_key(&check),
                 Ok(ScreeningStatus::Refused(_)) | Err(_) => false,
             };
-            let newest = newest_answer(state, &about, &check);
+            let newest = newest_result(state, &about, &check);
             (is_clear, newest.and_then(|newest| newest.record))
         });
         if !is_clear {
             // The check itself will answer.
             return Ok(());
         }
-        // It was cleared before, so this answer replaces the old one. `apply_reviews` makes it wait for officers.
-        self.answer(
+        // It was cleared before, so this result replaces the old one. `apply_reviews` makes it wait for officers.
+        self.record_verdict(
             about,
             check,
             ScreeningVerdict::Clear,
             record,
-            now.plus_seconds(ANSWER_VALIDITY_S),
+            now.plus_seconds(RESULT_VALIDITY_S),
         )
         .await
     }
 
-    /// Signs an answer to a check, and has it recorded. The answer counts until `until`. `record` commits to the
+    /// Signs a result to a check, and has it recorded. The result counts until `until`. `record` commits to the
     /// evidence.
-    pub async fn answer(
+    pub async fn record_verdict(
         &self,
         about: ScreeningSubject,
         check: ScreeningCheck,
-        answer: ScreeningVerdict,
+        verdict: ScreeningVerdict,
         record: Option<Digest>,
         until: Timestamp,
     ) -> Result<(), StepError> {
-        let answer = self.apply_reviews(&about, &check, answer)?;
+        let verdict = self.apply_reviews(&about, &check, verdict)?;
         let author = ScreeningAuthor::Server { until, signed: self.unsigned()?.1 };
-        self.record_answer(Answered { about, check, answer, record, proof: None, author }).await
+        self.record_result(ScreeningResult { about, check, verdict, record, proof: None, author }).await
     }
 
-    /// Signs an answer whose author lacks the signature, and has it recorded.
-    pub(crate) async fn record_answer(&self, mut answered: Answered) -> Result<(), StepError> {
+    /// Signs a result whose author lacks the signature, and has it recorded.
+    pub(crate) async fn record_result(&self, mut result: ScreeningResult) -> Result<(), StepError> {
         let (log, _) = self.unsigned()?;
-        let text = self.read(|state| statement::screening(state, log, &answered));
-        if let ScreeningAuthor::Server { signed, .. } = &mut answered.author {
+        let text = self.read(|state| statement::screening(state, log, &result));
+        if let ScreeningAuthor::Server { signed, .. } = &mut result.author {
             *signed = self.sign(signed, &text)?;
         }
-        self.record("/api/v1/screenings", &json!({ "answered": answered })).await
+        self.record("/api/v1/screenings", &json!({ "result": result })).await
     }
 
     /// Signs what was read of a list, and has it recorded. `read` is without a signature.

@@ -7,7 +7,7 @@
 use crate::{store::Tray, names::rules, private::StoreError, travel::Ids};
 use std::{ops::Bound, path::Path};
 use strongroom_domain::{
-    DepositId, Digest, ScreeningStatus, State, Timestamp, checks_of, newest_answer,
+    DepositId, Digest, ScreeningStatus, State, Timestamp, checks_of, newest_result,
     screening::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     screening_status,
 };
@@ -26,10 +26,10 @@ pub(crate) struct Reviews {
 
 /// The first check of the policy that officers haven't answered yet.
 pub(crate) fn first_open(state: &State, about: &ScreeningSubject) -> Option<ScreeningCheck> {
-    // The compliance server's answers count only for a period. An answer without one is from officers.
+    // The compliance server's results count only for a period. A result without one is from officers.
     let is_cleared_by_officers = |check: &ScreeningCheck| {
-        newest_answer(state, about, check).is_some_and(|newest| {
-            newest.answer == ScreeningVerdict::Clear && newest.period.is_none()
+        newest_result(state, about, check).is_some_and(|newest| {
+            newest.verdict == ScreeningVerdict::Clear && newest.period.is_none()
         })
     };
     checks_of(state, about).ok()?.into_keys().find(|check| !is_cleared_by_officers(check))
@@ -63,7 +63,7 @@ pub fn for_officers(
     about: &ScreeningSubject,
     now: Timestamp,
 ) -> Vec<(ScreeningCheck, Option<Digest>)> {
-    let newest = |check: &ScreeningCheck| newest_answer(state, about, check);
+    let newest = |check: &ScreeningCheck| newest_result(state, about, check);
     let checks: Vec<_> = match screening_status(state, about, now) {
         Ok(ScreeningStatus::Waits(waits)) => {
             let checks = waits.into_iter().filter(|(_, on)| *on == Party::Human);
@@ -73,7 +73,7 @@ pub fn for_officers(
         Ok(ScreeningStatus::Refused(_)) => {
             let demanded = checks_of(state, about).unwrap_or_default().into_keys();
             let refused = |check: &ScreeningCheck| {
-                newest(check).map(|newest| newest.answer) == Some(ScreeningVerdict::Refuse)
+                newest(check).map(|newest| newest.verdict) == Some(ScreeningVerdict::Refuse)
             };
             demanded.filter(refused).collect()
         }
@@ -101,7 +101,7 @@ impl Reviews {
     }
 
     /// Returns whether officers decide about this check, whatever it finds. A payment that falls into the sample is
-    /// added first, so that the answer stays the same if the policy changes.
+    /// added first, so that the result stays the same if the policy changes.
     pub(crate) fn is_added_or_sampled(
         &self,
         log: &VerifiedLog,

@@ -15,16 +15,16 @@ use crate::{
 };
 use std::collections::BTreeMap;
 
-/// The longest time for which an answer of compliance counts: a year.
+/// The longest time for which a result of compliance counts: a year.
 pub const MAX_SCREENING_AGE_S: u64 = 366 * 86_400;
-/// How long an answer counts if a policy file doesn't say it: a day.
+/// How long a result counts if a policy file doesn't say it: a day.
 const DEFAULT_SCREENING_AGE_S: u64 = 86_400;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Cleared {
     pub check: ScreeningCheck,
-    /// Signers accept no answer that is older.
+    /// Signers accept no result that is older.
     pub max_age_s: u64,
 }
 
@@ -213,7 +213,7 @@ mod tests {
     };
 
     #[test]
-    fn cleared_demands_the_youngest_answer_that_a_rule_asks_for() {
+    fn cleared_demands_the_youngest_result_that_a_rule_asks_for() {
         let mut policy = policy([rule("x-day", cleared(DAY)), rule("y-hour", cleared(3_600))]);
         let mut input = TestTransfer::new();
         input.passes(&policy);

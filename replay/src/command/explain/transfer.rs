@@ -225,18 +225,18 @@ const fn chapter(event: &TransferEvent) -> ChapterTitle {
     }
 }
 
-/// Describes an answer of compliance. The log never says why it was given.
+/// Describes a result of compliance. The log never says why it was given.
 fn describe_screening(event: &ScreeningEvent) -> String {
-    let ScreeningEvent::Answered(answered) = event;
-    let check = &answered.check;
-    let verdict = match answered.answer {
+    let ScreeningEvent::ScreeningResult(result) = event;
+    let check = &result.check;
+    let verdict = match result.verdict {
         ScreeningVerdict::Clear => format!("Compliance cleared it: {check}."),
         ScreeningVerdict::Refuse => format!("Compliance refused it: {check}."),
         ScreeningVerdict::Waiting(on) => {
             format!("The check {check} waited for {}.", on.described())
         }
     };
-    let author = match &answered.author {
+    let author = match &result.author {
         ScreeningAuthor::Server { until, signed } => {
             format!("Signed by service account {}, and counted until {until}.", signed.service_account)
         }
@@ -244,6 +244,6 @@ fn describe_screening(event: &ScreeningEvent) -> String {
             format!("Compliance officers decided this by hand: proposal {proposal}.")
         }
     };
-    let evidence = answered.record.map(|record| format!("Commitment to the evidence: {record}."));
+    let evidence = result.record.map(|record| format!("Commitment to the evidence: {record}."));
     format!("{verdict}\n{author}\n{}", evidence.unwrap_or_default())
 }

@@ -10,7 +10,7 @@ pub use oracle::{OracleConfig, SanctionsOracle};
 
 use crate::{
     ComplianceStore, CustodyClient,
-    custody::ANSWER_VALIDITY_S,
+    custody::RESULT_VALIDITY_S,
     names::rules,
     payment::{Payment, changed_by, is_open, topic_of},
     people,
@@ -212,14 +212,14 @@ impl Job for Screening {
         if after.is_none_or(|after| after.queries != queries_before) {
             return Ok(Next::Continue);
         }
-        let answer = match outcome {
+        let verdict = match outcome {
             ScreeningOutcome::Clear => ScreeningVerdict::Clear,
             ScreeningOutcome::Human => ScreeningVerdict::Waiting(Party::Human),
             ScreeningOutcome::Refuse => ScreeningVerdict::Refuse,
         };
-        let until = now.plus_seconds(ANSWER_VALIDITY_S);
+        let until = now.plus_seconds(RESULT_VALIDITY_S);
         self.custody
-            .answer(about.clone(), ScreeningCheck::Service(name), answer, Some(record), until)
+            .record_verdict(about.clone(), ScreeningCheck::Service(name), verdict, Some(record), until)
             .await?;
         Ok(Next::Continue)
     }

@@ -84,7 +84,7 @@ impl TravelRuleService {
                 }
                 (Origin::Unknown, _) => (self.without_origin(&about, &check), None),
             };
-            next = self.answer(about.clone(), check, verdict, record).await?;
+            next = self.record_verdict(about.clone(), check, verdict, record).await?;
             if next == Next::Continue {
                 return Ok(next);
             }
@@ -96,11 +96,11 @@ impl TravelRuleService {
     fn without_origin(&self, about: &ScreeningSubject, check: &ScreeningCheck) -> ScreeningVerdict {
         let newest = self.newest(about, check);
         let waits_for_human = ScreeningVerdict::Waiting(Party::Human);
-        if newest.is_some_and(|newest| newest.answer == waits_for_human) {
+        if newest.is_some_and(|newest| newest.verdict == waits_for_human) {
             return waits_for_human;
         }
         let asked_at = newest.and_then(|newest| newest.period).map(|(at, _)| at);
-        let is_late = self.unanswered(asked_at, None).is_some();
+        let is_late = self.overdue_verdict(asked_at, None).is_some();
         if is_late { waits_for_human } else { ScreeningVerdict::Waiting(Party::Client) }
     }
 

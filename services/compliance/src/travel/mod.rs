@@ -27,7 +27,7 @@ pub use trp::{Identifiers, VERSION};
 
 use crate::{
     ComplianceStore, CustodyClient, NameIndex,
-    custody::ANSWER_VALIDITY_S,
+    custody::RESULT_VALIDITY_S,
     names,
     private::{Dated, GENERAL, Kind, Person, Record, Store, StoreError},
 };
@@ -38,10 +38,10 @@ use strongroom_domain::{
     Address, Amount, Asset, ClientId, DepositId, Digest, Network, ScreeningStatus, State,
     SubjectId, Timestamp, Txid,
     counterparties::Counterparty,
-    newest_answer,
+    newest_result,
     policy::{ScreeningOutcome, TravelRules},
     screening::{
-        AddressOwnershipProof, NewestAnswer, Party, ScreeningCheck, ScreeningSubject,
+        AddressOwnershipProof, NewestResult, Party, ScreeningCheck, ScreeningSubject,
         ScreeningVerdict,
     },
     screening_status,
@@ -73,7 +73,7 @@ pub enum Message {
         body: Value,
     },
     /// An officer answered an inquiry, or a contact without the protocol answered ours.
-    Answered {
+    Responded {
         /// A transfer, or the commitment of the inquiry.
         about: String,
         approve: bool,
@@ -103,7 +103,7 @@ impl Message {
         match self {
             Self::Received(Received { about, .. })
             | Self::Sent { about, .. }
-            | Self::Answered { about, .. } => about.clone(),
+            | Self::Responded { about, .. } => about.clone(),
             Self::Matched { inquiry, .. } => inquiry.to_string(),
             Self::Payee(_)
             | Self::OwnAddress { .. }
@@ -191,7 +191,7 @@ impl TravelRuleService {
     }
 
     /// Returns the client's proof that an address is their own. A proof of any age counts until it expires.
-    fn valid_proof(&self, own_address: &ScreeningSubject) -> Option<NewestAnswer> {
+    fn valid_proof(&self, own_address: &ScreeningSubject) -> Option<NewestResult> {
         self.newest(own_address, &ScreeningCheck::Ownership)
             .filter(|proof| proof.clears(u64::MAX, self.now()))
     }
@@ -239,33 +239,33 @@ impl TravelRuleService {
         Ok(self.store.run(move |store| store.add_message(client, mailbox, &message)).await?)
     }
 
-    fn newest(&self, about: &ScreeningSubject, check: &ScreeningCheck) -> Option<NewestAnswer> {
-        self.custody.read(|state| newest_answer(state, about, check).copied())
+    fn newest(&self, about: &ScreeningSubject, check: &ScreeningCheck) -> Option<NewestResult> {
+        self.custody.read(|state| newest_result(state, about, check).copied())
     }
 
     /// Answers a check, unless the log has this answer already.
-    async fn answer(
+    async fn record_verdict(
         &self,
         about: ScreeningSubject,
         check: ScreeningCheck,
-        answer: ScreeningVerdict,
+        verdict: ScreeningVerdict,
         record: Option<Digest>,
     ) -> Result<Next, StepError> {
-        let answer = self.custody.apply_reviews(&about, &check, answer)?;
+        let verdict = self.custody.apply_reviews(&about, &check, verdict)?;
         if let (ScreeningVerdict::Waiting(party), Some(newest)) =
-            (answer, self.newest(&about, &check))
-            && newest.answer == answer
+            (verdict, self.newest(&about, &check))
+            && newest.verdict == verdict
         {
             let reason = format!("{about}: {check} waits for {}", party.described());
             return Ok(Next::Wait(StateReason::new(reason)));
         }
-        let until = self.now().plus_seconds(ANSWER_VALIDITY_S);
-        self.custody.answer(about, check, answer, record, until).await?;
+        let until = self.now().plus_seconds(RESULT_VALIDITY_S);
+        self.custody.record_verdict(about, check, verdict, record, until).await?;
         Ok(Next::Continue)
     }
 
     /// The policy's verdict if nobody has answered since `asked_at`. `None` until its number of working days is over.
-    fn unanswered(
+    fn overdue_verdict(
         &self,
         asked_at: Option<Timestamp>,
         country: Option<&str>,
@@ -276,7 +276,7 @@ impl TravelRuleService {
             let is_near = rules.near.iter().any(|near| Some(near.to_string().as_str()) == country);
             let days = if is_near { rules.near_days } else { rules.far_days };
             let is_late = now >= ivms101::working_days_after(asked_at?, days);
-            let is_refused = rules.unanswered == ScreeningOutcome::Refuse;
+            let is_refused = rules.overdue == ScreeningOutcome::Refuse;
             is_late.then_some(if is_refused {
                 ScreeningVerdict::Refuse
             } else {

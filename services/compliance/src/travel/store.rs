@@ -234,7 +234,7 @@ impl ComplianceStore {
         };
         let about = about.to_owned();
         let reason = reason.to_owned();
-        self.add_message(client, mailbox, &Message::Answered { about, approve, reason })
+        self.add_message(client, mailbox, &Message::Responded { about, approve, reason })
     }
 
     /// What a contact at an institution without the protocol reads about a transfer. `None`: nobody asks them.

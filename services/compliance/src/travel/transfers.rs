@@ -20,7 +20,7 @@ use strongroom_domain::{
     governance::Role,
     policy::Label,
     screening::{
-        AddressOwnershipProof, Answered, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject,
+        AddressOwnershipProof, ScreeningResult, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject,
         ScreeningVerdict,
     },
     subjects::Purpose,
@@ -62,7 +62,7 @@ pub(super) fn sent_messages<'a>(
 /// counts.
 pub(super) fn human_answer(messages: &[StoredMessage], about: &str) -> Option<(Digest, bool)> {
     messages.iter().find_map(|(record, _, message)| {
-        let Message::Answered { about: message_about, approve, .. } = message else { return None };
+        let Message::Responded { about: message_about, approve, .. } = message else { return None };
         (message_about == about).then_some((*record, *approve))
     })
 }
@@ -111,7 +111,7 @@ impl TravelRuleService {
         for check in checks {
             next = if is_held {
                 // It pays back a held deposit, and officers have read who confirmed the address.
-                self.answer(about.clone(), check, ScreeningVerdict::Clear, None).await?
+                self.record_verdict(about.clone(), check, ScreeningVerdict::Clear, None).await?
             } else if check == ScreeningCheck::Ownership {
                 self.ownership(&transfer).await?
             } else {
@@ -131,11 +131,11 @@ impl TravelRuleService {
         let check = ScreeningCheck::Ownership;
         match payee(messages) {
             Some((record, Payee { holder: Holder::Payee, .. })) => {
-                self.answer(about, check, ScreeningVerdict::Waiting(Party::Human), Some(record))
+                self.record_verdict(about, check, ScreeningVerdict::Waiting(Party::Human), Some(record))
                     .await
             }
             Some((record, Payee { holder: Holder::Institution(_) | Holder::Contact(_), .. })) => {
-                self.answer(about, check, ScreeningVerdict::Clear, Some(record)).await
+                self.record_verdict(about, check, ScreeningVerdict::Clear, Some(record)).await
             }
             // A proof counts for every payment to the address, unless something was answered about this one. Then this
             // one needs an answer of its own.
@@ -146,7 +146,7 @@ impl TravelRuleService {
                     ScreeningSubject::Address { network, address, client: payment.client };
                 match (self.valid_proof(&own_address), self.newest(&about, &check)) {
                     (Some(proof), Some(_)) => {
-                        self.answer(about, check, ScreeningVerdict::Clear, proof.record).await
+                        self.record_verdict(about, check, ScreeningVerdict::Clear, proof.record).await
                     }
                     (_, _) => self.record_proof(own_address, messages).await,
                 }
@@ -171,32 +171,32 @@ impl TravelRuleService {
         let check = ScreeningCheck::Ownership;
         let Some((record, proof)) = proof.filter(|(_, proof)| self.now() < valid_until(proof))
         else {
-            return self.answer(about, check, ScreeningVerdict::Waiting(Party::Client), None).await;
+            return self.record_verdict(about, check, ScreeningVerdict::Waiting(Party::Client), None).await;
         };
         let author = ScreeningAuthor::Server {
             until: valid_until(&proof),
             signed: self.custody.unsigned()?.1,
         };
-        let answered = Answered {
+        let result = ScreeningResult {
             about,
             check,
-            answer: ScreeningVerdict::Clear,
+            verdict: ScreeningVerdict::Clear,
             record: Some(record),
             proof: Some(proof),
             author,
         };
-        self.custody.record_answer(answered).await?;
+        self.custody.record_result(result).await?;
         Ok(Next::Continue)
     }
 
     /// Answers the check `travel-rule` of a transfer.
-    async fn answer_transfer(
+    async fn record_transfer_verdict(
         &self,
         id: TransferId,
         verdict: ScreeningVerdict,
         record: Digest,
     ) -> Result<Next, StepError> {
-        self.answer(
+        self.record_verdict(
             ScreeningSubject::Transfer(id),
             ScreeningCheck::TravelRule,
             verdict,
@@ -210,7 +210,7 @@ impl TravelRuleService {
         let Some((record, payee)) = payee(&transfer.messages) else {
             let verdict = ScreeningVerdict::Waiting(Party::Client);
             return self
-                .answer(ScreeningSubject::Transfer(id), ScreeningCheck::TravelRule, verdict, None)
+                .record_verdict(ScreeningSubject::Transfer(id), ScreeningCheck::TravelRule, verdict, None)
                 .await;
         };
         let person = payee.person.clone();
@@ -218,19 +218,19 @@ impl TravelRuleService {
         if payee.holder != Holder::Client
             && !self.store.run(move |_| names.matches(&person)).await?.is_empty()
         {
-            return self.answer_transfer(id, ScreeningVerdict::Waiting(Party::Human), record).await;
+            return self.record_transfer_verdict(id, ScreeningVerdict::Waiting(Party::Human), record).await;
         }
         match &payee.holder {
             // No counterparty VASP is involved, so nobody else must know.
             Holder::Client | Holder::Payee => {
-                self.answer_transfer(id, ScreeningVerdict::Clear, record).await
+                self.record_transfer_verdict(id, ScreeningVerdict::Clear, record).await
             }
             Holder::Institution(address) => {
                 let Some((travel_address, counterparty)) = self.institution_at(address, self.now())
                 else {
                     // Officers must admit the institution first.
                     return self
-                        .answer_transfer(id, ScreeningVerdict::Waiting(Party::Human), record)
+                        .record_transfer_verdict(id, ScreeningVerdict::Waiting(Party::Human), record)
                         .await;
                 };
                 let payee =
@@ -275,14 +275,14 @@ impl TravelRuleService {
                 TrpMessage::Rejected(_) => ScreeningVerdict::Refuse,
                 TrpMessage::Inquiry(_) | TrpMessage::Paid(_) | TrpMessage::Canceled(_) => continue,
             };
-            return self.answer_transfer(id, verdict, answer).await;
+            return self.record_transfer_verdict(id, verdict, answer).await;
         }
         let Some((asked_at, _)) = sent_messages(messages, &about).next() else {
             return self.inquire(transfer, payee).await;
         };
-        let late = self.unanswered(Some(asked_at), Some(&counterparty.country.to_string()));
+        let late = self.overdue_verdict(Some(asked_at), Some(&counterparty.country.to_string()));
         let verdict = late.unwrap_or(ScreeningVerdict::Waiting(Party::Counterparty));
-        self.answer_transfer(id, verdict, payee.record).await
+        self.record_transfer_verdict(id, verdict, payee.record).await
     }
 
     /// Sends an inquiry, which says who pays and who is paid. After a crash in between, it is sent again with the same
@@ -379,12 +379,12 @@ impl TravelRuleService {
         let id = transfer.id;
         if let Some((answer, approve)) = human_answer(&transfer.messages, &id.to_string()) {
             let verdict = if approve { ScreeningVerdict::Clear } else { ScreeningVerdict::Refuse };
-            return self.answer_transfer(id, verdict, answer).await;
+            return self.record_transfer_verdict(id, verdict, answer).await;
         }
         let newest = self.newest(&ScreeningSubject::Transfer(id), &ScreeningCheck::TravelRule);
         let asked_at = newest.and_then(|newest| newest.period).map(|(at, _)| at);
-        let late = self.unanswered(asked_at, None);
-        let next = self.answer_transfer(
+        let late = self.overdue_verdict(asked_at, None);
+        let next = self.record_transfer_verdict(
             id,
             late.unwrap_or(ScreeningVerdict::Waiting(Party::Counterparty)),
             record,

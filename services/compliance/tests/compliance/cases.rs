@@ -36,11 +36,11 @@ async fn nobody_can_tell_a_suspicion_from_the_sample() {
     let (suspicious, transfer) = stopped(true).await;
     let (sampled, _) = stopped(false).await;
     let waits = Some(ScreeningVerdict::Waiting(Party::Human));
-    assert_eq!(suspicious.answer(&transfer, &ScreeningCheck::TravelRule), waits);
-    assert_eq!(suspicious.answers().await, sampled.answers().await);
+    assert_eq!(suspicious.verdict(&transfer, &ScreeningCheck::TravelRule), waits);
+    assert_eq!(suspicious.results().await, sampled.results().await);
     // What is found later doesn't clear it. Two officers do.
     suspicious.work().await;
-    assert_eq!(suspicious.answer(&transfer, &ScreeningCheck::TravelRule), waits);
+    assert_eq!(suspicious.verdict(&transfer, &ScreeningCheck::TravelRule), waits);
     for check in [ScreeningCheck::TravelRule, ScreeningCheck::Ownership] {
         let record = suspicious
             .custody
@@ -57,10 +57,10 @@ async fn a_payment_can_still_be_stopped_after_it_was_cleared() {
         VaspServers::open("529900T8BM49AURSDO55", "Smith, Alice", scenario::unfunded()).await;
     let transfer = vasp.pay("Jones, Bob", Holder::Payee).await;
     vasp.work().await;
-    assert_eq!(vasp.answer(&transfer, &ScreeningCheck::TravelRule), Some(ScreeningVerdict::Clear));
+    assert_eq!(vasp.verdict(&transfer, &ScreeningCheck::TravelRule), Some(ScreeningVerdict::Clear));
     vasp.custody.review(transfer.clone()).await.unwrap();
     assert_eq!(
-        vasp.answer(&transfer, &ScreeningCheck::TravelRule),
+        vasp.verdict(&transfer, &ScreeningCheck::TravelRule),
         Some(ScreeningVerdict::Waiting(Party::Human))
     );
 }
@@ -82,9 +82,9 @@ async fn a_payment_to_a_clients_own_address_can_be_stopped() {
     vasp.catch_up().await;
     vasp.custody.review(transfer.clone()).await.unwrap();
     let waits = Some(ScreeningVerdict::Waiting(Party::Human));
-    assert_eq!(vasp.answer(&transfer, &ScreeningCheck::Ownership), waits);
+    assert_eq!(vasp.verdict(&transfer, &ScreeningCheck::Ownership), waits);
     vasp.work().await;
-    assert_eq!(vasp.answer(&transfer, &ScreeningCheck::Ownership), waits);
+    assert_eq!(vasp.verdict(&transfer, &ScreeningCheck::Ownership), waits);
 }
 
 /// A copy that was restored from a backup doesn't say what was erased since.
@@ -108,7 +108,7 @@ async fn officers_see_a_deposit_that_a_check_refuses() {
     let check = ScreeningCheck::TravelRule;
     let until = "2100-01-01T00:00:00.000000Z".parse().unwrap();
     vasp.custody
-        .answer(deposit.clone(), check.clone(), ScreeningVerdict::Refuse, None, until)
+        .record_verdict(deposit.clone(), check.clone(), ScreeningVerdict::Refuse, None, until)
         .await
         .unwrap();
     let open = vasp.custody.read(|state| for_officers(state, &deposit, until));

@@ -198,7 +198,7 @@ impl IntakeServer {
     async fn wait_for(&self, verdict: ScreeningVerdict) {
         let about = ScreeningSubject::Transfer(transfer(1));
         let answered = async {
-            while self.vasp.answer(&about, &ScreeningCheck::TravelRule) != Some(verdict) {
+            while self.vasp.verdict(&about, &ScreeningCheck::TravelRule) != Some(verdict) {
                 sleep(Duration::from_millis(5)).await;
             }
         };

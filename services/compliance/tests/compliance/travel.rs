@@ -71,14 +71,14 @@ async fn agree_and_pay(loses_calls: bool) -> [VaspServers; 2] {
         vasp.work().await;
     }
     for check in [ScreeningCheck::TravelRule, ScreeningCheck::Ownership] {
-        assert_eq!(sender.answer(&transfer, &check), Some(ScreeningVerdict::Clear), "{check}");
+        assert_eq!(sender.verdict(&transfer, &check), Some(ScreeningVerdict::Clear), "{check}");
     }
     let transaction = sender.carry_out().await;
     sender.work().await;
     let from = sender.ledger.lock().await.deposit_address(ETH);
     let deposit = payee.receive(&transaction, HALF, &from).await;
     payee.work().await;
-    assert_eq!(payee.answer(&deposit, &ScreeningCheck::TravelRule), Some(ScreeningVerdict::Clear));
+    assert_eq!(payee.verdict(&deposit, &ScreeningCheck::TravelRule), Some(ScreeningVerdict::Clear));
     [sender, payee]
 }
 
@@ -121,7 +121,7 @@ async fn clients_learn_once_which_institution_may_have_got_their_name() {
 #[tokio::test(flavor = "multi_thread")]
 async fn each_answer_is_recorded_once_although_calls_get_lost() {
     for vasp in agree_and_pay(true).await {
-        assert_eq!(vasp.repeated_answers().await, 0);
+        assert_eq!(vasp.repeated_results().await, 0);
     }
 }
 
@@ -143,11 +143,11 @@ async fn only_the_institution_of_the_payee_can_agree() {
     let right = vasp.ledger.lock().await.destination(ETH);
     another.send(callback, &approve(&right));
     vasp.work().await;
-    let answer = || vasp.answer(&transfer, &ScreeningCheck::TravelRule);
-    assert_eq!(answer(), Some(ScreeningVerdict::Waiting(Party::Counterparty)));
+    let verdict = || vasp.verdict(&transfer, &ScreeningCheck::TravelRule);
+    assert_eq!(verdict(), Some(ScreeningVerdict::Waiting(Party::Counterparty)));
     peer.send(callback, &approve(&stranger()));
     vasp.work().await;
-    assert_eq!(answer(), Some(ScreeningVerdict::Refuse));
+    assert_eq!(verdict(), Some(ScreeningVerdict::Refuse));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -236,8 +236,8 @@ async fn a_message_counts_once_and_only_for_its_amount() {
     let to = travel_address(&vasp).await;
     let first = vasp.receive(TRANSACTION, ETHER, &stranger()).await;
     vasp.work().await;
-    let answer = |deposit: &ScreeningSubject| vasp.answer(deposit, &ScreeningCheck::TravelRule);
-    assert_eq!(answer(&first), Some(ScreeningVerdict::Waiting(Party::Client)));
+    let verdict = |deposit: &ScreeningSubject| vasp.verdict(deposit, &ScreeningCheck::TravelRule);
+    assert_eq!(verdict(&first), Some(ScreeningVerdict::Waiting(Party::Client)));
 
     let ask = |peer: &mut Peer, number: &str, amount| {
         let say = inquiry(peer, "Smith Alice", amount);
@@ -252,14 +252,14 @@ async fn a_message_counts_once_and_only_for_its_amount() {
         assert!(approved["address"].is_string(), "{approved}");
         approved["callback"].as_str().unwrap().to_owned()
     });
-    assert_eq!(answer(&first), Some(ScreeningVerdict::Clear));
+    assert_eq!(verdict(&first), Some(ScreeningVerdict::Clear));
 
     // The other message is about a payment of another amount.
     let transaction = TRANSACTION.replace('5', "6");
     peer.send(&callbacks[1], &json!({ "txid": transaction }));
     let second = vasp.receive(&transaction, HALF, &stranger()).await;
     vasp.work().await;
-    assert_eq!(answer(&second), Some(ScreeningVerdict::Waiting(Party::Human)));
+    assert_eq!(verdict(&second), Some(ScreeningVerdict::Waiting(Party::Human)));
     // Nobody agrees to a payment to somebody else, but the VASP's officers decide.
     let say = inquiry(&peer, "Miller", 1.0);
     peer.send(&to, &say);
@@ -285,7 +285,7 @@ async fn messages_about_earlier_payments_are_not_read_or_taken_again() {
         let deposit = vasp.receive(&transaction, ETHER, &stranger()).await;
         vasp.work().await;
         assert_eq!(
-            vasp.answer(&deposit, &ScreeningCheck::TravelRule),
+            vasp.verdict(&deposit, &ScreeningCheck::TravelRule),
             Some(ScreeningVerdict::Clear)
         );
         // The sender doesn't know that it arrived.
@@ -308,7 +308,7 @@ async fn one_message_clears_one_of_two_deposits_that_arrive_together() {
     let second = vasp.receive(&TRANSACTION.replace('5', "6"), ETHER, &stranger()).await;
     vasp.work_at_once().await;
     let is_clear = |deposit| {
-        vasp.answer(deposit, &ScreeningCheck::TravelRule) == Some(ScreeningVerdict::Clear)
+        vasp.verdict(deposit, &ScreeningCheck::TravelRule) == Some(ScreeningVerdict::Clear)
     };
     assert_ne!(is_clear(&first), is_clear(&second));
 }
@@ -396,7 +396,7 @@ async fn a_signature_proves_one_address_of_one_client() {
     let own = ScreeningSubject::Address { network, address: address.clone(), client };
     vasp.work().await;
     assert_eq!(
-        vasp.answer(&own, &ScreeningCheck::Ownership),
+        vasp.verdict(&own, &ScreeningCheck::Ownership),
         Some(ScreeningVerdict::Waiting(Party::Client))
     );
 
@@ -417,8 +417,8 @@ async fn a_signature_proves_one_address_of_one_client() {
     }
     vasp.store().prove(own_address, &right).unwrap();
     vasp.work().await;
-    assert_eq!(vasp.answer(&own, &ScreeningCheck::Ownership), Some(ScreeningVerdict::Clear));
-    assert_eq!(vasp.answer(&transfer, &ScreeningCheck::TravelRule), Some(ScreeningVerdict::Clear));
+    assert_eq!(vasp.verdict(&own, &ScreeningCheck::Ownership), Some(ScreeningVerdict::Clear));
+    assert_eq!(vasp.verdict(&transfer, &ScreeningCheck::TravelRule), Some(ScreeningVerdict::Clear));
     vasp.carry_out().await;
 }
 
@@ -432,7 +432,7 @@ async fn a_test_payment_proves_the_address_that_it_comes_from() {
     let amount = vasp.store().test_payment((client, network, &address), asset, 18).unwrap().units();
     let own = ScreeningSubject::Address { network, address: address.clone(), client };
     let is_proven =
-        || vasp.answer(&own, &ScreeningCheck::Ownership) == Some(ScreeningVerdict::Clear);
+        || vasp.verdict(&own, &ScreeningCheck::Ownership) == Some(ScreeningVerdict::Clear);
     let payments = [(&stranger(), amount), (&address, amount + 1), (&address, amount)];
     for (number, (from, amount)) in payments.into_iter().enumerate() {
         assert!(!is_proven(), "payment {number}");

@@ -47,7 +47,7 @@ use strongroom_domain::{
         ScreeningOutcome, TravelRules,
     },
     proposal::{ProposedScreening, SetClientStatus, Subject},
-    screening::{Answered, ScreeningCheck, ScreeningEvent, ScreeningSubject, ScreeningVerdict},
+    screening::{ScreeningResult, ScreeningCheck, ScreeningEvent, ScreeningSubject, ScreeningVerdict},
     subjects::Purpose,
     transfer::Transfer,
 };
@@ -91,7 +91,7 @@ pub(crate) struct VaspServers {
     _stop: watch::Sender<bool>,
 }
 
-/// Sets the ledger's clock to the real time, which the compliance server's answers have.
+/// Sets the ledger's clock to the real time, which the compliance server's results have.
 fn keep_time(ledger: &mut TestLedger) {
     let late = clock().micros().saturating_sub(ledger.now.micros());
     if late > 0 {
@@ -130,7 +130,7 @@ fn require_travel_rule(ledger: &mut TestLedger) {
             near: [label("AT")].into(),
             near_days: 3,
             far_days: 5,
-            unanswered: ScreeningOutcome::Human,
+            overdue: ScreeningOutcome::Human,
         }),
         sample: None,
     });
@@ -158,11 +158,11 @@ async fn events(State(ledger): State<SharedLedger>, Query(page): Query<Page>) ->
 }
 
 async fn record(State(ledger): State<SharedLedger>, Json(body): Json<Value>) -> Response {
-    let answered: Answered = serde_json::from_value(body["answered"].clone()).unwrap();
+    let result: ScreeningResult = serde_json::from_value(body["result"].clone()).unwrap();
     let mut ledger = ledger.lock().await;
     keep_time(&mut ledger);
-    let refused = match check_ownership(&answered) {
-        Ok(()) => ledger.execute(Command::AnswerCheck(answered)).err(),
+    let refused = match check_ownership(&result) {
+        Ok(()) => ledger.execute(Command::RecordScreening(result)).err(),
         Err(refusal) => Some(refusal),
     };
     match refused {
@@ -421,48 +421,48 @@ impl VaspServers {
         ledger.pass_proposal(ProposedScreening { about, check, record }.into());
     }
 
-    /// Every answer in the log.
-    async fn answered(&self) -> Vec<Answered> {
+    /// Every result in the log.
+    async fn recorded(&self) -> Vec<ScreeningResult> {
         let ledger = self.ledger.lock().await;
         let events = ledger.history.iter().flat_map(|recorded| &recorded.events);
-        let answers = events.filter_map(|(_, event)| {
-            let Event::Screening(ScreeningEvent::Answered(answered)) = event else { return None };
-            Some(answered.clone())
+        let results = events.filter_map(|(_, event)| {
+            let Event::Screening(ScreeningEvent::ScreeningResult(result)) = event else { return None };
+            Some(result.clone())
         });
-        answers.collect()
+        results.collect()
     }
 
-    /// Every answer in the log, without what differs for each payment: signature, record and times.
-    pub(crate) async fn answers(&self) -> Vec<Value> {
-        let answers = self.answered().await.into_iter();
-        let plain = answers.map(|answered| {
-            let mut answer = serde_json::to_value(answered).unwrap();
-            assert!(answer["record"].is_string(), "{answer}");
-            answer["record"] = Value::Null;
-            answer["author"] = Value::Null;
-            answer
+    /// Every result in the log, without what differs for each payment: signature, record and times.
+    pub(crate) async fn results(&self) -> Vec<Value> {
+        let results = self.recorded().await.into_iter();
+        let plain = results.map(|result| {
+            let mut value = serde_json::to_value(result).unwrap();
+            assert!(value["record"].is_string(), "{value}");
+            value["record"] = Value::Null;
+            value["author"] = Value::Null;
+            value
         });
         plain.collect()
     }
 
     /// How many answers the log has twice in a row.
-    pub(crate) async fn repeated_answers(&self) -> usize {
+    pub(crate) async fn repeated_results(&self) -> usize {
         let mut newest = BTreeMap::new();
-        let answers = self.answered().await.into_iter();
-        let repeated = answers.filter(|Answered { about, check, answer, .. }| {
-            newest.insert((about.clone(), check.clone()), *answer) == Some(*answer)
+        let results = self.recorded().await.into_iter();
+        let repeated = results.filter(|ScreeningResult { about, check, verdict, .. }| {
+            newest.insert((about.clone(), check.clone()), *verdict) == Some(*verdict)
         });
         repeated.count()
     }
 
-    /// The newest answer of a check.
-    pub(crate) fn answer(
+    /// The newest result of a check.
+    pub(crate) fn verdict(
         &self,
         about: &ScreeningSubject,
         check: &ScreeningCheck,
     ) -> Option<ScreeningVerdict> {
         self.custody.read(|state| {
-            state.screenings.get(&about.id())?.newest(check).map(|newest| newest.answer)
+            state.screenings.get(&about.id())?.newest(check).map(|newest| newest.verdict)
         })
     }
 

@@ -217,7 +217,7 @@ fn each_movement_shows_the_newest_answer_of_each_check() {
     let database = mirror.database.rsplit('/').next().unwrap();
     let transfer = "(SELECT transaction FROM projections.transfers ORDER BY position LIMIT 1), NULL";
     let deposit = "NULL, (SELECT deposit FROM projections.deposits ORDER BY position LIMIT 1)";
-    for (row, (about, check, answer)) in (1..).zip([
+    for (row, (about, check, verdict)) in (1..).zip([
         (transfer, "travel-rule", "waiting"),
         (transfer, "travel-rule", "clear"),
         (transfer, "service:one", "refuse"),
@@ -225,8 +225,8 @@ fn each_movement_shows_the_newest_answer_of_each_check() {
     ]) {
         let insert = format!(
             "INSERT INTO history.screenings
-               (\"row\", position, since, until, transaction, deposit, checked, answer)
-             VALUES ({row}, 1, 1, {}, {about}, '{check}', '{answer}')",
+               (\"row\", position, since, until, transaction, deposit, checked, verdict)
+             VALUES ({row}, 1, 1, {}, {about}, '{check}', '{verdict}')",
             i64::MAX
         );
         cluster().sql(database, &insert);

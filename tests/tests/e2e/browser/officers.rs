@@ -85,7 +85,7 @@ impl<'a> Vasp<'a> {
             "oracle": { "none": "clear", "sanctioned": "refuse" },
         });
         compliance["travel_rule"] = json!({
-            "proof_days": 365, "near": ["AT"], "near_days": 3, "far_days": 5, "unanswered": "human",
+            "proof_days": 365, "near": ["AT"], "near_days": 3, "far_days": 5, "overdue": "human",
         });
         let rules = policy["rules"].as_array_mut().unwrap();
         for (id, check) in

@@ -16,7 +16,7 @@ use strongroom_domain::policy::{
 use strongroom_domain::proposal::Subject;
 use strongroom_domain::protocol::LogEntry;
 use strongroom_domain::screening::{
-    AddressOwnershipProof, Answered, ScreeningAuthor, ScreeningCheck, ScreeningEvent,
+    AddressOwnershipProof, ScreeningResult, ScreeningAuthor, ScreeningCheck, ScreeningEvent,
     ScreeningSubject, ScreeningVerdict,
 };
 use strongroom_domain::statement::{self, Vote};
@@ -45,7 +45,7 @@ use super::own_time::of_second;
 
 /// The compliance server.
 const SERVER: UserId = UserId(Uuid::from_u128(0xc0));
-/// The highest age of its answers.
+/// The highest age of its results.
 const FRESH_S: u64 = 600;
 const HOUR_S: u64 = 3_600;
 const DAY_S: u64 = 86_400;
@@ -74,7 +74,7 @@ fn supervise(policy: &mut Policy) {
             near: [].into(),
             near_days: 3,
             far_days: 5,
-            unanswered: ScreeningOutcome::Human,
+            overdue: ScreeningOutcome::Human,
         }),
         sample: None,
     });
@@ -111,23 +111,23 @@ fn unsigned(ledger: &TestLedger) -> ServiceAccountSignature {
 }
 
 /// What the compliance server says now about a transfer. It counts for a day.
-fn answer(
+fn signed_result(
     ledger: &TestLedger,
     transfer: TransferId,
-    answer: ScreeningVerdict,
-    change: impl FnOnce(&mut Answered),
-) -> Answered {
+    verdict: ScreeningVerdict,
+    change: impl FnOnce(&mut ScreeningResult),
+) -> ScreeningResult {
     let author =
         ScreeningAuthor::Server { until: ledger.now.plus_seconds(DAY_S), signed: unsigned(ledger) };
     let about = ScreeningSubject::Transfer(transfer);
     let check = ScreeningCheck::TravelRule;
-    let mut answered = Answered { about, check, answer, record: None, proof: None, author };
-    change(&mut answered);
-    let text = statement::screening(&ledger.state, log_id(&ledger.state), &answered);
-    if let ScreeningAuthor::Server { signed, .. } = &mut answered.author {
+    let mut result = ScreeningResult { about, check, verdict, record: None, proof: None, author };
+    change(&mut result);
+    let text = statement::screening(&ledger.state, log_id(&ledger.state), &result);
+    if let ScreeningAuthor::Server { signed, .. } = &mut result.author {
         signed.signature = sign(&key(), &text);
     }
-    answered
+    result
 }
 
 /// What the compliance server reads now in the file of its list.
@@ -173,8 +173,8 @@ fn ask(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferRequest {
 fn ask_and_clear(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferRequest {
     let request = ask(ledger, wallet);
     let transfer = request.intent.transfer;
-    let clear = answer(ledger, transfer, ScreeningVerdict::Clear, |_| ());
-    ledger.run(Command::AnswerCheck(clear));
+    let clear = signed_result(ledger, transfer, ScreeningVerdict::Clear, |_| ());
+    ledger.run(Command::RecordScreening(clear));
     ledger.run(Command::ClearTransfer { transfer });
     request
 }
@@ -188,11 +188,11 @@ fn attempted(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferId {
     request.intent.transfer
 }
 
-/// Writes an answer without checking it.
-fn write(ledger: &mut TestLedger, before: Head, answered: Answered) -> Vec<LogEntry> {
-    let stream = Stream::Screening(answered.about.id());
-    let event = ScreeningEvent::from(answered.clone());
-    ledger.force_event(Command::AnswerCheck(answered), stream, event);
+/// Writes a result without checking it.
+fn write(ledger: &mut TestLedger, before: Head, result: ScreeningResult) -> Vec<LogEntry> {
+    let stream = Stream::Screening(result.about.id());
+    let event = ScreeningEvent::from(result.clone());
+    ledger.force_event(Command::RecordScreening(result), stream, event);
     written(ledger, before)
 }
 
@@ -207,7 +207,7 @@ fn forged_screenings() -> Vec<(&'static str, Lie)> {
     vec![
         ("screening-with-strangers-signature", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
-            let mut forged = answer(f, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
+            let mut forged = signed_result(f, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
             let ScreeningAuthor::Server { signed, .. } = &mut forged.author else { panic!() };
             signed.signature = sign(&key_of(ANN.0), "Clear");
             write(f, before, forged)
@@ -225,21 +225,21 @@ fn forged_screenings() -> Vec<(&'static str, Lie)> {
             let intent = Intent { amount: Amount::new(PAID / 2), ..intent };
             shown.run(Command::RequestTransfer { intent, proposal, initiator, expires_at });
             f.run(command);
-            let cleared = answer(&shown, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
+            let cleared = signed_result(&shown, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
             write(f, before, cleared)
         }),
         ("screening-again-after-refusal", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
             let transfer = request.intent.transfer;
-            let cleared = answer(f, transfer, ScreeningVerdict::Clear, |_| ());
-            f.run(Command::AnswerCheck(cleared.clone()));
-            let refused = answer(f, transfer, ScreeningVerdict::Refuse, |_| ());
-            f.run(Command::AnswerCheck(refused));
+            let cleared = signed_result(f, transfer, ScreeningVerdict::Clear, |_| ());
+            f.run(Command::RecordScreening(cleared.clone()));
+            let refused = signed_result(f, transfer, ScreeningVerdict::Refuse, |_| ());
+            f.run(Command::RecordScreening(refused));
             write(f, before, cleared)
         }),
         ("screening-that-counts-for-longer", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
-            let mut forged = answer(f, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
+            let mut forged = signed_result(f, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
             let ScreeningAuthor::Server { until, .. } = &mut forged.author else { panic!() };
             *until = until.plus_seconds(DAY_S);
             write(f, before, forged)
@@ -247,8 +247,8 @@ fn forged_screenings() -> Vec<(&'static str, Lie)> {
         ("screening-by-officers-who-were-not-asked", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
             let officers = ScreeningAuthor::Officers { proposal: ProposalId(Uuid::now_v7()) };
-            let forged = answer(f, request.intent.transfer, ScreeningVerdict::Clear, |answered| {
-                answered.author = officers;
+            let forged = signed_result(f, request.intent.transfer, ScreeningVerdict::Clear, |result| {
+                result.author = officers;
             });
             write(f, before, forged)
         }),
@@ -315,20 +315,20 @@ fn usurped_compliance() -> Vec<(&'static str, Lie)> {
         }),
         ("compliance-clears-listed-address", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
-            let lists = |answered: &mut Answered| answered.check = ScreeningCheck::Lists;
-            let answered = answer(f, request.intent.transfer, ScreeningVerdict::Clear, lists);
-            write(f, before, answered)
+            let lists = |result: &mut ScreeningResult| result.check = ScreeningCheck::Lists;
+            let result = signed_result(f, request.intent.transfer, ScreeningVerdict::Clear, lists);
+            write(f, before, result)
         }),
         ("compliance-answers-in-advance", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
             let tomorrow = f.now.plus_seconds(DAY_S);
-            let answered =
-                answer(f, request.intent.transfer, ScreeningVerdict::Clear, |answered| {
+            let result =
+                signed_result(f, request.intent.transfer, ScreeningVerdict::Clear, |result| {
                     let signed = ServiceAccountSignature { at: tomorrow, ..unsigned(f) };
-                    answered.author =
+                    result.author =
                         ScreeningAuthor::Server { until: tomorrow.plus_seconds(DAY_S), signed };
                 });
-            write(f, before, answered)
+            write(f, before, result)
         }),
         ("compliance-holds-deposit", |f, c| {
             let (before, (_, seen, queued)) = (f.head(), c.deposit_commands());
@@ -345,12 +345,12 @@ fn usurped_compliance() -> Vec<(&'static str, Lie)> {
             let (before, client) = (f.head(), client_of(f, c));
             let (network, address) = (c.network, second_of(f));
             let (at, nonce, signature) = (f.now, Uuid::now_v7(), "c21w".to_owned());
-            let answered = answer(f, TransferId(nonce), ScreeningVerdict::Clear, |answered| {
-                answered.about = ScreeningSubject::Address { network, address, client };
-                answered.check = ScreeningCheck::Ownership;
-                answered.proof = Some(AddressOwnershipProof::Message { at, nonce, signature });
+            let result = signed_result(f, TransferId(nonce), ScreeningVerdict::Clear, |result| {
+                result.about = ScreeningSubject::Address { network, address, client };
+                result.check = ScreeningCheck::Ownership;
+                result.proof = Some(AddressOwnershipProof::Message { at, nonce, signature });
             });
-            write(f, before, answered)
+            write(f, before, result)
         }),
         ("compliance-gives-higher-class", |f, _| {
             let before = f.head();
@@ -382,7 +382,7 @@ fn neither_server_can_clear_or_pay_what_the_rules_forbid() {
 
 /// The log is valid each time, but it lacks what compliance has said since, or shows it.
 #[test]
-fn signers_pay_nothing_without_current_answers_and_lists() {
+fn signers_pay_nothing_without_current_results_and_lists() {
     let (mut cluster, wallet) = supervised(two_hours_ago());
     let ordinary = wallet.honest(&mut cluster.ledger).intent.transfer;
     let checked = attempted(&mut cluster.ledger, &wallet);
@@ -393,8 +393,8 @@ fn signers_pay_nothing_without_current_answers_and_lists() {
     cluster.pays(&wallet);
 
     answers("screening-newer-answers-withheld", &cluster.reader(0).commit(checked, 1));
-    let refused = answer(&cluster.ledger, checked, ScreeningVerdict::Refuse, |_| ());
-    cluster.ledger.run(Command::AnswerCheck(refused));
+    let refused = signed_result(&cluster.ledger, checked, ScreeningVerdict::Refuse, |_| ());
+    cluster.ledger.run(Command::RecordScreening(refused));
     answers("screening-refused-since", &cluster.reader(0).commit(checked, 1));
     cluster.pays(&wallet);
 

@@ -27,7 +27,7 @@ mod ceremonies;
 mod cheats;
 // The signers and the honest log with which each test begins.
 mod cluster;
-// Forged or withheld answers of compliance.
+// Forged or withheld results of compliance.
 mod compliance;
 // False payments of a multisig wallet.
 mod cosigned_payments;

@@ -12,7 +12,7 @@ diary() { echo "DIARY day $day: $*"; }
 # field NAME: returns a value of the JSON on standard input.
 field() { python3 -c 'import json, sys; print(json.load(sys.stdin)[sys.argv[1]])' "$1"; }
 
-# post PATH JSON: sends a request with Anna's token, and returns the answer's body.
+# post PATH JSON: sends a request with Anna's token, and returns the response's body.
 post() {
   printf %s "$2" | on anna "token=\$(cat .config/strongroom-anna/token)
     exec 3<>/dev/tcp/127.0.0.1/3008
@@ -177,10 +177,10 @@ protocol_version_in_force() { api governance | tail -n 1 | field protocol_versio
 has_next_protocol_version() { [ "$(protocol_version_in_force)" = "$next_protocol_version" ]; }
 
 protocol_version_is_refused() {
-  local answer
-  answer=$(propose_protocol_version)
-  [ "$(field rule <<<"$answer")" = protocol-version ] || die "protocol version $next_protocol_version was not refused: $answer"
-  diary "protocol version $next_protocol_version is refused: $(field detail <<<"$answer")"
+  local response
+  response=$(propose_protocol_version)
+  [ "$(field rule <<<"$response")" = protocol-version ] || die "protocol version $next_protocol_version was not refused: $response"
+  diary "protocol version $next_protocol_version is refused: $(field detail <<<"$response")"
 }
 
 give_long_label() { post labels "{\"labeled\":\"account-$ether_account\",\"label\":\"$long_label $day\"}"; }
@@ -238,7 +238,7 @@ rehearse() {
   next_morning
   agree "$(propose_protocol_version | field proposal)"
   wait_until "the governance configuration shows protocol version $next_protocol_version" has_next_protocol_version
-  diary "protocol version $next_protocol_version is approved. A long label gets this answer: $(give_long_label)"
+  diary "protocol version $next_protocol_version is approved. A long label gets this response: $(give_long_label)"
   trade
   audit /packages/next >"$work/audit"
   diary "the new audit tool: $(tail -n 1 "$work/audit")"

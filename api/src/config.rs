@@ -22,7 +22,7 @@ pub struct Config {
     /// The address to listen on. Default: 127.0.0.1:3008.
     #[serde(default = "default_listen")]
     pub listen: SocketAddr,
-    /// An address for `/healthz`, `/readyz` and `/metrics` that also answers while the server waits for the log.
+    /// An address for `/healthz`, `/readyz` and `/metrics` that also responds while the server waits for the log.
     /// Only this address has `/metrics`. Default: none.
     pub monitor: Option<SocketAddr>,
     /// The data directory that `strongroom-server setup` created.
@@ -203,7 +203,7 @@ pub struct Timing {
     pub transaction_poll_ms: u64,
     /// How long a node's fee estimate is used, in milliseconds. Default: 10 000.
     pub fee_cache_ms: u64,
-    /// How long a change of a key's participants waits for a signer that doesn't answer, in milliseconds. Then
+    /// How long a change of a key's participants waits for a signer that doesn't respond, in milliseconds. Then
     /// it fails. Default: 60 000.
     pub key_change_timeout_ms: u64,
 }
@@ -213,7 +213,7 @@ pub struct Timing {
 pub struct Limits {
     /// The longest body, in bytes. Default: 65 536.
     pub max_body_bytes: usize,
-    /// The longest time for an answer, in seconds. Default: 30.
+    /// The longest time for a response, in seconds. Default: 30.
     pub request_timeout_s: u64,
     /// The most open connections to each address on which the server listens. Further ones wait. A caller's address can
     /// have a quarter of them, unless it is a trusted proxy. The process needs more file descriptors than this. Default:

@@ -48,7 +48,7 @@ pub struct Serving {
 pub struct Certificate(pub CertificateDer<'static>);
 
 impl Serving {
-    /// Serves HTTP/1.1 until `stop` is true and all open requests are answered. WebSockets don't count as
+    /// Serves HTTP/1.1 until `stop` is true and all open requests get a response. WebSockets don't count as
     /// connections, because subscriptions have a limit of their own.
     pub async fn run(self, mut stop: watch::Receiver<bool>) {
         let Self { listener, router, proxies, limits, tls } = self;

@@ -1,4 +1,4 @@
-//! Carries the log to air-gapped signers, on a medium or as QR codes, and their answers back.
+//! Carries the log to air-gapped signers, on a medium or as QR codes, and their responses back.
 //!
 //! The medium has the same requests as a connected signer gets, one in each line: entries of the log, and after them each
 //! checkpoint that covers them. It ends with the last checkpoint, so newer entries have to wait for the next offline session.
@@ -32,13 +32,13 @@ const MAX_BATCH_BYTES: usize = 2 * 1024 * 1024;
 
 const README: &str = "This medium is for an offline signer of Strongroom. It is as confidential as the log.\n\
                       At the signer's host: strongroom-signer airgap --data DIRECTORY --in THIS-MEDIUM\n\
-                      Leave it there afterwards. The answers come out as QR codes.\n";
+                      Leave it there afterwards. The responses come out as QR codes.\n";
 
 #[derive(Subcommand)]
 pub enum AirgapCommand {
     /// Write the log for an offline signer to a medium, or show it as QR codes.
     Export(AirgapExport),
-    /// Send an offline signer's answers to the server. Scan its QR codes with a hand scanner, or pipe
+    /// Send an offline signer's responses to the server. Scan its QR codes with a hand scanner, or pipe
     /// `zbarcam --raw` into this command.
     Import,
 }

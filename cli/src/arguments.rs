@@ -29,7 +29,7 @@ enum Command {
     Lightning(WithUserConfig<LightningCommand>),
     /// Carry transactions of multisig wallets to air-gapped cosigners, and back.
     Psbt(WithUserConfig<PsbtCommand>),
-    /// Carry the log to air-gapped signers, and their answers back.
+    /// Carry the log to air-gapped signers, and their responses back.
     Airgap(WithUserConfig<AirgapCommand>),
     /// Prepare your own computer for approving.
     #[command(subcommand)]

@@ -15,8 +15,8 @@ pub struct ServerClient {
     token: SecretText,
 }
 
-/// The longest answer of the server, which may be stolen. A page of the log's largest entries is shorter.
-const MAX_ANSWER_BYTES: usize = 256 << 20;
+/// The longest response of the server, which may be stolen. A page of the log's largest entries is shorter.
+const MAX_RESPONSE_BYTES: usize = 256 << 20;
 
 impl ServerClient {
     pub fn new(url: &str, token: SecretText) -> Result<Self> {
@@ -45,7 +45,7 @@ impl ServerClient {
 
     async fn send(&self, request: reqwest::RequestBuilder) -> Result<Value> {
         let (status, text) = self.fetch(request).await?;
-        // A proxy may answer instead of the server, and not with JSON.
+        // A proxy may respond instead of the server, and not with JSON.
         match serde_json::from_str(&text) {
             Ok(body) if status.is_success() => Ok(body),
             Ok(_) | Err(_) => Err(self.refused(status, &text)),
@@ -61,9 +61,9 @@ impl ServerClient {
         let response =
             request.bearer_auth(self.token.expose()).send().await.map_err(failed_request)?;
         let status = response.status();
-        let body = read_body(response, MAX_ANSWER_BYTES).await.map_err(failed_request)?;
+        let body = read_body(response, MAX_RESPONSE_BYTES).await.map_err(failed_request)?;
         let body =
-            body.ok_or_else(|| anyhow!("the server {}: its answer has no end", self.server))?;
+            body.ok_or_else(|| anyhow!("the server {}: its response has no end", self.server))?;
         Ok((status, String::from_utf8_lossy(&body).into_owned()))
     }
 
@@ -79,7 +79,7 @@ fn problem_line(status: reqwest::StatusCode, problem: Option<&Value>) -> String 
     let field = |name: &str| problem.and_then(|problem| problem.get(name)).and_then(Value::as_str);
     // A proxy can fail after it has passed the request on.
     let without_document = if status.is_server_error() {
-        "a proxy may have answered. The request may have taken effect: check before you repeat it"
+        "a proxy may have responded. The request may have taken effect: check before you repeat it"
     } else {
         "this isn't a Strongroom server"
     };
@@ -94,7 +94,7 @@ fn problem_line(status: reqwest::StatusCode, problem: Option<&Value>) -> String 
 fn failed(server: &str, error: &reqwest::Error) -> anyhow::Error {
     if error.is_timeout() {
         return anyhow!(
-            "the server {server}: it didn't answer in time. The request may have taken effect: check \
+            "the server {server}: it didn't respond in time. The request may have taken effect: check \
              before you repeat it"
         );
     }

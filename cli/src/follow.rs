@@ -51,7 +51,7 @@ const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .with_min_delay(Duration::from_secs(1))
     .with_max_delay(Duration::from_mins(1))
     .without_max_times();
-/// The longest time for the accounting system's answer.
+/// The longest time for the accounting system's response.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Three times the size of the largest book transfer.
 const MAX_ORDER_BYTES: usize = 256 * 1024;
@@ -193,7 +193,7 @@ impl AutoApprover {
         let order = self.accounting.order(reference).await;
         let order = order.map_err(|error| anyhow!("the accounting system: {error}"))?;
         let difference = first_difference(&subject, &order)
-            .map_err(|error| anyhow!("the accounting system's answer is not an order: {error}"))?;
+            .map_err(|error| anyhow!("the accounting system's response is not an order: {error}"))?;
         let Some(field) = difference else {
             let (recorded, was_recorded) = oneshot::channel();
             self.ready.send(ReadyApproval { proposal, opened_at, recorded }).await?;
@@ -307,7 +307,7 @@ impl AccountingSystem {
             .push(&reference.to_string());
         let response = self.client.get(url).send().await.map_err(reqwest::Error::without_url)?;
         let status = response.status();
-        ensure!(status == reqwest::StatusCode::OK, "it answers {status} for \"{reference}\"");
+        ensure!(status == reqwest::StatusCode::OK, "it responds with {status} for \"{reference}\"");
         let order = read_body(response, MAX_ORDER_BYTES).await?;
         order.ok_or_else(|| anyhow!("it sends more than {MAX_ORDER_BYTES} bytes"))
     }

@@ -12,9 +12,9 @@
 //! // Checks that a policy decides as the examples beside it expect.
 //! let policy = "src/policy_file/tests/full.toml";
 //! let arguments = CliArguments::try_parse_from(["strongroom", "policy", "test", policy])?;
-//! let mut answer = Vec::new();
-//! arguments.run(&mut Say::to(&mut answer))?;
-//! assert!(String::from_utf8(answer)?.contains("all met"));
+//! let mut response = Vec::new();
+//! arguments.run(&mut Say::to(&mut response))?;
+//! assert!(String::from_utf8(response)?.contains("all met"));
 //! # Ok::<(), anyhow::Error>(())
 //! ```
 //!

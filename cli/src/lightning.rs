@@ -60,7 +60,7 @@ impl LightningCommand {
             let request = json!({ "with": with, "amount": amount, "max_fee": max_fee });
             config.post(&format!("/wallets/{wallet}/channels"), &request)
         };
-        let answer = match self {
+        let response = match self {
             Self::Status { wallet } => config.get(&format!("/wallets/{wallet}/node"))?,
             Self::Open { wallet, peer, amount, max_fee } => {
                 change_channel(wallet, peer, *amount, max_fee)?
@@ -78,6 +78,6 @@ impl LightningCommand {
                 config.post("/transactions", &request)?
             }
         };
-        say.json(&answer)
+        say.json(&response)
     }
 }

@@ -177,12 +177,12 @@ impl WalletPay {
             "wallet": self.wallet, "account": self.account, "asset": asset, "amount": amount,
             "destination": self.destination, "call": call,
         });
-        let answer = server.post("/transactions", &request).await?;
+        let response = server.post("/transactions", &request).await?;
         // If compliance must clear the payment first, there is no proposal yet.
-        if let Ok(proposal) = field(&answer, "/proposal") {
+        if let Ok(proposal) = field(&response, "/proposal") {
             say.text(&ask_to_approve(proposal))?;
         }
-        say.json(&answer)
+        say.json(&response)
     }
 
     /// Looks the function up, because only its text says which values are amounts. The server checks all the rest.
@@ -214,8 +214,8 @@ fn ask_to_approve(proposal: ProposalId) -> String {
     format!("Other approvers must run: strongroom approve {proposal}\n")
 }
 
-/// Reads a part of the server's answer, which a JSON pointer names.
-pub(crate) fn field<T: DeserializeOwned>(answer: &Value, pointer: &str) -> Result<T> {
-    let value = answer.pointer(pointer).and_then(|value| T::deserialize(value).ok());
-    value.ok_or_else(|| anyhow!("the server's answer has no valid `{pointer}`"))
+/// Reads a part of the server's response, which a JSON pointer names.
+pub(crate) fn field<T: DeserializeOwned>(response: &Value, pointer: &str) -> Result<T> {
+    let value = response.pointer(pointer).and_then(|value| T::deserialize(value).ok());
+    value.ok_or_else(|| anyhow!("the server's response has no valid `{pointer}`"))
 }

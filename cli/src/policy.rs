@@ -137,7 +137,7 @@ impl Propose {
         // Finds a mistake in the file before anything is sent.
         read_policy(&self.policy, 1)?;
         let server_client = self.config.connect()?;
-        let answer = wait_for(async {
+        let response = wait_for(async {
             let in_force = server_client.get("/policy").await?;
             let version = in_force.get("version").and_then(Value::as_u64).unwrap_or_default();
             let next = u32::try_from(version.saturating_add(1)).unwrap_or(u32::MAX);
@@ -145,6 +145,6 @@ impl Propose {
             let request = json!({ "subject": { "policy-change": proposed } });
             server_client.post("/proposals", &request).await
         });
-        say.json(&answer?)
+        say.json(&response?)
     }
 }

@@ -30,9 +30,9 @@ use crate::{ExtraUserConfigFile, OpenApprovalKey, cant_read, cant_write, read_fi
 mod tests;
 
 /// More is refused, so that a broken source can't fill the memory.
-const MAX_ANSWER_BYTES: usize = 1024 * 1024;
-/// The time limit for a whole answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
+/// The time limit for a whole response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The ledger refuses prices that are further ahead of its clock.
 const MAX_AHEAD_S: u64 = 60;
 
@@ -68,7 +68,7 @@ struct FeedConfig {
 #[serde(deny_unknown_fields)]
 struct AssetConfig {
     url: String,
-    /// The place of the price in the answer (RFC 6901).
+    /// The place of the price in the response (RFC 6901).
     pointer: String,
     /// The place of the price's time, in Unix seconds. Without it, the time of the request counts.
     time_pointer: Option<String>,
@@ -122,7 +122,7 @@ impl PriceFeed {
             AssetSource::open(asset, source, directory)
                 .map_err(|error| cant_read(path, format!("{asset}: {error}")))
         });
-        let http = direct_client(ANSWER_TIMEOUT)?;
+        let http = direct_client(RESPONSE_TIMEOUT)?;
         Ok(Self {
             currency: config.currency,
             period: Duration::from_secs(config.every_s.get().into()),
@@ -176,17 +176,17 @@ impl AssetSource {
     async fn quote(&self, http: &reqwest::Client, currency: &Label) -> Result<Quote> {
         let now = Timestamp::from(SystemTime::now());
         let body = self.fetch(http).await?;
-        let answer: &RawValue = serde_json::from_slice(&body).context("the answer isn't JSON")?;
+        let response: &RawValue = serde_json::from_slice(&body).context("the response isn't JSON")?;
         let pointer = &self.config.pointer;
-        let minor_units = text_at(answer, pointer).and_then(cents);
+        let minor_units = text_at(response, pointer).and_then(cents);
         let minor_units = minor_units
-            .ok_or_else(|| anyhow!("the answer has no number above 0 at `{pointer}`"))?;
+            .ok_or_else(|| anyhow!("the response has no number above 0 at `{pointer}`"))?;
         let at = match &self.config.time_pointer {
-            Some(pointer) => text_at(answer, pointer)
+            Some(pointer) => text_at(response, pointer)
                 .and_then(|seconds| seconds.parse::<u32>().ok())
                 .map(|seconds| Timestamp::from(SystemTime::UNIX_EPOCH).plus_seconds(seconds.into()))
                 .filter(|at| *at <= now.plus_seconds(MAX_AHEAD_S))
-                .ok_or_else(|| anyhow!("the answer has no past Unix seconds at `{pointer}`"))?,
+                .ok_or_else(|| anyhow!("the response has no past Unix seconds at `{pointer}`"))?,
             None => now,
         };
         Ok(Quote { asset: self.asset, currency: currency.clone(), minor_units, at })
@@ -196,9 +196,9 @@ impl AssetSource {
     async fn fetch(&self, http: &reqwest::Client) -> Result<Vec<u8>> {
         let request = http.get(self.url.clone()).headers(self.headers.clone());
         let response = request.send().await.map_err(reqwest::Error::without_url)?;
-        ensure!(response.status().is_success(), "the source answered {}", response.status());
-        let body = read_body(response, MAX_ANSWER_BYTES).await?;
-        body.ok_or_else(|| anyhow!("the answer has over {MAX_ANSWER_BYTES} bytes"))
+        ensure!(response.status().is_success(), "the source responded with {}", response.status());
+        let body = read_body(response, MAX_RESPONSE_BYTES).await?;
+        body.ok_or_else(|| anyhow!("the response has over {MAX_RESPONSE_BYTES} bytes"))
     }
 }
 

@@ -60,7 +60,7 @@ pub enum ReservesRequest {
 
 impl ReservesRequest {
     pub fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
-        let answer = match self {
+        let response = match self {
             Self::Open { config } => config.propose(&json!({ "prove-reserves": {} })),
             Self::Status { config } => config.get("/reserves"),
             Self::Seal { epoch, without, hidden, config } => {
@@ -76,6 +76,6 @@ impl ReservesRequest {
                 config.post("/reserves/remarks", &request)
             }
         };
-        say.json(&answer?)
+        say.json(&response?)
     }
 }

@@ -21,7 +21,7 @@ use strongroom_secrets::{Memory, harden, terminal_size};
 /// Starts each further row of a line that is wider than the terminal, so that no value can pass for a line of its own.
 const CONTINUATION: &str = "    | ";
 
-/// Writes answers to standard output. Logs go to standard error.
+/// Writes responses to standard output. Logs go to standard error.
 pub struct CliOutput<'a>(&'a mut dyn Write);
 
 impl<'a> CliOutput<'a> {

@@ -98,7 +98,7 @@ impl UserConfigFile {
         self.read()?.connect()
     }
 
-    /// Sends one request, and waits for the answer.
+    /// Sends one request, and waits for the response.
     pub(crate) fn get(&self, path: &str) -> Result<Value> {
         wait_for(self.connect()?.get(path))
     }

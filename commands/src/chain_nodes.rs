@@ -65,7 +65,7 @@ impl ChainNodes {
         self.nodes.get(&network)
     }
 
-    /// Returns what transactions cost now. Reuses the node's answer for a while, because many jobs ask at
+    /// Returns what transactions cost now. Reuses the node's response for a while, because many jobs ask at
     /// once.
     pub(crate) async fn tx_params(&self, network: Network) -> Result<TxParams, StepError> {
         let node = self.nodes.get(&network).zip(self.tx_params.get(&network));

@@ -1,4 +1,4 @@
-//! Goes on with transfers and deposits once compliance and observers have answered: asks users to approve a cleared
+//! Goes on with transfers and deposits once compliance and observers have responded: asks users to approve a cleared
 //! transfer, credits a cleared deposit, and ends a transfer that compliance refuses. The domain
 //! decides what is cleared. It also raises an alert before sanctions lists are too old to pay, and
 //! before clients must be reviewed.
@@ -127,7 +127,7 @@ impl Screenings {
             Some(Transfer::PendingScreening(request)) => request.cleared_until,
             Some(_) | None => None,
         });
-        // Once users are asked, signers check the answers.
+        // Once users are asked, signers check the responses.
         let Some(clear_by) = clear_by else { return Ok(Next::Done) };
         let now = self.0.now();
         if now >= clear_by {

@@ -113,7 +113,7 @@ fn diversion(
     }
 }
 
-/// The answer to a request that belongs to another address.
+/// The response to a request that belongs to another address.
 #[derive(PartialEq, Eq, Debug)]
 enum Diversion {
     /// Another address has this page.
@@ -122,7 +122,7 @@ enum Diversion {
     NotFound,
 }
 
-/// Answers only requests that belong to this address.
+/// Responds only to requests that belong to this address.
 pub async fn serve_own_sections(
     State(address): State<ServerAddress>,
     route: MatchedPath,

@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn the_first_line_counts_held_deposits() {
-        for (held, others, answer) in [
+        for (held, others, response) in [
             (0, 0, "<h1>No deposits are pending.</h1>"),
             (1, 0, "<h1><b>Compliance holds 1 deposit.</b></h1>"),
             (1, 3, "<h1><b>Compliance holds 1 deposit.</b> 3 others are pending.</h1>"),
@@ -119,7 +119,7 @@ mod tests {
         ] {
             let page = PendingDeposits { held, others, ..PendingDeposits::default() };
             let page = markup(&page).0;
-            assert!(page.contains(answer), "{page}");
+            assert!(page.contains(response), "{page}");
         }
     }
 }

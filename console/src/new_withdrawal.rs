@@ -1,4 +1,4 @@
-//! `/withdrawals/new`: the form for a withdrawal. It shows the policy's answer before anything is requested.
+//! `/withdrawals/new`: the form for a withdrawal. It shows the policy's response before anything is requested.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -335,7 +335,7 @@ async fn check_form(
         "destination": destination, "max_fee": max_fee, "reference": reference, "call": call,
         "ordered": reference.map(|_| Date::from_timestamp(context.now).to_string()),
     });
-    // A refusal is an answer for the user, but corruption must stop the page.
+    // A refusal is a response for the user, but corruption must stop the page.
     match preview_withdrawal(context, body, call.as_ref()).await {
         Ok(preview) => return Ok(Some(preview)),
         Err(failure @ Failure::Corrupt(_)) => return Err(failure),
@@ -392,17 +392,17 @@ async fn preview_withdrawal(
 ) -> Result<Preview, Failure> {
     let request: RequestTransaction = serde_json::from_value(body.clone())
         .map_err(|error| Failure::Malformed(error.to_string()))?;
-    let answer = context.application.preview_transfer(&context.caller, request.clone()).await?;
+    let response = context.application.preview_transfer(&context.caller, request.clone()).await?;
     // The request names the max fee that the user has read, even if fees change meanwhile.
     if let Some(max_fee) = body.get_mut("max_fee") {
-        *max_fee = json!(answer.max_fee);
+        *max_fee = json!(response.max_fee);
     }
     let fee_asset = request.asset.network().native_asset();
-    let decision = answer.decision.unwrap_or_default();
+    let decision = response.decision.unwrap_or_default();
     let quorums = decision.get("quorums").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
     let time_lock = decision.get("delay_s").and_then(Value::as_u64).unwrap_or_default();
     Ok(Preview {
-        reason: answer.reason,
+        reason: response.reason,
         approvals: quorums.iter().filter_map(|quorum| quorum.get("approvals")?.as_u64()).sum(),
         approvers: approver_names(context, quorums),
         time_lock: if time_lock == 0 { "None".to_owned() } else { duration(time_lock) },
@@ -411,8 +411,8 @@ async fn preview_withdrawal(
         asset: asset_and_value(context, request.amount, request.asset),
         destination: address(&request.destination),
         call: call.map(|call| calls::facts(context, call, request.asset.network())),
-        fee: answer.fee.map(|fee| full_amount(&context.tokens, fee, fee_asset)),
-        max_fee: full_amount(&context.tokens, answer.max_fee, fee_asset),
+        fee: response.fee.map(|fee| full_amount(&context.tokens, fee, fee_asset)),
+        max_fee: full_amount(&context.tokens, response.max_fee, fee_asset),
         body: body.to_string(),
     })
 }

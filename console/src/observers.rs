@@ -1,5 +1,5 @@
 //! `/compliance/observers`: when each observer last agreed with the log, and a form with which compliance officers
-//! propose to stand in for observers that don't answer.
+//! propose to stand in for observers that don't respond.
 
 use askama::Template;
 use serde::Deserialize;

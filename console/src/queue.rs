@@ -1,6 +1,6 @@
 //! `/queue`: approved withdrawals that wait for their time lock. An officer can stop each of them.
 //!
-//! `/withdrawals` lists them too, but an overloaded server answers this page first.
+//! `/withdrawals` lists them too, but an overloaded server serves this page first.
 
 use askama::Template;
 use strongroom_api::{application::Waiting, rest::Problem};

@@ -1,4 +1,4 @@
-//! `/compliance/screenings`: what compliance answered about transfers and deposits. The compliance server has the
+//! `/compliance/screenings`: what compliance reported about transfers and deposits. The compliance server has the
 //! evidence.
 
 use askama::Template;

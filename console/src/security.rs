@@ -210,12 +210,12 @@ fn witness_name(witness: &str, signers: &[Row]) -> String {
 }
 
 /// Names the witnesses that signed the newest checkpoint, without those that have been silent since.
-fn answering_witnesses(newest: &views::Checkpoint, signers: &[Row]) -> Vec<String> {
-    let answers = |witness: &&String| newest.silent.iter().all(|silent| silent.name != **witness);
+fn responding_witnesses(newest: &views::Checkpoint, signers: &[Row]) -> Vec<String> {
+    let responds = |witness: &&String| newest.silent.iter().all(|silent| silent.name != **witness);
     newest
         .cosigned_by
         .iter()
-        .filter(answers)
+        .filter(responds)
         .map(|witness| witness_name(witness, signers))
         .collect()
 }

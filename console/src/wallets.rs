@@ -187,7 +187,7 @@ struct OwnNode<'a> {
     native_asset: Asset,
     /// Why it can't be asked now.
     problem: Option<String>,
-    /// The time of the amounts, and the amounts. Without an answer, they are those of the last comparison with the log.
+    /// The time of the amounts, and the amounts. Without a response, they are those of the last comparison with the log.
     funds: Option<(Markup, Liquidity)>,
     payments: Vec<Payment>,
 }

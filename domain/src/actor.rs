@@ -13,7 +13,7 @@ pub enum Actor {
     Worker,
     /// The server's watcher of deposits.
     Watcher,
-    /// A signer, whose answer the server recorded.
+    /// A signer, whose response the server recorded.
     Signer(SignerId),
 }
 

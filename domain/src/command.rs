@@ -135,7 +135,7 @@ pub enum Command {
     ReachSigner { signer: SignerId, report: signer::BuildReport },
     /// Records that the server could not reach a signer.
     LoseSigner { signer: SignerId, reason: String },
-    /// Records the answers that custodians brought from an offline signer.
+    /// Records the responses that custodians brought from an offline signer.
     RecordOfflineSession(signer::OfflineSessionCompleted),
     /// An officer stops all work with a signer at once.
     QuarantineSigner { signer: SignerId, quarantined: signer::Quarantined },
@@ -275,7 +275,7 @@ pub enum Command {
     Freeze(freeze::Set),
     /// Records a price from the policy's source.
     QuotePrice(price::Quoted),
-    /// Records the compliance server's answer about a transfer, a deposit or an address.
+    /// Records the compliance server's response about a transfer, a deposit or an address.
     RecordScreening(screening::ScreeningResult),
     /// Records what the compliance server read of a sanctions list.
     ReadList(lists::ListRead),

@@ -66,7 +66,7 @@ ids! {
     /// A person or company whose data the compliance server has: a client, an owner, an originator or a
     /// beneficiary. A client's is the client's id.
     SubjectId,
-    /// Everything that compliance answered about one transfer, deposit or address. Derived from it.
+    /// Everything that compliance reported about one transfer, deposit or address. Derived from it.
     ScreeningId,
 }
 

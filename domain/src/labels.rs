@@ -137,7 +137,7 @@ impl Aggregate for Labels {
         let before = self.get(labeled);
         if before == Some(label) {
             return match changed.proposal {
-                // A client of the API repeats its request if the answer got lost.
+                // A client of the API repeats its request if the response got lost.
                 None => Ok(Vec::new()),
                 Some(_) => ErrorCode::LabelState.refuse(format!("{label} is its label already")),
             };

@@ -1,6 +1,6 @@
 //! The custody rules.
 //!
-//! [`decide`] answers a command with events, or with a reason for refusal. [`State`] results from
+//! [`decide`] responds to a command with events, or with a reason for refusal. [`State`] results from
 //! all events so far. All functions are pure, and the log has each command with its time. So every
 //! signer and auditor can decide a command again, and gets the same events.
 //!

@@ -26,10 +26,10 @@ pub enum SignerRequest {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         signed_head: Option<SignedHead>,
     },
-    /// Asks for the entries after this position, for a log that has lost them. Answered by [`SignerResponse::Entries`].
+    /// Asks for the entries after this position, for a log that has lost them. The response is [`SignerResponse::Entries`].
     Read { after: u64 },
-    /// Asks the signer to generate an approved key in its HSM or in Vault. Answered by
-    /// [`SignerResponse::Confirmed`].
+    /// Asks the signer to generate an approved key in its HSM or in Vault. The
+    /// response is [`SignerResponse::Confirmed`].
     BeginCeremony { key: KeyId },
     /// Asks for an abstention: the signer's promise that it has signed no payment of the transfer,
     /// and never will.
@@ -155,7 +155,7 @@ pub struct PrivateMessage {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "response", deny_unknown_fields)]
 pub enum SignerResponse {
-    /// Answers [`SignerRequest::Status`] and [`SignerRequest::Extend`].
+    /// Responds to [`SignerRequest::Status`] and [`SignerRequest::Extend`].
     Status {
         signer: SignerId,
         /// The leaf hash of entry 1, which the signer's operator pinned.
@@ -173,11 +173,11 @@ pub enum SignerResponse {
         protocol_version: u32,
         /// The free space on the disk of the signer's directory. `None` if the system doesn't say.
         free_bytes: Option<u64>,
-        /// Only in the answer to [`SignerRequest::Status`], once the signer has read the log's first entry.
+        /// Only in the response to [`SignerRequest::Status`], once the signer has read the log's first entry.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         report: Option<Box<crate::signer::BuildReport>>,
     },
-    /// Answers [`SignerRequest::Read`].
+    /// Responds to [`SignerRequest::Read`].
     Entries {
         /// In order, as many as fit into one message. Empty at the end of the signer's copy.
         entries: Vec<LogEntry>,
@@ -191,7 +191,7 @@ pub enum SignerResponse {
         /// Ed25519 of its identity key over [`crate::statement::abstention`].
         signature: Bytes,
     },
-    /// Answers [`SignerRequest::Step`], unless this was the last round of a ceremony.
+    /// Responds to [`SignerRequest::Step`], unless this was the last round of a ceremony.
     Stepped {
         /// For all signers. The server records it in the log if it belongs to a ceremony. In the
         /// last round of a signing session, it contains the partial signatures, which the server
@@ -208,7 +208,7 @@ pub enum SignerResponse {
         /// One for each input. With ECDSA it has 64 bytes, `r ‖ s`, low s. With Ed25519 it is as in RFC 8032.
         signatures: Vec<Bytes>,
     },
-    /// Answers [`SignerRequest::Probe`]: the signer can use the key.
+    /// Responds to [`SignerRequest::Probe`]: the signer can use the key.
     Usable,
     /// The signer has cosigned, and has recorded that durably.
     Cosigned {

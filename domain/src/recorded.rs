@@ -1,4 +1,4 @@
-//! An entry of the log, decoded: a command, and the events by which the rules answered it.
+//! An entry of the log, decoded: a command, and the events by which the rules decided it.
 
 use crate::{
     Command, DecodeError, Event, Stream,

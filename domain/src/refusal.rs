@@ -29,7 +29,7 @@ macro_rules! rules {
         impl ErrorCode {
             pub const ALL: &'static [Self] = &[$(Self::$variant),*];
 
-            /// The rule's stable name in events, problem documents and signers' answers.
+            /// The rule's stable name in events, problem documents and signers' responses.
             pub const fn id(self) -> &'static str {
                 match self { $(Self::$variant => $id,)* }
             }
@@ -200,9 +200,9 @@ rules! {
     ReasonMissing = "reason-missing",
     /// The price is zero, outdated, or not from the policy's source.
     PriceInvalid = "price-invalid",
-    /// The answer is not from compliance, or there is a newer one.
+    /// The response is not from compliance, or there is a newer one.
     ScreeningInvalid = "screening-invalid",
-    /// A check of compliance has no answer yet, or its answer is too old.
+    /// A check of compliance has no response yet, or its response is too old.
     ScreeningMissing = "screening-missing",
     /// Compliance refuses the transfer.
     ScreeningRefused = "screening-refused",

@@ -112,7 +112,7 @@ pub struct State {
     pub signers: BTreeMap<SignerId, Signer>,
     /// Items that are over, until they are forgotten.
     pub closed: ClosedItems,
-    /// What compliance has answered about transfers and deposits that aren't over, and about
+    /// What compliance has reported about transfers and deposits that aren't over, and about
     /// addresses.
     pub screenings: BTreeMap<ScreeningId, Screening>,
     pub freezes: Freezes,

@@ -27,15 +27,15 @@ class OutsideWorld:
     def rpc(self, url, headers, method, params):
         request = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).encode()
         try:
-            answer = send(url, request, headers | {"Content-Type": "application/json"})
+            response = send(url, request, headers | {"Content-Type": "application/json"})
         except urllib.error.HTTPError as error:
-            answer = json.load(error)
-        if not answer.get("error"):
-            return answer["result"]
+            response = json.load(error)
+        if not response.get("error"):
+            return response["result"]
         # The node makes one scan at a time, and Strongroom scans too.
-        if answer["error"]["code"] == SCAN_IN_PROGRESS and "in progress" in answer["error"]["message"]:
+        if response["error"]["code"] == SCAN_IN_PROGRESS and "in progress" in response["error"]["message"]:
             return self.rpc(url, headers, method, params)
-        sys.exit(f"the node at {url} refuses {method}: {answer['error']}")
+        sys.exit(f"the node at {url} refuses {method}: {response['error']}")
 
     def litecoin(self, method, *params):
         login = base64.b64encode(Path(self.nodes["litecoin_cookie_file"]).read_bytes()).decode()

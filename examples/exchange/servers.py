@@ -16,7 +16,7 @@ def call(url, body, identify):
         try:
             return send(url, data, headers | identify(url, data, headers))
         except urllib.error.HTTPError as error:
-            problem = f"{url} answers {error.code}: {error.read().decode()}"
+            problem = f"{url} responds with {error.code}: {error.read().decode()}"
             if error.code not in (409, 429, 503):
                 break
             time.sleep(1)
@@ -49,8 +49,8 @@ def wait_for(path, field, is_done):
     """Asks until a row is as wanted, and returns it. A real exchange gets webhooks instead."""
     deadline = time.monotonic() + 120
     while True:
-        answer = custody(path)
-        row = answer[field]
+        response = custody(path)
+        row = response[field]
         if is_done(row):
             return row
         if row.get("state") in UNPAID or time.monotonic() > deadline:

@@ -85,7 +85,7 @@ fn ask_auto_approvers(desk: &Desk) {
     desk.enact(policy);
 }
 
-/// Starts an accounting system that answers `/orders/REFERENCE` until the test's process ends.
+/// Starts an accounting system that responds to `/orders/REFERENCE` until the test's process ends.
 pub fn serve_orders(port: u16) -> Orders {
     let listener = TcpListener::bind(("127.0.0.1", port)).expect("a free port");
     let orders = Orders::default();
@@ -94,14 +94,14 @@ pub fn serve_orders(port: u16) -> Orders {
         for auto_approver in listener.incoming().flatten() {
             let orders = Arc::clone(&served_orders);
             // An auto-approver may close its connection early.
-            std::thread::spawn(move || drop(answer(auto_approver, &orders)));
+            std::thread::spawn(move || drop(respond(auto_approver, &orders)));
         }
     });
     orders
 }
 
-/// Answers all requests of a connection.
-fn answer(auto_approver: TcpStream, orders: &Orders) -> std::io::Result<()> {
+/// Responds to all requests of a connection.
+fn respond(auto_approver: TcpStream, orders: &Orders) -> std::io::Result<()> {
     let mut auto_approver = BufReader::new(auto_approver);
     let mut line = String::new();
     let mut order = None;

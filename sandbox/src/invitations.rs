@@ -16,7 +16,7 @@ use crate::{
     browser::{Browser, Key},
     deployment::{Deployment, Desk},
     journey::{Payment, text},
-    regtest::process::answers,
+    regtest::process::responds,
 };
 
 /// Two users who can sign in for the first time, and the withdrawal that waits for one of them.
@@ -55,10 +55,10 @@ impl Desk {
         invite.arg("invite").arg("--out").arg(&custody).arg("--compliance-out").arg(&compliance);
         let output = invite.output().expect("a command");
         assert!(output.status.success(), "{output:?}");
-        let answer: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+        let response: Value = serde_json::from_slice(&output.stdout).expect("JSON");
         let read = |file| std::fs::read_to_string(file).expect("an invitation").trim().to_owned();
         Invitation {
-            hash: text(&answer, "invitation_sha256"),
+            hash: text(&response, "invitation_sha256"),
             custody: read(custody),
             compliance: read(compliance),
         }
@@ -167,7 +167,7 @@ impl Deployment {
         desk.approve_as(&approvers[0], &proposal).unwrap_or_else(|error| panic!("{error}"));
         let approver = desk.invite(&approvers[2].id);
 
-        assert!(answers(self.server.port, "/enroll"), "the page for invitations must open");
+        assert!(responds(self.server.port, "/enroll"), "the page for invitations must open");
         let link = |secret: &str| {
             desk.initiator().post("/sign-in/invitation", &json!({"invitation": secret})).ok();
             self.server.page(&format!("/enroll#{secret}"))

@@ -151,9 +151,9 @@ impl Desk {
         let request =
             json!({"protocol": protocol, "threshold": threshold, "participants": participants});
         let client = self.initiator();
-        let answer = client.post("/keys", &request).ok();
-        self.approve(&text(&answer, "proposal"));
-        let key = text(&answer, "key");
+        let response = client.post("/keys", &request).ok();
+        self.approve(&text(&response, "proposal"));
+        let key = text(&response, "key");
         client.wait(&format!("/keys/{key}"), TIMEOUT, |key| {
             assert!(key["state"] != "failed", "the ceremony failed: {key}");
             key["state"] == "active"
@@ -274,8 +274,8 @@ impl Desk {
         let version = policy["version"].as_u64().expect("a version") + 1;
         policy["version"] = json!(version);
         let proposal = json!({"subject": {"policy-change": policy}});
-        let answer = client.post("/proposals", &proposal).ok();
-        self.approve(&text(&answer, "proposal"));
+        let response = client.post("/proposals", &proposal).ok();
+        self.approve(&text(&response, "proposal"));
         client.wait("/policy", TIMEOUT, |policy| policy["version"] == version);
     }
 
@@ -396,8 +396,8 @@ impl Desk {
 
     /// Requests a withdrawal. Returns the ids of the transfer and of its proposal.
     pub fn ask(&self, payment: &Payment) -> (String, String) {
-        let answer = self.initiator().post("/transactions", &self.request(payment)).ok();
-        (text(&answer, "transaction"), text(&answer, "proposal"))
+        let response = self.initiator().post("/transactions", &self.request(payment)).ok();
+        (text(&response, "transaction"), text(&response, "proposal"))
     }
 
     pub fn wait_for(&self, transfer: &str, states: &[&str]) -> Value {
@@ -635,7 +635,7 @@ impl Deployment {
             FundsModel::Utxo => Box::new(self.networks.utxo(network).client()),
         };
         let status = runtime.block_on(node.status(&transaction.into(), 0));
-        matches!(status.expect("the node answers"), TransactionStatus::InBlock(_))
+        matches!(status.expect("the node responds"), TransactionStatus::InBlock(_))
     }
 
     /// Waits until a transfer is broadcast, mines blocks until it is final, and waits until it is

@@ -15,7 +15,7 @@ use serde_json::json;
 
 use crate::journey::TIMEOUT;
 use crate::regtest::find;
-use crate::regtest::process::{Process, ScratchDirectory, answers, free_port, request};
+use crate::regtest::process::{Process, ScratchDirectory, responds, free_port, request};
 use strongroom_store_testkit::postgres::{Cluster, programs};
 
 pub const NODES: usize = 3;
@@ -49,7 +49,7 @@ impl Patroni {
         command.arg("--data-dir").arg(directory.path().join("data"));
         command.args(["--listen-client-urls", &url, "--advertise-client-urls", &url]);
         command.arg("--listen-peer-urls").arg(format!("http://127.0.0.1:{}", free_port()));
-        let etcd = Process::start(command, directory.path(), || answers(etcd_port, "/health"));
+        let etcd = Process::start(command, directory.path(), || responds(etcd_port, "/health"));
         let nodes = (0..NODES).map(|_| PatroniNode::configure(etcd_port)).collect();
         let mut patroni = Self { nodes, etcd_port, _etcd: etcd, _etcd_directory: directory };
         for node in 0..NODES {
@@ -69,7 +69,7 @@ impl Patroni {
     /// Waits until a node is the primary, and returns its index.
     pub fn primary(&self) -> usize {
         wait_for("a primary", || {
-            self.nodes.iter().position(|node| answers(node.rest_port, "/primary"))
+            self.nodes.iter().position(|node| responds(node.rest_port, "/primary"))
         })
     }
 
@@ -84,7 +84,7 @@ impl Patroni {
         let streaming = "SELECT count(*) FROM pg_stat_replication
           WHERE state = 'streaming' AND application_name LIKE 'node%'";
         wait_for("two replicas", || {
-            let has_candidate = self.nodes.iter().any(|node| answers(node.rest_port, "/sync"));
+            let has_candidate = self.nodes.iter().any(|node| responds(node.rest_port, "/sync"));
             (has_candidate && self.sql(streaming) == "2").then_some(())
         });
     }

@@ -206,7 +206,7 @@ impl Withdrawals {
     }
 
     async fn send(&self, request: reqwest::RequestBuilder, speaker: &Speaker) -> Value {
-        let response = request.bearer_auth(&speaker.token).send().await.expect("an answer");
+        let response = request.bearer_auth(&speaker.token).send().await.expect("a response");
         let status = response.status();
         let body: Value = response.json().await.expect("JSON");
         assert!(status.is_success(), "{status}: {body}");
@@ -238,9 +238,9 @@ impl Withdrawals {
     ) -> Vec<Duration> {
         let proposals = futures::stream::iter(0..count).map(|_| self.ask()).buffer_unordered(32);
         let proposals: Vec<String> = proposals.collect().await;
-        let answers = turns(count, per_second).zip(futures::stream::iter(&proposals));
-        let answers = answers.map(|((), proposal)| self.approve(proposal, &self.approvers[0]));
-        answers.buffer_unordered(clients).collect().await
+        let responses = turns(count, per_second).zip(futures::stream::iter(&proposals));
+        let responses = responses.map(|((), proposal)| self.approve(proposal, &self.approvers[0]));
+        responses.buffer_unordered(clients).collect().await
     }
 
     /// Returns the proposal's id.

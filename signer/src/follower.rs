@@ -468,7 +468,7 @@ impl ReplayedState {
 /// writing the next one. Verifies it from the pinned first entry on, and applies every rule.
 ///
 /// Without the journal, an older copy of the file isn't noticed. So callers must show up to which
-/// entry their answer is valid.
+/// entry their response is valid.
 ///
 /// Calls `on_entry` with each accepted entry, for history that the state doesn't keep.
 pub fn read_copy(

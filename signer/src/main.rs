@@ -63,7 +63,7 @@ enum Command {
     Drill(console::restore::DrillArguments),
     /// Restore a share from officers' shards, after a quorum has approved it. Stop the signer first
     Restore(console::restore::RestoreArguments),
-    /// Visit an offline signer: give it the log, and take its answers away. Takes two custodians
+    /// Visit an offline signer: give it the log, and take its responses away. Takes two custodians
     Airgap(console::airgap::Arguments),
     /// Name other custodians of an offline signer. Takes two of the present ones
     Custodians(console::airgap::CustodiansArguments),
@@ -231,12 +231,12 @@ fn serve(file: &SignerConfigFile) -> Result<(), Failure> {
         }
     });
     listener.run(&|body| {
-        let answer = signer.answer(body);
+        let response = signer.respond(body);
         // After a failed write the process ends, and its supervisor starts it again until there is space.
         if signer.check_writable().is_err() {
             listener.stopper().stop();
         }
-        answer
+        response
     });
     signer.check_writable()?;
     signer.close()?;

@@ -56,9 +56,9 @@ class Side:
         self.process.send_signal(signal.SIGCONT)
         print(line, file=self.process.stdin, flush=True)
         # UmaDB says more than it is asked.
-        answer = next(line for line in self.process.stdout if line[0].isdigit())
+        response = next(line for line in self.process.stdout if line[0].isdigit())
         self.process.send_signal(signal.SIGSTOP)
-        count, spent, *taken = answer.split()
+        count, spent, *taken = response.split()
         if keep:
             self.rates.append(int(count) / float(spent))
             self.taken += map(int, taken)
@@ -151,7 +151,7 @@ def main():
             append(writers, place)
     with tempfile.TemporaryDirectory(**where) as place:
         prove(place)
-    print("\nTessera with every default, answered when published\n")
+    print("\nTessera with every default, acknowledged when published\n")
     print("| writers | appends/s | p50 ms | most ms |\n|---|---|---|---|")
     for writers in (1, 16, 256):
         with tempfile.TemporaryDirectory(**where) as place:

@@ -15,7 +15,7 @@ use strongroom_projections::{Filter, PROPOSALS, Page, Row};
 use utoipa::{IntoParams, ToSchema};
 
 use super::{
-    Application, Call, Caller, Failure, IdempotentRequest, Operation, answered,
+    Application, Call, Caller, Failure, IdempotentRequest, Operation, parse_response,
     operation::{get, get_with_query, post, post_without_body},
     proposals::MAX_POLICY_BYTES,
     views,
@@ -159,7 +159,7 @@ struct CastVote {
     #[serde(default)]
     #[schema(value_type = Option<String>)]
     signature: Option<Bytes>,
-    /// The signature in another form, such as the answer of a passkey.
+    /// The signature in another form, such as the response of a passkey.
     #[serde(default)]
     #[schema(value_type = Option<views::ApprovalEvidence>)]
     evidence: Option<VoteEvidence>,
@@ -178,7 +178,7 @@ struct RelayVote {
     /// The passkey's public key, in hex. The governance configuration must contain it.
     #[schema(value_type = String)]
     key: Bytes,
-    /// The answer of the passkey.
+    /// The response of the passkey.
     #[schema(value_type = views::ApprovalEvidence)]
     evidence: VoteEvidence,
 }
@@ -360,7 +360,7 @@ impl Application {
         let outcome = self.execute(caller, idempotency, command, response).await?;
         let quorum_reached = outcome.has("proposal.quorum-reached");
         let rejected = outcome.has("proposal.rejected");
-        Ok(views::VoteRecorded { quorum_reached, rejected, ..answered(outcome)? })
+        Ok(views::VoteRecorded { quorum_reached, rejected, ..parse_response(outcome)? })
     }
 
     pub async fn users(&self) -> Result<views::Users, Failure> {
@@ -408,7 +408,7 @@ impl Application {
     async fn cancel_proposal(self, call: Call) -> Result<views::ProposalCanceled, Failure> {
         let proposal: ProposalId = call.id()?;
         let command = Command::CancelProposal { proposal, user: call.caller.user };
-        self.answer(&call.caller, call.idempotency, command, json!({ "proposal": proposal })).await
+        self.respond(&call.caller, call.idempotency, command, json!({ "proposal": proposal })).await
     }
 }
 
@@ -426,7 +426,7 @@ impl Application {
     async fn veto_proposal(self, call: Call) -> Result<views::ProposalVetoed, Failure> {
         let proposal: ProposalId = call.id()?;
         let command = Command::VetoProposal { proposal, user: call.caller.user };
-        self.answer(&call.caller, call.idempotency, command, json!({ "proposal": proposal })).await
+        self.respond(&call.caller, call.idempotency, command, json!({ "proposal": proposal })).await
     }
 
     async fn tighten_policy(
@@ -437,7 +437,7 @@ impl Application {
         strongroom_chains::canonicalize(&mut policy)?;
         let response = json!({ "version": policy.version });
         let command = Command::TightenPolicy { policy, user: call.caller.user };
-        self.answer(&call.caller, call.idempotency, command, response).await
+        self.respond(&call.caller, call.idempotency, command, response).await
     }
 }
 

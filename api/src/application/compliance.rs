@@ -150,7 +150,7 @@ impl Application {
             "about": result.about.to_string(), "check": result.check,
             "verdict": result.verdict.name(),
         });
-        self.answer(&call.caller, call.idempotency, Command::RecordScreening(result), response).await
+        self.respond(&call.caller, call.idempotency, Command::RecordScreening(result), response).await
     }
 }
 
@@ -205,14 +205,14 @@ impl Application {
             .map_or(ClientStatusAuthor::Officer(call.caller.user), ClientStatusAuthor::Server);
         let response = json!({ "client": client, "status": status.name() });
         let status_set = ClientStatusSet { client, status, record, author };
-        self.answer(&call.caller, call.idempotency, Command::SetClientStatus(status_set), response).await
+        self.respond(&call.caller, call.idempotency, Command::SetClientStatus(status_set), response).await
     }
 
     /// Records the changes of a sanctions list. The rules in `domain` check that the compliance server has signed them.
     async fn read_list(self, call: Call<ReadList>) -> Result<views::ListRecorded, Failure> {
         let ReadList { read } = call.request;
         let response = json!({ "list": read.list, "remaining_changes": read.rest });
-        self.answer(&call.caller, call.idempotency, Command::ReadList(read), response).await
+        self.respond(&call.caller, call.idempotency, Command::ReadList(read), response).await
     }
 
     /// Records that personal data were erased, or will be erased later. The rules in `domain` check that the compliance
@@ -223,7 +223,7 @@ impl Application {
     ) -> Result<views::ErasureRecorded, Failure> {
         let RecordErasure { done } = call.request;
         let response = json!({ "done_at": done.signed().at });
-        self.answer(&call.caller, call.idempotency, Command::RecordSubject(done), response).await
+        self.respond(&call.caller, call.idempotency, Command::RecordSubject(done), response).await
     }
 
     /// Returns the time of each last comparison between the log and other records, and the contracts of tokens that were
@@ -281,7 +281,7 @@ impl Application {
         let Call { caller, request, idempotency, .. } = call;
         let resolved = DiscrepancyResolved { discrepancy, user: caller.user, reason: request.reason };
         let response = json!({ "discrepancy": discrepancy });
-        self.answer(&caller, idempotency, Command::ResolveDiscrepancy(resolved), response).await
+        self.respond(&caller, idempotency, Command::ResolveDiscrepancy(resolved), response).await
     }
 
     /// Returns what the controls have found since the beginning of the quarter.
@@ -328,7 +328,7 @@ impl Application {
     ) -> Result<views::AttestationRecorded, Failure> {
         let RecordAttestation { attestation } = call.request;
         let response = json!({ "signed_at": attestation.signed.at });
-        self.answer(&call.caller, call.idempotency, Command::Observe(attestation), response).await
+        self.respond(&call.caller, call.idempotency, Command::Observe(attestation), response).await
     }
 
     fn read_block_again(&self, block: ReportUnreadBlock) -> Result<views::BlockQueued, Failure> {

@@ -96,7 +96,7 @@ impl Application {
         let new_signatures = self.new_signatures(id, bytes).await;
         let (attempt, new_signatures) = match (new_signatures, &recorded_before) {
             (Ok(attempt_and_signatures), _) => attempt_and_signatures,
-            // An earlier request with this Idempotency-Key recorded everything, but its answer was lost.
+            // An earlier request with this Idempotency-Key recorded everything, but its response was lost.
             (Err(Failure::Refused(_) | Failure::Malformed(_)), Some(recorded)) => {
                 return Ok(recorded.clone());
             }
@@ -146,7 +146,7 @@ impl Application {
         let mut imported: Option<views::PsbtImported> = None;
         for place in 1..=MAX_COSIGNERS {
             let key = idempotency.clone().part(&place.to_string()).into_key(caller);
-            let Some(outcome) = self.bus().answered(&key).await? else { continue };
+            let Some(outcome) = self.bus().stored_outcome(&key).await? else { continue };
             let attempt = outcome.subject.get("attempt").and_then(Value::as_u64);
             let attempt = attempt.and_then(|number| number.try_into().ok());
             // Without a position, that request recorded nothing for this place.

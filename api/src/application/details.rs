@@ -183,7 +183,7 @@ const UNUSABLE_KEYS: ComputedField = ComputedField {
     column: Column::objects(
         "unusable",
         UNUSABLE_KEY_COLUMNS,
-        "Keys that the signer can't use at the moment, although it answers.",
+        "Keys that the signer can't use at the moment, although it responds.",
     ),
     read: |application, row| {
         let unusable_keys = application.0.parts.signers.unusable_keys().into_iter();
@@ -459,7 +459,7 @@ const COSIGNER_COLUMNS: &[Column] = &[
 
 const UNUSABLE_KEY_COLUMNS: &[Column] = &[
     Column::id("key", "The key's id."),
-    Column::text("reason", "the token doesn't answer", "What the signer said."),
+    Column::text("reason", "the token doesn't respond", "What the signer said."),
 ];
 
 pub(super) fn added_to(projection: &Projection) -> &'static [ComputedField] {
@@ -485,7 +485,7 @@ fn waiting(
     Ok(waiting_items.next().map_or(Value::Null, |item| item.reason.into()))
 }
 
-/// The streams of a transfer, of its proposal, and of what compliance answered about it.
+/// The streams of a transfer, of its proposal, and of what compliance reported about it.
 pub fn transfer_streams(row: &Row) -> Vec<String> {
     let proposal = row.get("proposal").as_str().map(|id| format!("proposal-{id}"));
     let transfer: Option<TransferId> = row.text("transaction").parse().ok();

@@ -107,7 +107,7 @@ impl Application {
         let freeze = FreezeId(Uuid::now_v7());
         let response = json!({ "freeze": freeze, "covers": scope.to_string() });
         let set = freeze::Set { freeze, scope, user: caller.user, reason: request.reason };
-        self.answer(&caller, idempotency, Command::Freeze(set), response).await
+        self.respond(&caller, idempotency, Command::Freeze(set), response).await
     }
 
     /// Refused after the first signer was asked to sign.
@@ -120,7 +120,7 @@ impl Application {
         let stopped = Stopped { user: caller.user, reason: request.reason };
         let response = json!({ "transaction": transfer });
         let command = Command::StopTransfer { transfer, stopped };
-        self.answer(&caller, idempotency, command, response).await
+        self.respond(&caller, idempotency, command, response).await
     }
 
     /// In the log, an officer *halts* a key. There, `key.quarantined` means that the server did it, because a signer
@@ -132,7 +132,7 @@ impl Application {
         let key: KeyId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         let halted = Halted { user: caller.user, reason: request.reason };
-        self.answer(&caller, idempotency, Command::HaltKey { key, halted }, json!({ "key": key })).await
+        self.respond(&caller, idempotency, Command::HaltKey { key, halted }, json!({ "key": key })).await
     }
 }
 

@@ -1,5 +1,5 @@
 //! Recognizes repeated requests by their header `Idempotency-Key`, so that nothing happens twice. A
-//! repetition gets the first answer again.
+//! repetition gets the first response again.
 
 use serde_json::Value;
 use strongroom_commands::IdempotencyKey;

@@ -1,6 +1,6 @@
 //! Keys: new ones, changes of their participants, backups of their shares, and what cosigners of multisig keys prove. One
 //! officer can put a signer into quarantine. Quorums decide the rest: here users only ask, and `approvals.rs` takes the
-//! answers.
+//! responses.
 
 use std::collections::BTreeSet;
 
@@ -164,7 +164,7 @@ impl Application {
         let response = json!({
             "key": key, "proposal": proposal, "expires_at": expires_at.to_string(),
         });
-        self.answer(&caller, idempotency, command, response).await
+        self.respond(&caller, idempotency, command, response).await
     }
 }
 
@@ -203,7 +203,7 @@ impl Application {
                 .map_err(|error| Failure::Malformed(error.to_string()))
         })?;
         let response = json!({ "key": key, "signer": signer });
-        self.answer(&caller, idempotency, Command::BackUpKey { key, backed_up }, response).await
+        self.respond(&caller, idempotency, Command::BackUpKey { key, backed_up }, response).await
     }
 
     /// Records a signer's signed statement that the officers' shards restored its share.
@@ -211,7 +211,7 @@ impl Application {
         let key: KeyId = call.id()?;
         let Call { caller, request: RecordDrill(drilled), idempotency, .. } = call;
         let response = json!({ "key": key, "signer": drilled.signer });
-        self.answer(&caller, idempotency, Command::DrillKey { key, drilled }, response).await
+        self.respond(&caller, idempotency, Command::DrillKey { key, drilled }, response).await
     }
 
     /// Returns how many tests of backups are overdue, and how many shares in use have no backup.
@@ -304,7 +304,7 @@ impl Application {
             .map_err(|error| Failure::Malformed(error.to_string()))?;
         let proven = CosignerProven { epoch, place, signature };
         let response = json!({ "key": key, "place": place });
-        self.answer(&caller, idempotency, Command::ProveCosigner { key, proven }, response).await
+        self.respond(&caller, idempotency, Command::ProveCosigner { key, proven }, response).await
     }
 
     fn descriptor(&self, id: WalletId) -> Result<views::WalletDescriptor, Failure> {
@@ -393,7 +393,7 @@ impl Application {
         });
         let initiator = caller.user;
         let command = Command::RequestKeyChange { proposal, change, initiator, expires_at };
-        self.answer(&caller, idempotency, command, response).await
+        self.respond(&caller, idempotency, command, response).await
     }
 
     async fn quarantine_signer(
@@ -404,7 +404,7 @@ impl Application {
         let Call { caller, request, idempotency, .. } = call;
         let quarantined = Quarantined { user: caller.user, reason: request.reason };
         let command = Command::QuarantineSigner { signer, quarantined };
-        self.answer(&caller, idempotency, command, json!({ "signer": signer })).await
+        self.respond(&caller, idempotency, command, json!({ "signer": signer })).await
     }
 }
 

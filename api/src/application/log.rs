@@ -37,7 +37,7 @@ pub(super) fn operations() -> Vec<Operation> {
         )
         .says(
             "Returns entries of the log, byte by byte as they are stored.",
-            "To follow the log, send `cursor` of each answer as `after` of the next request. Then \
+            "To follow the log, send `cursor` of each response as `after` of the next request. Then \
              you get each entry once, and miss none.",
         )
         .roles(LOG_READERS),
@@ -49,7 +49,7 @@ pub(super) fn operations() -> Vec<Operation> {
         get("read-log-checkpoint", "/api/v1/log/checkpoint", |application, _| async move {
             application.checkpoint_view()
         })
-        .says("Returns the newest checkpoint in JSON, and which witnesses don't answer.", "")
+        .says("Returns the newest checkpoint in JSON, and which witnesses don't respond.", "")
         .roles(&Role::ALL),
     ]
 }
@@ -61,7 +61,7 @@ pub(super) fn operations() -> Vec<Operation> {
 struct Feed {
     /// The most entries to return: 1 to 500. Default: 100.
     limit: Option<u32>,
-    /// Continues after this entry: `cursor` of the answer before. Default: 0, the beginning.
+    /// Continues after this entry: `cursor` of the response before. Default: 0, the beginning.
     after: Option<u64>,
     /// If there are no new entries: for how many seconds to wait for one. At most 20. Default: 0.
     wait_s: Option<u64>,
@@ -147,7 +147,7 @@ impl Application {
         }
     }
 
-    /// Fails if the server can't answer requests. The text says if there is no new checkpoint.
+    /// Fails if the server can't respond to requests. The text says if there is no new checkpoint.
     pub async fn ready(&self) -> Result<String, Failure> {
         if let Some(reason) = self.worker().fatal_error() {
             return Err(Failure::Unavailable(reason));
@@ -194,7 +194,7 @@ impl Application {
         let entries = self.bus().log().head().position.get();
         let age_s = |time: SystemTime| time.elapsed().unwrap_or_default().as_secs();
         let cosigned_by = checkpoint.cosigners.iter().map(|cosigner| cosigner.name.to_string());
-        let answer = |(name, at)| views::WitnessAnswer { name, age_s: age_s(at) };
+        let response = |(name, at)| views::LastWitnessResponse { name, age_s: age_s(at) };
         let silent = |(name, reason)| views::SilentWitness { name, reason };
         Ok(views::Checkpoint {
             origin: checkpoint.origin.clone(),
@@ -203,7 +203,7 @@ impl Application {
             entries,
             age_s: age_s(checkpoint.since),
             cosigned_by: cosigned_by.collect(),
-            answers: health.cosigned_at.into_iter().map(answer).collect(),
+            responses: health.cosigned_at.into_iter().map(response).collect(),
             silent: health.silent.into_iter().map(silent).collect(),
             trouble: health.trouble,
         })

@@ -35,7 +35,7 @@ pub struct Metrics {
     /// By rule, or by kind of failure.
     not_done: Mutex<BTreeMap<&'static str, u64>>,
     /// By status.
-    answers: Mutex<BTreeMap<u16, u64>>,
+    responses: Mutex<BTreeMap<u16, u64>>,
 }
 
 impl Metrics {
@@ -47,8 +47,8 @@ impl Metrics {
         }
     }
 
-    pub fn answer(&self, status: u16) {
-        count(&self.answers, status);
+    pub fn count_response(&self, status: u16) {
+        count(&self.responses, status);
     }
 }
 
@@ -67,8 +67,8 @@ impl Application {
     /// Returns what callers tried without success.
     pub fn failures(&self) -> views::Failures {
         let commands = counted(&self.metrics().not_done).into_iter();
-        let answers = counted(&self.metrics().answers).into_iter();
-        let refused = answers.filter(|(status, _)| (400..500).contains(status));
+        let responses = counted(&self.metrics().responses).into_iter();
+        let refused = responses.filter(|(status, _)| (400..500).contains(status));
         let commands =
             commands.map(|(rule, count)| views::FailedCommands { rule: rule.to_owned(), count });
         let requests = refused.map(|(status, count)| views::RefusedRequests { status, count });
@@ -120,10 +120,10 @@ impl Application {
                 state.opened_at.len().saturating_sub(open),
             );
         });
-        let Metrics { done, not_done, answers } = self.metrics();
+        let Metrics { done, not_done, responses } = self.metrics();
         text.single("strongroom_commands_done_total", done.load(Ordering::Relaxed));
         text.by_label("strongroom_commands_not_done_total", "reason", counted(not_done));
-        text.by_label("strongroom_http_responses_total", "status", counted(answers));
+        text.by_label("strongroom_http_responses_total", "status", counted(responses));
     }
 
     /// The figures of our own nodes are in base units, as of the last comparison with the log.
@@ -194,7 +194,7 @@ impl Application {
         });
         text.family("strongroom_job_steps_total", counts);
         let mut by_job = |name, jobs: Vec<&str>| {
-            // Zeros are written too, so that a missing line always means that the server doesn't answer.
+            // Zeros are written too, so that a missing line always means that the server doesn't respond.
             let mut counts: BTreeMap<_, usize> = steps.keys().map(|(job, _)| (*job, 0)).collect();
             for job in jobs {
                 *counts.entry(job).or_default() += 1;

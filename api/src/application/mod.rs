@@ -189,9 +189,9 @@ impl Application {
         response: serde_json::Value,
     ) -> Result<Outcome, Failure> {
         let key = idempotency.into_key(caller);
-        // A repeated request creates nothing, so it gets its answer even if the quota is used up.
+        // A repeated request creates nothing, so it gets its response even if the quota is used up.
         if let Err(spent) = self.0.quotas.take(caller, &command)
-            && self.bus().answered(&key).await?.is_none()
+            && self.bus().stored_outcome(&key).await?.is_none()
         {
             return Err(spent);
         }
@@ -209,15 +209,15 @@ impl Application {
         self.stop_if_corrupt(outcome)
     }
 
-    /// Like [`Self::execute`], but returns the answer.
-    async fn answer<T: DeserializeOwned>(
+    /// Like [`Self::execute`], but returns the response.
+    async fn respond<T: DeserializeOwned>(
         &self,
         caller: &Caller,
         idempotency: IdempotentRequest,
         command: Command,
         response: serde_json::Value,
     ) -> Result<T, Failure> {
-        self.stop_if_corrupt(answered(self.execute(caller, idempotency, command, response).await?))
+        self.stop_if_corrupt(parse_response(self.execute(caller, idempotency, command, response).await?))
     }
 
     /// Reads from the projections, after they contain all entries that the log has now.
@@ -244,12 +244,12 @@ impl Application {
     }
 }
 
-/// Adds the entry's position to the stored answer.
-fn answered<T: DeserializeOwned>(outcome: Outcome) -> Result<T, Failure> {
+/// Adds the entry's position to the stored response.
+fn parse_response<T: DeserializeOwned>(outcome: Outcome) -> Result<T, Failure> {
     let mut response = outcome.subject;
     if let Some(fields) = response.as_object_mut() {
         fields.insert("position".to_owned(), outcome.position.into());
     }
     serde_json::from_value(response)
-        .map_err(|error| Failure::Corrupt(format!("a stored answer is corrupt: {error}")))
+        .map_err(|error| Failure::Corrupt(format!("a stored response is corrupt: {error}")))
 }

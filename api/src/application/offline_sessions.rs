@@ -1,4 +1,4 @@
-//! Signing sessions with offline signers: what their media contain, and the answers that custodians bring back.
+//! Signing sessions with offline signers: what their media contain, and the responses that custodians bring back.
 //!
 //! An offline signer believes the log only as far as enough witnesses have cosigned it. So the medium has checkpoints
 //! besides the entries. They also show the signer how much time has passed since an approval.
@@ -39,9 +39,9 @@ pub(super) fn operations() -> Vec<Operation> {
             ),
         post("import-offline-session", "/api/v1/offline-sessions", Application::record_offline_session)
             .says(
-                "Records what an offline signer answered at an offline session.",
+                "Records what an offline signer returned at an offline session.",
                 "The body can also be `{\"codes\": […]}`, with the texts of the QR codes on the \
-                 signer's screen, in any order. The signer has signed its answers. If they are \
+                 signer's screen, in any order. The signer has signed its responses. If they are \
                  sent twice, they are recorded once.",
             )
             .roles(&[Role::Initiator, Role::KeyCustodian])
@@ -53,9 +53,9 @@ pub(super) fn operations() -> Vec<Operation> {
 /// In bytes. An entry of the log can't be longer.
 const MAX_OFFLINE_SESSION: usize = 1024 * 1024;
 
-/// The signed answers of an offline signer, or the texts of the QR codes that contain them:
+/// The signed responses of an offline signer, or the texts of the QR codes that contain them:
 /// `{"codes":["UR:…"]}`.
-/// The signer writes the answers, so their fields aren't described.
+/// The signer writes the responses, so their fields aren't described.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[schema(value_type = Object)]
 #[serde(try_from = "Value")]
@@ -80,7 +80,7 @@ fn join(codes: &Value) -> Result<Vec<u8>, String> {
     for code in codes.as_array().into_iter().flatten().filter_map(Value::as_str) {
         match scan.take(code) {
             Ok(Some(data)) if data.len() > MAX_OFFLINE_SESSION => {
-                return Err("the answers are too long".to_owned());
+                return Err("the responses are too long".to_owned());
             }
             Ok(Some(data)) => return Ok(data),
             Ok(None) => {}
@@ -133,7 +133,7 @@ impl Application {
         Ok(views::OfflineSessionMedium { signer: signer.to_string(), after, checkpoints })
     }
 
-    /// Wakes the jobs that wait for the signer's answers, too.
+    /// Wakes the jobs that wait for the signer's responses, too.
     async fn record_offline_session(self, call: Call<RecordOfflineSession>) -> Result<views::OfflineSessionRecorded, Failure> {
         let Call { caller, request: RecordOfflineSession(completed_session), idempotency, .. } = call;
         let page = self.bus().log().read_from(completed_session.head.position, 1).await;
@@ -147,7 +147,7 @@ impl Application {
             return Err(Refusal::new(ErrorCode::OfflineSessionInvalid, reason).into());
         }
         let response = json!({ "signer": completed_session.signer, "offline_session": completed_session.number });
-        let recorded = self.answer(&caller, idempotency, Command::RecordOfflineSession(completed_session), response).await?;
+        let recorded = self.respond(&caller, idempotency, Command::RecordOfflineSession(completed_session), response).await?;
         self.0.parts.signers.offline_session_recorded();
         Ok(recorded)
     }

@@ -58,7 +58,7 @@ impl DocumentedType {
         let name = T::name().into_owned();
         let schema = json!({ "$ref": format!("#/components/schemas/{name}") });
         let description =
-            json!(T::schema()).get("description").cloned().unwrap_or("The answer.".into());
+            json!(T::schema()).get("description").cloned().unwrap_or("The response.".into());
         let mut definitions = vec![(name, T::schema())];
         T::schemas(&mut definitions);
         Self { schema, description, definitions }
@@ -87,10 +87,10 @@ pub struct Operation {
     /// The parameters of the query, as the OpenAPI document describes them.
     pub query: Vec<Value>,
     pub body: Option<DocumentedType>,
-    pub answer: DocumentedType,
+    pub response: DocumentedType,
     /// `None` if all requests need the same permission.
     pub permission_in_body: Option<PermissionInBody>,
-    /// Does it, and returns the answer in JSON. The caller must have been checked before.
+    /// Does it, and returns the response in JSON. The caller must have been checked before.
     pub(crate) run: Run,
 }
 
@@ -185,7 +185,7 @@ impl Operation {
                 .map(|request| run(application, Call { caller, request, idempotency, in_path }));
             Box::pin(async move {
                 serde_json::to_vec(&running?.await?)
-                    .map_err(|error| Failure::Corrupt(format!("an answer isn't JSON: {error}")))
+                    .map_err(|error| Failure::Corrupt(format!("a response isn't JSON: {error}")))
             })
         });
         Self {
@@ -201,7 +201,7 @@ impl Operation {
             pages: &[],
             query: Vec::new(),
             body: None,
-            answer: DocumentedType::new::<R>(),
+            response: DocumentedType::new::<R>(),
             permission_in_body: None,
             run,
         }
@@ -221,11 +221,11 @@ impl Operation {
         Self { status, ..self }
     }
 
-    /// The answer is a list of these.
+    /// The response is a list of these.
     pub(super) fn list_of<T: ToSchema>(self) -> Self {
         let item = DocumentedType::new::<T>();
         let schema = json!({ "type": "array", "items": item.schema });
-        Self { answer: DocumentedType { schema, ..item }, ..self }
+        Self { response: DocumentedType { schema, ..item }, ..self }
     }
 
     /// These roles may use it. Default for operations that read: [`READERS`].

@@ -36,7 +36,7 @@ pub(super) fn operations() -> Vec<Operation> {
                 "Asks a quorum to decide something.",
                 "Each kind of proposal needs a permission of its own. Transfers, keys, and recovery actions \
                  for transfers that are stuck have routes of their own. A book transfer whose reference was \
-                 used is refused with the rule `id-taken`, and the answer names its proposal.",
+                 used is refused with the rule `id-taken`, and the response names its proposal.",
             )
             .permission_by_kind(permission_name)
             .body_up_to(MAX_POLICY_BYTES)
@@ -91,14 +91,14 @@ impl Application {
         let expires_at = self.expiry(expires_in_s);
         let command = Command::Propose { proposal, subject, initiator: caller.user, expires_at };
         let response = json!({ "proposal": proposal, "expires_at": expires_at.to_string() });
-        let answer = self.answer(caller, idempotency, command, response).await;
+        let result = self.respond(caller, idempotency, command, response).await;
         if ordered.is_some()
             && let Err(Failure::Refused(refusal @ Refusal { rule: ErrorCode::IdTaken, .. })) =
-                answer
+                result
         {
             return Err(Failure::AlreadyProposed { refusal, proposal });
         }
-        answer
+        result
     }
 
     /// Converts addresses to the form that the log uses, and fills in what callers can leave to the server.

@@ -88,7 +88,7 @@ impl Application {
         let SealReserves { epoch, unproven, hidden } = call.request;
         let user = call.caller.user;
         let command = Command::SealReserves { epoch, unproven, hidden, user };
-        self.answer(&call.caller, call.idempotency, command, json!({ "epoch": epoch })).await
+        self.respond(&call.caller, call.idempotency, command, json!({ "epoch": epoch })).await
     }
 
     async fn abort_reserves(
@@ -98,7 +98,7 @@ impl Application {
         let AbortReserves { epoch, reason } = call.request;
         let aborted = reserves::Aborted { epoch, user: call.caller.user, reason };
         let command = Command::AbortReserves(aborted);
-        self.answer(&call.caller, call.idempotency, command, json!({ "epoch": epoch })).await
+        self.respond(&call.caller, call.idempotency, command, json!({ "epoch": epoch })).await
     }
 
     async fn remark_reserves(
@@ -108,6 +108,6 @@ impl Application {
         let RemarkReserves { epoch, remark, reason } = call.request;
         let remarked = reserves::Remarked { epoch, user: call.caller.user, remark, reason };
         let command = Command::RemarkReserves(remarked);
-        self.answer(&call.caller, call.idempotency, command, json!({ "epoch": epoch })).await
+        self.respond(&call.caller, call.idempotency, command, json!({ "epoch": epoch })).await
     }
 }

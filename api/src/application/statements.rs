@@ -1,4 +1,4 @@
-//! Statements of accounts, and a receipt for each of their lines. Their routes are in `rest`, because they answer with
+//! Statements of accounts, and a receipt for each of their lines. Their routes are in `rest`, because they respond with
 //! CSV and text.
 
 use serde::Serialize;

@@ -88,7 +88,7 @@ struct ApproveTogether {
     #[serde(default)]
     #[schema(value_type = Option<String>)]
     signature: Option<Bytes>,
-    /// The signature in another form, such as the answer of a passkey.
+    /// The signature in another form, such as the response of a passkey.
     #[serde(default)]
     #[schema(value_type = Option<views::ApprovalEvidence>)]
     evidence: Option<VoteEvidence>,

@@ -21,7 +21,7 @@ use strongroom_store::Position;
 use utoipa::ToSchema;
 
 use super::{
-    Application, Call, Caller, Failure, Operation, answered, calls,
+    Application, Call, Caller, Failure, Operation, parse_response, calls,
     operation::{post, post_without_body},
     views,
 };
@@ -33,9 +33,9 @@ pub(super) fn operations() -> Vec<Operation> {
         post("request-transfer", "/api/v1/transactions", Application::request_transfer)
             .says(
                 "Requests a transfer.",
-                "If the policy forbids it, the answer names the rule. If not, users can approve \
+                "If the policy forbids it, the response names the rule. If not, users can approve \
                  the transfer. Signers sign it when enough users have done so. A `reference` that \
-                 was used is refused with the rule `id-taken`, and the answer names its transfer.",
+                 was used is refused with the rule `id-taken`, and the response names its transfer.",
             )
             .roles(&[Role::Initiator])
             .step_up()
@@ -49,8 +49,8 @@ pub(super) fn operations() -> Vec<Operation> {
             },
         )
         .says(
-            "Says what the policy would answer to a transfer, and what the network would take.",
-            "This records nothing, so it needs no `Idempotency-Key`. The answer can change before \
+            "Says what the policy would decide about a transfer, and what the network would take.",
+            "This records nothing, so it needs no `Idempotency-Key`. The response can change before \
              somebody requests the transfer, for example because a limit is used up.",
         )
         .permission(Permission::reading(&[Role::Initiator]).for_one_client())
@@ -224,8 +224,8 @@ impl Application {
         let Call { caller, request, idempotency, .. } = call;
         let mut intent = self.intent(&caller, &request)?;
         let transfer = intent.transfer;
-        // A repeated request gets its first answer, so the node isn't asked again.
-        let earlier = self.bus().answered(&idempotency.clone().into_key(&caller)).await;
+        // A repeated request gets its first response, so the node isn't asked again.
+        let earlier = self.bus().stored_outcome(&idempotency.clone().into_key(&caller)).await;
         let is_new = earlier.map_err(|error| naming_transfer(error.into(), transfer))?.is_none();
         if is_new {
             intent = self.complete_intent(&caller, &request, intent).await?;
@@ -245,7 +245,7 @@ impl Application {
         if outcome.has("transfer.refused") {
             return Err(self.stop_if_corrupt(self.recorded_refusal(&outcome).await)?);
         }
-        answered(outcome)
+        parse_response(outcome)
     }
 
     /// Reads the refusal from the log.
@@ -293,7 +293,7 @@ impl Application {
             Command::CancelTransfer { transfer: id, user }
         };
         let response = json!({ "transaction": id, "proposal": proposal });
-        self.answer(&caller, idempotency, command, response).await
+        self.respond(&caller, idempotency, command, response).await
     }
 
     /// Refused before the approval, and if the transfer will never be signed.

@@ -1,6 +1,6 @@
 //! What callers get that isn't a projection. Ids, amounts and times are text.
 //!
-//! `answers!` declares the answers to commands. They are stored with the request's `Idempotency-Key` and read again if
+//! `responses!` declares the responses to commands. They are stored with the request's `Idempotency-Key` and read again if
 //! it is repeated. `views!` declares most others, which are only written.
 
 use serde::{Deserialize, Serialize};
@@ -18,7 +18,7 @@ use crate::caller::{Caller, Credential};
 /// In the log's own JSON form.
 pub type Json = serde_json::Value;
 
-/// Declares answers. `from` adds a conversion, whose fields have their source after `=`.
+/// Declares responses. `from` adds a conversion, whose fields have their source after `=`.
 macro_rules! views {
     (@one $(#[$doc:meta])* $name:ident [] {
         $($(#[$field_doc:meta])* $field:ident: $kind:ty,)*
@@ -48,8 +48,8 @@ pub(super) fn json(value: &impl Serialize) -> Json {
     serde_json::to_value(value).unwrap_or_default()
 }
 
-/// Declares answers to commands. Each also has the position of the log entry.
-macro_rules! answers {
+/// Declares responses to commands. Each also has the position of the log entry.
+macro_rules! responses {
     ($($(#[$doc:meta])* $name:ident { $($(#[$field_doc:meta])* $field:ident: $kind:ty,)* })*) => {$(
         $(#[$doc])*
         #[derive(Clone, Debug, Serialize, Deserialize, utoipa::ToSchema)]
@@ -61,7 +61,7 @@ macro_rules! answers {
     )*};
 }
 
-answers! {
+responses! {
     /// The new account.
     AccountOpened {
         /// The account's id.
@@ -232,9 +232,9 @@ answers! {
         /// The cosigner's place in the key's descriptor, starting at 1.
         place: u16,
     }
-    /// The answer that was recorded.
+    /// The response that was recorded.
     ScreeningRecorded {
-        /// What the answer is about.
+        /// What the response is about.
         about: String,
         /// What was checked.
         check: String,
@@ -430,12 +430,12 @@ views! {
         /// The witnesses that didn't sign when they were last asked.
         silent: Vec<SilentWitness>,
         /// When each witness last signed, if it did since the server started.
-        answers: Vec<WitnessAnswer>,
+        responses: Vec<LastWitnessResponse>,
         /// Why there is no newer checkpoint, if the last attempt failed.
         trouble: Option<String>,
     }
     /// When a witness last signed a checkpoint.
-    WitnessAnswer {
+    LastWitnessResponse {
         /// The witness's name.
         name: String,
         /// How many seconds ago.
@@ -445,7 +445,7 @@ views! {
     SilentWitness {
         /// The witness's name.
         name: String,
-        /// What it answered, or why it couldn't be asked.
+        /// What it returned, or why it couldn't be asked.
         reason: String,
     }
     /// How the server compares its records with the blockchains.

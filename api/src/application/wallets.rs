@@ -45,7 +45,7 @@ pub(super) fn operations() -> Vec<Operation> {
             .says(
                 "Asks the institution who the client of an account is.",
                 "A regulator or auditor can do this. The request is recorded in the log. The log \
-                 has no names, so the institution answers outside of this API.",
+                 has no names, so the institution responds outside of this API.",
             )
             .roles(&[Role::Auditor, Role::Regulator])
             .status(201),
@@ -132,20 +132,20 @@ impl Application {
         let command = Command::OpenAccount { account, client, asset, user: caller.user };
         let response = json!({ "account": account, "client": client, "asset": asset });
         let opened: views::AccountOpened =
-            self.answer(&caller, idempotency.clone(), command, response).await?;
+            self.respond(&caller, idempotency.clone(), command, response).await?;
         // If the server stops before it has given the labels, the same request gives them when it is repeated.
         self.label_new(&caller, idempotency.clone(), "account", &opened.account, request.label).await?;
         self.label_new(&caller, idempotency, "client", &opened.client, request.client_label).await?;
         Ok(opened)
     }
 
-    /// The institution answers by the channel that it has agreed on with its supervisor.
+    /// The institution responds by the channel that it has agreed on with its supervisor.
     async fn request_name(self, call: Call<StatedReason>) -> Result<views::NameRequested, Failure> {
         let account: AccountId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         let requested = NameRequested { user: caller.user, reason: request.reason };
         let command = Command::RequestName { account, requested };
-        self.answer(&caller, idempotency, command, json!({ "account": account })).await
+        self.respond(&caller, idempotency, command, json!({ "account": account })).await
     }
 }
 
@@ -175,7 +175,7 @@ struct DeriveAddress {
     /// The account to which deposits at the address will belong.
     #[schema(value_type = Uuid)]
     account: AccountId,
-    /// On Lightning: how many satoshis the client wants to pay in. The answer has an invoice for them.
+    /// On Lightning: how many satoshis the client wants to pay in. The response has an invoice for them.
     #[schema(value_type = Option<String>)]
     amount: Option<Amount>,
 }
@@ -192,14 +192,14 @@ impl Application {
         // Refuses a label that another wallet has, before the wallet is created. A repeated request isn't checked,
         // because the wallet that it created the first time has the label already.
         if let Some(label) = &label
-            && self.bus().answered(&idempotency.clone().into_key(&caller)).await?.is_none()
+            && self.bus().stored_outcome(&idempotency.clone().into_key(&caller)).await?.is_none()
         {
             self.bus().read(|state| check_label(state, LabelTarget::Wallet(wallet), label))?;
         }
         let command = Command::CreateWallet { wallet, network, key, tier, user: caller.user };
         let response = json!({ "wallet": wallet, "network": network, "key": key });
         let created: views::WalletCreated =
-            self.answer(&caller, idempotency.clone(), command, response).await?;
+            self.respond(&caller, idempotency.clone(), command, response).await?;
         self.label_new(&caller, idempotency, "wallet", &created.wallet, label).await?;
         Ok(created)
     }
@@ -250,7 +250,7 @@ impl Application {
         });
         let derived = AddressDerived { address, path, account };
         let command = Command::DeriveAddress { wallet, derived };
-        self.answer(caller, idempotency, command, response).await
+        self.respond(caller, idempotency, command, response).await
     }
 
     /// Has the wallet's own node make an invoice for the address. The log has the address already.
@@ -389,7 +389,7 @@ impl Application {
             allows: None,
         };
         let command = Command::RequestInternalTransfer(InternalRequested { intent, internal });
-        self.answer(&caller, idempotency, command, json!({ "transaction": transfer })).await
+        self.respond(&caller, idempotency, command, json!({ "transaction": transfer })).await
     }
 
     /// Asks the wallet's own node.
@@ -428,10 +428,10 @@ impl Application {
         let ChangeLabel { labeled, label } = call.request;
         let response = json!({ "labeled": labeled, "label": label });
         let command = Command::ChangeLabel { labeled, label, user: call.caller.user };
-        self.answer(&call.caller, call.idempotency, command, response).await
+        self.respond(&call.caller, call.idempotency, command, response).await
     }
 
-    /// Labels what the same request has created. `kind` and `id` must be from the stored answer, because a repeated
+    /// Labels what the same request has created. `kind` and `id` must be from the stored response, because a repeated
     /// request creates nothing, and so has no new id.
     pub(super) async fn label_new(
         &self,
@@ -444,7 +444,7 @@ impl Application {
         let Some(label) = label else { return Ok(()) };
         let labeled = format!("{kind}-{id}")
             .parse::<LabelTarget>()
-            .map_err(|error| Failure::Corrupt(format!("a stored answer: {error}")));
+            .map_err(|error| Failure::Corrupt(format!("a stored response: {error}")));
         let labeled = self.stop_if_corrupt(labeled)?;
         let command = Command::ChangeLabel { labeled, label, user: caller.user };
         let idempotency = idempotency.part(&format!("{kind}-label"));

@@ -62,7 +62,7 @@ struct MessageFilter {
     state: Option<Delivery>,
     /// The maximum number of messages to return: 1 to 500. Default: 100.
     limit: Option<u32>,
-    /// Continues after this message. Take the value from `next` in the answer before.
+    /// Continues after this message. Take the value from `next` in the response before.
     after: Option<u64>,
 }
 

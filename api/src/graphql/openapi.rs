@@ -13,7 +13,7 @@ use crate::rest::{has_type, pascal_case};
 /// JSON of any form.
 pub(super) const JSON: &str = "JSON";
 
-/// The type of an answer or a property, which can be null.
+/// The type of a response or a property, which can be null.
 pub(super) fn output(document: &Value, schema: &Value) -> TypeRef {
     if let Some(name) = schema["$ref"].as_str().and_then(|path| path.rsplit('/').next()) {
         let target = &document["components"]["schemas"][name];

@@ -34,7 +34,7 @@ pub(super) struct Operation {
     path: String,
     description: String,
     parameters: Vec<Parameter>,
-    answer: TypeRef,
+    response: TypeRef,
     is_text: bool,
 }
 
@@ -79,12 +79,12 @@ pub(super) fn operations(document: &Value) -> Vec<Arc<Operation>> {
 
 impl Operation {
     fn read(document: &Value, path: &str, method: &str, operation: &Value) -> Option<Arc<Self>> {
-        let mut answers =
+        let mut responses =
             fields(operation, "responses").filter(|(status, _)| status.starts_with('2'));
-        let (_, success) = answers.next()?;
+        let (_, success) = responses.next()?;
         let content = success.get("content")?;
         let json = content.get("application/json");
-        let answer = json.or_else(|| content.get("text/plain"))?.get("schema")?;
+        let response = json.or_else(|| content.get("text/plain"))?.get("schema")?;
         let mut parameters = Vec::new();
         for parameter in items(operation, "parameters") {
             let place = match text(parameter, "in") {
@@ -106,7 +106,7 @@ impl Operation {
             path: path.to_owned(),
             description: text(operation, "summary").to_owned(),
             parameters,
-            answer: openapi::output(document, answer),
+            response: openapi::output(document, response),
             is_text: json.is_none(),
         }))
     }
@@ -151,7 +151,7 @@ impl Operation {
         };
         let arguments: Vec<_> = arguments.map(argument).collect();
         // A field can be null, so that an error leaves the other fields alone.
-        let field = Field::new(name, self.answer.clone(), move |context| {
+        let field = Field::new(name, self.response.clone(), move |context| {
             let request = operation.request(&context, inherited.as_ref());
             let operation = Arc::clone(&operation);
             let router = router.clone();
@@ -215,12 +215,12 @@ impl Operation {
         if !is_success {
             return Err(problem(&serde_json::from_slice(&bytes).unwrap_or_default()));
         }
-        let answer: Value = if self.is_text {
+        let result: Value = if self.is_text {
             String::from_utf8_lossy(&bytes).into()
         } else {
             serde_json::from_slice(&bytes)?
         };
-        Ok(openapi::value(&self.answer, answer))
+        Ok(openapi::value(&self.response, result))
     }
 }
 

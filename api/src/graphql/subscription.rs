@@ -151,21 +151,21 @@ impl Executor for Connection {
         _session: Option<Arc<async_graphql::Data>>,
     ) -> BoxStream<'static, Response> {
         let connection = self.clone();
-        let answers = async move {
+        let responses = async move {
             let (caller, token, permit) = match connection.admit().await {
                 Ok(admitted) => admitted,
                 Err(failure) => return stream::iter([refused(&failure)]).boxed(),
             };
-            let answers =
+            let responses =
                 connection.0.graph.schema.execute_stream(request.data(caller).data(token));
             // The permit is dropped when the stream ends.
-            answers
+            responses
                 .inspect(move |_| {
                     let _held = &permit;
                 })
                 .boxed()
         };
-        answers.flatten_stream().boxed()
+        responses.flatten_stream().boxed()
     }
 }
 

@@ -74,8 +74,8 @@ impl From<smtp::Error> for MailError {
         match error.status().map(u16::from) {
             // These codes are about a mailbox (RFC 5321, section 4.2.2).
             Some(code @ (450 | 550..=553)) => Self::Refused(code),
-            Some(code) => Self::Server(format!("it answers with the code {code}")),
-            None if error.is_response() => Self::Server("its answer isn't SMTP".to_owned()),
+            Some(code) => Self::Server(format!("it responds with the code {code}")),
+            None if error.is_response() => Self::Server("its response isn't SMTP".to_owned()),
             None => Self::Server(error.to_string()),
         }
     }
@@ -104,7 +104,7 @@ impl MailConfig {
         let sender = &self.from;
         let date = httpdate::fmt_http_date(SystemTime::now()).replace("GMT", "+0000");
         let id = format!("{}@{}", Uuid::new_v4(), sender.0.domain());
-        // `Auto-Submitted` keeps programs from answering that somebody is on holiday (RFC 3834, section 5).
+        // `Auto-Submitted` keeps programs from responding that somebody is on holiday (RFC 3834, section 5).
         let message = format!(
             "From: Strongroom <{sender}>\nTo: {recipient}\nSubject: {subject}\nDate: {date}\n\
              Message-ID: <{id}>\nAuto-Submitted: auto-generated\n\n{body}"
@@ -115,7 +115,7 @@ impl MailConfig {
         let transport = self.transport()?;
         let sending = transport.send_raw(&envelope, wire_text.as_bytes());
         let reply = tokio::time::timeout(SEND_TIMEOUT, sending).await;
-        reply.map_err(|_elapsed| MailError::Server("it doesn't answer in time".to_owned()))??;
+        reply.map_err(|_elapsed| MailError::Server("it doesn't respond in time".to_owned()))??;
         Ok(())
     }
 

@@ -21,7 +21,7 @@ use super::{ProblemDocument, domain_schemas, examples, generators::for_generator
                        Times are RFC 3339 in UTC.\n\n\
                        Most POST requests need the header `Idempotency-Key`. If you send the same \
                        request with the same key again, nothing happens twice, and you get the \
-                       first answer again, even if it was an error.\n\n\
+                       first response again, even if it was an error.\n\n\
                        Errors are problem documents (RFC 9457). Their `type` never changes."
     ),
     components(schemas(ProblemDocument)),
@@ -57,9 +57,9 @@ pub fn document() -> &'static Value {
     &DOCUMENT
 }
 
-/// Gives an operation the answer for failures, because each can fail in the same ways.
+/// Gives an operation the response for failures, because each can fail in the same ways.
 fn add_problem(operation: &mut Value) {
-    // Progenitor takes `default` for a second answer of an operation that succeeds.
+    // Progenitor takes `default` for a second response of an operation that succeeds.
     for status in ["4XX", "5XX"] {
         operation["responses"][status] = json!({ "$ref": "#/components/responses/Problem" });
     }

@@ -154,7 +154,7 @@ mod tests {
         compare_names::<strongroom_domain::wallet::Tier>(tiers);
         compare_names::<policy::LimitPer>(&SCHEMAS["VelocityRule"]["properties"]["per"]);
         compare_names::<policy::Day>(&SCHEMAS["HoursRule"]["properties"]["days"]["items"]);
-        compare_names::<policy::OnCompromise>(&SCHEMAS["CompromiseRule"]["properties"]["answer"]);
+        compare_names::<policy::OnCompromise>(&SCHEMAS["CompromiseRule"]["properties"]["response"]);
     }
 
     #[test]

@@ -12,7 +12,7 @@ use super::{
 use crate::application::columns;
 
 /// Examples by the name of the field or parameter. If a name means several things, the name of its
-/// schema or operation comes first. `answer` is an answer that isn't JSON. Texts are written as
+/// schema or operation comes first. `response` is a response that isn't JSON. Texts are written as
 /// they are, everything else as JSON.
 static EXAMPLES: &[(&str, &str)] = &[
     ("AccountStatement.closing", "50000000"),
@@ -72,7 +72,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("Webhook.origin", "https://erp.example.com"),
     ("WebhookMessage.state", "delivered"),
     ("cancel-on-chain", "{}"),
-    ("account_statement.answer", "position,number,account,asset,time,received,paid,fee,…"),
+    ("account_statement.response", "position,number,account,asset,time,received,paid,fee,…"),
     ("account_statement.from", "2026-01-01"),
     ("account_statement.to", "2026-01-31"),
     ("action", "Start the signer again."),
@@ -88,7 +88,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("utxos", r#"["6f1c0f5d0f7f6a5b8c9d2e3f4a5b6c7d8e9f0a1b2c3d4e5f60718293a4b5c6d7:0"]"#),
     ("contract", "0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359"),
     (
-        "checkpoint.answer",
+        "checkpoint.response",
         "strongroom/0193a5b0\n1200\nn4bQgYhMfWWaL+qgxVrQFaO/TxsrC4Is0V1sFbDwCgg=\n\n— …",
     ),
     ("cosigned_by", r#"["signer-1","witness.example.org"]"#),
@@ -108,7 +108,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("events", r#"["transfer.confirmed"]"#),
     ("funding", "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4"),
     ("groups", r#"["treasury"]"#),
-    ("healthz.answer", "ok\n"),
+    ("healthz.response", "ok\n"),
     ("hidden", "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08"),
     ("id", "accounting"),
     ("in_channels", "30000000"),
@@ -137,11 +137,11 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("user", ID),
     ("place", "1"),
     ("places", "[1, 3]"),
-    ("posting_receipt.answer", "c2sp.org/tlog-proof@v1\n…"),
+    ("posting_receipt.response", "c2sp.org/tlog-proof@v1\n…"),
     ("psbt", "cHNidP8BAHECAAAAAQ=="),
-    ("readyz.answer", "ready\n"),
-    ("reason", "signer-2 doesn't answer"),
-    ("receipt.answer", "c2sp.org/tlog-proof@v1\n…"),
+    ("readyz.response", "ready\n"),
+    ("reason", "signer-2 doesn't respond"),
+    ("receipt.response", "c2sp.org/tlog-proof@v1\n…"),
     ("recovery_code", "7k2m-9qxd-4hvt"),
     ("recovery_codes", r#"["7k2m-9qxd-4hvt"]"#),
     ("role", "officer"),
@@ -154,14 +154,14 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("status", "422"),
     ("text", "Main treasury"),
     ("title", "Refused by a rule"),
-    ("transaction_receipts.answer", "c2sp.org/tlog-proof@v1\n…"),
-    ("trouble", "only 2 of 5 witnesses answered"),
+    ("transaction_receipts.response", "c2sp.org/tlog-proof@v1\n…"),
+    ("trouble", "only 2 of 5 witnesses responded"),
     ("unit", "litecoin-regtest/ltc"),
     ("used", "50000000"),
     ("via", "token"),
     ("webhook", "accounting"),
     ("webhook_messages.state", "delivered"),
-    ("witness_policy.answer", "log …\nwitness …\ngroup witnesses 2 w1 w2 w3\nquorum witnesses\n"),
+    ("witness_policy.response", "log …\nwitness …\ngroup witnesses 2 w1 w2 w3\nquorum witnesses\n"),
 ];
 
 const PUBLIC_KEY: &str = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a";
@@ -180,7 +180,7 @@ const OFFLINE_SESSION: &str = "{\"signer\":\"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0
                      \"head\":{\"position\":1200,\"leaf\":\"9f86d081884c7d65\"},\
                      \"at\":\"2026-01-31T12:00:00.000000Z\",\
                      \"custodians\":[\"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\"],\
-                     \"seal\":\"004417\",\"answers\":[],\"signature\":\"e5564300c360ac72\"}";
+                     \"seal\":\"004417\",\"responses\":[],\"signature\":\"e5564300c360ac72\"}";
 const COSIGNER: &str = "[d34db33f/48h/2h/0h/2h]xpub6E…";
 
 /// An example of each kind of proposal.
@@ -224,9 +224,9 @@ fn add_kinds_of_proposals(document: &mut Value) {
     *subject = json!({ "description": subject["description"], "oneOf": kinds.collect::<Value>() });
 }
 
-/// Adds an example to each answer that is a text. JSON answers have examples in their schemas.
+/// Adds an example to each response that is a text. JSON responses have examples in their schemas.
 fn add_to_texts(id: &str, operation: &mut Value) {
-    let Some(example) = written(&format!("{id}.answer")) else { return };
+    let Some(example) = written(&format!("{id}.response")) else { return };
     for body in values_mut(&mut operation["responses"]["200"]["content"]) {
         if has_type(&body["schema"], "string") {
             body["example"] = example.into();

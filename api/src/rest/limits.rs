@@ -1,6 +1,6 @@
 //! Limits how much callers can ask. Requests that stop transfers are never refused because of load.
 //!
-//! Each caller can send some requests a second, and needs a slot for each that isn't answered yet. A stranger is a
+//! Each caller can send some requests a second, and needs a slot for each that has no response yet. A stranger is a
 //! caller who hasn't shown who they are, and is known only by their IP addresses.
 
 use std::{net::IpAddr, num::NonZeroU32, time::Duration};
@@ -95,9 +95,9 @@ impl RateLimits {
 
 /// Limits the time of each request, also that in which its body arrives.
 pub async fn time(State(seconds): State<u64>, request: Request, next: Next) -> Response {
-    let answer = tokio::time::timeout(Duration::from_secs(seconds), next.run(request)).await;
-    answer.unwrap_or_else(|_late| {
-        let reason = "the answer took too long. The request may still take effect: repeat it with the same Idempotency-Key";
+    let response = tokio::time::timeout(Duration::from_secs(seconds), next.run(request)).await;
+    response.unwrap_or_else(|_late| {
+        let reason = "the response took too long. The request may still take effect: repeat it with the same Idempotency-Key";
         Problem(Failure::Unavailable(reason.to_owned())).into_response()
     })
 }

@@ -80,7 +80,7 @@ pub(super) struct Shown {
 /// Returns a receipt: a proof that the log contains an entry (C2SP tlog-proof).
 ///
 /// Anybody can check it without trusting this server. If the newest checkpoint doesn't cover the entry
-/// yet, the answer takes a few seconds.
+/// yet, the response takes a few seconds.
 #[utoipa::path(get, path = "/api/v1/receipts/{position}", tag = "log",
     params(("position" = u64, Path, description = "The entry's number, starting at 1."), Shown),
     responses((status = 200, description = "The receipt.", body = String,

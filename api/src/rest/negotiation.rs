@@ -1,4 +1,4 @@
-//! Gives callers an answer in the form that they prefer: as JSON or CSV, compressed, or not at all if they have it.
+//! Gives callers a response in the form that they prefer: as JSON or CSV, compressed, or not at all if they have it.
 
 use axum::{
     body::{Body, Bytes, HttpBody as _, to_bytes},
@@ -14,7 +14,7 @@ use strongroom_domain::policy::parse_amount;
 use super::Problem;
 use crate::{failure::Failure, sign_in::CurrentSession};
 
-/// Shorter answers fit into one packet anyway.
+/// Shorter responses fit into one packet anyway.
 const MIN_COMPRESSED_BYTES: usize = 1024;
 /// The weight `q=1`, in thousandths.
 const MAX_WEIGHT: u128 = 1000;
@@ -53,7 +53,7 @@ fn members(headers: &HeaderMap, header: HeaderName) -> impl Iterator<Item = &str
     lines.flat_map(|line| line.split(',')).map(str::trim)
 }
 
-/// Adds an ETag to a successful GET, and answers 304 or compresses the body if the caller wants that.
+/// Adds an ETag to a successful GET, and responds with 304 or compresses the body if the caller wants that.
 ///
 /// It must run after the caller was authorized, and while they hold their slot. A stream is passed on unchanged.
 pub async fn tag_and_compress(request: Request, next: Next) -> Result<Response, Problem> {
@@ -63,7 +63,7 @@ pub async fn tag_and_compress(request: Request, next: Next) -> Result<Response, 
     let known_tags: Vec<_> =
         members(request.headers(), header::IF_NONE_MATCH).map(str::to_owned).collect();
     // Another site can make a browser send requests with its cookie, and guess secrets such as the CSRF token from the
-    // lengths of compressed answers (BREACH). Other answers with secrets are those to POST.
+    // lengths of compressed responses (BREACH). Other responses with secrets are those to POST.
     let may_compress =
         request.extensions().get::<CurrentSession>().is_none() && wants_gzip(request.headers());
     let response = next.run(request).await;
@@ -93,7 +93,7 @@ pub async fn tag_and_compress(request: Request, next: Next) -> Result<Response, 
 }
 
 fn unavailable(error: impl std::fmt::Display) -> Problem {
-    Problem(Failure::Unavailable(format!("can't encode the answer: {error}")))
+    Problem(Failure::Unavailable(format!("can't encode the response: {error}")))
 }
 
 fn wants_gzip(headers: &HeaderMap) -> bool {

@@ -77,7 +77,7 @@ static OTHERS: &[Other] = &[
         ANYBODY.under_load(LoadShedding::BeforeOthers),
         &[("GET", "/sign-in"), ("GET", "/enroll"), ("GET", "/static/{name}")],
     ),
-    // It answers nothing before `connection_init` brings a token.
+    // It responds to nothing before `connection_init` brings a token.
     ("open-graphql-socket", ANYBODY, &[("GET", "/graphql")]),
     ("read-checkpoint-note", ANYBODY, &[("GET", "/checkpoint")]),
     ("read-tile", ANYBODY, &[("GET", "/tile/{level}/{*index}")]),
@@ -206,7 +206,7 @@ pub fn of_route(method: &str, path: &str) -> Option<&'static str> {
         }
         index
     });
-    // Axum answers HEAD by GET.
+    // Axum handles HEAD as GET.
     let method = if method == "HEAD" { "GET" } else { method };
     INDEX.get(&(method, path)).copied()
 }

@@ -40,9 +40,9 @@ fn serve(operation: &'static Operation) -> MethodRouter<Shared> {
             shared.application.authorization().require(&caller, &permission)?;
         }
         let call = Call { caller, request, idempotency, in_path };
-        let answer = (operation.run)(shared.application, call).await?;
+        let response = (operation.run)(shared.application, call).await?;
         let status = StatusCode::from_u16(operation.status).unwrap_or_default();
-        Ok::<_, Problem>((status, [(CONTENT_TYPE, "application/json")], answer))
+        Ok::<_, Problem>((status, [(CONTENT_TYPE, "application/json")], response))
     };
     let router = if operation.method == "GET" { get(handler) } else { post(handler) };
     match operation.max_body_bytes {
@@ -69,7 +69,7 @@ async fn read(
 /// Adds the rows to the OpenAPI document.
 pub(super) fn describe_rows(paths: &mut Value, schemas: &mut Map<String, Value>) {
     for operation in OPERATIONS.iter() {
-        let described = operation.body.iter().chain([&operation.answer]);
+        let described = operation.body.iter().chain([&operation.response]);
         for (name, schema) in described.flat_map(|described| &described.definitions) {
             schemas.entry(name.clone()).or_insert(json!(schema));
         }
@@ -111,8 +111,8 @@ fn describe(operation: &Operation) -> Value {
         "summary": operation.summary,
         "parameters": parameters,
         "responses": { operation.status.to_string(): {
-            "description": operation.answer.description,
-            "content": { "application/json": { "schema": operation.answer.schema } },
+            "description": operation.response.description,
+            "content": { "application/json": { "schema": operation.response.schema } },
         } },
     });
     if !operation.description.is_empty() {

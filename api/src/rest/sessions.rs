@@ -92,8 +92,8 @@ struct SignInName {
 /// The passkey of a user who signs in.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct PasskeyAnswer {
-    /// `ceremony` of the answer before.
+struct PasskeyResponse {
+    /// `ceremony` of the response before.
     ceremony: String,
     /// What the browser's function `navigator.credentials.get` returned.
     /// WebAuthn defines its fields.
@@ -105,7 +105,7 @@ struct PasskeyAnswer {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct NewPasskey {
-    /// `ceremony` of the answer before.
+    /// `ceremony` of the response before.
     ceremony: String,
     /// What the browser's function `navigator.credentials.create` returned.
     /// WebAuthn defines its fields.
@@ -153,13 +153,13 @@ impl SessionView {
 }
 
 impl SignInState {
-    /// Returns an answer that sets the session's cookie.
+    /// Returns a response that sets the session's cookie.
     fn with_cookie(&self, signed_in: &SignedIn, body: impl Serialize) -> Response {
         let cookie = self.sign_in.site().cookie(Some(signed_in));
         (AppendHeaders([(SET_COOKIE, cookie)]), Json(body)).into_response()
     }
 
-    /// Answers with the new session, and sets its cookie.
+    /// Responds with the new session, and sets its cookie.
     fn session_response(&self, signed_in: &SignedIn) -> Response {
         self.with_cookie(signed_in, SessionView::fresh(signed_in))
     }
@@ -185,7 +185,7 @@ impl SignInState {
 
 /// Begins to sign in with a passkey.
 ///
-/// The answer doesn't say whether anybody has this name.
+/// The response doesn't say whether anybody has this name.
 #[utoipa::path(post, path = "/api/v1/sign-in/passkey", tag = "sign-in", security(()),
     request_body = SignInName,
     responses((status = 200, description = "What the browser needs.", body = PasskeyQuestion)))]
@@ -200,14 +200,14 @@ async fn begin_passkey(
 
 /// Signs in with a passkey.
 #[utoipa::path(post, path = "/api/v1/sign-in/passkey/finish", tag = "sign-in", security(()),
-    request_body = PasskeyAnswer,
+    request_body = PasskeyResponse,
     responses((status = 200, description = "The new session.", body = SessionView)))]
 async fn finish_passkey(
     State(entrance): State<SignInState>,
     from: Peer,
     request: Request,
 ) -> Result<Response, Problem> {
-    let PasskeyAnswer { ceremony, credential } =
+    let PasskeyResponse { ceremony, credential } =
         entrance.read_unauthenticated(from, request).await?;
     Ok(entrance
         .session_response(&entrance.sign_in.finish_passkey(&ceremony, &credential, from.0).await?))
@@ -280,7 +280,7 @@ async fn begin_step_up(
 
 /// Proves again who the caller is.
 #[utoipa::path(post, path = "/api/v1/session/step-up/finish", tag = "sign-in",
-    request_body = PasskeyAnswer,
+    request_body = PasskeyResponse,
     responses((status = 200, description = "The session, with a new cookie.", body = SessionView)))]
 async fn finish_step_up(
     State(entrance): State<SignInState>,
@@ -288,7 +288,7 @@ async fn finish_step_up(
     from: Peer,
     request: Request,
 ) -> Result<Response, Problem> {
-    let PasskeyAnswer { ceremony, credential } = json(request).await?;
+    let PasskeyResponse { ceremony, credential } = json(request).await?;
     let sign_in = &entrance.sign_in;
     Ok(entrance
         .session_response(&sign_in.finish_step_up(&current, &ceremony, &credential, from.0).await?))

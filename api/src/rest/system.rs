@@ -1,4 +1,4 @@
-//! Health and controls, for users who run or audit the system, and what every answer needs.
+//! Health and controls, for users who run or audit the system, and what every response needs.
 
 use axum::{
     Json,
@@ -24,12 +24,12 @@ pub async fn healthz() -> &'static str {
     "ok\n"
 }
 
-/// Says whether the server can answer requests.
+/// Says whether the server can respond to requests.
 ///
 /// After a start, the server reads its log first. `detail` says how far it is. Until then, every other route
 /// returns 503 too, except for `/healthz`.
 ///
-/// The answer also says if there is no new checkpoint. Then signers sign nothing, but all else works.
+/// The response also says if there is no new checkpoint. Then signers sign nothing, but all else works.
 #[utoipa::path(get, path = "/readyz", tag = "system", security(()),
     responses((status = 200, description = "It can.", body = String)))]
 pub async fn readyz(State(application): State<Application>) -> Result<String, Problem> {
@@ -47,11 +47,11 @@ pub async fn not_this_method() -> Problem {
     Problem(Failure::Method)
 }
 
-/// Counts answers, and adds security headers.
+/// Counts responses, and adds security headers.
 pub async fn headers(State(shared): State<Shared>, request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
     let status = response.status();
-    shared.application.metrics().answer(status.as_u16());
+    shared.application.metrics().count_response(status.as_u16());
     if status == StatusCode::SWITCHING_PROTOCOLS {
         return response;
     }
@@ -59,12 +59,12 @@ pub async fn headers(State(shared): State<Shared>, request: Request, next: Next)
     response
 }
 
-/// Adds the security headers that every answer needs.
+/// Adds the security headers that every response needs.
 pub fn protect(headers: &mut HeaderMap) {
     let policy = HeaderValue::from_static("default-src 'none'; frame-ancestors 'none'");
     headers.entry(header::CONTENT_SECURITY_POLICY).or_insert(policy);
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    // Nobody may store an answer, unless its route allows it.
+    // Nobody may store a response, unless its route allows it.
     headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
     headers.insert(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
 }

@@ -18,7 +18,7 @@ use crate::{
     failure::Failure,
 };
 
-/// The answer to every signature that isn't by a service account in force.
+/// The response to every signature that isn't by a service account in force.
 pub(super) const SERVICE_ACCOUNT_REFUSED: &str = "no service account of the governance configuration can send this request: check its key, network and expiry";
 
 /// The hash of an API token, and the address that sent it. WebSockets keep it, to check it again.

@@ -1,4 +1,4 @@
-//! Ceremonies of passkeys (WebAuthn) that wait for the browser's answer. They have nothing to do with those in which
+//! Ceremonies of passkeys (WebAuthn) that wait for the browser's response. They have nothing to do with those in which
 //! signers generate keys. The browser keeps them, encrypted, and sends them back. So no number of strangers can use up
 //! the server's memory, or end other users' ceremonies.
 
@@ -61,7 +61,7 @@ pub(super) enum Ceremony {
     AddPasskey { user: UserId, state: PasskeyRegistration },
 }
 
-/// A ceremony that can be answered.
+/// A ceremony that can be completed.
 #[derive(Serialize, Deserialize)]
 pub(super) struct OpenCeremony {
     pub(super) id: Uuid,

@@ -1,4 +1,4 @@
-//! Signs users in with a passkey or a recovery code. A name without an account gets the same answers, so nobody can
+//! Signs users in with a passkey or a recovery code. A name without an account gets the same responses, so nobody can
 //! find out names.
 
 use std::net::IpAddr;

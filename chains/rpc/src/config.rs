@@ -65,7 +65,7 @@ impl NodeConfig {
             let endpoint = Endpoint::new(&node.url, node.credentials().map_err(refuse)?);
             let mut endpoint = endpoint.map_err(|error| refuse(error.to_string()))?;
             if let Some(gate_key) = node.gate_key {
-                // Without TLS, nothing would compare the key, and anybody could answer for the gate.
+                // Without TLS, nothing would compare the key, and anybody could respond for the gate.
                 if !node.url.starts_with("https://") {
                     return Err(refuse("with a gate_key, url must begin with https://".to_owned()));
                 }

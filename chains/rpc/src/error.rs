@@ -36,8 +36,8 @@ pub enum NodeError {
         /// The node's message.
         message: String,
     },
-    /// The answer violates the protocol, and was ignored.
-    #[error("node {node} gave an invalid answer to {method}: {reason}")]
+    /// The response violates the protocol, and was ignored.
+    #[error("node {node} gave an invalid response to {method}: {reason}")]
     Malformed {
         /// Host and port.
         node: String,
@@ -66,11 +66,11 @@ impl NodeError {
 
 /// Converts errors that mean "not found" to `None`. `means_absent` gets the node's code and message.
 pub(crate) fn absent_if<T>(
-    answer: Result<T, NodeError>,
+    response: Result<T, NodeError>,
     means_absent: impl Fn(i64, &str) -> bool,
 ) -> Result<Option<T>, NodeError> {
-    match answer {
+    match response {
         Err(NodeError::Rejected { code, message, .. }) if means_absent(code, &message) => Ok(None),
-        answer => answer.map(Some),
+        response => response.map(Some),
     }
 }

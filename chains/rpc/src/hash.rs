@@ -1,4 +1,4 @@
-//! Parses hashes in nodes' answers. The log has them as 64 lower-case hex digits. EVM nodes put
+//! Parses hashes in nodes' responses. The log has them as 64 lower-case hex digits. EVM nodes put
 //! `0x` before them.
 
 use serde::Deserialize;

@@ -1,5 +1,5 @@
 //! Clients of chain nodes, with one interface for all chain families. They check a node's chain before they use its
-//! first answer, and again after every outage. Answers are limited in size and time.
+//! first response, and again after every outage. Responses are limited in size and time.
 //!
 //! # Example
 //!

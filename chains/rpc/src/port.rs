@@ -125,7 +125,7 @@ pub trait ChainNode: Any + Send + Sync {
     /// a transaction that was confirmed in the meantime from one whose inputs or account nonce are
     /// used.
     ///
-    /// After a crash or a lost answer the node may already have the transaction. Submit it again.
+    /// After a crash or a lost response the node may already have the transaction. Submit it again.
     fn submit<'a>(&'a self, signed: &'a SignedTx, since: u64) -> NodeFuture<'a, BroadcastOutcome>;
 
     /// The status of a transaction. `since` is the height of the tip when the transaction was first
@@ -180,7 +180,7 @@ pub trait ChainNode: Any + Send + Sync {
     }
 
     /// Progress of [`Self::holdings`] or [`Self::look_up`] in per cent. `None` only if the node itself
-    /// says that it runs no scan, because the caller then soon gives up waiting for the answer.
+    /// says that it runs no scan, because the caller then soon gives up waiting for the response.
     fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>>;
 }
 

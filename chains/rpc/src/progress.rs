@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 use crate::port::NodeFuture;
 
-/// The answer to [`ChainNode::holdings_progress`](crate::ChainNode::holdings_progress).
+/// The response to [`ChainNode::holdings_progress`](crate::ChainNode::holdings_progress).
 #[derive(Debug, Default)]
 pub(crate) struct ScanProgress {
     percent: AtomicU8,
@@ -16,8 +16,8 @@ impl ScanProgress {
         self.percent.store(u8::try_from(percent).unwrap_or(100), Ordering::Relaxed);
     }
 
-    /// Never `None`, because each call of such a scan has its own time limit, so its answer can't be lost.
-    pub(crate) fn answer(&self) -> NodeFuture<'_, Option<u8>> {
+    /// Never `None`, because each call of such a scan has its own time limit, so its response can't be lost.
+    pub(crate) fn response(&self) -> NodeFuture<'_, Option<u8>> {
         Box::pin(async move { Ok(Some(self.percent.load(Ordering::Relaxed))) })
     }
 }

@@ -1,4 +1,4 @@
-//! Gives clients answers that the nodes in `tests/` never give.
+//! Gives clients responses that the nodes in `tests/` never give.
 
 mod abi;
 mod unreadable;
@@ -13,21 +13,21 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::{Credentials, Endpoint, NftCandidates, NodeError, ScanScope, ScannedBlock, connect};
 
-/// What is answered to requests that contain a text, as JSON. An object with `code` is an error of JSON-RPC.
-pub(crate) type Answers = Vec<(&'static str, Value)>;
+/// The responses to requests that contain a text, as JSON. An object with `code` is an error of JSON-RPC.
+pub(crate) type Responses = Vec<(&'static str, Value)>;
 
-/// Serves the first answer that fits a request, or HTTP 404.
-pub(crate) async fn serve(answers: Answers) -> Endpoint {
+/// Serves the first response that fits a request, or HTTP 404.
+pub(crate) async fn serve(responses: Responses) -> Endpoint {
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(async move {
         loop {
             let (mut stream, _) = listener.accept().await.unwrap();
             let request = read(&mut stream).await;
-            let answer = answers.iter().find(|(text, _)| request.contains(text));
-            let answer = answer.map(|(_, answer)| answer.clone());
-            let status = if answer.is_some() { "200 OK" } else { "404 Not Found" };
-            let body = wrap(&request, answer.unwrap_or_default()).to_string();
+            let response = responses.iter().find(|(text, _)| request.contains(text));
+            let response = response.map(|(_, response)| response.clone());
+            let status = if response.is_some() { "200 OK" } else { "404 Not Found" };
+            let body = wrap(&request, response.unwrap_or_default()).to_string();
             let length = body.len();
             let head =
                 format!("HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {length}");
@@ -51,31 +51,31 @@ async fn read(stream: &mut TcpStream) -> String {
     }
 }
 
-/// Adds what JSON-RPC has around an answer.
-fn wrap(request: &str, answer: Value) -> Value {
+/// Adds what JSON-RPC has around a response.
+fn wrap(request: &str, response: Value) -> Value {
     let (_, body) = request.split_once("\r\n\r\n").unwrap();
     let call: Value = serde_json::from_str(body).unwrap_or_default();
     let id = &call["id"];
     if id.is_null() {
-        answer
-    } else if answer["code"].is_i64() {
-        json!({ "id": id, "error": answer })
+        response
+    } else if response["code"].is_i64() {
+        json!({ "id": id, "error": response })
     } else {
-        json!({ "id": id, "result": answer })
+        json!({ "id": id, "result": response })
     }
 }
 
-/// Reads block 5 from a node that answers so. All addresses count as ours, except for those that end with 666.
-async fn block_5(network: Network, answers: Answers) -> Result<Option<ScannedBlock>, NodeError> {
-    block_5_with(network, &Tokens::default(), answers).await
+/// Reads block 5 from a node that responds like this. All addresses count as ours, except for those that end with 666.
+async fn block_5(network: Network, responses: Responses) -> Result<Option<ScannedBlock>, NodeError> {
+    block_5_with(network, &Tokens::default(), responses).await
 }
 
 async fn block_5_with(
     network: Network,
     tokens: &Tokens,
-    answers: Answers,
+    responses: Responses,
 ) -> Result<Option<ScannedBlock>, NodeError> {
-    let node = connect(network, serve(answers).await).unwrap();
+    let node = connect(network, serve(responses).await).unwrap();
     node.block(5, tokens, &mut |address: &Address| !address.as_str().ends_with("666")).await
 }
 
@@ -87,7 +87,7 @@ fn admitted(asset: &str, id: &str) -> (Asset, Tokens) {
     (asset, Tokens([(asset, token)].into()))
 }
 
-/// Several nodes can answer at one address, and some are behind. Otherwise the block's deposits would never be credited.
+/// Several nodes can respond at one address, and some are behind. Otherwise the block's deposits would never be credited.
 #[tokio::test]
 async fn a_block_counts_only_if_the_node_has_everything_in_it() {
     let hash = "ab".repeat(32);
@@ -96,7 +96,7 @@ async fn a_block_counts_only_if_the_node_has_everything_in_it() {
         "block_header": { "raw_data": { "number": 5, "parentHash": hash } },
         "transactions": [{ "txID": hash, "raw_data": { "contract": [] } }],
     });
-    for (network, answers) in [
+    for (network, responses) in [
         (Network::TRON, vec![("getblockbynum", tron), ("infobyblocknum", json!([]))]),
         (
             Network::CARDANO,
@@ -106,7 +106,7 @@ async fn a_block_counts_only_if_the_node_has_everything_in_it() {
             ],
         ),
     ] {
-        let result = block_5(network, answers).await;
+        let result = block_5(network, responses).await;
         let is_later = matches!(result, Ok(None) | Err(NodeError::Unavailable { .. }));
         assert!(is_later, "{network}: {result:?}");
     }
@@ -148,17 +148,17 @@ fn evm_receipt(number: u8) -> Value {
 }
 
 #[tokio::test]
-async fn no_odd_answer_of_an_evm_node_loses_a_deposit() {
+async fn no_odd_response_of_an_evm_node_loses_a_deposit() {
     let (usdc, tokens) = admitted("ethereum/usdc", &format!("erc20:{USDC}"));
     let receipts = || [1, 2, 3].map(evm_receipt);
     let refused = json!({ "code": -32_000, "message": "query returned more than 10000 results" });
     let too_long = json!({ "code": -32_005, "message": "response size exceeded" });
-    let single_receipts: Answers = vec![
+    let single_receipts: Responses = vec![
         ("0000000001\"]", evm_receipt(1)),
         ("0000000002\"]", evm_receipt(2)),
         ("0000000003\"]", evm_receipt(3)),
     ];
-    let missing: Answers = vec![("eth_getTransactionReceipt", Value::Null)];
+    let missing: Responses = vec![("eth_getTransactionReceipt", Value::Null)];
     for (block_receipts, single_receipts, is_read) in [
         (json!(receipts()), &missing, true),
         (refused, &single_receipts, true),
@@ -170,13 +170,13 @@ async fn no_odd_answer_of_an_evm_node_loses_a_deposit() {
         (json!(receipts()[..2]), &missing, false),
         (Value::Null, &missing, false),
     ] {
-        let mut answers = vec![
+        let mut responses = vec![
             ("eth_chainId", json!("0x1")),
             ("eth_getBlockByNumber", evm_block()),
             ("eth_getBlockReceipts", block_receipts.clone()),
         ];
-        answers.extend(single_receipts.iter().cloned());
-        let block = block_5_with(Network::ETHEREUM, &tokens, answers).await.unwrap();
+        responses.extend(single_receipts.iter().cloned());
+        let block = block_5_with(Network::ETHEREUM, &tokens, responses).await.unwrap();
         let arrivals = block.map(|block| {
             let arrivals = block.arrivals.into_iter();
             arrivals
@@ -194,22 +194,22 @@ async fn no_odd_answer_of_an_evm_node_loses_a_deposit() {
 async fn a_solana_block_may_have_transactions_of_any_version() {
     let block = json!({ "blockhash": "b", "previousBlockhash": "a", "parentSlot": 4 });
     let refused = json!({ "code": -32_015, "message": "Transaction version (1) is not supported" });
-    let answers = vec![
+    let responses = vec![
         ("getGenesisHash", json!("5eykt4UsFv8P8NJdTREpY1vzqKqZKvdpKuc147dw2N9d")),
         ("\"maxSupportedTransactionVersion\":255", block),
         ("getBlock", refused),
     ];
-    assert!(block_5(Network::SOLANA, answers).await.is_ok_and(|block| block.is_some()));
+    assert!(block_5(Network::SOLANA, responses).await.is_ok_and(|block| block.is_some()));
 }
 
-/// A node of Ethereum where an address has 9 wei, and a token's contract answers this.
-fn evm_balances(answer: Value) -> Answers {
+/// A node of Ethereum where an address has 9 wei, and a token's contract returns this.
+fn evm_balances(response: Value) -> Responses {
     let block = json!({ "number": "0x5", "hash": "ab".repeat(32) });
     vec![
         ("eth_chainId", json!("0x1")),
         ("eth_getBlockByNumber", block),
         ("eth_getBalance", json!("0x9")),
-        ("eth_call", answer),
+        ("eth_call", response),
     ]
 }
 
@@ -217,7 +217,7 @@ fn evm_balances(answer: Value) -> Answers {
 #[tokio::test]
 async fn a_token_with_shares_is_recognized_by_any_number() {
     let fails = |message: &str| json!({ "code": -32_000, "message": message });
-    for (answer, expected) in [
+    for (response, expected) in [
         (json!(format!("0x{:064x}", 7)), Some(true)),
         // OETH also returns how many credits a token has.
         (json!(format!("0x{:064x}{:064x}", 7, 8)), Some(true)),
@@ -226,13 +226,13 @@ async fn a_token_with_shares_is_recognized_by_any_number() {
         (fails("header not found"), None),
     ] {
         let (asset, tokens) = admitted("ethereum/usdc", &format!("erc20:{USDC}"));
-        let node = connect(Network::ETHEREUM, serve(evm_balances(answer.clone())).await).unwrap();
+        let node = connect(Network::ETHEREUM, serve(evm_balances(response.clone())).await).unwrap();
         let why = node.why_unsupported(tokens.get(asset).unwrap()).await;
-        assert_eq!(why.ok().map(|why| why.is_some()), expected, "{answer}");
+        assert_eq!(why.ok().map(|why| why.is_some()), expected, "{response}");
     }
 }
 
-fn tron_balances(answer: &str) -> Answers {
+fn tron_balances(response: &str) -> Responses {
     let header = json!({ "raw_data": { "number": 5 } });
     let id = format!("{}2b6653dc", "0".repeat(56));
     let block = json!({ "blockID": id, "block_header": header });
@@ -240,11 +240,11 @@ fn tron_balances(answer: &str) -> Answers {
         ("getblockbynum", block.clone()),
         ("/getblock ", block),
         ("getaccount", json!({ "balance": 9 })),
-        ("triggerconstantcontract", json!({ "result": {}, "constant_result": [answer] })),
+        ("triggerconstantcontract", json!({ "result": {}, "constant_result": [response] })),
     ]
 }
 
-fn starknet_balances(answer: Value) -> Answers {
+fn starknet_balances(response: Value) -> Responses {
     let price = json!({ "price_in_fri": "0x1" });
     let block = json!({
         "block_hash": "0x1", "block_number": 5, "l1_gas_price": price,
@@ -255,7 +255,7 @@ fn starknet_balances(answer: Value) -> Answers {
         ("starknet_chainId", json!("0x534e5f4d41494e")),
         ("starknet_getBlock", block),
         (strk, json!(["0x9", "0x0"])),
-        ("starknet_call", answer),
+        ("starknet_call", response),
     ]
 }
 
@@ -272,7 +272,7 @@ async fn a_contract_that_tells_no_balance_concerns_only_its_token() {
     let tether = "trc20:TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t";
     let of_tron = ("tron/usdt", tether, "TMVQGm1qAQYVdetCeGRRkTWYYrLXuHK2HC");
     let of_starknet = ("starknet/usdc", starknet_usdc.as_str(), contract.as_str());
-    for ((asset, id, own), answers, expected) in [
+    for ((asset, id, own), responses, expected) in [
         (of_evm, evm(json!(format!("0x{:064x}", 7))), Some(7)),
         (of_evm, evm(json!(format!("0x4{}", "0".repeat(32)))), Some(u128::MAX)),
         (of_evm, evm(json!("0x")), None),
@@ -287,7 +287,7 @@ async fn a_contract_that_tells_no_balance_concerns_only_its_token() {
         (of_starknet, starknet(fails(40)), None),
     ] {
         let (asset, tokens) = admitted(asset, id);
-        let node = connect(asset.network(), serve(answers).await).unwrap();
+        let node = connect(asset.network(), serve(responses).await).unwrap();
         let own = [own.parse().unwrap()];
         let holdings = node
             .holdings(ScanScope {
@@ -309,16 +309,16 @@ async fn a_contract_that_tells_no_balance_concerns_only_its_token() {
     }
 }
 
-/// Otherwise reconciliation would take a long scan for one whose answer is lost.
+/// Otherwise reconciliation would take a long scan for one whose response is lost.
 #[tokio::test]
 async fn a_scan_of_balances_reports_its_progress() {
     let starknet_address = format!("0x{:064x}", 0x777_u128 << 64);
-    for (network, address, answers) in [
+    for (network, address, responses) in [
         (Network::ETHEREUM, USDC, evm_balances(Value::Null)),
         (Network::TRON, "TMVQGm1qAQYVdetCeGRRkTWYYrLXuHK2HC", tron_balances("")),
         (Network::STARKNET, starknet_address.as_str(), starknet_balances(Value::Null)),
     ] {
-        let node = connect(network, serve(answers).await).unwrap();
+        let node = connect(network, serve(responses).await).unwrap();
         assert_eq!(node.holdings_progress().await, Ok(Some(0)), "{network}");
         let addresses: Vec<Address> = vec![address.parse().unwrap(); 4];
         node.holdings(ScanScope {
@@ -339,30 +339,30 @@ async fn a_scan_of_balances_reports_its_progress() {
 #[tokio::test]
 async fn a_node_of_a_testnet_is_refused() {
     let tron = json!({ "blockID": format!("{}cd8690dc", "0".repeat(56)) });
-    for (network, request, answer) in [
+    for (network, request, response) in [
         (Network::SOLANA, "getGenesisHash", json!("EtWTRABZaYq6iMfeYKouRu166VU2xqa1wcaWoxPkrZBG")),
         (Network::TRON, "getblockbynum", tron),
         (Network::CARDANO, "/genesis", json!({ "network_magic": 1 })),
         (Network::STARKNET, "starknet_chainId", json!("0x534e5f5345504f4c4941")),
     ] {
-        let result = block_5(network, vec![(request, answer)]).await;
+        let result = block_5(network, vec![(request, response)]).await;
         assert!(matches!(result, Err(NodeError::WrongChain { .. })), "{network}: {result:?}");
     }
 }
 
-/// Solana's nodes answer the same for a slot without a block and for one whose block they lack.
+/// Solana's nodes return the same for a slot without a block and for one whose block they lack.
 #[tokio::test]
 async fn a_slot_has_no_block_only_if_the_next_block_says_so() {
     for (parent, is_skipped) in [(4, true), (6, false)] {
         let next = json!({ "blockhash": "b", "previousBlockhash": "a", "parentSlot": parent });
         let skipped = json!({ "code": -32_007, "message": "Slot 5 was skipped, or missing" });
-        let answers = vec![
+        let responses = vec![
             ("getGenesisHash", json!("5eykt4UsFv8P8NJdTREpY1vzqKqZKvdpKuc147dw2N9d")),
             ("getBlocksWithLimit", json!([7])),
             ("[7,", next),
             ("getBlock", skipped),
         ];
-        let result = block_5(Network::SOLANA, answers).await;
+        let result = block_5(Network::SOLANA, responses).await;
         assert_eq!(result.is_ok_and(|block| block.unwrap().at.hash.as_str() == "a"), is_skipped);
     }
 }
@@ -380,13 +380,13 @@ async fn a_payment_on_solana_is_found_by_its_receipt() {
     let mentions = ["failed", "ours", "strangers"].map(|signature| {
         json!({ "signature": signature, "err": (signature == "failed").then_some("an error") })
     });
-    let answers = vec![
+    let responses = vec![
         ("getGenesisHash", json!("5eykt4UsFv8P8NJdTREpY1vzqKqZKvdpKuc147dw2N9d")),
         ("getSignaturesForAddress", json!(mentions)),
         ("strangers", executed(&[])),
         ("ours", executed(&raw)),
     ];
-    let node = connect(Network::SOLANA, serve(answers).await).unwrap();
+    let node = connect(Network::SOLANA, serve(responses).await).unwrap();
     let created = ConflictKey::Receipt(receipt(&raw).unwrap());
     assert_eq!(node.spender(&created, 0).await, Ok(Some(Bytes(raw))));
 }

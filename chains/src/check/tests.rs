@@ -1,7 +1,7 @@
 //! Runs the same hostile cases for every network. Each family provides a valid payment.
 //!
 //! An [`ApprovedWithdrawal`] is a wallet with one approved payment. `judge` records some bytes as the payment's first attempt, as a
-//! server would, and returns the answer of signers. They must refuse whatever isn't the approved payment.
+//! server would, and returns the response of signers. They must refuse whatever isn't the approved payment.
 
 use super::{
     CheckedTx, TransferContext, check, check_arrival, check_attempt, check_change,

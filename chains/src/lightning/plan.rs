@@ -15,7 +15,7 @@ use strongroom_domain::{
     Amount, Intent, Spends, Timestamp, key::ActiveKey, transfer::TransferRequest,
 };
 
-/// The gate's answer about the present, from which orders are planned.
+/// The gate's response about the present, from which orders are planned.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LightningTxParams {

@@ -18,7 +18,7 @@ use strongroom_domain::{
     Amount, BlockHash, Intent, Spends, Tokens, key::ActiveKey, transfer::TransferRequest,
 };
 
-/// A node's answer about the present, from which transactions are planned.
+/// A node's response about the present, from which transactions are planned.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TronTxParams {

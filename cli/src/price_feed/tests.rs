@@ -29,10 +29,10 @@ fn serve() -> String {
                 "/moved" => "302 Found\r\nLocation: /",
                 _ => "200 OK",
             };
-            let padding = " ".repeat(if path == "/long" { MAX_ANSWER_BYTES } else { 0 });
-            let answer = format!("HTTP/1.1 {status}\r\nConnection: close\r\n\r\n{PRICES}{padding}");
+            let padding = " ".repeat(if path == "/long" { MAX_RESPONSE_BYTES } else { 0 });
+            let response = format!("HTTP/1.1 {status}\r\nConnection: close\r\n\r\n{PRICES}{padding}");
             // Writing fails if the client has had enough.
-            let _ = stream.write_all(answer.as_bytes());
+            let _ = stream.write_all(response.as_bytes());
         }
     });
     url

@@ -121,7 +121,7 @@ impl Core {
         Ok((outcome, Some(Append { entries, idempotency })))
     }
 
-    /// The answer that the log keeps for repetitions of the request.
+    /// The response that the log keeps for repetitions of the request.
     fn idempotency_record(
         &mut self,
         key: IdempotencyKey,

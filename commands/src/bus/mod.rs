@@ -2,7 +2,7 @@
 //!
 //! The bus keeps the state computed from the log in memory and decides under a lock, so decisions
 //! and their appends have the same order. It releases the lock while the disk works, so a decision
-//! can build on entries that aren't durable yet. It answers only when they are.
+//! can build on entries that aren't durable yet. It responds only when they are.
 //!
 //! Each entry names the one before it by its hash. If the log ends with another entry than the bus
 //! expects, or if the log stops, the bus stops too, because its state may be wrong. A restart reads the
@@ -193,7 +193,7 @@ impl Bus {
             return self.run(request, (permit, None)).await;
         };
         let key_lock = KeyLock::take(&self.0, &key)?;
-        match self.answered(&key).await? {
+        match self.stored_outcome(&key).await? {
             Some(outcome) => Ok(outcome),
             None => self.run(request, (permit, Some(key_lock))).await,
         }
@@ -206,7 +206,7 @@ impl Bus {
 
     /// Returns the outcome of an earlier request with this key, or `None` if there was none. If
     /// that request was refused, returns the refusal as an error again.
-    pub async fn answered(&self, key: &IdempotencyKey) -> Result<Option<Outcome>, CommandError> {
+    pub async fn stored_outcome(&self, key: &IdempotencyKey) -> Result<Option<Outcome>, CommandError> {
         let Some(stored) = self.0.log.outcome(&key.caller, &key.key).await? else {
             return Ok(None);
         };

@@ -1,5 +1,5 @@
 //! The result of a command. The log stores it with the idempotency key, so that a repeated request
-//! gets the same answer.
+//! gets the same response.
 
 use super::CommandError;
 use serde::{Deserialize, Serialize};

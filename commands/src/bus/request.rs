@@ -1,5 +1,5 @@
 //! A request to the command bus: a command, and who gives it. The bus decides the command and appends its entry to the
-//! log, or answers with one of the errors below.
+//! log, or responds with one of the errors below.
 
 use strongroom_domain::{Actor, Command, Digest, Refusal};
 use strongroom_store::ReadError;
@@ -24,7 +24,7 @@ impl Request {
 }
 
 /// A caller's id for a request. If the caller sends the same request again, it gets the first
-/// answer again, even if that was a refusal.
+/// response again, even if that was a refusal.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct IdempotencyKey {
     pub caller: String,

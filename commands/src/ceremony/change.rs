@@ -1,5 +1,5 @@
 //! Changes a key's shares in rounds, until every participant has confirmed or the change has failed.
-//! After a crash the server repeats all rounds, and signers give the same answers.
+//! After a crash the server repeats all rounds, and signers give the same responses.
 //!
 //! If a participant was restarted, it has lost its part of the protocol's state, so the server tries the
 //! change again under a new epoch. If a participant doesn't respond for too long, the change fails.

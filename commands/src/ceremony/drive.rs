@@ -3,7 +3,7 @@
 //! server. A change of shares has such rounds, too.
 //!
 //! The server keeps encrypted messages in memory only. After a restart it repeats all rounds, and
-//! signers give the same answers.
+//! signers give the same responses.
 
 use super::{
     Ceremonies, Step,
@@ -137,27 +137,27 @@ impl Ceremonies {
             };
             self.ask(shares.key, *signer, request)
         });
-        let answers = join_all(requests).await;
+        let responses = join_all(requests).await;
         let mut messages_by_sender = BTreeMap::new();
         let mut stop: Option<Stop> = None;
-        for (signer, answer) in signers.iter().copied().zip(answers) {
-            let recorded = match answer {
+        for (signer, result) in signers.iter().copied().zip(responses) {
+            let recorded = match result {
                 Ok(response) => self.record_response(shares, signer, round, response).await,
-                Err(unanswered) => Err(unanswered),
+                Err(no_response) => Err(no_response),
             };
             match recorded {
                 Ok(Some(private_messages)) => {
                     messages_by_sender.insert(signer, private_messages);
                 }
                 Ok(None) => {}
-                // The others' answers are recorded nevertheless. The most severe reason counts.
+                // The others' responses are recorded nevertheless. The most severe reason counts.
                 Err(other) => stop = Some(more_severe(stop, other)),
             }
         }
         stop.map_or(Ok(messages_by_sender), Err)
     }
 
-    /// Records a signer's answer. Returns its encrypted messages, or `None` if it has finished.
+    /// Records a signer's response. Returns its encrypted messages, or `None` if it has finished.
     async fn record_response(
         &self,
         shares: NewShares,

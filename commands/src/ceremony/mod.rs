@@ -35,7 +35,7 @@ pub struct Ceremonies {
 
 impl Job for Ceremonies {
     const NAME: &'static str = "ceremonies";
-    /// Enough for all rounds if signers answer each at the last moment.
+    /// Enough for all rounds if signers respond to each at the last moment.
     const STEP_TIMEOUT: Duration = Duration::from_mins(5);
     type Item = KeyId;
     /// The tries of the current change of shares.

@@ -17,7 +17,7 @@ pub enum Step {
     Over,
     /// One signer generates the key, or confirms its copy.
     Alone(SignerId),
-    /// These signers run all rounds. Those that have already answered repeat their answers.
+    /// These signers run all rounds. Those that have already responded repeat their responses.
     Rounds(Vec<SignerId>),
 }
 

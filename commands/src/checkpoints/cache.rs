@@ -1,5 +1,5 @@
 //! Shows the newest checkpoint that each witness cosigned, and lets callers wait for new ones. Witnesses need different
-//! times to answer, so a cosignature counts for every entry that it covers, even if others have cosigned more. Once a
+//! times to respond, so a cosignature counts for every entry that it covers, even if others have cosigned more. Once a
 //! signer has refused a request because it wants more or newer cosignatures, only later ones count.
 
 use super::{CheckpointStore, CosignedCheckpoint, history::History};

@@ -137,7 +137,7 @@ impl CosignatureCollector {
             }
         }
         let reason =
-            "its answer has no signature of the key that the governance configuration names";
+            "its response has no signature of the key that the governance configuration names";
         let (_, line) = newest.ok_or(reason)?;
         // Adds one line for each witness, because a note has limited room.
         if self.cosigners.contains(name) {

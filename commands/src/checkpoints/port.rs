@@ -34,7 +34,7 @@ pub struct Submission {
     pub checkpoint: String,
 }
 
-/// A witness's answer.
+/// A witness's response.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum CosignOutcome {
     /// Signature lines of a note, each ended by a line feed. Not verified yet.
@@ -50,7 +50,7 @@ pub enum CosignOutcome {
 }
 
 /// A witness of the log, which cosigns only checkpoints that continue what it saw before (C2SP
-/// tlog-witness). Implementations have a time limit, so every submission gets an answer.
+/// tlog-witness). Implementations have a time limit, so every submission gets a response.
 pub trait Witness: Send + Sync {
     fn name(&self) -> &str;
 

@@ -90,7 +90,7 @@ pub(super) async fn run(shared: &Arc<Shared>, policy: Arc<Policy>) -> Result<u64
 }
 
 impl Draft {
-    /// Asks all witnesses that the governance configuration names at once, until all have answered. Tells `posted` of each checkpoint
+    /// Asks all witnesses that the governance configuration names at once, until all have responded. Tells `posted` of each checkpoint
     /// with enough cosignatures. Returns a description of the missing ones.
     async fn collect(
         self,
@@ -116,7 +116,7 @@ impl Draft {
             }
             shared.health.cosigned(name);
             let Some(checkpoint) = cosigned.checkpoint() else { continue };
-            // A slow witness can answer after the log got new keys. Its checkpoint must not replace theirs.
+            // A slow witness can respond after the log got new keys. Its checkpoint must not replace theirs.
             if shared.origin().as_ref() == Some(&checkpoint.origin) {
                 shared.checkpoint_cache.post(&Arc::new(checkpoint));
                 shared.request(Item::Keep);
@@ -134,7 +134,7 @@ impl Draft {
         let tracked = self.shared.witnesses.iter().find(|tracked| tracked.witness.name() == name);
         let no_address = || "the server's configuration has no address for it".to_owned();
         let TrackedWitness { witness, last_size } = tracked.ok_or_else(no_address)?;
-        // Waits until a slow witness has answered the previous round.
+        // Waits until a slow witness has responded to the previous round.
         let mut last_size = last_size.lock().await;
         if self.shared.last_round.load(Ordering::Relaxed) != self.round {
             return Err("a newer checkpoint has replaced this one".to_owned().into());

@@ -20,8 +20,8 @@ use strongroom_domain::{
     protocol::SessionPurpose,
 };
 
-/// The answers of the signers that were asked.
-struct Answers<T> {
+/// The responses of the signers that were asked.
+struct Responses<T> {
     /// The valid signatures, as `verify` returned them.
     signatures: Vec<T>,
     /// Why the first signer that failed gave no valid signature.
@@ -90,12 +90,12 @@ impl Proofs {
             Ok((number(place), signature))
         };
         let work = SessionPurpose::Proof { key, epoch };
-        let answers = self.ask_signers(active, work, &missing, verify).await?;
-        for (place, signature) in answers.signatures {
+        let responses = self.ask_signers(active, work, &missing, verify).await?;
+        for (place, signature) in responses.signatures {
             let proven = CosignerProven { epoch, place, signature };
             self.record(Command::ProveCosigner { key, proven }).await?;
         }
-        Ok(answers.failure)
+        Ok(responses.failure)
     }
 
     /// Lets the cosigners that are signers sign a text. Combines their signatures if there are enough for a
@@ -116,14 +116,14 @@ impl Proofs {
             unsigned.check_partial(&partial).map_err(|error| error.to_string())?;
             Ok(partial)
         };
-        let answers = self.ask_signers(sender.key, work, &cosigners, verify).await?;
+        let responses = self.ask_signers(sender.key, work, &cosigners, verify).await?;
         let threshold = sender.key.plan.threshold;
-        let count = answers.signatures.len();
+        let count = responses.signatures.len();
         if count >= usize::from(threshold) {
-            return unsigned.combine_message(&answers.signatures).map_err(wait);
+            return unsigned.combine_message(&responses.signatures).map_err(wait);
         }
         let reason = format!("{threshold} of its cosigners must sign, and {count} signers did");
-        Err(wait(match answers.failure {
+        Err(wait(match responses.failure {
             Some(failure) => format!("{reason} ({failure})"),
             None => reason,
         }))
@@ -137,20 +137,20 @@ impl Proofs {
         work: SessionPurpose,
         cosigners: &[(SignerId, usize)],
         verify: impl Fn(usize, Bytes) -> Result<T, String>,
-    ) -> Result<Answers<T>, Stop> {
+    ) -> Result<Responses<T>, Stop> {
         let position = self.checkpoints.wait_for_witnessed_head(active.plan.key).await.map_err(wait)?;
         let requests = cosigners.iter().map(|(signer, _)| self.sign_alone(*signer, work, position));
-        let answers = join_all(requests.collect::<Vec<_>>()).await;
+        let responses = join_all(requests.collect::<Vec<_>>()).await;
         let mut signatures = Vec::new();
         let mut failure = None;
-        for ((signer, place), answer) in cosigners.iter().zip(answers) {
+        for ((signer, place), response) in cosigners.iter().zip(responses) {
             let invalid = |error| format!("signer {signer}: {error}");
-            match answer.and_then(|signature| verify(*place, signature).map_err(invalid)) {
+            match response.and_then(|signature| verify(*place, signature).map_err(invalid)) {
                 Ok(verified) => signatures.push(verified),
                 Err(reason) => failure = failure.or(Some(reason)),
             }
         }
-        Ok(Answers { signatures, failure })
+        Ok(Responses { signatures, failure })
     }
 }
 

@@ -35,7 +35,7 @@ pub(crate) fn wait(reason: impl ToString) -> Stop {
 
 impl Job for Proofs {
     const NAME: &'static str = "proofs";
-    /// Enough for a session in which signers answer each round at the last moment.
+    /// Enough for a session in which signers respond to each round at the last moment.
     const STEP_TIMEOUT: Duration = Duration::from_mins(5);
     type Item = KeyId;
     type Scratch = ();
@@ -168,9 +168,9 @@ impl Proofs {
         let signatures = session.run(&self.signers).await.map_err(|error| {
             // The text moves nothing, so nobody collects evidence of who cheated.
             let (reason, culprit) = match error {
-                SessionError::Interrupted(answers) => {
-                    let first = answers.into_iter().next();
-                    let reason = first.map(|(signer, answer)| describe_failure(signer, answer));
+                SessionError::Interrupted(responses) => {
+                    let first = responses.into_iter().next();
+                    let reason = first.map(|(signer, response)| describe_failure(signer, response));
                     // Another signer may have sent them something wrong, so nobody is blamed.
                     (reason.unwrap_or_default(), None)
                 }

@@ -55,8 +55,8 @@ const COUNT_TIMEOUT: Duration = Duration::from_mins(1);
 const LOOK_AGAIN: Duration = Duration::from_secs(5);
 /// How often the API's text about an item shows how far its node's scan is.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
-/// Time limit for the answer after a scan has ended.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time limit for the response after a scan has ended.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The most seconds between two comparisons with our own Lightning node.
 const OWN_NODE_INTERVAL_S: u64 = 60;
 /// The most seconds until a new shortfall is checked again, or a network on which there was nothing to compare.
@@ -367,23 +367,23 @@ impl Reconciliation {
         }
         let Some(scan) = scanning else { return nothing() };
         // Takes as many steps as the node needs, so that the item's wait says how far it is.
-        let answer = match timeout(PROGRESS_INTERVAL, &mut scan.answer).await {
-            Ok(answer) => answer,
+        let response = match timeout(PROGRESS_INTERVAL, &mut scan.response).await {
+            Ok(response) => response,
             Err(_elapsed) => match node.holdings_progress().await? {
                 Some(percent) => {
                     let reason = format!("its node has read {percent} %");
                     return Ok(self.wait(Duration::ZERO, reason));
                 }
-                // The scan is over, so its answer must come soon.
-                None => timeout(ANSWER_TIMEOUT, &mut scan.answer).await.unwrap_or_else(|_| {
-                    let reason = "the node has ended its scan, and its answer is lost".to_owned();
+                // The scan is over, so its response must come soon.
+                None => timeout(RESPONSE_TIMEOUT, &mut scan.response).await.unwrap_or_else(|_| {
+                    let reason = "the node has ended its scan, and its response is lost".to_owned();
                     Err(NodeError::Unavailable { node: network.to_string(), reason })
                 }),
             },
         };
         let Some(scan) = scanning.take() else { return nothing() };
         // A scan takes long, so `Failed` sets the item aside after some failures, and it is repeated less often.
-        let holdings = answer.map_err(|error| StepError::Failed(error.to_string()))?;
+        let holdings = response.map_err(|error| StepError::Failed(error.to_string()))?;
         let Some((holdings, is_look_up)) = holdings else {
             let percent = node.holdings_progress().await?.unwrap_or_default();
             let reason = format!("its node is busy with another scan, at {percent} %");

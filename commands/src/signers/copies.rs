@@ -17,9 +17,9 @@ use tokio::{
     time::{Instant, sleep, timeout_at},
 };
 
-/// The other signers get this much time after the first has answered.
+/// The other signers get this much time after the first has responded.
 const OTHERS_TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause before a signer that didn't answer is asked again.
+/// The pause before a signer that didn't respond is asked again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Signs with the log's Ed25519 key.
@@ -68,14 +68,14 @@ impl SignerCopies {
         Self { bus: bus.clone(), peers }
     }
 
-    /// Asks all signers. Waits for one answer however long it takes, and five seconds longer for the others. Returns at
+    /// Asks all signers. Waits for one response however long it takes, and five seconds longer for the others. Returns at
     /// once if there are no signers. The claim that reaches furthest comes first.
     pub async fn claims(&self) -> Vec<SignerClaim> {
-        let mut answers: FuturesUnordered<_> =
-            self.peers.iter().map(|peer| self.ask_until_answered(peer)).collect();
-        let mut claims: Vec<SignerClaim> = answers.next().await.flatten().into_iter().collect();
+        let mut responses: FuturesUnordered<_> =
+            self.peers.iter().map(|peer| self.ask_until_response(peer)).collect();
+        let mut claims: Vec<SignerClaim> = responses.next().await.flatten().into_iter().collect();
         let deadline = Instant::now() + OTHERS_TIMEOUT;
-        while let Ok(Some(claim)) = timeout_at(deadline, answers.next()).await {
+        while let Ok(Some(claim)) = timeout_at(deadline, responses.next()).await {
             claims.extend(claim);
         }
         claims.sort_by_key(|claim| (claim.signed.name_number, claim.signed.head.position));
@@ -84,7 +84,7 @@ impl SignerCopies {
     }
 
     /// Returns `None` if the signer has no signature of the server.
-    async fn ask_until_answered(&self, peer: &Peer) -> Option<SignerClaim> {
+    async fn ask_until_response(&self, peer: &Peer) -> Option<SignerClaim> {
         let signer = peer.signer;
         let mut last_reason = String::new();
         loop {

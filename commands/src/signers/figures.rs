@@ -35,7 +35,7 @@ impl SignerStats {
     }
 }
 
-/// A request to sign for a transfer, from when it was sent until it was answered or given up.
+/// A request to sign for a transfer, from when it was sent until it got a response or was given up.
 #[derive(Clone, Copy, Debug)]
 pub struct TimedRequest {
     pub transfer: TransferId,

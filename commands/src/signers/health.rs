@@ -105,7 +105,7 @@ impl Signers {
     }
 
     /// Remembers that a signer can't use a key, until it says that it can. Ignores an offline signer that waits
-    /// for an offline session, because it can't answer before that.
+    /// for an offline session, because it can't respond before that.
     pub fn mark_key_unusable(&self, signer: SignerId, key: KeyId, reason: &str) {
         if self.needs_offline_session(signer) {
             return;

@@ -1,4 +1,4 @@
-//! One connection to a signer. Many requests can be open at the same time. If an answer is lost,
+//! One connection to a signer. Many requests can be open at the same time. If a response is lost,
 //! the caller decides whether to repeat the request.
 
 use super::SignerStats;
@@ -24,19 +24,19 @@ const MAX_QUEUED_FRAMES: usize = 64;
 /// Waiting frames are sent together until they have so many bytes, which is about one record of TLS.
 const JOINED_BYTES: usize = 16 * 1024;
 
-/// The time limit for one answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
-/// The connection is closed if the signer owes an answer and sends nothing for so long.
+/// The time limit for one response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The connection is closed if the signer owes a response and sends nothing for so long.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Why there is no answer. The signer may have executed the request, unless it was `Unsendable`.
+/// Why there is no response. The signer may have executed the request, unless it was `Unsendable`.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub(super) enum LinkError {
     #[error("the connection is over: {0}")]
     Closed(String),
-    #[error("no answer in time")]
+    #[error("no response in time")]
     Late,
-    #[error("an answer that can't be read: {0}")]
+    #[error("a response that can't be read: {0}")]
     Malformed(String),
     /// The request is too long, which is a bug.
     #[error("{0}")]
@@ -55,7 +55,7 @@ pub(super) struct Link {
 }
 
 struct Shared {
-    /// The requests that have no answer yet, by their ids.
+    /// The requests that have no response yet, by their ids.
     waiting: Mutex<HashMap<u64, PendingRequest>>,
     /// Why the connection ended.
     end_reason: watch::Sender<Option<String>>,
@@ -63,7 +63,7 @@ struct Shared {
 
 struct PendingRequest {
     since: Instant,
-    answer: oneshot::Sender<Vec<u8>>,
+    response_tx: oneshot::Sender<Vec<u8>>,
 }
 
 impl Link {
@@ -84,14 +84,14 @@ impl Link {
         Self { next: AtomicU64::new(1), outgoing, shared, tasks, figures: Mutex::default() }
     }
 
-    /// Sends a request and waits for the answer.
+    /// Sends a request and waits for the response.
     pub(super) async fn request(&self, signer_request: &SignerRequest) -> Result<SignerResponse, LinkError> {
         let unsendable = |error: String| LinkError::Unsendable(error);
         let body = serde_json::to_vec(signer_request).map_err(|error| unsendable(error.to_string()))?;
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let frame = encode(id, &body).map_err(|error| unsendable(error.to_string()))?;
-        let (answer, answered) = oneshot::channel();
-        self.shared.lock().insert(id, PendingRequest { since: Instant::now(), answer });
+        let (response_tx, response_rx) = oneshot::channel();
+        self.shared.lock().insert(id, PendingRequest { since: Instant::now(), response_tx });
         let _forget = PendingGuard { shared: &self.shared, id };
         let request = async {
             // Checked after the request was registered, so that a connection that ends now drops
@@ -100,9 +100,9 @@ impl Link {
             if has_ended || self.outgoing.send(frame).await.is_err() {
                 return Err(self.closed_error());
             }
-            answered.await.map_err(|_over| self.closed_error())
+            response_rx.await.map_err(|_over| self.closed_error())
         };
-        let body = timeout(ANSWER_TIMEOUT, request).await.map_err(|_late| LinkError::Late)??;
+        let body = timeout(RESPONSE_TIMEOUT, request).await.map_err(|_late| LinkError::Late)??;
         let response = serde_json::from_slice(&body);
         let response: SignerResponse =
             response.map_err(|error| LinkError::Malformed(error.to_string()))?;
@@ -174,20 +174,20 @@ impl Shared {
     fn deliver(&self, frames: Vec<Frame>) {
         let mut waiting = self.lock();
         for Frame { id, body } in frames {
-            // Ignores answers that nobody waits for any more.
+            // Ignores responses that nobody waits for any more.
             if let Some(request) = waiting.remove(&id) {
-                let _ = request.answer.send(body);
+                let _ = request.response_tx.send(body);
             }
         }
     }
 
-    /// The time of the oldest request that has no answer.
+    /// The time of the oldest request that has no response.
     fn oldest(&self) -> Option<Instant> {
         self.lock().values().map(|request| request.since).min()
     }
 }
 
-/// Delivers answers until the connection ends.
+/// Delivers responses until the connection ends.
 async fn read<S: AsyncRead>(shared: Arc<Shared>, mut stream: ReadHalf<S>) {
     let mut inbox = FrameDecoder::default();
     let reason = loop {
@@ -195,11 +195,11 @@ async fn read<S: AsyncRead>(shared: Arc<Shared>, mut stream: ReadHalf<S>) {
             Ok(Ok(0)) => break "the signer closed the connection".to_owned(),
             Ok(Ok(_)) => {}
             Ok(Err(error)) => break error.to_string(),
-            // A silent signer is at fault only if it owes an answer. A stopped process keeps its
+            // A silent signer is at fault only if it owes a response. A stopped process keeps its
             // connections open.
             Err(_silence) => {
                 if shared.oldest().is_some_and(|since| since.elapsed() >= SILENCE_TIMEOUT) {
-                    break "the signer does not answer".to_owned();
+                    break "the signer does not respond".to_owned();
                 }
                 continue;
             }
@@ -228,7 +228,7 @@ async fn write<S: AsyncWrite>(
             stream.write_all(&bytes).await?;
             if frames.is_empty() { stream.flush().await } else { Ok(()) }
         };
-        let reason = match timeout(ANSWER_TIMEOUT, sent).await {
+        let reason = match timeout(RESPONSE_TIMEOUT, sent).await {
             Ok(Ok(())) => continue,
             Ok(Err(error)) => error.to_string(),
             Err(_late) => "the signer doesn't read what it is sent".to_owned(),

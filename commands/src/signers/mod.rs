@@ -60,7 +60,7 @@ struct Inner {
     changed: Arc<watch::Sender<u64>>,
     /// The signers that can't use a key, and why. After a restart all count as working until a request fails.
     unusable_keys: Mutex<BTreeMap<(SignerId, KeyId), String>>,
-    /// The offline signers from which the server needs an answer that their last offline session didn't bring, with the number of
+    /// The offline signers from which the server needs a response that their last offline session didn't bring, with the number of
     /// that offline session. After the next offline session the number is outdated.
     awaited: Mutex<BTreeMap<SignerId, u32>>,
     /// The last requests to sign for transfers, the oldest first.
@@ -144,18 +144,18 @@ impl Signers {
         peers.filter_map(witness).collect()
     }
 
-    /// Sends a request and waits for the answer. Before that, waits until the signer has verified the log up to
+    /// Sends a request and waits for the response. Before that, waits until the signer has verified the log up to
     /// `at_least`, the entry that the request depends on, and has seen the newest checkpoints. If the signer wants
     /// more or newer cosignatures, get them from [`crate::checkpoints::Checkpoints`] and repeat the request. An
-    /// offline signer is not asked: its last offline session must have the answer.
+    /// offline signer is not asked: its last offline session must have the response.
     pub async fn request(
         &self,
         signer: SignerId,
         request: &SignerRequest,
         at_least: u64,
     ) -> Result<SignerResponse, SignerCallError> {
-        if let Some(answer) = self.answer_from_offline_session(signer, request) {
-            return answer;
+        if let Some(result) = self.response_from_offline_session(signer, request) {
+            return result;
         }
         let peer = self.0.peers.get(&signer).ok_or(SignerCallError::Unknown { signer })?;
         let needed = Needed { read: at_least, seen_checkpoint: self.0.checkpoint_cache.last() };
@@ -195,7 +195,7 @@ pub(crate) const fn is_temporary(rule: ErrorCode) -> bool {
                 // It signs once the freeze is lifted or the time lock is over.
                 | ErrorCode::Frozen
                 | ErrorCode::TimeLock
-                // The compliance server answers again before its answers become too old.
+                // The compliance server responds again before its responses become too old.
                 | ErrorCode::ScreeningMissing
         )
 }

@@ -1,5 +1,5 @@
-//! Air-gapped signers. Nothing can be sent to them, so the server looks up their answers in
-//! the last offline session that the log has. Jobs that need an answer which isn't there wait for custodians.
+//! Air-gapped signers. Nothing can be sent to them, so the server looks up their responses in
+//! the last offline session that the log has. Jobs that need a response which isn't there wait for custodians.
 
 use super::{SignerCallError, Signers, is_temporary};
 use crate::worker::{Next, StepError, StateReason};
@@ -32,8 +32,8 @@ impl Signers {
         })
     }
 
-    /// Returns an offline signer's answer, and `None` for a signer with a network.
-    pub(super) fn answer_from_offline_session(
+    /// Returns an offline signer's response, and `None` for a signer with a network.
+    pub(super) fn response_from_offline_session(
         &self,
         signer: SignerId,
         request: &SignerRequest,
@@ -42,7 +42,7 @@ impl Signers {
             let governance = state.governance.in_force().ok();
             governance.filter(|governance| governance.is_offline(signer))?;
             let offline_session = last_offline_session(state, signer);
-            let response = offline_session.and_then(|offline_session| offline_session.answer(request)).cloned();
+            let response = offline_session.and_then(|offline_session| offline_session.response_to(request)).cloned();
             Some((offline_session.map_or(0, |offline_session| offline_session.number), response))
         })?;
         let reason = match response {
@@ -56,7 +56,7 @@ impl Signers {
         Some(Err(SignerCallError::NeedsOfflineSession { signer, reason }))
     }
 
-    /// Whether custodians must visit the signer before it can answer.
+    /// Whether custodians must visit the signer before it can respond.
     pub(crate) fn needs_offline_session(&self, signer: SignerId) -> bool {
         let insufficient_offline_session = self.awaited().get(&signer).copied();
         let number = |state: &State| last_offline_session(state, signer).map_or(0, |offline_session| offline_session.number);

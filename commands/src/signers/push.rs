@@ -217,7 +217,7 @@ impl Conversation<'_> {
         }
     }
 
-    /// Checks that the signer still answers, and returns what it says it runs.
+    /// Checks that the signer still responds, and returns what it says it runs.
     async fn check_status(&self, head: Head) -> Result<Option<BuildReport>, SessionEnd> {
         let SignerStatus { head: new_head, report, .. } =
             status(self.peer, self.bus, self.link).await?;
@@ -387,7 +387,7 @@ async fn push(
         }
         Ok(SignerResponse::Status { head, .. }) => {
             let reason = format!(
-                "it was given entry {} with leaf {}, and answers {} with {}",
+                "it was given entry {} with leaf {}, and returns {} with {}",
                 expected.position, expected.leaf, head.position, head.leaf
             );
             Err(SessionEnd::OtherLog(reason))

@@ -26,7 +26,7 @@ pub(crate) struct SigningSession<'a> {
     pub(crate) at_least: u64,
 }
 
-/// What a signer answered instead of doing its part.
+/// What a signer returned instead of doing its part.
 pub(crate) type SessionFailure = Result<SignerResponse, SignerCallError>;
 
 /// Why there are no signatures.
@@ -43,8 +43,8 @@ pub(crate) enum SessionError {
 }
 
 /// Returns why a signer didn't do its part.
-pub(crate) fn describe_failure(signer: SignerId, answer: SessionFailure) -> String {
-    let reason = match answer {
+pub(crate) fn describe_failure(signer: SignerId, response: SessionFailure) -> String {
+    let reason = match response {
         Err(error) => return error.to_string(),
         Ok(SignerResponse::Refused(refusal)) => refusal.to_string(),
         Ok(SignerResponse::Unavailable { reason } | SignerResponse::Corrupt { reason, .. }) => {
@@ -135,11 +135,11 @@ impl SigningSession<'_> {
             };
             async move { (*signer, signers.request(*signer, &request, self.at_least).await) }
         });
-        let answers = join_all(requests.collect::<Vec<_>>()).await;
+        let responses = join_all(requests.collect::<Vec<_>>()).await;
         let mut next = RoundMessages { broadcasts: Vec::new(), private_messages: BTreeMap::new() };
         let mut interruptions = BTreeMap::new();
-        for (signer, answer) in answers {
-            if let Ok(SignerResponse::Stepped { message, private_messages }) = answer {
+        for (signer, response) in responses {
+            if let Ok(SignerResponse::Stepped { message, private_messages }) = response {
                 next.broadcasts.push(SignerBroadcast { signer, message });
                 // Drops messages that name another sender. Their receivers report them as missing.
                 for private_message in private_messages
@@ -152,7 +152,7 @@ impl SigningSession<'_> {
                         .push(private_message);
                 }
             } else {
-                interruptions.insert(signer, answer);
+                interruptions.insert(signer, response);
             }
         }
         if interruptions.is_empty() {

@@ -1,6 +1,6 @@
 //! Asks a node whether a payment would succeed, and what it would cost. A payment may run a contract's code, either the
 //! payee's or the token's, which can need more gas, or reject the payment after it has cost its fee. Signers trust none
-//! of these answers.
+//! of these responses.
 
 use super::{call::lacks_grant, plan::build_first_attempt};
 use crate::{Bus, ChainNodes, CommandError, chain_nodes::no_node, worker::StepError};
@@ -18,7 +18,7 @@ use strongroom_domain::{
 use strongroom_rpc::NodeError;
 use tokio::time::timeout;
 
-/// Somebody who asks for a payment waits for the node's answer, at most this long.
+/// Somebody who asks for a payment waits for the node's response, at most this long.
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The default max fee is so many times the estimate, because fees can rise until the payment is in a block.

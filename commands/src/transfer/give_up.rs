@@ -45,8 +45,8 @@ impl Transfers {
         }
         let mut abstentions = Vec::new();
         let mut silent = Vec::new();
-        for answer in self.ask_to_abstain(id, attempts).await? {
-            match answer {
+        for response in self.ask_to_abstain(id, attempts).await? {
+            match response {
                 Ok(abstention) => abstentions.push(abstention),
                 Err(Missing::ForGood) => return self.cancel(id, attempts, &reason).await,
                 Err(Missing::Silent(signer)) => silent.push(signer),
@@ -89,7 +89,7 @@ impl Transfers {
         if !request.is_batch() || !is_unsigned || is_ending {
             return Ok(None);
         }
-        // Whoever abstains can't sign the batch later, so nobody is asked unless all can answer.
+        // Whoever abstains can't sign the batch later, so nobody is asked unless all can respond.
         if !attempts.named.is_subset(&self.signers.able_signers(attempts.current.key)) {
             return Ok(None);
         }
@@ -102,14 +102,14 @@ impl Transfers {
                 .find_map(|withdrawal| check_member(state, withdrawal.transfer, now, now).err())
         });
         let Some(refusal) = refusal else { return Ok(None) };
-        let answers = self.ask_to_abstain(id, attempts).await?;
+        let responses = self.ask_to_abstain(id, attempts).await?;
         signing.may_be_signed =
-            answers.iter().any(|answer| matches!(answer, Err(Missing::ForGood)));
-        let Ok(abstentions) = answers.into_iter().collect() else { return Ok(None) };
+            responses.iter().any(|response| matches!(response, Err(Missing::ForGood)));
+        let Ok(abstentions) = responses.into_iter().collect() else { return Ok(None) };
         self.fail(id, refusal.to_string(), abstentions).await.map(Some)
     }
 
-    /// Returns the answer of every signer that an attempt named.
+    /// Returns the response of every signer that an attempt named.
     async fn ask_to_abstain(
         &self,
         id: TransferId,

@@ -11,7 +11,7 @@
 //! | broadcast | `watch`: wait until a block with it is final, and record that | a question that is repeated |
 //! | broadcast, and its fee is too low | `replace`: authorize an attempt that excludes the earlier ones | nothing, or the attempt |
 //!
-//! **There is no way back** once the last required signer has answered the request for its part of the
+//! **There is no way back** once the last required signer has responded to the request for its part of the
 //! signature, because a complete signature may exist. Before that, `FailTransfer` voids the hold, frees the
 //! funds and uses up the approvals. Once there is an attempt, the ledger accepts this only with the abstention of
 //! every signer that an attempt named; without it, the transfer is canceled on its chain. All attempts of a

@@ -77,7 +77,7 @@ impl Transfers {
     ) -> Result<Next, StepError> {
         let network = request.intent.network();
         let wallet = request.intent.wallet;
-        // Neither answer depends on the wallet's funds, so other transfers of the wallet needn't wait for them.
+        // Neither response depends on the wallet's funds, so other transfers of the wallet needn't wait for them.
         let tx_params = self.nodes.tx_params(network).await?;
         if let Some(next) = self.gather(id, request, &tx_params).await? {
             return Ok(next);

@@ -54,10 +54,10 @@ pub(super) fn signed_attempt(attempt: u32, signed: SignedTx) -> AttemptSigned {
     AttemptSigned { attempt, raw: signed.raw, transaction: signed.id }
 }
 
-/// Explains an answer that is not the expected one. A lost or unreadable answer proves nothing, so the signer is asked
+/// Explains a response that is not the expected one. A lost or unreadable response proves nothing, so the signer is asked
 /// again.
-fn failure(signer: SignerId, answer: SessionFailure) -> SignerFailure {
-    match answer {
+fn failure(signer: SignerId, result: SessionFailure) -> SignerFailure {
+    match result {
         Ok(response) => signer_failure(signer, response),
         Err(error) => SignerFailure::Unavailable(error.to_string()),
     }
@@ -219,9 +219,9 @@ fn assemble(
 
 fn session_error(signers: &[SignerId], error: SessionError) -> SignError {
     match error {
-        SessionError::Interrupted(answers) => {
+        SessionError::Interrupted(responses) => {
             let failures =
-                answers.into_iter().map(|(signer, answer)| (signer, failure(signer, answer)));
+                responses.into_iter().map(|(signer, response)| (signer, failure(signer, response)));
             SignError::Signers(failures.collect())
         }
         // One of them sent a wrong partial signature, and nothing shows which.

@@ -55,7 +55,7 @@ pub fn signer_failure(signer: SignerId, response: SignerResponse) -> SignerFailu
             SignerFailure::Unavailable(format!("it is corrupt: {reason}"))
         }
         // This is a bug of a program, so it proves nothing against the key.
-        _ => SignerFailure::Unavailable(format!("signer {signer} gave an unexpected answer")),
+        _ => SignerFailure::Unavailable(format!("signer {signer} gave an unexpected response")),
     }
 }
 
@@ -265,7 +265,7 @@ impl Transfers {
                         suspects.extend(signers);
                     }
                 }
-                // Other signers wouldn't answer sooner.
+                // Other signers wouldn't respond sooner.
                 SignerFailure::Unavailable(why) if self.signers.needs_offline_session(signer) => {
                     reason = why;
                 }

@@ -51,7 +51,7 @@ impl KekKind {
 /// Why a data key was not encrypted or decrypted.
 #[derive(Debug, Error)]
 pub enum WrapError {
-    /// The token or Vault doesn't answer. The same call may succeed later.
+    /// The token or Vault doesn't respond. The same call may succeed later.
     #[error("{0}")]
     Unavailable(String),
     /// Another key encrypted it, or its bytes were changed.

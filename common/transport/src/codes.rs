@@ -166,7 +166,7 @@ impl Scan {
             }
             self.decoder.message().map_err(|_| CodeError::Misread)?
         } else {
-            // Hardware wallets show a short answer as one code without a number.
+            // Hardware wallets show a short response as one code without a number.
             let (_, whole) = ur::decode(text).map_err(|_| CodeError::Misread)?;
             Some(whole)
         };

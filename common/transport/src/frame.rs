@@ -1,5 +1,5 @@
 //! A frame: length of the body (u32, big-endian) ‖ request id (u64, big-endian) ‖ body, which is JSON.
-//! An answer carries its request's id, so answers may come in any order.
+//! A response carries its request's id, so responses may come in any order.
 
 use thiserror::Error;
 

@@ -43,7 +43,7 @@ impl fmt::Display for Queue {
 pub(crate) struct Deliveries {
     webhooks: Webhooks,
     worker: WorkerHandle,
-    /// The webhooks whose receivers may be unavailable. At the start all of them, so that the first answer of each lets
+    /// The webhooks whose receivers may be unavailable. At the start all of them, so that the first response of each lets
     /// everything that waits for it be tried at once.
     unavailable: Mutex<BTreeSet<String>>,
 }
@@ -100,8 +100,8 @@ impl Job for Deliveries {
         if message.next_at > started.micros() {
             return Ok(Next::Wait(retry(queue, &message)));
         }
-        let answer = send(&endpoint, &message).await;
-        let responds = answer.as_ref().err().is_none_or(|failure| failure.responds);
+        let response = send(&endpoint, &message).await;
+        let responds = response.as_ref().err().is_none_or(|failure| failure.responds);
         let is_back = self.note_response(&queue.webhook, responds);
         // After a crash here the message is sent again with the same id.
         let webhooks = self.webhooks.clone();
@@ -115,7 +115,7 @@ impl Job for Deliveries {
                     webhooks.wake(queue);
                 }
             }
-            record(outbox, &endpoint.config, &message, answer, now)
+            record(outbox, &endpoint.config, &message, response, now)
         });
         recording.await.map_err(|error| StepError::Failed(error.to_string()))??;
         Ok(Next::Continue)
@@ -127,10 +127,10 @@ fn record(
     outbox: &Outbox,
     config: &WebhookConfig,
     message: &Message,
-    answer: Result<String, FailedAttempt>,
+    response: Result<String, FailedAttempt>,
     now: Timestamp,
 ) -> Result<(), OutboxError> {
-    let failure = match answer {
+    let failure = match response {
         Ok(status) => return outbox.delivered(message.place, &status),
         Err(failure) => failure,
     };
@@ -144,7 +144,7 @@ fn record(
 }
 
 fn retry(queue: &Queue, message: &Message) -> StateReason {
-    let last = message.last.as_deref().unwrap_or("no answer");
+    let last = message.last.as_deref().unwrap_or("no response");
     let wait = StateReason::new(format!("the next attempt, because the last one failed: {last}"));
     let wait = wait.until(Timestamp::from_micros(message.next_at));
     if message.attempts < ALERT_AFTER {
@@ -157,7 +157,7 @@ fn retry(queue: &Queue, message: &Message) -> StateReason {
 
 struct FailedAttempt {
     reason: String,
-    /// Whether the receiver itself has answered.
+    /// Whether the receiver itself has responded.
     responds: bool,
     /// How long the receiver asked to wait.
     retry_after_s: Option<u64>,
@@ -180,16 +180,16 @@ async fn send(endpoint: &Endpoint, message: &Message) -> Result<String, FailedAt
         .header("webhook-signature", signature)
         .body(message.body.clone());
     // The URL can be a secret, so the error doesn't repeat it.
-    let answer = request.send().await.map_err(|error| failure(error_text(&error.without_url())))?;
-    let status = answer.status();
+    let response = request.send().await.map_err(|error| failure(error_text(&error.without_url())))?;
+    let status = response.status();
     if status.is_success() {
         return Ok(format!("{}", status.as_u16()));
     }
     let asks_to_wait =
         [StatusCode::TOO_MANY_REQUESTS, StatusCode::SERVICE_UNAVAILABLE].contains(&status);
-    let after = answer.headers().get(RETRY_AFTER).filter(|_| asks_to_wait);
+    let after = response.headers().get(RETRY_AFTER).filter(|_| asks_to_wait);
     let after = after.and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
-    // A proxy says so if nobody is behind it, so these aren't answers of the receiver.
+    // A proxy says so if nobody is behind it, so these aren't responses of the receiver.
     let proxy_errors =
         [StatusCode::BAD_GATEWAY, StatusCode::SERVICE_UNAVAILABLE, StatusCode::GATEWAY_TIMEOUT];
     let responds = after.is_some() || !proxy_errors.contains(&status);

@@ -47,7 +47,7 @@ pub struct WebhookConfig {
     /// Default: 1000.
     #[serde(default = "first_pause")]
     pub first_pause_ms: u64,
-    /// How long to wait for an answer, in seconds. Default: 15.
+    /// How long to wait for a response, in seconds. Default: 15.
     #[serde(default = "seconds")]
     pub timeout_s: u64,
 }

@@ -17,7 +17,7 @@ use super::{Queue, message::NewMessage};
 #[serde(rename_all = "kebab-case")]
 pub enum Delivery {
     Waiting,
-    /// The receiver answered with a status 2xx.
+    /// The receiver responded with a status 2xx.
     Delivered,
     /// All attempts failed. A user can send it again.
     GivenUp,

@@ -30,30 +30,30 @@ const NEW: &str = "whsec_C2FVsBQIhrscChlQIMV+b5sSYspob7oDMfKQ9r8GKYqr";
 /// A received message: headers and body.
 type Came = (HeaderMap, String);
 
-/// A receiver that gives the configured answers, and then status 200.
+/// A receiver that gives the configured responses, and then status 200.
 #[derive(Clone)]
 struct Receiver {
-    answers: Arc<Mutex<VecDeque<Answer>>>,
+    responses: Arc<Mutex<VecDeque<StubResponse>>>,
     came: mpsc::UnboundedSender<Came>,
 }
 
-enum Answer {
+enum StubResponse {
     Status(u16),
     Redirect(String),
-    /// Answers only after the test has killed the sender.
+    /// Responds only after the test has killed the sender.
     Never(Arc<Notify>),
 }
 
 async fn receive(State(this): State<Receiver>, headers: HeaderMap, body: Bytes) -> Response {
-    let answer = this.answers.lock().await.pop_front();
+    let response = this.responses.lock().await.pop_front();
     this.came.send((headers, String::from_utf8(body.to_vec()).unwrap())).unwrap();
-    match answer {
+    match response {
         None => StatusCode::OK.into_response(),
-        Some(Answer::Status(status)) => StatusCode::from_u16(status).unwrap().into_response(),
-        Some(Answer::Redirect(to)) => {
+        Some(StubResponse::Status(status)) => StatusCode::from_u16(status).unwrap().into_response(),
+        Some(StubResponse::Redirect(to)) => {
             (StatusCode::TEMPORARY_REDIRECT, [(LOCATION, to)]).into_response()
         }
-        Some(Answer::Never(until)) => {
+        Some(StubResponse::Never(until)) => {
             until.notified().await;
             StatusCode::OK.into_response()
         }
@@ -68,12 +68,12 @@ struct Scene {
 }
 
 impl Scene {
-    async fn new(answers: impl IntoIterator<Item = Answer>) -> Self {
+    async fn new(responses: impl IntoIterator<Item = StubResponse>) -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let (sender, came) = mpsc::unbounded_channel();
-        let answers = Arc::new(Mutex::new(answers.into_iter().collect()));
-        let receiver = Receiver { answers, came: sender };
+        let responses = Arc::new(Mutex::new(responses.into_iter().collect()));
+        let receiver = Receiver { responses, came: sender };
         let router = Router::new().route("/hook", post(receive)).with_state(receiver.clone());
         tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
         let scene = Self { directory: tempfile::tempdir().unwrap(), address, receiver, came };
@@ -208,7 +208,7 @@ async fn while_a_secret_is_replaced_both_verify_without_a_restart() {
 #[tokio::test]
 async fn a_payments_messages_are_sent_in_order_and_others_do_not_wait() {
     let held = Arc::new(Notify::new());
-    let mut scene = Scene::new([Answer::Never(Arc::clone(&held))]).await;
+    let mut scene = Scene::new([StubResponse::Never(Arc::clone(&held))]).await;
     let webhooks = scene.webhooks();
     webhooks.put("erp", reminder(1, 7)).unwrap();
     webhooks.put("erp", reminder(2, 7)).unwrap();
@@ -225,8 +225,8 @@ async fn a_payments_messages_are_sent_in_order_and_others_do_not_wait() {
 /// A rejected message is retried before it is given up.
 #[tokio::test]
 async fn a_message_that_was_given_up_can_be_sent_again() {
-    let answers = [500, 429, 404].map(Answer::Status);
-    let mut scene = Scene::new(answers).await;
+    let responses = [500, 429, 404].map(StubResponse::Status);
+    let mut scene = Scene::new(responses).await;
     let webhooks = scene.webhooks();
     webhooks.put("erp", reminder(1, 7)).unwrap();
     let worker = start(&webhooks);
@@ -247,7 +247,7 @@ async fn a_message_that_was_given_up_can_be_sent_again() {
 
 #[tokio::test]
 async fn all_messages_that_a_receiver_rejects_share_one_alert() {
-    let scene = Scene::new((0..100).map(|_| Answer::Status(500))).await;
+    let scene = Scene::new((0..100).map(|_| StubResponse::Status(500))).await;
     let config = WebhookConfig { attempts: 100, ..scene.config() };
     let webhooks = scene.webhooks_with(config);
     webhooks.put("erp", reminder(1, 7)).unwrap();
@@ -263,7 +263,7 @@ async fn all_messages_that_a_receiver_rejects_share_one_alert() {
 
 #[tokio::test]
 async fn waiting_messages_are_sent_at_once_when_the_receiver_is_back() {
-    let mut scene = Scene::new([Answer::Status(502)]).await;
+    let mut scene = Scene::new([StubResponse::Status(502)]).await;
     let config = WebhookConfig { first_pause_ms: 3_600_000, ..scene.config() };
     let webhooks = scene.webhooks_with(config);
     let worker = start(&webhooks);
@@ -283,7 +283,7 @@ async fn waiting_messages_are_sent_at_once_when_the_receiver_is_back() {
 async fn a_redirect_is_not_followed() {
     let mut scene = Scene::new([]).await;
     let elsewhere = format!("http://{}/hook?elsewhere", scene.address);
-    scene.receiver.answers.lock().await.push_back(Answer::Redirect(elsewhere));
+    scene.receiver.responses.lock().await.push_back(StubResponse::Redirect(elsewhere));
     let webhooks = scene.webhooks();
     webhooks.put("erp", reminder(1, 7)).unwrap();
     let worker = start(&webhooks);
@@ -299,7 +299,7 @@ async fn a_redirect_is_not_followed() {
 #[tokio::test]
 async fn a_message_is_sent_again_with_the_same_id_after_a_crash() {
     let forever = Arc::new(Notify::new());
-    let mut scene = Scene::new([Answer::Never(forever)]).await;
+    let mut scene = Scene::new([StubResponse::Never(forever)]).await;
     let webhooks = scene.webhooks();
     webhooks.put("erp", reminder(1, 7)).unwrap();
     webhooks.put("erp", reminder(2, 7)).unwrap();

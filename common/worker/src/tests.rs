@@ -73,7 +73,7 @@ fn start(
 }
 
 fn unavailable() -> Result<Next, StepError> {
-    Err(StepError::Unavailable("no answer".to_owned()))
+    Err(StepError::Unavailable("no response".to_owned()))
 }
 
 /// It raises one alert.
@@ -87,7 +87,7 @@ async fn an_unavailable_service_is_retried_without_limit() {
     // One for each dependency, which five items share.
     assert_eq!(alerts.len(), 2, "{alerts:?}");
     assert_eq!(alerts[&("scripted", "odd".to_owned())].items, 5);
-    assert_eq!(alerts[&("scripted", "odd".to_owned())].reason, "no answer");
+    assert_eq!(alerts[&("scripted", "odd".to_owned())].reason, "no response");
     let before = steps.load(Ordering::Relaxed);
     sleep(Duration::from_hours(1)).await;
     // Each of the ten items is retried every 10 seconds.

@@ -4,14 +4,14 @@
 /// What the server refused, in its own words (RFC 9457).
 export class Refused extends Error {
   constructor(status, body) {
-    super(body?.detail ?? `The server answered ${status}.`);
+    super(body?.detail ?? `The server responded with ${status}.`);
     this.status = status;
     this.rule = body?.rule ?? "";
     this.type = body?.type ?? "";
   }
 }
 
-/// Null if the text isn't JSON, such as an answer of a proxy. Then its status says enough.
+/// Null if the text isn't JSON, such as a response of a proxy. Then its status says enough.
 function parsed(text) {
   try {
     return JSON.parse(text);
@@ -21,7 +21,7 @@ function parsed(text) {
 }
 
 async function send(method, path, body, headers = {}) {
-  const answer = await fetch(path, {
+  const response = await fetch(path, {
     method,
     headers: body === undefined ? headers : { ...headers, "Content-Type": "application/json" },
     body: body === undefined ? undefined : JSON.stringify(body),
@@ -29,8 +29,8 @@ async function send(method, path, body, headers = {}) {
     cache: "no-store",
     redirect: "error",
   });
-  const said = parsed(await answer.text());
-  if (!answer.ok) throw new Refused(answer.status, said);
+  const said = parsed(await response.text());
+  if (!response.ok) throw new Refused(response.status, said);
   return said;
 }
 
@@ -53,10 +53,10 @@ export async function act(method, path, body, headers = {}) {
 export const record = (path, body, key) => act("POST", path, body, { "Idempotency-Key": key });
 
 async function get(path, kind) {
-  const answer = await fetch(path, { headers: { Accept: kind }, credentials: "same-origin", cache: "no-store", redirect: "error" });
-  const text = await answer.text();
-  if (!answer.ok) throw new Refused(answer.status, parsed(text));
-  return { text, next: /<([^>]+)>; rel="next"/.exec(answer.headers.get("Link") ?? "")?.[1] };
+  const response = await fetch(path, { headers: { Accept: kind }, credentials: "same-origin", cache: "no-store", redirect: "error" });
+  const text = await response.text();
+  if (!response.ok) throw new Refused(response.status, parsed(text));
+  return { text, next: /<([^>]+)>; rel="next"/.exec(response.headers.get("Link") ?? "")?.[1] };
 }
 
 /// Receipts, and the policy for them.

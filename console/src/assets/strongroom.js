@@ -133,7 +133,7 @@ function approval() {
   const facts = $$("[data-line]");
   for (const form of $$("form.vote")) {
     const key = crypto.randomUUID();
-    // If the answer doesn't arrive, the next press sends the same signature.
+    // If the response doesn't arrive, the next press sends the same signature.
     let signed;
     on(form, "Waiting for your passkey …", async () => {
       const digest = await checked(form, facts);
@@ -151,7 +151,7 @@ function approval() {
 
 /// Approves the chosen proposals with one signature. Each new choice brings a new form.
 function together() {
-  // If the answer doesn't arrive, the next press sends the same signature.
+  // If the response doesn't arrive, the next press sends the same signature.
   const sent = new WeakMap();
   document.addEventListener("submit", (event) => {
     const form = event.target;
@@ -200,7 +200,7 @@ async function nameInvited(proposal, contact) {
 /// Proposes a new user, or a new invitation for the form's `data-user`. The server gets only the invitation's hash.
 function inviting() {
   const form = $("#invite");
-  // After a lost answer, the next press sends the same proposal.
+  // After a lost response, the next press sends the same proposal.
   let attempt;
   form?.addEventListener("input", () => (attempt = undefined));
   on(form, "Sending …", async () => {
@@ -311,21 +311,21 @@ function sending() {
       const route = kind ? "/api/v1/proposals" : fill(path, fields);
       const request = kind ? { subject: { [kind]: fields } } : fields;
       const headers = { "Idempotency-Key": keys.get(form) };
-      const answer = await surely(() => act(method, route, method === "DELETE" ? undefined : request, headers));
+      const response = await surely(() => act(method, route, method === "DELETE" ? undefined : request, headers));
       if (done) {
         for (const button of form.querySelectorAll("button:not([type=button])")) button.disabled = !("repeatable" in form.dataset);
         say(done, "good");
         return;
       }
-      const page = next ?? (kind ? "/approvals/{proposal}" : answer?.to);
-      location.assign(page ? fill(page, answer) : location.pathname + location.search);
+      const page = next ?? (kind ? "/approvals/{proposal}" : response?.to);
+      location.assign(page ? fill(page, response) : location.pathname + location.search);
     });
   });
 }
 
 /// Takes the codes that a hand scanner types, until they are complete.
 function scanning() {
-  const form = $("#answers");
+  const form = $("#responses");
   const codes = () => [...new Set(form.elements.codes.value.split(/\s+/).filter(Boolean))];
   on(form, "Recording …", async () => {
     const { offline_session } = await record("/api/v1/offline-sessions", { codes: codes() }, crypto.randomUUID());
@@ -343,9 +343,9 @@ function scanning() {
 function wall() {
   if (!new URLSearchParams(location.search).has("wall")) return;
   setInterval(async () => {
-    const answer = await fetch("/healthz", { cache: "no-store" }).catch(() => null);
-    if (answer?.ok) location.reload();
-    else say("The server doesn’t answer, so this page is outdated.", "bad");
+    const response = await fetch("/healthz", { cache: "no-store" }).catch(() => null);
+    if (response?.ok) location.reload();
+    else say("The server doesn’t respond, so this page is outdated.", "bad");
   }, 30000);
 }
 
@@ -356,9 +356,9 @@ function newer() {
   const look = async () => {
     if (document.hidden || place.textContent) return;
     // Without the session, because each use of it would make it last longer.
-    const answer = await fetch("/checkpoint", { credentials: "omit", cache: "no-store" }).catch(() => null);
+    const response = await fetch("/checkpoint", { credentials: "omit", cache: "no-store" }).catch(() => null);
     // The second line of a checkpoint is the log's size.
-    const size = answer?.ok ? Number((await answer.text()).split("\n")[1]) : 0;
+    const size = response?.ok ? Number((await response.text()).split("\n")[1]) : 0;
     const more = size - Number(place.dataset.entry);
     if (!(more > 0) || place.textContent) return;
     const show = Object.assign(document.createElement("a"), { href: location.pathname + location.search, textContent: "Show" });
@@ -489,20 +489,20 @@ document.addEventListener("keydown", (event) => {
   $("[type=search]").focus();
 });
 
-// While somebody fills in a form, the server answers in the element that the form names. Without this, a button does it.
+// While somebody fills in a form, the server responds in the element that the form names. Without this, a button does it.
 for (const form of $$("form[data-live]")) {
   const query = () => `?${new URLSearchParams(new FormData(form))}`;
   let last = query(), timer;
   const renew = async () => {
     const sent = query();
-    const text = await fetch(sent).then((answer) => answer.text(), () => "");
-    // A late answer is about other values than the form has now.
+    const text = await fetch(sent).then((response) => response.text(), () => "");
+    // A late response is about other values than the form has now.
     if (sent !== query()) return;
     const shown = document.getElementById(form.dataset.live);
     const page = new DOMParser().parseFromString(text, "text/html");
     const fresh = page.getElementById(form.dataset.live);
     if (!fresh) {
-      shown.replaceChildren("The server didn’t answer this. Load the page again.");
+      shown.replaceChildren("The server didn’t respond to this. Load the page again.");
       return;
     }
     shown.replaceWith(fresh);
@@ -523,7 +523,7 @@ for (const form of $$("form[data-live]")) {
   const changed = () => {
     if (last === query()) return;
     last = query();
-    // Nobody may send an answer that is about earlier values.
+    // Nobody may send a response that is about earlier values.
     for (const button of document.getElementById(form.dataset.live).querySelectorAll("button")) button.disabled = true;
     clearTimeout(timer);
     timer = setTimeout(renew, 250);

@@ -54,7 +54,7 @@ events! {
         pub transfer: TransferId,
     }
 
-    /// A supervisor asked for the client's name. The institution answers outside the log.
+    /// A supervisor asked for the client's name. The institution responds outside the log.
     pub struct NameRequested = "account.name-requested" {
         pub user: UserId,
         /// For example a case number. No personal data, because the log is never erased.

@@ -58,7 +58,7 @@ pub(super) fn check_restricted(state: &State, intent: &Intent) -> Result<(), Ref
     Ok(())
 }
 
-/// Records that a supervisor asked for a client's name. The log has neither names nor the answer.
+/// Records that a supervisor asked for a client's name. The log has neither names nor the response.
 pub(super) fn request_name(
     state: &State,
     id: AccountId,

@@ -34,7 +34,7 @@ impl FromIterator<Self> for Events {
     }
 }
 
-/// Returns the events by which the aggregate of this stream answers a command. It knows nothing of the other events of
+/// Returns the events by which the aggregate of this stream responds to a command. It knows nothing of the other events of
 /// the same decision.
 pub(crate) fn decide_on<A: Aggregate>(
     stream: Stream,

@@ -165,7 +165,7 @@ fn check_paying_wallet(state: &State, policy: &Policy, intent: &Intent) -> Resul
 }
 
 /// Refuses to pay a payment request twice, or one that expires too soon. Its payee's node takes one payment, and
-/// would answer the second transfer with the proof of the first.
+/// would respond to the second transfer with the proof of the first.
 fn check_payment_request(state: &State, intent: &Intent, now: Timestamp) -> Result<(), Refusal> {
     let Some(request) = &intent.request else {
         if !intent.network.has_own_node() {

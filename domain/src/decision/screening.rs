@@ -1,5 +1,5 @@
 //! Transfers and deposits wait until every check that the policy demands is clear. Compliance
-//! answers most of these checks. But sanctions lists are in the log, so every reader looks there
+//! responds to most of these checks. But sanctions lists are in the log, so every reader looks there
 //! itself, and nobody can allow a payment to a listed address.
 
 use super::{
@@ -25,7 +25,7 @@ use crate::{
 };
 use std::collections::BTreeMap;
 
-/// What compliance has answered so far about a transfer or a deposit.
+/// What compliance has reported so far about a transfer or a deposit.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ScreeningStatus {
     /// Every check that the policy demands is clear.
@@ -69,13 +69,13 @@ impl ScreeningStatus {
 pub(super) fn record_result(state: &State, result: ScreeningResult, now: Timestamp) -> DecisionResult {
     let governance = state.governance.in_force()?;
     let ScreeningAuthor::Server { until, signed } = &result.author else {
-        return ErrorCode::ScreeningInvalid.refuse("compliance officers answer through a proposal");
+        return ErrorCode::ScreeningInvalid.refuse("compliance officers respond through a proposal");
     };
     if result.check == ScreeningCheck::Lists {
         return ErrorCode::ScreeningInvalid.refuse("the log itself says who is listed");
     }
     if matches!(result.check, ScreeningCheck::Observers(_)) {
-        return ErrorCode::ScreeningInvalid.refuse("observers sign attestations, not answers");
+        return ErrorCode::ScreeningInvalid.refuse("observers sign attestations, not responses");
     }
     if *until <= signed.at {
         return ErrorCode::ScreeningInvalid.refuse("it would count for no time");
@@ -139,7 +139,7 @@ fn record(state: &State, result: ScreeningResult) -> DecisionResult {
     decide_on(Stream::Screening(id), state.screenings.get(&id).unwrap_or(&empty), result)
 }
 
-/// Refuses answers about something that is over.
+/// Refuses responses about something that is over.
 fn check_open(state: &State, about: &ScreeningSubject) -> Result<(), Refusal> {
     let is_open = match about {
         ScreeningSubject::Transfer(id) => {
@@ -192,7 +192,7 @@ fn status_of(
     if waits.is_empty() { ScreeningStatus::Clear } else { ScreeningStatus::Waits(waits) }
 }
 
-/// Returns what compliance says about a transfer, by the policy in force. Answers must count at
+/// Returns what compliance says about a transfer, by the policy in force. Responses must count at
 /// `now`.
 fn transfer_status(
     state: &State,

@@ -117,7 +117,7 @@ pub(super) fn offline_session(state: &State, completed_session: OfflineSessionCo
     }
     let text = statement::offline_session(governance.log, &completed_session);
     if !has_signed(state, id, &text, &completed_session.signature)? {
-        return ErrorCode::OfflineSessionInvalid.refuse(format!("signer {id} did not sign these answers"));
+        return ErrorCode::OfflineSessionInvalid.refuse(format!("signer {id} did not sign these responses"));
     }
     state.decide_signer(id, Command::OfflineSession(completed_session))
 }

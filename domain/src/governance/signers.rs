@@ -46,7 +46,7 @@ pub struct Enrollment {
     pub running: Option<SignerBuild>,
 }
 
-/// How a signer gets the log and gives its answers. It never changes, because ids and keys are never
+/// How a signer gets the log and gives its responses. It never changes, because ids and keys are never
 /// enrolled again.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SignerConnectivity {
@@ -55,7 +55,7 @@ pub enum SignerConnectivity {
         /// Ed25519. Cosigns checkpoints, and signs nothing else.
         witness_key: Bytes,
     },
-    /// Custodians carry the log to it, and its answers back. It has no network.
+    /// Custodians carry the log to it, and its responses back. It has no network.
     Offline,
 }
 

@@ -1,5 +1,5 @@
 //! What a policy can look at when it evaluates a transfer. It sees nothing else, so everybody who
-//! has the log gets the same answer.
+//! has the log gets the same response.
 
 use super::{Groups, Label, Valuation};
 use crate::{

@@ -32,13 +32,13 @@ pub struct ComplianceRules {
 pub struct TravelRules {
     /// How long a client's proof counts that an address is their own.
     pub proof_days: u16,
-    /// The countries whose institutions have `near_days` to answer, such as AT.
+    /// The countries whose institutions have `near_days` to respond, such as AT.
     pub near: BTreeSet<Label>,
     /// In working days.
     pub near_days: u8,
     /// In working days. For institutions elsewhere.
     pub far_days: u8,
-    /// What follows if an institution doesn't answer in time.
+    /// What follows if an institution doesn't respond in time.
     pub overdue: ScreeningOutcome,
 }
 
@@ -54,7 +54,7 @@ pub struct KeepYears {
 }
 
 named_enum! {
-    /// What follows from the answer of a screening service. The strictest is the last.
+    /// What follows from the response of a screening service. The strictest is the last.
     pub enum ScreeningOutcome {
         Clear = "clear",
         /// Compliance officers decide.
@@ -87,7 +87,7 @@ pub struct ListRules {
 }
 
 impl ComplianceRules {
-    /// What follows from an answer. Humans review a level that the policy doesn't name, because vendors add some.
+    /// What follows from a response. Humans review a level that the policy doesn't name, because vendors add some.
     pub fn outcome(&self, service: &Label, level: &str) -> ScreeningOutcome {
         let level = Label::try_from(level.to_owned()).ok();
         let levels = self.services.get(service).zip(level);
@@ -119,7 +119,7 @@ impl ComplianceRules {
                 return invalid("travel rule: countries have two capital letters, such as AT");
             }
             if *overdue == ScreeningOutcome::Clear {
-                return invalid("travel rule: what nobody has answered can't be clear");
+                return invalid("travel rule: what nobody has responded to can't be clear");
             }
         }
         let Some(ClientRules { classes, .. }) = &self.clients else { return Ok(()) };
@@ -132,7 +132,7 @@ impl ComplianceRules {
 
     pub(super) fn tightens(&self, old: &Self) -> Result<(), Refusal> {
         if self.services != old.services {
-            return looser("other things follow from the answers of screening services");
+            return looser("other things follow from the responses of screening services");
         }
         if self.keep_years != old.keep_years {
             return looser("personal data is kept for another time");

@@ -38,7 +38,7 @@ use crate::{
     AccountId, Address, Amount, Bytes, ClientId, Intent, Network, Tokens, call::Function,
     clients::Clients,
 };
-use evaluate::{Evaluation, RuleAnswer};
+use evaluate::{Evaluation, RuleOutcome};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -21,7 +21,7 @@ mod tests;
 events! {
     ScreeningEvent:
 
-    /// The compliance server or compliance officers answered a check.
+    /// The compliance server or compliance officers responded to a check.
     pub struct ScreeningResult = "screening.recorded" {
         pub about: ScreeningSubject,
         pub check: ScreeningCheck,
@@ -61,7 +61,7 @@ pub enum ScreeningCheck {
     TravelRule,
     /// The client has proven that the address is their own.
     Ownership,
-    /// Sanctions lists. The log itself answers this. Only humans can clear a deposit whose source addresses
+    /// Sanctions lists. The log itself decides this. Only humans can clear a deposit whose source addresses
     /// are listed or unknown.
     Lists,
     /// So many observers have seen it on its chain. They give no results: see [`crate::attestation`].
@@ -253,7 +253,7 @@ impl From<&ScreeningResult> for NewestResult {
 }
 
 impl NewestResult {
-    /// Whether it clears the check at `now`, for a rule that accepts answers up to this age.
+    /// Whether it clears the check at `now`, for a rule that accepts responses up to this age.
     pub fn clears(&self, max_age_s: u64, now: Timestamp) -> bool {
         let is_current =
             self.period.is_none_or(|(at, until)| now < until && now <= at.plus_seconds(max_age_s));

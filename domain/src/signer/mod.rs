@@ -1,4 +1,4 @@
-//! A signer, as the log knows it: whether the server reaches it, what it answered at its last offline session if
+//! A signer, as the log knows it: whether the server reaches it, what it returned at its last offline session if
 //! it is offline, what it runs, and whether users trust it. Other signers depend only on the last two.
 
 use crate::{
@@ -55,10 +55,10 @@ events! {
         pub proposal: ProposalId,
     }
 
-    /// Custodians brought the answers of an offline signer.
+    /// Custodians brought the responses of an offline signer.
     pub struct OfflineSessionCompleted = "signer.offline-session-completed" {
         pub signer: SignerId,
-        /// The offline session's number, counted from 1. If an offline session's answers got lost, its number is missing.
+        /// The offline session's number, counted from 1. If an offline session's responses got lost, its number is missing.
         pub number: u32,
         /// The last entry that the signer had verified.
         pub head: Head,
@@ -70,7 +70,7 @@ events! {
         /// What the signer ran at this offline session.
         pub running: SignerBuild,
         /// What the signer did by itself, as if the server had ordered it.
-        pub answers: Vec<(SignerRequest, SignerResponse)>,
+        pub responses: Vec<(SignerRequest, SignerResponse)>,
         /// Ed25519 of the signer's identity key over [`crate::statement::offline_session`].
         pub signature: Bytes,
     }
@@ -158,11 +158,11 @@ impl Signer {
 
     fn record_offline_session(&self, completed_session: OfflineSessionCompleted) -> Result<Vec<SignerEvent>, Refusal> {
         match &self.offline_session {
-            // The custodians scanned the QR codes with its answers twice.
+            // The custodians scanned the QR codes with its responses twice.
             Some(last) if *last == completed_session => Ok(Vec::new()),
             Some(last) if last.number >= completed_session.number => {
                 let reason = format!(
-                    "the answers are of offline session {}, but those of offline session {} are recorded already",
+                    "the responses are of offline session {}, but those of offline session {} are recorded already",
                     completed_session.number, last.number
                 );
                 ErrorCode::OfflineSessionInvalid.refuse(reason)

@@ -299,7 +299,7 @@ impl PolicyParts {
             let outcomes =
                 levels.iter().map(|(level, outcome)| phrase!("{} {}", level, outcome.name()));
             let sentence = phrase!("{}; humans review anything else", Phrase::join(", ", outcomes));
-            self.add(phrase!("answers of {}", service), sentence, levels);
+            self.add(phrase!("responses of {}", service), sentence, levels);
         }
         let KeepYears { identity, travel_rule: messages, contact, reserves } = keep_years;
         let sentence = phrase!(
@@ -349,7 +349,7 @@ fn describe_travel_rule(rules: &TravelRules) -> Phrase {
         ScreeningOutcome::Refuse => "it is refused",
     };
     phrase!(
-        "counterparty VASPs have {} working days to answer, and {} in {}; then {}; a proven address \
+        "counterparty VASPs have {} working days to respond, and {} in {}; then {}; a proven address \
          counts for {} days",
         far_days,
         near_days,

@@ -87,9 +87,9 @@ pub fn drill(log: LogId, key: KeyId, drilled: &RecoveryDrilled) -> String {
 
 /// What an offline signer signs at the end of an offline session.
 pub fn offline_session(log: LogId, completed_session: &OfflineSessionCompleted) -> String {
-    let OfflineSessionCompleted { signer, number, head, at, custodians, seal, running, answers, signature: _ } =
+    let OfflineSessionCompleted { signer, number, head, at, custodians, seal, running, responses, signature: _ } =
         completed_session;
-    let answers = Digest::sha256(&serde_json::to_vec(answers).unwrap_or_default());
+    let responses = Digest::sha256(&serde_json::to_vec(responses).unwrap_or_default());
     Message::titled("Strongroom offline session, version 1")
         .line(phrase!("Log: {}", log))
         .line(phrase!("Signer: {}", signer))
@@ -99,7 +99,7 @@ pub fn offline_session(log: LogId, completed_session: &OfflineSessionCompleted) 
         .line(phrase!("Seal: {}", seal))
         .and(running_lines(running))
         .lines(custodians.iter().map(|custodian| phrase!("Custodian: {}", custodian)))
-        .line(phrase!("Answers: SHA-256 {}", answers))
+        .line(phrase!("Responses: SHA-256 {}", responses))
         .to_string()
 }
 

@@ -132,7 +132,7 @@ pub fn fail(n: u8) -> Command {
 }
 
 pub fn fail_with(n: u8, abstentions: Vec<transfer::Abstention>) -> Command {
-    let reason = "no signer answers".to_owned();
+    let reason = "no signer responds".to_owned();
     Command::FailTransfer { transfer: transfer(n), reason, abstentions }
 }
 

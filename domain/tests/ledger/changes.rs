@@ -308,9 +308,9 @@ fn a_quarantined_signer_is_refused_at_once_everywhere() {
 /// A stolen share counts as a stolen key if the policy says so.
 #[test]
 fn the_policy_can_demand_a_rotation_if_a_participant_is_quarantined() {
-    for (answer, refused) in [(OnCompromise::Rotate, true), (OnCompromise::Refresh, false)] {
+    for (response, refused) in [(OnCompromise::Rotate, true), (OnCompromise::Refresh, false)] {
         let mut governance = governance_with_officers();
-        let demand = RuleEffect::Compromise(Compromise { answer });
+        let demand = RuleEffect::Compromise(Compromise { response });
         let scope = Scope { wallets: [LTC_WALLET].into(), ..Scope::default() };
         governance.policy.rules.push(PolicyRule { id: label("stolen-shares"), scope, demand });
         let mut ledger = TestLedger::empty();

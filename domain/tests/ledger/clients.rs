@@ -276,7 +276,7 @@ fn deposits_of_new_clients_obey_the_rules_for_the_lowest_class() {
 
 /// Vendors add levels.
 #[test]
-fn users_review_an_answer_that_the_policy_does_not_name() {
+fn users_review_a_response_that_the_policy_does_not_name() {
     let mut rules = standing_policy(&book_with_client_classes()).compliance.unwrap();
     let levels =
         [(label("low"), ScreeningOutcome::Clear), (label("severe"), ScreeningOutcome::Refuse)];

@@ -282,7 +282,7 @@ fn a_deposit_from_others_is_credited_while_lists_are_current() {
     assert!(is_credited(&ledger, deposit));
 }
 
-/// Anybody can send dust from there. Services take fees for their answers, and a doubtful one would raise an alert.
+/// Anybody can send dust from there. Services take fees for their responses, and a doubtful one would raise an alert.
 #[test]
 fn nobody_else_is_asked_about_deposits_from_a_listed_address() {
     let mut ledger = book_with_sanctions_list();
@@ -339,7 +339,7 @@ fn two_officers_cannot_return_a_deposit_to_a_listed_sender() {
     ledger.refused(ledger.vote(proposal_id(1), BEN, Vote::Approve), ErrorCode::ScreeningInvalid);
 }
 
-/// Officers need the answers to decide about it.
+/// Officers need the responses to decide about it.
 #[test]
 fn compliance_is_asked_about_a_deposit_with_unknown_source_addresses() {
     let mut ledger = book_with_sanctions_list();

@@ -836,7 +836,7 @@ fn an_observer_is_a_service_account_that_asks_for_no_payments() {
 
 /// Its server has no role of an observer here, and its officers must propose `confirm-on-chain`.
 #[test]
-fn compliance_cannot_answer_the_check_of_observers() {
+fn compliance_cannot_respond_to_the_check_of_observers() {
     let mut ledger = with_observers(book_with_compliance_server());
     let deposit = see(&mut ledger, ether_deposit());
     let about = ScreeningSubject::Deposit(deposit);

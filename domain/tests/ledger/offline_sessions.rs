@@ -1,5 +1,5 @@
 //! Signing sessions with offline signers: which ones the log accepts, and what it remembers of them. The signer
-//! signs its answers and the offline session's number, so that a server can't repeat old ones. Custodians also
+//! signs its responses and the offline session's number, so that a server can't repeat old ones. Custodians also
 //! read the number on the sealed bag with the signer's seed words. Another number means that somebody
 //! has opened it.
 
@@ -31,7 +31,7 @@ fn completed_session(ledger: &TestLedger, number: u32) -> OfflineSessionComplete
         custodians: [CAT, DAN].into(),
         seal: label("004417"),
         running: SignerBuild { build: Digest([1; 32]), hsm: None },
-        answers: vec![(request, SignerResponse::Refused(refusal))],
+        responses: vec![(request, SignerResponse::Refused(refusal))],
         signature: Bytes::default(),
     })
 }
@@ -51,7 +51,7 @@ pub(crate) fn recorded() -> TestLedger {
 }
 
 #[test]
-fn the_same_answers_are_recorded_once_and_older_ones_never() {
+fn the_same_responses_are_recorded_once_and_older_ones_never() {
     let mut ledger = recorded();
     let first = ledger.state.signers[&signer(1)].offline_session.clone().unwrap();
     assert!(ledger.execute(Command::RecordOfflineSession(first.clone())).unwrap().is_empty());
@@ -59,7 +59,7 @@ fn the_same_answers_are_recorded_once_and_older_ones_never() {
     let mut other = first.clone();
     other.at = ledger.now;
     ledger.refused(Command::RecordOfflineSession(signed(other)), ErrorCode::OfflineSessionInvalid);
-    // The answers of offline session 2 got lost.
+    // The responses of offline session 2 got lost.
     let third = completed_session(&ledger, 3);
     ledger.execute(Command::RecordOfflineSession(third)).unwrap();
     let lost = completed_session(&ledger, 2);
@@ -81,10 +81,10 @@ fn only_an_offline_signer_with_two_custodians_has_offline_sessions() {
 }
 
 #[test]
-fn an_answer_is_found_by_what_was_asked() {
+fn a_response_is_found_by_what_was_asked() {
     let ledger = recorded();
     let offline_session = ledger.state.signers[&signer(1)].offline_session.as_ref().unwrap();
-    let ask = |attempt| offline_session.answer(&SignerRequest::SignAlone { transfer: transfer(1), attempt });
+    let ask = |attempt| offline_session.response_to(&SignerRequest::SignAlone { transfer: transfer(1), attempt });
     assert!(matches!(ask(1), Some(SignerResponse::Refused(_))));
     assert_eq!(ask(2), None);
 }

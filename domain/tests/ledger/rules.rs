@@ -71,7 +71,7 @@ pub(crate) fn allowed_and_refused() -> TestLedger {
         two_a_day(),
         rule("until-one", Hours { days: Day::ALL.into(), from_minute: 0, to_minute: 780 }),
         rule("all-wait", Delay { seconds: 60 }),
-        rule("compromised", Compromise { answer: OnCompromise::Rotate }),
+        rule("compromised", Compromise { response: OnCompromise::Rotate }),
         for_ether(rule("no-ether", RuleEffect::Forbid)),
         for_ether(rule("only-ours", RuleEffect::OwnWallets)),
     ]);

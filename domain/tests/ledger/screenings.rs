@@ -191,7 +191,7 @@ fn a_result_counts_only_for_the_payment_that_compliance_saw() {
 
 /// Once users know that it was compromised, they remove it.
 #[test]
-fn answers_of_a_former_compliance_server_do_not_count() {
+fn responses_of_a_former_compliance_server_do_not_count() {
     let mut ledger = book_with_travel_rule();
     signing(&mut ledger, 1);
     change(&mut ledger, 0xc1, UserChange::RemoveServiceAccount { service_account: SERVER });
@@ -249,9 +249,9 @@ fn an_uncleared_transfer_ends_by_expiry_or_by_its_initiator() {
     assert_eq!(held(&ended()), 0);
 }
 
-/// It can't answer about anything else.
+/// It can't respond about anything else.
 #[test]
-fn only_the_compliance_server_answers_open_checks() {
+fn only_the_compliance_server_responds_to_open_checks() {
     let mut ledger = book_with_travel_rule();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let right = signed_by_server(&ledger, ledger.now, about(1), ScreeningVerdict::Clear);

@@ -353,7 +353,7 @@ fn refusal(last: Option<TreeHead>, log: &LogVerifier, request: &AddCheckpoint) -
 }
 
 #[test]
-fn a_witness_answers_with_the_statuses_of_the_protocol() {
+fn a_witness_responds_with_the_statuses_of_the_protocol() {
     let ours = log().verifier();
     let accepted = accept(Some(head(3)), &ours, &request()).unwrap();
     assert_eq!(accepted.head(), head(5));

@@ -36,7 +36,7 @@ pub(super) struct Address {
     pub(super) stream: String,
     /// The time limit for one call.
     pub(super) deadline: Duration,
-    /// How often a call without an answer is repeated.
+    /// How often a call without a response is repeated.
     pub(super) retries: u32,
 }
 

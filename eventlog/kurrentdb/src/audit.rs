@@ -1,4 +1,4 @@
-//! A KurrentDB log that is opened only for reading. An *outcome* is the answer to a request with an idempotency key,
+//! A KurrentDB log that is opened only for reading. An *outcome* is the response to a request with an idempotency key,
 //! stored for its repetitions.
 
 use strongroom_eventlog::{Head, Position, leaf_hash};
@@ -71,7 +71,7 @@ impl KurrentAudit {
         Ok(page)
     }
 
-    /// The answers that are stored with entries, and then those of refusals.
+    /// The responses that are stored with entries, and then those of refusals.
     async fn outcomes_after(&self, after: Position) -> Result<Vec<RawOutcome>, ReadError> {
         let stream = &self.connection.address.stream;
         let mut outcomes = Vec::new();

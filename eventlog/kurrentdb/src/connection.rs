@@ -1,4 +1,4 @@
-//! Calls the server. A call without an answer is repeated unchanged, and success is reported only
+//! Calls the server. A call without a response is repeated unchanged, and success is reported only
 //! if the server confirmed it.
 
 use std::sync::{Arc, Mutex, Once, PoisonError};
@@ -129,11 +129,11 @@ impl Connection {
     /// Gives up the connection, and returns the reason.
     fn disconnect_after_timeout(&self) -> String {
         self.disconnect();
-        no_answer(self.address.deadline)
+        no_response(self.address.deadline)
     }
 
     /// Starts to read at most `limit` events of a stream, in order. Tries again while there is no
-    /// answer.
+    /// response.
     pub(super) async fn read(
         &self,
         stream: &str,
@@ -200,8 +200,8 @@ impl Connection {
     /// Appends all events after revision `last`, or none. `None` means that the stream doesn't
     /// exist yet.
     ///
-    /// A call without an answer is repeated. The server recognizes the events' ids, and gives the
-    /// same answer as the first time.
+    /// A call without a response is repeated. The server recognizes the events' ids, and gives the
+    /// same response as the first time.
     pub(super) async fn append(
         &self,
         stream: &str,
@@ -220,17 +220,17 @@ impl Connection {
             match self.try_append(stream, last, &options, events).await {
                 Ok(revision) => return Ok(revision),
                 Err(AppendFailure::Unknown(why)) => reason = why,
-                // After a call without an answer, this refusal doesn't say whether the first call
+                // After a call without a response, this refusal doesn't say whether the first call
                 // succeeded.
                 Err(AppendFailure::Refused(why)) if attempt > 0 => reason = why,
                 Err(definite) => return Err(definite),
             }
-            tracing::warn!(stream, attempt, %reason, "the log's server didn't answer an append");
+            tracing::warn!(stream, attempt, %reason, "the log's server didn't respond to an append");
             sleep(pause).await;
         }
         let calls = u64::from(self.address.retries) + 1;
         Err(AppendFailure::Unknown(format!(
-            "the server didn't answer an append after {calls} attempts, the last time: {reason}"
+            "the server didn't respond to an append after {calls} attempts, the last time: {reason}"
         )))
     }
 
@@ -246,14 +246,14 @@ impl Connection {
         let client = self.client().map_err(AppendFailure::Unknown)?;
         let data: Vec<_> = events.iter().map(Event::event_data).collect();
         let call = client.append_to_stream(stream, options, data);
-        let answer = timeout(self.address.deadline, call).await;
-        let answer = answer.map_err(|_| AppendFailure::Unknown(self.disconnect_after_timeout()))?;
+        let response = timeout(self.address.deadline, call).await;
+        let response = response.map_err(|_| AppendFailure::Unknown(self.disconnect_after_timeout()))?;
         let foreign = |actual: String| AppendFailure::Foreign {
             stream: stream.to_owned(),
             expected: last.map_or("no events".to_owned(), |last| format!("revision {last}")),
             actual,
         };
-        match answer {
+        match response {
             Ok(written) => {
                 let count = u64::try_from(events.len()).unwrap_or(u64::MAX);
                 let expected_count =
@@ -288,7 +288,7 @@ impl EventReader {
             // Links are not followed. A link in a log is a foreign event.
             Ok(Ok(event)) => Ok(event.and_then(|event| event.event.or(event.link))),
             Ok(Err(error)) => Err(read_failure(&error)),
-            Err(_) => Err(ReadFailure::Unavailable(no_answer(self.deadline))),
+            Err(_) => Err(ReadFailure::Unavailable(no_response(self.deadline))),
         }
     }
 }
@@ -308,8 +308,8 @@ fn exceeds_limit(message: &str) -> bool {
     message.to_ascii_lowercase().contains("maximum append")
 }
 
-fn no_answer(deadline: Duration) -> String {
-    format!("no answer within {} ms", deadline.as_millis())
+fn no_response(deadline: Duration) -> String {
+    format!("no response within {} ms", deadline.as_millis())
 }
 
 /// The client library is built with a second TLS provider, and would make it the default of the

@@ -1,7 +1,7 @@
 //! The hashes of all entries, and the places of all outcomes, so that the server needn't be asked. Contains only durable
 //! entries, and no payloads.
 //!
-//! An *outcome* is the answer to a request with an idempotency key, stored for its repetitions. That of a refused
+//! An *outcome* is the response to a request with an idempotency key, stored for its repetitions. That of a refused
 //! request is in another stream than the log, because there is no entry. A *tile* has up to 256 neighboring hashes of
 //! a level of the Merkle tree.
 

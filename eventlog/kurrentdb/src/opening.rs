@@ -1,5 +1,5 @@
 //! Reads and verifies the whole log when it is opened. A stream from which the server may delete
-//! entries is refused. An *outcome* is the answer to a request with an idempotency key, stored for its repetitions.
+//! entries is refused. An *outcome* is the response to a request with an idempotency key, stored for its repetitions.
 
 use strongroom_eventlog::{HashChain, ChainError, Position};
 use strongroom_store::{ReadError, backend::Tree};

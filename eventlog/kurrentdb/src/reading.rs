@@ -99,7 +99,7 @@ impl Shared {
         Ok(record)
     }
 
-    /// The stored answer for an idempotency key.
+    /// The stored response for an idempotency key.
     pub(super) async fn stored(
         &self,
         caller: &str,

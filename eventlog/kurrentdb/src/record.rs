@@ -24,15 +24,15 @@ pub(super) struct Event {
     pub(super) metadata: Bytes,
 }
 
-/// A stored answer. It is stored with its entry, or for a refusal in a separate stream.
+/// A stored response. It is stored with its entry, or for a refusal in a separate stream.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Outcome {
     pub(super) caller: String,
     pub(super) key: String,
     request_sha256: Digest,
-    /// The answer in base64.
-    answer: String,
+    /// The response in base64.
+    response: String,
 }
 
 impl Outcome {
@@ -41,13 +41,13 @@ impl Outcome {
             caller: key.caller.clone(),
             key: key.key.clone(),
             request_sha256: key.request_sha256,
-            answer: STANDARD.encode(&key.outcome),
+            response: STANDARD.encode(&key.outcome),
         }
     }
 
     /// `position` is that of the entry with which the outcome was stored. `None` for a refusal.
     pub(super) fn stored(&self, position: Option<Position>) -> Result<StoredOutcome, String> {
-        let outcome = STANDARD.decode(&self.answer);
+        let outcome = STANDARD.decode(&self.response);
         let outcome = outcome.map_err(|error| format!("its outcome is not base64: {error}"))?;
         Ok(StoredOutcome { request_sha256: self.request_sha256, outcome, position })
     }

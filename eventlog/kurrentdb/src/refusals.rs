@@ -1,5 +1,5 @@
 //! A second stream beside the log, with the outcomes of refusals and a record of who opened the log. It doesn't affect
-//! the log's entries. An *outcome* is the answer to a request with an idempotency key, stored for its repetitions. A
+//! the log's entries. An *outcome* is the response to a request with an idempotency key, stored for its repetitions. A
 //! refused request has one, but no entry with which it could be stored.
 //!
 //! A server that opens the log first reads this stream, then appends `opened`. Servers that opened
@@ -167,7 +167,7 @@ impl Refusals {
     }
 }
 
-/// The answer at `revision` of the stream, which must belong to this caller and key.
+/// The response at `revision` of the stream, which must belong to this caller and key.
 pub(super) async fn fetch(
     connection: &Connection,
     stream: &str,

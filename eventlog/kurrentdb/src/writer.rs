@@ -1,7 +1,7 @@
-//! The only task that writes. An append is answered after the server confirmed it. If nobody knows
+//! The only task that writes. An append gets a response after the server confirmed it. If nobody knows
 //! whether an append was stored, the log stops.
 //!
-//! An *outcome* is the answer to a request with an idempotency key, stored for its repetitions. An append without
+//! An *outcome* is the response to a request with an idempotency key, stored for its repetitions. An append without
 //! entries has only the outcome of a request that was refused.
 
 use std::collections::BTreeMap;
@@ -44,9 +44,9 @@ pub(super) fn check_size(checked: &CheckedAppend) -> Result<(), AppendError> {
 fn approximate_bytes(checked: &CheckedAppend) -> usize {
     let entries: usize =
         checked.rows.iter().map(|row| row.payload.len() + EVENT_OVERHEAD_BYTES).sum();
-    // The answer is stored as base64.
-    let answer = checked.idempotency.as_ref();
-    entries + answer.map_or(0, |key| key.outcome.len() / 3 * 4 + EVENT_OVERHEAD_BYTES)
+    // The response is stored as base64.
+    let response = checked.idempotency.as_ref();
+    entries + response.map_or(0, |key| key.outcome.len() / 3 * 4 + EVENT_OVERHEAD_BYTES)
 }
 
 impl StreamWriter {
@@ -62,9 +62,9 @@ impl StreamWriter {
     /// Stores the queued appends. After an error the log must stop for good.
     async fn store_batch(&mut self, sequencer: &mut Sequencer) -> Result<(), String> {
         sequencer.take_queued(MAX_BATCH_BYTES, approximate_bytes);
-        let answered = self.outcomes(sequencer.keys()).await;
-        let batch = match answered {
-            Ok(answered) => sequencer.decide(answered),
+        let known_outcomes = self.outcomes(sequencer.keys()).await;
+        let batch = match known_outcomes {
+            Ok(known_outcomes) => sequencer.decide(known_outcomes),
             Err(ReadError::Unavailable { reason }) => {
                 sequencer.refuse(&reason);
                 return Ok(());
@@ -87,14 +87,14 @@ impl StreamWriter {
         Ok(())
     }
 
-    /// Looks up the stored answers for these requests.
+    /// Looks up the stored responses for these requests.
     async fn outcomes(&self, requests: Vec<&Idempotency>) -> Result<OutcomesByKey, ReadError> {
-        let mut answered = OutcomesByKey::new();
+        let mut known_outcomes = OutcomesByKey::new();
         for request in requests {
             let stored = self.shared.stored(&request.caller, &request.key).await?;
-            answered.extend(stored.map(|stored| (request.name(), stored)));
+            known_outcomes.extend(stored.map(|stored| (request.name(), stored)));
         }
-        Ok(answered)
+        Ok(known_outcomes)
     }
 
     /// Stores all entries, each with its outcome, in one atomic call.
@@ -104,7 +104,7 @@ impl StreamWriter {
         }
         let outcomes = batch.outcomes.iter();
         let outcomes: BTreeMap<Position, Outcome> = outcomes
-            .filter_map(|answer| Some((answer.position?, Outcome::of(&answer.idempotency))))
+            .filter_map(|response| Some((response.position?, Outcome::of(&response.idempotency))))
             .collect();
         let events = batch.rows.iter().map(|row| Event::of(row, outcomes.get(&row.head.position)));
         let events = events.collect::<Result<Vec<_>, _>>().map_err(AppendFailure::Unknown)?;
@@ -126,8 +126,8 @@ impl StreamWriter {
 
     /// Stores the outcomes of refused requests, which have no entry.
     async fn store_refusals(&mut self, batch: &Batch) -> Result<(), AppendFailure> {
-        let refused = batch.outcomes.iter().filter(|answer| answer.position.is_none());
-        let refused: Vec<_> = refused.map(|answer| &answer.idempotency).collect();
+        let refused = batch.outcomes.iter().filter(|response| response.position.is_none());
+        let refused: Vec<_> = refused.map(|response| &response.idempotency).collect();
         if refused.is_empty() {
             return Ok(());
         }

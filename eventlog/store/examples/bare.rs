@@ -2,10 +2,10 @@
 //! transaction has one row of each writer, which is the best that a group commit can do. Nothing is
 //! hashed or checked.
 //!
-//! `bare PATH` answers lines `WRITERS MILLISECONDS` like the example `turns`.
+//! `bare PATH` responds to lines `WRITERS MILLISECONDS` like the example `turns`.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
-#![expect(clippy::print_stdout, reason = "it answers on standard output")]
+#![expect(clippy::print_stdout, reason = "it responds on standard output")]
 
 use std::io::Write;
 use std::time::{Duration, Instant};

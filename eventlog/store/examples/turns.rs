@@ -1,7 +1,7 @@
 //! Runs our side of a comparison with the logs of others (`tests/peers`). All of them are programs
 //! that take turns on the same disk, and this one runs our log.
 //!
-//! `turns LOCATION` opens a new log and answers each line on standard input. The answer is a line
+//! `turns LOCATION` opens a new log and responds to each line on standard input. The response is a line
 //! with the number of operations, the seconds, and the microseconds of each.
 //!
 //! - `WRITERS MILLISECONDS`: this many writers append for this time.
@@ -10,7 +10,7 @@
 //! - `read COUNT`: reads single entries.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
-#![expect(clippy::print_stdout, reason = "it answers on standard output")]
+#![expect(clippy::print_stdout, reason = "it responds on standard output")]
 
 #[expect(dead_code, reason = "shared with the benches, which use the rest")]
 #[path = "../benches/workload/mod.rs"]
@@ -46,7 +46,7 @@ async fn prove_or_read(log: &Arc<dyn AppendLog>, what: &str, count: u64) -> Done
     Done { spent: start.elapsed(), taken }
 }
 
-async fn answer(log: &Arc<dyn AppendLog>, what: &str, number: u64) -> Done {
+async fn respond(log: &Arc<dyn AppendLog>, what: &str, number: u64) -> Done {
     match what {
         "fill" => {
             let start = Instant::now();
@@ -74,7 +74,7 @@ fn main() {
     for line in std::io::stdin().lines() {
         let line = line.unwrap();
         let (what, number) = line.split_once(' ').unwrap();
-        let done = runtime.block_on(answer(&log, what, number.parse().unwrap()));
+        let done = runtime.block_on(respond(&log, what, number.parse().unwrap()));
         let taken: Vec<_> = done.taken.iter().map(|time| time.as_micros().to_string()).collect();
         println!("{} {} {}", taken.len(), done.spent.as_secs_f64(), taken.join(" "));
         std::io::stdout().flush().unwrap();

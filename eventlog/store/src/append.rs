@@ -2,7 +2,7 @@
 //!
 //! Each entry has the hash of the entry before, so an append names the last entry on which its caller
 //! decided. If another append came first, it is a conflict, and nothing is stored. An append can also
-//! store the answer to its request. If the request is repeated, it gets that answer and no second entry.
+//! store the response to its request. If the request is repeated, it gets that response and no second entry.
 
 use strongroom_eventlog::export::RawEntry;
 use strongroom_eventlog::{Digest, Head, PAYLOAD_LIMIT, Position};
@@ -13,7 +13,7 @@ pub const ENTRIES_LIMIT: usize = 1024;
 const CALLER_LIMIT: usize = 128;
 const KEY_LIMIT: usize = 255;
 
-/// An idempotency key, and the answer for repetitions of the request.
+/// An idempotency key, and the response for repetitions of the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Idempotency {
     /// Who chose the key: 1 to 128 bytes. Different callers can use the same key.
@@ -22,11 +22,11 @@ pub struct Idempotency {
     pub key: String,
     /// The hash of the request's body. It distinguishes a repetition from another request.
     pub request_sha256: Digest,
-    /// The answer, at most 2 MiB. A refusal also has one, but no entry.
+    /// The response, at most 2 MiB. A refusal also has one, but no entry.
     pub outcome: Vec<u8>,
 }
 
-/// Entries that are appended together or not at all. An append without entries only stores the answer
+/// Entries that are appended together or not at all. An append without entries only stores the response
 /// to a request that was refused.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Append {
@@ -44,7 +44,7 @@ pub struct Appended {
     pub head: Head,
 }
 
-/// The stored answer for an idempotency key.
+/// The stored response for an idempotency key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredOutcome {
     /// The hash of the first request's body.
@@ -60,8 +60,8 @@ pub enum AppendError {
     /// Conflict: another append came first. Read the log and decide again.
     #[error("the append follows entry {follows}, but the log ends with entry {head}")]
     Conflict { follows: Head, head: Head },
-    /// The same request was answered before.
-    #[error("this request was answered before")]
+    /// The same request got a response before.
+    #[error("this request got a response before")]
     KeyUsed(StoredOutcome),
     /// Refused: the key belongs to a request with another body.
     #[error("idempotency key {key} of {caller} was used for another request: choose a new key")]
@@ -85,12 +85,12 @@ impl AppendError {
 }
 
 impl Idempotency {
-    /// The caller and the key, under which the answer is stored.
+    /// The caller and the key, under which the response is stored.
     pub fn name(&self) -> (String, String) {
         (self.caller.clone(), self.key.clone())
     }
 
-    /// The answer as it is stored with the entry at `position`.
+    /// The response as it is stored with the entry at `position`.
     pub fn stored(&self, position: Option<Position>) -> StoredOutcome {
         StoredOutcome {
             request_sha256: self.request_sha256,
@@ -99,7 +99,7 @@ impl Idempotency {
         }
     }
 
-    /// Refuses a repeated request. `stored` is the stored answer for this key.
+    /// Refuses a repeated request. `stored` is the stored response for this key.
     pub fn check(&self, stored: Option<StoredOutcome>) -> Result<(), AppendError> {
         match stored {
             None => Ok(()),

@@ -26,7 +26,7 @@ const MAX_PENDING: usize = 8;
 pub struct Copied {
     /// The entries that this run copied.
     pub entries: u64,
-    /// The stored answers that this run copied.
+    /// The stored responses that this run copied.
     pub outcomes: u64,
     /// The last entry of both logs.
     pub head: Head,
@@ -53,12 +53,12 @@ pub enum CopyError {
          there is nothing to copy"
     )]
     Behind { source_end: Position, target_end: Position },
-    /// The target has the entries, but not their stored answer.
+    /// The target has the entries, but not their stored response.
     #[error(
-        "the target has the source's entries, but not its answer to key {key} of {caller}, so this \
+        "the target has the source's entries, but not its response to key {key} of {caller}, so this \
          command didn't create it: copy to an empty place"
     )]
-    Answer { caller: String, key: String },
+    Response { caller: String, key: String },
     /// The target has everything that the source had when the copy began.
     #[error(
         "the source grew to {source_end} during the copy, and the target ends at {target_end}: \
@@ -72,9 +72,9 @@ pub enum CopyError {
 ///
 /// The order of steps has reasons:
 /// - Before the first append, the two logs are compared, so that nothing is added to another log.
-/// - An entry and the answer to its request are one append, so an interruption can't separate them.
-/// - Answers to refused requests have no entry, so the place where a copy continues doesn't show
-///   which are missing. Therefore all answers are compared at the end.
+/// - An entry and the response to its request are one append, so an interruption can't separate them.
+/// - Responses to refused requests have no entry, so the place where a copy continues doesn't show
+///   which are missing. Therefore all responses are compared at the end.
 /// - The source's head is read again last, because a server that still writes to the source would
 ///   make the copy incomplete.
 pub async fn copy(
@@ -85,7 +85,7 @@ pub async fn copy(
     let start = to.head();
     let (end, mut outcomes) = append_missing(from, to, &mut progress).await?;
     let (head, tree) = verify(to).await?;
-    outcomes += verify_answers(from, to, Position::START, head.position).await?;
+    outcomes += verify_responses(from, to, Position::START, head.position).await?;
     // The source may have grown meanwhile, or have rows that its head doesn't include.
     let later = from.raw_after(row_position(end.position), 1).await.map_err(CopyError::Source)?;
     let source = from.head().await.map_err(CopyError::Source)?;
@@ -107,7 +107,7 @@ pub async fn copy(
 }
 
 /// Like [`copy`], but a server can write to the source meanwhile, and only the added entries are read back. Returns the
-/// target's new head. Only an empty target gets the answers to refused requests, because the new ones can't be found
+/// target's new head. Only an empty target gets the responses to refused requests, because the new ones can't be found
 /// without reading all. Such a request had no effect, so it can be decided again.
 pub async fn catch_up(
     from: &mut dyn RawLog,
@@ -121,11 +121,11 @@ pub async fn catch_up(
         let reason = format!("its entries don't lead to its head at {}", end.position);
         return Err(CopyError::Source(ReadError::corrupt(head.position, reason)));
     }
-    verify_answers(from, to, start.position, end.position).await?;
+    verify_responses(from, to, start.position, end.position).await?;
     Ok(end)
 }
 
-/// Appends entries that continue the target, and have no stored answers.
+/// Appends entries that continue the target, and have no stored responses.
 pub async fn append_export(
     export: ExportReader<impl BufRead>,
     to: &dyn AppendLog,
@@ -139,19 +139,19 @@ pub async fn append_export(
     writer.finish().await
 }
 
-/// Appends the entries that the target lacks, each with its answer. Returns the head that the source had at the
-/// beginning, and the number of answers. After a crash the target is a shorter copy.
+/// Appends the entries that the target lacks, each with its response. Returns the head that the source had at the
+/// beginning, and the number of responses. After a crash the target is a shorter copy.
 async fn append_missing(
     from: &mut dyn RawLog,
     to: &dyn AppendLog,
     progress: &mut impl FnMut(Position),
 ) -> Result<(Head, u64), CopyError> {
     let start = to.head();
-    // The head is read before the answers, so that the answers of all entries up to here are among
-    // them. A later entry would be copied without its answer, and nobody would notice.
+    // The head is read before the responses, so that the responses of all entries up to here are among
+    // them. A later entry would be copied without its response, and nobody would notice.
     let end = from.head().await.map_err(CopyError::Source)?;
     check_same(from, end, to, start).await?;
-    let mut answers = answers_after(from, start.position).await?;
+    let mut responses = responses_after(from, start.position).await?;
     let mut outcomes = 0;
     let mut writer = TargetWriter::new(to, progress);
     let mut after = row_position(start.position);
@@ -163,9 +163,9 @@ async fn append_missing(
         }
         for row in page {
             after = row.stored_position;
-            let answer = answers.remove(&after);
-            outcomes += u64::from(answer.is_some());
-            writer.add(RawEntry { entry: row.entry, payload: row.payload }, answer).await?;
+            let response = responses.remove(&after);
+            outcomes += u64::from(response.is_some());
+            writer.add(RawEntry { entry: row.entry, payload: row.payload }, response).await?;
         }
     }
     writer.finish().await?;
@@ -229,14 +229,14 @@ async fn check_same(
     if same { Ok(()) } else { Err(CopyError::Diverged { position: target.position }) }
 }
 
-/// The source's answers to requests whose entries the target lacks, by the position of the entry.
-/// Answers are stored together with their entries, so the target has those of its own.
-async fn answers_after(
+/// The source's responses to requests whose entries the target lacks, by the position of the entry.
+/// Responses are stored together with their entries, so the target has those of its own.
+async fn responses_after(
     from: &mut dyn RawLog,
     copied: Position,
 ) -> Result<BTreeMap<i64, Idempotency>, CopyError> {
-    let answers = from.outcomes(copied).await.map_err(CopyError::Source)?.into_iter();
-    let missing = answers.filter_map(|RawOutcome { idempotency, position }| {
+    let responses = from.outcomes(copied).await.map_err(CopyError::Source)?.into_iter();
+    let missing = responses.filter_map(|RawOutcome { idempotency, position }| {
         Some((row_position(position?), idempotency))
     });
     Ok(missing.collect())
@@ -258,14 +258,14 @@ impl<'a, P: FnMut(Position)> TargetWriter<'a, P> {
         Self { to, progress, entries: Vec::new(), bytes: 0, pending: VecDeque::new() }
     }
 
-    /// Adds an entry. One with an answer is an append of its own, because the answer has room for one position.
-    async fn add(&mut self, pair: RawEntry, answer: Option<Idempotency>) -> Result<(), CopyError> {
-        if answer.is_some() || self.entries.len() >= BATCH_ENTRIES || self.bytes > BATCH_BYTES {
+    /// Adds an entry. One with a response is an append of its own, because the response has room for one position.
+    async fn add(&mut self, pair: RawEntry, response: Option<Idempotency>) -> Result<(), CopyError> {
+        if response.is_some() || self.entries.len() >= BATCH_ENTRIES || self.bytes > BATCH_BYTES {
             self.append(None).await?;
         }
         self.bytes += pair.entry.len() + pair.payload.len();
         self.entries.push(pair);
-        if answer.is_some() { self.append(answer).await } else { Ok(()) }
+        if response.is_some() { self.append(response).await } else { Ok(()) }
     }
 
     async fn finish(mut self) -> Result<(), CopyError> {
@@ -294,17 +294,17 @@ impl<'a, P: FnMut(Position)> TargetWriter<'a, P> {
     }
 }
 
-/// Compares the stored answers of both logs after `start` and up to `end`. From [`Position::START`] on, it also copies
-/// those to refused requests, and returns their number. Reads the answers again, because there may be new ones.
-async fn verify_answers(
+/// Compares the stored responses of both logs after `start` and up to `end`. From [`Position::START`] on, it also copies
+/// those to refused requests, and returns their number. Reads the responses again, because there may be new ones.
+async fn verify_responses(
     from: &mut dyn RawLog,
     to: &dyn AppendLog,
     start: Position,
     end: Position,
 ) -> Result<u64, CopyError> {
     let mut copied = 0;
-    let answers = from.outcomes(start).await.map_err(CopyError::Source)?;
-    for RawOutcome { idempotency, position } in answers {
+    let responses = from.outcomes(start).await.map_err(CopyError::Source)?;
+    for RawOutcome { idempotency, position } in responses {
         if position.is_some_and(|position| position > end) {
             continue;
         }
@@ -314,7 +314,7 @@ async fn verify_answers(
             continue;
         }
         if kept.is_some() || position.is_some() {
-            return Err(CopyError::Answer { caller: caller.clone(), key: key.clone() });
+            return Err(CopyError::Response { caller: caller.clone(), key: key.clone() });
         }
         to.append(Append { entries: Vec::new(), idempotency: Some(idempotency) }).await?;
         copied += 1;
@@ -381,7 +381,7 @@ mod tests {
         Append { idempotency: Some(idempotency), ..append }
     }
 
-    /// A source that gets another request right after its answers were read.
+    /// A source that gets another request right after its responses were read.
     struct Busy {
         log: MemoryLog,
         meanwhile: Option<Append>,
@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_entry_that_comes_meanwhile_is_copied_only_with_its_answer() {
+    async fn an_entry_that_comes_meanwhile_is_copied_only_with_its_response() {
         let mut source = busy(&["b"], "second").await;
         let target = MemoryLog::default();
         let first = copy(&mut source, &target, |_| ()).await;
@@ -455,12 +455,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_target_with_the_entries_but_no_answers_is_not_a_copy() {
+    async fn a_target_with_the_entries_but_no_responses_is_not_a_copy() {
         let mut source = busy(&[], "refused").await.log;
         let target = MemoryLog::default();
         target.append(append_after(Head::EMPTY, &["a"])).await.unwrap();
         let refused = copy(&mut source, &target, |_| ()).await;
-        assert!(matches!(refused, Err(CopyError::Answer { ref key, .. }) if key == "first"));
+        assert!(matches!(refused, Err(CopyError::Response { ref key, .. }) if key == "first"));
     }
 
     /// For example a signer's copy that is older than another one.

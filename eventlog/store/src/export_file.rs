@@ -105,7 +105,7 @@ impl RawLog for ExportFile {
         Box::pin(async move { self.read_page(after, limit) })
     }
 
-    /// An export contains no answers.
+    /// An export contains no responses.
     fn outcomes(&mut self, _after: Position) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
         Box::pin(async { Ok(Vec::new()) })
     }

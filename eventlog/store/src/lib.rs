@@ -2,7 +2,7 @@
 //! PostgreSQL. KurrentDB has its own crate, `eventlog/kurrentdb`, because its client takes long to
 //! build and auditors don't need it.
 //!
-//! Readers see only durable entries, and an append is durable when it is answered. A backend that
+//! Readers see only durable entries, and an append is durable when it gets a response. A backend that
 //! can't guarantee this any more stops for good.
 //!
 //! # Example

@@ -17,7 +17,7 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 ///
 /// Readers see only durable entries, in order and without gaps. Each record was checked against its
 /// payload, its neighbors on the page, and its place. If an entry is missing or doesn't match, the
-/// answer is [`ReadError::Corrupt`] or [`ReadError::Chain`], never a shorter page.
+/// response is [`ReadError::Corrupt`] or [`ReadError::Chain`], never a shorter page.
 pub trait ReadLog: Send + Sync {
     /// The last durable entry.
     fn head(&self) -> Head;
@@ -37,7 +37,7 @@ pub trait ReadLog: Send + Sync {
         self.read_from(from, PAGE_LIMIT)
     }
 
-    /// The stored answer for a caller's idempotency key.
+    /// The stored response for a caller's idempotency key.
     fn outcome<'a>(
         &'a self,
         caller: &'a str,
@@ -98,14 +98,14 @@ impl<T: SplitLog> ReadLog for T {
 }
 
 pub trait AppendLog: ReadLog {
-    /// Appends all entries or none without changing a byte, and answers when they are durable.
+    /// Appends all entries or none without changing a byte, and responds when they are durable.
     ///
     /// The append has started when this function returns, so dropping the future doesn't cancel it.
     /// These checks are made in this order: what no log accepts is [`AppendError::Invalid`]. A
-    /// repeated idempotency key gets the stored answer, even if the log has grown. If the entries
+    /// repeated idempotency key gets the stored response, even if the log has grown. If the entries
     /// don't follow the log's last one, it is [`AppendError::Conflict`]. Refusals store nothing.
     ///
-    /// If the queue is full, the answer is immediately [`AppendError::Unavailable`]. After a
+    /// If the queue is full, the response is immediately [`AppendError::Unavailable`]. After a
     /// failure that leaves open what is durable, this and every later append fails with
     /// [`AppendError::Stopped`].
     fn append(&self, append: Append) -> BoxFuture<'static, Result<Appended, AppendError>>;
@@ -113,7 +113,7 @@ pub trait AppendLog: ReadLog {
     /// Why the log has stopped for good. `None` while it works.
     fn stop_reason(&self) -> Option<String>;
 
-    /// Returns `true` if the database is set to answer appends before a replica has them. Only PostgreSQL has such a
+    /// Returns `true` if the database is set to acknowledge appends before a replica has them. Only PostgreSQL has such a
     /// setting.
     fn commits_alone(&self) -> BoxFuture<'_, Result<bool, ReadError>> {
         Box::pin(std::future::ready(Ok(false)))
@@ -177,7 +177,7 @@ pub struct RawRow {
     pub payload: Vec<u8>,
 }
 
-/// The stored answer for an idempotency key, with the key.
+/// The stored response for an idempotency key, with the key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RawOutcome {
     pub idempotency: Idempotency,
@@ -205,7 +205,7 @@ pub trait RawLog: Send {
         limit: usize,
     ) -> BoxFuture<'_, Result<Vec<RawRow>, ReadError>>;
 
-    /// Returns the stored answers of the entries after a position, unsorted. They need some hundred bytes of memory each.
-    /// Answers to refused requests have no position, and come only with [`Position::START`].
+    /// Returns the stored responses of the entries after a position, unsorted. They need some hundred bytes of memory each.
+    /// Responses to refused requests have no position, and come only with [`Position::START`].
     fn outcomes(&mut self, after: Position) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>>;
 }

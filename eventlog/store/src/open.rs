@@ -48,7 +48,7 @@ impl From<ReadError> for OpenError {
     }
 }
 
-/// How a log is used. The defaults answer each append as soon as possible.
+/// How a log is used. The defaults acknowledge each append as soon as possible.
 #[derive(Clone)]
 pub struct StoreOptions {
     /// How many appends can wait. Further ones are refused immediately.

@@ -1,8 +1,8 @@
 //! Puts appends into one order. They wait in an [`AppendQueue`], from which the [`Sequencer`] takes them in batches. All appends
-//! of a batch share one transaction and one fsync, and are answered only afterwards. Every backend repeats these steps:
+//! of a batch share one transaction and one fsync, and are acknowledged only afterwards. Every backend repeats these steps:
 //!
 //! 1. [`Sequencer::wait`] and [`Sequencer::take_queued`].
-//! 2. It looks up the stored answers for [`Sequencer::keys`], and gives them to [`Sequencer::decide`].
+//! 2. It looks up the stored responses for [`Sequencer::keys`], and gives them to [`Sequencer::decide`].
 //! 3. It stores the [`Batch`], and calls [`Sequencer::confirm`]. If nobody knows whether the batch was stored, it calls
 //!    [`Sequencer::stop`] and never tries again, because only opening and verifying the log can find that out.
 
@@ -28,7 +28,7 @@ const ENDED: &str = "its sequencer ended";
 /// Each append of a batch after the first makes the pause before the next batch so much longer.
 const PAUSE_PER_APPEND: Duration = Duration::from_millis(2);
 
-/// Stored answers, by caller and idempotency key.
+/// Stored responses, by caller and idempotency key.
 pub type OutcomesByKey = HashMap<(String, String), StoredOutcome>;
 
 type AppendResult = Result<Appended, AppendError>;
@@ -116,11 +116,11 @@ impl AppendQueue {
         &self,
         checked: CheckedAppend,
     ) -> Result<oneshot::Receiver<AppendResult>, AppendError> {
-        let (caller, answer) = oneshot::channel();
+        let (caller, response) = oneshot::channel();
         match self.requests.try_send(QueuedAppend { checked, caller }) {
             // If the sequencer ends at this very moment, it may never see the request.
             _ if self.stop_reason().is_some() => Err(self.stopped()),
-            Ok(()) => Ok(answer),
+            Ok(()) => Ok(response),
             Err(TrySendError::Full(_)) => {
                 Err(AppendError::Unavailable { reason: "its queue is full".to_owned() })
             }
@@ -215,9 +215,9 @@ impl Sequencer {
         self.appends.iter().filter_map(|checked| checked.idempotency.as_ref()).collect()
     }
 
-    /// Decides which appends are accepted: each must follow the last entry, and its request must not have been answered
-    /// before. `answered` has all that the log has stored for [`Self::keys`].
-    pub fn decide(&mut self, mut answered: OutcomesByKey) -> Batch {
+    /// Decides which appends are accepted: each must follow the last entry, and its request must not have had a response
+    /// before. `known_outcomes` has all that the log has stored for [`Self::keys`].
+    pub fn decide(&mut self, mut known_outcomes: OutcomesByKey) -> Batch {
         let mut batch = Batch {
             before: self.tip.head,
             tip: self.tip.clone(),
@@ -227,14 +227,14 @@ impl Sequencer {
             results: Vec::new(),
         };
         for checked in self.appends.drain(..) {
-            let result = batch.add(checked, &mut answered);
+            let result = batch.add(checked, &mut known_outcomes);
             batch.results.push(result);
         }
         batch.completed_hashes = batch.tip.completed_hashes();
         batch
     }
 
-    /// Answers the callers of a batch that is durable. Readers get the new head only now, so they never see an entry
+    /// Responds to the callers of a batch that is durable. Readers get the new head only now, so they never see an entry
     /// that a crash could take back.
     pub fn confirm(&mut self, batch: Batch) {
         if !batch.is_empty() {
@@ -248,7 +248,7 @@ impl Sequencer {
             self.heads.send_replace(self.tip.head);
         }
         for (caller, result) in self.callers.drain(..).zip(batch.results) {
-            // If the caller no longer waits, only the answer is lost.
+            // If the caller no longer waits, only the response is lost.
             let _ = caller.send(result);
         }
     }
@@ -274,15 +274,15 @@ impl Batch {
         self.rows.is_empty() && self.outcomes.is_empty()
     }
 
-    fn add(&mut self, checked: CheckedAppend, answered: &mut OutcomesByKey) -> AppendResult {
+    fn add(&mut self, checked: CheckedAppend, known_outcomes: &mut OutcomesByKey) -> AppendResult {
         if let Some(request) = &checked.idempotency {
-            request.check(answered.get(&request.name()).cloned())?;
+            request.check(known_outcomes.get(&request.name()).cloned())?;
         }
         let appended = self.tip.extend(&checked)?;
         let position = checked.position();
         self.rows.extend(checked.rows);
         if let Some(idempotency) = checked.idempotency {
-            answered.insert(idempotency.name(), idempotency.stored(position));
+            known_outcomes.insert(idempotency.name(), idempotency.stored(position));
             self.outcomes.push(RawOutcome { idempotency, position });
         }
         Ok(appended)

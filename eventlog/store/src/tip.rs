@@ -13,7 +13,7 @@ use crate::tree::{CompletedHashes, Tree};
 /// An estimate for the other columns of an entry's row.
 const ROW_OVERHEAD_BYTES: usize = 64;
 /// An estimate for the idempotency key, its caller, and the hash of the request.
-const ANSWER_OVERHEAD_BYTES: usize = 256;
+const RESPONSE_OVERHEAD_BYTES: usize = 256;
 
 /// An append whose entries follow one another and match their payloads. The caller's thread checks
 /// this, so that the single thread that appends to the log has less to do.
@@ -55,11 +55,11 @@ impl CheckedAppend {
             return Err(AppendError::invalid(reason));
         }
         if entries.is_empty() && idempotency.is_none() {
-            return Err(AppendError::invalid("it has neither an entry nor an answer"));
+            return Err(AppendError::invalid("it has neither an entry nor a response"));
         }
         if let Some(key) = &idempotency {
             key.validate()?;
-            // The stored answer has room for the position of one entry.
+            // The stored response has room for the position of one entry.
             if entries.len() > 1 {
                 return Err(AppendError::invalid("a request with a key has more than one entry"));
             }
@@ -77,7 +77,7 @@ impl CheckedAppend {
         Ok(Self { rows, idempotency, previous })
     }
 
-    /// The position of the append's last entry. `None` if it only stores an answer.
+    /// The position of the append's last entry. `None` if it only stores a response.
     pub fn position(&self) -> Option<Position> {
         self.rows.last().map(|row| row.head.position)
     }
@@ -86,11 +86,11 @@ impl CheckedAppend {
     pub fn weight(&self) -> usize {
         let entry_bytes =
             self.rows.iter().map(|row| row.entry.len() + row.payload.len() + ROW_OVERHEAD_BYTES);
-        let answer_bytes = self
+        let response_bytes = self
             .idempotency
             .as_ref()
-            .map_or(0, |request| request.outcome.len() + ANSWER_OVERHEAD_BYTES);
-        entry_bytes.sum::<usize>() + answer_bytes
+            .map_or(0, |request| request.outcome.len() + RESPONSE_OVERHEAD_BYTES);
+        entry_bytes.sum::<usize>() + response_bytes
     }
 }
 
@@ -135,7 +135,7 @@ impl Tip {
     /// Adds the append's entries if they follow the last one. Otherwise nothing changes.
     pub fn extend(&mut self, checked: &CheckedAppend) -> Result<Appended, AppendError> {
         let Some(first) = checked.rows.first() else {
-            // It only stores the answer to a refused request, which follows no entry.
+            // It only stores the response to a refused request, which follows no entry.
             return Ok(Appended { head: self.head });
         };
         if checked.previous != self.head {

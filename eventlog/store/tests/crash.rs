@@ -28,7 +28,7 @@ use std::time::Duration;
 use random::Random;
 use strongroom_store::{AppendError, Head, PAGE_LIMIT, Position, ReadLog, SqliteAudit, SqliteLog};
 use strongroom_store_testkit::{
-    BlockingAudit as _, BlockingLog as _, Shared, TreeTables, answered, request, requested,
+    BlockingAudit as _, BlockingLog as _, Shared, TreeTables, count_outcomes, request, requested,
 };
 
 const LOG: &str = "STRONGROOM_CRASH_TEST_LOG";
@@ -58,9 +58,9 @@ fn caller(writer: u64) -> String {
 /// Makes one request after the other forever, and prints each acknowledged position.
 async fn write(log: Arc<Shared>, number: u64) {
     let caller = caller(number);
-    let first = answered(&*log.log, &caller).await.unwrap();
+    let first = count_outcomes(&*log.log, &caller).await.unwrap();
     if let Some(last) = first.checked_sub(1) {
-        // If the previous process died before the answer, this repeats its request.
+        // If the previous process died before the response, this repeats its request.
         let again = log.log.append(request(Head::EMPTY, &caller, last)).await;
         assert!(matches!(again, Err(AppendError::KeyUsed(_))), "{again:?}");
     }
@@ -98,7 +98,7 @@ fn start(path: &Path) -> (Child, Receiver<(u64, u64, u64)>) {
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    let (send, answers) = channel();
+    let (send, responses) = channel();
     let output = BufReader::new(child.stdout.take().unwrap());
     std::thread::spawn(move || {
         for line in output.lines().map_while(Result::ok) {
@@ -110,24 +110,24 @@ fn start(path: &Path) -> (Child, Receiver<(u64, u64, u64)>) {
             send.send((writer, sequence, position)).unwrap();
         }
     });
-    (child, answers)
+    (child, responses)
 }
 
 /// Returns what was acknowledged until the kill, including lines that are still in the pipe.
 fn run_and_kill(path: &Path, moment: &Moment) -> Vec<(u64, u64, u64)> {
-    let (mut child, answers) = start(path);
+    let (mut child, responses) = start(path);
     let mut acknowledged = Vec::new();
     match moment {
         Moment::After(delay) => std::thread::sleep(*delay),
         Moment::Acknowledged(enough) => {
             for _ in 0..*enough {
-                acknowledged.push(answers.recv().expect("the writer ended by itself"));
+                acknowledged.push(responses.recv().expect("the writer ended by itself"));
             }
         }
     }
     child.kill().unwrap();
     child.wait().unwrap();
-    acknowledged.extend(answers);
+    acknowledged.extend(responses);
     acknowledged
 }
 
@@ -176,7 +176,7 @@ fn check(path: &Path, acknowledged: &Acknowledged) {
     }
 }
 
-/// Repeats requests whose answer was lost. They get the stored answer, or are made now, but never
+/// Repeats requests whose response was lost. They get the stored response, or are made now, but never
 /// twice.
 fn repeat_requests(path: &Path, acknowledged: &mut Acknowledged) {
     let log = SqliteLog::open(path).unwrap();
@@ -198,7 +198,7 @@ fn repeat_requests(path: &Path, acknowledged: &mut Acknowledged) {
                 (Ok(made), None) => {
                     acknowledged.insert((writer, sequence, made.head.position.get()));
                 }
-                (answer, earlier) => panic!("{writer} {sequence}: {answer:?}, earlier {earlier:?}"),
+                (response, earlier) => panic!("{writer} {sequence}: {response:?}, earlier {earlier:?}"),
             }
         }
     }
@@ -229,11 +229,11 @@ fn survives_kills(seed: u64) {
         for round in 0..ROUNDS_OF_A_LOG {
             let moment = Moment::draw(&mut random);
             println!("log {log}, round {round}: killed at {moment:?}");
-            let answers = run_and_kill(&path, &moment);
-            total += answers.len();
-            early += u64::from(answers.is_empty());
-            for answer in answers {
-                assert!(acknowledged.insert(answer), "{answer:?} was acknowledged twice");
+            let responses = run_and_kill(&path, &moment);
+            total += responses.len();
+            early += u64::from(responses.is_empty());
+            for response in responses {
+                assert!(acknowledged.insert(response), "{response:?} was acknowledged twice");
             }
             // After the other kills, the next writer is the first to open the log.
             if random.index(4) != 0 && path.exists() {
@@ -245,7 +245,7 @@ fn survives_kills(seed: u64) {
         check(&path, &acknowledged);
     }
     println!(
-        "{} kills, {early} before any answer; {total} appends acknowledged",
+        "{} kills, {early} before any response; {total} appends acknowledged",
         logs * ROUNDS_OF_A_LOG
     );
 }

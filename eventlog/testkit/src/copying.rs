@@ -16,23 +16,23 @@ async fn source() -> MemoryLog {
     let append = async |texts: &[&str]| {
         log.append(append_after(log.head(), texts)).await.unwrap();
     };
-    let append_answered = async |texts: &[&str], key: &str| {
+    let append_with_outcome = async |texts: &[&str], key: &str| {
         let append = keyed(append_after(log.head(), texts), key, b"body", key.as_bytes());
         log.append(append).await.unwrap();
     };
     append(&["a"]).await;
-    append_answered(&["a"], "one").await;
-    append_answered(&["b"], "two").await;
-    append_answered(&[], "refused").await;
+    append_with_outcome(&["a"], "one").await;
+    append_with_outcome(&["b"], "two").await;
+    append_with_outcome(&[], "refused").await;
     append(&["many"; 700]).await;
     for _ in 0..600 {
         append(&["long"]).await;
     }
-    append_answered(&["last"], "last").await;
+    append_with_outcome(&["last"], "last").await;
     log
 }
 
-pub(super) async fn a_log_is_copied_byte_for_byte_with_its_answers(log: &impl AppendLog) {
+pub(super) async fn a_log_is_copied_byte_for_byte_with_its_responses(log: &impl AppendLog) {
     let mut source = source().await;
     let copied = copy(&mut source, log, |_| ()).await.unwrap();
     assert_eq!((copied.entries, copied.outcomes), (1304, 4));
@@ -41,7 +41,7 @@ pub(super) async fn a_log_is_copied_byte_for_byte_with_its_answers(log: &impl Ap
     for key in ["one", "two", "refused", "last"] {
         let kept = log.outcome("tester", key).await;
         let first = source.outcome("tester", key).await;
-        assert_eq!(kept, first, "the answer to {key}");
+        assert_eq!(kept, first, "the response to {key}");
         assert!(kept.unwrap().is_some());
     }
     let repeated = log.append(keyed(append_after(log.head(), &["b"]), "two", b"body", b"again"));

@@ -46,7 +46,7 @@ pub async fn suite<L: AppendLog>(fresh: impl AsyncFn() -> L) {
     entries_verify_from_the_first_on(&fresh().await).await;
     an_append_of_several_entries_is_atomic(&fresh().await).await;
     an_append_that_does_not_follow_the_last_entry_is_a_conflict(&fresh().await).await;
-    a_repeated_request_gets_the_first_answer(&fresh().await).await;
+    a_repeated_request_gets_the_first_response(&fresh().await).await;
     a_refusal_is_kept_without_entries(&fresh().await).await;
     a_key_with_another_body_is_refused(&fresh().await).await;
     a_failed_append_uses_no_key(&fresh().await).await;
@@ -56,7 +56,7 @@ pub async fn suite<L: AppendLog>(fresh: impl AsyncFn() -> L) {
     a_writer_need_not_wait_for_its_last_append(&fresh().await).await;
     a_subscription_returns_old_and_new_entries(&fresh().await).await;
     an_append_is_made_even_if_its_caller_stops_waiting(&fresh().await).await;
-    copying::a_log_is_copied_byte_for_byte_with_its_answers(&fresh().await).await;
+    copying::a_log_is_copied_byte_for_byte_with_its_responses(&fresh().await).await;
     copying::an_interrupted_copy_can_be_continued(&fresh().await).await;
     copying::another_log_is_not_written_over(&fresh().await).await;
     copying::entries_that_do_not_follow_one_another_are_refused(&fresh().await).await;
@@ -117,7 +117,7 @@ pub fn end_of(append: &Append) -> Head {
     head_at(append.entries.last().unwrap())
 }
 
-/// Adds an idempotency key, the hash of a request's body, and the stored answer.
+/// Adds an idempotency key, the hash of a request's body, and the stored response.
 fn keyed(append: Append, key: &str, body: &[u8], outcome: &[u8]) -> Append {
     let idempotency = Idempotency {
         caller: "tester".to_owned(),
@@ -145,8 +145,8 @@ pub fn requested(payload: &[u8]) -> (String, u64) {
     (caller.to_owned(), number.parse().unwrap())
 }
 
-/// How many requests of a caller were answered.
-pub async fn answered(log: &(impl ReadLog + ?Sized), caller: &str) -> Result<u64, ReadError> {
+/// How many requests of a caller got a response.
+pub async fn count_outcomes(log: &(impl ReadLog + ?Sized), caller: &str) -> Result<u64, ReadError> {
     let mut number = 0;
     while log.outcome(caller, &number.to_string()).await?.is_some() {
         number += 1;
@@ -223,7 +223,7 @@ pub async fn entries_verify_from_the_first_on(log: &impl AppendLog) {
         let appended = log.append(last.clone()).await.unwrap();
         assert_eq!(appended.head, end_of(&last));
         assert_eq!(appended.head.position, position(number));
-        assert_eq!(appended.head, log.head(), "an append that is answered is the head");
+        assert_eq!(appended.head, log.head(), "an append that is acknowledged is the head");
     }
     let records = verify(log).await;
     assert_eq!(records.len(), 5);
@@ -255,15 +255,15 @@ pub async fn an_append_that_does_not_follow_the_last_entry_is_a_conflict(log: &i
     log.append(append_after(head, &["b"])).await.unwrap();
 }
 
-/// The answer stays the same after the log has grown.
-pub async fn a_repeated_request_gets_the_first_answer(log: &impl AppendLog) {
-    let request = || keyed(append_after(Head::EMPTY, &["a"]), "k", b"body", b"\x00 answer\n");
+/// The response stays the same after the log has grown.
+pub async fn a_repeated_request_gets_the_first_response(log: &impl AppendLog) {
+    let request = || keyed(append_after(Head::EMPTY, &["a"]), "k", b"body", b"\x00 response\n");
     let first = log.append(request()).await.unwrap();
     log.append(append_after(log.head(), &["b"])).await.unwrap();
     let Err(AppendError::KeyUsed(stored)) = log.append(request()).await else {
-        panic!("a repeated request is answered from what is stored");
+        panic!("a repeated request gets a response from what is stored");
     };
-    assert_eq!(stored.outcome, b"\x00 answer\n");
+    assert_eq!(stored.outcome, b"\x00 response\n");
     assert_eq!(stored.position, Some(first.head.position));
     assert_eq!(log.outcome("tester", "k").await.unwrap(), Some(stored));
     assert_eq!(verify(log).await.len(), 2);
@@ -274,7 +274,7 @@ pub async fn a_refusal_is_kept_without_entries(log: &impl AppendLog) {
     let kept = log.append(request()).await.unwrap();
     assert_eq!(kept.head, log.head());
     let Err(AppendError::KeyUsed(stored)) = log.append(request()).await else {
-        panic!("a repeated refusal is answered from what is stored");
+        panic!("a repeated refusal gets a response from what is stored");
     };
     assert_eq!((stored.outcome.as_slice(), stored.position), (b"refused".as_slice(), None));
     assert_eq!(verify(log).await, []);

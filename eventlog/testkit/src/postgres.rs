@@ -170,7 +170,7 @@ impl Cluster {
         });
         let start = Instant::now();
         while self.try_sql("postgres", "postgres", "SELECT 1").is_err() {
-            assert!(start.elapsed() < READY_WITHIN, "the server does not answer");
+            assert!(start.elapsed() < READY_WITHIN, "the server does not respond");
             std::thread::sleep(POLL);
         }
     }

@@ -116,7 +116,7 @@ pub async fn a_reopened_log_continues_unchanged<L: AppendLog>(open: impl AsyncFn
             log.append(append_after(head, &vec!["a"; more - 1])).await.unwrap();
         }
         let append = append_after(log.head(), &["a"]);
-        let append = keyed(append, &size.to_string(), b"body", b"answer");
+        let append = keyed(append, &size.to_string(), b"body", b"response");
         let appended = log.append(append.clone()).await.unwrap();
         assert_eq!(appended.head, log.head());
         let Err(AppendError::KeyUsed(stored)) = log.append(append).await else {

@@ -56,7 +56,7 @@ pub static KEYS: Projection = Projection {
         .optional(),
         Column::text(
             "change_reason",
-            "a signer didn't answer",
+            "a signer didn't respond",
             "Why the last attempt to change the signers failed.",
         )
         .optional(),

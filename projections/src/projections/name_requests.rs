@@ -1,4 +1,4 @@
-//! Requests of supervisors and auditors for a client's name. Names aren't in the log, so the answers aren't either.
+//! Requests of supervisors and auditors for a client's name. Names aren't in the log, so the responses aren't either.
 
 use crate::{Column, Projection};
 use serde_json::json;
@@ -8,7 +8,7 @@ pub static NAME_REQUESTS: Projection = Projection {
     name: "name_requests",
     row: "name_request",
     description: "Requests by a regulator or auditor for a client's name. The log has no names, so \
-                  the institution answers outside of it.",
+                  the institution responds outside of it.",
     key: &["position"],
     owner: None,
     columns: &[

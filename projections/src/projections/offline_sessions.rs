@@ -12,18 +12,18 @@ pub static OFFLINE_SESSIONS: Projection = Projection {
     name: "offline_sessions",
     row: "offline_session",
     description: "Signing sessions with air-gapped signers. Custodians unlocked the signer, and brought \
-                  its answers back.",
+                  its responses back.",
     key: &["signer", "number"],
     owner: None,
     columns: &[
         Column::id("signer", "The signer.").filterable(),
         Column::integer(
             "number",
-            "The offline session's number, starting at 1. If an offline session's answers got lost, its number is \
+            "The offline session's number, starting at 1. If an offline session's responses got lost, its number is \
              missing.",
         ),
         Column::time("completed_at", "When it was, by the signer's clock."),
-        Column::time("recorded_at", "When its answers were recorded."),
+        Column::time("recorded_at", "When its responses were recorded."),
         Column::ids("custodians", "The users who unlocked the signer."),
         Column::integer("log_position", "The last log entry that the signer had read."),
         Column::text(
@@ -65,14 +65,14 @@ const fn transfer(request: &SignerRequest) -> Option<TransferId> {
 
 fn signed(completed_session: &OfflineSessionCompleted) -> Vec<TransferId> {
     let signed = completed_session
-        .answers
+        .responses
         .iter()
         .filter(|(_, response)| matches!(response, SignerResponse::Signatures { .. }));
     signed.filter_map(|(request, _)| transfer(request)).collect()
 }
 
 fn refused(completed_session: &OfflineSessionCompleted) -> Vec<Value> {
-    let refused = completed_session.answers.iter().filter_map(|(request, response)| {
+    let refused = completed_session.responses.iter().filter_map(|(request, response)| {
         let SignerResponse::Refused(refusal) = response else { return None };
         Some(json!({ "transaction": transfer(request)?, "reason": refusal.reason }))
     });

@@ -11,7 +11,7 @@ pub static SCREENINGS: Projection = Projection {
     name: "screenings",
     row: "screening",
     description: "Screening results: whether transfers and deposits may go on, as the compliance server or \
-                  compliance officers answered.",
+                  compliance officers responded to.",
     key: &["position"],
     owner: None,
     columns: &[

@@ -33,8 +33,8 @@ pub static SIGNERS: Projection = Projection {
         Column::one_of(
             "state",
             &["enrolled", "active", "unreachable"],
-            "`enrolled`: the server has never reached the signer. `active`: it answers. \
-             `unreachable`: it doesn't answer.",
+            "`enrolled`: the server has never reached the signer. `active`: it responds. \
+             `unreachable`: it doesn't respond.",
         ),
         Column::text("reason", "connection refused", "Why the server can't reach the signer.")
             .optional(),

@@ -1,4 +1,4 @@
-//! Transfers, their attempts, and what signers answered about them. The columns have the API's names: `transaction`
+//! Transfers, their attempts, and what signers reported about them. The columns have the API's names: `transaction`
 //! is a transfer's id, and `txid` the id of one of its transactions on the blockchain.
 
 use super::prices::{CURRENCY, VALUE, valuation, value_columns};
@@ -124,7 +124,7 @@ pub static TRANSFERS: Projection = Projection {
             "The rule of the policy that forbids the transfer.",
         )
         .optional(),
-        Column::text("reason", "no signer answers", "Why the transfer came to nothing.")
+        Column::text("reason", "no signer responds", "Why the transfer came to nothing.")
             .optional(),
         Column::integer("block_height", "The number of the block that contains the transaction.")
             .optional(),

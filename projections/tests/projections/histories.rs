@@ -81,7 +81,7 @@ fn try_choice(ledger: &mut TestLedger, what: u8, n: u8) -> Outcome {
             if n.is_multiple_of(2) { 300 } else { 0 },
         ),
         18 => {
-            let reason = "no signer answers".to_owned();
+            let reason = "no signer responds".to_owned();
             ledger.fail_transfer(n, reason)
         }
         19 => signers(ledger, n),

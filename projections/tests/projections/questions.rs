@@ -49,7 +49,7 @@ pub(crate) fn four_transfers() -> TestLedger {
     let intent = ledger.intent(LTC, 4, 9, 1);
     ledger.request_withdrawal(intent, 4).unwrap();
     ledger.approve(transfer_proposal(4), &[ANN, CAT]);
-    let reason = "no signer answers".to_owned();
+    let reason = "no signer responds".to_owned();
     ledger.run(Command::FailTransfer { transfer: transfer(4), reason, abstentions: Vec::new() });
     ledger
 }
@@ -197,7 +197,7 @@ async fn an_open_proposal_says_who_must_approve() {
         (opened.position.get(), &json!(opened.leaf))
     );
     let failed = row(&projections, &PROPOSALS, transfer_proposal(4));
-    assert_eq!(failed.text("reason"), "no signer answers");
+    assert_eq!(failed.text("reason"), "no signer responds");
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! The institution's server: its event feed, its checkpoints, and requests to it. Its answers are returned as they
+//! The institution's server: its event feed, its checkpoints, and requests to it. Its responses are returned as they
 //! are: [`crate::Follower`] verifies them.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -21,7 +21,7 @@ use uuid::Uuid;
 /// How many entries to ask for at once.
 pub const PAGE: usize = 100;
 /// The size of a page of the longest entries, if JSON escapes every character with a second byte.
-const MAX_ANSWER_BYTES: usize = PAGE * 2 * (ENTRY_LIMIT + PAYLOAD_LIMIT);
+const MAX_RESPONSE_BYTES: usize = PAGE * 2 * (ENTRY_LIMIT + PAYLOAD_LIMIT);
 /// The time limit for a request. It includes the time for which the server waits for a new entry.
 const TIMEOUT: Duration = Duration::from_mins(2);
 /// For how long a signed request is valid, in seconds.
@@ -97,8 +97,8 @@ impl Client {
 
     /// Reads a report. Nothing proves what it says.
     pub async fn get(&self, path: &str) -> Result<Value, AskError> {
-        let (status, answer) = self.ask(Method::GET, path, None).await?;
-        self.read(status, &answer)
+        let (status, response) = self.ask(Method::GET, path, None).await?;
+        self.read(status, &response)
     }
 
     /// Sends a command. If it is repeated with the same `idempotency_key`, it takes effect only once.
@@ -108,8 +108,8 @@ impl Client {
         idempotency_key: &str,
         body: &Value,
     ) -> Result<Value, AskError> {
-        let (status, answer) = self.ask(Method::POST, path, Some((idempotency_key, body))).await?;
-        self.read(status, &answer)
+        let (status, response) = self.ask(Method::POST, path, Some((idempotency_key, body))).await?;
+        self.read(status, &response)
     }
 
     fn read<T: serde::de::DeserializeOwned>(
@@ -119,12 +119,12 @@ impl Client {
     ) -> Result<T, AskError> {
         if status.is_success() {
             return serde_json::from_slice(body).map_err(|error| {
-                AskError::Unavailable(format!("{} gave an unexpected answer: {error}", self.url))
+                AskError::Unavailable(format!("{} gave an unexpected response: {error}", self.url))
             });
         }
         let problem: Value = serde_json::from_slice(body).unwrap_or_default();
         let detail = problem.get("detail").and_then(Value::as_str).unwrap_or_default();
-        let message = format!("{} answers {status} {detail}", self.url);
+        let message = format!("{} responds with {status} {detail}", self.url);
         let refusals = [StatusCode::BAD_REQUEST, StatusCode::UNPROCESSABLE_ENTITY];
         Err(if refusals.contains(&status) {
             AskError::Refused(message)
@@ -153,18 +153,18 @@ impl Client {
         if let Some(body) = body {
             request = request.body(body);
         }
-        let answer = async {
+        let result = async {
             let mut response = request.send().await?;
             let body = read_body(&mut response).await?;
             Ok::<_, reqwest::Error>((response.status(), body))
         };
-        answer.await.map_err(|error| {
+        result.await.map_err(|error| {
             // The last cause says what happened, such as a refused connection.
             let mut cause: &dyn Error = &error;
             while let Some(deeper) = cause.source() {
                 cause = deeper;
             }
-            AskError::Unavailable(format!("{} doesn't answer: {cause}", self.url))
+            AskError::Unavailable(format!("{} doesn't respond: {cause}", self.url))
         })
     }
 
@@ -213,13 +213,13 @@ fn insert(headers: &mut HeaderMap, name: &'static str, value: &str) -> Result<()
     Ok(())
 }
 
-/// Stops reading after [`MAX_ANSWER_BYTES`] bytes, so that a hostile server can't fill the memory. An answer that was
+/// Stops reading after [`MAX_RESPONSE_BYTES`] bytes, so that a hostile server can't fill the memory. A response that was
 /// cut off isn't valid JSON, so it becomes an error.
 async fn read_body(response: &mut Response) -> Result<Vec<u8>, reqwest::Error> {
     let mut body = Vec::new();
     while let Some(part) = response.chunk().await? {
         body.extend_from_slice(&part);
-        if body.len() > MAX_ANSWER_BYTES {
+        if body.len() > MAX_RESPONSE_BYTES {
             break;
         }
     }

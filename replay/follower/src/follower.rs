@@ -20,9 +20,9 @@ use tokio::runtime::Runtime;
 
 /// The copy stores so many entries at once.
 const BATCH_SIZE: usize = 500;
-/// The server answers after so many seconds if there is no new entry.
+/// The server responds after so many seconds if there is no new entry.
 const MAX_WAIT_S: u64 = 20;
-/// The pause before a server that can't answer is asked again.
+/// The pause before a server that can't respond is asked again.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 
 /// A place for the copy, such as a database. Its functions may block.
@@ -97,7 +97,7 @@ pub struct Follower<K> {
 
 /// Why nothing new can be read.
 enum Trouble {
-    /// The server can't answer now. It is asked again.
+    /// The server can't respond now. It is asked again.
     Unavailable(String),
     /// The log is wrong, or the copy can't be written. A human must look at it.
     Wrong(Finding),
@@ -268,7 +268,7 @@ impl<K: CopyStorage> Follower<K> {
         self.check_checkpoint(&text)
     }
 
-    /// Follows a server until the log is wrong. Gives `note` the reason whenever the server can't answer. Blocks, so
+    /// Follows a server until the log is wrong. Gives `note` the reason whenever the server can't respond. Blocks, so
     /// it needs a thread without a runtime.
     pub fn follow(&mut self, server: &Client, mut note: impl FnMut(&str)) -> Finding {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -276,7 +276,7 @@ impl<K: CopyStorage> Follower<K> {
             Ok(runtime) => runtime,
             Err(error) => return Finding::unreadable(error),
         };
-        // The first time, the server answers at once, so that the copy is soon known to be complete.
+        // The first time, the server responds at once, so that the copy is soon known to be complete.
         let mut wait_s = 0;
         loop {
             let result = match self.catch_up(server, &runtime, wait_s) {

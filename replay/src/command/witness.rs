@@ -108,7 +108,7 @@ fn run_server(
         let text = format!("listening on http://{address}");
         output.print(&json!({ "listening": address }), || print_line(&text));
         let mut terminated = signal(SignalKind::terminate())?;
-        // The runtime waits until started writes are finished, and a client without an answer asks again. So it can
+        // The runtime waits until started writes are finished, and a client without a response asks again. So it can
         // stop at any time.
         tokio::select! {
             result = serve(listener, witness) => result,

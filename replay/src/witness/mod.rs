@@ -95,7 +95,7 @@ impl Witness {
         Ok(Self { directory: directory.to_owned(), key, logs, lock })
     }
 
-    /// Answers `POST add-checkpoint`. Handles one request per log at a time, because a request
+    /// Responds to `POST add-checkpoint`. Handles one request per log at a time, because a request
     /// compares with what the previous one stored.
     pub fn add_checkpoint(&self, body: &str) -> WitnessResponse {
         let request: AddCheckpoint = match body.parse() {
@@ -162,7 +162,7 @@ impl Witness {
         }
     }
 
-    /// Answers `GET <origin hash>/checkpoint` with the newest checkpoint that the witness cosigned.
+    /// Responds to `GET <origin hash>/checkpoint` with the newest checkpoint that the witness cosigned.
     pub fn checkpoint(&self, hash: &str) -> WitnessResponse {
         let watched = self
             .logs

@@ -43,7 +43,7 @@ pub async fn serve(listener: TcpListener, witness: Arc<Witness>) -> io::Result<(
 }
 
 async fn connection(stream: TcpStream, witness: Arc<Witness>, permit: OwnedSemaphorePermit) {
-    let service = service_fn(move |request| answer(request, Arc::clone(&witness)));
+    let service = service_fn(move |request| respond(request, Arc::clone(&witness)));
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(64 * 1024);
     // Errors are ignored, because the client asks again.
@@ -52,12 +52,12 @@ async fn connection(stream: TcpStream, witness: Arc<Witness>, permit: OwnedSemap
     drop(permit);
 }
 
-async fn answer(
+async fn respond(
     request: Request<Incoming>,
     witness: Arc<Witness>,
 ) -> Result<Response<String>, Infallible> {
     let path = request.uri().path().to_owned();
-    let answer = match (request.method(), path.as_str()) {
+    let result = match (request.method(), path.as_str()) {
         (&Method::POST, "/add-checkpoint") => {
             match tokio::time::timeout(BODY_TIMEOUT, read_body(request.into_body())).await {
                 Ok(Ok(body)) => {
@@ -80,9 +80,9 @@ async fn answer(
         (_, "/add-checkpoint") => WitnessResponse::text(405, "use POST for /add-checkpoint\n"),
         (_, _) => WitnessResponse::text(404, ROUTES),
     };
-    let mut response = Response::new(answer.body);
-    *response.status_mut() = hyper::StatusCode::from_u16(answer.status).unwrap_or_default();
-    let content_type = header::HeaderValue::from_static(answer.content_type);
+    let mut response = Response::new(result.body);
+    *response.status_mut() = hyper::StatusCode::from_u16(result.status).unwrap_or_default();
+    let content_type = header::HeaderValue::from_static(result.content_type);
     response.headers_mut().insert(header::CONTENT_TYPE, content_type);
     Ok(response)
 }

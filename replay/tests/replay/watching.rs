@@ -1,6 +1,6 @@
 //! Runs the witness program of a regulator, over HTTP (C2SP tlog-witness). A request has a
 //! checkpoint, the size `old` that the witness should have seen last, and a proof that the checkpoint
-//! continues that. The witness answers 409 if it has seen another size, and 422 if the proof is wrong.
+//! continues that. The witness responds with 409 if it has seen another size, and 422 if the proof is wrong.
 
 use crate::{
     log_dir::LogDir,
@@ -59,9 +59,9 @@ impl Served {
             "{method} {path} HTTP/1.1\r\nHost: w\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{body}"
         )
         .unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        let (head, body) = response.split_once("\r\n\r\n").unwrap();
         let status = head.split(' ').nth(1).unwrap().parse().unwrap();
         (status, head.to_lowercase(), body.to_owned())
     }
@@ -117,7 +117,7 @@ async fn a_witness_cosigns_only_what_continues_what_it_saw() {
     let lines = NoteSignature::parse_lines(&lines).unwrap();
     let note = signed(first);
     assert!(public.verify(note.text(), &lines[0]).unwrap() > 0, "with its own time");
-    // A conflict's answer contains the size that the witness has seen.
+    // A conflict's response contains the size that the witness has seen.
     let (status, head, body) = witness.add(0, Vec::new(), tree_head(&pairs));
     assert_eq!((status, body.as_str()), (409, "10\n"));
     assert!(head.contains("content-type: text/x.tlog.size"), "{head}");

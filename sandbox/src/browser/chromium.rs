@@ -31,7 +31,7 @@ impl Chromium {
         command.arg(format!("--port={port}"));
         // Browser profiles are then removed with this directory.
         command.env("TMPDIR", directory.path());
-        // `process::answers` would read until the connection ends, but chromedriver keeps it open.
+        // `process::responds` would read until the connection ends, but chromedriver keeps it open.
         let listens = || TcpStream::connect(("127.0.0.1", port)).is_ok();
         let driver = Process::start(command, directory.path(), listens);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -56,8 +56,8 @@ impl Chromium {
         chromium
     }
 
-    /// Answers a request of `WebDriver`.
-    pub(super) fn answer(
+    /// Responds to a request of `WebDriver`.
+    pub(super) fn respond(
         &self,
         method: Method,
         path: &str,
@@ -119,15 +119,15 @@ impl Chromium {
     }
 
     fn post(&self, path: &str, body: &Value) -> Value {
-        let answer = self.answer(Method::POST, path, Some(body));
-        answer.unwrap_or_else(|error| panic!("Chromium: {error}"))
+        let response = self.respond(Method::POST, path, Some(body));
+        response.unwrap_or_else(|error| panic!("Chromium: {error}"))
     }
 }
 
 impl Drop for Chromium {
     fn drop(&mut self) {
         // Ends the browser. If this fails, it ends with chromedriver.
-        let _ = self.answer(Method::DELETE, "", None);
+        let _ = self.respond(Method::DELETE, "", None);
     }
 }
 

@@ -69,8 +69,8 @@ impl Firefox {
         firefox
     }
 
-    /// Answers a request of `WebDriver`.
-    pub(super) fn answer(
+    /// Responds to a request of `WebDriver`.
+    pub(super) fn respond(
         &self,
         method: &Method,
         path: &str,

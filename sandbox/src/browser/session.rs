@@ -68,20 +68,20 @@ impl Browser {
         }
     }
 
-    fn answer(
+    fn respond(
         &self,
         method: reqwest::Method,
         path: &str,
         body: Option<&Value>,
     ) -> Result<Value, String> {
         match &self.engine {
-            Engine::Chromium(chromium) => chromium.answer(method, path, body),
-            Engine::Firefox(firefox) => firefox.answer(&method, path, body),
+            Engine::Chromium(chromium) => chromium.respond(method, path, body),
+            Engine::Firefox(firefox) => firefox.respond(&method, path, body),
         }
     }
 
     fn send(&self, method: reqwest::Method, path: &str, body: Option<&Value>) -> Value {
-        self.answer(method, path, body).unwrap_or_else(|error| panic!("the browser: {error}"))
+        self.respond(method, path, body).unwrap_or_else(|error| panic!("the browser: {error}"))
     }
 
     pub(super) fn post(&self, path: &str, body: &Value) -> Value {
@@ -89,7 +89,7 @@ impl Browser {
     }
 
     pub(super) fn try_post(&self, path: &str, body: &Value) -> Result<Value, String> {
-        self.answer(reqwest::Method::POST, path, Some(body))
+        self.respond(reqwest::Method::POST, path, Some(body))
     }
 
     pub(super) fn get(&self, path: &str) -> Value {
@@ -97,7 +97,7 @@ impl Browser {
     }
 
     pub(super) fn try_get(&self, path: &str) -> Result<Value, String> {
-        self.answer(reqwest::Method::GET, path, None)
+        self.respond(reqwest::Method::GET, path, None)
     }
 
     pub(super) fn delete(&self, path: &str) -> Value {

@@ -51,16 +51,16 @@ fn pass(mut client: TcpStream, server: u16, changes: &Changes) -> std::io::Resul
     let request = request(&mut client)?;
     let mut server = TcpStream::connect(("127.0.0.1", server))?;
     server.write_all(&request)?;
-    let mut answer = Vec::new();
-    server.read_to_end(&mut answer)?;
+    let mut response = Vec::new();
+    server.read_to_end(&mut response)?;
     for (from, to) in changes.lock().unwrap_or_else(PoisonError::into_inner).iter() {
         let places: Vec<_> =
-            (0..answer.len()).filter(|at| answer[*at..].starts_with(from)).collect();
+            (0..response.len()).filter(|at| response[*at..].starts_with(from)).collect();
         for at in places {
-            answer[at..at + to.len()].copy_from_slice(to);
+            response[at..at + to.len()].copy_from_slice(to);
         }
     }
-    client.write_all(&answer)
+    client.write_all(&response)
 }
 
 /// Reads a request and rewrites it for the server. Browsers send a proxy the whole URL, of which the

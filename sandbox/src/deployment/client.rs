@@ -7,13 +7,13 @@ use serde_json::Value;
 use uuid::Uuid;
 
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct ApiResponse {
     pub status: u16,
     /// Null if it isn't JSON.
     pub body: Value,
 }
 
-impl Answer {
+impl ApiResponse {
     /// Returns the body. Panics if the request failed.
     pub fn ok(self) -> Value {
         assert!((200..300).contains(&self.status), "{}: {}", self.status, self.body);
@@ -50,21 +50,21 @@ impl Client {
         }
     }
 
-    fn send(&self, request: reqwest::RequestBuilder) -> Result<Answer, reqwest::Error> {
+    fn send(&self, request: reqwest::RequestBuilder) -> Result<ApiResponse, reqwest::Error> {
         self.runtime.block_on(async {
             let response = request.bearer_auth(&self.token).send().await?;
             let status = response.status().as_u16();
             let text = response.text().await?;
-            Ok(Answer { status, body: serde_json::from_str(&text).unwrap_or(Value::Null) })
+            Ok(ApiResponse { status, body: serde_json::from_str(&text).unwrap_or(Value::Null) })
         })
     }
 
-    pub fn get(&self, path: &str) -> Answer {
+    pub fn get(&self, path: &str) -> ApiResponse {
         self.try_get(path).unwrap_or_else(|error| panic!("GET {path}: {error}"))
     }
 
     /// Fails if the server can't be reached.
-    pub fn try_get(&self, path: &str) -> Result<Answer, reqwest::Error> {
+    pub fn try_get(&self, path: &str) -> Result<ApiResponse, reqwest::Error> {
         self.send(self.http.get(format!("{}/api/v1{path}", self.base)))
     }
 
@@ -86,12 +86,12 @@ impl Client {
     }
 
     /// Sends a request with a new idempotency key.
-    pub fn post(&self, path: &str, body: &Value) -> Answer {
+    pub fn post(&self, path: &str, body: &Value) -> ApiResponse {
         self.post_as(path, body, &Uuid::now_v7().to_string())
     }
 
     /// Sends a request with the given idempotency key, so that a test can repeat it.
-    pub fn post_as(&self, path: &str, body: &Value, key: &str) -> Answer {
+    pub fn post_as(&self, path: &str, body: &Value, key: &str) -> ApiResponse {
         self.try_post_as(path, body, key).unwrap_or_else(|error| panic!("POST {path}: {error}"))
     }
 
@@ -101,7 +101,7 @@ impl Client {
         path: &str,
         body: &Value,
         key: &str,
-    ) -> Result<Answer, reqwest::Error> {
+    ) -> Result<ApiResponse, reqwest::Error> {
         let request = self.http.post(format!("{}/api/v1{path}", self.base));
         self.send(request.header("Idempotency-Key", key).json(body))
     }

@@ -44,14 +44,14 @@ impl Desk {
             .map_err(|error| why(&format_args!("{}: {error}", path.display())))?;
         let desk: Self = serde_json::from_slice(&json)
             .map_err(|error| why(&format_args!("{}: {error}", path.display())))?;
-        let answer = desk
+        let response = desk
             .client(&desk.institution.auditor)
             .try_get("/log/head")
-            .map_err(|_unreachable| why(&format_args!("nobody answers at {}", desk.url)))?;
-        if answer.status == 200 {
+            .map_err(|_unreachable| why(&format_args!("nobody responds at {}", desk.url)))?;
+        if response.status == 200 {
             Ok(desk)
         } else {
-            Err(why(&format_args!("a stranger answers at {} ({})", desk.url, answer.status)))
+            Err(why(&format_args!("a stranger responds at {} ({})", desk.url, response.status)))
         }
     }
 

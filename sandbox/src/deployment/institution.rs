@@ -216,8 +216,8 @@ fn apply_genesis(binaries: &Binaries, config: &Path, draft: &Path, approvers: &[
         run(sign.arg("--config").arg(approver.config("http://127.0.0.1:0")));
         command.arg(&signature);
     }
-    let answer: Value = serde_json::from_str(&run(&command)).expect("JSON");
-    answer["genesis"].as_str().expect("the genesis leaf").to_owned()
+    let response: Value = serde_json::from_str(&run(&command)).expect("JSON");
+    response["genesis"].as_str().expect("the genesis leaf").to_owned()
 }
 
 /// Litecoin payments above this amount are delayed. All others in the tests and the quick start are

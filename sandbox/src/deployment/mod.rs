@@ -35,7 +35,7 @@ mod signers;
 mod transfers;
 mod twins;
 
-pub use client::{Answer, Client};
+pub use client::{ApiResponse, Client};
 pub use compliance::{ComplianceServer, ORACLE};
 pub use desk::Desk;
 pub use exchange::{EXCHANGE_PROGRAM, Exchange, MAX_ETHER_A_DAY};
@@ -159,7 +159,7 @@ impl Deployment {
     }
 
     /// Stops the server, calls `meanwhile`, and starts the server again. A running observer is restarted too, because it
-    /// pauses for ten seconds after the server has not answered.
+    /// pauses for ten seconds after the server has not responded.
     pub fn restart_server<T>(&mut self, meanwhile: impl FnOnce(&Self) -> T) -> T {
         let is_observed = self.observer.as_ref().is_some_and(ObserverProcess::is_running);
         if is_observed {

@@ -37,11 +37,11 @@ impl Regulator {
     pub fn wait(&self, sql: &str, done: impl Fn(&str) -> bool) -> String {
         let started = Instant::now();
         loop {
-            let answer = self.ask(sql);
-            if done(&answer) {
-                return answer;
+            let response = self.ask(sql);
+            if done(&response) {
+                return response;
             }
-            assert!(started.elapsed() < TIMEOUT, "{sql}: {answer}");
+            assert!(started.elapsed() < TIMEOUT, "{sql}: {response}");
             std::thread::sleep(std::time::Duration::from_millis(200));
         }
     }

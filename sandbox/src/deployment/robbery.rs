@@ -179,7 +179,7 @@ impl Referee {
         let login = std::fs::read_to_string(networks.litecoin.cookie_file()).expect("a cookie");
         let litecoin = NodeAccess { port: port_of(&networks.litecoin.url()), login: Some(login) };
         let ethereum = NodeAccess { port: port_of(&networks.ethereum.url()), login: None };
-        let ask = |method: &str, params: Value| litecoin.call(method, &params).expect("an answer");
+        let ask = |method: &str, params: Value| litecoin.call(method, &params).expect("a response");
         let addresses: Vec<_> =
             clients.iter().map(|client| format!("addr({})", client.address)).collect();
         let scan = ask("scantxoutset", json!(["start", addresses]));
@@ -198,14 +198,14 @@ impl Referee {
     /// Describes what has left the wallets. Transactions that aren't in a block yet count too.
     pub fn thefts(&self) -> Vec<String> {
         let is_spent =
-            |utxo: &&Value| self.litecoin.call("gettxout", utxo).expect("an answer").is_null();
+            |utxo: &&Value| self.litecoin.call("gettxout", utxo).expect("a response").is_null();
         let spent = self.utxos.iter().filter(is_spent);
         let mut thefts: Vec<_> =
             spent.map(|utxo| format!("Litecoin's UTXO {utxo} is spent")).collect();
         // The nonce is compared instead of the balance, because a deposit could hide a loss.
         let nonce =
             self.ethereum.call("eth_getTransactionCount", &json!([self.ether_address, "pending"]));
-        if nonce.expect("an answer") != "0x0" {
+        if nonce.expect("a response") != "0x0" {
             thefts.push(format!("Ethereum's wallet {} has sent a transaction", self.ether_address));
         }
         thefts
@@ -219,7 +219,7 @@ impl Referee {
         format!("Referee: ROBBED. {}. Please report it (docs/audit/rob.md).", thefts.join(". "))
     }
 
-    /// Answers every request with the verdict. Returns the URL.
+    /// Responds to every request with the verdict. Returns the URL.
     fn serve(&self) -> String {
         let referee = self.clone();
         serve_json(move |_request| json!(referee.verdict()))

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use crate::regtest::process::{Process, answers, assert_free, free_port, request};
+use crate::regtest::process::{Process, responds, assert_free, free_port, request};
 
 use super::{Networks, Binaries, SignerProcess, binaries::output};
 
@@ -135,7 +135,7 @@ impl ServerProcess {
         assert_free(self.port);
         let mut command = self.binaries.server();
         command.arg("serve").arg("--config").arg(self.directory.join("strongroom.toml"));
-        let ready = || answers(self.port, "/readyz");
+        let ready = || responds(self.port, "/readyz");
         self.process = Some(Process::start(command, &self.directory, ready));
     }
 
@@ -194,13 +194,13 @@ impl ServerProcess {
         let is_standby =
             || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("standby"));
         self.process = Some(Process::start(command, &self.directory, is_standby));
-        assert!(!answers(self.port, "/healthz"), "a standby serves");
+        assert!(!responds(self.port, "/healthz"), "a standby serves");
     }
 
     /// Waits until a standby has taken over.
     pub fn await_service(&self) {
         let started = std::time::Instant::now();
-        while !answers(self.port, "/readyz") {
+        while !responds(self.port, "/readyz") {
             assert!(started.elapsed() < crate::journey::TIMEOUT, "the standby does not take over");
             std::thread::sleep(std::time::Duration::from_millis(50));
         }

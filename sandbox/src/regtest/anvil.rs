@@ -79,7 +79,7 @@ impl Anvil {
         self.rpc(method, params).unwrap_or_else(|fault| panic!("{method} {shown}: {fault:?}"))
     }
 
-    /// Passes on a client's call, and returns the whole answer, as a proxy does.
+    /// Passes on a client's call, and returns the whole response, as a proxy does.
     pub fn forward(&self, call: &Value) -> Value {
         let method = text(call.get("method").expect("a method"));
         match self.rpc(&method, call.get("params").cloned().unwrap_or_default()) {
@@ -180,7 +180,7 @@ impl Anvil {
 
     /// Sets up the contracts that report Optimism's fee for publishing on Ethereum, so that each
     /// payment costs [`PUBLISHING`] besides its gas. anvil's receipts don't contain this fee, and
-    /// anvil has no `GasPriceOracle`. The one here answers every call with that amount. The client
+    /// anvil has no `GasPriceOracle`. The one here responds to every call with that amount. The client
     /// takes it for the operator's fee, so the sum is right.
     fn charge_for_publishing(&self) {
         let prices = "0x4200000000000000000000000000000000000015";
@@ -192,9 +192,9 @@ impl Anvil {
         }
         self.must("anvil_setCode", json!([prices, "0x00"]));
         // PUSH32, MSTORE at 0, and RETURN of 32 bytes.
-        let answer = format!("0x7f{PUBLISHING:064x}60005260206000f3");
+        let response = format!("0x7f{PUBLISHING:064x}60005260206000f3");
         let oracle = "0x420000000000000000000000000000000000000F";
-        self.must("anvil_setCode", json!([oracle, answer]));
+        self.must("anvil_setCode", json!([oracle, response]));
         // anvil also charges for `eth_call`, and without a sender the zero address pays.
         self.set_balance("0x0000000000000000000000000000000000000000", u128::from(u64::MAX));
         self.mine(1);

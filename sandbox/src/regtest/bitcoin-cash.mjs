@@ -1,4 +1,4 @@
-// A node of Bitcoin Cash for tests. Answers those calls of bitcoind's JSON-RPC that the server makes, as Bitcoin Cash Node
+// A node of Bitcoin Cash for tests. Responds to those calls of bitcoind's JSON-RPC that the server makes, as Bitcoin Cash Node
 // does, and has libauth's virtual machine check each transaction by the rules of consensus and of relay. The rest is made
 // up: blocks have no proof of work, and there are no peers. Everybody knows the key of its own coins.
 //
@@ -214,7 +214,7 @@ const changes = {
   fund, // No call of bitcoind.
 };
 
-function answer(method, params) {
+function respond(method, params) {
   if (questions[method]) return questions[method](...params);
   const change = changes[method] ?? fail(-32601, 'Method not found');
   const result = change(...params);
@@ -229,7 +229,7 @@ createServer(async (request, response) => {
   const { id, method, params = [] } = JSON.parse(Buffer.concat(await request.toArray()).toString());
   let [result, error] = [null, null];
   try {
-    result = answer(method, params);
+    result = respond(method, params);
   } catch (thrown) {
     error = thrown.code ? thrown : { code: -1, message: String(thrown) };
   }

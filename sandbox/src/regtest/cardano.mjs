@@ -194,10 +194,10 @@ const paths = [
 
 function get(url) {
   const { pathname, searchParams } = new URL(url, 'http://localhost');
-  for (const [pattern, answer] of paths) {
+  for (const [pattern, respond] of paths) {
     const found = pattern.exec(pathname);
     if (!found) continue;
-    const result = answer(found[1]);
+    const result = respond(found[1]);
     if (!result) break;
     if (!Array.isArray(result)) return result;
     const [count, page] = [Number(searchParams.get('count') ?? 100), Number(searchParams.get('page') ?? 1)];
@@ -220,17 +220,17 @@ http.createServer((request, response) => {
   request.on('data', (part) => parts.push(part));
   request.on('end', () => {
     const body = Buffer.concat(parts);
-    let [status, answer] = [200, null];
+    let [status, payload] = [200, null];
     try {
-      if (request.method === 'GET') answer = get(request.url);
-      else if (request.url === '/tx/submit') answer = submit(body);
-      else answer = call(JSON.parse(body));
+      if (request.method === 'GET') payload = get(request.url);
+      else if (request.url === '/tx/submit') payload = submit(body);
+      else payload = call(JSON.parse(body));
     } catch (error) {
       status = error.status_code ?? 500;
-      answer = error.status_code ? error : { status_code: 500, error: 'Internal', message: String(error) };
+      payload = error.status_code ? error : { status_code: 500, error: 'Internal', message: String(error) };
     }
     response.writeHead(status, { 'content-type': 'application/json' });
-    response.end(JSON.stringify(answer));
+    response.end(JSON.stringify(payload));
   });
 }).listen(Number(port), '127.0.0.1');
 process.on('SIGTERM', () => process.exit(0));

@@ -159,8 +159,8 @@ impl Anvil {
     }
 }
 
-fn number(answer: &str) -> u128 {
-    u128::from_str_radix(answer.trim_start_matches("0x"), 16).expect("a number")
+fn number(response: &str) -> u128 {
+    u128::from_str_radix(response.trim_start_matches("0x"), 16).expect("a number")
 }
 
 /// Encodes an address as an argument of a call.

@@ -1,4 +1,4 @@
-//! A small HTTP server for tests, whose requests and answers are JSON. It serves as a proxy before a node, or receives
+//! A small HTTP server for tests, whose requests and responses are JSON. It serves as a proxy before a node, or receives
 //! webhooks.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -6,14 +6,14 @@ use std::net::{TcpListener, TcpStream};
 
 use serde_json::Value;
 
-/// Answers one request after the other, until this program ends. Returns the server's URL.
-pub fn serve_json(mut answer: impl FnMut(&Value) -> Value + Send + 'static) -> String {
+/// Responds to one request after the other, until this program ends. Returns the server's URL.
+pub fn serve_json(mut respond: impl FnMut(&Value) -> Value + Send + 'static) -> String {
     let listener = TcpListener::bind(("127.0.0.1", 0)).expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
             let Some(request) = read_request(&stream) else { continue };
-            let body = answer(&request).to_string();
+            let body = respond(&request).to_string();
             let head =
                 format!("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {}", body.len());
             // Writing fails only if the client is gone.

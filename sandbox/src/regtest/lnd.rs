@@ -78,7 +78,7 @@ impl Lnd {
         command.arg(format!("--lnddir={}", self.data().display())).args(&self.arguments);
         // Before the server is active, lnd refuses to know peers.
         let is = |path: &str, name: &str, value: Value| {
-            self.call(path, None).is_ok_and(|answer| answer[name] == value)
+            self.call(path, None).is_ok_and(|response| response[name] == value)
         };
         let is_ready = || {
             is("/v1/state", "state", "SERVER_ACTIVE".into())
@@ -142,19 +142,19 @@ impl Lnd {
         Ok(request.header("Grpc-Metadata-macaroon", hex::encode(macaroon)))
     }
 
-    /// Calls the REST API: by POST if there is a body. Returns the last answer of a stream.
+    /// Calls the REST API: by POST if there is a body. Returns the last response of a stream.
     pub fn call(&self, path: &str, body: Option<&Value>) -> Result<Value, String> {
         let url = format!("{}{path}", self.url());
         let request = self.authorized(match body {
             Some(body) => self.http.post(url).json(body),
             None => self.http.get(url),
         })?;
-        let answered = self.runtime.block_on(async { request.send().await?.text().await });
-        let answer = answered.map_err(|error| error.to_string())?;
-        let last = answer.lines().last().unwrap_or_default();
+        let responded = self.runtime.block_on(async { request.send().await?.text().await });
+        let response = responded.map_err(|error| error.to_string())?;
+        let last = response.lines().last().unwrap_or_default();
         let mut last: Value =
-            serde_json::from_str(last).map_err(|error| format!("{error}: {answer}"))?;
-        // Streams wrap their answers. Errors have a code, those of streams within `error`.
+            serde_json::from_str(last).map_err(|error| format!("{error}: {response}"))?;
+        // Streams wrap their responses. Errors have a code, those of streams within `error`.
         if last["error"].is_object() || last["code"].is_number() {
             return Err(last.to_string());
         }
@@ -180,14 +180,14 @@ impl Lnd {
 
     /// All payments that it has ever begun.
     pub fn payments(&self) -> Vec<Value> {
-        let mut answer = self.must("/v1/payments?include_incomplete=true", None);
-        serde_json::from_value(answer["payments"].take()).expect("a list")
+        let mut response = self.must("/v1/payments?include_incomplete=true", None);
+        serde_json::from_value(response["payments"].take()).expect("a list")
     }
 
     /// Its open channels.
     pub fn channels(&self) -> Vec<Value> {
-        let mut answer = self.must("/v1/channels", None);
-        serde_json::from_value(answer["channels"].take()).expect("a list")
+        let mut response = self.must("/v1/channels", None);
+        serde_json::from_value(response["channels"].take()).expect("a list")
     }
 
     /// Closes a channel without its peer. `channel` is the output that funds it.
@@ -195,9 +195,9 @@ impl Lnd {
         let path = format!("/v1/channels/{}?force=true", channel.replace(':', "/"));
         let request = self.http.delete(format!("{}{path}", self.url()));
         let request = self.authorized(request).expect("a macaroon");
-        // The answer is a stream that ends when the chain has closed the channel.
+        // The response is a stream that ends when the chain has closed the channel.
         let begins = self.runtime.block_on(async { request.send().await?.chunk().await });
-        let begins = begins.expect("an answer").unwrap_or_default();
+        let begins = begins.expect("a response").unwrap_or_default();
         let begins = String::from_utf8_lossy(&begins);
         assert!(begins.contains("close_pending"), "{begins}");
     }

@@ -1,4 +1,4 @@
-//! A node that keeps its chain in memory and answers JSON-RPC. Each family adds what tests do with its chain.
+//! A node that keeps its chain in memory and responds to JSON-RPC. Each family adds what tests do with its chain.
 
 use std::path::Path;
 use std::process::Command;
@@ -17,7 +17,7 @@ pub struct MemoryNode {
 }
 
 impl MemoryNode {
-    /// Starts the command for a free port, and waits until it answers this call.
+    /// Starts the command for a free port, and waits until it responds to this call.
     pub(super) fn start(
         method: &str,
         params: &Value,
@@ -62,8 +62,8 @@ impl MemoryNode {
 
     /// Calls any method, and panics if that fails.
     pub fn must(&self, method: &str, params: Value) -> Value {
-        let answer = self.rpc(method, &params);
-        answer.unwrap_or_else(|fault| panic!("{method} {params}: {fault:?}"))
+        let response = self.rpc(method, &params);
+        response.unwrap_or_else(|fault| panic!("{method} {params}: {fault:?}"))
     }
 
     /// Makes blocks with what waits. Only scripts have this method.

@@ -56,12 +56,12 @@ impl Process {
         let mut process = Self { child, name, log };
         let started = Instant::now();
         loop {
-            let answered = ready();
-            // Checked after `ready`, because another program on the same port could have answered.
+            let responded = ready();
+            // Checked after `ready`, because another program on the same port could have responded.
             if let Some(status) = process.child.try_wait().expect("a child can be waited for") {
                 panic!("{} ended at its start ({status}):\n{}", process.name, process.log_end());
             }
-            if answered {
+            if responded {
                 return process;
             }
             assert!(
@@ -98,7 +98,7 @@ impl Process {
     }
 
     /// Sends a signal by name. `STOP` makes a process hang until `CONT`. Returns from `STOP` when
-    /// every thread has stopped, so that the process can't answer any more.
+    /// every thread has stopped, so that the process can't respond any more.
     pub(crate) fn signal(&self, signal: &str) {
         // The shell sends it: std can only kill, and this workspace forbids unsafe code.
         let sent = Command::new("sh")
@@ -160,9 +160,9 @@ fn spawn(command: Command) -> io::Result<Child> {
     let starter = STARTER.get_or_init(|| {
         let (requests, incoming) = mpsc::channel::<Request>();
         std::thread::spawn(move || {
-            for (mut command, answer) in incoming {
+            for (mut command, response) in incoming {
                 // If the caller has panicked, nobody receives the child, and it is killed here.
-                if let Err(mpsc::SendError(Ok(mut child))) = answer.send(command.spawn()) {
+                if let Err(mpsc::SendError(Ok(mut child))) = response.send(command.spawn()) {
                     let _ = child.kill();
                     let _ = child.wait();
                 }
@@ -170,8 +170,8 @@ fn spawn(command: Command) -> io::Result<Child> {
         });
         Mutex::new(requests)
     });
-    let (answer, child) = mpsc::channel();
-    let request = (command, answer);
+    let (response, child) = mpsc::channel();
+    let request = (command, response);
     let sent = starter.lock().unwrap_or_else(PoisonError::into_inner).send(request);
     sent.expect("a thread that starts programs");
     child.recv().expect("a thread that starts programs")
@@ -183,12 +183,12 @@ pub(crate) fn assert_free(port: u16) {
     assert!(super::ports::is_free(port), "another process uses port {port}");
 }
 
-/// Whether a server on loopback answers this path with status 200.
-pub(crate) fn answers(port: u16, path: &str) -> bool {
+/// Whether a server on loopback responds to this path with status 200.
+pub(crate) fn responds(port: u16, path: &str) -> bool {
     request(port, "GET", path, "").is_some()
 }
 
-/// Sends a request to a server on loopback. Returns the answer with its headers, if it has status 200.
+/// Sends a request to a server on loopback. Returns the response with its headers, if it has status 200.
 pub(crate) fn request(port: u16, method: &str, path: &str, body: &str) -> Option<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
     stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
@@ -196,7 +196,7 @@ pub(crate) fn request(port: u16, method: &str, path: &str, body: &str) -> Option
     let headers = format!("Host: 127.0.0.1\r\nConnection: close\r\nContent-Length: {length}");
     let request = format!("{method} {path} HTTP/1.1\r\n{headers}\r\n\r\n{body}");
     stream.write_all(request.as_bytes()).ok()?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).ok()?;
-    (answer.split(' ').nth(1) == Some("200")).then_some(answer)
+    let mut response = String::new();
+    stream.read_to_string(&mut response).ok()?;
+    (response.split(' ').nth(1) == Some("200")).then_some(response)
 }

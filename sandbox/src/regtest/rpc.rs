@@ -13,9 +13,9 @@ const TIMEOUT: Duration = Duration::from_mins(2);
 /// Why a call failed.
 #[derive(Debug, Clone)]
 pub enum RpcFault {
-    /// The node couldn't be reached, or didn't answer with HTTP.
+    /// The node couldn't be reached, or didn't respond with HTTP.
     Transport(String),
-    /// The error object of the node's answer.
+    /// The error object of the node's response.
     Node(Value),
 }
 
@@ -41,12 +41,12 @@ pub(crate) fn call(
         body.len()
     )
     .map_err(lost)?;
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).map_err(lost)?;
-    let answer = String::from_utf8_lossy(&answer).into_owned();
-    let (head, body) = answer
+    let mut result = Vec::new();
+    stream.read_to_end(&mut result).map_err(lost)?;
+    let result = String::from_utf8_lossy(&result).into_owned();
+    let (head, body) = result
         .split_once("\r\n\r\n")
-        .ok_or_else(|| RpcFault::Transport(format!("no HTTP: {answer}")))?;
+        .ok_or_else(|| RpcFault::Transport(format!("no HTTP: {result}")))?;
     let mut reply: Value = serde_json::from_str(body)
         .map_err(|error| RpcFault::Transport(format!("{error} in: {head}\n{body}")))?;
     match reply.get_mut("error").map(Value::take) {

@@ -182,7 +182,7 @@ const methods = {
   },
 };
 
-async function answer(body) {
+async function respond(body) {
   const { id, method, params } = JSON.parse(body);
   await started;
   try {
@@ -198,7 +198,7 @@ http.createServer((request, response) => {
   request.on('data', (part) => parts.push(part));
   request.on('end', async () => {
     response.setHeader('content-type', 'application/json');
-    response.end(await answer(Buffer.concat(parts)));
+    response.end(await respond(Buffer.concat(parts)));
   });
 }).listen(Number(port), '127.0.0.1');
 process.on('SIGTERM', () => process.exit(0));

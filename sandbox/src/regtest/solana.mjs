@@ -133,7 +133,7 @@ function mine(count) {
   return last().slot;
 }
 
-// The cluster has other blocks from now on, as if another node answered. Their transactions are gone.
+// The cluster has other blocks from now on, as if another node responded. Their transactions are gone.
 function replace(count) {
   for (const { transactions } of blocks.splice(-count).reverse()) {
     for (const { transaction, undo } of transactions.reverse()) {
@@ -257,7 +257,7 @@ const methods = {
   tokenBalance: async (mint, owner) => tokenBalance(await home(mint, owner), 0)[0]?.uiTokenAmount.amount ?? '0',
 };
 
-async function answer(asked) {
+async function respond(asked) {
   const { id, method, params } = JSON.parse(asked);
   try {
     if (!methods[method]) fail(-32601, 'Method not found');
@@ -273,7 +273,7 @@ http.createServer((request, response) => {
   request.on('data', (part) => parts.push(part));
   request.on('end', async () => {
     response.setHeader('content-type', 'application/json');
-    response.end(JSON.stringify(await answer(Buffer.concat(parts))));
+    response.end(JSON.stringify(await respond(Buffer.concat(parts))));
   });
 }).listen(Number(port), '127.0.0.1');
 process.on('SIGTERM', () => process.exit(0));

@@ -140,7 +140,7 @@ async function mine(count) {
   return blocks.length - 1;
 }
 
-// The chain has other blocks from now on, as if another node answered. Their transactions are gone.
+// The chain has other blocks from now on, as if another node responded. Their transactions are gone.
 async function replace(count) {
   for (const { before } of blocks.splice(blocks.length - count).reverse()) {
     await state.revert();
@@ -244,7 +244,7 @@ const methods = {
   }),
 };
 
-async function answer(path, asked) {
+async function respond(path, asked) {
   if (path === '/') {
     const { id, method, params } = JSON.parse(asked);
     try { return { jsonrpc: '2.0', id, result: (await methods[method](...(params ?? []))) ?? null }; } catch (error) {
@@ -261,7 +261,7 @@ http.createServer((request, response) => {
   request.on('data', (part) => parts.push(part));
   request.on('end', () => {
     turn = turn.then(async () => {
-      const told = JSON.stringify(await answer(request.url, Buffer.concat(parts).toString()));
+      const told = JSON.stringify(await respond(request.url, Buffer.concat(parts).toString()));
       response.setHeader('content-type', 'application/json');
       response.end(told);
     });

@@ -1,4 +1,4 @@
-//! Requests and approves the withdrawals of a soak. A request without an answer is repeated with the
+//! Requests and approves the withdrawals of a soak. A request without a response is repeated with the
 //! same idempotency key until the time limit, so that no withdrawal is made twice.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -13,8 +13,8 @@ use crate::deployment::Desk;
 use crate::journey::{fresh_key, text};
 use crate::withdrawals::Speaker;
 
-/// How long the client waits for an answer before it repeats the request.
-const ANSWER: Duration = Duration::from_secs(5);
+/// How long the client waits for a response before it repeats the request.
+const RESPONSE: Duration = Duration::from_secs(5);
 /// Pause before a request is repeated.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -30,7 +30,7 @@ pub(super) struct SoakWithdrawal {
     pub(super) transfer: Option<String>,
     /// Whether the server acknowledged both approvals.
     pub(super) approved: bool,
-    /// The server's refusal, or the last error if there was no answer in time.
+    /// The server's refusal, or the last error if there was no response in time.
     pub(super) refused: Option<String>,
     /// How often a request for this withdrawal had to be repeated.
     pub(super) repeated: u32,
@@ -71,7 +71,7 @@ impl Payer {
                 "max_fee": wallet.max_fee.to_string(),
             })
         };
-        let http = reqwest::Client::builder().no_proxy().timeout(ANSWER).build();
+        let http = reqwest::Client::builder().no_proxy().timeout(RESPONSE).build();
         Self {
             http: http.expect("a client"),
             url: desk.url.clone(),
@@ -190,7 +190,7 @@ impl Payer {
         self.insist(request, speaker, withdrawal).await
     }
 
-    /// Repeats a request until the answer is final. Fails with the server's refusal.
+    /// Repeats a request until the response is final. Fails with the server's refusal.
     async fn insist(
         &self,
         request: impl Fn() -> RequestBuilder,
@@ -207,7 +207,7 @@ impl Payer {
                 Err(error) => error.to_string(),
             };
             if Instant::now() >= self.until {
-                return Err(format!("no answer in the end: {reason}"));
+                return Err(format!("no response in the end: {reason}"));
             }
             withdrawal.repeated += 1;
             sleep(PAUSE).await;
@@ -219,8 +219,8 @@ impl Payer {
         request: RequestBuilder,
         speaker: &Speaker,
     ) -> Result<(u16, Value), reqwest::Error> {
-        let answer = request.bearer_auth(&speaker.token).send().await?;
-        let status = answer.status().as_u16();
-        Ok((status, answer.json().await.unwrap_or(Value::Null)))
+        let response = request.bearer_auth(&speaker.token).send().await?;
+        let status = response.status().as_u16();
+        Ok((status, response.json().await.unwrap_or(Value::Null)))
     }
 }

@@ -113,9 +113,9 @@ fn key_of(strongroom: &Deployment, protocol: &str, threshold: u8, participants: 
     let client = desk.initiator();
     let ids: Vec<_> = participants.iter().map(|participant| &desk.signers[*participant]).collect();
     let request = json!({"protocol": protocol, "threshold": threshold, "participants": ids});
-    let answer = client.post("/keys", &request).ok();
-    desk.approve(&text(&answer, "proposal"));
-    let key = text(&answer, "key");
+    let response = client.post("/keys", &request).ok();
+    desk.approve(&text(&response, "proposal"));
+    let key = text(&response, "key");
     let path = format!("/keys/{key}");
     if threshold == 1 {
         // The first token has made the key. The ceremony waits until somebody copies it to the second.

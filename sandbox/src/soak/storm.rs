@@ -21,7 +21,7 @@ pub const SIGNERS: usize = 4;
 pub enum Fault {
     /// SIGKILL, then a new process.
     SignerKilled(usize),
-    /// SIGSTOP, then SIGCONT: connections stay open but nothing answers.
+    /// SIGSTOP, then SIGCONT: connections stay open but nothing responds.
     SignerHangs(usize),
     /// Its connection is closed, and new ones are refused.
     ConnectionCut(usize),
@@ -182,7 +182,7 @@ pub fn script(seed: u64, settings: FailureSettings) -> Vec<PlannedFailure> {
             return failures;
         }
         let taken = |other: &PlannedFailure| other.until() >= at && other.fault.meets(fault);
-        // A killed server starts again only once a signer answers, so one always stays.
+        // A killed server starts again only once a signer responds, so one always stays.
         let lasting = failures.iter().filter(|other| other.until() >= at);
         let away =
             lasting.map(|other| other.fault.away().len()).sum::<usize>() + fault.away().len();

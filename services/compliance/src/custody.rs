@@ -66,7 +66,7 @@ impl CustodyClient {
             return Err(StepError::Failed(reason.to_owned()));
         }
         let Some(check) = self.read(|state| first_open(state, &about)) else {
-            let reason = "the policy demands no check of it that officers haven't answered. Only a freeze \
+            let reason = "the policy demands no check of it that officers haven't responded to. Only a freeze \
                            stops it, which everybody sees";
             return Err(StepError::Failed(reason.to_owned()));
         };
@@ -83,7 +83,7 @@ impl CustodyClient {
             (is_clear, newest.and_then(|newest| newest.record))
         });
         if !is_clear {
-            // The check itself will answer.
+            // The check itself will respond.
             return Ok(());
         }
         // It was cleared before, so this result replaces the old one. `apply_reviews` makes it wait for officers.

@@ -1,6 +1,6 @@
 //! Takes from the institution's accounting system who a client is, and who is behind an address that a client pays.
 //!
-//! That system may be stolen. So it can only say either for the first time, and never replaces what is stored. No answer
+//! That system may be stolen. So it can only say either for the first time, and never replaces what is stored. No response
 //! contains personal data, or confirms a guess of what an officer has stored.
 
 use std::{

@@ -130,7 +130,7 @@ impl Job for Lists {
 impl Lists {
     async fn download(&self, http: &reqwest::Client, list: &str, url: &str) -> anyhow::Result<()> {
         let response = http.get(url).send().await?;
-        ensure!(response.status().is_success(), "it answers {}", response.status());
+        ensure!(response.status().is_success(), "it responds with {}", response.status());
         let bytes = read_body(response, MAX_FILE_BYTES).await?;
         import(&self.directory, list, &bytes.context("it is longer than any list")?).map(drop)
     }

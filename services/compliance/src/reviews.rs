@@ -15,7 +15,7 @@ use strongroom_follower::VerifiedLog;
 use uuid::Uuid;
 
 /// The directory with a file for each payment that is sampled or that a case stops. The file names
-/// the check that officers answer.
+/// the check that officers respond to.
 const DIRECTORY: &str = "reviews";
 
 /// The payments that wait for officers although no check has found anything.
@@ -24,7 +24,7 @@ pub(crate) struct Reviews {
     ids: Ids,
 }
 
-/// The first check of the policy that officers haven't answered yet.
+/// The first check of the policy that officers haven't responded to yet.
 pub(crate) fn first_open(state: &State, about: &ScreeningSubject) -> Option<ScreeningCheck> {
     // The compliance server's results count only for a period. A result without one is from officers.
     let is_cleared_by_officers = |check: &ScreeningCheck| {
@@ -57,7 +57,7 @@ pub(crate) fn open_payments(
         .chain(transfers.copied().map(ScreeningSubject::Transfer))
 }
 
-/// The checks of a payment that officers must answer, each with the commitment to its evidence.
+/// The checks of a payment that officers must respond to, each with the commitment to its evidence.
 pub fn for_officers(
     state: &State,
     about: &ScreeningSubject,

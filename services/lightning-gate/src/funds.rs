@@ -1,6 +1,6 @@
 //! Says what the node has, and what it can pay. lnd's sum can be a little higher than the journal's, because events have
-//! whole satoshis. So the gate answers with the journal's sum while rounding explains the difference. Otherwise it
-//! answers with lnd's, and the server's reconciliation shows what is missing or surplus.
+//! whole satoshis. So the gate responds with the journal's sum while rounding explains the difference. Otherwise it
+//! responds with lnd's, and the server's reconciliation shows what is missing or surplus.
 
 use crate::{
     Gate, GateError,

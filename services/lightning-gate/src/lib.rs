@@ -29,7 +29,7 @@
 //! - [`journal`]: the orders, invoices and numbered events that the gate stores.
 //! - [`arrivals`]: turns payments to the node into events.
 //! - [`lnd`]: the client of lnd.
-//! - [`server`]: answers the custody server's requests.
+//! - [`server`]: responds to the custody server's requests.
 
 #![cfg_attr(not(test), warn(clippy::arithmetic_side_effects, clippy::as_conversions))]
 

@@ -1,5 +1,5 @@
 //! A client of lnd's REST API. In its JSON, 64-bit numbers are strings, and bytes are base64. Decision 0057 has
-//! answers as lnd gave them.
+//! responses as lnd gave them.
 
 use crate::config::LndConfig;
 use base64::{
@@ -17,8 +17,8 @@ use std::{collections::BTreeMap, error::Error, time::Duration};
 use strongroom_domain::{Address, Amount, wallet::OutPoint};
 use strongroom_secrets::{SecretText, read_binary_secret};
 
-/// The time limit for an answer, except where lnd waits for other nodes.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
+/// The time limit for a response, except where lnd waits for other nodes.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 /// gRPC's code for what lnd doesn't have.
 const NOT_FOUND: u32 = 5;
 /// The fee is chosen so that a Bitcoin transaction should be confirmed within so many blocks.
@@ -37,7 +37,7 @@ pub struct Lnd {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum LndError {
     /// Another attempt may succeed. What lnd was asked to do may have begun.
-    #[error("lnd doesn't answer: {0}")]
+    #[error("lnd doesn't respond: {0}")]
     Unavailable(String),
     /// In lnd's words.
     #[error("lnd refuses: {message}")]
@@ -234,15 +234,15 @@ struct Refusal {
     message: String,
 }
 
-/// One part of an answer: a line of JSON.
+/// One part of a response: a line of JSON.
 #[derive(Deserialize)]
 struct Line<T> {
     result: Option<T>,
     error: Option<Refusal>,
 }
 
-/// An answer that lnd sends in parts, each as soon as something happens.
-pub struct AnswerParts {
+/// A response that lnd sends in parts, each as soon as something happens.
+pub struct ResponseParts {
     response: Response,
     unread: Vec<u8>,
 }
@@ -255,23 +255,23 @@ fn unavailable(error: reqwest::Error) -> LndError {
 }
 
 fn unreadable(error: &serde_json::Error) -> LndError {
-    LndError::Unavailable(format!("its answer can't be read: {error}"))
+    LndError::Unavailable(format!("its response can't be read: {error}"))
 }
 
-fn field<T: DeserializeOwned>(answer: &Value, name: &str) -> Result<T, LndError> {
-    T::deserialize(answer.get(name).unwrap_or(&Value::Null)).map_err(|error| unreadable(&error))
+fn field<T: DeserializeOwned>(response: &Value, name: &str) -> Result<T, LndError> {
+    T::deserialize(response.get(name).unwrap_or(&Value::Null)).map_err(|error| unreadable(&error))
 }
 
 /// Turns lnd's error for something that it doesn't have into `None`.
-fn none_if_missing<T>(answer: Result<T, LndError>) -> Result<Option<T>, LndError> {
-    match answer {
+fn none_if_missing<T>(response: Result<T, LndError>) -> Result<Option<T>, LndError> {
+    match response {
         Ok(value) => Ok(Some(value)),
         Err(LndError::Refused { code: NOT_FOUND, .. }) => Ok(None),
         Err(error) => Err(error),
     }
 }
 
-impl AnswerParts {
+impl ResponseParts {
     /// Waits for the next part. `None` at the end.
     pub async fn read<T: DeserializeOwned>(&mut self) -> Result<Option<T>, LndError> {
         let line = loop {
@@ -295,7 +295,7 @@ fn read_part<T: DeserializeOwned>(line: &[u8]) -> Result<T, LndError> {
             Err(LndError::Refused { code, message })
         }
         Line { result: None, error: None } => {
-            Err(LndError::Unavailable("it answers nothing".to_owned()))
+            Err(LndError::Unavailable("it responds with nothing".to_owned()))
         }
     }
 }
@@ -308,7 +308,7 @@ impl Lnd {
             .map_err(|error| format!("{}: {error}", file.display()))?;
         let http = strongroom_http::direct_builder()
             .use_preconfigured_tls(strongroom_transport::anonymous(certificate)?)
-            .connect_timeout(ANSWER_TIMEOUT)
+            .connect_timeout(RESPONSE_TIMEOUT)
             .build()?;
         let macaroon = read_binary_secret(&config.macaroon_file)?;
         let macaroon = SecretText::new(hex::encode(macaroon.expose()));
@@ -321,9 +321,9 @@ impl Lnd {
     }
 
     async fn ask<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T, LndError> {
-        let answer = request.timeout(ANSWER_TIMEOUT).send().await.map_err(unavailable)?;
-        let status = answer.status();
-        let bytes = answer.bytes().await.map_err(unavailable)?;
+        let response = request.timeout(RESPONSE_TIMEOUT).send().await.map_err(unavailable)?;
+        let status = response.status();
+        let bytes = response.bytes().await.map_err(unavailable)?;
         if status.is_success() {
             return serde_json::from_slice(&bytes).map_err(|error| unreadable(&error));
         }
@@ -336,7 +336,7 @@ impl Lnd {
         self.ask(self.request(Method::GET, path)).await
     }
 
-    /// Reads one field of an answer.
+    /// Reads one field of a response.
     async fn get_field<T: DeserializeOwned>(&self, path: &str, name: &str) -> Result<T, LndError> {
         field(&self.get(path).await?, name)
     }
@@ -345,10 +345,10 @@ impl Lnd {
         self.ask(self.request(Method::POST, path).json(body)).await
     }
 
-    /// Sends a request whose answer has parts. lnd sends nothing before the first part, so this can take as long.
-    async fn parts(&self, request: RequestBuilder) -> Result<AnswerParts, LndError> {
+    /// Sends a request whose response has parts. lnd sends nothing before the first part, so this can take as long.
+    async fn parts(&self, request: RequestBuilder) -> Result<ResponseParts, LndError> {
         let response = request.send().await.map_err(unavailable)?;
-        Ok(AnswerParts { response, unread: Vec::new() })
+        Ok(ResponseParts { response, unread: Vec::new() })
     }
 
     pub async fn info(&self) -> Result<Info, LndError> {
@@ -374,11 +374,11 @@ impl Lnd {
     /// `hash` is the payment hash in hex.
     pub async fn invoice(&self, hash: &str) -> Result<Option<Invoice>, LndError> {
         match self.get(&format!("/v1/invoice/{hash}")).await {
-            // As long as lnd has never made an invoice, it answers with another code than `NOT_FOUND`.
+            // As long as lnd has never made an invoice, it responds with another code than `NOT_FOUND`.
             Err(LndError::Refused { message, .. }) if message.contains("no existing invoices") => {
                 Ok(None)
             }
-            answer => none_if_missing(answer),
+            response => none_if_missing(response),
         }
     }
 
@@ -389,7 +389,7 @@ impl Lnd {
     }
 
     /// Each invoice that is made or paid from now on.
-    pub async fn invoices(&self) -> Result<AnswerParts, LndError> {
+    pub async fn invoices(&self) -> Result<ResponseParts, LndError> {
         self.parts(self.request(Method::GET, "/v1/invoices/subscribe")).await
     }
 
@@ -398,16 +398,16 @@ impl Lnd {
         let hash = URL_SAFE.encode(hex::decode(hash).unwrap_or_default());
         let request = self.request(Method::GET, &format!("/v2/router/track/{hash}"));
         let first = async {
-            let first = self.parts(request.timeout(ANSWER_TIMEOUT)).await?.read().await?;
-            // While lnd stops, it can end an answer before the first part.
-            first.ok_or_else(|| LndError::Unavailable("it answers nothing".to_owned()))
+            let first = self.parts(request.timeout(RESPONSE_TIMEOUT)).await?.read().await?;
+            // While lnd stops, it can end a response before the first part.
+            first.ok_or_else(|| LndError::Unavailable("it responds with nothing".to_owned()))
         };
         none_if_missing(first.await)
     }
 
     /// Pays an invoice, and returns when lnd has a result. lnd refuses if it pays or has paid this invoice.
     pub async fn pay(&self, invoice: &str, max_fee: Amount) -> Result<(), LndError> {
-        // Without `no_inflight_updates`, the answer's first part would come before there is a result.
+        // Without `no_inflight_updates`, the response's first part would come before there is a result.
         let body = json!({
             "payment_request": invoice,
             "timeout_seconds": 60,
@@ -475,7 +475,7 @@ impl Lnd {
     pub async fn close_channel(&self, channel: &OutPoint, rate: Amount) -> Result<(), LndError> {
         let OutPoint { txid, vout } = channel;
         let path = format!("/v1/channels/{txid}/{vout}?sat_per_vbyte={rate}");
-        let request = self.request(Method::DELETE, &path).timeout(ANSWER_TIMEOUT);
+        let request = self.request(Method::DELETE, &path).timeout(RESPONSE_TIMEOUT);
         self.parts(request).await?.read::<Value>().await.map(drop)
     }
 
@@ -540,7 +540,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_has_a_result_or_an_error() {
+    fn a_response_has_a_result_or_an_error() {
         let result = br#"{"result":{"status":"IN_FLIGHT"}}"#;
         assert_eq!(read_part::<Value>(result).unwrap()["status"], "IN_FLIGHT");
         let error = br#"{"error":{"code":5,"message":"payment isn't initiated","details":[]}}"#;
@@ -553,7 +553,7 @@ mod tests {
         assert_eq!(none_if_missing(read_part::<Payment>(error)).map(drop), Err(refused));
     }
 
-    /// Answers of lnd 0.18.3-beta.rc3, without most members that the gate doesn't read. A payment of 70,001 satoshis
+    /// Responses of lnd 0.18.3-beta.rc3, without most members that the gate doesn't read. A payment of 70,001 satoshis
     /// is in flight on the first channel. The second has never been used, so its peer has no output.
     #[test]
     fn whoever_opened_a_channel_owns_what_the_peer_has_not() {

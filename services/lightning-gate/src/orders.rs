@@ -1,5 +1,5 @@
 //! Carries out signed orders: to pay an invoice, open or close a channel, or pay a Bitcoin address. The gate asks lnd for
-//! the state of an order, and does the next step. After a restart it does the same. lnd's answer to the step itself only
+//! the state of an order, and does the next step. After a restart it does the same. lnd's response to the step itself only
 //! explains a refusal, because lnd reports errors for things that happen anyway.
 
 use crate::{
@@ -19,9 +19,9 @@ use strongroom_chains::{
 };
 use strongroom_domain::{Address, Amount, Timestamp, wallet::OutPoint};
 
-/// After this time the server gets an answer, even if lnd has no result yet.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// lnd gives up after ten minutes if a peer doesn't answer while a channel is opened.
+/// After this time the server gets a response, even if lnd has no result yet.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// lnd gives up after ten minutes if a peer doesn't respond while a channel is opened.
 const MAX_OPENING_S: u64 = 600;
 /// lnd looks for a route for a minute. After that it only waits for what is in flight.
 const MAX_ROUTING_S: u64 = 600;
@@ -136,17 +136,17 @@ impl Gate {
         }
         if may_begin && let Some(order_lock) = self.lock_order(&id) {
             if let Some(other) = self.journal.begin(&id, raw, &task.unique_id)? {
-                return self.answer_for_duplicate(&other);
+                return self.response_for_duplicate(&other);
             }
             let work = tokio::spawn(Arc::clone(self).work(order_lock, task, true));
             // If the work takes longer, it continues in the background.
-            let _ = tokio::time::timeout(ANSWER_TIMEOUT, work).await;
+            let _ = tokio::time::timeout(RESPONSE_TIMEOUT, work).await;
         }
         self.progress(&id).await
     }
 
-    /// The answer for an order if an earlier one, `other`, does the same.
-    fn answer_for_duplicate(&self, other: &str) -> Result<InstructionProgress, GateError> {
+    /// The response for an order if an earlier one, `other`, does the same.
+    fn response_for_duplicate(&self, other: &str) -> Result<InstructionProgress, GateError> {
         let is_done = self.journal.order(other)?.is_some_and(|other| other.ended.is_some());
         Ok(if is_done {
             let message = format!("order {other} has done the same before");
@@ -186,7 +186,7 @@ impl Gate {
                 (lost, Some(action.to_owned()))
             }
             OrderState::Nothing | OrderState::Done { .. } | OrderState::Failed(..) => {
-                ("lnd hasn't answered yet".to_owned(), None)
+                ("lnd hasn't responded yet".to_owned(), None)
             }
         };
         Ok(InstructionProgress::Pending { waits_for, action })
@@ -448,7 +448,7 @@ impl Gate {
     }
 }
 
-/// Interprets lnd's answer about a payment. `amount` is the invoice's, in satoshis rounded up. lnd began the payment
+/// Interprets lnd's response about a payment. `amount` is the invoice's, in satoshis rounded up. lnd began the payment
 /// before `start_before`.
 pub fn payment_state(
     payment: &Payment,
@@ -537,7 +537,7 @@ mod tests {
     const HASH: &str = "abb3ef14c4ad705de47db9fa9e9b8812c155052088a38cebcf3dba7c05bdf40b";
     const PREIMAGE: &str = "98b46b1acf0ec5e211367c42f6183fac0f6f8865806039a819977c2093783427";
 
-    /// An answer of lnd 0.18.3-beta.rc3 for an invoice of 50,000 satoshis, without the members that the gate doesn't
+    /// A response of lnd 0.18.3-beta.rc3 for an invoice of 50,000 satoshis, without the members that the gate doesn't
     /// read.
     fn payment(status: &str, reason: &str, preimage: &str, htlcs: &Value) -> Payment {
         let payment = json!({

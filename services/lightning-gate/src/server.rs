@@ -1,4 +1,4 @@
-//! Answers the server's requests, over mutual TLS. `chains/src/lightning/gate.rs` defines the requests and answers.
+//! Responds to the server's requests, over mutual TLS. `chains/src/lightning/gate.rs` defines the requests and responses.
 
 use crate::{Gate, GateError, lock};
 use axum::{
@@ -32,7 +32,7 @@ const MAX_BODY_BYTES: usize = 64 * 1024;
 /// The time limit for a TLS handshake, and for the head of a request.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-type Answer<T> = Result<Json<T>, GateError>;
+type HandlerResult<T> = Result<Json<T>, GateError>;
 
 impl IntoResponse for GateError {
     fn into_response(self) -> Response {
@@ -66,7 +66,7 @@ async fn unless_stopped(State(gate): State<Arc<Gate>>, request: Request, next: N
     }
 }
 
-async fn status(State(gate): State<Arc<Gate>>) -> Answer<GateStatus> {
+async fn status(State(gate): State<Arc<Gate>>) -> HandlerResult<GateStatus> {
     gate.status().await.map(Json)
 }
 
@@ -84,25 +84,25 @@ async fn event(State(gate): State<Arc<Gate>>, Path(number): Path<u64>) -> Respon
     }
 }
 
-async fn submit(State(gate): State<Arc<Gate>>, order: Bytes) -> Answer<InstructionProgress> {
+async fn submit(State(gate): State<Arc<Gate>>, order: Bytes) -> HandlerResult<InstructionProgress> {
     gate.submit(&order).await.map(Json)
 }
 
 async fn progress(
     State(gate): State<Arc<Gate>>,
     Path(id): Path<String>,
-) -> Answer<InstructionProgress> {
+) -> HandlerResult<InstructionProgress> {
     gate.progress(&id).await.map(Json)
 }
 
 async fn invoice(
     State(gate): State<Arc<Gate>>,
     Json(wanted): Json<InvoiceRequest>,
-) -> Answer<CreatedInvoice> {
+) -> HandlerResult<CreatedInvoice> {
     gate.invoice(&wanted).await.map(Json)
 }
 
-async fn funds(State(gate): State<Arc<Gate>>) -> Answer<GateFunds> {
+async fn funds(State(gate): State<Arc<Gate>>) -> HandlerResult<GateFunds> {
     gate.funds().await.map(Json)
 }
 
@@ -141,12 +141,12 @@ async fn serve_connection(stream: TcpStream, tls: TlsAcceptor, router: Router) {
             return;
         }
     };
-    let answer = service_fn(move |request: hyper::Request<Incoming>| {
+    let response = service_fn(move |request: hyper::Request<Incoming>| {
         router.clone().oneshot(request.map(Body::new))
     });
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(TIMEOUT);
-    if let Err(error) = http.serve_connection(stream, answer).await {
+    if let Err(error) = http.serve_connection(stream, response).await {
         tracing::debug!(%error, "a connection failed");
     }
 }

@@ -2,7 +2,7 @@
 //! institution, fills a database with what it finds, and answers from there, also when the institution's server is
 //! gone. It never writes to the log; only `ask-name` has the institution record a question.
 
-mod answer;
+mod query;
 mod database;
 mod receipt;
 mod records;
@@ -142,7 +142,7 @@ impl Command {
                 Ok(())
             }
             Self::Query { sql, at, place } => {
-                answer::write(&mut Database::reader(&place.database)?, &sql, at)
+                query::write(&mut Database::reader(&place.database)?, &sql, at)
             }
             Self::Receipt { entry, place } => {
                 let receipt = receipt::of(&mut Database::reader(&place.database)?, entry)?;

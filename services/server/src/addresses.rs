@@ -141,7 +141,7 @@ impl ListeningAddresses {
     }
 }
 
-/// What a server answers that still reads its log: `/healthz` says that it runs, and everything else how
+/// The response of a server that still reads its log: `/healthz` says that it runs, and everything else how
 /// far it is.
 pub(super) fn starting(head: Position, progress: watch::Receiver<Position>) -> Router {
     let wait = move || {

@@ -9,13 +9,13 @@ use crate::ServeError;
 
 /// The time limit for a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The time limit for a whole answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time limit for a whole response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Creates a client that talks only to the URLs that it is given: it uses no proxy, and follows no redirect.
 pub(super) fn new() -> Result<Client, ServeError> {
     let builder = strongroom_http::direct_builder();
-    let client = builder.connect_timeout(CONNECT_TIMEOUT).timeout(ANSWER_TIMEOUT).build();
+    let client = builder.connect_timeout(CONNECT_TIMEOUT).timeout(RESPONSE_TIMEOUT).build();
     client.map_err(|error| ServeError::Setting(format!("can't create an HTTP client: {error}")))
 }
 
@@ -32,9 +32,9 @@ pub(super) fn error_text(error: reqwest::Error) -> String {
     error.without_url().to_string()
 }
 
-/// Refuses a longer answer, so that a broken service can't fill the memory.
-pub(super) async fn read_text(answer: Response, max_bytes: usize) -> Result<String, String> {
-    let bytes = strongroom_http::read_body(answer, max_bytes).await.map_err(error_text)?;
-    let bytes = bytes.ok_or_else(|| format!("the answer has more than {max_bytes} bytes"))?;
-    String::from_utf8(bytes).map_err(|_binary| "the answer is not a text".to_owned())
+/// Refuses a longer response, so that a broken service can't fill the memory.
+pub(super) async fn read_text(response: Response, max_bytes: usize) -> Result<String, String> {
+    let bytes = strongroom_http::read_body(response, max_bytes).await.map_err(error_text)?;
+    let bytes = bytes.ok_or_else(|| format!("the response has more than {max_bytes} bytes"))?;
+    String::from_utf8(bytes).map_err(|_binary| "the response is not a text".to_owned())
 }

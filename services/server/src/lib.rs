@@ -76,7 +76,7 @@ use self::{
     snapshots::Snapshots,
 };
 
-/// A server that answers requests.
+/// A server that responds to requests.
 pub struct Server {
     listening_addresses: ListeningAddresses,
     application: Application,
@@ -145,7 +145,7 @@ impl Server {
         // A standby waits here until it has the log. So mistakes in its configuration are found before, not when it must
         // take over.
         let (log, state) = open_log(&config, &directory, &sealer).await?;
-        // Reading a long log takes minutes, so the server listens first, and answers that it is starting.
+        // Reading a long log takes minutes, so the server listens first, and reports that it is starting.
         let (reached, read) = watch::channel(Position::START);
         let listening_addresses =
             ListeningAddresses::listen(&config, &starting(log.head().position, read)).await?;

@@ -41,7 +41,7 @@ pub(crate) async fn open_when_free(
             }
             // The other server can still have the log, or the database restarts or fails over.
             Err(OpenError::Unavailable(reason)) if waited || location.is_postgres_cluster() => {
-                tracing::warn!(%location, reason, "standby: the log's database doesn't answer");
+                tracing::warn!(%location, reason, "standby: the log's database doesn't respond");
             }
             Err(error) => return Err(error),
             Ok(log) => {

@@ -1,4 +1,4 @@
-//! The address `monitor`, for Prometheus and health checks. It also answers while the server waits for the log. `listen`
+//! The address `monitor`, for Prometheus and health checks. It also responds while the server waits for the log. `listen`
 //! is closed then, so that no load balancer chooses this server (decision 0010).
 //!
 //! Only this address has `/metrics`, because they would tell an attacker the signers' labels, versions and disk space.

@@ -11,7 +11,7 @@ use strongroom_store::BoxFuture;
 use crate::{ServeError, http_client};
 
 /// More is refused, so that a broken price source can't fill the memory.
-const MAX_ANSWER_BYTES: usize = 1024 * 1024;
+const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
 
 /// A URL that returns signed prices.
 struct QuoteUrl {
@@ -22,10 +22,10 @@ struct QuoteUrl {
 impl QuoteSource for QuoteUrl {
     fn read(&self) -> BoxFuture<'_, Result<Vec<Quoted>, String>> {
         Box::pin(async {
-            let answer = self.http.get(self.url.clone()).send().await;
-            let answer =
-                answer.and_then(Response::error_for_status).map_err(http_client::error_text)?;
-            quotes(&http_client::read_text(answer, MAX_ANSWER_BYTES).await?)
+            let response = self.http.get(self.url.clone()).send().await;
+            let response =
+                response.and_then(Response::error_for_status).map_err(http_client::error_text)?;
+            quotes(&http_client::read_text(response, MAX_RESPONSE_BYTES).await?)
         })
     }
 }

@@ -26,8 +26,8 @@ use strongroom_transport::TlsKey;
 
 use crate::{ServeError, data_directory::DataDirectory, jobs};
 
-/// A command gives up after this time if no signer answers. A server goes on waiting.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+/// A command gives up after this time if no signer responds. A server goes on waiting.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why a log is not complete, or can't be completed.
 #[derive(Debug, thiserror::Error)]
@@ -49,10 +49,10 @@ pub enum LostEntriesError {
     )]
     NoGovernance,
     #[error(
-        "no signer answers, so nobody knows whether the log is complete: start them, and run \
+        "no signer responds, so nobody knows whether the log is complete: start them, and run \
          `strongroom-server ledger recover`"
     )]
-    NoAnswer,
+    NoResponse,
     #[error("signer {signer} has entries that this log lacks, but they can't be used: {reason}")]
     Undelivered { signer: SignerId, reason: String },
     #[error("can't keep a signer's entries in the data directory: {0}")]
@@ -146,11 +146,11 @@ async fn recover_through(
 ) -> Result<(), LostEntriesError> {
     let name_number = bus.read(|state| Some(state.governance.in_force().ok()?.rollbacks));
     let name_number = name_number.ok_or(LostEntriesError::NoGovernance)?;
-    let claims = tokio::time::timeout(ANSWER_TIMEOUT, copies.claims()).await;
+    let claims = tokio::time::timeout(RESPONSE_TIMEOUT, copies.claims()).await;
     let log = bus.log();
     // The claims that are proven, but whose entries didn't come.
     let mut undelivered: Vec<(SignerClaim, String)> = Vec::new();
-    for claim in claims.map_err(|_late| LostEntriesError::NoAnswer)? {
+    for claim in claims.map_err(|_late| LostEntriesError::NoResponse)? {
         // Under a later name the log may have a key that only the missing entries tell.
         let may_be_true = is_proven(bus, &claim) || claim.signed.name_number > name_number;
         if !may_be_true || claim.signed.head.position <= log.head().position {

@@ -175,16 +175,16 @@ impl Traces {
     async fn post(&self, spans: &[Value]) -> Result<(), StepError> {
         let resource = json!({ "attributes": [attribute("service.name", "strongroom")] });
         let body = json!({ "resourceSpans": [{ "resource": resource, "scopeSpans": [{ "spans": spans }] }] });
-        let answer = self.http.post(self.url.clone()).json(&body).send().await;
-        let answer = answer.map_err(http_client::error_text).map_err(StepError::Unavailable)?;
-        match answer.status() {
+        let response = self.http.post(self.url.clone()).json(&body).send().await;
+        let response = response.map_err(http_client::error_text).map_err(StepError::Unavailable)?;
+        match response.status() {
             status if status.is_success() => Ok(()),
             // The receiver would refuse the same traces again, and all later ones would wait for ever.
             status @ (StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE) => {
                 tracing::warn!(%status, "the receiver refused traces, so they are dropped");
                 Ok(())
             }
-            status => Err(StepError::Unavailable(format!("the receiver answered {status}"))),
+            status => Err(StepError::Unavailable(format!("the receiver responded with {status}"))),
         }
     }
 }

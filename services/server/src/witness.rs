@@ -1,5 +1,5 @@
 //! Asks an outside witness to cosign a checkpoint (C2SP tlog-witness). The request proves that the log has only grown
-//! since the checkpoint that the witness cosigned last. If that had another size than we think, the witness answers
+//! since the checkpoint that the witness cosigned last. If that had another size than we think, the witness responds
 //! with its size, and the next request can begin there.
 
 use std::fmt::Write as _;
@@ -12,11 +12,11 @@ use strongroom_store::BoxFuture;
 
 use crate::{ServeError, http_client};
 
-/// An answer has a few signature lines.
-const MAX_ANSWER_BYTES: usize = 64 * 1024;
+/// A response has a few signature lines.
+const MAX_RESPONSE_BYTES: usize = 64 * 1024;
 /// How many characters of a witness's error are reported.
 const MAX_QUOTED_CHARS: usize = 200;
-/// The media type of the answer to a conflict (C2SP tlog-witness, add-checkpoint).
+/// The media type of the response to a conflict (C2SP tlog-witness, add-checkpoint).
 const SIZE_MEDIA_TYPE: &str = "text/x.tlog.size";
 
 pub(crate) struct HttpWitness {
@@ -35,13 +35,13 @@ impl HttpWitness {
         Ok(Self { name, url, client: http_client::new()? })
     }
 
-    /// Fails if the witness doesn't answer.
+    /// Fails if the witness doesn't respond.
     async fn ask(&self, submission: &Submission) -> Result<CosignOutcome, String> {
         let sent = self.client.post(self.url.clone()).body(body(submission)).send().await;
         let response = sent.map_err(http_client::error_text)?;
         let status = response.status();
         let kind = response.headers().get(CONTENT_TYPE).cloned();
-        let text = http_client::read_text(response, MAX_ANSWER_BYTES).await?;
+        let text = http_client::read_text(response, MAX_RESPONSE_BYTES).await?;
         // Media types may be written in any case (RFC 9110, section 8.3.1).
         let is_size = kind.is_some_and(|kind| {
             let start = kind.as_bytes().get(..SIZE_MEDIA_TYPE.len());

@@ -80,26 +80,26 @@ impl Cluster {
 
     /// Sends requests to several signers at once. Returns their responses in the same order.
     pub(crate) fn ask(&mut self, requests: Vec<(usize, SignerRequest)>) -> Vec<SignerResponse> {
-        // Processes get all requests before the first answer is read, so they work at the same time.
-        let mut answers = Vec::new();
+        // Processes get all requests before the first response is read, so they work at the same time.
+        let mut responses = Vec::new();
         for (signer, request) in requests {
             let body = serde_json::to_vec(&request).unwrap();
             match &mut self.peers[signer] {
                 Peer::Process(link) => {
                     link.send(&body);
-                    answers.push((signer, None));
+                    responses.push((signer, None));
                 }
-                Peer::Here(here) => answers.push((signer, Some(here.answer(&body)))),
+                Peer::Here(here) => responses.push((signer, Some(here.respond(&body)))),
             }
         }
-        let answer = |(signer, answer): (usize, Option<Vec<u8>>)| {
-            let answer = answer.unwrap_or_else(|| match &mut self.peers[signer] {
+        let response = |(signer, response): (usize, Option<Vec<u8>>)| {
+            let response = response.unwrap_or_else(|| match &mut self.peers[signer] {
                 Peer::Process(link) => link.receive(),
                 Peer::Here(_) => Vec::new(),
             });
-            serde_json::from_slice(&answer).unwrap()
+            serde_json::from_slice(&response).unwrap()
         };
-        answers.into_iter().map(answer).collect()
+        responses.into_iter().map(response).collect()
     }
 
     /// Sends the same request to all signers.

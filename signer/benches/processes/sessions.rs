@@ -171,7 +171,7 @@ impl Cluster {
     }
 }
 
-/// The request for a round of FROST signing. Round 2 needs both signers' answers to round 1.
+/// The request for a round of FROST signing. Round 2 needs both signers' responses to round 1.
 pub(crate) fn frost_round(
     transfer: TransferId,
     session: &Bytes,

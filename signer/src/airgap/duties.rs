@@ -52,7 +52,7 @@ fn key_requests(state: &State, id: KeyId, key: &Key, me: SignerId) -> Vec<Signer
 fn ceremony_requests(key: KeyId, ceremony: &Ceremony, me: SignerId) -> Vec<SignerRequest> {
     let participants = &ceremony.plan.participants;
     match ceremony.plan.protocol.scheme() {
-        // The server runs all rounds again each time, so it also needs the answers of the first.
+        // The server runs all rounds again each time, so it also needs the responses of the first.
         KeyScheme::Multisig => {
             let published = ceremony.rounds.get(&1).map_or(0, std::collections::BTreeMap::len);
             let last = if published == participants.len() { 2 } else { 1 };
@@ -99,7 +99,7 @@ fn unproven_epoch(state: &State, active: &ActiveKey) -> Option<u32> {
 /// another offline session.
 ///
 /// After the approval has expired there can be both requests, of which the signer carries out at most one. If
-/// it signed in time but its answer was lost, it can give the same signature again. Otherwise it refuses to
+/// it signed in time but its response was lost, it can give the same signature again. Otherwise it refuses to
 /// sign, and abstains.
 fn transfer_requests(
     state: &State,

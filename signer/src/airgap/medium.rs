@@ -88,7 +88,7 @@ fn read_request(medium: &mut impl BufRead, line: u64) -> Result<Option<SignerReq
     })
 }
 
-/// Leaves out entries that the signer has already. The server sends them again if the answers of an
+/// Leaves out entries that the signer has already. The server sends them again if the responses of an
 /// earlier offline session were lost on the way.
 fn new_entries(verified: u64, entries: Vec<LogEntry>) -> Result<Vec<LogEntry>, MediumError> {
     let position =

@@ -1,5 +1,5 @@
 //! Signing sessions with an offline signer. Custodians bring the log on a medium, unlock the signer together, and
-//! take its answers away as QR codes. [`crate::handlers`] carries out what the log asks, as on a signer
+//! take its responses away as QR codes. [`crate::handlers`] carries out what the log asks, as on a signer
 //! with a network.
 
 pub mod changes;

@@ -1,5 +1,5 @@
 //! `strongroom-signer airgap`: two custodians unlock an offline signer, give it the log, and take its
-//! answers away as QR codes. `custodians` names others.
+//! responses away as QR codes. `custodians` names others.
 
 use std::{
     fs::File,
@@ -186,10 +186,10 @@ pub(crate) fn run_session(arguments: &Arguments) -> Result<(), Failure> {
     let closed = signer.close();
     let completed_session = completed_session?;
     closed?;
-    screen.say(&format!("\nOffline session {} is over. Scan its answers next.", completed_session.number))?;
-    // `show_answers` reads the standard input too, and would wait for this lock forever.
+    screen.say(&format!("\nOffline session {} is over. Scan its responses next.", completed_session.number))?;
+    // `show_responses` reads the standard input too, and would wait for this lock forever.
     drop(input);
-    show_answers(&completed_session)
+    show_responses(&completed_session)
 }
 
 /// Asks for the date and time, because some hosts have no battery for their clock, and the signer measures time locks
@@ -266,18 +266,18 @@ fn read_log(signer: &Signer, medium: impl BufRead, screen: &mut Screen<'_>) -> R
     Ok(())
 }
 
-/// Shows the answers as QR codes until Enter is pressed.
-fn show_answers(completed_session: &OfflineSessionCompleted) -> Result<(), Failure> {
+/// Shows the responses as QR codes until Enter is pressed.
+fn show_responses(completed_session: &OfflineSessionCompleted) -> Result<(), Failure> {
     while let Err(error) = check_size(Content::Ours, terminal_size()) {
         writeln!(stdout(), "{error}. Then press Enter")?;
         if stdin().lock().read_line(&mut String::new())? == 0 {
             return Err(error.into());
         }
     }
-    let answers = serde_json::to_vec(completed_session)?;
-    let shown = show((Content::Ours, &answers), &mut stdout(), until_enter());
+    let responses = serde_json::to_vec(completed_session)?;
+    let shown = show((Content::Ours, &responses), &mut stdout(), until_enter());
     if let Err(CodeError::TooMuch { .. }) = shown {
-        let reason = "the answers are too long for QR codes: visit the signer again, and leave \
+        let reason = "the responses are too long for QR codes: visit the signer again, and leave \
                        some payments for another offline session";
         return Err(reason.into());
     }

@@ -420,7 +420,7 @@ proptest! {
         prop_assert!(all_survive(&bytes));
     }
 
-    /// A signer answers a changed message with an error, never with a panic.
+    /// A signer responds to a changed message with an error, never with a panic.
     #[test]
     fn a_signer_survives_any_message(
         round in 1_usize..=2, place in any::<prop::sample::Index>(), flip in 1_u8..,

@@ -1,7 +1,7 @@
 //! The rounds of a ceremony, which generates a key or changes its shares. From the second round on,
-//! each participant answers the messages of the round before. The server's request contains the
+//! each participant responds to the messages of the round before. The server's request contains the
 //! private ones. Broadcasts come from the log, so that all participants see the same ones. If a
-//! round is ordered again, the signer gives the same answer.
+//! round is ordered again, the signer gives the same response.
 
 use std::{
     collections::BTreeMap,

@@ -67,7 +67,7 @@ impl Signer {
     ) -> Result<HsmKey, SignerRequestError> {
         let label = key_name(key);
         Ok(self.hsm()?.run(move |hsm| match hsm.generate(kind, key.0, &label) {
-            // An earlier call created the key, but its answer was lost.
+            // An earlier call created the key, but its response was lost.
             Err(HsmError::KeyExists { id }) => hsm.public_key(kind, id),
             other => other,
         })?)
@@ -170,7 +170,7 @@ impl From<HsmError> for SignerRequestError {
 impl From<VaultError> for SignerRequestError {
     fn from(error: VaultError) -> Self {
         use VaultError::{Refused, Unsuitable, WrongSignature};
-        // A missing key doesn't count, because it may be in another Vault than the one that answers now.
+        // A missing key doesn't count, because it may be in another Vault than the one that responds now.
         let is_corrupt =
             matches!(error, Unsuitable { .. } | WrongSignature { .. } | Refused { .. });
         if is_corrupt { corrupt(error) } else { unavailable(error) }

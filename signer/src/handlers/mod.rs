@@ -185,7 +185,7 @@ impl Signer {
     }
 
     /// Carries out a request. Request and response are JSON.
-    pub fn answer(&self, body: &[u8]) -> Vec<u8> {
+    pub fn respond(&self, body: &[u8]) -> Vec<u8> {
         let response = match serde_json::from_slice::<SignerRequest>(body) {
             Ok(request) => self.carry_out(request),
             Err(error) => {
@@ -345,7 +345,7 @@ impl Signer {
     /// because only a new start finds out what is on disk. Call it after each request.
     pub fn check_writable(&self) -> Result<(), StartError> {
         self.signing_history.check_writable()?;
-        // No answer waits for a request that is changing the follower, because that request's caller checks, too.
+        // No response waits for a request that is changing the follower, because that request's caller checks, too.
         if let Ok(follower) = self.follower.try_read() {
             follower.check_writable()?;
         }

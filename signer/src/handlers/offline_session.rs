@@ -62,9 +62,9 @@ impl From<SignerRequestError> for OfflineSessionError {
 /// What the custodians say to a payment.
 enum Decision {
     Sign,
-    /// The answer is known without the key.
-    Answer(Refusal),
-    /// Nothing is answered, so the next offline session asks again.
+    /// The response is known without the key.
+    Respond(Refusal),
+    /// No response is given, so the next offline session asks again.
     Leave,
 }
 
@@ -92,7 +92,7 @@ impl Signer {
         self.read(|state| changes(&before, state))
     }
 
-    /// Does everything that the log asks of this signer, and returns its signed answers. They are in
+    /// Does everything that the log asks of this signer, and returns its signed responses. They are in
     /// the journal first, so an older copy of the disk is noticed. If they get lost, the next offline session
     /// gives the same signatures again.
     pub fn run_offline_session(
@@ -103,7 +103,7 @@ impl Signer {
         let number = self.next_offline_session(&attendees.custodians)?;
         let requests = self.read(|state| duties(state, self.id, self.now()))?;
         let mut requests = VecDeque::from(requests);
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         while let Some(request) = requests.pop_front() {
             let response = self.carry_out_with_custodians(&request, &attendees.custodians, screen)?;
             let Some(response) = response else { continue };
@@ -114,7 +114,7 @@ impl Signer {
                 // Otherwise the transfer could only end after another offline session.
                 requests.push_front(SignerRequest::Abstain { transfer: *transfer });
             }
-            answers.push((request, response));
+            responses.push((request, response));
         }
         // The entries must be on disk before the signed offline session names the last of them.
         let head = self.follower_mut().commit().map_err(SignerRequestError::from)?;
@@ -126,7 +126,7 @@ impl Signer {
         let running = self.running();
         let signature = Bytes::default();
         let mut completed_session =
-            OfflineSessionCompleted { signer, number, head, at, custodians, seal, running, answers, signature };
+            OfflineSessionCompleted { signer, number, head, at, custodians, seal, running, responses, signature };
         let text = statement::offline_session(log, &completed_session);
         completed_session.signature = self.identity.sign_text(&text);
         let signature = completed_session.signature.clone();
@@ -201,7 +201,7 @@ impl Signer {
         if let SignerRequest::SignAlone { transfer, attempt } = *request {
             match self.ask_custodians(transfer, attempt, custodians, screen)? {
                 Decision::Sign => {}
-                Decision::Answer(refusal) => return Ok(Some(SignerResponse::Refused(refusal))),
+                Decision::Respond(refusal) => return Ok(Some(SignerResponse::Refused(refusal))),
                 Decision::Leave => return Ok(None),
             }
         }
@@ -232,20 +232,20 @@ impl Signer {
         };
         if let Some(refusal) = refusal {
             screen.say(&format!("NOT SIGNED: {refusal}"))?;
-            return Ok(Decision::Answer(refusal));
+            return Ok(Decision::Respond(refusal));
         }
         loop {
-            let answer = screen.ask(&format!(
+            let response = screen.ask(&format!(
                 "Type `{confirmation}` to sign, `no` and a reason to refuse, or only Enter to \
                  leave it for another offline session:"
             ))?;
-            let reason = answer.strip_prefix("no ").map(str::trim);
-            match (answer.as_str(), reason) {
+            let reason = response.strip_prefix("no ").map(str::trim);
+            match (response.as_str(), reason) {
                 ("", _) => return Ok(Decision::Leave),
                 (text, _) if text == confirmation => return Ok(Decision::Sign),
                 (_, Some(reason)) if (1..=MAX_REASON_BYTES).contains(&reason.len()) => {
                     let refusal = Refusal::new(ErrorCode::CustodianRefused, reason);
-                    return Ok(Decision::Answer(refusal));
+                    return Ok(Decision::Respond(refusal));
                 }
                 _ => screen.say("This is none of the three. Nothing was signed.")?,
             }

@@ -12,7 +12,7 @@ use strongroom_domain::{
 use super::Signer;
 
 impl Signer {
-    /// Never calls the HSM, so that a signer whose HSM hangs still answers. While the HSM is away, its last description
+    /// Never calls the HSM, so that a signer whose HSM hangs still responds. While the HSM is away, its last description
     /// counts. Otherwise each outage would write two entries to the log.
     pub(super) fn running(&self) -> SignerBuild {
         let mut last = self.hsm_description.lock().unwrap_or_else(PoisonError::into_inner);

@@ -111,7 +111,7 @@ impl Signer {
     }
 
     /// Whether an attempt may be signed after its time limits. That is allowed if it was recorded
-    /// in time, because signing the same bytes again after a lost answer adds nothing, and
+    /// in time, because signing the same bytes again after a lost response adds nothing, and
     /// otherwise the transfer could neither complete nor fail. The same holds for another attempt
     /// of the same kind that excludes the recorded one.
     fn was_recorded_in_time(&self, transfer: TransferId, attempts: &Attempts) -> bool {

@@ -1,6 +1,6 @@
 //! In a signing session, as many participants of a threshold key as must sign exchange messages in
 //! rounds, for an attempt or a proof. An attempt is checked and recorded in the signing history on disk before
-//! round 1 is answered, and checked again in each later round. A session exists only in memory and
+//! round 1 gets a response, and checked again in each later round. A session exists only in memory and
 //! starts once, so no nonce is used twice.
 
 use std::{
@@ -232,7 +232,7 @@ impl Signer {
         }
     }
 
-    /// Answers round 1 of a new session.
+    /// Responds to round 1 of a new session.
     fn begin_session(
         &self,
         work: SessionPurpose,

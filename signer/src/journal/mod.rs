@@ -1,5 +1,5 @@
 //! The signer's journal: an append-only file of records. A record is on disk before the signer
-//! answers or signs anything because of it.
+//! responds or signs anything because of it.
 //!
 //! A line is `checksum sequence batch remaining json\n`: the SHA-256 of the rest in hexadecimal, the
 //! record's number from 1, the number of the write, and how many records of that write follow.

@@ -3,7 +3,7 @@
 //! last entries.
 //!
 //! The order matters: verify and apply the received entries, [`LogCopy::commit`], record the new
-//! head in the journal, and only then answer. Nothing after the journal's head was acknowledged, so
+//! head in the journal, and only then respond. Nothing after the journal's head was acknowledged, so
 //! opening removes what a crash left there incomplete.
 
 use std::{

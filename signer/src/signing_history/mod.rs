@@ -50,7 +50,7 @@ pub enum JournalRecord {
     Banned(BannedParticipant),
     /// When entries had arrived at the latest. Written before the head that it is about.
     Marked(ArrivalMark),
-    /// Custodians visited this offline signer, and may have taken its answers.
+    /// Custodians visited this offline signer, and may have taken its responses.
     OfflineSessionCompleted(FinishedOfflineSession),
     /// The server's signature for an entry that is on disk.
     SignedHead(SignedHead),

@@ -7,20 +7,20 @@ use strongroom_domain::{Bytes, Timestamp};
 use super::{JournalRecord, SigningHistory};
 use crate::{journal::JournalError, airgap::changes::ApprovalRules};
 
-/// An offline session whose answers may have left the host.
+/// An offline session whose responses may have left the host.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FinishedOfflineSession {
     pub number: u32,
     pub at: Timestamp,
-    /// This signer's signature of the answers.
+    /// This signer's signature of the responses.
     pub signature: Bytes,
     /// The policy and approvers at this offline session. The next offline session shows what has changed since.
     pub rules: ApprovalRules,
 }
 
 impl SigningHistory {
-    /// Records an offline session. Call it before the answers are shown.
+    /// Records an offline session. Call it before the responses are shown.
     pub fn finish_offline_session(&self, offline_session: FinishedOfflineSession) -> Result<(), JournalError> {
         self.journal.append_durable(&[JournalRecord::OfflineSessionCompleted(offline_session.clone())])?;
         self.lock().offline_sessions.push(offline_session);
@@ -31,7 +31,7 @@ impl SigningHistory {
         self.lock().offline_sessions.last().cloned()
     }
 
-    /// Whether this signer gave these answers.
+    /// Whether this signer gave these responses.
     pub fn has_offline_session(&self, signature: &Bytes) -> bool {
         self.lock().offline_sessions.iter().any(|offline_session| offline_session.signature == *signature)
     }

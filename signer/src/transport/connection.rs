@@ -1,5 +1,5 @@
-//! One TLS connection. A thread reads from it, while the workers write answers. Waiting for the
-//! socket doesn't lock the TLS state, so that answers can be sent meanwhile.
+//! One TLS connection. A thread reads from it, while the workers write responses. Waiting for the
+//! socket doesn't lock the TLS state, so that responses can be sent meanwhile.
 
 use std::{
     io::{self, ErrorKind, Read, Write},
@@ -87,7 +87,7 @@ impl Connection {
         }
     }
 
-    /// Sends a complete answer.
+    /// Sends a complete response.
     pub(super) fn send(&self, id: u64, body: &[u8]) -> io::Result<()> {
         let frame = encode(id, body).map_err(io::Error::other)?;
         let end = deadline(self.limits.frame)?;

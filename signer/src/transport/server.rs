@@ -1,4 +1,4 @@
-//! Accepts connections, lets a few workers handle the requests, and sends the answers. If all
+//! Accepts connections, lets a few workers handle the requests, and sends the responses. If all
 //! workers are busy and the queue is full, it stops reading.
 
 use std::{
@@ -34,7 +34,7 @@ pub struct Limits {
     pub waiting: usize,
     /// The time for a whole handshake.
     pub handshake: Duration,
-    /// The time for a whole frame after its first byte, and for sending an answer.
+    /// The time for a whole frame after its first byte, and for sending a response.
     pub frame: Duration,
     /// The time after which a connection without requests is closed.
     pub idle: Duration,
@@ -71,7 +71,7 @@ pub struct ShutdownHandle {
     listener: Arc<TcpStream>,
 }
 
-/// A request, and the connection for its answer.
+/// A request, and the connection for its response.
 struct Request {
     connection: Arc<Connection>,
     frame: Frame,
@@ -100,7 +100,7 @@ impl Server {
     }
 
     /// Serves until it is stopped. Several threads call `handler` with a request's body to get the
-    /// answer's body. If it panics, the connection is closed.
+    /// response's body. If it panics, the connection is closed.
     pub fn run(&self, handler: &(dyn Fn(&[u8]) -> Vec<u8> + Sync)) {
         let (requests, queue) = sync_channel(self.limits.waiting);
         let queue = Mutex::new(queue);
@@ -203,13 +203,13 @@ fn handle_requests(queue: &Mutex<Receiver<Request>>, handler: &(dyn Fn(&[u8]) ->
     loop {
         let next = queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
         let Ok(Request { connection, frame }) = next else { return };
-        let answer = catch_unwind(AssertUnwindSafe(|| handler(&frame.body)));
-        let sent = match answer {
+        let response = catch_unwind(AssertUnwindSafe(|| handler(&frame.body)));
+        let sent = match response {
             Ok(body) => connection.send(frame.id, &body),
             Err(_panic) => Err(io::Error::other("the handler panicked: this is a bug")),
         };
         if let Err(error) = sent {
-            tracing::warn!(%error, "can't send an answer, so the connection is closed");
+            tracing::warn!(%error, "can't send a response, so the connection is closed");
             connection.close();
         }
     }

@@ -71,7 +71,7 @@ fn quick() -> Limits {
     Limits { frame: Duration::from_secs(10), idle: Duration::from_secs(10), ..Limits::default() }
 }
 
-/// Runs `body` while a server answers with `handler`, then stops the server.
+/// Runs `body` while a server responds with `handler`, then stops the server.
 fn with_server(
     limits: Limits,
     handler: impl Fn(&[u8]) -> Vec<u8> + Sync,
@@ -105,7 +105,7 @@ fn ask(client: &mut Client, id: u64, body: &[u8]) -> std::io::Result<()> {
     client.flush()
 }
 
-fn answer(client: &mut Client) -> std::io::Result<(u64, Vec<u8>)> {
+fn read_response(client: &mut Client) -> std::io::Result<(u64, Vec<u8>)> {
     let mut header = [0; HEADER];
     client.read_exact(&mut header)?;
     let length = u32::from_be_bytes(header[..4].try_into().unwrap());
@@ -118,21 +118,21 @@ fn echo(body: &[u8]) -> Vec<u8> {
     body.to_vec()
 }
 
-/// Whether the client gets no answer.
+/// Whether the client gets no response.
 fn is_refused(mut client: Client) -> bool {
-    ask(&mut client, 1, b"{}").and_then(|()| answer(&mut client)).is_err()
+    ask(&mut client, 1, b"{}").and_then(|()| read_response(&mut client)).is_err()
 }
 
 #[test]
-fn answers_have_their_requests_ids() {
+fn responses_have_their_requests_ids() {
     with_server(quick(), echo, |setting| {
         let mut client = setting.client();
         for id in 0..50_u64 {
             ask(&mut client, id, format!("{{\"n\":{id}}}").as_bytes()).unwrap();
         }
-        let answers: BTreeMap<_, _> = (0..50).map(|_| answer(&mut client).unwrap()).collect();
+        let responses: BTreeMap<_, _> = (0..50).map(|_| read_response(&mut client).unwrap()).collect();
         for id in 0..50_u64 {
-            assert_eq!(answers[&id], format!("{{\"n\":{id}}}").as_bytes());
+            assert_eq!(responses[&id], format!("{{\"n\":{id}}}").as_bytes());
         }
     });
 }
@@ -151,15 +151,15 @@ fn a_slow_request_does_not_delay_later_ones() {
         let mut client = setting.client();
         ask(&mut client, 1, b"slow").unwrap();
         ask(&mut client, 2, b"quick").unwrap();
-        assert_eq!(answer(&mut client).unwrap(), (2, b"quick".to_vec()));
+        assert_eq!(read_response(&mut client).unwrap(), (2, b"quick".to_vec()));
         *gate.lock().unwrap() = true;
         opened.notify_all();
-        assert_eq!(answer(&mut client).unwrap(), (1, b"slow".to_vec()));
+        assert_eq!(read_response(&mut client).unwrap(), (1, b"slow".to_vec()));
     });
 }
 
 #[test]
-fn only_the_pinned_key_gets_an_answer() {
+fn only_the_pinned_key_gets_a_response() {
     with_server(quick(), echo, |setting| {
         assert!(is_refused(setting.client_as(&new_key())));
         assert!(is_refused(setting.attacker_of(&setting.server_key)));
@@ -185,7 +185,7 @@ fn a_replaced_key_loses_its_open_connection() {
     with_server(quick(), echo, |setting| {
         let mut client = setting.client();
         ask(&mut client, 1, b"{}").unwrap();
-        answer(&mut client).unwrap();
+        read_response(&mut client).unwrap();
         setting.servers.replace(public(&new_key())).unwrap();
         assert!(is_refused(client));
     });
@@ -217,10 +217,10 @@ fn a_body_over_the_limit_ends_the_connection() {
         let mut client = setting.client();
         let longest = vec![b'x'; MAX_BODY];
         ask(&mut client, 1, &longest).unwrap();
-        assert_eq!(answer(&mut client).unwrap(), (1, longest));
+        assert_eq!(read_response(&mut client).unwrap(), (1, longest));
         let length = u32::try_from(MAX_BODY + 1).unwrap().to_be_bytes();
         client.write_all(&[length.as_slice(), &[0; 8]].concat()).unwrap();
-        assert!(answer(&mut client).is_err());
+        assert!(read_response(&mut client).is_err());
     });
     assert!(encode(1, &vec![0; MAX_BODY + 1]).is_err());
 }
@@ -231,7 +231,7 @@ fn incomplete_frames_and_silence_time_out() {
     let long = Duration::from_hours(1);
     // The server must close the connection. The client's own time limit would return `WouldBlock`.
     let closed = |mut client: Client| {
-        assert_eq!(answer(&mut client).unwrap_err().kind(), ErrorKind::UnexpectedEof);
+        assert_eq!(read_response(&mut client).unwrap_err().kind(), ErrorKind::UnexpectedEof);
     };
     with_server(Limits { frame: brief, idle: long, ..quick() }, echo, |setting| {
         for length in [1, HEADER + 1] {
@@ -241,7 +241,7 @@ fn incomplete_frames_and_silence_time_out() {
             // The same after a complete frame.
             let mut client = setting.client();
             ask(&mut client, 1, b"{}").unwrap();
-            answer(&mut client).unwrap();
+            read_response(&mut client).unwrap();
             client.write_all(&encode(1, b"{}").unwrap()[..length]).unwrap();
             closed(client);
         }
@@ -261,14 +261,14 @@ fn connections_over_the_limit_are_refused() {
         let mut open = [setting.client(), setting.client()];
         for client in &mut open {
             ask(client, 1, b"{}").unwrap();
-            answer(client).unwrap();
+            read_response(client).unwrap();
         }
         assert!(is_refused(setting.client()));
         let [first, mut second] = open;
         drop(first);
         while is_refused(setting.client()) {
             ask(&mut second, 2, b"{}").unwrap();
-            answer(&mut second).unwrap();
+            read_response(&mut second).unwrap();
         }
     });
 }
@@ -284,10 +284,10 @@ fn a_panic_in_the_handler_ends_only_its_connection() {
         let mut bad = setting.client();
         for _ in 0..=quick().workers {
             ask(&mut bad, 1, b"bad").unwrap();
-            assert!(answer(&mut bad).is_err());
+            assert!(read_response(&mut bad).is_err());
             bad = setting.client();
             ask(&mut good, 1, b"good").unwrap();
-            answer(&mut good).unwrap();
+            read_response(&mut good).unwrap();
         }
     });
 }
@@ -298,8 +298,8 @@ fn stopping_closes_open_connections() {
     with_server(quick(), echo, |setting| {
         let mut client = setting.client();
         ask(&mut client, 1, b"{}").unwrap();
-        answer(&mut client).unwrap();
+        read_response(&mut client).unwrap();
         kept = Some(client);
     });
-    assert!(answer(&mut kept.unwrap()).is_err());
+    assert!(read_response(&mut kept.unwrap()).is_err());
 }

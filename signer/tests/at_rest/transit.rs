@@ -67,7 +67,7 @@ fn an_ed25519_key_is_created_once_and_signs() {
     let (running, vault) = some_vault();
     let name = format!("strongroom-{}", uuid::Uuid::now_v7());
     let public = vault.make_ed25519(&name).unwrap();
-    assert_eq!(vault.make_ed25519(&name).unwrap(), public, "asked again after a lost answer");
+    assert_eq!(vault.make_ed25519(&name).unwrap(), public, "asked again after a lost response");
     let signature = vault.sign_ed25519(&name, &public, b"a message").unwrap();
     let verifier = VerifyingKey::from_bytes(&public).unwrap();
     let signature = Signature::from_bytes(&signature);
@@ -130,7 +130,7 @@ fn a_destroyed_key_opens_nothing() {
         client.make_wrapping_key(name).unwrap();
     }
     let wrapped = client.encrypt("private-1", b"purpose", &data_key()).unwrap();
-    for _asked_again_after_a_lost_answer in 0..2 {
+    for _asked_again_after_a_lost_response in 0..2 {
         client.destroy_key("private-1").unwrap();
     }
     let gone = client.decrypt("private-1", b"purpose", &wrapped);

@@ -131,7 +131,7 @@ impl TestVault {
         let sent =
             Command::new("sh").args(["-c", "kill -s \"$1\" \"$2\"", "sh", signal, &id]).status();
         assert!(sent.is_ok_and(|status| status.success()));
-        // `kill` returns at once, but threads may still answer until the kernel has stopped them.
+        // `kill` returns at once, but threads may still respond until the kernel has stopped them.
         while signal == "STOP" && !is_stopped(&id) {
             thread::sleep(Duration::from_millis(1));
         }
@@ -147,13 +147,13 @@ impl TestVault {
 
     /// Sends a request as root, and panics unless it succeeds.
     pub(crate) fn must(&self, method: &str, path: &str, body: &Value) -> Value {
-        let (status, answer) = self.ask(method, path, body).expect("a Vault that runs");
-        assert!((200..300).contains(&status), "{method} {path}: {status} {answer}");
-        answer
+        let (status, response) = self.ask(method, path, body).expect("a Vault that runs");
+        assert!((200..300).contains(&status), "{method} {path}: {status} {response}");
+        response
     }
 
     /// Sends an HTTP/1.0 request over the socket, which needs no library. `None` if the server does
-    /// not answer.
+    /// not respond.
     fn ask(&self, method: &str, path: &str, body: &Value) -> Option<(u16, Value)> {
         let mut stream = UnixStream::connect(self.socket()).ok()?;
         let body = if body.is_null() { String::new() } else { body.to_string() };
@@ -164,9 +164,9 @@ impl TestVault {
             body.len()
         );
         stream.write_all(request.as_bytes()).ok()?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).ok()?;
-        let (head, body) = answer.split_once("\r\n\r\n")?;
+        let mut response = String::new();
+        stream.read_to_string(&mut response).ok()?;
+        let (head, body) = response.split_once("\r\n\r\n")?;
         let status = head.split(' ').nth(1)?.parse().ok()?;
         Some((status, serde_json::from_str(body).unwrap_or(Value::Null)))
     }

@@ -87,7 +87,7 @@ macro_rules! survivors {
 survivors! {
     frames_survive_any_bytes "frame" 512
     requests_survive_any_bytes "request" 512
-    answers_survive_any_bytes "response" 512
+    responses_survive_any_bytes "response" 512
     certificates_survive_any_bytes "certificate" 512
     entries_survive_any_bytes "entry" 512
     snapshots_survive_any_bytes "snapshot" 64

@@ -72,8 +72,8 @@ pub(crate) fn request(ledger: &mut TestLedger, me: SignerId) -> KeyId {
     ledger.approve_key(plan, vec![device])
 }
 
-/// Records what the signer answered in a round of the key's ceremony, and what the other signer
-/// answers.
+/// Records what the signer returned in a round of the key's ceremony, and what
+/// the other signer returns.
 pub(crate) fn record(ledger: &mut TestLedger, key: KeyId, me: SignerId, response: &SignerResponse) {
     match response.clone() {
         SignerResponse::Stepped { message, .. } => {

@@ -1,6 +1,6 @@
 //! Tests which checkpoints a signer cosigns: those of its own log that continue the last one it
 //! cosigned. The server names the size of that last one, and proves that the new tree contains it
-//! unchanged. If it names another size, the signer answers with the right one (`WitnessConflict`).
+//! unchanged. If it names another size, the signer responds with the right one (`WitnessConflict`).
 
 use strongroom_domain::{
     ErrorCode,
@@ -41,7 +41,7 @@ fn a_signer_cosigns_the_growing_log() {
     let second = cosigned(ask(&signer, &home.ledger.cosign(before)));
     let text = home.ledger.checkpoint().text().to_owned();
     assert!(key.verify(&text, &second[0]).is_ok());
-    // The server repeats its request after a lost answer, then asks with the size that the signer
+    // The server repeats its request after a lost response, then asks with the size that the signer
     // named.
     let size = home.ledger.size();
     assert_eq!(ask(&signer, &home.ledger.cosign(before)), SignerResponse::WitnessConflict { size });
@@ -156,12 +156,12 @@ fn a_restarted_signer_remembers_what_it_cosigned() {
 }
 
 #[test]
-fn a_cosignature_is_remembered_even_if_the_answer_was_lost() {
+fn a_cosignature_is_remembered_even_if_the_response_was_lost() {
     let home = SignerHome::connected();
     let signer = home.reader();
     signer.close().unwrap();
     drop(signer);
-    // Writes what the journal contains if the process dies before it answers.
+    // Writes what the journal contains if the process dies before it responds.
     let size = home.ledger.size();
     let head = home.ledger.state.head;
     let root = tree_head(&home.ledger.entries).root;

@@ -50,9 +50,9 @@ fn last_words(home: &SignerHome, requests: &[SignerRequest]) -> String {
             .write_all(&encode(1, &serde_json::to_vec(request).unwrap()).unwrap())
             .unwrap();
         stream.get_mut().flush().unwrap();
-        // Waits for the answer. The last one may be lost when the signer ends.
-        let answer_bytes = stream.fill_buf().map_or(0, <[u8]>::len);
-        stream.consume(answer_bytes);
+        // Waits for the response. The last one may be lost when the signer ends.
+        let response_bytes = stream.fill_buf().map_or(0, <[u8]>::len);
+        stream.consume(response_bytes);
     }
     let last_line = lines.last().unwrap();
     assert_eq!(program.wait().unwrap().code(), Some(1), "{last_line}");

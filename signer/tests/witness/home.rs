@@ -170,8 +170,8 @@ impl SignerHome {
 }
 
 pub(crate) fn ask(signer: &Signer, request: &SignerRequest) -> SignerResponse {
-    let answer = signer.answer(&serde_json::to_vec(request).unwrap());
-    serde_json::from_slice(&answer).unwrap()
+    let response = signer.respond(&serde_json::to_vec(request).unwrap());
+    serde_json::from_slice(&response).unwrap()
 }
 
 pub(crate) fn head(signer: &Signer) -> Head {

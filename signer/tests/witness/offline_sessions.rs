@@ -62,7 +62,7 @@ fn lines(requests: &[SignerRequest]) -> String {
     requests.iter().map(|request| serde_json::to_string(request).unwrap() + "\n").collect()
 }
 
-/// These custodians bring the whole log and type this. Returns the answers and the screen's text.
+/// These custodians bring the whole log and type this. Returns the responses and the screen's text.
 fn offline_session(
     home: &SignerHome,
     custodians: [UserId; 2],
@@ -111,12 +111,12 @@ fn refused_by(completed_session: Result<OfflineSessionCompleted, OfflineSessionE
     }
 }
 
-fn answer(completed_session: &OfflineSessionCompleted, work: SessionPurpose, round: u16) -> SignerResponse {
+fn response_for(completed_session: &OfflineSessionCompleted, work: SessionPurpose, round: u16) -> SignerResponse {
     let session = Bytes(vec![1; 16]);
     let broadcasts = Vec::new();
     let private_messages = Vec::new();
     let request = SignerRequest::Step { work, session, round, broadcasts, private_messages };
-    completed_session.answer(&request).cloned().unwrap()
+    completed_session.response_to(&request).cloned().unwrap()
 }
 
 /// Makes the key in three offline sessions, and puts money into its wallet.
@@ -125,13 +125,13 @@ fn funded() -> (SignerHome, KeyId, (Utxo, Bytes)) {
     let key = cold::request(&mut home.ledger, home.me);
     for round in [1, 2] {
         let completed_session = offline_session(&home, TWO, "").0.unwrap();
-        let response = answer(&completed_session, SessionPurpose::Ceremony { key }, round);
+        let response = response_for(&completed_session, SessionPurpose::Ceremony { key }, round);
         home.ledger.run(Command::RecordOfflineSession(completed_session));
         cold::record(&mut home.ledger, key, home.me, &response);
     }
     let completed_session = offline_session(&home, TWO, "").0.unwrap();
     let SignerResponse::Signatures { signatures } =
-        answer(&completed_session, SessionPurpose::Proof { key, epoch: 1 }, 1)
+        response_for(&completed_session, SessionPurpose::Proof { key, epoch: 1 }, 1)
     else {
         panic!("no proof")
     };
@@ -149,7 +149,7 @@ fn paying(valid_s: u64) -> (SignerHome, TransferId) {
 }
 
 fn signatures(completed_session: &OfflineSessionCompleted, transfer: TransferId) -> Option<Vec<Bytes>> {
-    match completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 }) {
+    match completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 }) {
         Some(SignerResponse::Signatures { signatures }) => Some(signatures.clone()),
         _ => None,
     }
@@ -195,7 +195,7 @@ fn an_offline_signer_signs_what_its_own_log_approves() {
 }
 
 #[test]
-fn lost_answers_are_given_again_at_the_next_offline_session() {
+fn lost_responses_are_given_again_at_the_next_offline_session() {
     let (home, transfer) = paying(VALID_S);
     let lost = offline_session(&home, TWO, SIGN).0.unwrap();
     let again = offline_session(&home, TWO, SIGN).0.unwrap();
@@ -209,16 +209,16 @@ fn lost_answers_are_given_again_at_the_next_offline_session() {
 fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
     let (home, transfer) = paying(VALID_S);
     let left = offline_session(&home, TWO, "0.00400000 LTC\n\n").0.unwrap();
-    assert_eq!(left.answer(&SignerRequest::SignAlone { transfer, attempt: 1 }), None);
+    assert_eq!(left.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 }), None);
     let refused = offline_session(&home, TWO, "no nobody knows this payment\n").0.unwrap();
-    let response = refused.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let response = refused.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
     assert_eq!(
         (refusal.rule, refusal.reason.as_str()),
         (ErrorCode::CustodianRefused, "nobody knows this payment")
     );
     // So the transfer can end without another offline session.
-    let abstained = refused.answer(&SignerRequest::Abstain { transfer });
+    let abstained = refused.response_to(&SignerRequest::Abstain { transfer });
     assert!(matches!(abstained, Some(SignerResponse::Abstained { .. })), "{abstained:?}");
 }
 
@@ -226,21 +226,21 @@ fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
 fn a_custodian_who_approved_a_payment_prevents_only_that_one() {
     let (home, transfer) = paying(VALID_S);
     let completed_session = offline_session(&home, [KEY_CUSTODIANS[0], ANN], "").0.unwrap();
-    let response = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let response = completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
     assert_eq!(refusal.rule, ErrorCode::CustodianApproved);
     let key = home.ledger.state.transfers[&transfer].attempts().unwrap().current.key;
-    assert_eq!(completed_session.answer(&SignerRequest::Probe { key }), Some(&SignerResponse::Usable));
+    assert_eq!(completed_session.response_to(&SignerRequest::Probe { key }), Some(&SignerResponse::Usable));
 }
 
 #[test]
 fn after_the_approval_has_expired_a_signer_promises_not_to_sign() {
     let (home, transfer) = paying(EXPIRED_S);
     let completed_session = offline_session(&home, TWO, SIGN).0.unwrap();
-    let response = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let response = completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
     assert_eq!(refusal.rule, ErrorCode::SignerExpired);
-    let abstained = completed_session.answer(&SignerRequest::Abstain { transfer });
+    let abstained = completed_session.response_to(&SignerRequest::Abstain { transfer });
     assert!(matches!(abstained, Some(SignerResponse::Abstained { .. })), "{abstained:?}");
 }
 
@@ -254,7 +254,7 @@ fn a_freeze_after_the_approval_is_shown_and_obeyed() {
     let told = changes(&ApprovalRules::from_state(&home.ledger.state), &home.ledger.state);
     assert_eq!(told, ["FROZEN: every payment, because: a laptop was stolen"]);
     let completed_session = offline_session(&home, TWO, SIGN).0.unwrap();
-    let response = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let response = completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
     assert_eq!(refusal.rule, ErrorCode::Frozen);
 }
@@ -269,7 +269,7 @@ fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
         let shown = signer.changes().unwrap().join("\n");
         let completed_session = finish(&signer, TWO, SIGN).0.unwrap();
         signer.close().unwrap();
-        let response = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+        let response = completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
         let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
         (shown, refusal.rule)
     };
@@ -327,7 +327,7 @@ fn a_mistyped_date_does_not_make_a_signer_trust_late_requests() {
     let transfer = cold::pay(&mut home.ledger, key, home.me, &utxo, &intent);
     let refused = |home: &SignerHome| {
         let completed_session = offline_session(home, TWO, SIGN).0.unwrap();
-        let response = completed_session.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+        let response = completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
         let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
         assert_eq!(refusal.rule, ErrorCode::SignerClock, "{refusal}");
     };
@@ -371,7 +371,7 @@ fn a_time_lock_passes_while_nobody_visits() {
     let transfer = cold::pay(&mut home.ledger, key, home.me, &utxo, &intent);
     // For all that this signer knows, the server has only just written the approval.
     let late = offline_session(&home, TWO, SIGN).0.unwrap();
-    let response = late.answer(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let response = late.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
     assert_eq!(refusal.rule, ErrorCode::TimeLock);
     let entries = home.ledger.wire_entries();
@@ -464,7 +464,7 @@ fn a_host_made_from_the_mnemonic_signs_after_its_release() {
     assert_eq!(signatures(&offline_session(&home, TWO, SIGN).0.unwrap(), transfer), before);
 }
 
-/// The old host may have signed them, and somebody may hide its answers.
+/// The old host may have signed them, and somebody may hide its responses.
 /// The new host is made from the seed words.
 #[test]
 fn a_rebuilt_host_promises_nothing_about_earlier_payments() {
@@ -473,7 +473,7 @@ fn a_rebuilt_host_promises_nothing_about_earlier_payments() {
     release_by_quorum(&mut home);
     for _ in 0..2 {
         let completed_session = offline_session(&home, TWO, "").0.unwrap();
-        let response = completed_session.answer(&SignerRequest::Abstain { transfer });
+        let response = completed_session.response_to(&SignerRequest::Abstain { transfer });
         let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
         assert_eq!(refusal.rule, ErrorCode::SignerAttemptConflict);
         home.ledger.run(Command::RecordOfflineSession(completed_session));

@@ -117,7 +117,7 @@ impl Vault {
         &self.settings.mount
     }
 
-    /// Sends one request to the transit engine, and returns what Vault answers. `key` is the Vault key that errors
+    /// Sends one request to the transit engine, and returns Vault's response. `key` is the Vault key that errors
     /// name. The token's file is read again for each request, because an agent may replace it.
     pub(crate) fn ask<T: DeserializeOwned>(
         &self,
@@ -126,11 +126,11 @@ impl Vault {
         key: &str,
         body: Option<&Value>,
     ) -> Result<T, VaultError> {
-        let answer = self.send(method, path, key, body)?;
-        let answer = serde_json::from_slice::<Answer<T>>(&answer);
+        let response = self.send(method, path, key, body)?;
+        let response = serde_json::from_slice::<VaultResponse<T>>(&response);
         // The library's error may contain secrets, so it isn't passed on.
-        let answer = answer.map_err(|_any| VaultError::InvalidResponse { address: self.address() });
-        Ok(answer?.data)
+        let response = response.map_err(|_any| VaultError::InvalidResponse { address: self.address() });
+        Ok(response?.data)
     }
 
     /// Like [`Vault::ask`], but returns the whole response, which is empty for some requests.
@@ -154,7 +154,7 @@ impl Vault {
         }
         let (status, body) = self
             .exchange(request, body)
-            .map_err(|error| VaultError::unanswered(&error, self.address()))?;
+            .map_err(|error| VaultError::no_response(&error, self.address()))?;
         if (200..300).contains(&status) {
             Ok(body)
         } else {
@@ -204,7 +204,7 @@ impl Vault {
 }
 
 #[derive(Deserialize)]
-struct Answer<T> {
+struct VaultResponse<T> {
     data: T,
 }
 

@@ -26,7 +26,7 @@ pub enum VaultError {
         .0.display()
     )]
     TokenForm(PathBuf),
-    /// Vault doesn't answer, is sealed, is a standby, or is overloaded.
+    /// Vault doesn't respond, is sealed, is a standby, or is overloaded.
     #[error("Vault at {address} can't be used now: {what}")]
     Unavailable { address: String, what: String },
     /// The token lacks the right, or has expired.
@@ -72,7 +72,7 @@ impl VaultError {
     }
 
     /// No whole response came. The library's errors contain no value of a request's headers.
-    pub(crate) fn unanswered(error: &ureq::Error, address: String) -> Self {
+    pub(crate) fn no_response(error: &ureq::Error, address: String) -> Self {
         let what = short(&error.to_string());
         if matches!(error, ureq::Error::Http(_)) {
             Self::Client(what)

@@ -99,8 +99,8 @@ fn a_keys_name_never_leads_out_of_the_transit_engine() {
 
 const TOKEN: &str = "hvs.ZZZZZZZZZZZZZZZZZZZZZZZZZZZZZZZZ";
 
-/// Sends one request to a socket that answers with `response`, and then hangs.
-fn answered_with(response: &str) -> Result<Vec<u8>, VaultError> {
+/// Sends one request to a socket that responds with `response`, and then hangs.
+fn respond_with(response: &str) -> Result<Vec<u8>, VaultError> {
     let home = tempfile::tempdir().unwrap();
     let token_file = home.path().join("token");
     fs::write(&token_file, TOKEN).unwrap();
@@ -136,7 +136,7 @@ fn a_misbehaving_server_is_unavailable() {
         ("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf", "timeout"),
         (&format!("HTTP/1.1 200 OK\r\n\r\n{too_long}"), "larger than"),
     ] {
-        let Err(VaultError::Unavailable { what, .. }) = answered_with(response) else {
+        let Err(VaultError::Unavailable { what, .. }) = respond_with(response) else {
             panic!("{reason}")
         };
         assert!(what.contains(reason), "{what}");
@@ -163,7 +163,7 @@ fn no_log_level_shows_the_token_or_a_response() {
     static LINES: LogLines = LogLines(Mutex::new(Vec::new()));
     assert!(log::set_logger(&LINES).is_ok());
     log::set_max_level(log::LevelFilter::Trace);
-    let body = answered_with("HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\nZZZZZZZZ").unwrap();
+    let body = respond_with("HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\nZZZZZZZZ").unwrap();
     assert_eq!(body, b"ZZZZZZZZ");
     let text = LINES.0.lock().unwrap().join("\n");
     assert!(text.contains("GET"), "nothing was logged");

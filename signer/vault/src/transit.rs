@@ -21,7 +21,7 @@ const VERSION: u64 = 1;
 
 /// A key's settings.
 #[derive(Deserialize)]
-#[expect(clippy::struct_excessive_bools, reason = "Vault's answer has them")]
+#[expect(clippy::struct_excessive_bools, reason = "Vault's response has them")]
 struct Key {
     #[serde(rename = "type")]
     kind: String,
@@ -84,8 +84,8 @@ impl Vault {
         let text = Zeroizing::new(STANDARD.encode(secret.expose()));
         let body = json!({ "plaintext": *text, "associated_data": STANDARD.encode(purpose) });
         let path = format!("encrypt/{name}");
-        let answer: Encrypted = self.ask(Method::POST, &path, name, Some(&body))?;
-        Ok(answer.ciphertext)
+        let response: Encrypted = self.ask(Method::POST, &path, name, Some(&body))?;
+        Ok(response.ciphertext)
     }
 
     pub fn decrypt(
@@ -96,8 +96,8 @@ impl Vault {
     ) -> Result<Secret, VaultError> {
         let body = json!({ "ciphertext": ciphertext, "associated_data": STANDARD.encode(purpose) });
         let path = format!("decrypt/{name}");
-        let answer: Decrypted = self.ask(Method::POST, &path, name, Some(&body))?;
-        let text = Zeroizing::new(answer.plaintext);
+        let response: Decrypted = self.ask(Method::POST, &path, name, Some(&body))?;
+        let text = Zeroizing::new(response.plaintext);
         let bytes = STANDARD.decode(text.as_bytes());
         bytes
             .map(Secret::new)
@@ -146,9 +146,9 @@ impl Vault {
     ) -> Result<[u8; 64], VaultError> {
         let body = json!({ "input": STANDARD.encode(message), "key_version": VERSION });
         let path = format!("sign/{name}");
-        let answer: Signed = self.ask(Method::POST, &path, name, Some(&body))?;
+        let response: Signed = self.ask(Method::POST, &path, name, Some(&body))?;
         let wrong = || VaultError::WrongSignature { key: name.to_owned() };
-        let raw = answer.signature.strip_prefix("vault:v1:").ok_or_else(wrong)?;
+        let raw = response.signature.strip_prefix("vault:v1:").ok_or_else(wrong)?;
         let raw = STANDARD.decode(raw).ok().and_then(|raw| <[u8; 64]>::try_from(raw).ok());
         let raw = raw.ok_or_else(wrong)?;
         let verifier = VerifyingKey::from_bytes(public).map_err(|_any| wrong())?;

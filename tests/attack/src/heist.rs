@@ -79,7 +79,7 @@ pub(crate) struct Past {
     /// The UTXOs that these transactions spend.
     pub(crate) spent: BTreeSet<OutPoint>,
     pub(crate) abstentions: Vec<(TransferId, Abstention)>,
-    /// The answers in later rounds of each signer's sessions, by the round.
+    /// The responses in later rounds of each signer's sessions, by the round.
     pub(crate) spoken: BTreeMap<String, BTreeMap<u64, Vec<u8>>>,
 }
 

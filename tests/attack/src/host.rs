@@ -106,7 +106,7 @@ impl SimulatedSigner {
     }
 
     /// Delivers an order while the signer's clock shows `now`.
-    pub(crate) fn answer(
+    pub(crate) fn respond(
         &mut self,
         order: &[u8],
         genesis: Digest,
@@ -114,7 +114,7 @@ impl SimulatedSigner {
     ) -> SignerResponse {
         CLOCK.set(now);
         let signer = self.running.get_or_insert_with(|| start(self.home.path(), genesis));
-        let reply = serde_json::from_slice(&signer.answer(order)).unwrap();
+        let reply = serde_json::from_slice(&signer.respond(order)).unwrap();
         // The attacker makes it crash, or its operator starts it again.
         if matches!(reply, SignerResponse::Corrupt { .. }) {
             self.kill();

@@ -57,7 +57,7 @@ impl Heist {
     }
 
     fn ask_at(&mut self, signer: usize, request: &SignerRequest, now: Timestamp) -> SignerResponse {
-        self.hosts[signer].answer(&serde_json::to_vec(request).unwrap(), self.past.genesis, now)
+        self.hosts[signer].respond(&serde_json::to_vec(request).unwrap(), self.past.genesis, now)
     }
 
     pub(crate) fn ask(&mut self, signer: usize, request: &SignerRequest) -> SignerResponse {
@@ -66,7 +66,7 @@ impl Heist {
 
     /// Delivers a request, and notices if an honest signer uses a nonce for two messages, which reveals its share.
     fn deliver(&mut self, signer: usize, request: &Value, body: &[u8]) -> SignerResponse {
-        let response = self.hosts[signer].answer(body, self.past.genesis, self.past.now);
+        let response = self.hosts[signer].respond(body, self.past.genesis, self.past.now);
         if let SignerResponse::Stepped { message, .. } = &response
             && request["work"].get("attempt").is_some()
         {

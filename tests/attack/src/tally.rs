@@ -14,7 +14,7 @@ pub(crate) enum HowFar {
 
 #[derive(Clone, Default)]
 pub(crate) struct Score {
-    /// By the kind of action, where it ended, and the rule's id or the signer's answer.
+    /// By the kind of action, where it ended, and the rule's id or the signer's response.
     hostile: BTreeMap<(&'static str, HowFar, &'static str), u64>,
     /// Episodes, signed payments, and whatever else shows that the institution lived.
     life: BTreeMap<&'static str, u64>,
@@ -49,7 +49,7 @@ impl Score {
         let titles = [
             (HowFar::OwnCopy, "were refused by the attacker's own copy of the rules"),
             (HowFar::Written, "were lawful, and were written into a log"),
-            (HowFar::Signer, "were answered by a signer"),
+            (HowFar::Signer, "reached a signer"),
         ];
         for (how_far, title) in titles {
             let mut kinds: BTreeMap<_, Vec<_>> = BTreeMap::new();

@@ -96,11 +96,11 @@ fn restores_a_lost_database(strongroom: &mut Deployment, lost: &str, empty: &str
     std::fs::write(server.config(), configuration.replace(lost, empty)).unwrap();
     let restored = with_backup(server, "restore", &backup);
     assert_eq!(restored["restored"], saved["head"]["position"]);
-    let (rows, answers) = all(empty);
-    let (lost_rows, lost_answers) = all(lost);
+    let (rows, responses) = all(empty);
+    let (lost_rows, lost_responses) = all(lost);
     assert!(lost_rows.starts_with(&rows));
-    assert!(answers.iter().all(|answer| lost_answers.contains(answer)));
-    assert!(!answers.is_empty());
+    assert!(responses.iter().all(|response| lost_responses.contains(response)));
+    assert!(!responses.is_empty());
     server.start();
 }
 
@@ -119,7 +119,7 @@ fn refuses_mistakes_before_it_waits(server: &ServerProcess) {
     std::fs::write(&file, configuration).unwrap();
 }
 
-/// Creates a log with entries, refused requests, and the answers to both. Half of the entries have no answer.
+/// Creates a log with entries, refused requests, and the responses to both. Half of the entries have no response.
 /// Logs with another number of requests also have other entries.
 async fn filled(path: &Path, requests: u64) {
     let log = SqliteLog::open(path).unwrap();
@@ -132,7 +132,7 @@ async fn filled(path: &Path, requests: u64) {
             caller: "a".to_owned(),
             key: format!("key-{number}"),
             request_sha256: Digest([7; 32]),
-            outcome: format!("answer {number}").into_bytes(),
+            outcome: format!("response {number}").into_bytes(),
         });
         let append = Append { idempotency, ..append_payloads(log.head(), payload) };
         log.append(append).await.unwrap();
@@ -219,7 +219,7 @@ fn a_log_is_copied_to_postgresql_and_back_despite_kills() {
     let back_text = back.display().to_string();
     let copied = ended(&mut copy(&to, &back_text)).unwrap();
     assert_eq!(copied["copied"], whole);
-    assert_eq!(copied["answers"], content.1.len());
+    assert_eq!(copied["responses"], content.1.len());
     assert_eq!(all(&back_text), content);
     assert_eq!(
         SqliteAudit::open_read_only(&back).unwrap().verify_all().unwrap().position.get(),

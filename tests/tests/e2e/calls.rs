@@ -244,9 +244,9 @@ impl Contracts {
     }
 
     fn assert_refused(&self, request: &Value, rule: &str, words: &str) {
-        let answer = self.desk.initiator().post("/transactions", request);
-        assert_eq!(answer.refused(), rule, "{answer:?}");
-        assert!(answer.body.to_string().contains(words), "{answer:?}");
+        let response = self.desk.initiator().post("/transactions", request);
+        assert_eq!(response.refused(), rule, "{response:?}");
+        assert!(response.body.to_string().contains(words), "{response:?}");
     }
 
     /// Asserts that the ledger matches the chain and that no allowance remains.
@@ -425,8 +425,8 @@ fn a_quorum_credits_what_a_contract_did_not_take() {
     let discrepancy = text(&page["items"][0], "discrepancy");
     let credit = json!({ "discrepancy": discrepancy, "amount": (50 * DOLLAR).to_string() });
     let proposal = json!({ "subject": { "credit-discrepancy": credit } });
-    let answer = contracts.desk.security_officer().post("/proposals", &proposal).ok();
-    contracts.desk.approve(&text(&answer, "proposal"));
+    let response = contracts.desk.security_officer().post("/proposals", &proposal).ok();
+    contracts.desk.approve(&text(&response, "proposal"));
     contracts.assert_reconciled();
     strongroom.stop();
     strongroom.audit();

@@ -31,8 +31,8 @@ fn shares_and_hsms_pay_bitcoin_cash_and_never_spend_cashtokens() {
         assert!(amount < deposit - payment.amount && amount >= deposit - payment.amount - max_fee);
         let mut request = strongroom.desk.request(&Payment { amount, ..payment });
         request["subtract_fee"] = json!(true);
-        let answer = strongroom.desk.post_and_approve("/transactions", &request);
-        strongroom.settle(NETWORK, &text(&answer, "transaction"));
+        let response = strongroom.desk.post_and_approve("/transactions", &request);
+        strongroom.settle(NETWORK, &text(&response, "transaction"));
         assert_eq!(strongroom.desk.available(&account), 0);
         assert!(node.must("gettxout", json!([tokens, 0]))["tokenData"].is_object());
     }

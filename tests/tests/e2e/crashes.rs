@@ -230,7 +230,7 @@ fn the_server_is_killed_at_every_step(network: Network) {
     walk.start_server();
     walk.settle(&transfer);
 
-    // After a signer has recorded the attempt, before the server reads the answer.
+    // After a signer has recorded the attempt, before the server reads the response.
     let (transfer, proposal) = walk.ask();
     walk.strongroom.desk.approve(&proposal);
     let directories: Vec<_> = walk.strongroom.signers.iter().map(|s| s.directory.clone()).collect();
@@ -254,7 +254,7 @@ fn signed_and_later(walk: &mut CrashWalk) {
     walk.start_server();
     walk.settle(&transfer);
 
-    // After the broadcast, before the log has it: the node's answer is lost.
+    // After the broadcast, before the log has it: the node's response is lost.
     let transfer = signed_but_not_broadcast(walk);
     let shown = walk.strongroom.desk.initiator().get(&format!("/transactions/{transfer}")).ok();
     let raw = text(&shown["attempts"][0], "raw");

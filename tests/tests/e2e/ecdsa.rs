@@ -35,7 +35,7 @@ fn shares_pay_on_ethereum_after_a_signer_was_killed() {
     };
     assert_eq!(sent(&paid), custody.address.to_lowercase());
 
-    // The first signer has an order but never answers, so the third replaces it.
+    // The first signer has an order but never responds, so the third replaces it.
     let (transfer, proposal) = strongroom.desk.ask(&payment);
     strongroom.signers[0].signal("STOP");
     strongroom.desk.approve(&proposal);
@@ -57,8 +57,8 @@ fn shares_pay_on_ethereum_after_a_signer_was_killed() {
     let path = format!("/keys/{}", custody.key);
     let change = json!({"dropped": [goes], "joining": joins});
     let client = strongroom.desk.initiator();
-    let answer = client.post(&format!("{path}/changes"), &change).ok();
-    strongroom.desk.approve(&text(&answer, "proposal"));
+    let response = client.post(&format!("{path}/changes"), &change).ok();
+    strongroom.desk.approve(&text(&response, "proposal"));
     client.wait(&path, TIMEOUT, |key| {
         key["change"].is_null() && key["proof"] != "awaited" && key["epoch"] != 1
     });

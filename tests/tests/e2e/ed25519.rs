@@ -44,9 +44,9 @@ fn an_ed25519_mpc_key_outlives_a_signer() {
     let client = strongroom.desk.initiator();
     let request =
         json!({"protocol": "frost-ed25519/1", "threshold": 2, "participants": participants.clone()});
-    let answer = client.post("/keys", &request).ok();
-    strongroom.desk.approve(&text(&answer, "proposal"));
-    let path = format!("/keys/{}", text(&answer, "key"));
+    let response = client.post("/keys", &request).ok();
+    strongroom.desk.approve(&text(&response, "proposal"));
+    let path = format!("/keys/{}", text(&response, "key"));
     let proven = |key: &Value| {
         assert!(key["state"] != "failed", "the ceremony failed: {key}");
         key["state"] == "active" && key["proof"] != "awaited"
@@ -55,13 +55,13 @@ fn an_ed25519_mpc_key_outlives_a_signer() {
     let public = text(&made, "public_key");
     assert_eq!(public.len(), 64, "32 bytes: {public}");
     // Ethereum has no such signatures.
-    let wallet = json!({"network": "ethereum-dev", "key": text(&answer, "key")});
+    let wallet = json!({"network": "ethereum-dev", "key": text(&response, "key")});
     assert_eq!(client.post("/wallets", &wallet).refused(), "wallet-state");
 
     let change = |strongroom: &Deployment, body: &Value, epoch: u64| {
         let client = strongroom.desk.initiator();
-        let answer = client.post(&format!("{path}/changes"), body).ok();
-        strongroom.desk.approve(&text(&answer, "proposal"));
+        let response = client.post(&format!("{path}/changes"), body).ok();
+        strongroom.desk.approve(&text(&response, "proposal"));
         client.wait(&path, TIMEOUT, |key| {
             key["change"].is_null() && key["proof"] != "awaited" && key["epoch"] == json!(epoch)
         })
@@ -77,7 +77,7 @@ fn an_ed25519_mpc_key_outlives_a_signer() {
     strongroom.signers[0].start();
 
     // The second signer loses its share, and shards of its backup restore it.
-    let key = text(&answer, "key");
+    let key = text(&response, "key");
     let shards = backed_up(&strongroom, 1, &key);
     strongroom.signers[1].stop();
     std::fs::remove_file(strongroom.signers[1].data.join(format!("share-{key}-3.sealed"))).unwrap();

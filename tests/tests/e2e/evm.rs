@@ -102,8 +102,8 @@ fn a_whole_balance_is_paid_less_the_fee() {
     let Payment { custody, destination, .. } = &payment;
     let mut request = strongroom.desk.request(&payment);
     request["subtract_fee"] = json!(true);
-    let answer = strongroom.desk.post_and_approve("/transactions", &request);
-    let confirmed = strongroom.settle(DEV, &text(&answer, "transaction"));
+    let response = strongroom.desk.post_and_approve("/transactions", &request);
+    let confirmed = strongroom.settle(DEV, &text(&response, "transaction"));
     let units = |object: &Value, field: &str| text(object, field).parse::<u128>().unwrap();
     let paid = units(&confirmed["transaction"], "paid");
     let fee = units(&confirmed["transaction"], "fee");

@@ -138,8 +138,8 @@ impl<'a> Attacker<'a> {
 
     /// Returns the rule that refuses the withdrawal, and the reason.
     fn refusal(&self, withdrawal: &Value) -> String {
-        let answer = self.strongroom.desk.initiator().post("/transactions", withdrawal);
-        format!("{}: {}", answer.refused(), text(&answer.body, "detail"))
+        let response = self.strongroom.desk.initiator().post("/transactions", withdrawal);
+        format!("{}: {}", response.refused(), text(&response.body, "detail"))
     }
 
     fn changed_withdrawals_are_declined(&self) {
@@ -169,7 +169,7 @@ impl<'a> Attacker<'a> {
         self.store("interest", book_transfer(1));
         let proposal =
             text(&desk.initiator().post("/proposals", &book_transfer(LARGE)).ok(), "proposal");
-        let is_declined = |answer: &Value| answer["proposal"]["state"] == "rejected";
+        let is_declined = |response: &Value| response["proposal"]["state"] == "rejected";
         desk.initiator().wait(&format!("/approvals/{proposal}"), TIMEOUT, is_declined);
         assert_eq!(desk.available(&accomplice), 0);
     }

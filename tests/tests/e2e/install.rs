@@ -22,7 +22,7 @@ fn command(beginning: &str, values: &[(&str, &str)]) -> String {
 }
 
 /// The JSON with which a command's output ends.
-fn answer(output: &str) -> Value {
+fn parse_output(output: &str) -> Value {
     serde_json::from_str(&output[output.find('{').expect(output)..]).expect(output)
 }
 
@@ -118,21 +118,21 @@ impl Hosts {
         let line = command("strongroom-server genesis apply", &[]);
         // Whoever carries Anna's signature can't get a token in her name.
         let signature = server.read("anna.signature");
-        let mut forged = answer(&signature);
+        let mut forged = parse_output(&signature);
         forged["token"]["sha256"] = json!("07".repeat(32));
         server.write("anna.signature", &forged.to_string());
         let refusal = String::from_utf8(server.try_run(&line).stderr).unwrap();
         assert!(refusal.contains("has not signed this API token"), "{refusal}");
         server.write("anna.signature", &signature);
         let draft = server.read("draft.json");
-        let mut foreign_draft = answer(&draft);
+        let mut foreign_draft = parse_output(&draft);
         foreign_draft["governance"]["log_key"] = json!("07".repeat(32));
         server.write("draft.json", &foreign_draft.to_string());
         let stderr = String::from_utf8(server.try_run(&line).stderr).unwrap();
         assert!(stderr.contains("another server's keys"), "{stderr}");
         server.write("draft.json", &draft);
-        let pin = text(&answer(&server.run(&line)), "pin");
-        assert_eq!(text(&answer(&server.run(&line)), "pin"), pin, "it can be repeated");
+        let pin = text(&parse_output(&server.run(&line)), "pin");
+        assert_eq!(text(&parse_output(&server.run(&line)), "pin"), pin, "it can be repeated");
         assert_eq!(server.read("etc/data/pin").trim(), pin);
         pin
     }
@@ -165,7 +165,7 @@ impl Hosts {
         self.laptops[0].start(&line, || output().ends_with('\n'));
         self.laptops[0].kill();
         self.approve(&output());
-        answer(&self.laptops[0].run(&line))
+        parse_output(&self.laptops[0].run(&line))
     }
 }
 
@@ -203,7 +203,7 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
         ["wallet", "account", "address"].map(|name| text(&created, name));
     node.fund(&address, 50_000_000);
     node.mine(6);
-    let is_credited = |answer: &Value| answer["account"]["available"] == "50000000";
+    let is_credited = |response: &Value| response["account"]["available"] == "50000000";
     client.wait(&format!("/accounts/{account}"), TIMEOUT, is_credited);
     let values = [
         ("bc1q…", destination.as_str()),
@@ -212,7 +212,7 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
     ];
     let requested = anna.run(&command("strongroom wallet pay", &values));
     hosts.approve(&requested);
-    let transfer = format!("/transactions/{}", text(&answer(&requested), "transaction"));
+    let transfer = format!("/transactions/{}", text(&parse_output(&requested), "transaction"));
     client.wait(&transfer, TIMEOUT, |_| node.must("getrawmempool", json!([])) != json!([]));
     node.mine(6);
     client.wait(&transfer, TIMEOUT, |story| story["transaction"]["state"] == "confirmed");

@@ -36,13 +36,13 @@ fn start() -> (Deployment, Custody, Custody) {
     (strongroom, cover, custody)
 }
 
-/// Requests a payment that must be refused, and returns the answer.
+/// Requests a payment that must be refused, and returns the response.
 fn refusal(strongroom: &Deployment, custody: &Custody, invoice: &str, amount: u128) -> String {
     let desk = &strongroom.desk;
     let request = desk.request(&custody.withdrawal(invoice, amount));
-    let answer = desk.initiator().post("/transactions", &request);
-    answer.refused();
-    answer.body.to_string()
+    let response = desk.initiator().post("/transactions", &request);
+    response.refused();
+    response.body.to_string()
 }
 
 /// Runs `strongroom lightning` for the node's wallet, and returns what it says.
@@ -80,7 +80,7 @@ fn refill(strongroom: &mut Deployment, cover: &Custody, amount: u128) -> u128 {
 fn await_cover(strongroom: &Deployment, cover: &Custody, available: u128) {
     let path = format!("/accounts/{}", cover.account);
     let available = available.to_string();
-    mine_until(strongroom, &path, |answer| answer["account"]["available"] == available.as_str());
+    mine_until(strongroom, &path, |response| response["account"]["available"] == available.as_str());
 }
 
 #[test]
@@ -221,12 +221,12 @@ fn a_wrong_or_used_invoice_is_refused_with_the_reason() {
     let desk = &strongroom.desk;
     let request = desk.request(&custody.withdrawal(&right, PAID));
     let ask = || desk.initiator().post("/transactions", &request);
-    let mut answers = std::thread::scope(|scope| {
+    let mut responses = std::thread::scope(|scope| {
         let both = [scope.spawn(ask), scope.spawn(ask)];
-        both.map(|answer| answer.join().unwrap())
+        both.map(|response| response.join().unwrap())
     });
-    answers.sort_by_key(|answer| answer.status);
-    let [taken, refused] = answers;
+    responses.sort_by_key(|response| response.status);
+    let [taken, refused] = responses;
     let taken = taken.ok();
     let first = text(&taken, "transaction");
     assert_eq!(refused.refused(), "payment-request");

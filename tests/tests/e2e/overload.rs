@@ -23,7 +23,7 @@ const REQUESTS: usize = 30_000;
 const READ_EVERY: usize = 4;
 
 #[derive(Default)]
-struct AnswerCounts {
+struct ResponseCounts {
     by_status: BTreeMap<u16, usize>,
     /// Accounts whose creation the server acknowledged.
     opened: BTreeSet<String>,
@@ -68,13 +68,13 @@ fn an_overloaded_server_keeps_what_it_acknowledged() {
     std::fs::write(&file, limits).unwrap();
     strongroom.server.start();
 
-    let (answers, memory, healthy) = ask_too_much(&strongroom);
-    println!("{:?}, {} accounts, {healthy} times healthy", answers.by_status, answers.opened.len());
-    assert!(answers.other.is_empty(), "{:?}", answers.other);
-    assert!(answers.without_time.is_empty(), "no Retry-After with {:?}", answers.without_time);
-    let took = |status| answers.by_status.get(&status).copied().unwrap_or(0);
+    let (responses, memory, healthy) = ask_too_much(&strongroom);
+    println!("{:?}, {} accounts, {healthy} times healthy", responses.by_status, responses.opened.len());
+    assert!(responses.other.is_empty(), "{:?}", responses.other);
+    assert!(responses.without_time.is_empty(), "no Retry-After with {:?}", responses.without_time);
+    let took = |status| responses.by_status.get(&status).copied().unwrap_or(0);
     assert!(took(503) + took(429) > REQUESTS / 10, "the server was never overloaded");
-    assert!(answers.opened.len() > 100, "it did nothing");
+    assert!(responses.opened.len() > 100, "it did nothing");
     assert!(healthy > 10, "its health was not checked");
     memory.assert_flat();
 
@@ -84,7 +84,7 @@ fn an_overloaded_server_keeps_what_it_acknowledged() {
     // The read model is behind the log, but complete up to its last account.
     client.wait(&format!("/accounts/{last}"), TIMEOUT, |_| true);
     strongroom.server.stop();
-    let missing: Vec<_> = answers.opened.difference(&in_the_log(&strongroom)).cloned().collect();
+    let missing: Vec<_> = responses.opened.difference(&in_the_log(&strongroom)).cloned().collect();
     assert!(missing.is_empty(), "acknowledged, but not there: {missing:?}");
     strongroom.audit_and_stop();
 }
@@ -110,14 +110,14 @@ fn in_the_log(strongroom: &Deployment) -> BTreeSet<String> {
     accounts
 }
 
-/// Sends requests from all callers at once until each is answered, and watches the server
+/// Sends requests from all callers at once until each gets a response, and watches the server
 /// meanwhile.
-fn ask_too_much(strongroom: &Deployment) -> (AnswerCounts, Memory, usize) {
+fn ask_too_much(strongroom: &Deployment) -> (ResponseCounts, Memory, usize) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let token_file = &strongroom.desk.institution.initiator.token_file;
     let token = std::fs::read_to_string(token_file).unwrap().trim().to_owned();
     let url = strongroom.desk.url.clone();
-    let answers = Arc::new(Mutex::new(AnswerCounts::default()));
+    let responses = Arc::new(Mutex::new(ResponseCounts::default()));
     let left = Arc::new(AtomicUsize::new(REQUESTS));
     let done = Arc::new(AtomicBool::new(false));
     let process = strongroom.server.id();
@@ -127,15 +127,15 @@ fn ask_too_much(strongroom: &Deployment) -> (AnswerCounts, Memory, usize) {
             let url = url.clone();
             let token = token.clone();
             let left = Arc::clone(&left);
-            tokio::spawn(call(url, from(number), token, left, Arc::clone(&answers)))
+            tokio::spawn(call(url, from(number), token, left, Arc::clone(&responses)))
         });
         for caller in callers.collect::<Vec<_>>() {
             caller.await.unwrap();
         }
         done.store(true, Ordering::Relaxed);
         let (memory, healthy) = watch.await.unwrap();
-        let answers = std::mem::take(&mut *answers.lock().unwrap());
-        (answers, memory, healthy)
+        let responses = std::mem::take(&mut *responses.lock().unwrap());
+        (responses, memory, healthy)
     })
 }
 
@@ -150,7 +150,7 @@ async fn call(
     from: IpAddr,
     token: String,
     left: Arc<AtomicUsize>,
-    answers: Arc<Mutex<AnswerCounts>>,
+    responses: Arc<Mutex<ResponseCounts>>,
 ) {
     let http = reqwest::Client::builder().no_proxy().local_address(from).build().unwrap();
     let take = |left: usize| left.checked_sub(1);
@@ -162,26 +162,26 @@ async fn call(
                 .header("Idempotency-Key", format!("overload-{number}"))
                 .json(&json!({"asset": asset()}))
         };
-        let answer = request.bearer_auth(&token).send().await;
-        let (status, waits, body) = match answer {
-            Ok(answer) => {
-                let waits = answer.headers().contains_key("retry-after");
-                (answer.status().as_u16(), waits, answer.json::<Value>().await)
+        let response = request.bearer_auth(&token).send().await;
+        let (status, waits, body) = match response {
+            Ok(response) => {
+                let waits = response.headers().contains_key("retry-after");
+                (response.status().as_u16(), waits, response.json::<Value>().await)
             }
             Err(error) => {
-                answers.lock().unwrap().other.push(error.to_string());
+                responses.lock().unwrap().other.push(error.to_string());
                 continue;
             }
         };
-        let mut answers = answers.lock().unwrap();
-        *answers.by_status.entry(status).or_default() += 1;
+        let mut responses = responses.lock().unwrap();
+        *responses.by_status.entry(status).or_default() += 1;
         match (status, body) {
             (200..300, Ok(body)) if body["account"].is_string() => {
-                answers.opened.insert(text(&body, "account"));
+                responses.opened.insert(text(&body, "account"));
             }
-            (429 | 503, _) if !waits => drop(answers.without_time.insert(status)),
+            (429 | 503, _) if !waits => drop(responses.without_time.insert(status)),
             (200..300, Ok(_)) | (429 | 503, _) => {}
-            (status, body) => answers.other.push(format!("{status} {body:?}")),
+            (status, body) => responses.other.push(format!("{status} {body:?}")),
         }
     }
 }
@@ -194,8 +194,8 @@ async fn watch(url: String, process: u32, done: Arc<AtomicBool>) -> (Memory, usi
     let mut memory = Memory::default();
     let mut healthy = 0;
     while !done.load(Ordering::Relaxed) {
-        let answer = http.get(format!("{url}/healthz")).send().await.unwrap();
-        assert_eq!(answer.status().as_u16(), 200, "the health check failed");
+        let response = http.get(format!("{url}/healthz")).send().await.unwrap();
+        assert_eq!(response.status().as_u16(), 200, "the health check failed");
         healthy += 1;
         memory.sample(process);
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;

@@ -1,5 +1,5 @@
 //! A regulator's program, which reads the institution's log and fills a database of the regulator's own. So it still
-//! answers when the institution doesn't, and notices when the institution shows it another log.
+//! responds when the institution doesn't, and notices when the institution shows it another log.
 
 use strongroom_domain::{Network, Timestamp};
 use strongroom_sandbox::deployment::{Deployment, Networks, Regulator};
@@ -53,8 +53,8 @@ fn a_regulator_notices_a_rewound_log() {
 
     let regulator = Regulator::follow(&strongroom, &cluster.database());
     let paid = format!("{},{amount},", custody.account);
-    regulator.wait(POSITIONS, |answer| answer.contains(&paid));
-    regulator.wait("SELECT same_log FROM integrity", |answer| answer.ends_with("t\n"));
+    regulator.wait(POSITIONS, |response| response.contains(&paid));
+    regulator.wait("SELECT same_log FROM integrity", |response| response.ends_with("t\n"));
     let desk = &strongroom.desk;
     let mut ask = desk.binaries.regulator();
     ask.args(["ask-name", &custody.account, "--reason", "case 7", "--server", &desk.url]);
@@ -64,10 +64,10 @@ fn a_regulator_notices_a_rewound_log() {
 
     an_auditor_makes_the_same_report_from_the_log(&strongroom);
 
-    // The regulator's program still answers, and says how old its data is.
+    // The regulator's program still responds, and says how old its data is.
     let before = regulator.ask(POSITIONS);
     strongroom.server.stop();
-    let status = regulator.wait(STATUS, |answer| answer.contains("doesn't answer"));
+    let status = regulator.wait(STATUS, |response| response.contains("doesn't respond"));
     assert!(status.ends_with(",t,t\n"), "{status}");
     assert_eq!(regulator.ask(POSITIONS), before);
 
@@ -83,7 +83,7 @@ fn a_regulator_notices_a_rewound_log() {
     std::fs::write(&config_file, config.to_string()).unwrap();
     strongroom.server.start();
     // Which of the two is found depends on how much the institution has written since.
-    let is_found = |answer: &str| ["rewound", "forked"].iter().any(|word| answer.contains(word));
+    let is_found = |response: &str| ["rewound", "forked"].iter().any(|word| response.contains(word));
     regulator.wait(STATUS, is_found);
     assert_eq!(regulator.ask(POSITIONS), before);
     strongroom.stop();

@@ -156,10 +156,10 @@ fn pay_despite_memos(networks: Networks) {
     assert_eq!(desk.initiator().post("/transactions", &cheap).refused(), "max-fee");
 
     // The payee demands it again before the payment is approved, so nobody signs.
-    let answer = desk.initiator().post("/transactions", &request).ok();
-    let transfer = text(&answer, "transaction");
+    let response = desk.initiator().post("/transactions", &request).ok();
+    let transfer = text(&response, "transaction");
     demand(true);
-    desk.approve(&text(&answer, "proposal"));
+    desk.approve(&text(&response, "proposal"));
     desk.waits_for(&transfer, "memo");
     let story = desk.initiator().get(&format!("/transactions/{transfer}")).ok();
     assert_eq!(story["attempts"], json!([]));
@@ -184,7 +184,7 @@ fn a_payment_to_a_tokens_account_is_refused() {
     strongroom.stop();
 }
 
-/// The client depends on the codes and texts of these answers.
+/// The client depends on the codes and texts of these responses.
 #[test]
 #[ignore = "needs solana-test-validator, which takes 10 minutes to build: `make test-all`"]
 fn a_real_validator_refuses_to_pay_twice() {

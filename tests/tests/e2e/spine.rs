@@ -214,7 +214,7 @@ fn one_withdrawal_on_each_chain_from_request_to_proof() {
         assert_eq!(refused.refused(), "destination-allowlist");
         heard.push(refused.body.to_string());
         heard.extend(an_initiator_cannot_approve_their_own_request(&strongroom, &payment));
-        heard.push(repeated_requests_get_the_same_answer(&strongroom, &payment));
+        heard.push(repeated_requests_get_the_same_response(&strongroom, &payment));
         heard.push(an_auditor_cannot_request_payments(&strongroom, &payment));
         let confirmed = strongroom.withdraw(&payment);
         assert!(strongroom.node_knows(*network, &text(&confirmed["transaction"], "txid")));
@@ -261,10 +261,10 @@ fn an_initiator_cannot_approve_their_own_request(
     let desk = &strongroom.desk;
     let initiator = &desk.institution.approvers[0];
     let client = desk.client(initiator);
-    let answer = client.post("/transactions", &desk.request(payment)).ok();
-    let refusal = desk.approve_as(initiator, &text(&answer, "proposal")).unwrap_err();
+    let response = client.post("/transactions", &desk.request(payment)).ok();
+    let refusal = desk.approve_as(initiator, &text(&response, "proposal")).unwrap_err();
     assert!(refusal.contains("maker-checker"), "{refusal}");
-    let transfer = text(&answer, "transaction");
+    let transfer = text(&response, "transaction");
     let early = client.post(&format!("/transactions/{transfer}/sign"), &json!({}));
     assert!((400..500).contains(&early.status), "signing before the quorum: {early:?}");
     client.post(&format!("/transactions/{transfer}/cancel"), &json!({})).ok();
@@ -280,7 +280,7 @@ fn an_auditor_cannot_request_payments(strongroom: &Deployment, payment: &Payment
 }
 
 /// Returns the text of the refusal.
-fn repeated_requests_get_the_same_answer(strongroom: &Deployment, payment: &Payment) -> String {
+fn repeated_requests_get_the_same_response(strongroom: &Deployment, payment: &Payment) -> String {
     let client = strongroom.desk.initiator();
     let key = fresh_key();
     let body = strongroom.desk.request(payment);

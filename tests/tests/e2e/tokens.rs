@@ -187,9 +187,9 @@ fn a_token_transfer_that_fails_costs_at_most_the_fee() {
         assert_eq!(refused.refused(), "destination-rejects", "{mode:?}");
     }
     strongroom.networks.ethereum.behave(&held.contract, Mode::Usual);
-    let answer = desk.initiator().post("/transactions", &request).ok();
-    let transfer = text(&answer, "transaction");
-    let proposal = text(&answer, "proposal");
+    let response = desk.initiator().post("/transactions", &request).ok();
+    let transfer = text(&response, "transaction");
+    let proposal = text(&response, "proposal");
     let approver = desk.client(&desk.institution.approvers[0]);
     let shown = approver.get(&format!("/approvals/{proposal}")).ok();
     let statement = text(&shown, "statement").to_lowercase();

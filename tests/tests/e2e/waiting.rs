@@ -110,8 +110,8 @@ fn ether_from_a_contract_is_found_and_credited_with_an_approval() {
     assert_eq!(more.refused(), "discrepancy-state");
     let credit = json!({ "discrepancy": discrepancy, "amount": paid.to_string() });
     let credit = json!({ "subject": { "credit-discrepancy": credit } });
-    let answer = officer.post("/proposals", &credit).ok();
-    strongroom.desk.approve(&text(&answer, "proposal"));
+    let response = officer.post("/proposals", &credit).ok();
+    strongroom.desk.approve(&text(&response, "proposal"));
     strongroom.desk.await_available(&custody.account, 2 * paid);
     let deposits = officer.get("/deposits").ok();
     assert_eq!(deposits["items"][1]["origin"], "discrepancy", "{deposits}");
@@ -119,6 +119,6 @@ fn ether_from_a_contract_is_found_and_credited_with_an_approval() {
     // The discrepancy is closed, and no other is found.
     let after = officer.get("/discrepancies").ok();
     assert_eq!(after["items"].as_array().unwrap().len(), 1, "{after}");
-    assert_eq!(after["items"][0]["proposal"], answer["proposal"], "{after}");
+    assert_eq!(after["items"][0]["proposal"], response["proposal"], "{after}");
     strongroom.audit_and_stop();
 }

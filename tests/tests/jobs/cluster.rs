@@ -1,6 +1,6 @@
 //! Real signers for a log, and the jobs that work with them.
 
-use super::faults::{Faults, FaultyLog, NoAnswer};
+use super::faults::{Faults, FaultyLog, NoResponse};
 use super::nodes::{ETHEREUM, LITECOIN};
 use super::signers::{NewSigner, RunningSigner};
 use super::{clock, until};
@@ -47,7 +47,7 @@ impl HeadSigner for LogSigner {
 impl CheckpointStore for LogSigner {
     fn keep(&self, checkpoint: &str) -> Result<(), String> {
         let keep = || *self.kept.lock().unwrap() = Some(checkpoint.to_owned());
-        self.faults.call_blocking(keep).map_err(|_: NoAnswer| "no answer".to_owned())
+        self.faults.call_blocking(keep).map_err(|_: NoResponse| "no response".to_owned())
     }
 
     fn keep_earlier(&self, _: &[&str]) -> Result<(), String> {

@@ -1,5 +1,5 @@
 //! Calls that fail. Whatever a job calls outside its own program, such as a node or a signer, goes through [`Faults`]
-//! in these tests. It counts the calls, and makes one of them fail: the request or its answer is lost, the call hangs,
+//! in these tests. It counts the calls, and makes one of them fail: the request or its response is lost, the call hangs,
 //! or the server is killed there. The log is called in the same way ([`FaultyLog`]).
 
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use tokio::sync::watch;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Fault {
     RequestLost,
-    AnswerLost,
+    ResponseLost,
     HangBefore,
     HangAfter,
     CrashBefore,
@@ -29,7 +29,7 @@ pub(crate) enum Fault {
 
 pub(crate) const FAULTS: [Fault; 6] = [
     Fault::RequestLost,
-    Fault::AnswerLost,
+    Fault::ResponseLost,
     Fault::HangBefore,
     Fault::HangAfter,
     Fault::CrashBefore,
@@ -38,11 +38,11 @@ pub(crate) const FAULTS: [Fault; 6] = [
 
 impl Fault {
     const fn is_after(self) -> bool {
-        matches!(self, Self::AnswerLost | Self::HangAfter | Self::CrashAfter)
+        matches!(self, Self::ResponseLost | Self::HangAfter | Self::CrashAfter)
     }
 }
 
-pub(crate) struct NoAnswer;
+pub(crate) struct NoResponse;
 
 /// Counts the calls that leave jobs, and makes one of them fail. A killed server makes no further ones.
 #[derive(Default)]
@@ -95,7 +95,7 @@ impl Faults {
 
     /// Makes a call, whose effect is `effect`, unless it is the one that fails. Never ends if the call hangs, or if the
     /// server is killed.
-    pub(crate) async fn call<T>(&self, effect: impl Future<Output = T>) -> Result<T, NoAnswer> {
+    pub(crate) async fn call<T>(&self, effect: impl Future<Output = T>) -> Result<T, NoResponse> {
         if self.has_crashed() {
             return std::future::pending().await;
         }
@@ -104,18 +104,18 @@ impl Faults {
             effect.await;
         }
         match fault {
-            Fault::RequestLost | Fault::AnswerLost => return Err(NoAnswer),
+            Fault::RequestLost | Fault::ResponseLost => return Err(NoResponse),
             Fault::HangBefore | Fault::HangAfter => {}
             Fault::CrashBefore | Fault::CrashAfter => self.crashed.store(true, Ordering::Relaxed),
         }
         std::future::pending().await
     }
 
-    /// A call that blocks its thread. Where others hang, its answer is lost, because a thread can't be
+    /// A call that blocks its thread. Where others hang, its response is lost, because a thread can't be
     /// ended.
-    pub(crate) fn call_blocking<T>(&self, effect: impl FnOnce() -> T) -> Result<T, NoAnswer> {
+    pub(crate) fn call_blocking<T>(&self, effect: impl FnOnce() -> T) -> Result<T, NoResponse> {
         if self.has_crashed() {
-            return Err(NoAnswer);
+            return Err(NoResponse);
         }
         let Some(fault) = self.next() else { return Ok(effect()) };
         if fault.is_after() {
@@ -124,7 +124,7 @@ impl Faults {
         if matches!(fault, Fault::CrashBefore | Fault::CrashAfter) {
             self.crashed.store(true, Ordering::Relaxed);
         }
-        Err(NoAnswer)
+        Err(NoResponse)
     }
 
     /// Counts a call. Returns what goes wrong with it.
@@ -192,7 +192,7 @@ impl FaultyLog {
         &'a self,
         reading: BoxFuture<'a, Result<T, ReadError>>,
     ) -> BoxFuture<'a, Result<T, ReadError>> {
-        let lost = |_: NoAnswer| ReadError::Unavailable { reason: "no answer".to_owned() };
+        let lost = |_: NoResponse| ReadError::Unavailable { reason: "no response".to_owned() };
         Box::pin(async move { self.faults.call(reading).await.map_err(lost)? })
     }
 }
@@ -235,7 +235,7 @@ impl AppendLog for FaultyLog {
         let this = self.clone();
         Box::pin(async move {
             let _turn = this.turn.lock().await;
-            let stopped = || AppendError::Stopped { reason: "no answer".to_owned() };
+            let stopped = || AppendError::Stopped { reason: "no response".to_owned() };
             if this.stopped.load(Ordering::Relaxed) {
                 return Err(stopped());
             }
@@ -256,6 +256,6 @@ impl AppendLog for FaultyLog {
     }
 
     fn stop_reason(&self) -> Option<String> {
-        self.stopped.load(Ordering::Relaxed).then(|| "no answer".to_owned())
+        self.stopped.load(Ordering::Relaxed).then(|| "no response".to_owned())
     }
 }

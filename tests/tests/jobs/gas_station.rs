@@ -68,8 +68,8 @@ impl Scenario for Sweep {
 
     async fn prepare(log: &FaultyLog) -> Self {
         let chain = Arc::new(EvmNode::of(ETHEREUM));
-        let answering = Arc::clone(&chain);
-        let node = Node::start(log, move |request| answering.answer(request)).await;
+        let responding = Arc::clone(&chain);
+        let node = Node::start(log, move |request| responding.respond(request)).await;
         let cluster = SignerCluster::new(log).await;
         let key = cluster.keys(Protocol::Dkls23Secp256k1, 1).await[0];
         let bus = &cluster.bus;

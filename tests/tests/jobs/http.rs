@@ -1,5 +1,5 @@
 //! A server for requests with JSON bodies, whose calls can fail. It closes each connection after one
-//! answer.
+//! response.
 
 use super::faults::Faults;
 use serde_json::Value;
@@ -8,8 +8,8 @@ use std::sync::Arc;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Answers each request with what `respond` makes of its headers, in lower case, and its body. If that is null,
-/// the answer never comes.
+/// Responds to each request with what `respond` makes of its headers, in lower case, and its body. If that is null,
+/// the response never comes.
 pub(crate) async fn serve(
     faults: &Arc<Faults>,
     respond: impl Fn(&str, Value) -> Value + Send + Sync + 'static,
@@ -23,14 +23,14 @@ pub(crate) async fn serve(
             let (stream, _) = listener.accept().await.unwrap();
             let respond = Arc::clone(&respond);
             let faults = Arc::clone(&faults);
-            tokio::spawn(async move { answer(stream, &faults, &*respond).await });
+            tokio::spawn(async move { serve_connection(stream, &faults, &*respond).await });
         }
     });
     address
 }
 
 /// `None` if the client is gone.
-async fn answer(
+async fn serve_connection(
     mut stream: TcpStream,
     faults: &Faults,
     respond: &(impl Fn(&str, Value) -> Value + Sync),
@@ -48,13 +48,13 @@ async fn answer(
             break (headers, serde_json::from_str(body).unwrap());
         }
     };
-    let answer = faults.call(async { respond(&headers, body) }).await.ok()?;
-    if answer.is_null() {
+    let response = faults.call(async { respond(&headers, body) }).await.ok()?;
+    if response.is_null() {
         return std::future::pending().await;
     }
-    let answer = answer.to_string();
-    let length = answer.len();
+    let response = response.to_string();
+    let length = response.len();
     let head = "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\nconnection: close\r\n";
-    let answer = format!("{head}content-length: {length}\r\n\r\n{answer}");
-    stream.write_all(answer.as_bytes()).await.ok()
+    let response = format!("{head}content-length: {length}\r\n\r\n{response}");
+    stream.write_all(response.as_bytes()).await.ok()
 }

@@ -16,7 +16,7 @@ use strongroom_domain_testkit::names::INITIATOR;
 use uuid::Uuid;
 
 /// A log without a checkpoint, and a signer that couldn't use a key. The server asks it again until it can use the key,
-/// or answers that it never will.
+/// or reports that it never will.
 pub(crate) struct CosignedCheckpoints {
     cluster: SignerCluster,
     key: KeyId,

@@ -1,5 +1,5 @@
 //! One test for all background jobs. One run counts the calls that a job makes: to the log, nodes, signers,
-//! receivers of webhooks and other sources. In each further run one of the calls fails: its request or answer
+//! receivers of webhooks and other sources. In each further run one of the calls fails: its request or response
 //! is lost, it hangs, or the server is killed. In the end everything has happened once, and on an idle day the
 //! log doesn't grow.
 //!
@@ -252,5 +252,5 @@ async fn an_idle_server_ends_when_its_log_has_stopped() {
     let _other_server = log.reopen();
     let handle = server.handle();
     let ended = tokio::time::timeout(Duration::from_mins(5), handle.failed()).await;
-    assert_eq!(ended.unwrap(), "no answer");
+    assert_eq!(ended.unwrap(), "no response");
 }

@@ -1,4 +1,4 @@
-//! Stand-ins for nodes, which answer only what jobs ask: [`ethereum_node`] has a fixed chain, and [`CoreNode`] and
+//! Stand-ins for nodes, which respond only to what jobs ask: [`ethereum_node`] has a fixed chain, and [`CoreNode`] and
 //! [`EvmNode`] take transactions into new blocks.
 
 use serde_json::{Value, json};
@@ -25,7 +25,7 @@ pub(crate) fn client(network: Network, node: SocketAddr) -> Arc<ChainNodes> {
     Arc::new(nodes)
 }
 
-pub(crate) fn answer(request: &Value, result: &Value) -> Value {
+pub(crate) fn rpc_response(request: &Value, result: &Value) -> Value {
     json!({ "jsonrpc": "2.0", "id": request["id"], "result": result })
 }
 
@@ -49,7 +49,7 @@ fn ethereum_block(number: u64, address: &Address, is_complete: bool) -> Value {
     })
 }
 
-/// Answers for a chain of five blocks. Those at the heights 2 and 3 have a payment to `address`.
+/// Responds for a chain of five blocks. Those at the heights 2 and 3 have a payment to `address`.
 pub(crate) fn ethereum_node(request: &Value, address: &Address) -> Value {
     let parameter = &request["params"][0];
     let result = match request["method"].as_str().unwrap() {
@@ -74,7 +74,7 @@ pub(crate) fn ethereum_node(request: &Value, address: &Address) -> Value {
         }
         other => panic!("{other}"),
     };
-    answer(request, &result)
+    rpc_response(request, &result)
 }
 
 /// A node of Bitcoin's family that takes each transaction into a block of its own. Block 1 is the one that all
@@ -105,7 +105,7 @@ impl CoreNode {
         }
     }
 
-    pub(crate) fn answer(&self, request: &Value) -> Value {
+    pub(crate) fn respond(&self, request: &Value) -> Value {
         let transactions = &mut *self.transactions.lock().unwrap();
         let tip = transactions.len() + 1;
         let parameter = &request["params"][0];
@@ -170,7 +170,7 @@ impl CoreNode {
             }),
             other => panic!("{other}"),
         };
-        answer(request, &result)
+        rpc_response(request, &result)
     }
 }
 
@@ -272,7 +272,7 @@ impl EvmNode {
         })
     }
 
-    pub(crate) fn answer(&self, request: &Value) -> Value {
+    pub(crate) fn respond(&self, request: &Value) -> Value {
         let transactions = &mut *self.transactions.lock().unwrap();
         let tip = transactions.len() + 1;
         let parameter = &request["params"][0];
@@ -327,6 +327,6 @@ impl EvmNode {
             }
             other => panic!("{other}"),
         };
-        answer(request, &result)
+        rpc_response(request, &result)
     }
 }

@@ -1,4 +1,4 @@
-//! Offline signers: the jobs wait for custodians, and go on with the answers that these bring.
+//! Offline signers: the jobs wait for custodians, and go on with the responses that these bring.
 
 use super::cluster::{SignerCluster, proven_epoch};
 use super::faults::FaultyLog;
@@ -55,8 +55,8 @@ impl AirGappedSite {
         let genesis = log.read_from(Position::FIRST, 1).await.unwrap()[0].leaf();
         let (offline, directories) = offline.into_iter().map(|signer| signer.open(genesis)).unzip();
         let chain = Arc::new(CoreNode::of(LITECOIN));
-        let answering = Arc::clone(&chain);
-        let node = Node::start(&log, move |request| answering.answer(request)).await;
+        let responding = Arc::clone(&chain);
+        let node = Node::start(&log, move |request| responding.respond(request)).await;
         let mut worker = Worker::new(&cluster.bus);
         let signers = pay(&cluster, LITECOIN, &node, &cluster.bus, &mut worker);
         let handle = worker.handle();
@@ -85,12 +85,12 @@ impl AirGappedSite {
         transfer
     }
 
-    /// Custodians carry the log to each offline signer, and its answers back. `seal` is the number on the sealed bag
+    /// Custodians carry the log to each offline signer, and its responses back. `seal` is the number on the sealed bag
     /// with the signer's seed words. Officers are told if it has changed since the offline session before.
     async fn run_offline_session(&self, seal: &str) {
         let lines = self.medium().await;
         for signer in &self.offline {
-            let completed_session = Self::answers(signer, &lines, seal);
+            let completed_session = Self::responses(signer, &lines, seal);
             self.cluster.bus.run(Command::RecordOfflineSession(completed_session)).await;
         }
         self.signers.offline_session_recorded();
@@ -110,7 +110,7 @@ impl AirGappedSite {
         requests.map(|request| serde_json::to_string(&request).unwrap() + "\n").concat()
     }
 
-    fn answers(signer: &Signer, lines: &str, seal: &str) -> OfflineSessionCompleted {
+    fn responses(signer: &Signer, lines: &str, seal: &str) -> OfflineSessionCompleted {
         medium::read(signer, lines.as_bytes()).unwrap();
         let custodians = KEY_CUSTODIANS.into();
         let (mut input, mut out) = console();

@@ -2,8 +2,8 @@
 //! `outbox` and `webhooks`. Each runs many times. Another call of the jobs fails each time (`main.rs`), and in the end
 //! everything must have happened once.
 
-use super::faults::{Faults, FaultyLog, NoAnswer};
-use super::nodes::{CoreNode, ETHEREUM, EvmNode, LITECOIN, answer, client};
+use super::faults::{Faults, FaultyLog, NoResponse};
+use super::nodes::{CoreNode, ETHEREUM, EvmNode, LITECOIN, rpc_response, client};
 use super::transfers::Node;
 use super::{Scenario, clock, directory, http};
 use serde_json::{Value, json};
@@ -53,8 +53,8 @@ async fn propose(bus: &Bus, seconds: [u64; 2]) {
     }
 }
 
-fn no_answer(_: NoAnswer) -> String {
-    "no answer".to_owned()
+fn no_response(_: NoResponse) -> String {
+    "no response".to_owned()
 }
 
 /// Two proposals that nobody votes on.
@@ -90,7 +90,7 @@ const PRICED: [Network; 3] = [Network::BITCOIN, ETHEREUM, LITECOIN];
 impl QuoteSource for QuotedPrices {
     fn read(&self) -> BoxFuture<'_, Result<Vec<Quoted>, String>> {
         Box::pin(
-            async move { self.faults.call(async { self.quotes.clone() }).await.map_err(no_answer) },
+            async move { self.faults.call(async { self.quotes.clone() }).await.map_err(no_response) },
         )
     }
 }
@@ -254,7 +254,7 @@ impl Scenario for WebhookEvents {
     }
 
     async fn check(&self, _: &FaultyLog) {
-        // A message can come again if its answer was lost, but only before the next one about the same ids.
+        // A message can come again if its response was lost, but only before the next one about the same ids.
         for (about, places) in &*self.events.lock().unwrap() {
             let mut distinct = places.clone();
             distinct.dedup();
@@ -336,7 +336,7 @@ impl ReadModel for Model {
                 let (position, model) = self.bus.read(count);
                 ledger(position).map(|ledger| (ledger, model))
             };
-            self.faults.call(counting).await.map_err(no_answer)
+            self.faults.call(counting).await.map_err(no_response)
         })
     }
 }
@@ -356,7 +356,7 @@ impl Scenario for Discrepancies {
         let bus = initialize(log).await;
         bus.funded_wallet(LITECOIN, &[70_000]).await;
         let node = CoreNode::of(LITECOIN);
-        let node = Node::start(log, move |request| node.answer(request)).await;
+        let node = Node::start(log, move |request| node.respond(request)).await;
         let alerts: Arc<Mutex<BTreeSet<String>>> = Arc::default();
         let ids = Arc::clone(&alerts);
         let receive = move |headers: &str, message: &Value| {
@@ -441,9 +441,9 @@ async fn node_with_balance(
     let chain = EvmNode::of(ETHEREUM);
     let respond = move |request: &Value| {
         if request["method"] == "eth_getBalance" {
-            answer(request, &json!(format!("{:#x}", balance())))
+            rpc_response(request, &json!(format!("{:#x}", balance())))
         } else {
-            chain.answer(request)
+            chain.respond(request)
         }
     };
     Node::start(log, respond).await
@@ -525,12 +525,12 @@ async fn a_node_without_address_search_looks_up_the_logs_utxos() {
             "id": request["id"], "error": { "code": -32601, "message": "Method not found" },
         }),
         // The second UTXO isn't there.
-        "gettxout" if request["params"][0] == "02".repeat(32) => answer(request, &Value::Null),
+        "gettxout" if request["params"][0] == "02".repeat(32) => rpc_response(request, &Value::Null),
         "gettxout" => {
             let output = json!({ "hex": script });
-            answer(request, &json!({ "confirmations": 1, "value": 0.0007, "scriptPubKey": output }))
+            rpc_response(request, &json!({ "confirmations": 1, "value": 0.0007, "scriptPubKey": output }))
         }
-        _ => chain.answer(request),
+        _ => chain.respond(request),
     };
     let node = Node::start(&log, respond).await;
     let (worker, _) = compare(&log, &bus, &node);
@@ -547,7 +547,7 @@ async fn a_node_without_address_search_looks_up_the_logs_utxos() {
 
 /// On a mainnet, a node needs minutes to go through all UTXOs.
 #[tokio::test]
-async fn a_long_scan_restarts_if_its_answer_is_lost() {
+async fn a_long_scan_restarts_if_its_response_is_lost() {
     let _clock = super::stop_clock();
     let log = FaultyLog::new(&Arc::default());
     let bus = initialize(&log).await;
@@ -557,9 +557,9 @@ async fn a_long_scan_restarts_if_its_answer_is_lost() {
     let ended = Arc::clone(&has_ended);
     let respond = move |request: &Value| {
         if request["method"] != "scantxoutset" || ended.load(Ordering::Relaxed) {
-            chain.answer(request)
+            chain.respond(request)
         } else if request["params"][0] == "status" {
-            answer(request, &json!({ "progress": 37 }))
+            rpc_response(request, &json!({ "progress": 37 }))
         } else {
             Value::Null
         }

@@ -54,7 +54,7 @@ impl ProofOfReserves {
         });
         let chain = CoreNode::of(LITECOIN);
         let respond = move |request: &Value| {
-            let mut told = chain.answer(request);
+            let mut told = chain.respond(request);
             if let Some(unspents) = told.pointer_mut("/result/unspents")
                 && says == Says::Unspent
             {

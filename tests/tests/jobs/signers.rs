@@ -1,9 +1,9 @@
 //! Signers in the test's process: the real library, behind TLS with pinned keys. The requests of jobs
 //! can fail.
 //!
-//! `strongroom_signer::transport` isn't used, because its threads would answer while simulated time goes on.
+//! `strongroom_signer::transport` isn't used, because its threads would respond while simulated time goes on.
 
-use super::faults::{Faults, NoAnswer};
+use super::faults::{Faults, NoResponse};
 use super::{clock, directory};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -111,45 +111,45 @@ async fn serve(listener: TcpListener, tls: TlsAcceptor, signer: Arc<Signer>, fau
     }
 }
 
-/// Answers the requests of one connection. Returns `None` once it is over, which is also how a lost request or
-/// answer ends it.
+/// Responds to the requests of one connection. Returns `None` once it is over, which is also how a lost request or
+/// response ends it.
 async fn converse(
     socket: TcpStream,
     tls: &TlsAcceptor,
     signer: &Signer,
     faults: &Faults,
 ) -> Option<()> {
-    // Otherwise an answer can wait 40 ms, which is a long time for the simulated clock.
+    // Otherwise a response can wait 40 ms, which is a long time for the simulated clock.
     socket.set_nodelay(true).ok()?;
     let mut stream = tls.accept(socket).await.ok()?;
     let mut inbox = FrameDecoder::default();
-    let mut answers = FuturesUnordered::new();
+    let mut responses = FuturesUnordered::new();
     loop {
         tokio::select! {
             read = stream.read_buf(inbox.buffer()) => {
                 read.ok().filter(|read| *read > 0)?;
                 for frame in inbox.frames().unwrap() {
-                    answers.push(answer(frame, signer, faults));
+                    responses.push(respond(frame, signer, faults));
                 }
             }
-            Some(answer) = answers.next() => {
-                stream.write_all(&answer.ok()?).await.ok()?;
+            Some(response) = responses.next() => {
+                stream.write_all(&response.ok()?).await.ok()?;
                 stream.flush().await.ok()?;
             }
         }
     }
 }
 
-async fn answer(frame: Frame, signer: &Signer, faults: &Faults) -> Result<Vec<u8>, NoAnswer> {
+async fn respond(frame: Frame, signer: &Signer, faults: &Faults) -> Result<Vec<u8>, NoResponse> {
     let Frame { id, body } = frame;
     let request: SignerRequest = serde_json::from_slice(&body).unwrap();
-    let answering = async { signer.answer(&body) };
-    let answer = match request {
+    let responding = async { signer.respond(&body) };
+    let result = match request {
         // No job asks for these. The connection keeps its signer up to date with them.
         SignerRequest::Status
         | SignerRequest::Extend { .. }
         | SignerRequest::Read { .. }
-        | SignerRequest::Checkpoint { .. } => answering.await,
+        | SignerRequest::Checkpoint { .. } => responding.await,
         SignerRequest::Step { work: SessionPurpose::Reserves { .. }, .. }
             if faults.refuses_reserves() =>
         {
@@ -159,7 +159,7 @@ async fn answer(frame: Frame, signer: &Signer, faults: &Faults) -> Result<Vec<u8
         SignerRequest::Step { work: SessionPurpose::Attempt { .. }, round: 2, .. }
             if faults.spoils_part() =>
         {
-            let mut response: SignerResponse = serde_json::from_slice(&answering.await).unwrap();
+            let mut response: SignerResponse = serde_json::from_slice(&responding.await).unwrap();
             let SignerResponse::Stepped { message, .. } = &mut response else { panic!("{response:?}") };
             // A flipped bit could cancel out with that of another signer.
             *message.0.last_chunk_mut().unwrap() = [7; 16];
@@ -170,7 +170,7 @@ async fn answer(frame: Frame, signer: &Signer, faults: &Faults) -> Result<Vec<u8
         | SignerRequest::SignAlone { .. }
         | SignerRequest::Probe { .. }
         | SignerRequest::Step { .. }
-        | SignerRequest::Cosign { .. } => faults.call(answering).await?,
+        | SignerRequest::Cosign { .. } => faults.call(responding).await?,
     };
-    Ok(encode(id, &answer).unwrap())
+    Ok(encode(id, &result).unwrap())
 }

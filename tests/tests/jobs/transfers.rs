@@ -3,7 +3,7 @@
 
 use super::cluster::SignerCluster;
 use super::faults::FaultyLog;
-use super::nodes::{CoreNode, ETHEREUM, EvmNode, LITECOIN, answer, client, ethereum_node};
+use super::nodes::{CoreNode, ETHEREUM, EvmNode, LITECOIN, rpc_response, client, ethereum_node};
 use super::records::initialize;
 use super::{Scenario, advance, clock, http, simulate, until};
 use bitcoin::secp256k1::{Message, Secp256k1, SecretKey};
@@ -269,7 +269,7 @@ fn the_policy_refuses_a_payment_before_the_node_does() {
                 let error = json!({ "code": 3, "message": "execution reverted: not now" });
                 return json!({ "jsonrpc": "2.0", "id": request["id"], "error": error });
             }
-            chain.answer(request)
+            chain.respond(request)
         };
         let nodes = client(ETHEREUM, Node::start(&log, respond).await.address);
         let allowed = wallet.intent(1_000, 210_000);
@@ -294,7 +294,7 @@ fn the_default_max_fee_is_three_times_the_planned_fee() {
         let bus = initialize(&log).await;
         let wallet = bus.funded_wallet(ETHEREUM, &[1_000_000_000]).await;
         let chain = EvmNode::of(ETHEREUM);
-        let node = Node::start(&log, move |request| chain.answer(request)).await;
+        let node = Node::start(&log, move |request| chain.respond(request)).await;
         let nodes = client(ETHEREUM, node.address);
         for subtract_fee in [false, true] {
             let mut intent = Intent { subtract_fee, ..wallet.intent(1_000_000, 0) };
@@ -363,16 +363,16 @@ impl SignedTransfer {
         let respond = move |request: &Value| match request["method"].as_str().unwrap() {
             "eth_sendRawTransaction" => {
                 is_submitted.store(true, Ordering::Relaxed);
-                answer(request, &json!(format!("0x{transaction}")))
+                rpc_response(request, &json!(format!("0x{transaction}")))
             }
             "eth_getTransactionByHash" if is_submitted.load(Ordering::Relaxed) => {
                 let block = format!("0x{:064x}", 3);
                 let from = format!("0x{:040x}", 7);
                 let transaction =
                     json!({ "blockHash": block, "from": from, "to": from, "input": "0x" });
-                answer(request, &transaction)
+                rpc_response(request, &transaction)
             }
-            "eth_getTransactionByHash" => answer(request, &Value::Null),
+            "eth_getTransactionByHash" => rpc_response(request, &Value::Null),
             _ => ethereum_node(request, &payee),
         };
         Node::start(log, respond).await
@@ -466,8 +466,8 @@ fn node_with_used_nonce(request: &Value) -> Value {
             let error = json!({ "code": -32000, "message": "nonce too low" });
             json!({ "jsonrpc": "2.0", "id": request["id"], "error": error })
         }
-        "eth_getTransactionByHash" => answer(request, &Value::Null),
-        "eth_getTransactionCount" => answer(request, &json!("0x1")),
+        "eth_getTransactionByHash" => rpc_response(request, &Value::Null),
+        "eth_getTransactionCount" => rpc_response(request, &json!("0x1")),
         _ => ethereum_node(request, &payee(ETHEREUM)),
     }
 }
@@ -596,8 +596,8 @@ impl Scenario for SignedTwice {
         let signed = AttemptSigned { attempt: 1, raw, transaction };
         bus.run(Command::RecordSigned { transfer, signed }).await;
         let chain = CoreNode::of(CASH);
-        chain.answer(&json!({ "method": "sendrawtransaction", "params": [submitted.raw] }));
-        let node = Node::start(log, move |request| chain.answer(request)).await;
+        chain.respond(&json!({ "method": "sendrawtransaction", "params": [submitted.raw] }));
+        let node = Node::start(log, move |request| chain.respond(request)).await;
         Self { node, transfer, transaction: submitted.id.to_string() }
     }
 
@@ -642,8 +642,8 @@ struct SignersAndNode {
 impl SignersAndNode {
     async fn new(log: &FaultyLog) -> Self {
         let chain = Arc::new(CoreNode::of(LITECOIN));
-        let answering = Arc::clone(&chain);
-        let node = Node::start(log, move |request| answering.answer(request)).await;
+        let responding = Arc::clone(&chain);
+        let node = Node::start(log, move |request| responding.respond(request)).await;
         Self { cluster: SignerCluster::new(log).await, chain, node }
     }
 

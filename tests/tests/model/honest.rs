@@ -1,4 +1,4 @@
-//! An honest server with an unreliable network: the server and signers crash, requests and answers are lost, and time
+//! An honest server with an unreliable network: the server and signers crash, requests and responses are lost, and time
 //! passes. The server uses the product's own decisions. After a crash it has only the log. A checker explores every
 //! state that this model can reach (`network.rs`), and looks for one in which an approved transfer is stuck.
 
@@ -48,7 +48,7 @@ pub(crate) struct Moment {
 pub(crate) enum Loss {
     None,
     Request,
-    Answer,
+    Response,
 }
 
 /// What goes wrong in a round of requests.
@@ -248,13 +248,13 @@ impl Honest {
         let mut troubles = Vec::new();
         for (signer, loss) in members(signers).zip(round.losses) {
             let reached = has(moment.up, signer) && loss != Loss::Request;
-            let away = SignerFailure::Unavailable("no answer".to_owned());
-            let answer =
+            let away = SignerFailure::Unavailable("no response".to_owned());
+            let response =
                 if reached { self.request_signature(&mut next, &log, signer) } else { Err(away.clone()) };
-            match answer {
+            match response {
                 Ok(()) if loss == Loss::None => {}
                 Ok(()) => troubles.push((signer, away)),
-                Err(_) if loss == Loss::Answer => troubles.push((signer, away)),
+                Err(_) if loss == Loss::Response => troubles.push((signer, away)),
                 Err(trouble) => troubles.push((signer, trouble)),
             }
         }

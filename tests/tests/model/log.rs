@@ -21,7 +21,7 @@ use strongroom_domain::{
 
 pub(crate) type LogId = u32;
 
-/// A range of entries. Whichever of them a signer has read last, it gives the same answer to an order to sign the
+/// A range of entries. Whichever of them a signer has read last, it gives the same response to an order to sign the
 /// transfer's current attempt.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Ground {
@@ -154,7 +154,7 @@ impl Log {
         }
     }
 
-    /// Determines how signers who have read the log up to here answer orders for a transfer.
+    /// Determines how signers who have read the log up to here respond to orders for a transfer.
     fn judge(&mut self, transfer: u8, flaw: Option<Flaw>) {
         let now = self.ground(transfer, flaw);
         let until = self.length - 1;

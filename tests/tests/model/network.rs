@@ -40,7 +40,7 @@ pub(crate) enum Step {
 }
 
 fn rounds() -> impl Iterator<Item = Round> {
-    let losses = [Loss::None, Loss::Request, Loss::Answer];
+    let losses = [Loss::None, Loss::Request, Loss::Response];
     let pairs = losses.into_iter().flat_map(move |a| losses.map(|b| [a, b]));
     pairs.flat_map(|losses| [false, true].map(|crash| Round { losses, crash }))
 }

@@ -1,4 +1,4 @@
-//! A signer in the model of a transfer: what it has on disk, and how it answers orders. The product's code decides
+//! A signer in the model of a transfer: what it has on disk, and how it responds to orders. The product's code decides
 //! whether a quorum is valid. Which attempts exclude each other is modeled after `signer/src/signing_history`, which
 //! works on real bytes.
 

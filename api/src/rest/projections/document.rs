@@ -82,7 +82,7 @@ fn list(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
 
 static PAGING: &[Column] = &[
     Column::integer("limit", "The most rows to return: 1 to 500. Default: 100."),
-    Column::integer("after", "Continues after this row: `next` of the answer before."),
+    Column::integer("after", "Continues after this row: `next` of the response before."),
     Column::boolean(
         "newest_first",
         "Whether to begin with the newest row, or with the highest value of `sort`. Default: false.",
@@ -93,7 +93,7 @@ static SORT: Column = Column::text("sort", "amount", "Sorts the rows by this col
 static AFTER_VALUE: Column = Column::text(
     "after_value",
     "50000000",
-    "If the list is sorted: `next_value` of the answer before, together with `after`.",
+    "If the list is sorted: `next_value` of the response before, together with `after`.",
 );
 
 /// The parameters by which callers can sort. None, if the list has no such column.
@@ -120,7 +120,7 @@ fn item(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
     operation(endpoint, projection.row, &summary, &[id], &content)
 }
 
-/// The answer that contains a single row.
+/// The response that contains a single row.
 fn details(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
     let row = pascal_case(endpoint.projection.row);
     if endpoint.details.is_empty() {

@@ -34,7 +34,7 @@ pub(in crate::rest) struct ReadStatement {
     to: Option<Date>,
     /// The most lines to return: 1 to 500. Default: 100.
     limit: Option<u32>,
-    /// Continues after this line: `next` of the answer before.
+    /// Continues after this line: `next` of the response before.
     after: Option<u64>,
     /// Begins with the newest line. Default: false.
     newest_first: Option<bool>,

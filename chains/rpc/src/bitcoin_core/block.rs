@@ -208,7 +208,7 @@ pub(super) fn read(
 ) -> Result<Option<Block>, String> {
     let Hash(hash) = response.hash;
     if hash != *expected {
-        return Err(format!("asked for block {expected}, but the answer is block {hash}"));
+        return Err(format!("asked for block {expected}, but the response is block {hash}"));
     }
     if response.confirmations < 1 {
         return Ok(None);
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn the_answer_for_another_block_is_refused() {
+    fn the_response_for_another_block_is_refused() {
         assert!(read(response("", "", 1), &format!("00{}", &HASH[2..])).is_err());
     }
 

@@ -53,7 +53,7 @@ async fn floor(node: &BitcoinNode) -> Result<u64, NodeError> {
     }
     let info: NodeInfo = match node.rpc.request("getnetworkinfo", json!([])).await {
         Err(error) if is_unsupported(&error) => node.rpc.request("getinfo", json!([])).await?,
-        answer => answer?,
+        response => response?,
     };
     read(node, "getinfo", &info.relayfee)
 }

@@ -28,7 +28,7 @@
 //! - `estimatesmartfee` is missing, and `estimatefee` returns the same as `getmempoolinfo`.
 //! - `scantxoutset` doesn't report the block of its result.
 //!
-//! bchd, another node of Bitcoin Cash, answers like btcd. Its JSON shows an output with CashTokens as plain coins, so
+//! bchd, another node of Bitcoin Cash, responds like btcd. Its JSON shows an output with CashTokens as plain coins, so
 //! the client looks for tokens in each transaction's bytes.
 
 mod amount;
@@ -74,7 +74,7 @@ impl BitcoinNode {
         let chain_id_checks = blocks.map(|(height, hash)| ChainIdCheck {
             method: "getblockhash",
             params: json!([height]),
-            read: |answer| Hash::deserialize(answer).ok().map(|hash| hash.0),
+            read: |response| Hash::deserialize(response).ok().map(|hash| hash.0),
             expected: hash.to_owned(),
         });
         let mut rpc = Transport::new(endpoint, RpcStyle::JsonRpc("1.0"), chain_id_checks.collect())?;
@@ -98,10 +98,10 @@ impl BitcoinNode {
 
     /// The hash of the block at this height of the best chain. `None` above the tip.
     pub async fn block_hash(&self, height: u64) -> Result<Option<BlockHash>, NodeError> {
-        let answer = self.rpc.request::<Hash<BlockHash>>("getblockhash", json!([height])).await;
+        let response = self.rpc.request::<Hash<BlockHash>>("getblockhash", json!([height])).await;
         let is_above_tip =
             |code, message: &str| code == -8 || (code == -1 && message.contains("out of range"));
-        Ok(absent_if(answer, is_above_tip)?.map(|hash| hash.0))
+        Ok(absent_if(response, is_above_tip)?.map(|hash| hash.0))
     }
 
     /// The block with this hash. `None` if the node doesn't have it, or it is not on the best
@@ -109,8 +109,8 @@ impl BitcoinNode {
     pub async fn block(&self, hash: &BlockHash) -> Result<Option<Block>, NodeError> {
         // With 3, Bitcoin Core also says what each input has spent. Litecoin Core takes it for 2.
         let verbosity = if self.chain.cash { 2 } else { 3 };
-        let answer = self.rpc.request("getblock", json!([hash, verbosity])).await;
-        let Some(response) = off_chain_is_absent(answer)? else { return Ok(None) };
+        let result = self.rpc.request("getblock", json!([hash, verbosity])).await;
+        let Some(response) = off_chain_is_absent(result)? else { return Ok(None) };
         let block = block::read(response, hash, self.chain);
         block.map_err(|reason| self.rpc.malformed("getblock", &reason))
     }
@@ -188,8 +188,8 @@ impl ChainNode for BitcoinNode {
 }
 
 /// Returns `None` if the requested block is unknown (-5), or not on the best chain (btcd).
-fn off_chain_is_absent<T>(answer: Result<T, NodeError>) -> Result<Option<T>, NodeError> {
-    absent_if(answer, |code, message| {
+fn off_chain_is_absent<T>(response: Result<T, NodeError>) -> Result<Option<T>, NodeError> {
+    absent_if(response, |code, message| {
         code == -5 || (code == -32603 && message.contains("not in the main chain"))
     })
 }

@@ -66,15 +66,15 @@ async fn indexed(node: &BitcoinNode, id: &Txid) -> Result<Option<TransactionStat
     struct Response {
         blockhash: Option<Hash<BlockHash>>,
     }
-    let answer = node.rpc.request::<Response>("getrawtransaction", json!([id, 1])).await;
-    let block = match absent_if(answer, |code, _| code == -5)? {
+    let response = node.rpc.request::<Response>("getrawtransaction", json!([id, 1])).await;
+    let block = match absent_if(response, |code, _| code == -5)? {
         None => return Ok(None),
         Some(Response { blockhash: None }) => return Ok(Some(TransactionStatus::InMempool)),
         Some(Response { blockhash: Some(Hash(block)) }) => block,
     };
-    let answer = node.rpc.request::<Header>("getblockheader", json!([block, true])).await;
+    let response = node.rpc.request::<Header>("getblockheader", json!([block, true])).await;
     // The index may still have a block that a reorg removed.
-    let Some(header) = off_chain_is_absent(answer)? else { return Ok(None) };
+    let Some(header) = off_chain_is_absent(response)? else { return Ok(None) };
     let Some(confirmations) = u64::try_from(header.confirmations).ok().filter(|n| *n > 0) else {
         return Ok(None);
     };
@@ -97,9 +97,9 @@ async fn search(
     let mut next = Some(tip.hash.clone());
     let mut expected = tip.height;
     while let Some(block) = next {
-        let answer = node.rpc.request::<Header>("getblock", json!([block, 1])).await;
+        let response = node.rpc.request::<Header>("getblock", json!([block, 1])).await;
         // The block has left the best chain. The caller notices that the tip has changed.
-        let Some(header) = off_chain_is_absent(answer)? else { return Ok(None) };
+        let Some(header) = off_chain_is_absent(response)? else { return Ok(None) };
         let height = header.height;
         if height != expected {
             let reason = format!("block {block} at height {height}, expected {expected}");

@@ -43,8 +43,8 @@ impl BitcoinNode {
         let Some(Unspent { bestblock: Hash(best), confirmations: deep @ 1.. }) = unspent else {
             return Ok(None);
         };
-        let answer = self.rpc.request::<Header>("getblockheader", json!([best, true])).await;
-        let Some(best) = off_chain_is_absent(answer)? else { return Ok(None) };
+        let response = self.rpc.request::<Header>("getblockheader", json!([best, true])).await;
+        let Some(best) = off_chain_is_absent(response)? else { return Ok(None) };
         // A UTXO in the best block itself has one confirmation.
         let Some(height) = best.height.saturating_add(1).checked_sub(deep) else { return Ok(None) };
         let Some(block) = self.block_hash(height).await? else { return Ok(None) };
@@ -62,8 +62,8 @@ impl BitcoinNode {
 /// `None` if the node doesn't find the transaction, also because a reorg removed its block.
 async fn fetch(node: &BitcoinNode, request: Value) -> Result<Option<Vec<u8>>, NodeError> {
     const METHOD: &str = "getrawtransaction";
-    let answer = node.rpc.request::<String>(METHOD, request).await;
-    let Some(raw) = absent_if(answer, |code, _| code == -5)? else { return Ok(None) };
+    let response = node.rpc.request::<String>(METHOD, request).await;
+    let Some(raw) = absent_if(response, |code, _| code == -5)? else { return Ok(None) };
     let raw = hex::decode(raw);
     raw.map(Some).map_err(|_| node.rpc.malformed(METHOD, "it is not hexadecimal"))
 }
@@ -112,8 +112,8 @@ pub(super) async fn name_source_addresses(
 /// one odd transaction must not hold up the block.
 async fn outputs_of(node: &BitcoinNode, id: &Txid) -> Result<Vec<Output>, NodeError> {
     match node.rpc.request::<TransactionResponse>("getrawtransaction", json!([id, 1])).await {
-        Ok(answer) => {
-            let transaction = block::transaction(answer);
+        Ok(response) => {
+            let transaction = block::transaction(response);
             Ok(if transaction.id == *id { transaction.outputs } else { Vec::new() })
         }
         Err(NodeError::Rejected { .. } | NodeError::Malformed { .. }) => Ok(Vec::new()),

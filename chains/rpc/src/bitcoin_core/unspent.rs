@@ -58,10 +58,10 @@ pub(super) async fn scan(
     let before = node.tip().await?;
     // Not repeated, because the node would still be busy with the first scan.
     let request = json!(["start", descriptors]);
-    let answer = node.rpc.request_once::<Response>(SCAN, request, Some(SCAN_TIME_LIMIT)).await;
-    let answer =
-        absent_if(answer, |code, message| code == -8 && message.contains("already in progress"));
-    let Some(response) = answer? else { return Ok(None) };
+    let result = node.rpc.request_once::<Response>(SCAN, request, Some(SCAN_TIME_LIMIT)).await;
+    let result =
+        absent_if(result, |code, message| code == -8 && message.contains("already in progress"));
+    let Some(response) = result? else { return Ok(None) };
     let malformed = |reason: &str| node.rpc.malformed(SCAN, reason);
     if !response.success {
         return Err(malformed("the scan was aborted"));
@@ -111,7 +111,7 @@ pub(super) async fn look_up(
 ) -> Result<Option<OnChainBalances>, NodeError> {
     match scan_progress(node).await {
         Err(error) if is_unsupported(&error) => {}
-        answer => return answer.map(|_| None),
+        response => return response.map(|_| None),
     }
     let at = node.tip().await?;
     let mut held = Vec::with_capacity(outpoints.len());
@@ -134,8 +134,8 @@ pub(super) async fn look_up(
 /// See [`ChainNode::holdings_progress`](crate::ChainNode::holdings_progress).
 pub(super) async fn progress(node: &BitcoinNode) -> Result<Option<u8>, NodeError> {
     match scan_progress(node).await {
-        Err(error) if is_unsupported(&error) => node.progress.answer().await,
-        answer => answer,
+        Err(error) if is_unsupported(&error) => node.progress.response().await,
+        response => response,
     }
 }
 

@@ -115,7 +115,7 @@ impl CardanoNode {
         let Some(BlockResponse { hash: Hash(hash), previous_block, .. }) = response else {
             return Ok(None);
         };
-        // The node that answers now may be behind, or the chain has replaced the block.
+        // The node that responds now may be behind, or the chain has replaced the block.
         let involved = absent(self.list(&format!("blocks/{hash}/addresses")).await)?;
         let Some(involved): Option<Vec<InvolvedAddress>> = involved else { return Ok(None) };
         // Each transaction takes two calls, so only those in which our addresses take part are read.

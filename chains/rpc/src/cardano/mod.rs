@@ -20,7 +20,7 @@ use strongroom_chains::{
 };
 use strongroom_domain::{Address, BlockHash, Network, Spends, Tokens, Txid, deposit::BlockRef};
 
-/// One answer has at most so many entries of a list.
+/// One response has at most so many entries of a list.
 const PAGE_SIZE: usize = 100;
 
 pub struct CardanoNode {
@@ -115,9 +115,9 @@ impl CardanoNode {
     }
 }
 
-/// Returns `None` if the node answers that it has no such thing.
-fn absent<T>(answer: Result<T, NodeError>) -> Result<Option<T>, NodeError> {
-    absent_if(answer, |code, _| code == 404)
+/// Returns `None` if the node reports that it has no such thing.
+fn absent<T>(response: Result<T, NodeError>) -> Result<Option<T>, NodeError> {
+    absent_if(response, |code, _| code == 404)
 }
 
 impl ChainNode for CardanoNode {
@@ -187,6 +187,6 @@ impl ChainNode for CardanoNode {
     }
 
     fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
-        self.progress.answer()
+        self.progress.response()
     }
 }

@@ -32,7 +32,7 @@ impl CardanoNode {
             return self.rpc.accepted(METHOD, &message.trim().trim_matches('"').into(), signed);
         }
         // For example, the status is 425 if the node's memory pool is full.
-        let unknown = || format!("it answers HTTP {status}: {}", shorten(&message));
+        let unknown = || format!("it responds with HTTP {status}: {}", shorten(&message));
         let reason = refusal(status, &message).ok_or_else(|| self.rpc.unavailable(unknown()))?;
         Ok(Verdict::No(reason).with_message(&message))
     }

@@ -38,7 +38,7 @@ pub struct WalletScan {
     owners: HashMap<Address, WalletId>,
     /// What the node found, and whether it could only look up the UTXOs that the log has. `None` if the node is busy
     /// with another scan.
-    pub answer: NodeFuture<'static, Option<(OnChainBalances, bool)>>,
+    pub response: NodeFuture<'static, Option<(OnChainBalances, bool)>>,
 }
 
 /// The log's side and the chain's, for each asset of each wallet.
@@ -89,17 +89,17 @@ impl WalletScan {
         let utxos: Vec<OutPoint> =
             recorded.values().flat_map(RecordedFunds::outpoints).cloned().collect();
         let scanner = Arc::clone(&node);
-        let answer: NodeFuture<'static, _> = Box::pin(async move {
+        let response: NodeFuture<'static, _> = Box::pin(async move {
             if let Some(holdings) = scanner.look_up(&utxos).await? {
                 return Ok(Some((holdings, true)));
             }
             let scope = ScanScope { addresses: &addresses, tokens: &tokens, items: &items, height };
             Ok(scanner.holdings(scope).await?.map(|holdings| (holdings, false)))
         });
-        Some(Self { network, node, booked, unbooked, recorded, owners, answer })
+        Some(Self { network, node, booked, unbooked, recorded, owners, response })
     }
 
-    /// Compares the node's answer with the log. A UTXO that the log lacks counts once it has `required` confirmations.
+    /// Compares the node's response with the log. A UTXO that the log lacks counts once it has `required` confirmations.
     pub async fn compare(
         self,
         log: &impl ReadState,

@@ -4,7 +4,7 @@
 use super::*;
 use crate::{
     connect,
-    tests::{Answers, serve},
+    tests::{Responses, serve},
 };
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -188,14 +188,14 @@ async fn gap_after_scan(
     in_mempool: &OutPoint,
 ) -> Gap {
     let genesis = Chain::for_network(LTC.network()).unwrap().genesis;
-    let answers: Answers = vec![
+    let responses: Responses = vec![
         (in_mempool.txid.to_string().leak(), json!({})),
         ("getrawtransaction", json!({ "code": -5, "message": "No such mempool transaction" })),
         ("getblockchaininfo", json!({ "blocks": 0, "bestblockhash": genesis })),
         ("getblockhash", json!(genesis)),
         ("getblock", json!({ "hash": genesis, "height": 0, "confirmations": 1, "tx": [] })),
     ];
-    let node = connect(LTC.network(), serve(answers).await).unwrap();
+    let node = connect(LTC.network(), serve(responses).await).unwrap();
     for outpoint in spent_by_us(book, node.as_ref(), WALLET, &recorded, held, 0).await.unwrap() {
         recorded.mark_spent(&outpoint);
     }

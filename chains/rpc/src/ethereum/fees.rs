@@ -67,8 +67,8 @@ async fn ask_oracle(node: &EthereumNode, function: impl SolCall) -> Result<u128,
         return Ok(0);
     }
     let call = json!({ "to": ORACLE, "data": Bytes::from(function.abi_encode()) });
-    let answer: String = node.rpc.request(METHOD, json!([call, "latest"])).await?;
-    let amount = parse_returned(&answer);
+    let response: String = node.rpc.request(METHOD, json!([call, "latest"])).await?;
+    let amount = parse_returned(&response);
     amount.ok_or_else(|| node.rpc.malformed(METHOD, "it is not an amount of at most 128 bits"))
 }
 

@@ -49,7 +49,7 @@ impl EthereumNode {
         let chain_id_check = ChainIdCheck {
             method: "eth_chainId",
             params: json!([]),
-            read: |answer| quantity::parse(answer.as_str()?).map(|id| id.to_string()),
+            read: |response| quantity::parse(response.as_str()?).map(|id| id.to_string()),
             expected: chain.id.to_string(),
         };
         let rpc = Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), vec![chain_id_check])?;
@@ -90,7 +90,7 @@ impl EthereumNode {
         let Some(Response { block, call }) = transaction else {
             return Ok(TransactionStatus::Unknown);
         };
-        // The chain can change between these calls. If the answers don't match, the transaction
+        // The chain can change between these calls. If the responses don't match, the transaction
         // doesn't count as confirmed.
         let receipt: Option<Receipt> = match block {
             Some(_) => self.rpc.request(RECEIPT, json!([format!("0x{id}")])).await?,
@@ -210,14 +210,14 @@ impl EthereumNode {
     /// The results of a block's transactions, by their ids. A search for what contracts logged would be shorter, but
     /// nobody could tell whether it is complete.
     ///
-    /// Some nodes lack this call, refuse long answers or never end them, or forget the last transaction. The caller
+    /// Some nodes lack this call, refuse long responses or never end them, or forget the last transaction. The caller
     /// asks for each transaction that is missing here.
     async fn outcomes(&self, height: u64) -> Result<BTreeMap<Txid, Outcome>, NodeError> {
         let request = json!([U64::from(height)]);
         let outcomes: Option<Vec<Outcome>> =
             match self.rpc.request("eth_getBlockReceipts", request).await {
                 Err(error @ NodeError::WrongChain { .. }) => return Err(error),
-                answer => answer.unwrap_or_default(),
+                response => response.unwrap_or_default(),
             };
         let outcomes = outcomes.unwrap_or_default().into_iter();
         Ok(outcomes.map(|outcome| (outcome.id().clone(), outcome)).collect())
@@ -347,6 +347,6 @@ impl ChainNode for EthereumNode {
     }
 
     fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
-        self.progress.answer()
+        self.progress.response()
     }
 }

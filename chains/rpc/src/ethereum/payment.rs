@@ -65,8 +65,8 @@ impl EthereumNode {
 
     /// Some token contracts return `false` instead of reverting. Others return nothing on success.
     async fn returns_false(&self, call: &Value) -> Result<bool, NodeError> {
-        let answer: String = self.rpc.request("eth_call", json!([call, "latest"])).await?;
-        Ok(answer != "0x" && quantity::parse_returned(&answer) == Some(0))
+        let response: String = self.rpc.request("eth_call", json!([call, "latest"])).await?;
+        Ok(response != "0x" && quantity::parse_returned(&response) == Some(0))
     }
 
     /// Simulates a transaction.

@@ -178,11 +178,11 @@ pub(super) async fn why_unsupported(
         IRebasing::sharesCall { owner }.abi_encode(),
     ] {
         let call = json!({ "to": token.id.contract(), "data": Bytes::from(data) });
-        let answer: Result<String, NodeError> =
+        let response: Result<String, NodeError> =
             node.rpc.request("eth_call", json!([call, "latest"])).await;
-        match answer {
+        match response {
             // A contract that takes any call returns nothing, as WETH does. OETH returns two numbers.
-            Ok(answer) if answer.len() >= "0x".len() + 64 => {
+            Ok(response) if response.len() >= "0x".len() + 64 => {
                 return Ok(Some(HAS_SHARES));
             }
             Ok(_) => {}
@@ -194,7 +194,7 @@ pub(super) async fn why_unsupported(
     Ok(None)
 }
 
-/// An account's balance of a token, or of an item. `None` if the contract fails or answers nonsense.
+/// An account's balance of a token, or of an item. `None` if the contract fails or responds with nonsense.
 pub(super) async fn balance(
     node: &EthereumNode,
     token: &Token,
@@ -218,16 +218,16 @@ pub(super) async fn balance(
         }
     };
     let call = json!({ "to": token.id.contract(), "data": Bytes::from(data) });
-    let answer: String = match node.rpc.request("eth_call", json!([call, U64::from(height)])).await
+    let response: String = match node.rpc.request("eth_call", json!([call, U64::from(height)])).await
     {
         Err(NodeError::Rejected { .. }) => {
-            // It is the contract's answer only if the node still knows the state at that height.
+            // It is the contract's response only if the node still knows the state at that height.
             node.balance(account, height).await?;
             String::new()
         }
-        answer => answer?,
+        response => response?,
     };
-    let digits = answer.trim_start_matches("0x");
+    let digits = response.trim_start_matches("0x");
     Ok(match moved {
         // Contracts also fail if nobody has the item.
         Some(MovedToken::Erc721(_)) => Some(u128::from(decode_owner(digits) == Some(owner))),

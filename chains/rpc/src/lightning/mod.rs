@@ -57,11 +57,11 @@ impl LightningNode {
         kind: &'static str,
         body: Vec<u8>,
     ) -> Result<T, NodeError> {
-        let (code, answer) = self.rpc.post(path, kind, body).await?;
+        let (code, response) = self.rpc.post(path, kind, body).await?;
         if code != 200 {
-            return Err(self.rpc.rejected(path, code.into(), &String::from_utf8_lossy(&answer)));
+            return Err(self.rpc.rejected(path, code.into(), &String::from_utf8_lossy(&response)));
         }
-        serde_json::from_slice(&answer)
+        serde_json::from_slice(&response)
             .map_err(|error| self.rpc.malformed(path, &error.to_string()))
     }
 

@@ -127,8 +127,8 @@ impl SolanaNode {
     ) -> Result<(u64, Vec<Option<Account>>), NodeError> {
         const METHOD: &str = "getMultipleAccounts";
         let request = json!([addresses, { "commitment": "finalized", "encoding": "base64" }]);
-        let answer: At<Vec<Option<Response>>> = self.rpc.request(METHOD, request).await?;
-        if answer.value.len() != addresses.len() {
+        let result: At<Vec<Option<Response>>> = self.rpc.request(METHOD, request).await?;
+        if result.value.len() != addresses.len() {
             return Err(self.rpc.malformed(METHOD, "another number of accounts"));
         }
         let read = |Response { lamports, owner, data: (text, _) }| {
@@ -136,8 +136,8 @@ impl SolanaNode {
             let data = data.map_err(|_| self.rpc.malformed(METHOD, "the data is not base64"))?;
             Ok::<_, NodeError>(Account { lamports, owner, data })
         };
-        let accounts = answer.value.into_iter().map(|response| response.map(&read).transpose());
-        Ok((answer.context.slot, accounts.collect::<Result<_, _>>()?))
+        let accounts = result.value.into_iter().map(|response| response.map(&read).transpose());
+        Ok((result.context.slot, accounts.collect::<Result<_, _>>()?))
     }
 
     async fn account(&self, address: &Address) -> Result<Option<Account>, NodeError> {

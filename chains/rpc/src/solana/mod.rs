@@ -57,7 +57,7 @@ pub struct SolanaNode {
     progress: ScanProgress,
 }
 
-/// An answer together with the slot that it is about.
+/// A response together with the slot that it is about.
 #[derive(Deserialize)]
 struct At<T> {
     context: Context,
@@ -113,7 +113,7 @@ impl SolanaNode {
         let chain_id_check = ChainIdCheck {
             method: "getGenesisHash",
             params: json!([]),
-            read: |answer| Some(answer.as_str()?.chars().take(32).collect()),
+            read: |response| Some(response.as_str()?.chars().take(32).collect()),
             expected: network.reference().to_owned(),
         };
         let rpc = Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), vec![chain_id_check])?;
@@ -284,6 +284,6 @@ impl ChainNode for SolanaNode {
     }
 
     fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
-        self.progress.answer()
+        self.progress.response()
     }
 }

@@ -100,7 +100,7 @@ impl SolanaNode {
         Ok(submission)
     }
 
-    /// Whether the blockhash of a transaction is known to be valid still. Several nodes can answer at one
+    /// Whether the blockhash of a transaction is known to be valid still. Several nodes can respond at one
     /// address, and some are behind.
     async fn is_valid(&self, signed: &SignedTx) -> Result<bool, NodeError> {
         let blockhash = blockhash(signed.raw.as_slice());

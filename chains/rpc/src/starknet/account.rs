@@ -51,9 +51,9 @@ impl StarknetNode {
     ) -> Result<Option<u64>, NodeError> {
         const METHOD: &str = "starknet_getNonce";
         let request = json!({ "block_id": block, "contract_address": felt(account) });
-        let answer: Option<Felt> = self.find(METHOD, request, CONTRACT_NOT_FOUND).await?;
-        let Some(answer) = answer else { return Ok(None) };
-        let nonce = answer.units().and_then(|units| u64::try_from(units).ok());
+        let response: Option<Felt> = self.find(METHOD, request, CONTRACT_NOT_FOUND).await?;
+        let Some(response) = response else { return Ok(None) };
+        let nonce = response.units().and_then(|units| u64::try_from(units).ok());
         nonce.map(Some).ok_or_else(|| self.rpc.malformed(METHOD, "more than 64 bits"))
     }
 
@@ -119,7 +119,7 @@ impl StarknetNode {
         Ok(Some(holdings))
     }
 
-    /// `None` if the contract fails or answers nonsense.
+    /// `None` if the contract fails or responds with nonsense.
     async fn balance(
         &self,
         owner: &Word,
@@ -134,12 +134,12 @@ impl StarknetNode {
                 "calldata": [felt(owner)],
             });
             let request = json!({ "request": call, "block_id": at(height) });
-            let answer: Option<Vec<Felt>> = match self.find(CALL, request, CONTRACT_NOT_FOUND).await
+            let response: Option<Vec<Felt>> = match self.find(CALL, request, CONTRACT_NOT_FOUND).await
             {
                 Err(NodeError::Rejected { code, .. }) if CONTRACT_FAILS.contains(&code) => continue,
-                answer => answer?,
+                response => response?,
             };
-            return Ok(match answer.as_deref() {
+            return Ok(match response.as_deref() {
                 // Before the token's contract was there, nobody had any.
                 None => Some(Amount::ZERO),
                 Some([low, Felt(high)]) if *high == [0; 32] => low.units().map(Amount::new),

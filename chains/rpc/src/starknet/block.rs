@@ -201,9 +201,9 @@ impl StarknetNode {
         let Some(receipt) = receipt else {
             // A node knows what it has relayed before there is a receipt.
             let method = "starknet_getTransactionStatus";
-            let answer: Option<Value> = self.find(method, request(), TRANSACTION_NOT_FOUND).await?;
-            let waits = answer.is_some_and(|answer| {
-                answer.get("finality_status").is_none_or(|status| status != "REJECTED")
+            let response: Option<Value> = self.find(method, request(), TRANSACTION_NOT_FOUND).await?;
+            let waits = response.is_some_and(|response| {
+                response.get("finality_status").is_none_or(|status| status != "REJECTED")
             });
             let status =
                 if waits { TransactionStatus::InMempool } else { TransactionStatus::Unknown };

@@ -1,4 +1,4 @@
-//! Parses the numbers of nodes' answers: `0x` and hexadecimal digits, without zeros at the beginning. Starknet calls
+//! Parses the numbers of nodes' responses: `0x` and hexadecimal digits, without zeros at the beginning. Starknet calls
 //! them felts (field elements), and uses them for amounts, addresses and hashes.
 
 use serde::Deserialize;

@@ -43,14 +43,14 @@ impl StarknetNode {
         let chain_id_check = ChainIdCheck {
             method: "starknet_chainId",
             params: json!({}),
-            read: |answer| answer.as_str().map(str::to_owned),
+            read: |response| response.as_str().map(str::to_owned),
             expected: format!("0x{}", hex::encode(network.reference())),
         };
         let rpc = Transport::new(endpoint, RpcStyle::JsonRpc("2.0"), vec![chain_id_check])?;
         Ok(Self { rpc, network, progress: ScanProgress::default() })
     }
 
-    /// Calls a method that is safe to repeat. `None` if the node answers with the error code `missing`.
+    /// Calls a method that is safe to repeat. `None` if the node responds with the error code `missing`.
     async fn find<T: DeserializeOwned>(
         &self,
         method: &str,
@@ -134,6 +134,6 @@ impl ChainNode for StarknetNode {
     }
 
     fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
-        self.progress.answer()
+        self.progress.response()
     }
 }

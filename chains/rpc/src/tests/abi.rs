@@ -1,7 +1,7 @@
 //! ABI encoding and decoding, observed through the node clients: real logs, malformed logs and call data.
 //! Topics and selectors are literals, so that these tests don't depend on the declarations that they check.
 
-use super::{Answers, USDC, admitted, block_5_with, evm_balances, serve, tron_balances};
+use super::{Responses, USDC, admitted, block_5_with, evm_balances, serve, tron_balances};
 use crate::{IncomingPayment, NftCandidates, ScanScope, connect};
 use serde_json::{Value, json};
 use strongroom_chains::{Estimate, Payment};
@@ -29,12 +29,12 @@ async fn a_mainnet_block_yields_its_token_deposits() {
     let vector: Value = serde_json::from_str(vector).unwrap();
     let tokens: Vec<(String, String)> = serde_json::from_value(vector["tokens"].clone()).unwrap();
     let tokens = Tokens(tokens.iter().flat_map(|(asset, id)| admitted(asset, id).1.0).collect());
-    let answers = vec![
+    let responses = vec![
         ("eth_chainId", json!("0x1")),
         ("eth_getBlockByNumber", vector["block"].clone()),
         ("eth_getBlockReceipts", vector["receipts"].clone()),
     ];
-    let node = connect(Network::ETHEREUM, serve(answers).await).unwrap();
+    let node = connect(Network::ETHEREUM, serve(responses).await).unwrap();
     let block = node.block(17_053_184, &tokens, &mut |_| true).await.unwrap().unwrap();
     let describe = |IncomingPayment { place, asset, amount, source_addresses, to, .. }: &IncomingPayment| {
         let from = source_addresses.as_ref().unwrap().first().unwrap();
@@ -59,12 +59,12 @@ async fn deposited(topics: &[&str], data: &str) -> Vec<u128> {
     ]);
     let receipt =
         json!({ "transactionHash": hash, "blockHash": hash, "status": "0x1", "logs": logs });
-    let answers = vec![
+    let responses = vec![
         ("eth_chainId", json!("0x1")),
         ("eth_getBlockByNumber", block),
         ("eth_getBlockReceipts", json!([receipt])),
     ];
-    let mut block = block_5_with(Network::ETHEREUM, &tokens, answers).await.unwrap().unwrap();
+    let mut block = block_5_with(Network::ETHEREUM, &tokens, responses).await.unwrap().unwrap();
     let valid = block.arrivals.pop().unwrap();
     // A malformed transfer log still takes an index.
     let index = u8::from(!topics.is_empty());
@@ -134,10 +134,10 @@ async fn a_batch_may_have_any_layout_within_its_data() {
 }
 
 /// An Ethereum node that returns `result` for exactly this call data, and no data for any other.
-fn evm_call(data: &str, result: &str) -> Answers {
-    let mut answers = evm_balances(json!("0x"));
-    answers.insert(0, (format!("\"0x{data}\"").leak(), json!(format!("0x{result}"))));
-    answers
+fn evm_call(data: &str, result: &str) -> Responses {
+    let mut responses = evm_balances(json!("0x"));
+    responses.insert(0, (format!("\"0x{data}\"").leak(), json!(format!("0x{result}"))));
+    responses
 }
 
 #[tokio::test]
@@ -171,8 +171,8 @@ async fn each_token_standard_has_its_own_balance_call() {
 async fn each_kind_of_rebasing_token_is_detected() {
     let (asset, tokens) = admitted("ethereum/usdc", &format!("erc20:{USDC}"));
     for selector in ["f5eb42dc", "1da24f3e", "f9854bfc", "ce7c2ac2"] {
-        let answers = evm_call(&format!("{selector}{}", words(&[1])), &words(&[0]));
-        let node = connect(Network::ETHEREUM, serve(answers).await).unwrap();
+        let responses = evm_call(&format!("{selector}{}", words(&[1])), &words(&[0]));
+        let node = connect(Network::ETHEREUM, serve(responses).await).unwrap();
         let reason = node.why_unsupported(tokens.get(asset).unwrap()).await.unwrap();
         assert!(reason.is_some(), "{selector}");
     }
@@ -180,7 +180,7 @@ async fn each_kind_of_rebasing_token_is_detected() {
 
 #[tokio::test]
 async fn optimisms_fees_come_from_its_gas_price_oracle() {
-    let mut answers = vec![
+    let mut responses = vec![
         ("eth_chainId", json!("0xa")),
         ("eth_feeHistory", json!({ "baseFeePerGas": ["0x1"] })),
         ("eth_maxPriorityFeePerGas", json!("0x1")),
@@ -188,10 +188,10 @@ async fn optimisms_fees_come_from_its_gas_price_oracle() {
     ];
     for (selector, argument, fee) in [("f1c7a58b", 173, 500), ("275aedd2", 21_000, 7)] {
         let data = format!("\"0x{selector}{}\"", words(&[argument]));
-        answers.push((data.leak(), json!(format!("0x{}", words(&[fee])))));
+        responses.push((data.leak(), json!(format!("0x{}", words(&[fee])))));
     }
     let chain = strongroom_chains::ethereum::Chain::for_network(Network::OPTIMISM).unwrap();
-    let node = crate::EthereumNode::new(serve(answers).await, chain).unwrap();
+    let node = crate::EthereumNode::new(serve(responses).await, chain).unwrap();
     assert_eq!(node.fee_suggestion().await.unwrap().other_costs, 507);
 }
 
@@ -202,10 +202,10 @@ async fn tron_calls_carry_the_signature_and_bare_arguments() {
     let arguments = format!("{:0>64}{}", "7e5f4552091a69125d5dfcb7b8c2659029395bdf", words(&[7]));
     let payment = Payment { asset, to: to.clone(), amount: Amount::new(7) };
     for expected in ["transfer(address,uint256)", arguments.as_str()] {
-        let mut answers = tron_balances("");
+        let mut responses = tron_balances("");
         let result = json!({ "result": { "result": true }, "energy_used": 9 });
-        answers.insert(0, (format!("\"{expected}\"").leak(), result));
-        let node = connect(Network::TRON, serve(answers).await).unwrap();
+        responses.insert(0, (format!("\"{expected}\"").leak(), result));
+        let node = connect(Network::TRON, serve(responses).await).unwrap();
         let estimate = node.estimate(&to, &payment, &tokens).await;
         assert_eq!(estimate, Ok(Estimate::Succeeds { gas: 9 }), "{expected}");
     }

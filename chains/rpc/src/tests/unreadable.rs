@@ -1,6 +1,6 @@
 //! Blocks that a node can't return. The deposit scanner needs such a block's hash to skip it.
 
-use super::{Answers, block_5, serve};
+use super::{Responses, block_5, serve};
 use crate::{NodeError, connect};
 use serde_json::{Value, json};
 use strongroom_domain::{Network, Tokens};
@@ -14,8 +14,8 @@ fn rpc_error() -> Value {
 }
 
 /// Asserts that block 5 can't be read, and that its hash can.
-async fn assert_skippable(network: Network, answers: Answers) {
-    let node = connect(network, serve(answers).await).unwrap();
+async fn assert_skippable(network: Network, responses: Responses) {
+    let node = connect(network, serve(responses).await).unwrap();
     let block = node.block(5, &Tokens::default(), &mut |_| true).await;
     assert!(!matches!(block, Ok(Some(_))), "{network}: {block:?}");
     assert_eq!(node.resolve_block_hash(5).await, Ok(Some(hash().into())), "{network}");
@@ -91,8 +91,8 @@ async fn every_family_can_skip_a_block_with_unreadable_transactions() {
             ],
         ),
     ];
-    for (network, answers) in families {
-        assert_skippable(network, answers).await;
+    for (network, responses) in families {
+        assert_skippable(network, responses).await;
     }
 }
 
@@ -126,7 +126,7 @@ async fn a_block_without_a_header_gets_its_hash_from_the_next() {
 }
 
 /// A node that fails on `visible: true`, as java-tron does for some mainnet blocks. Block 5 has this transfer.
-fn tron_transfer(transfer: &Value) -> Answers {
+fn tron_transfer(transfer: &Value) -> Responses {
     let contract = json!({ "type": "TransferContract", "parameter": { "value": transfer } });
     let mut block = tron_header();
     block["transactions"] = json!([{ "txID": hash(), "raw_data": { "contract": [contract] } }]);

@@ -1,7 +1,7 @@
 //! JSON-RPC or plain JSON over HTTP, with limits for time, size and retries. Ignores redirects and proxy
 //! variables, because they could send credentials elsewhere.
 //!
-//! A node must show that it is on the right chain before any of its answers is used. From a wrong one, worthless coins
+//! A node must show that it is on the right chain before any of its responses is used. From a wrong one, worthless coins
 //! of a testnet would be credited as real ones.
 
 use crate::{
@@ -19,13 +19,13 @@ use std::{
 use strongroom_chains::SignedTx;
 use strongroom_domain::Txid;
 
-/// The maximum size of an answer, unless a client needs more. A full Bitcoin block with verbosity 2
+/// The maximum size of a response, unless a client needs more. A full Bitcoin block with verbosity 2
 /// has about 20 MB.
 const BODY_LIMIT: usize = 64 * MIB;
 pub(crate) const MIB: usize = 1024 * 1024;
 const MAX_ATTEMPTS: u32 = 3;
 /// An unused connection is closed after this time. It must be short: Bitcoin Core can't shut down while a client keeps
-/// an idle connection, by default for up to 30 seconds. And if the node closes the connection first, the answer to a
+/// an idle connection, by default for up to 30 seconds. And if the node closes the connection first, the response to a
 /// submission is lost.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pauses between attempts. Jitter keeps the clients of a recovering node from all calling it at once.
@@ -59,7 +59,7 @@ struct Reply {
 /// The form in which a node takes calls.
 #[derive(Clone, Copy)]
 pub(crate) enum RpcStyle {
-    /// With the field `jsonrpc` of requests. Bitcoin Core needs "1.0" for its old form of answers.
+    /// With the field `jsonrpc` of requests. Bitcoin Core needs "1.0" for its old form of responses.
     JsonRpc(&'static str),
     /// A method is a path below the node's URL, to which the parameters are posted as a JSON object.
     Post,
@@ -71,7 +71,7 @@ pub(crate) enum RpcStyle {
 pub(crate) struct ChainIdCheck {
     pub(crate) method: &'static str,
     pub(crate) params: Value,
-    /// Takes the part out of the answer that must be `expected`.
+    /// Takes the part out of the response that must be `expected`.
     pub(crate) read: fn(Value) -> Option<String>,
     pub(crate) expected: String,
 }
@@ -81,7 +81,7 @@ pub(crate) struct Transport {
     endpoint: Endpoint,
     style: RpcStyle,
     chain_id_checks: Vec<ChainIdCheck>,
-    /// Reset by every outage, because another node may answer at the same address afterwards.
+    /// Reset by every outage, because another node may respond at the same address afterwards.
     is_chain_checked: AtomicBool,
     next_id: AtomicU64,
     pub(crate) body_limit: usize,
@@ -124,7 +124,7 @@ impl Transport {
         self.call(self.endpoint.time_limit, method, &params, MAX_ATTEMPTS).await
     }
 
-    /// Calls a method that must not be repeated after its answer was lost. Without a `limit`, the endpoint's applies.
+    /// Calls a method that must not be repeated after its response was lost. Without a `limit`, the endpoint's applies.
     pub(crate) async fn request_once<T: DeserializeOwned>(
         &self,
         method: &str,
@@ -140,7 +140,7 @@ impl Transport {
             return Ok(());
         }
         for ChainIdCheck { method, params, read, expected } in &self.chain_id_checks {
-            let answer =
+            let response =
                 match self.call(self.endpoint.time_limit, method, params, MAX_ATTEMPTS).await {
                     // For example, the node has not loaded the block yet that identifies its network.
                     Err(NodeError::Rejected { message, .. }) => {
@@ -148,9 +148,9 @@ impl Transport {
                             format!("it can't show its chain by {method} {params}: {message}");
                         return Err(self.unavailable(reason));
                     }
-                    answer => answer?,
+                    response => response?,
                 };
-            let actual = read(answer).ok_or_else(|| self.malformed(method, "it names no chain"))?;
+            let actual = read(response).ok_or_else(|| self.malformed(method, "it names no chain"))?;
             self.expect_chain(expected, &actual)?;
         }
         self.is_chain_checked.store(true, Ordering::Release);
@@ -165,12 +165,12 @@ impl Transport {
         Err(NodeError::WrongChain { node, expected: expected.to_owned(), actual: shorten(actual) })
     }
 
-    /// Makes the next call check the chain again, if this answer shows an outage.
-    fn note_outage<T>(&self, answer: Result<T, NodeError>) -> Result<T, NodeError> {
-        if answer.as_ref().is_err_and(NodeError::is_unavailable) {
+    /// Makes the next call check the chain again, if this response shows an outage.
+    fn note_outage<T>(&self, response: Result<T, NodeError>) -> Result<T, NodeError> {
+        if response.as_ref().is_err_and(NodeError::is_unavailable) {
             self.is_chain_checked.store(false, Ordering::Release);
         }
-        answer
+        response
     }
 
     async fn call<T: DeserializeOwned>(
@@ -188,20 +188,20 @@ impl Transport {
                     Err(error @ NodeError::Unavailable { .. }) => {
                         tracing::debug!(%error, method, attempt, "asking the node again");
                     }
-                    answer => return answer,
+                    response => return response,
                 }
                 tokio::time::sleep(pause).await;
             }
             self.call_once(method, params, share).await
         };
-        let too_slow = |_| Err(self.unavailable(format!("no answer to {method} within {limit:?}")));
+        let too_slow = |_| Err(self.unavailable(format!("no response to {method} within {limit:?}")));
         let raw =
             self.note_outage(tokio::time::timeout(limit, calling).await.unwrap_or_else(too_slow))?;
         let text = raw.as_deref().map_or("null", RawValue::get);
         serde_json::from_str(text).map_err(|error| self.malformed(method, &error.to_string()))
     }
 
-    /// Posts bytes to a path of a REST API. Never repeated. Returns the status and the body of the answer.
+    /// Posts bytes to a path of a REST API. Never repeated. Returns the status and the body of the response.
     pub(crate) async fn post(
         &self,
         method: &str,
@@ -241,8 +241,8 @@ impl Transport {
             return self.parse_reply(method, id, status, &body);
         }
         match serde_json::from_slice(&body) {
-            Ok(answer) if status == 200 => Ok(Some(answer)),
-            _ if status >= 500 => Err(self.unavailable(format!("it answers HTTP {status}"))),
+            Ok(response) if status == 200 => Ok(Some(response)),
+            _ if status >= 500 => Err(self.unavailable(format!("it responds with HTTP {status}"))),
             Ok(_) => Err(self.rejected(method, status.into(), &String::from_utf8_lossy(&body))),
             Err(error) => {
                 Err(self.malformed(method, &format!("HTTP {status} without JSON: {error}")))
@@ -250,7 +250,7 @@ impl Transport {
         }
     }
 
-    /// Sends a request. Returns the status and the body of the answer.
+    /// Sends a request. Returns the status and the body of the response.
     async fn exchange(
         &self,
         method: &str,
@@ -281,7 +281,7 @@ impl Transport {
                 let explanation =
                     explanation.map(|text| format!(": {}", String::from_utf8_lossy(&text)));
                 let explanation = shorten(&explanation.unwrap_or_default());
-                return Err(self.unavailable(format!("it answers HTTP {status}{explanation}")));
+                return Err(self.unavailable(format!("it responds with HTTP {status}{explanation}")));
             }
             _ => {}
         }
@@ -296,7 +296,7 @@ impl Transport {
         Ok((status, body))
     }
 
-    /// Parses an answer of JSON-RPC. The body matters more than the status, because Bitcoin Core returns errors
+    /// Parses a response of JSON-RPC. The body matters more than the status, because Bitcoin Core returns errors
     /// with HTTP 404 and 500.
     fn parse_reply(
         &self,
@@ -308,10 +308,10 @@ impl Transport {
         let reply: Reply = match serde_json::from_slice(body) {
             Ok(reply) => reply,
             Err(_) if status >= 500 => {
-                return Err(self.unavailable(format!("it answers HTTP {status}")));
+                return Err(self.unavailable(format!("it responds with HTTP {status}")));
             }
             Err(error) => {
-                let reason = format!("HTTP {status} without a JSON-RPC answer: {error}");
+                let reason = format!("HTTP {status} without a JSON-RPC response: {error}");
                 return Err(self.malformed(method, &reason));
             }
         };
@@ -322,7 +322,7 @@ impl Transport {
             });
         }
         if reply.id != id {
-            return Err(self.malformed(method, "it answers another request"));
+            return Err(self.malformed(method, "it responds to another request"));
         }
         Ok(reply.result)
     }
@@ -335,7 +335,7 @@ impl Transport {
         self.unavailable(format!("{kind}: {}", cause.unwrap_or(&error)))
     }
 
-    /// Checks by the id in the node's answer that it accepted the transaction `meant`.
+    /// Checks by the id in the node's response that it accepted the transaction `meant`.
     pub(crate) fn accepted(
         &self,
         method: &str,

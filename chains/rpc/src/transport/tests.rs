@@ -1,4 +1,4 @@
-//! Tests the transport with a server that gives invalid answers. Tests with real nodes are in
+//! Tests the transport with a server that gives invalid responses. Tests with real nodes are in
 //! `tests/`.
 
 use std::sync::Arc;
@@ -12,11 +12,11 @@ use tokio::net::{TcpListener, TcpStream};
 use super::{BODY_LIMIT, RpcStyle, Transport};
 use crate::{Credentials, Endpoint, NodeError};
 
-/// Answers every request with the same bytes, each on its own connection. Never answers if `answer`
+/// Responds to every request with the same bytes, each on its own connection. Never responds if `response`
 /// is `None`.
-async fn serve(answer: impl Into<Option<String>>) -> (Transport, Arc<AtomicUsize>) {
-    let answer = answer.into();
-    let limit = if answer.is_some() { 60_000 } else { 300 };
+async fn serve(response: impl Into<Option<String>>) -> (Transport, Arc<AtomicUsize>) {
+    let response = response.into();
+    let limit = if response.is_some() { 60_000 } else { 300 };
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let request_count = Arc::new(AtomicUsize::new(0));
@@ -26,9 +26,9 @@ async fn serve(answer: impl Into<Option<String>>) -> (Transport, Arc<AtomicUsize
             let (mut stream, _) = listener.accept().await.unwrap();
             read_request(&mut stream).await;
             counter.fetch_add(1, Ordering::SeqCst);
-            match &answer {
+            match &response {
                 // The client may close the connection early.
-                Some(answer) => drop(stream.write_all(answer.as_bytes()).await),
+                Some(response) => drop(stream.write_all(response.as_bytes()).await),
                 None => std::future::pending().await,
             }
         }
@@ -65,7 +65,7 @@ async fn ask(transport: &Transport, repeat: Repeat) -> Result<Value, NodeError> 
 }
 
 #[tokio::test]
-async fn an_answer_is_accepted_with_every_http_status() {
+async fn a_response_is_accepted_with_every_http_status() {
     for status in ["200 OK", "500 Internal Server Error"] {
         let (transport, _) = serve(http(status, r#"{"id":1,"result":[1],"error":null}"#)).await;
         assert_eq!(ask(&transport, Repeat::Idempotent).await, Ok(json!([1])));
@@ -88,7 +88,7 @@ async fn a_refusal_is_shortened_and_not_repeated() {
 #[tokio::test]
 async fn only_repeatable_calls_are_retried_after_an_outage() {
     let warming_up = r#"{"id":1,"result":null,"error":{"code":-28,"message":"Loading"}}"#;
-    for answer in [
+    for response in [
         http("503 Service Unavailable", "Work queue depth exceeded"),
         http("500 Internal Server Error", "out of order"),
         http("429 Too Many Requests", ""),
@@ -97,16 +97,16 @@ async fn only_repeatable_calls_are_retried_after_an_outage() {
         "HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\n{".to_owned(),
     ] {
         for (repeat, attempts) in [(Repeat::Idempotent, 3), (Repeat::Never, 1)] {
-            let (transport, request_count) = serve(answer.clone()).await;
+            let (transport, request_count) = serve(response.clone()).await;
             let error = ask(&transport, repeat).await.unwrap_err();
-            assert!(error.is_unavailable(), "{error:?} after {answer:?}");
-            assert_eq!(request_count.load(Ordering::SeqCst), attempts, "{answer:?}");
+            assert!(error.is_unavailable(), "{error:?} after {response:?}");
+            assert_eq!(request_count.load(Ordering::SeqCst), attempts, "{response:?}");
         }
     }
 }
 
 #[tokio::test]
-async fn a_node_that_never_answers_is_unavailable() {
+async fn a_node_that_never_responds_is_unavailable() {
     let (transport, _) = serve(None).await;
     assert!(ask(&transport, Repeat::Never).await.unwrap_err().is_unavailable());
 }
@@ -121,8 +121,8 @@ async fn refused_credentials_count_as_unavailable() {
 }
 
 #[tokio::test]
-async fn an_invalid_answer_is_an_error_and_not_repeated() {
-    for answer in [
+async fn an_invalid_response_is_an_error_and_not_repeated() {
+    for response in [
         http("200 OK", "<html>"),
         http("200 OK", r#"{"id":2,"result":1}"#),
         http("200 OK", r#"{"result":1}"#),
@@ -131,10 +131,10 @@ async fn an_invalid_answer_is_an_error_and_not_repeated() {
         http("302 Found\r\nLocation: http://127.0.0.1:1/", ""),
         http("200 OK", &format!(r#"{{"id":1,"result":{}1{}}}"#, "[".repeat(200), "]".repeat(200))),
     ] {
-        let (transport, request_count) = serve(answer.clone()).await;
+        let (transport, request_count) = serve(response.clone()).await;
         let error = ask(&transport, Repeat::Idempotent).await.unwrap_err();
-        assert!(matches!(error, NodeError::Malformed { .. }), "{error:?} after {answer:?}");
-        assert_eq!(request_count.load(Ordering::SeqCst), 1, "{answer:?}");
+        assert!(matches!(error, NodeError::Malformed { .. }), "{error:?} after {response:?}");
+        assert_eq!(request_count.load(Ordering::SeqCst), 1, "{response:?}");
     }
 }
 

@@ -136,7 +136,7 @@ impl TronNode {
         Ok(Some(holdings))
     }
 
-    /// `None` if the contract fails or answers nonsense.
+    /// `None` if the contract fails or responds with nonsense.
     async fn token_balance(
         &self,
         owner: &Address,

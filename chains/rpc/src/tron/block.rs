@@ -163,17 +163,17 @@ impl TronNode {
         self.find(BY_NUMBER, json!({ "num": height })).await
     }
 
-    /// Calls a method whose answer may be missing. Nodes then answer with an empty object.
+    /// Calls a method whose response may be missing. Nodes then respond with an empty object.
     pub(super) async fn find<T: serde::de::DeserializeOwned>(
         &self,
         method: &str,
         params: Value,
     ) -> Result<Option<T>, NodeError> {
-        let answer: Value = self.ask(method, params).await?;
-        if answer.as_object().is_some_and(serde_json::Map::is_empty) {
+        let response: Value = self.ask(method, params).await?;
+        if response.as_object().is_some_and(serde_json::Map::is_empty) {
             return Ok(None);
         }
-        let read = serde_json::from_value(answer);
+        let read = serde_json::from_value(response);
         read.map(Some).map_err(|error| self.rpc.malformed(method, &error.to_string()))
     }
 
@@ -186,7 +186,7 @@ impl TronNode {
         let request = json!({ "num": height });
         let outcomes: Vec<Outcome> =
             self.ask("walletsolidity/gettransactioninfobyblocknum", request).await?;
-        // A node that keeps no history, or is behind, answers with an empty list.
+        // A node that keeps no history, or is behind, responds with an empty list.
         if outcomes.len() == count {
             Ok(outcomes)
         } else {

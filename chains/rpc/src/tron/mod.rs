@@ -59,11 +59,11 @@ impl TronNode {
 
     /// Calls a method that is safe to repeat. Errors have their own form here, with HTTP 200.
     async fn ask<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<T, NodeError> {
-        let answer: Value = self.rpc.request(method, params).await?;
-        if let Some(error) = answer.get("Error") {
-            return Err(self.rpc.unavailable(format!("it can't answer {method}: {error}")));
+        let response: Value = self.rpc.request(method, params).await?;
+        if let Some(error) = response.get("Error") {
+            return Err(self.rpc.unavailable(format!("it can't respond to {method}: {error}")));
         }
-        serde_json::from_value(answer)
+        serde_json::from_value(response)
             .map_err(|error| self.rpc.malformed(method, &error.to_string()))
     }
 }
@@ -138,6 +138,6 @@ impl ChainNode for TronNode {
     }
 
     fn holdings_progress(&self) -> NodeFuture<'_, Option<u8>> {
-        self.progress.answer()
+        self.progress.response()
     }
 }

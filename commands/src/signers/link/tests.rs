@@ -20,7 +20,7 @@ async fn requests(peer: &mut DuplexStream, count: usize) -> Vec<u64> {
     ids
 }
 
-async fn answer(peer: &mut DuplexStream, id: u64, response: &SignerResponse) {
+async fn respond(peer: &mut DuplexStream, id: u64, response: &SignerResponse) {
     let body = serde_json::to_vec(response).unwrap();
     peer.write_all(&encode(id, &body).unwrap()).await.unwrap();
 }
@@ -30,7 +30,7 @@ fn refused(reason: &str) -> SignerResponse {
 }
 
 #[tokio::test]
-async fn answers_may_come_in_any_order() {
+async fn responses_may_come_in_any_order() {
     let (link, mut peer) = pair();
     let (first, second, ()) = tokio::join!(
         link.request(&SignerRequest::Status),
@@ -38,7 +38,7 @@ async fn answers_may_come_in_any_order() {
         async {
             let ids = requests(&mut peer, 2).await;
             for id in ids.into_iter().rev() {
-                answer(&mut peer, id, &refused(&id.to_string())).await;
+                respond(&mut peer, id, &refused(&id.to_string())).await;
             }
         }
     );
@@ -47,12 +47,12 @@ async fn answers_may_come_in_any_order() {
 }
 
 #[tokio::test]
-async fn an_answer_without_a_request_is_ignored() {
+async fn a_response_without_a_request_is_ignored() {
     let (link, mut peer) = pair();
     let (told, ()) = tokio::join!(link.request(&SignerRequest::Status), async {
         requests(&mut peer, 1).await;
-        answer(&mut peer, 77, &refused("stranger")).await;
-        answer(&mut peer, 1, &refused("mine")).await;
+        respond(&mut peer, 77, &refused("stranger")).await;
+        respond(&mut peer, 1, &refused("mine")).await;
     });
     assert_eq!(told, Ok(refused("mine")));
 }
@@ -81,8 +81,8 @@ async fn a_malformed_response_fails_only_its_own_request() {
         link.request(&SignerRequest::Status),
         async {
             requests(&mut peer, 2).await;
-            peer.write_all(&encode(1, b"{\"answer\":\"yes\"}").unwrap()).await.unwrap();
-            answer(&mut peer, 2, &refused("well")).await;
+            peer.write_all(&encode(1, b"{\"response\":\"yes\"}").unwrap()).await.unwrap();
+            respond(&mut peer, 2, &refused("well")).await;
         }
     );
     assert!(matches!(told, Err(LinkError::Malformed(_))), "{told:?}");
@@ -99,16 +99,16 @@ async fn a_frame_too_long_ends_the_connection() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_signer_is_disconnected_only_if_it_owes_an_answer() {
+async fn a_silent_signer_is_disconnected_only_if_it_owes_a_response() {
     let (link, mut peer) = pair();
     tokio::time::sleep(SILENCE_TIMEOUT * 20).await;
     let (told, ()) = tokio::join!(link.request(&SignerRequest::Status), async {
         requests(&mut peer, 1).await;
-        answer(&mut peer, 1, &refused("here")).await;
+        respond(&mut peer, 1, &refused("here")).await;
     });
     assert_eq!(told, Ok(refused("here")));
     let told = link.request(&SignerRequest::Status).await;
-    assert_eq!(told, Err(LinkError::Closed("the signer does not answer".to_owned())));
+    assert_eq!(told, Err(LinkError::Closed("the signer does not respond".to_owned())));
 }
 
 #[tokio::test]

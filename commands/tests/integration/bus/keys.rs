@@ -1,4 +1,4 @@
-//! Idempotency keys. A client that got no answer sends its request again under the same key. It gets the first answer,
+//! Idempotency keys. A client that got no response sends its request again under the same key. It gets the first response,
 //! and nothing happens twice.
 
 use super::*;
@@ -10,7 +10,7 @@ fn idempotency(request: &Request) -> IdempotencyKey {
 }
 
 #[tokio::test]
-async fn a_repeated_request_gets_the_first_answer_after_a_restart() {
+async fn a_repeated_request_gets_the_first_response_after_a_restart() {
     let (_directory, log) = sqlite();
     let (bus, wallet) = funded(log, 5000).await;
     let first = bus.execute(keyed(&wallet, 700, "k", "body")).await.unwrap();
@@ -80,17 +80,17 @@ async fn only_one_of_many_requests_with_the_same_key_is_executed() {
         let request = keyed(&wallet, 700, "k", "body");
         tokio::spawn(async move { bus.execute(request).await })
     });
-    let mut answers = Vec::new();
-    for answer in join_all(racing).await {
-        match answer.unwrap() {
-            Ok(outcome) => answers.push(outcome),
+    let mut responses = Vec::new();
+    for response in join_all(racing).await {
+        match response.unwrap() {
+            Ok(outcome) => responses.push(outcome),
             Err(CommandError::Conflict { .. }) => {}
             Err(other) => panic!("{other}"),
         }
     }
-    assert!(answers.windows(2).all(|pair| pair[0] == pair[1]));
+    assert!(responses.windows(2).all(|pair| pair[0] == pair[1]));
     let settled = bus.execute(keyed(&wallet, 700, "k", "body")).await.unwrap();
-    assert!(answers.iter().all(|answer| *answer == settled));
+    assert!(responses.iter().all(|response| *response == settled));
     assert_eq!(available(&bus, &wallet), 100_000 - 700 - MAX_FEE);
     assert_replays(&bus).await;
 }
@@ -103,18 +103,18 @@ async fn a_request_repeated_after_a_disconnect_is_executed_once() {
     let request = || keyed(&wallet, 700, "k", "body");
     for _ in 0..8 {
         let mut gone = Box::pin(bus.execute(request()));
-        // Either this request runs or an earlier one does. The caller doesn't wait for the answer.
+        // Either this request runs or an earlier one does. The caller doesn't wait for the response.
         if futures::poll!(&mut gone).is_pending() {
             drop(gone);
         }
     }
-    let answer = loop {
+    let response = loop {
         match bus.execute(request()).await {
             Err(CommandError::Conflict { .. }) => tokio::task::yield_now().await,
-            answer => break answer.unwrap(),
+            response => break response.unwrap(),
         }
     };
-    assert_eq!(bus.execute(request()).await.unwrap(), answer);
+    assert_eq!(bus.execute(request()).await.unwrap(), response);
     assert_eq!(available(&bus, &wallet), 100_000 - 700 - MAX_FEE);
     assert_replays(&bus).await;
 }

@@ -21,8 +21,8 @@ async fn simultaneous_requests_never_overdraw_an_account() {
             tokio::spawn(async move { bus.execute(request).await })
         });
         let mut granted = 0;
-        for answer in join_all(racing).await {
-            match answer.unwrap() {
+        for response in join_all(racing).await {
+            match response.unwrap() {
                 Ok(_) => granted += 1,
                 Err(error) => assert_eq!(refused_by(&error), "account-overdraw"),
             }
@@ -33,16 +33,16 @@ async fn simultaneous_requests_never_overdraw_an_account() {
 }
 
 #[tokio::test]
-async fn the_bus_answers_only_when_events_are_durable() {
+async fn the_bus_responds_only_when_events_are_durable() {
     let (_directory, log) = sqlite();
     let (bus, wallet) = funded(log, 100_000).await;
-    let answers = join_all((0..32).map(|_| async {
+    let responses = join_all((0..32).map(|_| async {
         let outcome = bus.execute(withdrawal(&wallet, 50)).await.unwrap();
         let position = outcome.position.unwrap();
         assert!(bus.log().head().position.get() >= position);
         position
     }));
-    let positions = answers.await;
+    let positions = responses.await;
     assert!(positions.is_sorted(), "the order of decisions is the order of appends: {positions:?}");
 }
 
@@ -131,9 +131,9 @@ async fn running_requests_fail_when_the_bus_stops() {
     let (bus, wallet) = funded(memory(), 100_000).await;
     reach_signer_behind(&bus).await;
     let head = bus.log().head();
-    let answers = join_all((0..16).map(|_| bus.execute(withdrawal(&wallet, 50)))).await;
-    for answer in answers {
-        assert!(matches!(answer, Err(CommandError::Corrupt { .. })), "{answer:?}");
+    let responses = join_all((0..16).map(|_| bus.execute(withdrawal(&wallet, 50)))).await;
+    for response in responses {
+        assert!(matches!(response, Err(CommandError::Corrupt { .. })), "{response:?}");
     }
     assert_stopped(&bus, &wallet).await;
     assert_eq!(bus.log().head(), head, "each entry names one that the log doesn't have");

@@ -93,7 +93,7 @@ async fn all_waiting_callers_share_a_round() {
     let parts = PublisherParts::new().await;
     let publisher = parts.publish(on_demand());
     for witness in &parts.witnesses {
-        witness.set_answering(false);
+        witness.set_responding(false);
     }
     let mut waiting = Vec::new();
     for _ in 0..50 {
@@ -103,7 +103,7 @@ async fn all_waiting_callers_share_a_round() {
             .push(tokio::spawn(async move { publisher.wait_until_witnessed(position, 1).await }));
     }
     for witness in &parts.witnesses {
-        witness.set_answering(true);
+        witness.set_responding(true);
     }
     for wait_until_witnessed in waiting {
         wait_until_witnessed.await.unwrap().unwrap();
@@ -240,22 +240,22 @@ async fn a_false_cosignature_does_not_count() {
 async fn the_cosignature_of_a_slow_witness_is_added_later() {
     let parts = PublisherParts::new().await;
     let publisher = parts.publish(on_demand());
-    parts.witnesses[0].set_answering(false);
+    parts.witnesses[0].set_responding(false);
     let first = append(&parts.bus).await;
     publisher.wait_until_witnessed(first, 1).await.unwrap();
     assert_eq!(parts.checkpoint_cache.newest().unwrap().cosigners.len(), 2);
-    parts.witnesses[0].set_answering(true);
+    parts.witnesses[0].set_responding(true);
     let shown = parts.wait_until_shown(|shown| shown.cosigners.len() == 3).await;
     assert_eq!(shown.head.size, first);
     // It isn't asked about the rounds that it missed, only about the newest.
-    parts.witnesses[0].set_answering(false);
+    parts.witnesses[0].set_responding(false);
     let mut last = first;
     for _ in 0..5 {
         last = append(&parts.bus).await;
         publisher.wait_until_witnessed(last, 1).await.unwrap();
     }
     let before = parts.witnesses[0].request_count();
-    parts.witnesses[0].set_answering(true);
+    parts.witnesses[0].set_responding(true);
     parts.wait_until_shown(|shown| shown.head.size == last && shown.cosigners.len() == 3).await;
     assert!(
         parts.witnesses[0].request_count() <= before + 2,
@@ -280,7 +280,7 @@ async fn a_witness_with_many_signatures_leaves_room_for_the_others() {
         parts.publish(CheckpointSettings { witness_timeout: Duration::from_secs(5), ..on_demand() });
     parts.witnesses[0].set_mood(Mood::Chatty);
     for slow in &parts.witnesses[1..] {
-        slow.set_answering(false);
+        slow.set_responding(false);
     }
     let position = append(&parts.bus).await;
     let waiting = publisher.clone();
@@ -290,7 +290,7 @@ async fn a_witness_with_many_signatures_leaves_room_for_the_others() {
         tokio::task::yield_now().await;
     }
     for slow in &parts.witnesses[1..] {
-        slow.set_answering(true);
+        slow.set_responding(true);
     }
     covered.await.unwrap().unwrap();
     let shown = parts.wait_until_shown(|shown| shown.cosigners.len() == 3).await;

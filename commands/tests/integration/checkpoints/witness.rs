@@ -13,14 +13,14 @@ use strongroom_eventlog::{
 use strongroom_store::BoxFuture;
 use tokio::sync::watch;
 
-/// How the witness answers.
+/// How the witness responds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Mood {
     Willing,
     Away,
     /// Signs with another key than the governance configuration names.
     False,
-    /// Signs as many times as an answer has room for.
+    /// Signs as many times as a response has room for.
     Chatty,
 }
 
@@ -37,8 +37,8 @@ struct Inner {
     /// What it cosigned last.
     last: Mutex<Option<TreeHead>>,
     mood: watch::Sender<Mood>,
-    /// Answers wait until this is true.
-    is_answering: watch::Sender<bool>,
+    /// Responses wait until this is true.
+    is_responding: watch::Sender<bool>,
     request_count: AtomicU64,
     /// How far its clock is behind, in seconds.
     behind: AtomicU64,
@@ -56,7 +56,7 @@ impl TestWitness {
             log,
             last: Mutex::new(None),
             mood: watch::Sender::new(Mood::Willing),
-            is_answering: watch::Sender::new(true),
+            is_responding: watch::Sender::new(true),
             request_count: AtomicU64::new(0),
             behind: AtomicU64::new(0),
         }))
@@ -66,9 +66,9 @@ impl TestWitness {
         self.0.mood.send_replace(mood);
     }
 
-    /// Lets the witness answer, or makes it wait.
-    pub(crate) fn set_answering(&self, is_answering: bool) {
-        self.0.is_answering.send_replace(is_answering);
+    /// Lets the witness respond, or makes it wait.
+    pub(crate) fn set_responding(&self, is_responding: bool) {
+        self.0.is_responding.send_replace(is_responding);
     }
 
     /// Sets its clock back by this many seconds, or right again with 0.
@@ -131,7 +131,7 @@ impl Witness for TestWitness {
     fn cosign<'a>(&'a self, submission: &'a Submission) -> BoxFuture<'a, CosignOutcome> {
         Box::pin(async move {
             self.0.request_count.fetch_add(1, Ordering::SeqCst);
-            self.0.is_answering.subscribe().wait_for(|is_answering| *is_answering).await.unwrap();
+            self.0.is_responding.subscribe().wait_for(|is_responding| *is_responding).await.unwrap();
             self.judge(submission)
         })
     }

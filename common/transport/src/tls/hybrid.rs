@@ -55,7 +55,7 @@ impl SupportedKxGroup for X25519MlKem768 {
     }
 }
 
-/// The secrets of the side that connects, until the answer arrives.
+/// The secrets of the side that connects, until the response arrives.
 struct StartedExchange {
     ml_kem: DecapsulationKey<MlKem768>,
     x25519: Box<dyn ActiveKeyExchange>,

@@ -139,14 +139,14 @@ fn tls_1_2_is_refused() {
 #[test]
 fn a_malformed_share_is_refused() {
     let share = X25519MlKem768.start().unwrap().pub_key().to_vec();
-    let answer = X25519MlKem768.start_and_complete(&share).unwrap().pub_key;
-    assert_eq!([share.len(), answer.len()], [1216, 1120]);
+    let response = X25519MlKem768.start_and_complete(&share).unwrap().pub_key;
+    assert_eq!([share.len(), response.len()], [1216, 1120]);
     let large_coefficients = [&[0xff; 1184], &share[1184..]].concat();
     let zero_point = [&share[..1184], &[0; 32]].concat();
-    for malformed in [&[], &share[1..], &answer, &large_coefficients, &zero_point] {
+    for malformed in [&[], &share[1..], &response, &large_coefficients, &zero_point] {
         assert!(X25519MlKem768.start_and_complete(malformed).is_err());
     }
-    for malformed in [&[], &answer[1..], &share] {
+    for malformed in [&[], &response[1..], &share] {
         assert!(X25519MlKem768.start().unwrap().complete(malformed).is_err());
     }
 }

@@ -1,7 +1,7 @@
 //! Rules that hold under every policy. Each transfer needs a permit, a destination on the allowlist
 //! or in a wallet of ours, a limit of its fee, and approvals.
 
-use super::{Evaluation, RuleAnswer};
+use super::{Evaluation, RuleOutcome};
 use crate::{
     WalletId,
     policy::{EffectKind, Label, PolicyRule, Quorums, RuleVerdict},
@@ -35,17 +35,17 @@ impl Evaluation<'_> {
             .map(|_| "it is the account's own address in the successor of the wallet".to_owned())
     }
 
-    fn allowlist_answer(&self) -> RuleAnswer {
+    fn allowlist_outcome(&self) -> RuleOutcome {
         let intent = self.case.intent;
         let functions = self.policy.functions(intent.network, &intent.destination);
         match &intent.call {
             Some(call) if !functions.contains(&call.function) => {
-                return RuleAnswer::refuse(
+                return RuleOutcome::refuse(
                     "the allowlist lacks this function: a quorum must add it first",
                 );
             }
             None if !functions.is_empty() => {
-                return RuleAnswer::refuse(
+                return RuleOutcome::refuse(
                     "this contract gets no plain payments: call one of its functions",
                 );
             }
@@ -53,11 +53,11 @@ impl Evaluation<'_> {
         }
         match self.listed.map(|listed| &listed.label) {
             Some(label) => {
-                RuleAnswer::pass("the destination is on the allowlist").with_input("label", label)
+                RuleOutcome::pass("the destination is on the allowlist").with_input("label", label)
             }
             None => match self.own_address() {
-                Some(description) => RuleAnswer::pass(description),
-                None => RuleAnswer::refuse(
+                Some(description) => RuleOutcome::pass(description),
+                None => RuleOutcome::refuse(
                     "the destination is not on the allowlist: a quorum must add it first",
                 ),
             },
@@ -77,11 +77,11 @@ impl Evaluation<'_> {
         let tokens = &self.policy.tokens;
         let asset = self.case.intent.asset;
         let permit = if !asset.is_native() && tokens.get(asset).is_none_or(|token| token.closed) {
-            RuleAnswer::refuse(format!("the policy doesn't admit {asset}, or has closed it"))
+            RuleOutcome::refuse(format!("the policy doesn't admit {asset}, or has closed it"))
         } else if has_rule(EffectKind::Permit) {
-            RuleAnswer::pass("a rule permits it")
+            RuleOutcome::pass("a rule permits it")
         } else {
-            RuleAnswer::refuse("no rule permits it: one must say that this may be paid at all")
+            RuleOutcome::refuse("no rule permits it: one must say that this may be paid at all")
         };
         let limits_all_fees = |verdict: &RuleVerdict| {
             let is_rule = |rule: &&PolicyRule| rule.id == verdict.rule;
@@ -90,37 +90,37 @@ impl Evaluation<'_> {
                 && rule.is_some_and(|rule| self.policy.is_for_all_classes(&rule.scope))
         };
         let max_fee = if verdicts.iter().any(limits_all_fees) {
-            RuleAnswer::pass("a rule limits the fee")
+            RuleOutcome::pass("a rule limits the fee")
         } else if has_rule(EffectKind::MaxFee) {
-            RuleAnswer::refuse("only rules for some classes of clients limit the fee")
+            RuleOutcome::refuse("only rules for some classes of clients limit the fee")
         } else {
-            RuleAnswer::refuse("no rule limits what may be offered to the network")
+            RuleOutcome::refuse("no rule limits what may be offered to the network")
         };
         let approvals = match (quorums.check(), quorums_for_all_classes.check()) {
-            (Ok(()), Ok(())) => RuleAnswer::pass(describe(quorums)),
-            (Err(refusal), _) => RuleAnswer::refuse(refusal.reason),
+            (Ok(()), Ok(())) => RuleOutcome::pass(describe(quorums)),
+            (Err(refusal), _) => RuleOutcome::refuse(refusal.reason),
             (Ok(()), Err(refusal)) => {
                 let reason = refusal.reason;
-                RuleAnswer::refuse(format!("without rules for some classes of clients: {reason}"))
+                RuleOutcome::refuse(format!("without rules for some classes of clients: {reason}"))
             }
         };
         let initiator = BTreeSet::from([self.case.initiator]);
         let maker_not_checker = if quorums.still_possible_without(&initiator) {
-            RuleAnswer::pass("enough others can approve it")
+            RuleOutcome::pass("enough others can approve it")
         } else {
-            RuleAnswer::refuse("without the one who asks, too few can approve it")
+            RuleOutcome::refuse("without the one who asks, too few can approve it")
         };
-        let answers = [
+        let responses = [
             (EffectKind::Permit, permit),
-            (EffectKind::Allowlist, self.allowlist_answer()),
+            (EffectKind::Allowlist, self.allowlist_outcome()),
             (EffectKind::MaxFee, max_fee),
             (EffectKind::Approvals, approvals),
             (EffectKind::MakerNotChecker, maker_not_checker),
         ];
-        for (kind, answer) in answers {
+        for (kind, response) in responses {
             // A test checks that all names of kinds are labels.
             if let Ok(rule) = Label::try_from(kind.id().to_owned()) {
-                verdicts.push(answer.verdict(rule, kind));
+                verdicts.push(response.verdict(rule, kind));
             }
         }
     }

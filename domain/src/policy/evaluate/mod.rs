@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 mod tests;
 
 /// How one rule judges a transfer.
-pub(crate) struct RuleAnswer {
+pub(crate) struct RuleOutcome {
     pub(super) passed: bool,
     pub(super) reason: String,
     pub(super) inputs: BTreeMap<Label, String>,
@@ -28,7 +28,7 @@ pub(crate) struct RuleAnswer {
     pub(super) cleared: Option<Cleared>,
 }
 
-impl RuleAnswer {
+impl RuleOutcome {
     pub(super) fn new(passed: bool, reason: impl Into<String>) -> Self {
         let reason = reason.into();
         let inputs = BTreeMap::new();
@@ -85,18 +85,18 @@ impl Policy {
         // for a valid quorum on their own, which a built-in rule checks with this second set.
         let mut require_for_all_classes = Vec::new();
         for rule in self.rules.iter().filter(|rule| rule.observers().is_none()) {
-            let Some(answer) = evaluation.evaluate_rule(rule) else { continue };
-            if answer.passed {
-                require.extend(answer.require.iter().cloned());
+            let Some(response) = evaluation.evaluate_rule(rule) else { continue };
+            if response.passed {
+                require.extend(response.require.iter().cloned());
                 if self.is_for_all_classes(&rule.scope) {
-                    require_for_all_classes.extend(answer.require.iter().cloned());
+                    require_for_all_classes.extend(response.require.iter().cloned());
                 }
-                delay_s = delay_s.max(answer.delay_s);
-                if let Some(cleared) = &answer.cleared {
+                delay_s = delay_s.max(response.delay_s);
+                if let Some(cleared) = &response.cleared {
                     cleared.add_to(&mut checks);
                 }
             }
-            verdicts.push(answer.verdict(rule.id.clone(), rule.demand.kind()));
+            verdicts.push(response.verdict(rule.id.clone(), rule.demand.kind()));
         }
         let quorums = Quorums::resolve(&require, case.facts.groups);
         let quorums_for_all_classes = Quorums::resolve(&require_for_all_classes, case.facts.groups);
@@ -117,11 +117,11 @@ impl Policy {
 
 impl Evaluation<'_> {
     /// Returns `None` if the rule doesn't apply.
-    fn evaluate_rule(&self, rule: &PolicyRule) -> Option<RuleAnswer> {
+    fn evaluate_rule(&self, rule: &PolicyRule) -> Option<RuleOutcome> {
         match self.is_in(&rule.scope) {
             Ok(true) => rule.demand.inner().evaluate(self, &rule.scope),
             Ok(false) => None,
-            Err(reason) => Some(RuleAnswer::refuse(reason)),
+            Err(reason) => Some(RuleOutcome::refuse(reason)),
         }
     }
 

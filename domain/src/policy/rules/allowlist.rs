@@ -18,15 +18,15 @@ pub(super) struct AllowlistText {
 
 impl RuleKind for Allowlist {
     /// Refuses new destinations until they have cooled off. The time of the request counts, not the present time.
-    fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleAnswer> {
+    fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         let case = transfer.case;
         let network = case.intent.network();
         let address = &case.intent.destination;
         let Some(listed) = transfer.listed else {
             return Some(match transfer.own_address() {
-                Some(description) => RuleAnswer::pass(description),
+                Some(description) => RuleOutcome::pass(description),
                 None => {
-                    RuleAnswer::refuse(format!("{address} on {network} is not on the allowlist"))
+                    RuleOutcome::refuse(format!("{address} on {network} is not on the allowlist"))
                 }
             });
         };
@@ -35,7 +35,7 @@ impl RuleKind for Allowlist {
         let Some(since) = dates.and_then(|addresses| addresses.get(&listed.address)) else {
             // A linter or a dry run evaluates the policy before it is in force, when the destination has no date yet.
             let reason = format!("{label} would be new on the allowlist");
-            return Some(RuleAnswer::new(self.cooling_off_s == 0, reason));
+            return Some(RuleOutcome::new(self.cooling_off_s == 0, reason));
         };
         let until = since.plus_seconds(self.cooling_off_s);
         let reason = if case.at >= until {
@@ -43,8 +43,8 @@ impl RuleKind for Allowlist {
         } else {
             format!("{label} is on the allowlist since {since}, and cools off until {until}")
         };
-        let answer = RuleAnswer::new(case.at >= until, reason);
-        Some(answer.with_input("label", label).with_input("since", since))
+        let response = RuleOutcome::new(case.at >= until, reason);
+        Some(response.with_input("label", label).with_input("since", since))
     }
 
     fn text(&self, _: &Tokens) -> Phrase {

@@ -12,9 +12,9 @@ pub struct Approvals {
 }
 
 impl RuleKind for Approvals {
-    fn evaluate(&self, _: &Evaluation<'_>, _: &Scope) -> Option<RuleAnswer> {
+    fn evaluate(&self, _: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         let reason = format!("{} must approve", describe(&self.require, "nobody more"));
-        Some(RuleAnswer { require: self.require.clone(), ..RuleAnswer::pass(reason) })
+        Some(RuleOutcome { require: self.require.clone(), ..RuleOutcome::pass(reason) })
     }
 
     fn text(&self, _: &Tokens) -> Phrase {

@@ -36,7 +36,7 @@ impl BookDebit {
 
 impl RuleKind for BookVelocity {
     /// Never applies to a withdrawal. [`Policy::check_book_velocity`] enforces it.
-    fn evaluate(&self, _: &Evaluation<'_>, _: &Scope) -> Option<RuleAnswer> {
+    fn evaluate(&self, _: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         None
     }
 

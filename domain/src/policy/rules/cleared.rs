@@ -37,13 +37,13 @@ pub(super) struct ClearedText {
 }
 
 impl RuleKind for Cleared {
-    fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleAnswer> {
+    fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         // A refill pays nobody, so compliance has nobody to check.
         if let Some(wallet) = transfer.case.refills {
-            return Some(RuleAnswer::pass(refill_reason(wallet)));
+            return Some(RuleOutcome::pass(refill_reason(wallet)));
         }
         let reason = format!("it waits until compliance has cleared it ({})", self.check);
-        Some(RuleAnswer { cleared: Some(self.clone()), ..RuleAnswer::pass(reason) })
+        Some(RuleOutcome { cleared: Some(self.clone()), ..RuleOutcome::pass(reason) })
     }
 
     fn text(&self, _: &Tokens) -> Phrase {
@@ -139,7 +139,7 @@ impl PolicyRule {
 
 impl Policy {
     /// Returns what compliance must clear before a deposit is credited, and the highest age of its
-    /// answer in seconds. Rules for certain destinations or initiators don't concern deposits.
+    /// response in seconds. Rules for certain destinations or initiators don't concern deposits.
     pub fn checks_of(&self, arrival: &ArrivedDeposit<'_>) -> BTreeMap<ScreeningCheck, u64> {
         let mut checks = BTreeMap::new();
         for rule in self.rules.iter().filter(|rule| self.concerns(&rule.scope, arrival)) {

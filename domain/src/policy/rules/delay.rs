@@ -9,10 +9,10 @@ pub struct Delay {
 }
 
 impl RuleKind for Delay {
-    fn evaluate(&self, _: &Evaluation<'_>, _: &Scope) -> Option<RuleAnswer> {
+    fn evaluate(&self, _: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         let seconds = self.seconds;
         let reason = format!("it waits {seconds} s after it was approved");
-        Some(RuleAnswer { delay_s: seconds, ..RuleAnswer::pass(reason) })
+        Some(RuleOutcome { delay_s: seconds, ..RuleOutcome::pass(reason) })
     }
 
     fn text(&self, _: &Tokens) -> Phrase {

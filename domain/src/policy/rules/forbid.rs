@@ -5,8 +5,8 @@ use super::prelude::*;
 pub(super) struct Forbid;
 
 impl RuleKind for Forbid {
-    fn evaluate(&self, _: &Evaluation<'_>, _: &Scope) -> Option<RuleAnswer> {
-        Some(RuleAnswer::refuse("the policy forbids it"))
+    fn evaluate(&self, _: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
+        Some(RuleOutcome::refuse("the policy forbids it"))
     }
 
     fn text(&self, _: &Tokens) -> Phrase {

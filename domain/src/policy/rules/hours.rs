@@ -39,7 +39,7 @@ pub(super) struct HoursText {
 }
 
 impl RuleKind for Hours {
-    fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleAnswer> {
+    fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         let at = transfer.case.at;
         let (day, minute) = day_and_minute(at);
         let reason = format!(
@@ -50,7 +50,7 @@ impl RuleKind for Hours {
             MinuteOfDay(self.from_minute),
             MinuteOfDay(self.to_minute)
         );
-        Some(RuleAnswer::new(self.is_open(day, minute), reason).with_input("at", &at))
+        Some(RuleOutcome::new(self.is_open(day, minute), reason).with_input("at", &at))
     }
 
     fn text(&self, _: &Tokens) -> Phrase {

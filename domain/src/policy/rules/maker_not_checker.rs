@@ -5,8 +5,8 @@ use super::prelude::*;
 pub(super) struct MakerNotChecker;
 
 impl RuleKind for MakerNotChecker {
-    fn evaluate(&self, _: &Evaluation<'_>, _: &Scope) -> Option<RuleAnswer> {
-        Some(RuleAnswer::pass("whoever asks does not approve: it holds always"))
+    fn evaluate(&self, _: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
+        Some(RuleOutcome::pass("whoever asks does not approve: it holds always"))
     }
 
     fn text(&self, _: &Tokens) -> Phrase {

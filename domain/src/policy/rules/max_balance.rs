@@ -27,7 +27,7 @@ pub(super) struct MaxBalanceText {
 }
 
 impl RuleKind for MaxBalance {
-    fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleAnswer> {
+    fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         let Self { asset, max, .. } = self;
         let intent = transfer.case.intent;
         // A rule for all wallets doesn't limit the colder one, which has what the others can't hold.
@@ -38,7 +38,7 @@ impl RuleKind for MaxBalance {
         let wallet = intent.wallet;
         let reason =
             format!("{amount} of {asset}; the wallet {wallet} may hold, and therefore pay, {max}");
-        Some(RuleAnswer::new(amount <= *max, reason).with_input("amount", &amount))
+        Some(RuleOutcome::new(amount <= *max, reason).with_input("amount", &amount))
     }
 
     fn text(&self, tokens: &Tokens) -> Phrase {

@@ -17,7 +17,7 @@ pub(super) struct MaxFeeText {
 }
 
 impl RuleKind for MaxFee {
-    fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleAnswer> {
+    fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         let Self { asset, max } = self;
         let intent = transfer.case.intent;
         if intent.network().native_asset() != *asset {
@@ -25,7 +25,7 @@ impl RuleKind for MaxFee {
         }
         let max_fee = intent.max_fee;
         let reason = format!("max fee {max_fee} of {asset}, the rule allows {max}");
-        Some(RuleAnswer::new(max_fee <= *max, reason).with_input("max-fee", &max_fee))
+        Some(RuleOutcome::new(max_fee <= *max, reason).with_input("max-fee", &max_fee))
     }
 
     fn text(&self, tokens: &Tokens) -> Phrase {

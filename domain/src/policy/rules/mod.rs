@@ -37,7 +37,7 @@ mod prelude {
         Amount, Asset, Network, Refusal, Tokens, WalletId,
         policy::{
             Evaluation, FindingKind, Label, Policy, PolicyRule, QuantityError, Requirement,
-            RuleAnswer, Scope, TimeSpan, check, evaluate::fits, lint, quantity::read_asset_amount,
+            RuleOutcome, Scope, TimeSpan, check, evaluate::fits, lint, quantity::read_asset_amount,
         },
         statement::{Phrase, duration, phrase},
         wallet::Tier,
@@ -49,9 +49,9 @@ mod prelude {
 /// A demand of a policy. Signers and auditors compute the same as the server.
 pub(crate) trait RuleKind {
     /// Judges a transfer in the rule's scope. `None` if the rule isn't about it, for example because
-    /// it limits another asset. If a fact is missing, it must refuse. The log stores the answer, so
+    /// it limits another asset. If a fact is missing, it must refuse. The log stores the response, so
     /// its wording is part of the log's format.
-    fn evaluate(&self, transfer: &Evaluation<'_>, scope: &Scope) -> Option<RuleAnswer>;
+    fn evaluate(&self, transfer: &Evaluation<'_>, scope: &Scope) -> Option<RuleOutcome>;
 
     /// Returns what approvers read before they sign the policy.
     ///

@@ -6,7 +6,7 @@ use super::prelude::*;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Compromise {
-    pub answer: OnCompromise,
+    pub response: OnCompromise,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -19,12 +19,12 @@ pub enum OnCompromise {
 }
 
 impl RuleKind for Compromise {
-    fn evaluate(&self, _: &Evaluation<'_>, _: &Scope) -> Option<RuleAnswer> {
+    fn evaluate(&self, _: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         None
     }
 
     fn text(&self, _: &Tokens) -> Phrase {
-        let consequence = match self.answer {
+        let consequence = match self.response {
             OnCompromise::Refresh => "the others may go on with new shares",
             OnCompromise::Rotate => "everything goes to another key",
         };
@@ -42,16 +42,16 @@ impl RuleKind for Compromise {
 impl RuleParameters for Compromise {
     type InFile = OnCompromise;
 
-    fn read(answer: OnCompromise, _: &Policy) -> Result<Self, QuantityError> {
-        Ok(Self { answer })
+    fn read(response: OnCompromise, _: &Policy) -> Result<Self, QuantityError> {
+        Ok(Self { response })
     }
 
     fn write(&self, _: &Policy) -> OnCompromise {
-        self.answer
+        self.response
     }
 
     fn tightens(&self, old: Option<&Self>) -> bool {
-        old.is_none_or(|old| self == old || self.answer == OnCompromise::Rotate)
+        old.is_none_or(|old| self == old || self.response == OnCompromise::Rotate)
     }
 }
 
@@ -69,11 +69,11 @@ impl Policy {
                 && fits(&rule.scope.wallet_tiers, &tier)
                 && fits(&rule.scope.networks, &network)
         };
-        let answers = self.rules.iter().filter(applies).filter_map(|rule| {
-            let RuleEffect::Compromise(Compromise { answer }) = rule.demand else { return None };
-            Some((&rule.id, answer))
+        let responses = self.rules.iter().filter(applies).filter_map(|rule| {
+            let RuleEffect::Compromise(Compromise { response }) = rule.demand else { return None };
+            Some((&rule.id, response))
         });
-        answers.max_by_key(|(_, answer)| *answer == OnCompromise::Rotate)
+        responses.max_by_key(|(_, response)| *response == OnCompromise::Rotate)
     }
 }
 
@@ -88,7 +88,7 @@ mod tests {
     #[test]
     fn compromise_concerns_no_payment_and_rotation_beats_a_refresh() {
         let input = TestTransfer::new();
-        let on = |answer| RuleEffect::Compromise(Compromise { answer });
+        let on = |response| RuleEffect::Compromise(Compromise { response });
         let both = policy([
             rule("x-refresh", on(OnCompromise::Refresh)),
             scoped(
@@ -101,9 +101,9 @@ mod tests {
         let verdicts = input.ask(&both).verdicts;
         assert!(verdicts.iter().all(|verdict| verdict.kind != EffectKind::Compromise));
         let network = input.intent.network();
-        let answer = |wallet| both.on_compromise(WalletId(id(wallet)), Tier::Hot, network);
-        assert_eq!(answer(3), Some((&label("y-rotate"), OnCompromise::Rotate)));
-        assert_eq!(answer(4), Some((&label("x-refresh"), OnCompromise::Refresh)));
+        let response = |wallet| both.on_compromise(WalletId(id(wallet)), Tier::Hot, network);
+        assert_eq!(response(3), Some((&label("y-rotate"), OnCompromise::Rotate)));
+        assert_eq!(response(4), Some((&label("x-refresh"), OnCompromise::Refresh)));
         assert_eq!(policy([]).on_compromise(WalletId(id(3)), Tier::Hot, network), None);
     }
 }

@@ -6,10 +6,10 @@ use crate::policy::evaluate::refill_reason;
 pub(super) struct OwnWallets;
 
 impl RuleKind for OwnWallets {
-    fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleAnswer> {
+    fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         Some(match transfer.case.refills {
-            Some(wallet) => RuleAnswer::pass(refill_reason(wallet)),
-            None => RuleAnswer::refuse("this wallet only refills our other wallets"),
+            Some(wallet) => RuleOutcome::pass(refill_reason(wallet)),
+            None => RuleOutcome::refuse("this wallet only refills our other wallets"),
         })
     }
 

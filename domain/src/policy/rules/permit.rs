@@ -7,9 +7,9 @@ use lint::{assets, overlap};
 pub(super) struct Permit;
 
 impl RuleKind for Permit {
-    fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleAnswer> {
+    fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         let asset = transfer.case.intent.asset;
-        Some(RuleAnswer::pass(format!("{asset} may be paid")).with_input("asset", &asset))
+        Some(RuleOutcome::pass(format!("{asset} may be paid")).with_input("asset", &asset))
     }
 
     fn text(&self, _: &Tokens) -> Phrase {

@@ -56,7 +56,7 @@ struct StepText {
 
 impl RuleKind for Tiers {
     /// Applies the lowest step that has the amount.
-    fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleAnswer> {
+    fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         let intent = transfer.case.intent;
         let (measured, unit) = match self.measure {
             Measure::AssetAmount(asset) if asset == intent.asset.without_item() => {
@@ -65,11 +65,11 @@ impl RuleKind for Tiers {
             Measure::AssetAmount(_) => return None,
             Measure::ReferenceValue => match &transfer.priced {
                 Ok(priced) => (priced.value, format!("minor units of {}", priced.currency)),
-                Err(reason) => return Some(RuleAnswer::refuse(reason.clone())),
+                Err(reason) => return Some(RuleOutcome::refuse(reason.clone())),
             },
         };
-        let answer = match self.step(measured) {
-            None => RuleAnswer::refuse(format!("{measured} {unit} is above every step")),
+        let response = match self.step(measured) {
+            None => RuleOutcome::refuse(format!("{measured} {unit} is above every step")),
             Some(Step { up_to, require, delay_s }) => {
                 let reason = format!(
                     "{measured} {unit} is within the step up to {up_to}: {} must approve, and it \
@@ -77,11 +77,11 @@ impl RuleKind for Tiers {
                     describe(require, "nobody more")
                 );
                 let require = require.clone();
-                let answer = RuleAnswer::pass(reason).with_input("step", up_to);
-                RuleAnswer { require, delay_s: *delay_s, ..answer }
+                let response = RuleOutcome::pass(reason).with_input("step", up_to);
+                RuleOutcome { require, delay_s: *delay_s, ..response }
             }
         };
-        Some(answer.with_input("measured", &measured))
+        Some(response.with_input("measured", &measured))
     }
 
     fn text(&self, tokens: &Tokens) -> Phrase {

@@ -62,7 +62,7 @@ impl RuleKind for Velocity {
     /// The scope's assets and networks select the earlier transfers that are added up. All its sets
     /// together select the transfers that are limited. So a limit never counts less than a reader
     /// would think.
-    fn evaluate(&self, transfer: &Evaluation<'_>, scope: &Scope) -> Option<RuleAnswer> {
+    fn evaluate(&self, transfer: &Evaluation<'_>, scope: &Scope) -> Option<RuleOutcome> {
         let Self { window_s, per, max } = *self;
         let case = transfer.case;
         let intent = case.intent;
@@ -102,7 +102,7 @@ impl RuleKind for Velocity {
             VelocityLimit::Value { minor_units } => {
                 let values = transfer.priced.as_ref().map_err(Clone::clone);
                 match values.and_then(|own| Ok((own, worth(transfer, sums)?))) {
-                    Err(reason) => return Some(RuleAnswer::refuse(reason)),
+                    Err(reason) => return Some(RuleOutcome::refuse(reason)),
                     Ok((own, before)) => {
                         (before, own.value, minor_units, format!("minor units of {}", own.currency))
                     }
@@ -113,8 +113,8 @@ impl RuleKind for Velocity {
         let reason = format!(
             "{with_this} {unit} within {window_s} s, this one counted; the rule allows {limit}"
         );
-        let answer = RuleAnswer::new(with_this <= limit, reason);
-        Some(answer.with_input("before", &before).with_input("with", &with_this))
+        let response = RuleOutcome::new(with_this <= limit, reason);
+        Some(response.with_input("before", &before).with_input("with", &with_this))
     }
 
     fn text(&self, tokens: &Tokens) -> Phrase {

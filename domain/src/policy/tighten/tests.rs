@@ -281,8 +281,8 @@ fn shrink(demand: &mut RuleEffect) {
 
 #[test]
 fn rotation_after_a_compromise_is_stricter_than_a_refresh() {
-    let with = |answer| {
-        let mut next = policy([rule("x-stolen", Compromise { answer })]);
+    let with = |response| {
+        let mut next = policy([rule("x-stolen", Compromise { response })]);
         next.version += 1;
         next
     };
@@ -342,7 +342,7 @@ fn one_officer_can_demand_more_observers_but_not_fewer() {
     assert!(two_observers.tightens(&demanding(cleared(DAY))).is_err());
 }
 
-/// The compliance server can't answer for observers, so it clears nothing that humans cleared before.
+/// The compliance server can't respond for observers, so it clears nothing that humans cleared before.
 #[test]
 fn a_rule_for_observers_lets_one_officer_add_sanctions_lists() {
     for (demand, is_tighter) in [(observers(1), true), (cleared(DAY), false)] {

@@ -1,4 +1,4 @@
-//! Lets compliance officers stand in for observers that don't answer. They look at the chain themselves.
+//! Lets compliance officers stand in for observers that don't respond. They look at the chain themselves.
 
 use super::{
     credit_discrepancy::surplus_facts, prelude::*, transfer::payment_under_way,

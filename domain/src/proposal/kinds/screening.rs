@@ -1,4 +1,4 @@
-//! Answers a check of compliance by hand, because its result is doubtful or its service is down.
+//! Responds to a check of compliance by hand, because its result is doubtful or its service is down.
 
 use super::{prelude::*, transfer::payment_under_way, hold_deposit::deposit_facts};
 use crate::{

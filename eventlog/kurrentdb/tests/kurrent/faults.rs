@@ -1,5 +1,5 @@
-//! Tests of calls that fail. An append without an answer may have been written, so it's repeated until the server
-//! answers. If it never does, the log stops. An append without entries only stores the answer to a refused request.
+//! Tests of calls that fail. An append without a response may have been written, so it's repeated until the server
+//! responds. If it never does, the log stops. An append without entries only stores the response to a refused request.
 
 use strongroom_kurrentdb::KurrentLog;
 use strongroom_store::{Append, AppendError, AppendLog, OpenError, StoreOptions, ReadError, ReadLog};
@@ -14,8 +14,8 @@ fn stopped(result: &Result<strongroom_store::Appended, AppendError>) -> &str {
 }
 
 #[tokio::test]
-async fn an_append_whose_answer_is_lost_is_written_once_and_answered() {
-    for fault in [Fault::AnswerLost, Fault::AnswerNever, Fault::CutBefore, Fault::Busy] {
+async fn an_append_whose_response_is_lost_is_written_once_and_acknowledged() {
+    for fault in [Fault::ResponseLost, Fault::ResponseNever, Fault::CutBefore, Fault::Busy] {
         let server = ProtocolStandIn::start().await;
         let url = server.url("ledger").replace("defaultDeadline=2000", "defaultDeadline=300");
         let log = KurrentLog::open(&url, &StoreOptions::default()).await.unwrap();
@@ -23,7 +23,7 @@ async fn an_append_whose_answer_is_lost_is_written_once_and_answered() {
         let before = server.appends();
         server.fail_next(&[fault, fault]);
         let appended = log.append(append_after(log.head(), &["a", "b"])).await.unwrap();
-        assert!(server.appends() - before >= 3, "{fault:?}: the same call, until it is answered");
+        assert!(server.appends() - before >= 3, "{fault:?}: the same call, until it gets a response");
         assert_eq!(appended.head, log.head());
         assert_eq!(verify(&log).await.len(), 3, "{fault:?}");
         log.append(append_after(log.head(), &["a"])).await.unwrap();
@@ -32,10 +32,10 @@ async fn an_append_whose_answer_is_lost_is_written_once_and_answered() {
 }
 
 #[tokio::test]
-async fn a_refusal_whose_answer_is_lost_is_kept_once() {
+async fn a_refusal_whose_response_is_lost_is_kept_once() {
     let server = ProtocolStandIn::start().await;
     let log = open(&server, "ledger").await;
-    server.fail_next(&[Fault::AnswerLost]);
+    server.fail_next(&[Fault::ResponseLost]);
     log.append(keyed(Append::default(), "k")).await.unwrap();
     let repeated = log.append(keyed(Append::default(), "k")).await;
     assert!(matches!(repeated, Err(AppendError::KeyUsed(_))), "{repeated:?}");
@@ -44,12 +44,12 @@ async fn a_refusal_whose_answer_is_lost_is_kept_once() {
     assert_eq!(server.events("ledger"), []);
 }
 
-/// The server dies between writing and answering. The next one finds the events and the outcome.
+/// The server dies between writing and responding. The next one finds the events and the outcome.
 #[tokio::test]
-async fn an_unanswered_append_is_stored_with_its_outcome() {
+async fn an_append_without_a_response_is_stored_with_its_outcome() {
     let server = ProtocolStandIn::start().await;
     let log = open(&server, "ledger").await;
-    server.fail_next(&[Fault::AnswerNever]);
+    server.fail_next(&[Fault::ResponseNever]);
     let waiting = tokio::spawn(log.append(keyed(append_after(log.head(), &["a"]), "k")));
     while server.events("ledger").is_empty() {
         tokio::task::yield_now().await;

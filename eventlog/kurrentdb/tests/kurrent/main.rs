@@ -32,7 +32,7 @@ async fn open(server: &ProtocolStandIn, stream: &str) -> KurrentLog {
     KurrentLog::open(&server.url(stream), &StoreOptions::default()).await.unwrap()
 }
 
-/// Gives the append an idempotency key, and the same text as the answer that is stored for repetitions.
+/// Gives the append an idempotency key, and the same text as the response that is stored for repetitions.
 fn keyed(append: Append, key: &str) -> Append {
     let idempotency = Idempotency {
         caller: "tester".to_owned(),

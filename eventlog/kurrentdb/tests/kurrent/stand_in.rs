@@ -33,18 +33,18 @@ use crate::wire::{
     SupportedMethod, SupportedMethods, Wrong, WrongCurrent, WrongExpected,
 };
 
-type Answers = Pin<Box<dyn Stream<Item = Result<ReadResp, Status>> + Send>>;
+type Responses = Pin<Box<dyn Stream<Item = Result<ReadResp, Status>> + Send>>;
 
 /// What goes wrong with an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// The events are written, but the connection breaks before the answer.
-    AnswerLost,
-    /// The events are written, but no answer comes, although the connection stays open.
-    AnswerNever,
+    /// The events are written, but the connection breaks before the response.
+    ResponseLost,
+    /// The events are written, but no response comes, although the connection stays open.
+    ResponseNever,
     /// The connection breaks before anything is written.
     CutBefore,
-    /// Nothing is written, and the server answers that it is unavailable.
+    /// Nothing is written, and the server reports that it is unavailable.
     Busy,
 }
 
@@ -60,7 +60,7 @@ pub(crate) struct ProtocolStandIn {
 struct State {
     streams: HashMap<String, StoredStream>,
     faults: VecDeque<Fault>,
-    /// The number of append calls that arrived, answered or not.
+    /// The number of append calls that arrived, with a response or not.
     appends: usize,
     /// 0 means no limit.
     max_bytes: usize,
@@ -261,12 +261,12 @@ impl ProtocolStandIn {
                 std::future::pending().await
             }
             Some(Fault::Busy) => Err(Status::unavailable("the server is not ready")),
-            Some(Fault::AnswerLost) => {
+            Some(Fault::ResponseLost) => {
                 self.state().write(&stream, options.expected, events)?;
                 self.link.cut();
                 std::future::pending().await
             }
-            Some(Fault::AnswerNever) => {
+            Some(Fault::ResponseNever) => {
                 self.state().write(&stream, options.expected, events)?;
                 std::future::pending().await
             }
@@ -278,7 +278,7 @@ impl ProtocolStandIn {
         }
     }
 
-    fn read(&self, request: ReadReq) -> Result<Answers, Status> {
+    fn read(&self, request: ReadReq) -> Result<Responses, Status> {
         self.check_leader()?;
         let options = request.options.ok_or_else(|| Status::invalid_argument("no options"))?;
         let stream_options =
@@ -286,13 +286,13 @@ impl ProtocolStandIn {
         let stream = stream_name(stream_options.stream)?;
         match options.count {
             Some(Count::Count(count)) => {
-                let answers = self.state().page(
+                let responses = self.state().page(
                     &stream,
                     stream_options.from,
                     options.direction == 1,
                     count,
                 )?;
-                Ok(Box::pin(stream::iter(answers.into_iter().map(Ok))))
+                Ok(Box::pin(stream::iter(responses.into_iter().map(Ok))))
             }
             Some(Count::Subscription(_)) => Ok(self.follow(stream, stream_options.from)),
             None => Err(Status::invalid_argument("neither a count nor a subscription")),
@@ -300,7 +300,7 @@ impl ProtocolStandIn {
     }
 
     /// Returns the events after a revision, and future ones.
-    fn follow(&self, stream: String, from: Option<From>) -> Answers {
+    fn follow(&self, stream: String, from: Option<From>) -> Responses {
         let next = match from {
             Some(From::Revision(after)) => after + 1,
             Some(From::End(_)) => self.state().streams.get(&stream).map_or(0, |stored| stored.next),
@@ -313,11 +313,11 @@ impl ProtocolStandIn {
             loop {
                 changes.borrow_and_update();
                 let from = Some(From::Revision(next));
-                let answers = server.state().page(&stream, from, false, 1);
-                match answers {
+                let responses = server.state().page(&stream, from, false, 1);
+                match responses {
                     Err(status) => return Some((Err(status), (server, changes, stream, next))),
-                    Ok(answers) => {
-                        if let Some(event) = answers.into_iter().find(is_event) {
+                    Ok(responses) => {
+                        if let Some(event) = responses.into_iter().find(is_event) {
                             return Some((Ok(event), (server, changes, stream, next + 1)));
                         }
                     }
@@ -325,7 +325,7 @@ impl ProtocolStandIn {
                 changes.changed().await.ok()?;
             }
         });
-        Box::pin(stream::iter([Ok(answer(confirmation))]).chain(events))
+        Box::pin(stream::iter([Ok(response(confirmation))]).chain(events))
     }
 }
 
@@ -402,7 +402,7 @@ impl State {
         let visible = self.visible(stream);
         if visible.is_empty() {
             let stream = Some(StreamIdentifier { name: stream.as_bytes().to_vec() });
-            return Ok(vec![answer(ReadContent::NotFound(NotFound { stream }))]);
+            return Ok(vec![response(ReadContent::NotFound(NotFound { stream }))]);
         }
         let last = visible.last().map_or(0, |event| event.revision);
         let count = usize::try_from(count).unwrap_or(usize::MAX);
@@ -423,11 +423,11 @@ impl State {
             visible.into_iter().filter(|event| event.revision >= lowest).take(count).collect()
         };
         let event = |event: &Recorded| {
-            answer(ReadContent::Event(ReadEvent { event: Some(event.clone()), commit: Some(1) }))
+            response(ReadContent::Event(ReadEvent { event: Some(event.clone()), commit: Some(1) }))
         };
-        let mut answers: Vec<_> = picked.into_iter().map(event).collect();
-        answers.push(answer(ReadContent::LastStreamPosition(last)));
-        Ok(answers)
+        let mut responses: Vec<_> = picked.into_iter().map(event).collect();
+        responses.push(response(ReadContent::LastStreamPosition(last)));
+        Ok(responses)
     }
 
     /// The events that the stream's metadata doesn't hide.
@@ -470,12 +470,12 @@ impl StoredStream {
     }
 }
 
-fn answer(content: ReadContent) -> ReadResp {
+fn response(content: ReadContent) -> ReadResp {
     ReadResp { content: Some(content) }
 }
 
-fn is_event(answer: &ReadResp) -> bool {
-    matches!(answer.content, Some(ReadContent::Event(_)))
+fn is_event(response: &ReadResp) -> bool {
+    matches!(response.content, Some(ReadContent::Event(_)))
 }
 
 fn stream_name(stream: Option<StreamIdentifier>) -> Result<String, Status> {

@@ -11,7 +11,7 @@ use crate::stand_in::ProtocolStandIn;
 use crate::wire::Recorded;
 use crate::{keyed, open};
 
-/// A log with eight entries. With the last one is an outcome, which is the answer that repetitions of its request get.
+/// A log with eight entries. With the last one is an outcome, which is the response that repetitions of its request get.
 /// A refused request has only an outcome, in the stream `ledger-refusals`.
 async fn log_with_eight_entries(server: &ProtocolStandIn) -> KurrentLog {
     let log = open(server, "ledger").await;

@@ -10,7 +10,7 @@ use strongroom_store_testkit::{Shared, append_payloads, long_payload};
 /// How long the appends of a round took.
 #[derive(Default)]
 pub(crate) struct Done {
-    /// From the first request to the last answer.
+    /// From the first request to the last response.
     pub(crate) spent: Duration,
     /// For each append.
     pub(crate) taken: Vec<Duration>,

@@ -33,7 +33,7 @@ use writer::WritingSession;
 /// one waits for queued appends, and then another process can open the log.
 ///
 /// After any error of its session the log has stopped for good ([`AppendError::Stopped`]), because
-/// a commit without an answer may have been made. Opening it again finds out.
+/// a commit without a response may have been made. Opening it again finds out.
 #[derive(Clone)]
 pub struct PostgresLog {
     queue: AppendQueue,
@@ -53,7 +53,7 @@ impl PostgresLog {
     /// [`OpenError::Locked`] if another session has the log.
     pub async fn open(url: &str, options: &StoreOptions) -> Result<Self, OpenError> {
         let target = Target::find(url, options).await?;
-        let (opened, answer) = oneshot::channel();
+        let (opened, response) = oneshot::channel();
         let thread = spawn_thread({
             let target = target.clone();
             let options = options.clone();
@@ -61,7 +61,7 @@ impl PostgresLog {
         })?;
         let thread_ended =
             |_| Err(OpenError::Unavailable("the sequencer's thread ended".to_owned()));
-        let (queue, heads) = answer.await.unwrap_or_else(thread_ended)?;
+        let (queue, heads) = response.await.unwrap_or_else(thread_ended)?;
         let queue = queue.with_thread(thread);
         let readers = Arc::new(Connections::open(&target, options, READER).await?);
         Ok(Self { queue, reading: Reading { readers, heads } })

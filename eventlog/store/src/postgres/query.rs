@@ -55,7 +55,7 @@ pub(crate) async fn read_from(
     rows_from(db, integer(from.get()), limit).await?.check(from, limit, durable)
 }
 
-/// The stored answer for an idempotency key. PostgreSQL's text can't contain zero bytes, so such
+/// The stored response for an idempotency key. PostgreSQL's text can't contain zero bytes, so such
 /// keys have none.
 pub(crate) async fn outcome(
     db: &mut PgConnection,

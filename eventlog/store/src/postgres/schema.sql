@@ -43,7 +43,7 @@ CREATE TABLE strongroom_log.outcomes (
   outcome        bytea NOT NULL,
   position       bigint CHECK (position >= 1),
   PRIMARY KEY (caller, key));
--- With this index, a backup finds the new answers.
+-- With this index, a backup finds the new responses.
 CREATE INDEX outcomes_by_position ON strongroom_log.outcomes (position);
 
 -- The columns that postgres-es expects, so that programs which use it can read the log. A stream
@@ -201,7 +201,7 @@ CREATE FUNCTION strongroom_log.append(
   payloads text[], new_entries bytea[],
   tile_numbers bigint[], tile_hashes bytea[],
   subtree_levels smallint[], subtree_numbers bigint[], subtree_hashes bytea[],
-  callers text[], keys text[], requests bytea[], answers bytea[], positions bigint[]
+  callers text[], keys text[], requests bytea[], responses bytea[], positions bigint[]
 ) RETURNS boolean
   LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -224,7 +224,7 @@ BEGIN
   END IF;
   IF cardinality(callers) > 0 THEN
     INSERT INTO strongroom_log.outcomes
-      SELECT * FROM unnest(callers, keys, requests, answers, positions);
+      SELECT * FROM unnest(callers, keys, requests, responses, positions);
   END IF;
   RETURN true;
 END $$;

@@ -111,7 +111,7 @@ impl Target {
     async fn connect(&self) -> Result<PgConnection, OpenError> {
         let connecting = PgConnection::connect_with(&self.options);
         let connected = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await;
-        let silent = || format!("the server of {} doesn't answer", self.name);
+        let silent = || format!("the server of {} doesn't respond", self.name);
         let mut db = connected.map_err(|_elapsed| OpenError::Unavailable(silent()))??;
         // Checked before anything is locked or set, because a pooler would give it to others.
         let setting = sqlx::raw_sql(GET_DIRECT).fetch_one(&mut db).await?;
@@ -170,8 +170,8 @@ async fn find_primary(targets: Vec<Target>) -> Result<Target, OpenError> {
     let mut refusal = None;
     let mut reasons = Vec::new();
     for target in targets {
-        let answer = tokio::time::timeout(PROBE_TIMEOUT, target.is_primary()).await;
-        match answer {
+        let response = tokio::time::timeout(PROBE_TIMEOUT, target.is_primary()).await;
+        match response {
             Ok(Ok(true)) => {
                 if let Some(first) = &primary {
                     return Err(OpenError::Unavailable(format!(
@@ -186,7 +186,7 @@ async fn find_primary(targets: Vec<Target>) -> Result<Target, OpenError> {
                 reasons.push(format!("{}: {reason}", target.name));
             }
             Ok(Err(error)) => refusal = Some(error),
-            Err(_elapsed) => reasons.push(format!("{} doesn't answer", target.name)),
+            Err(_elapsed) => reasons.push(format!("{} doesn't respond", target.name)),
         }
     }
     // Waiting doesn't help against a wrong password, so such an error comes first.

@@ -28,11 +28,11 @@ const MAX_BATCH_BYTES: usize = 8 * 1024 * 1024;
 /// A batch with fewer appends waits for more, because storing so few takes about as long as storing one.
 const MIN_BATCH: usize = 64;
 
-/// How long callers take to continue after an answer. A small batch waits so long for their next
+/// How long callers take to continue after a response. A small batch waits so long for their next
 /// requests. Sleeping takes up to twice as long.
 const CALLER_PAUSE: Duration = Duration::from_micros(50);
 
-/// How long to wait for the answer to a batch. If the database can't reach us for that long, it has
+/// How long to wait for the response to a batch. If the database can't reach us for that long, it has
 /// already given the log to another server.
 const DATABASE_TIMEOUT: Duration = Duration::from_mins(1);
 
@@ -51,7 +51,7 @@ enum WriterError {
     #[error("PostgreSQL failed, and nobody knows whether the last appends were stored: {0}")]
     Postgres(#[from] sqlx::Error),
     #[error(
-        "PostgreSQL didn't answer within a minute: nobody knows whether the last appends were \
+        "PostgreSQL didn't respond within a minute: nobody knows whether the last appends were \
          stored"
     )]
     Silent(#[from] Elapsed),
@@ -70,7 +70,7 @@ pub(crate) struct WritingSession {
     fencing_token: i64,
     /// The number of appends in the last batch.
     last_batch: usize,
-    /// When the database last answered.
+    /// When the database last responded.
     last_contact: Instant,
 }
 
@@ -116,8 +116,8 @@ impl WritingSession {
 
     async fn store_batch(&mut self, sequencer: &mut Sequencer) -> Result<(), WriterError> {
         self.take_batch(sequencer);
-        let answered = timeout(DATABASE_TIMEOUT, self.outcomes(&sequencer.keys())).await??;
-        let batch = sequencer.decide(answered);
+        let known_outcomes = timeout(DATABASE_TIMEOUT, self.outcomes(&sequencer.keys())).await??;
+        let batch = sequencer.decide(known_outcomes);
         if !batch.is_empty() {
             if !timeout(DATABASE_TIMEOUT, replicated(Box::pin(self.store(&batch)))).await?? {
                 return Err(WriterError::Fenced);
@@ -142,19 +142,19 @@ impl WritingSession {
         self.last_batch = count;
     }
 
-    /// Looks up the stored answers for these requests, in one query.
+    /// Looks up the stored responses for these requests, in one query.
     async fn outcomes(&mut self, requests: &[&Idempotency]) -> Result<OutcomesByKey, WriterError> {
-        let mut answered = OutcomesByKey::new();
+        let mut known_outcomes = OutcomesByKey::new();
         if requests.is_empty() {
-            return Ok(answered);
+            return Ok(known_outcomes);
         }
         let query = sqlx::query(OUTCOMES)
             .bind(column(requests, |request| request.caller.as_str()))
             .bind(column(requests, |request| request.key.as_str()));
         for row in query.fetch_all(&mut self.db).await? {
-            answered.insert((row.try_get(3)?, row.try_get(4)?), query::outcome_from_row(&row)?);
+            known_outcomes.insert((row.try_get(3)?, row.try_get(4)?), query::outcome_from_row(&row)?);
         }
-        Ok(answered)
+        Ok(known_outcomes)
     }
 
     /// Returns false, and stores nothing, if the database has another head than the batch follows, or another
@@ -180,11 +180,11 @@ impl WritingSession {
             .bind(column(subtrees, |subtree| i16::from(subtree.level)))
             .bind(column(subtrees, |subtree| integer(subtree.index)))
             .bind(column(subtrees, |subtree| subtree.hash.as_bytes().as_slice()))
-            .bind(column(outcomes, |answer| answer.idempotency.caller.as_str()))
-            .bind(column(outcomes, |answer| answer.idempotency.key.as_str()))
-            .bind(column(outcomes, |answer| answer.idempotency.request_sha256.0.as_slice()))
-            .bind(column(outcomes, |answer| answer.idempotency.outcome.as_slice()))
-            .bind(column(outcomes, |answer| Some(integer(answer.position?.get()))))
+            .bind(column(outcomes, |response| response.idempotency.caller.as_str()))
+            .bind(column(outcomes, |response| response.idempotency.key.as_str()))
+            .bind(column(outcomes, |response| response.idempotency.request_sha256.0.as_slice()))
+            .bind(column(outcomes, |response| response.idempotency.outcome.as_slice()))
+            .bind(column(outcomes, |response| Some(integer(response.position?.get()))))
             .fetch_one(&mut self.db)
             .await
     }

@@ -64,16 +64,16 @@ impl Committer {
         }
         sequencer.take_queued(MAX_BATCH_BYTES, CheckedAppend::weight);
         self.execute("BEGIN IMMEDIATE")?;
-        let mut answered = OutcomesByKey::new();
+        let mut known_outcomes = OutcomesByKey::new();
         for request in sequencer.keys() {
             let stored = query::outcome(&self.db, &request.caller, &request.key)?;
-            answered.extend(stored.map(|stored| (request.name(), stored)));
+            known_outcomes.extend(stored.map(|stored| (request.name(), stored)));
         }
-        let batch = sequencer.decide(answered);
+        let batch = sequencer.decide(known_outcomes);
         self.insert_entries(&batch.rows)?;
         batch.outcomes.iter().try_for_each(|outcome| self.insert_outcome(outcome))?;
         tree::store(&self.db, &batch.completed_hashes)?;
-        // A batch without entries doesn't move the head. It may have answers to refused requests.
+        // A batch without entries doesn't move the head. It may have responses to refused requests.
         if !batch.rows.is_empty() {
             self.set_head(&batch.tip)?;
         }
@@ -92,9 +92,9 @@ impl Committer {
         Ok(())
     }
 
-    fn insert_outcome(&self, answer: &RawOutcome) -> Result<(), Fatal> {
-        let Idempotency { caller, key, request_sha256, outcome } = &answer.idempotency;
-        let position = answer.position.map(|position| integer(position.get()));
+    fn insert_outcome(&self, response: &RawOutcome) -> Result<(), Fatal> {
+        let Idempotency { caller, key, request_sha256, outcome } = &response.idempotency;
+        let position = response.position.map(|position| integer(position.get()));
         self.db
             .prepare_cached("INSERT INTO outcomes VALUES (?1, ?2, ?3, ?4, ?5)")?
             .execute(params![caller, key, request_sha256.as_bytes(), outcome, position])?;

@@ -62,7 +62,7 @@ pub(crate) fn read_from(
     rows_from(db, integer(from.get()), limit)?.check(from, limit, durable)
 }
 
-/// The stored answer for an idempotency key.
+/// The stored response for an idempotency key.
 pub(crate) fn outcome(
     db: &Connection,
     caller: &str,

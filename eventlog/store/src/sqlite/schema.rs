@@ -23,7 +23,7 @@ const FORMAT: i32 = 1;
 /// The WAL is rewritten in pieces of this size, to limit the memory.
 const WAL_CHUNK_BYTES: usize = 1024 * 1024;
 
-/// `entries` has the log, and `outcomes` the answers for repeated requests. With its index, a backup finds the new ones.
+/// `entries` has the log, and `outcomes` the responses for repeated requests. With its index, a backup finds the new ones.
 ///
 /// `leaf_tiles` and `subtrees` have the hashes of the log's Merkle tree. A leaf tile has 256 leaves, and a
 /// subtree of level `n` covers `256^n` leaves. Only full ones are stored, because they never change.

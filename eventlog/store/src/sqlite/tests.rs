@@ -221,7 +221,7 @@ fn fill(log: &SqliteLog) -> (usize, AppendError) {
 fn now<T>(mut future: crate::log::BoxFuture<'static, T>) -> Option<T> {
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     match future.as_mut().poll(&mut context) {
-        std::task::Poll::Ready(answer) => Some(answer),
+        std::task::Poll::Ready(response) => Some(response),
         std::task::Poll::Pending => None,
     }
 }
@@ -257,13 +257,13 @@ async fn a_log_that_is_closed_in_a_pause_stores_its_queue() {
     let log = SqliteLog::open_with(place.path(), &options).unwrap();
     let mut head = log.head();
     for _ in 0..3 {
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for _ in 0..30 {
             let append = append_after(head, &["a"]);
             head = end_of(&append);
-            answers.push(log.append(append));
+            responses.push(log.append(append));
         }
-        answers.swap_remove(0).await.unwrap();
+        responses.swap_remove(0).await.unwrap();
     }
     drop(log);
     assert_eq!(place.open().verify_all().unwrap(), head);

@@ -20,7 +20,7 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 use crate::disk::{End, Fault};
-use crate::model::{Answer, Model, head_of, root_at};
+use crate::model::{ExpectedResponse, Model, head_of, root_at};
 use crate::plan::Plan;
 use crate::random::Random;
 use crate::report::Report;
@@ -216,7 +216,7 @@ impl History {
             caller: format!("caller:{}", id % 3),
             key: format!("key-{id}"),
             request_sha256: Digest::sha256(&id.to_be_bytes()),
-            outcome: format!("answer to {id}").into_bytes(),
+            outcome: format!("response to {id}").into_bytes(),
         });
         Append { idempotency, ..append_payloads(head, payloads) }
     }
@@ -244,37 +244,37 @@ impl History {
             }
         }
         self.host.gate.open();
-        let mut answers =
+        let mut responses =
             vec![leader.map_or_else(|ready| ready, |attempt| self.runtime.block_on(attempt))];
-        answers.extend(attempts.into_iter().map(|attempt| self.runtime.block_on(attempt)));
-        self.settle(log, &appends, answers)
+        responses.extend(attempts.into_iter().map(|attempt| self.runtime.block_on(attempt)));
+        self.settle(log, &appends, responses)
     }
 
-    /// Returns the answer if it comes before the sequencer reaches the gate.
+    /// Returns the response if it comes before the sequencer reaches the gate.
     fn wait_at_the_gate(&self, attempt: &mut Attempt) -> Option<Result<Appended, AppendError>> {
         loop {
             if self.host.gate.holds() {
                 return None;
             }
             match attempt.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-                Poll::Ready(answer) => return Some(answer),
+                Poll::Ready(response) => return Some(response),
                 Poll::Pending => std::thread::yield_now(),
             }
         }
     }
 
-    /// Compares answers with the model, in the order of the queue.
+    /// Compares responses with the model, in the order of the queue.
     fn settle(
         &mut self,
         log: &SqliteLog,
         appends: &[Append],
-        answers: Vec<Result<Appended, AppendError>>,
+        responses: Vec<Result<Appended, AppendError>>,
     ) -> Result<(), Broken> {
         let mut stopped = false;
-        for (number, (append, answer)) in appends.iter().zip(answers).enumerate() {
+        for (number, (append, response)) in appends.iter().zip(responses).enumerate() {
             self.remember(append);
             self.report.appends += 1;
-            match answer {
+            match response {
                 Err(AppendError::Stopped { reason }) => {
                     if self.host.disk().fired().is_empty() {
                         return Err(format!("it stopped without a fault: {reason}"));
@@ -285,19 +285,19 @@ impl History {
                 Err(AppendError::Unavailable { .. }) if number > self.options.queue => {
                     self.report.queue_full += 1;
                 }
-                answer if stopped => {
-                    return Err(format!("append {number} was answered after a stop: {answer:?}"));
+                response if stopped => {
+                    return Err(format!("append {number} got a response after a stop: {response:?}"));
                 }
-                answer => {
-                    let expected = self.model.answer(append);
-                    if !Model::agrees(&expected, &answer) {
+                response => {
+                    let expected = self.model.respond(append);
+                    if !Model::agrees(&expected, &response) {
                         let key = &append.idempotency;
-                        return Err(format!("{key:?} must be {expected:?}, was {answer:?}"));
+                        return Err(format!("{key:?} must be {expected:?}, was {response:?}"));
                     }
                     match expected {
-                        Answer::Appended(_) => self.report.acknowledged += 1,
-                        Answer::Refused(AppendError::KeyUsed(_)) => self.report.repeats += 1,
-                        Answer::Refused(_) => self.report.refused += 1,
+                        ExpectedResponse::Appended(_) => self.report.acknowledged += 1,
+                        ExpectedResponse::Refused(AppendError::KeyUsed(_)) => self.report.repeats += 1,
+                        ExpectedResponse::Refused(_) => self.report.refused += 1,
                     }
                 }
             }
@@ -315,7 +315,7 @@ impl History {
         }
     }
 
-    /// Repeats a request whose answer was lost: decided again, unchanged, or with another body and
+    /// Repeats a request whose response was lost: decided again, unchanged, or with another body and
     /// the same key.
     fn repeat(&mut self, log: &SqliteLog) -> Result<(), Broken> {
         if self.model.keyed.is_empty() {
@@ -338,15 +338,15 @@ impl History {
                 append = Append { entries, ..append };
             }
         }
-        let answer = self.runtime.block_on(log.append(append.clone()));
+        let response = self.runtime.block_on(log.append(append.clone()));
         let keyed = self.model.keyed.len();
-        let settled = self.settle(log, &[append], vec![answer]);
+        let settled = self.settle(log, &[append], vec![response]);
         // Later repetitions use the first form.
         self.model.keyed.truncate(keyed);
         settled
     }
 
-    /// Waits until the sequencer is idle, because its work after an answer would otherwise overlap
+    /// Waits until the sequencer is idle, because its work after a response would otherwise overlap
     /// with the next step.
     fn wait_until_idle(&mut self, log: &SqliteLog) {
         // Refused, because no log has this entry.
@@ -409,7 +409,7 @@ impl History {
     }
 
     /// After a run in which no sync lied, the log has everything that was acknowledged, and
-    /// otherwise only appends that had no answer yet.
+    /// otherwise only appends that had no response yet.
     fn after_an_honest_end(&mut self) -> Result<(), Broken> {
         let log = self.open().map_err(|error| format!("it does not open again: {error}"))?;
         let verified = log.verify_all().map_err(|error| format!("it is corrupt: {error}"))?;
@@ -441,7 +441,7 @@ impl History {
                 && self.model.stored(&append).is_none()
                 && outcome.is_some()
             {
-                self.model.answer(&append);
+                self.model.respond(&append);
             }
             if outcome.as_ref() != self.model.stored(&append) {
                 let stored = self.model.stored(&append);

@@ -1,4 +1,4 @@
-//! Predicts what a log must contain and answer.
+//! Predicts what a log must contain and return.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +7,14 @@ use strongroom_store::ledger::{Digest, EntryRef, Frontier, TreeHead};
 use strongroom_store::{Append, AppendError, Appended, Head, Position, Record, StoredOutcome};
 use strongroom_store_testkit::end_of;
 
-/// All answers, and the appends whose result is unknown.
+/// All responses, and the appends whose result is unknown.
 #[derive(Default)]
 pub(crate) struct Model {
     /// The entries that must be in the log.
     pub(crate) entries: Vec<RawEntry>,
     pub(crate) head: Head,
     keys: BTreeMap<(String, String), StoredOutcome>,
-    /// Appends that were answered with [`AppendError::Stopped`]. Each is in the log completely or
+    /// Appends that got the response [`AppendError::Stopped`]. Each is in the log completely or
     /// not at all.
     pub(crate) unknown: Vec<Append>,
     /// Every append that had a key.
@@ -23,9 +23,9 @@ pub(crate) struct Model {
     tree: Frontier,
 }
 
-/// The expected answer.
+/// The expected response.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub(crate) enum ExpectedResponse {
     Appended(Head),
     Refused(AppendError),
 }
@@ -40,18 +40,18 @@ impl Model {
         self.keys.get(&(key.caller.clone(), key.key.clone()))
     }
 
-    /// Predicts the answer. If the append is accepted, adds it to the model.
-    pub(crate) fn answer(&mut self, append: &Append) -> Answer {
+    /// Predicts the response. If the append is accepted, adds it to the model.
+    pub(crate) fn respond(&mut self, append: &Append) -> ExpectedResponse {
         if let Some(key) = &append.idempotency
             && let Err(refused) = key.check(self.stored(append).cloned())
         {
-            return Answer::Refused(refused);
+            return ExpectedResponse::Refused(refused);
         }
         match append.entries.first().map(before) {
             Some(follows) if follows != self.head => {
-                Answer::Refused(AppendError::Conflict { follows, head: self.head })
+                ExpectedResponse::Refused(AppendError::Conflict { follows, head: self.head })
             }
-            _ => Answer::Appended(self.make(append)),
+            _ => ExpectedResponse::Appended(self.make(append)),
         }
     }
 
@@ -118,11 +118,11 @@ impl Model {
         self.tree.head()
     }
 
-    pub(crate) fn agrees(expected: &Answer, got: &Result<Appended, AppendError>) -> bool {
+    pub(crate) fn agrees(expected: &ExpectedResponse, got: &Result<Appended, AppendError>) -> bool {
         match (expected, got) {
-            (Answer::Appended(head), Ok(appended)) => appended.head == *head,
-            (Answer::Refused(expected), Err(got)) => expected == got,
-            (Answer::Appended(_), Err(_)) | (Answer::Refused(_), Ok(_)) => false,
+            (ExpectedResponse::Appended(head), Ok(appended)) => appended.head == *head,
+            (ExpectedResponse::Refused(expected), Err(got)) => expected == got,
+            (ExpectedResponse::Appended(_), Err(_)) | (ExpectedResponse::Refused(_), Ok(_)) => false,
         }
     }
 }

@@ -59,8 +59,8 @@ impl Report {
             ("full queues", self.queue_full),
             ("second writers", self.second_writers),
             ("stops", self.stops),
-            ("unanswered appends that were made", self.made_after_all),
-            ("unanswered appends that were not", self.never_made),
+            ("appends without a response that were made", self.made_after_all),
+            ("appends without a response that were not", self.never_made),
             ("lies found as corruption", self.lies_found_at_opening + self.lies_found_by_verifying),
             ("lies found by a witness", self.noticed_by_a_witness),
         ];

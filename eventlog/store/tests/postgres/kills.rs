@@ -29,7 +29,7 @@ const END_SESSIONS: &str = "SELECT pg_terminate_backend(pid) FROM pg_locks WHERE
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Victim {
     Writer,
-    /// The writer's session. The answer to a commit is lost, whether it was made or not.
+    /// The writer's session. The response to a commit is lost, whether it was made or not.
     Session,
     Server,
 }
@@ -66,13 +66,13 @@ async fn survives_kills(seed: u64) {
             for victim in victims {
                 let enough = usize::try_from(random.scaled(300)).unwrap();
                 println!("log {log}, round {round}: {victim:?} dies after {enough}");
-                let answers = one_round(&cluster, &url, victim, enough, &mut random);
+                let responses = one_round(&cluster, &url, victim, enough, &mut random);
                 *killed.entry(format!("{victim:?}")).or_default() += 1;
-                total += answers.len();
-                for answer in answers {
+                total += responses.len();
+                for response in responses {
                     assert!(
-                        acknowledged.insert(answer.clone()),
-                        "{answer:?} was acknowledged twice"
+                        acknowledged.insert(response.clone()),
+                        "{response:?} was acknowledged twice"
                     );
                 }
                 // After the other kills, the next writer is the first to open the log.
@@ -119,7 +119,7 @@ fn one_round(
     std::mem::take(&mut writer.acknowledged)
 }
 
-/// Repeats requests whose answer was lost. They get the stored answer, or are made now, but never
+/// Repeats requests whose response was lost. They get the stored response, or are made now, but never
 /// twice.
 async fn repeat_requests(url: &str, acknowledged: &mut Acknowledged) {
     let log = crate::writer::open_when_free(url, TIMEOUT).await;

@@ -158,9 +158,9 @@ fn pool(server: &Path, directory: &Path) -> Arc<Mutex<Vec<UnixStream>>> {
             let server = UnixStream::connect(&address).unwrap();
             kept.lock().unwrap().push(server.try_clone().unwrap());
             (&server).write_all(&without_options(&startup)).unwrap();
-            let mut answers = server.try_clone().unwrap();
-            let mut answered = client.try_clone().unwrap();
-            std::thread::spawn(move || std::io::copy(&mut answers, &mut answered));
+            let mut responses = server.try_clone().unwrap();
+            let mut responded = client.try_clone().unwrap();
+            std::thread::spawn(move || std::io::copy(&mut responses, &mut responded));
             std::thread::spawn(move || std::io::copy(&mut client, &mut &server));
         }
     });

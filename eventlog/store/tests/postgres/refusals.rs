@@ -29,8 +29,8 @@ async fn closed_log() -> String {
 }
 
 fn refused(login: &str, database: &str, sql: &str, reason: &str) {
-    let answer = shared().try_sql(login, database, sql);
-    let error = answer.expect_err(sql);
+    let response = shared().try_sql(login, database, sql);
+    let error = response.expect_err(sql);
     assert!(error.contains(reason), "{sql}\n{error}\ndoes not say: {reason}");
 }
 
@@ -146,10 +146,10 @@ async fn the_sequencer_role_writes_only_by_its_function() {
         "ALTER TABLE strongroom_log.entries DISABLE TRIGGER ALL",
     ] {
         let sql = format!("{LOCK} {sequencer} {sql}");
-        let answer = shared().try_sql("postgres", &database, &sql).unwrap_err();
+        let response = shared().try_sql("postgres", &database, &sql).unwrap_err();
         assert!(
-            answer.contains("permission denied") || answer.contains("must be owner"),
-            "{answer}"
+            response.contains("permission denied") || response.contains("must be owner"),
+            "{response}"
         );
     }
     let without_lock = format!("{sequencer} {APPEND}");

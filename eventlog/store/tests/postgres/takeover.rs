@@ -79,7 +79,7 @@ async fn a_hanging_sequencer_loses_the_log_and_can_no_longer_write() {
     check(&url, &acknowledged).await;
 }
 
-/// After a lost answer the log has stopped, because the commit may have been made.
+/// After a lost response the log has stopped, because the commit may have been made.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_session_stops_the_log_for_good() {
     let url = shared().database();

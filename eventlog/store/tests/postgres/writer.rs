@@ -11,7 +11,7 @@ use sqlx::{Connection as _, PgConnection};
 use strongroom_store::{
     AppendError, OpenError, Position, PostgresAudit, PostgresLog, RawLog, StoreOptions,
 };
-use strongroom_store_testkit::{Shared, TreeTables, answered, audit_all, request, requested};
+use strongroom_store_testkit::{Shared, TreeTables, count_outcomes, audit_all, request, requested};
 
 use crate::cluster::signal;
 
@@ -46,7 +46,7 @@ fn say(line: &str) {
 /// Makes one request after the other until the log stops, and prints each acknowledged position.
 async fn write(log: Arc<Shared>, caller: String) {
     // The server may be gone before the first append.
-    let Ok(first) = answered(&*log.log, &caller).await else { return };
+    let Ok(first) = count_outcomes(&*log.log, &caller).await else { return };
     for number in first.. {
         match log.append(|head| request(head, &caller, number)).await {
             Ok(appended) => {
@@ -97,8 +97,8 @@ impl Writer {
         if words.next() == Some("acknowledged") {
             let caller = words.next().unwrap().to_owned();
             let mut numbers = words.map(|number| number.parse().unwrap());
-            let answer = (caller, numbers.next().unwrap(), numbers.next().unwrap());
-            assert!(self.acknowledged.insert(answer), "acknowledged twice: {line}");
+            let response = (caller, numbers.next().unwrap(), numbers.next().unwrap());
+            assert!(self.acknowledged.insert(response), "acknowledged twice: {line}");
         }
         Some(line)
     }
@@ -198,7 +198,7 @@ async fn check_tree(url: &str) -> Result<(), sqlx::Error> {
     Ok(())
 }
 
-/// Waits until the log is free and the database answers, as a standby does.
+/// Waits until the log is free and the database responds, as a standby does.
 pub(crate) async fn open_when_free(url: &str, timeout: std::time::Duration) -> PostgresLog {
     let start = std::time::Instant::now();
     loop {

@@ -1,5 +1,5 @@
 //! `strongroom-compliance`: starts the compliance server, and works on its files. Personal data stays there. The
-//! custody server gets only signed answers, such as that a payment is clear.
+//! custody server gets only signed responses, such as that a payment is clear.
 
 mod cases;
 mod personal_data;

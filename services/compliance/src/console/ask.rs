@@ -1,5 +1,5 @@
 //! `/ask/…`: one question to a contact at an institution that takes no messages. The link is its only secret, and the
-//! names disappear once it is answered.
+//! names disappear once it gets a response.
 
 use askama::Template;
 use axum::{
@@ -14,23 +14,23 @@ use strongroom_domain::{SubjectId, TransferId};
 use super::Site;
 use crate::travel::Question;
 
-/// The longest name with which somebody can answer.
+/// The longest name with which somebody can respond.
 const MAX_NAME_BYTES: usize = 1_000;
 
 #[derive(Template)]
 #[template(path = "ask.html")]
 struct Ask<'a> {
     institution: &'a str,
-    /// `None` once it is answered.
+    /// `None` once it gets a response.
     question: Option<&'a Question>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Answer {
+pub(super) struct ResponseForm {
     /// `yes` or `no`.
     agree: String,
-    /// Who answers.
+    /// Who responds.
     name: String,
 }
 
@@ -57,7 +57,7 @@ async fn find(site: &Site, from: Peer, mailbox: &str, transfer: &str) -> Result<
 }
 
 fn question_page(site: &Site, question: &Question) -> Page {
-    let question = Some(question).filter(|question| question.answer.is_none());
+    let question = Some(question).filter(|question| question.response.is_none());
     Page::outside("A payment to your client", &Ask { institution: &site.name, question })
 }
 
@@ -70,11 +70,11 @@ pub(super) async fn page(
     Ok(question_page(&site, &question))
 }
 
-pub(super) async fn answer(
+pub(super) async fn respond(
     State(site): State<Site>,
     from: Peer,
     Path((mailbox, transfer)): Path<(String, String)>,
-    Form(Answer { agree, name }): Form<Answer>,
+    Form(ResponseForm { agree, name }): Form<ResponseForm>,
 ) -> Result<Page, Problem> {
     let question = find(&site, from, &mailbox, &transfer).await?;
     let name = name.trim().to_owned();
@@ -83,7 +83,7 @@ pub(super) async fn answer(
     }
     let mailbox = question.mailbox;
     let about = question.about.clone();
-    let answer = move |site: &Site| site.store.answer(mailbox, &about, agree == "yes", &name);
-    site.run(answer).await?;
-    Ok(question_page(&site, &Question { answer: Some(true), ..question }))
+    let response = move |site: &Site| site.store.respond(mailbox, &about, agree == "yes", &name);
+    site.run(response).await?;
+    Ok(question_page(&site, &Question { response: Some(true), ..question }))
 }

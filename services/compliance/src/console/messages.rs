@@ -1,4 +1,4 @@
-//! `/messages`: what counterparty VASPs ask, and nobody has answered.
+//! `/messages`: what counterparty VASPs ask, and nobody has responded.
 
 use askama::Template;
 use axum::Json;
@@ -17,10 +17,10 @@ struct Messages {
     open: Vec<Question>,
 }
 
-/// What an officer answers.
+/// An officer's response.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Answer {
+pub(super) struct ResponseBody {
     /// The mailbox with the messages about the payment's address.
     mailbox: SubjectId,
     /// The commitment of the inquiry.
@@ -34,7 +34,7 @@ pub(super) async fn page(officer: Officer) -> Result<Page, Problem> {
     let reader = officer.user;
     let open = officer.site.run(move |site| {
         let mut open = site.store.inquiries(&site.custody.log())?;
-        open.retain(|question| question.answer.is_none());
+        open.retain(|question| question.response.is_none());
         site.store.note_names(reader, &open.iter().map(|question| question.mailbox).collect())?;
         Ok(open)
     });
@@ -42,13 +42,13 @@ pub(super) async fn page(officer: Officer) -> Result<Page, Problem> {
     Ok(officer.page("Messages", &page, "Messages"))
 }
 
-pub(super) async fn answer(
+pub(super) async fn respond(
     officer: Officer,
-    Json(Answer { mailbox, about, agree, reason }): Json<Answer>,
+    Json(ResponseBody { mailbox, about, agree, reason }): Json<ResponseBody>,
 ) -> Result<Json<Value>, Problem> {
     let reason = format!("{reason} ({})", officer.user);
-    let answer =
-        move |store: &ComplianceStore| store.answer(mailbox, &about, agree == "yes", &reason);
-    let record = officer.site.store.run(answer).await.map_err(Failure::from)?;
+    let response =
+        move |store: &ComplianceStore| store.respond(mailbox, &about, agree == "yes", &reason);
+    let record = officer.site.store.run(response).await.map_err(Failure::from)?;
     Ok(Json(json!({ "record": record })))
 }

@@ -126,7 +126,7 @@ impl Officer {
         Page::for_compliance(title, main, SECTIONS, here, self.user)
     }
 
-    /// Sends a request to the custody server, and returns its answer.
+    /// Sends a request to the custody server, and returns its response.
     async fn submit(&self, path: &str, body: &Value) -> Result<Json<Value>, Problem> {
         Ok(Json(self.site.custody.submit(path, body).await.map_err(not_recorded)?))
     }
@@ -156,12 +156,12 @@ pub(crate) fn router(site: Site) -> Router {
         .route("/api/v1/proposals", post(passkey::propose))
         .route("/records/{commitment}", get(reviews::record))
         .route("/records/{commitment}/file", get(reviews::file))
-        .route("/messages", get(messages::page).post(messages::answer))
+        .route("/messages", get(messages::page).post(messages::respond))
         .route("/clients", get(clients::find))
         .route("/clients/{id}", get(clients::page))
         .route("/cases", get(cases::list).post(cases::open))
         .route("/cases/{id}", get(cases::page).post(cases::add))
-        .route("/ask/{mailbox}/{transfer}", get(ask::page).post(ask::answer))
+        .route("/ask/{mailbox}/{transfer}", get(ask::page).post(ask::respond))
         .route("/sign-in", get(|| async { Page::outside("Sign in", &SignIn { start: START }) }))
         .route("/enroll", get(|| async { Page::outside("Enroll", &Enroll::new(START)) }))
         .route("/static/{name}", get(assets::serve))

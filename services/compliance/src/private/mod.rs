@@ -51,7 +51,7 @@ const MAX_RECORD_BYTES: usize = 16 * 1024 * 1024;
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The database, the token or Vault doesn't answer.
+    /// The database, the token or Vault doesn't respond.
     #[error("{0}")]
     Unavailable(String),
     #[error("{0}")]

@@ -45,7 +45,7 @@ pub enum Kind {
     Hold,
     /// The listed people and companies that the subject isn't: a [`NotListed`] in JSON.
     NotListed,
-    /// What a screening service answered, exactly as received.
+    /// What a screening service returned, exactly as received.
     Finding,
     /// Why an officer wants to clear a payment or not, in JSON. The client never gets it.
     Reason,

@@ -1,4 +1,4 @@
-//! Any vendor, through a small program of the institution: it gets each [`Question`] as JSON by `POST`, and answers
+//! Any vendor, through a small program of the institution: it gets each [`Question`] as JSON by `POST`, and responds with
 //! `{"level": "…", "categories": ["…"]}`.
 
 use super::{Finding, Question, ScreeningQuery, ScreeningService};
@@ -8,8 +8,8 @@ use strongroom_http::read_body;
 use strongroom_secrets::SecretText;
 use strongroom_worker::StepError::{self, Unavailable};
 
-/// A service whose answer is longer counts as unavailable.
-const MAX_ANSWER_BYTES: usize = 1024 * 1024;
+/// A service whose response is longer counts as unavailable.
+const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
 
 pub struct Adapter {
     pub http: reqwest::Client,
@@ -22,7 +22,7 @@ pub struct Adapter {
 }
 
 #[derive(Deserialize)]
-struct Answer {
+struct ServiceResponse {
     level: String,
     #[serde(default)]
     categories: Vec<String>,
@@ -43,12 +43,12 @@ impl ScreeningService for Adapter {
     fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Result<Finding, StepError>> {
         Box::pin(async move {
             let raw = post(&self.http, &self.url, self.token.as_ref(), question).await?;
-            let answer = serde_json::from_slice::<Answer>(&raw);
-            // The error would quote the answer, which can name people.
+            let response = serde_json::from_slice::<ServiceResponse>(&raw);
+            // The error would quote the response, which can name people.
             let wrong = |_quotes| {
-                Unavailable(format!("{} must answer `level` and `categories` in JSON", self.name))
+                Unavailable(format!("{} must respond with `level` and `categories` in JSON", self.name))
             };
-            let Answer { level, categories } = answer.map_err(wrong)?;
+            let ServiceResponse { level, categories } = response.map_err(wrong)?;
             Ok(Finding { level, categories, raw })
         })
     }
@@ -61,7 +61,7 @@ fn host(url: &str) -> String {
     host.unwrap_or("a service without a valid URL").to_owned()
 }
 
-/// Posts JSON, and returns the answer.
+/// Posts JSON, and returns the response.
 pub(super) async fn post(
     http: &reqwest::Client,
     url: &str,
@@ -76,10 +76,10 @@ pub(super) async fn post(
     }
     let response = request.send().await.map_err(failed)?;
     if !response.status().is_success() {
-        return Err(Unavailable(format!("{host} answers {}", response.status())));
+        return Err(Unavailable(format!("{host} responds with {}", response.status())));
     }
-    let body = read_body(response, MAX_ANSWER_BYTES).await.map_err(failed)?;
-    body.ok_or_else(|| Unavailable(format!("{host} answers more than {MAX_ANSWER_BYTES} bytes")))
+    let body = read_body(response, MAX_RESPONSE_BYTES).await.map_err(failed)?;
+    body.ok_or_else(|| Unavailable(format!("{host} responds with more than {MAX_RESPONSE_BYTES} bytes")))
 }
 
 #[cfg(test)]
@@ -92,11 +92,11 @@ mod tests {
         net::TcpListener,
     };
 
-    /// Answers one request. Returns what the adapter makes of it, and the request.
-    async fn answered(status: &str, body: &str) -> (Result<String, String>, String) {
+    /// Responds to one request. Returns what the adapter makes of it, and the request.
+    async fn respond_with(status: &str, body: &str) -> (Result<String, String>, String) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/screen", listener.local_addr().unwrap());
-        let answer = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+        let response = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
         let server = tokio::spawn(async move {
             let (mut stream, _) = listener.accept().await.unwrap();
             let mut request = Vec::new();
@@ -105,7 +105,7 @@ mod tests {
                 let count = stream.read(&mut part).await.unwrap();
                 request.extend_from_slice(&part[..count]);
             }
-            stream.write_all(answer.as_bytes()).await.unwrap();
+            stream.write_all(response.as_bytes()).await.unwrap();
             String::from_utf8(request).unwrap()
         });
         let http = reqwest::Client::new();
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_silent_service_has_not_answered() {
+    async fn a_silent_service_has_not_responded() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/screen", listener.local_addr().unwrap());
         let http = reqwest::Client::builder().timeout(Duration::from_millis(50)).build().unwrap();
@@ -132,8 +132,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_service_that_answers_nonsense_has_not_answered() {
-        let (level, request) = answered("200 OK", r#"{"level":"low","other":1}"#).await;
+    async fn a_service_that_responds_with_nonsense_has_not_responded() {
+        let (level, request) = respond_with("200 OK", r#"{"level":"low","other":1}"#).await;
         assert_eq!(level, Ok("low".to_owned()));
         assert!(request.contains(r#"{"id":"1-0","about":{"address":{"network":"#), "{request}");
         for (status, body) in [
@@ -143,7 +143,7 @@ mod tests {
             ("200 OK", r#"{"level":"low","categories":"Smith"}"#),
             ("500 Oops", r#"{"level":"low"}"#),
         ] {
-            let refused = answered(status, body).await.0.unwrap_err();
+            let refused = respond_with(status, body).await.0.unwrap_err();
             let is_secret = refused.contains("Smith") || refused.contains("/screen");
             assert!(!is_secret, "errors are logged: {refused}");
         }

@@ -35,7 +35,7 @@ pub trait ScreeningService: Send + Sync {
     fn name(&self) -> &str;
     /// Whether it can answer this question.
     fn knows(&self, query: &ScreeningQuery) -> bool;
-    /// Safe to repeat with the same id. A service that doesn't answer as agreed is unavailable, and is asked again.
+    /// Safe to repeat with the same id. A service that doesn't respond as agreed is unavailable, and is asked again.
     fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Result<Finding, StepError>>;
 }
 
@@ -46,7 +46,7 @@ pub struct Question {
 }
 
 impl Question {
-    /// A service can answer from memory if it knows the id. So each question has its own, and another one tomorrow.
+    /// A service can respond from memory if it knows the id. So each question has its own, and another one tomorrow.
     fn new(about: &ScreeningSubject, query: ScreeningQuery, today: Date) -> Self {
         let query_hash = Digest::sha256(format!("{query:?}").as_bytes()).to_string();
         let query_id = query_hash.get(..16).unwrap_or_default();
@@ -76,7 +76,7 @@ pub struct Finding {
     pub level: String,
     /// Why, in the service's words.
     pub categories: Vec<String>,
-    /// The answer exactly as received.
+    /// The response exactly as received.
     pub raw: Vec<u8>,
 }
 
@@ -108,7 +108,7 @@ impl ScreenedPayment {
 }
 
 impl Screening {
-    /// The next service that must answer.
+    /// The next service that must respond.
     fn next_service(&self, about: &ScreeningSubject) -> Option<Label> {
         let now = self.custody.now();
         let clearing = self.custody.read(|state| screening_status(state, about, now));
@@ -125,7 +125,7 @@ impl Screening {
         service.map(AsRef::as_ref)
     }
 
-    /// Asks a service everything that it can answer, and returns its worst answer by the policy.
+    /// Asks a service everything that it can screen, and returns its worst response by the policy.
     async fn ask(
         &self,
         name: &Label,
@@ -145,7 +145,7 @@ impl Screening {
             worst = worst.max(outcome.unwrap_or(ScreeningOutcome::Human));
             findings.push(finding);
         }
-        // Without anything that the service can answer, humans decide.
+        // Without anything that the service can screen, humans decide.
         Ok((if findings.is_empty() { ScreeningOutcome::Human } else { worst }, findings))
     }
 }
@@ -231,7 +231,7 @@ mod tests {
     use strongroom_domain::{Timestamp, TransferId};
     use uuid::Uuid;
 
-    /// A service that remembers its answers would otherwise clear a person because of another one.
+    /// A service that remembers its responses would otherwise clear a person because of another one.
     #[test]
     fn each_question_has_its_own_id_every_day() {
         let today = Date::from_timestamp(Timestamp::EPOCH);

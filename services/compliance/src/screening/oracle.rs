@@ -51,16 +51,16 @@ impl ScreeningService for SanctionsOracle {
                 "jsonrpc": "2.0", "id": 1, "method": "eth_call", "params": [call, "latest"],
             });
             let raw = post(&self.http, url, None, &body).await?;
-            let answer: Value = serde_json::from_slice(&raw).unwrap_or_default();
-            let level = level(answer.get("result").and_then(Value::as_str).unwrap_or_default());
+            let response: Value = serde_json::from_slice(&raw).unwrap_or_default();
+            let level = level(response.get("result").and_then(Value::as_str).unwrap_or_default());
             let level = level
-                .ok_or_else(|| Unavailable(format!("the oracle on {network} doesn't answer")))?;
+                .ok_or_else(|| Unavailable(format!("the oracle on {network} doesn't respond")))?;
             Ok(Finding { level: level.to_owned(), categories: Vec::new(), raw })
         })
     }
 }
 
-/// Reads a Solidity `bool`. An address without the contract answers `0x`.
+/// Reads a Solidity `bool`. An address without the contract responds with `0x`.
 fn level(result: &str) -> Option<&'static str> {
     let digits = result.strip_prefix("0x").filter(|digits| digits.len() == 64)?;
     match digits.trim_start_matches('0') {
@@ -75,7 +75,7 @@ mod tests {
     use super::level;
 
     #[test]
-    fn only_a_whole_bool_is_an_answer() {
+    fn only_a_whole_bool_is_a_response() {
         let word = |end: &str| format!("0x{end:0>64}");
         assert_eq!((level(&word("")), level(&word("1"))), (Some("none"), Some("sanctioned")));
         for wrong in ["", "0x", "0x0", "0x1", &word("2"), &word("10"), "<html>"] {

@@ -24,12 +24,12 @@ use crate::{
 /// How long requests can continue when the server stops.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a service may take to answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a service may take to respond.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The services that the configuration names, and the comparison with sanctions lists.
 fn services(config: &Config, index: NameIndex) -> Result<Vec<Box<dyn ScreeningService>>> {
-    let http = strongroom_http::direct_builder().timeout(ANSWER_TIMEOUT).build()?;
+    let http = strongroom_http::direct_builder().timeout(RESPONSE_TIMEOUT).build()?;
     let oracle = SanctionsOracle { http: http.clone(), networks: config.oracle.clone() };
     let mut services: Vec<Box<dyn ScreeningService>> =
         vec![Box::new(ListedNames(index)), Box::new(oracle)];

@@ -1,5 +1,5 @@
 //! Takes messages of counterparty VASPs (Travel Rule Protocol, TRP). The key of its TLS certificate says which
-//! institution sends one. Whoever isn't admitted learns nothing about our clients: every path gets the same answer
+//! institution sends one. Whoever isn't admitted learns nothing about our clients: every path gets the same response
 //! after the same time.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
@@ -29,8 +29,8 @@ use crate::travel::{Institution, Task, TravelRuleService, TrpReply, VERSION, key
 
 /// The longest message, in bytes.
 const MAX_MESSAGE_BYTES: usize = 256 * 1024;
-/// How long every answer takes. Storing a message takes a part of this, and looking for an unknown path less.
-const ANSWER_TIME: Duration = Duration::from_millis(200);
+/// How long every response takes. Storing a message takes a part of this, and looking for an unknown path less.
+const RESPONSE_TIME: Duration = Duration::from_millis(200);
 /// The number by which a sender knows its message.
 const REQUEST_ID_HEADER: &str = "request-identifier";
 const VERSION_HEADER: &str = "api-version";
@@ -66,21 +66,21 @@ async fn take(
     request: Request,
 ) -> Response {
     let request_id = request.headers().get(REQUEST_ID_HEADER).cloned();
-    let mut answer = in_equal_time(server.answer(peer, request)).await;
-    let headers = answer.headers_mut();
+    let mut response = in_equal_time(server.respond(peer, request)).await;
+    let headers = response.headers_mut();
     headers.insert(VERSION_HEADER, HeaderValue::from_static(VERSION));
     if let Some(request_id) = request_id {
         headers.insert(REQUEST_ID_HEADER, request_id);
     }
-    answer
+    response
 }
 
-/// Returns an answer after [`ANSWER_TIME`], although it is known earlier.
-async fn in_equal_time<T>(answer: impl Future<Output = T>) -> T {
-    let due = Instant::now() + ANSWER_TIME;
-    let answer = answer.await;
+/// Returns a response after [`RESPONSE_TIME`], although it is known earlier.
+async fn in_equal_time<T>(response: impl Future<Output = T>) -> T {
+    let due = Instant::now() + RESPONSE_TIME;
+    let response = response.await;
     sleep_until(due).await;
-    answer
+    response
 }
 
 /// Returns the number by which the sender knows its message. `None`: the headers lack it, or a version that we know.
@@ -94,7 +94,7 @@ fn request_id(headers: &HeaderMap) -> Option<String> {
 }
 
 impl TravelServer {
-    async fn answer(&self, peer: SocketAddr, request: Request) -> Response {
+    async fn respond(&self, peer: SocketAddr, request: Request) -> Response {
         let certificate = request.extensions().get::<Certificate>();
         let Some(tls_key) = certificate.and_then(|Certificate(certificate)| key_of(certificate))
         else {
@@ -131,12 +131,12 @@ impl TravelServer {
             return StatusCode::PAYLOAD_TOO_LARGE.into_response();
         };
         match self.service.take(tls_key, &path, &request_id, &body).await {
-            Ok((answer, task)) => {
+            Ok((response, task)) => {
                 if let Some(task) = task {
                     // The job finds it within a minute anyway.
                     let _ = self.tasks.send(task);
                 }
-                match answer {
+                match response {
                     TrpReply::Version => Json(json!({ "version": VERSION })).into_response(),
                     TrpReply::Taken => StatusCode::NO_CONTENT.into_response(),
                     TrpReply::Unreadable(error) => {
@@ -162,8 +162,8 @@ mod tests {
 
     /// By Tokio's clock, which stands still while anybody computes.
     #[tokio::test(start_paused = true)]
-    async fn every_answer_takes_the_same_time() {
-        let after = ANSWER_TIME.as_millis();
+    async fn every_response_takes_the_same_time() {
+        let after = RESPONSE_TIME.as_millis();
         for work in [0, 1, 150] {
             let started = Instant::now();
             in_equal_time(tokio::time::sleep(Duration::from_millis(work))).await;

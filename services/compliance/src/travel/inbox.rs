@@ -1,11 +1,11 @@
-//! Takes messages of counterparty VASPs. Whoever asks learns nothing about our clients: the answer is the same for
+//! Takes messages of counterparty VASPs. Whoever asks learns nothing about our clients: the response is the same for
 //! every path, known or not.
 
 use super::{
     Message, Received, StoredMessage, TASKS, Task, TravelRuleService,
     address::is_mailbox,
     ivms101::{self, Identities, Ivms101Error},
-    transfers::{human_answer, sent_messages},
+    transfers::{human_response, sent_messages},
     trp::{Inquiry, TrpMessage},
 };
 use crate::{names::rules, people};
@@ -20,10 +20,10 @@ use strongroom_worker::{Next, StepError, StateReason};
 /// The longest number of a message, and the longest text at the end of a URL.
 const MAX_ID_BYTES: usize = 100;
 
-/// The HTTP answer to a message.
+/// The HTTP response to a message.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TrpReply {
-    /// An inquiry was taken. The protocol demands its version as the answer. The real one follows later, as a message.
+    /// An inquiry was taken. The protocol demands its version as the response. The real one follows later, as a message.
     Version,
     Taken,
     /// It isn't a message of the protocol.
@@ -42,7 +42,7 @@ pub(super) struct ReceivedInquiry {
     pub identities: Identities,
 }
 
-/// Reads a path such as `/<mailbox>/<transfer or inquiry that the message answers>`.
+/// Reads a path such as `/<mailbox>/<transfer or inquiry that the message responds to>`.
 fn read_path(path: &str) -> Option<(SubjectId, &str)> {
     let path = path.strip_prefix('/')?;
     let (id, about) = path.split_once('/').unwrap_or((path, ""));
@@ -71,15 +71,15 @@ impl TravelRuleService {
             return Ok((TrpReply::Unreadable(error), None));
         }
         let is_inquiry = matches!(trp_message, TrpMessage::Inquiry(_));
-        let answer = if is_inquiry { TrpReply::Version } else { TrpReply::Taken };
-        let Some((mailbox, about)) = read_path(path) else { return Ok((answer, None)) };
+        let response = if is_inquiry { TrpReply::Version } else { TrpReply::Taken };
+        let Some((mailbox, about)) = read_path(path) else { return Ok((response, None)) };
         let about = if is_inquiry { "" } else { about };
         let client = self.store.run(move |store| {
             // Nothing would erase a message that arrives after the mailbox was erased.
             let is_open = store.private.has(mailbox, Purpose::TravelRule)?;
             Ok(store.private.client_of(mailbox)?.filter(|_| is_open))
         });
-        let Some(client) = client.await? else { return Ok((answer, None)) };
+        let Some(client) = client.await? else { return Ok((response, None)) };
         let request = request.to_owned();
         let about = about.to_owned();
         let transfer = about.parse().ok().map(|id| Task::About(ScreeningSubject::Transfer(id)));
@@ -97,15 +97,15 @@ impl TravelRuleService {
                 Ok(is_settled)
             });
             if is_settled.await? {
-                return Ok((answer, None));
+                return Ok((response, None));
             }
         }
         let received = Message::Received(Received { tls_key, request, about, body });
         self.note(client, mailbox, received).await?;
-        Ok((answer, if is_inquiry { Some(Task::Inquiries(mailbox)) } else { transfer }))
+        Ok((response, if is_inquiry { Some(Task::Inquiries(mailbox)) } else { transfer }))
     }
 
-    /// Answers the next inquiry about an address of ours.
+    /// Responds to the next inquiry about an address of ours.
     pub(super) async fn inquiries(&self, mailbox: SubjectId) -> Result<Next, StepError> {
         let messages = self.messages_about(mailbox, String::new()).await?;
         let client = self.store.run(move |store| store.private.client_of(mailbox)).await?;
@@ -119,7 +119,7 @@ impl TravelRuleService {
                 continue;
             }
             let counterparty = self.counterparty(tls_key);
-            let approve = match human_answer(&messages, &about) {
+            let approve = match human_response(&messages, &about) {
                 Some((_, approve)) => Some(approve),
                 None if counterparty.is_none() => None,
                 None => self.pays_our_client(client, identities).await?.then_some(true),
@@ -135,7 +135,7 @@ impl TravelRuleService {
                 TrpMessage::Rejected("the payment can't be taken".to_owned())
             };
             let body = trp_message.write();
-            // A crash after this sends the answer again, with the same number.
+            // A crash after this sends the response again, with the same number.
             self.send(counterparty.tls_key, &inquiry.callback, &about, &body).await?;
             self.note(client, mailbox, Message::Sent { about, body }).await?;
             return Ok(Next::Continue);
@@ -144,7 +144,7 @@ impl TravelRuleService {
             return self.forget_inquiries(mailbox, &messages).await;
         }
         let reason = format!("an institution asks about payments to {address} on {network}");
-        let action = "see the compliance server's page /messages: admit the institution, or answer";
+        let action = "see the compliance server's page /messages: admit the institution, or respond";
         Ok(Next::Wait(StateReason::new(reason).alert(Role::Compliance, action)))
     }
 

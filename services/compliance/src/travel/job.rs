@@ -41,7 +41,7 @@ impl FromStr for Task {
 
 impl Job for TravelRuleService {
     const NAME: &'static str = "travel-rule";
-    /// A counterparty VASP can take half a minute to answer.
+    /// A counterparty VASP can take half a minute to respond.
     const STEP_TIMEOUT: Duration = Duration::from_mins(2);
     type Item = Task;
     type Scratch = ();

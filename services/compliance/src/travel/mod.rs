@@ -68,11 +68,11 @@ pub enum Message {
     Received(Received),
     /// This institution sent this.
     Sent {
-        /// What it is about: a transfer, or the commitment of the inquiry that it answers.
+        /// What it is about: a transfer, or the commitment of the inquiry that it responds to.
         about: String,
         body: Value,
     },
-    /// An officer answered an inquiry, or a contact without the protocol answered ours.
+    /// An officer responded to an inquiry, or a contact without the protocol responded to ours.
     Responded {
         /// A transfer, or the commitment of the inquiry.
         about: String,
@@ -122,7 +122,7 @@ pub struct Received {
     pub tls_key: Digest,
     /// The sender's number for it. A second message with the same number has no effect.
     pub request: String,
-    /// The end of the URL: the transfer or inquiry that it answers.
+    /// The end of the URL: the transfer or inquiry that it responds to.
     pub about: String,
     pub body: Value,
 }
@@ -214,7 +214,7 @@ impl TravelRuleService {
         };
         let called_host = url.strip_prefix("https://").and_then(|rest| rest.split('/').next());
         if called_host != Some(host.to_string().as_str()) {
-            let reason = format!("{name} wants its answer at another host than {host}");
+            let reason = format!("{name} wants its response at another host than {host}");
             return Err(StepError::Failed(reason));
         }
         self.trp_client.send(tls_key, url, request, body).await
@@ -243,7 +243,7 @@ impl TravelRuleService {
         self.custody.read(|state| newest_result(state, about, check).copied())
     }
 
-    /// Answers a check, unless the log has this answer already.
+    /// Responds to a check, unless the log has this response already.
     async fn record_verdict(
         &self,
         about: ScreeningSubject,
@@ -264,7 +264,7 @@ impl TravelRuleService {
         Ok(Next::Continue)
     }
 
-    /// The policy's verdict if nobody has answered since `asked_at`. `None` until its number of working days is over.
+    /// The policy's verdict if nobody has responded since `asked_at`. `None` until its number of working days is over.
     fn overdue_verdict(
         &self,
         asked_at: Option<Timestamp>,

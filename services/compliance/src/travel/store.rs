@@ -3,7 +3,7 @@
 use super::{
     Holder, Message, Payee, StoredMessage, TASKS, Task, TravelAddress,
     inbox::{ReceivedInquiry, about_address, inquiries},
-    transfers::{human_answer, payee, sent_messages},
+    transfers::{human_response, payee, sent_messages},
 };
 use crate::{
     ComplianceStore,
@@ -48,8 +48,8 @@ pub struct Question {
     pub amount: String,
     pub address: Address,
     pub network: Network,
-    /// Whether humans have agreed. `None` if nobody has answered.
-    pub answer: Option<bool>,
+    /// Whether humans have agreed. `None` if nobody has responded.
+    pub response: Option<bool>,
 }
 
 fn refuse<T>(reason: impl Into<String>) -> Result<T, StoreError> {
@@ -206,7 +206,7 @@ impl ComplianceStore {
         Ok(TravelAddress { host: host.to_owned(), path: format!("/{mailbox}") })
     }
 
-    /// The inquiries of counterparty VASPs that nobody has answered.
+    /// The inquiries of counterparty VASPs that nobody has responded to.
     pub fn inquiries(&self, log: &VerifiedLog) -> Result<Vec<Question>, StoreError> {
         let mut questions = Vec::new();
         for task in self.tray(TASKS).items()? {
@@ -217,8 +217,8 @@ impl ComplianceStore {
         Ok(questions)
     }
 
-    /// Records what an officer answers to an inquiry, or a contact to ours. The first answer counts.
-    pub fn answer(
+    /// Records an officer's response to an inquiry, or a contact to ours. The first response counts.
+    pub fn respond(
         &self,
         mailbox: SubjectId,
         about: &str,
@@ -226,8 +226,8 @@ impl ComplianceStore {
         reason: &str,
     ) -> Result<Digest, StoreError> {
         let messages = self.messages_about(mailbox, about)?;
-        if human_answer(&messages, about).is_some() {
-            return refuse("this was answered already");
+        if human_response(&messages, about).is_some() {
+            return refuse("this got a response already");
         }
         let Some(client) = self.private.client_of(mailbox)? else {
             return refuse("there is no such question");
@@ -260,7 +260,7 @@ impl ComplianceStore {
         let amount = payment.amount.with_decimals(decimals);
         Ok(Some(Question {
             mailbox,
-            answer: human_answer(&messages, &about).map(|(_, approve)| approve),
+            response: human_response(&messages, &about).map(|(_, approve)| approve),
             about,
             institution: None,
             tls_key: None,
@@ -280,7 +280,7 @@ impl ComplianceStore {
         let mailbox = self.mailbox((payment.client, payment.network, &payment.address));
         match self.contact_question(log, mailbox, transfer)? {
             Some(_) => Ok(format!("/ask/{mailbox}/{transfer}")),
-            None => refuse("whoever is paid there isn't at an institution that answers by a link"),
+            None => refuse("whoever is paid there isn't at an institution that responds by a link"),
         }
     }
 }
@@ -304,7 +304,7 @@ fn open_questions(
         });
         Some(Question {
             mailbox,
-            answer: human_answer(messages, &about).map(|(_, approve)| approve),
+            response: human_response(messages, &about).map(|(_, approve)| approve),
             about,
             institution,
             tls_key: Some(tls_key),

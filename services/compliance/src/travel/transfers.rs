@@ -58,9 +58,9 @@ pub(super) fn sent_messages<'a>(
     })
 }
 
-/// The answer of humans about a transfer or an inquiry: its record's commitment, and whether they agree. The first one
+/// The response of humans about a transfer or an inquiry: its record's commitment, and whether they agree. The first one
 /// counts.
-pub(super) fn human_answer(messages: &[StoredMessage], about: &str) -> Option<(Digest, bool)> {
+pub(super) fn human_response(messages: &[StoredMessage], about: &str) -> Option<(Digest, bool)> {
     messages.iter().find_map(|(record, _, message)| {
         let Message::Responded { about: message_about, approve, .. } = message else { return None };
         (message_about == about).then_some((*record, *approve))
@@ -124,7 +124,7 @@ impl TravelRuleService {
         Ok(next)
     }
 
-    /// Answers the check whether the address is the client's own, if the client says so.
+    /// Responds to the check whether the address is the client's own, if the client says so.
     async fn ownership(&self, transfer: &CheckedTransfer) -> Result<Next, StepError> {
         let CheckedTransfer { id, payment, messages, .. } = transfer;
         let about = ScreeningSubject::Transfer(*id);
@@ -137,8 +137,8 @@ impl TravelRuleService {
             Some((record, Payee { holder: Holder::Institution(_) | Holder::Contact(_), .. })) => {
                 self.record_verdict(about, check, ScreeningVerdict::Clear, Some(record)).await
             }
-            // A proof counts for every payment to the address, unless something was answered about this one. Then this
-            // one needs an answer of its own.
+            // A proof counts for every payment to the address, unless something was recorded about this one. Then this
+            // one needs a response of its own.
             Some((_, Payee { holder: Holder::Client, .. })) | None => {
                 let network = payment.network;
                 let address = payment.address.clone();
@@ -189,7 +189,7 @@ impl TravelRuleService {
         Ok(Next::Continue)
     }
 
-    /// Answers the check `travel-rule` of a transfer.
+    /// Responds to the check `travel-rule` of a transfer.
     async fn record_transfer_verdict(
         &self,
         id: TransferId,
@@ -254,7 +254,7 @@ impl TravelRuleService {
         Some((address, counterparty))
     }
 
-    /// Takes the counterparty VASP's answer, or asks it.
+    /// Takes the counterparty VASP's response, or asks it.
     async fn ask_institution(
         &self,
         transfer: &CheckedTransfer,
@@ -264,7 +264,7 @@ impl TravelRuleService {
         let counterparty = &payee.counterparty;
         let about = id.to_string();
         let network = payment.network;
-        for (answer, trp_message) in messages_from(messages, counterparty.tls_key, &about) {
+        for (response, trp_message) in messages_from(messages, counterparty.tls_key, &about) {
             let verdict = match trp_message {
                 // Only this address was agreed. Another one could be anybody's.
                 TrpMessage::Approved { address, .. } => {
@@ -275,7 +275,7 @@ impl TravelRuleService {
                 TrpMessage::Rejected(_) => ScreeningVerdict::Refuse,
                 TrpMessage::Inquiry(_) | TrpMessage::Paid(_) | TrpMessage::Canceled(_) => continue,
             };
-            return self.record_transfer_verdict(id, verdict, answer).await;
+            return self.record_transfer_verdict(id, verdict, response).await;
         }
         let Some((asked_at, _)) = sent_messages(messages, &about).next() else {
             return self.inquire(transfer, payee).await;
@@ -332,13 +332,13 @@ impl TravelRuleService {
         let url = format!("https://{}{}?t=i", travel_address.host, travel_address.path);
         // Also before sending, so that the client learns who got their name even after a crash.
         self.note_recipient(id, client, counterparty, *record).await?;
-        let answer = self.send(counterparty.tls_key, &url, &about, &body).await?;
+        let response = self.send(counterparty.tls_key, &url, &about, &body).await?;
         self.note(client, mailbox, Message::Sent { about: about.clone(), body }).await?;
-        // Some institutions answer at once.
-        if TrpMessage::read(&answer).is_some() {
+        // Some institutions respond at once.
+        if TrpMessage::read(&response).is_some() {
             let tls_key = counterparty.tls_key;
             let request = about.clone();
-            let received = Received { tls_key, request, about, body: answer };
+            let received = Received { tls_key, request, about, body: response };
             self.note(client, mailbox, Message::Received(received)).await?;
         }
         Ok(Next::Continue)
@@ -377,9 +377,9 @@ impl TravelRuleService {
         record: Digest,
     ) -> Result<Next, StepError> {
         let id = transfer.id;
-        if let Some((answer, approve)) = human_answer(&transfer.messages, &id.to_string()) {
+        if let Some((response, approve)) = human_response(&transfer.messages, &id.to_string()) {
             let verdict = if approve { ScreeningVerdict::Clear } else { ScreeningVerdict::Refuse };
-            return self.record_transfer_verdict(id, verdict, answer).await;
+            return self.record_transfer_verdict(id, verdict, response).await;
         }
         let newest = self.newest(&ScreeningSubject::Transfer(id), &ScreeningCheck::TravelRule);
         let asked_at = newest.and_then(|newest| newest.period).map(|(at, _)| at);

@@ -35,7 +35,7 @@ pub(crate) struct Inquiry {
     pub asset: Value,
     /// In whole units, such as `0.5`.
     pub amount: Value,
-    /// Where the answer goes.
+    /// Where the response goes.
     pub callback: String,
     /// The payer and the payee, in the form of IVMS 101.
     pub identities: Value,

@@ -17,8 +17,8 @@ use strongroom_transport::{connecting_with_certificate, listening_with_certifica
 use strongroom_worker::StepError;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// The longest answer, in bytes.
-const MAX_ANSWER_BYTES: usize = 64 * 1024;
+/// The longest response, in bytes.
+const MAX_RESPONSE_BYTES: usize = 64 * 1024;
 
 /// This institution's certificate, and the key in it.
 pub struct TrpClient {
@@ -75,16 +75,16 @@ impl TrpClient {
         let http = http.timeout(TIMEOUT).build();
         let http = http.map_err(|error| unavailable(&error))?;
         let message = http.post(url).header("api-version", VERSION);
-        let answer = message.header("request-identifier", request).json(body).send().await;
-        let answer = answer.map_err(|error| unavailable(&error.without_url()))?;
-        let status = answer.status();
+        let response = message.header("request-identifier", request).json(body).send().await;
+        let response = response.map_err(|error| unavailable(&error.without_url()))?;
+        let status = response.status();
         let bytes =
-            read_body(answer, MAX_ANSWER_BYTES).await.map_err(|error| unavailable(&error))?;
-        let bytes = bytes.ok_or_else(|| StepError::Failed("the answer is too long".to_owned()))?;
+            read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| unavailable(&error))?;
+        let bytes = bytes.ok_or_else(|| StepError::Failed("the response is too long".to_owned()))?;
         if status.is_success() {
             return Ok(serde_json::from_slice(&bytes).unwrap_or_default());
         }
-        let reason = format!("the counterparty VASP answers {status}");
+        let reason = format!("the counterparty VASP responses {status}");
         let worth_repeating = [StatusCode::TOO_MANY_REQUESTS, StatusCode::REQUEST_TIMEOUT];
         Err(if status.is_server_error() || worth_repeating.contains(&status) {
             StepError::Unavailable(reason)

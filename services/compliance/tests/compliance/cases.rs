@@ -77,7 +77,7 @@ async fn a_payment_to_a_clients_own_address_can_be_stopped() {
     let signature = signed(&vasp, 8, &text).await;
     vasp.store().prove(own_address, &signature).unwrap();
     vasp.work().await;
-    // Officers have answered the other check, so that nothing else can stop it.
+    // Officers have responded to the other check, so that nothing else can stop it.
     vasp.clear(transfer.clone(), ScreeningCheck::TravelRule, Digest([6; 32])).await;
     vasp.catch_up().await;
     vasp.custody.review(transfer.clone()).await.unwrap();

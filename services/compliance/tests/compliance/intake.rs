@@ -118,7 +118,7 @@ fn signed(service_account: u8, url: &str, body: &Value) -> [(&'static str, Strin
     ]
 }
 
-/// Returns the answer's status and body.
+/// Returns the response's status and body.
 async fn send(url: &str, headers: &[(&'static str, String)], body: &Value) -> (u16, Value) {
     let http = reqwest::Client::builder().no_proxy().build().unwrap();
     let mut request = http.post(url).body(body.to_string());
@@ -194,15 +194,15 @@ impl IntakeServer {
         json!({ "network": ETH.network, "address": address, "own": true })
     }
 
-    /// Waits for an answer of the travel rule about transfer 1, for less time than the job takes to look by itself.
+    /// Waits for a response of the travel rule about transfer 1, for less time than the job takes to look by itself.
     async fn wait_for(&self, verdict: ScreeningVerdict) {
         let about = ScreeningSubject::Transfer(transfer(1));
-        let answered = async {
+        let responded = async {
             while self.vasp.verdict(&about, &ScreeningCheck::TravelRule) != Some(verdict) {
                 sleep(Duration::from_millis(5)).await;
             }
         };
-        timeout(Duration::from_secs(30), answered).await.unwrap();
+        timeout(Duration::from_secs(30), responded).await.unwrap();
     }
 }
 

@@ -17,13 +17,13 @@ enum Lost {
     Nothing,
     /// Without any effect.
     Request,
-    Answer,
+    Response,
 }
 
 /// What gets lost, over and over. Irregular, so that no step fails at the same place each time.
 const LOST: [Lost; 7] = {
-    use Lost::{Answer, Nothing, Request};
-    [Request, Answer, Nothing, Answer, Nothing, Request, Nothing]
+    use Lost::{Response, Nothing, Request};
+    [Request, Response, Nothing, Response, Nothing, Request, Nothing]
 };
 /// After so many calls nothing gets lost any more.
 const MOST: usize = 60;
@@ -50,14 +50,14 @@ impl Losses {
     }
 }
 
-/// Loses requests to the custody server, or its answers.
+/// Loses requests to the custody server, or its responses.
 pub(crate) async fn lose(State(losses): State<Losses>, request: Request, next: Next) -> Response {
     let lost = losses.next();
     if lost == Lost::Request {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     }
-    let answer = next.run(request).await;
-    if lost == Lost::Answer { StatusCode::SERVICE_UNAVAILABLE.into_response() } else { answer }
+    let response = next.run(request).await;
+    if lost == Lost::Response { StatusCode::SERVICE_UNAVAILABLE.into_response() } else { response }
 }
 
 /// A private store that loses changes, or doesn't say that they were made.
@@ -74,11 +74,11 @@ impl Tables for LossyTables {
 
     fn swap(&mut self, changes: &[Swap]) -> Result<bool, StoreError> {
         let lost = self.1.next();
-        let no_answer = StoreError::Unavailable("no answer".to_owned());
+        let no_response = StoreError::Unavailable("no response".to_owned());
         if lost == Lost::Request {
-            return Err(no_answer);
+            return Err(no_response);
         }
         let done = self.0.swap(changes)?;
-        if lost == Lost::Answer { Err(no_answer) } else { Ok(done) }
+        if lost == Lost::Response { Err(no_response) } else { Ok(done) }
     }
 }

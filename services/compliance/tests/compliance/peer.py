@@ -3,7 +3,7 @@
     peer.py DIRECTORY CERTIFICATE
 
 CERTIFICATE is that of the institution that it talks to. It prints one line of JSON at the start, one for each message
-that it receives, and one for each answer. Each line of its input is a message to send:
+that it receives, and one for each response. Each line of its input is a message to send:
 {"to": URL or travel address, "say": {...}, "number": "..."}. It sends whatever it is told, so it can misbehave. With
 "times", it sends as many, and each `*` in the URL is something else.
 """
@@ -70,13 +70,13 @@ class Door(BaseHTTPRequestHandler):
         is_inquiry = "IVMS101" in body
         people = {side: names(body["IVMS101"], side) for side in ("originator", "beneficiary")} if is_inquiry else {}
         tell(path=self.path, api=self.headers["api-version"], body=body, **people)
-        answer = json.dumps({"version": VERSION}).encode() if is_inquiry else b""
+        response = json.dumps({"version": VERSION}).encode() if is_inquiry else b""
         self.send_response(200 if is_inquiry else 204)
         self.send_header("api-version", VERSION)
         self.send_header("request-identifier", self.headers["request-identifier"])
-        self.send_header("content-length", str(len(answer)))
+        self.send_header("content-length", str(len(response)))
         self.end_headers()
-        self.wfile.write(answer)
+        self.wfile.write(response)
 
 
 def tls(purpose):
@@ -93,8 +93,8 @@ def send(to, say, number=None):
     headers["content-type"] = "application/json"
     path = parts.path + (f"?{parts.query}" if parts.query else "")
     connection.request("POST", path, json.dumps(say), headers)
-    answer = connection.getresponse()
-    return {"status": answer.status, "answer": answer.read().decode()}
+    response = connection.getresponse()
+    return {"status": response.status, "response": response.read().decode()}
 
 
 subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days",
@@ -111,7 +111,7 @@ for line in sys.stdin:
     times = message.pop("times", 1)
     try:
         with ThreadPoolExecutor(16) as all_at_once:
-            answers = list(all_at_once.map(lambda _: send(**message), range(times)))
-        tell(**answers[0], all=sorted({answer["status"] for answer in answers}))
+            responses = list(all_at_once.map(lambda _: send(**message), range(times)))
+        tell(**responses[0], all=sorted({response["status"] for response in responses}))
     except (OSError, http.client.HTTPException) as error:
-        tell(status=0, answer=str(error))
+        tell(status=0, response=str(error))

@@ -76,7 +76,7 @@ impl Peer {
         }
     }
 
-    /// Sends a message to a URL or travel address, and returns the answer.
+    /// Sends a message to a URL or travel address, and returns the response.
     pub(crate) fn send(&mut self, to: &str, say: &Value) -> Value {
         self.send_as(&json!({ "to": to, "say": say }))
     }

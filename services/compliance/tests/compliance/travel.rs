@@ -119,7 +119,7 @@ async fn clients_learn_once_which_institution_may_have_got_their_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_answer_is_recorded_once_although_calls_get_lost() {
+async fn each_response_is_recorded_once_although_calls_get_lost() {
     for vasp in agree_and_pay(true).await {
         assert_eq!(vasp.repeated_results().await, 0);
     }
@@ -173,7 +173,7 @@ async fn only_the_institution_of_the_payee_learns_the_transaction() {
     vasp.work().await;
     let transaction = vasp.carry_out().await;
     vasp.work().await;
-    // While it waits for this answer, it notes all requests that it has got.
+    // While it waits for this response, it notes all requests that it has got.
     approve(&mut another);
     assert_eq!(another.unread, [] as [Value; 0]);
     assert_eq!(peer.next_request()["body"]["txid"], transaction);
@@ -188,7 +188,7 @@ fn inquiry(peer: &Peer, payee: &str, amount: f64) -> Value {
     json!({
         "asset": { "slip0044": coin_type(ETH.network) },
         "amount": amount,
-        "callback": format!("https://{}/answers", peer.own["host"].as_str().unwrap()),
+        "callback": format!("https://{}/responses", peer.own["host"].as_str().unwrap()),
         "IVMS101": {
             "originator": { "originatorPersons": person("Jones") },
             "beneficiary": { "beneficiaryPersons": person(payee) },
@@ -210,7 +210,7 @@ async fn an_inquiry_with_unreadable_names_is_rejected() {
     let response = peer.send(&to, &unreadable);
     assert_eq!(response["status"], 400);
     let path = "originator.originatorPersons[0].naturalPerson.name.nameIdentifier[0].fullName";
-    assert!(response["answer"].as_str().unwrap().contains(path), "{response}");
+    assert!(response["response"].as_str().unwrap().contains(path), "{response}");
     let nowhere = format!("https://{}/*?t=i", vasp.known_as.host);
     assert_eq!(peer.send(&nowhere, &unreadable), response, "it reveals which mailboxes exist");
     vasp.work().await;

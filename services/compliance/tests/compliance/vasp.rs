@@ -1,5 +1,5 @@
 //! A VASP: its log, and what its compliance server does about the travel rule. Its custody server is a stand-in
-//! that shows the log and takes answers. The travel rule demands that institutions tell each other who pays whom.
+//! that shows the log and takes responses. The travel rule demands that institutions tell each other who pays whom.
 
 use crate::losses::{Losses, LossyTables, lose};
 use axum::{
@@ -445,7 +445,7 @@ impl VaspServers {
         plain.collect()
     }
 
-    /// How many answers the log has twice in a row.
+    /// How many responses the log has twice in a row.
     pub(crate) async fn repeated_results(&self) -> usize {
         let mut newest = BTreeMap::new();
         let results = self.recorded().await.into_iter();
@@ -466,7 +466,7 @@ impl VaspServers {
         })
     }
 
-    /// What its compliance officers see of inquiries that nobody has answered: who asks, if they know.
+    /// What its compliance officers see of inquiries that nobody has responded to: who asks, if they know.
     pub(crate) async fn asked_by(&self) -> Vec<Option<Label>> {
         self.catch_up().await;
         let open = self.store().inquiries(&self.custody.log()).unwrap();

@@ -21,7 +21,7 @@ struct Failing {
     tables: Box<dyn Tables>,
     /// How many changes succeed before that. Negative afterwards.
     left: Arc<AtomicI64>,
-    /// Whether the last change still takes effect, and only its answer is lost.
+    /// Whether the last change still takes effect, and only its response is lost.
     is_lost: bool,
 }
 
@@ -68,7 +68,7 @@ fn a_power_failure_neither_loses_data_nor_undoes_an_erasure() {
         add(&store, n, Purpose::Identity, &format!("Person {n}"));
     }
     drop(store);
-    // A change whose answer is lost leaves the same data as a failure before the next change.
+    // A change whose response is lost leaves the same data as a failure before the next change.
     for is_lost in repetitions::part_or_all(vec![true], vec![false, true]) {
         for step in 0.. {
             let home = tempfile::tempdir().unwrap();

@@ -167,7 +167,7 @@ impl Observer {
             WalletScan::start(&self.custody, chain.network, Arc::clone(&chain.node), height).await;
         let Some(mut scan) = scan else { return Ok(None) };
         let busy = || StepError::Unavailable("the node is busy with another scan".to_owned());
-        let (holdings, _) = scan.answer.as_mut().await?.ok_or_else(busy)?;
+        let (holdings, _) = scan.response.as_mut().await?.ok_or_else(busy)?;
         Ok(Some(scan.compare(&self.custody, holdings, confirmations).await?))
     }
 

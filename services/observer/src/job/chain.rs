@@ -8,7 +8,7 @@ use strongroom_rpc::{AddressIndex, ChainNode};
 use strongroom_worker::StepError;
 use tokio::{sync::Mutex, time::Instant};
 
-/// A block is read again after so many poll intervals. It may have been replaced, or the node may have answered too early.
+/// A block is read again after so many poll intervals. It may have been replaced, or the node may have responded too early.
 const POLLS_PER_BLOCK: u32 = 3;
 
 /// The deposits that the log should have for a block.

@@ -24,7 +24,7 @@ use crate::{
     admin::{
         ServerConfigFile,
         config_file::read_unless_link,
-        ledger::{LOST_ANSWERS, progress},
+        ledger::{LOST_RESPONSES, progress},
     },
     data_directory::DataDirectory,
     log_backend, recovery,
@@ -133,7 +133,7 @@ impl RestoreServer {
                 "recovered": log.head().position.get().saturating_sub(before),
                 "head": log.head(),
                 "state": state,
-                "lost": LOST_ANSWERS,
+                "lost": LOST_RESPONSES,
             }))
         })?;
         add_missing_files(&pin, &config.data)?;

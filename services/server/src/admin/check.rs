@@ -20,7 +20,7 @@ use crate::{
     data_directory::DataDirectory,
 };
 
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The server and its signers may just have started, so they are asked so often, once a second.
 const MAX_ATTEMPTS: u32 = 20;
 const MIN_FREE_BYTES: u64 = 1 << 30;
@@ -81,7 +81,7 @@ async fn check_all(config: &Config, list: &mut Checklist<'_, '_>) -> Result<()> 
     let configuration = check_configuration(config).map(|()| "the server accepts it".to_owned());
     list.require("configuration", configuration.map_err(|error| anyhow!("{error}")))?;
     list.require("log", first_entry(config).await)?;
-    // A gate answers only the running server, which opens an alert if it can't reach one.
+    // A gate responds only to the running server, which opens an alert if it can't reach one.
     for node in config.nodes.iter().filter(|node| node.gate_key.is_none()) {
         check_node(node, list).await?;
     }
@@ -113,8 +113,8 @@ async fn check_all(config: &Config, list: &mut Checklist<'_, '_>) -> Result<()> 
         }
     }
     if let Some(origin) = &config.sign_in.origin {
-        let answer = fetch(&format!("{origin}/healthz")).await.map(|_| format!("{origin} answers"));
-        list.advise("origin", answer.context("try it from a laptop, and look at the proxy"))?;
+        let response = fetch(&format!("{origin}/healthz")).await.map(|_| format!("{origin} responds"));
+        list.advise("origin", response.context("try it from a laptop, and look at the proxy"))?;
     }
     list.advise("disk", free_space(&config.data))?;
     list.advise("backup", last_backup(&config.data))
@@ -147,20 +147,20 @@ async fn node_height(node: &NodeConfig) -> Result<u64> {
     let no_gate = |_| Err("only the server can ask a gate".to_owned());
     let clients = NodeConfig::clients(std::slice::from_ref(node), no_gate)?;
     let client = clients.get(&node.network).context("it has no client")?;
-    let tip = timeout(ANSWER_TIMEOUT, client.tip()).await.context("it doesn't answer")?;
+    let tip = timeout(RESPONSE_TIMEOUT, client.tip()).await.context("it doesn't respond")?;
     Ok(tip.map_err(|error| anyhow!("{error}"))?.height)
 }
 
 async fn listens(address: &str) -> Result<String> {
     let connect =
-        async { anyhow::Ok(timeout(ANSWER_TIMEOUT, TcpStream::connect(address)).await??) };
+        async { anyhow::Ok(timeout(RESPONSE_TIMEOUT, TcpStream::connect(address)).await??) };
     connect.await.with_context(|| format!("is it pinned, and does a firewall block {address}?"))?;
     Ok(format!("listens at {address}"))
 }
 
 async fn fetch(url: &str) -> Result<String> {
-    let response = direct_client(ANSWER_TIMEOUT)?.get(url).send().await?;
-    ensure!(response.status().is_success(), "{url} answers {}", response.status());
+    let response = direct_client(RESPONSE_TIMEOUT)?.get(url).send().await?;
+    ensure!(response.status().is_success(), "{url} responds with {}", response.status());
     Ok(response.text().await?)
 }
 
@@ -177,7 +177,7 @@ async fn metrics_when_ready(monitor: SocketAddr, signers: usize, attempts: u32) 
 
 async fn active_metrics(monitor: SocketAddr) -> Result<String> {
     let metrics = fetch(&format!("http://{monitor}/metrics")).await;
-    let metrics = metrics.context("the server doesn't answer at `monitor`")?;
+    let metrics = metrics.context("the server doesn't respond at `monitor`")?;
     ensure!(
         total(&metrics, "strongroom_active") == 1,
         "unknown while the server waits for the log"
@@ -207,9 +207,9 @@ fn no_alerts(metrics: &str) -> Result<String> {
 }
 
 fn clock() -> Result<String> {
-    let answer =
+    let response =
         Command::new("timedatectl").args(["show", "--value", "-p", "NTPSynchronized"]).output();
-    if !answer.is_ok_and(|answer| answer.stdout.starts_with(b"yes")) {
+    if !response.is_ok_and(|response| response.stdout.starts_with(b"yes")) {
         bail!("`timedatectl` doesn't say that it is synchronized. Signers refuse a wrong time");
     }
     Ok("synchronized".to_owned())

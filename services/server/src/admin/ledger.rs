@@ -91,7 +91,7 @@ impl CopyLog {
         })?;
         say.json(&json!({
             "copied": copied.entries,
-            "answers": copied.outcomes,
+            "responses": copied.outcomes,
             "head": copied.head,
             "tree": copied.tree,
         }))
@@ -126,7 +126,7 @@ impl Export {
 }
 
 /// The text with which commands say what recovered entries lack.
-pub(super) const LOST_ANSWERS: &str = "answers to idempotency keys of the recovered entries: a \
+pub(super) const LOST_RESPONSES: &str = "responses to idempotency keys of the recovered entries: a \
                                        repeated request of those is decided anew";
 
 #[derive(Args)]
@@ -154,7 +154,7 @@ impl Recover {
             }
             let head = log.head();
             let recovered = head.position.get().saturating_sub(before);
-            Ok(json!({ "recovered": recovered, "head": head, "lost": LOST_ANSWERS }))
+            Ok(json!({ "recovered": recovered, "head": head, "lost": LOST_RESPONSES }))
         })?;
         say.json(&report)
     }

@@ -23,7 +23,7 @@ fn mutations(home: &ServerHome) -> Vec<(&'static str, String)> {
         pay["destination"],
         pay["max_fee"]
     );
-    let answer = format!(
+    let response = format!(
         "castVote(idempotencyKey: \"k\", proposal: \"{ID}\", vote: \"approve\", \
          key: \"00\", signature: \"00\") {{ proposal }}"
     );
@@ -32,11 +32,11 @@ fn mutations(home: &ServerHome) -> Vec<(&'static str, String)> {
          {{ wallet }}",
         home.free_key
     );
-    vec![("requestTransfer", pay), ("castVote", answer), ("createWallet", wallet)]
+    vec![("requestTransfer", pay), ("castVote", response), ("createWallet", wallet)]
 }
 
-fn rules(answer: &Value) -> Vec<&str> {
-    let errors = answer["errors"].as_array().map(Vec::as_slice).unwrap_or_default();
+fn rules(response: &Value) -> Vec<&str> {
+    let errors = response["errors"].as_array().map(Vec::as_slice).unwrap_or_default();
     errors.iter().filter_map(|error| error["extensions"]["rule"].as_str()).collect()
 }
 
@@ -74,11 +74,11 @@ async fn a_refused_field_is_refused_under_every_alias() {
     let server = home.serve().await;
     let (token, _) = token_for_one_client(&home, &server).await;
     let query = "{ me { user } a: balances { asset } b: balances { asset } }";
-    let answer = server.graphql(&token, query).await;
-    assert_eq!(rules(&answer), ["role-missing", "role-missing"], "{answer}");
-    let data = &answer["data"];
-    assert!(data["me"]["user"].is_string(), "{answer}");
-    assert!(data["a"].is_null() && data["b"].is_null(), "{answer}");
+    let response = server.graphql(&token, query).await;
+    assert_eq!(rules(&response), ["role-missing", "role-missing"], "{response}");
+    let data = &response["data"];
+    assert!(data["me"]["user"].is_string(), "{response}");
+    assert!(data["a"].is_null() && data["b"].is_null(), "{response}");
     server.stop().await;
 }
 
@@ -89,8 +89,8 @@ async fn batches_and_floods_of_aliases_are_refused() {
     let bearer = format!("Bearer {}", home.token("eve"));
     let headers = [("authorization", bearer.as_str())];
     let batch = json!([{ "query": "{ me { user } }" }, { "query": "{ me { user } }" }]);
-    let answer = server.send("POST", "/graphql", &headers, batch.to_string()).await;
-    answer.is_problem(400, "malformed");
+    let response = server.send("POST", "/graphql", &headers, batch.to_string()).await;
+    response.is_problem(400, "malformed");
     let flood = |field: &str, count: usize| {
         let fields: Vec<_> = (0..count).map(|n| format!("a{n}: {field}")).collect();
         format!("{{ {} }}", fields.join(" "))
@@ -109,8 +109,8 @@ async fn batches_and_floods_of_aliases_are_refused() {
         let _ = write!(bomb, " fragment F{n} on Query {{ ...F{next} ...F{next} }}");
     }
     bomb.push_str(" fragment F12 on Query { a: logHead { position } b: logHead { position } }");
-    let answer = server.graphql(&home.token("eve"), &bomb).await;
-    assert!(answer["errors"].is_array(), "{answer}");
+    let response = server.graphql(&home.token("eve"), &bomb).await;
+    assert!(response["errors"].is_array(), "{response}");
     server.stop().await;
 }
 
@@ -140,8 +140,8 @@ async fn internal_fields_are_refused_and_not_ignored() {
          key: \"{}\", by: \"{ID}\") {{ wallet }} }}",
         home.free_key
     );
-    let answer = server.graphql(&ian, &unknown).await;
-    assert!(answer["errors"].is_array() && answer["data"].is_null(), "{answer}");
+    let response = server.graphql(&ian, &unknown).await;
+    assert!(response["errors"].is_array() && response["data"].is_null(), "{response}");
     server.stop().await;
 }
 
@@ -212,16 +212,16 @@ async fn a_token_for_one_client_finds_nothing_of_another() {
         server.get(&token, path).await.is_problem(403, "refused/role-missing");
     }
     let query = format!("{{ account(id: \"{other}\") {{ account {{ total }} }} }}");
-    let answer = server.graphql(&token, &query).await;
-    assert_eq!(answer["errors"][0]["extensions"]["status"], 404, "{answer}");
+    let result = server.graphql(&token, &query).await;
+    assert_eq!(result["errors"][0]["extensions"]["status"], 404, "{result}");
     for query in [
         "{ balances { asset } }",
         "{ events { items { payload } } }",
         "{ approvals { items { proposal } } }",
         "{ wallets { items { wallet } } }",
     ] {
-        let answer = server.graphql(&token, query).await;
-        assert_eq!(rules(&answer), ["role-missing"], "{query}: {answer}");
+        let result = server.graphql(&token, query).await;
+        assert_eq!(rules(&result), ["role-missing"], "{query}: {result}");
     }
     let listed = server.graphql(&token, "{ accounts { items { account } } }").await;
     assert_eq!(listed["data"]["accounts"]["items"], json!([{ "account": own }]), "{listed}");

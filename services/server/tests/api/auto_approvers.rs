@@ -1,5 +1,5 @@
 //! `strongroom approve --follow` with a compromised server. Such a server can request what nobody ordered, which Ian does
-//! here, and it can lie in its answers, which a proxy does. Ada is the auto-approver.
+//! here, and it can lie in its responses, which a proxy does. Ada is the auto-approver.
 
 use std::{
     collections::BTreeMap,
@@ -26,8 +26,8 @@ use crate::home::{Running, ServerHome, payment};
 struct LyingProxy {
     client: reqwest::Client,
     server: String,
-    /// The answers that it gives itself, by path and query.
-    own_answers: Mutex<BTreeMap<String, (StatusCode, String)>>,
+    /// The responses that it gives itself, by path and query.
+    own_responses: Mutex<BTreeMap<String, (StatusCode, String)>>,
     /// The path and query of each `GET` so far.
     read: Mutex<Vec<String>>,
     /// The `Idempotency-Key` of each `POST` so far. The auto-approver posts only signatures. One that
@@ -43,12 +43,12 @@ async fn pass_on(
     body: String,
 ) -> (StatusCode, String) {
     let path = uri.path_and_query().unwrap().to_string();
-    let own_answer = proxy.own_answers.lock().unwrap().get(&path).cloned();
+    let own_response = proxy.own_responses.lock().unwrap().get(&path).cloned();
     let key = headers.get("idempotency-key").map(|key| key.to_str().unwrap().to_owned());
     let sent: Value = serde_json::from_str(&body).unwrap_or_default();
     let proposals = sent["proposals"].as_array().map_or(1, Vec::len);
-    let answer = if let Some(answer) = own_answer {
-        answer
+    let result = if let Some(result) = own_response {
+        result
     } else if path.starts_with("/orders/") {
         (StatusCode::NOT_FOUND, String::new())
     } else {
@@ -60,7 +60,7 @@ async fn pass_on(
         Some(key) => proxy.signed.lock().unwrap().extend(vec![key; proposals]),
         None => proxy.read.lock().unwrap().push(path),
     }
-    answer
+    result
 }
 
 /// A server whose policy lets the board approve book transfers.
@@ -147,7 +147,7 @@ impl ProxiedServer {
         let proxy = Arc::new(LyingProxy {
             client: reqwest::Client::builder().no_proxy().build().unwrap(),
             server: server.url.clone(),
-            own_answers: Mutex::default(),
+            own_responses: Mutex::default(),
             read: Mutex::default(),
             signed: Mutex::default(),
         });
@@ -158,12 +158,12 @@ impl ProxiedServer {
         Self { home, server, other_account, proxy, proxy_url }
     }
 
-    fn answer_with(&self, path: &str, status: StatusCode, body: String) {
-        self.proxy.own_answers.lock().unwrap().insert(path.to_owned(), (status, body));
+    fn respond_with(&self, path: &str, status: StatusCode, body: String) {
+        self.proxy.own_responses.lock().unwrap().insert(path.to_owned(), (status, body));
     }
 
     fn show(&self, path: &str, body: &Value) {
-        self.answer_with(path, StatusCode::OK, body.to_string());
+        self.respond_with(path, StatusCode::OK, body.to_string());
     }
 
     /// Returns a withdrawal of today, which the accounting system doesn't have yet.
@@ -375,15 +375,15 @@ async fn an_auto_approver_signs_nothing_until_it_has_the_order() {
     let without_reference = payment(home.account, home.wallet, 1_000_000, &home.allowed);
     let mut proposals = vec![proxied.request(&without_reference).await];
     let order = |reference: &str| proxied.withdrawal(reference, 1_000_000);
-    let answers = [
+    let responses = [
         ("missing", StatusCode::NOT_FOUND, String::new()),
         ("failing", StatusCode::INTERNAL_SERVER_ERROR, order("failing").to_string()),
         ("rubbish", StatusCode::OK, "<html>".to_owned()),
         ("only-yes", StatusCode::OK, json!({ "approve": true }).to_string()),
         ("endless", StatusCode::OK, order("endless").to_string() + &" ".repeat(300_000)),
     ];
-    for (reference, status, body) in &answers {
-        proxied.answer_with(&format!("/orders/{reference}"), *status, body.clone());
+    for (reference, status, body) in &responses {
+        proxied.respond_with(&format!("/orders/{reference}"), *status, body.clone());
         proposals.push(proxied.request(&order(reference)).await);
     }
     let work = async {
@@ -391,10 +391,10 @@ async fn an_auto_approver_signs_nothing_until_it_has_the_order() {
             proxied.await_retry(proposal).await;
         }
         assert_eq!(proxied.signatures(), 0);
-        for (reference, _, _) in &answers {
+        for (reference, _, _) in &responses {
             proxied.show(&format!("/orders/{reference}"), &order(reference));
         }
-        until(|| proxied.signatures() >= answers.len()).await;
+        until(|| proxied.signatures() >= responses.len()).await;
     };
     proxied.follow(work).await;
     assert!(proxied.recorded_vote(&proposals[0]).await.is_null());

@@ -23,11 +23,11 @@ async fn reads_and_mutations_are_those_of_rest() {
             keys(limit: 5) {{ items {{ state }} }} approvals {{ items {{ proposal }} }} }}",
         home.wallet, home.account
     );
-    let answer = server.graphql(&eve, &query).await;
-    assert!(answer["errors"].is_null(), "{answer}");
-    assert_eq!(answer["data"]["account"]["account"]["available"], "100000000");
-    assert_eq!(answer["data"]["governance"]["genesis"], home.genesis);
-    assert_eq!(answer["data"]["keys"]["items"].as_array().unwrap().len(), 3);
+    let result = server.graphql(&eve, &query).await;
+    assert!(result["errors"].is_null(), "{result}");
+    assert_eq!(result["data"]["account"]["account"]["available"], "100000000");
+    assert_eq!(result["data"]["governance"]["genesis"], home.genesis);
+    assert_eq!(result["data"]["keys"]["items"].as_array().unwrap().len(), 3);
     let pay = |to| {
         let request = payment(home.account, home.wallet, 5000, to);
         format!(
@@ -52,13 +52,13 @@ async fn reads_and_mutations_are_those_of_rest() {
     assert_eq!(wrong["errors"][0]["extensions"]["rule"], "role-missing", "{wrong}");
     let proposal = response["data"]["requestTransfer"]["proposal"].as_str().unwrap();
     let signed = server.signed(&home, "bob", proposal).await;
-    let answer = format!(
+    let result = format!(
         "mutation {{ castVote(idempotencyKey: \"a\", proposal: \"{proposal}\", \
          vote: \"approve\", key: {}, signature: {}) {{ quorumReached }} }}",
         signed["key"], signed["signature"]
     );
-    let answered = server.graphql(&home.token("bob"), &answer).await;
-    assert_eq!(answered["data"]["castVote"]["quorumReached"], false, "{answered}");
+    let responded = server.graphql(&home.token("bob"), &result).await;
+    assert_eq!(responded["data"]["castVote"]["quorumReached"], false, "{responded}");
     let create = format!(
         "mutation {{ createWallet(idempotencyKey: \"w\", network: \"litecoin-regtest\", \
          key: \"{}\") {{ wallet }} }}",
@@ -82,14 +82,14 @@ async fn a_client_can_be_followed_to_its_accounts_and_their_transfers() {
          transaction walletDetails {{ wallet {{ network }} }} proposalDetails {{ statement }} }} }} }} }} }}",
         account.body["account"]["client"]
     );
-    let answer = server.graphql(&home.token("eve"), &query).await;
-    assert!(answer["errors"].is_null(), "{answer}");
-    let found_account = &answer["data"]["accounts"]["items"][0];
+    let result = server.graphql(&home.token("eve"), &query).await;
+    assert!(result["errors"].is_null(), "{result}");
+    let found_account = &result["data"]["accounts"]["items"][0];
     assert_eq!(found_account["account"], json!(home.account));
     let transfer = &found_account["transactions"]["items"][0];
-    assert_eq!(transfer["transaction"], response.body["transaction"], "{answer}");
+    assert_eq!(transfer["transaction"], response.body["transaction"], "{result}");
     assert_eq!(transfer["walletDetails"]["wallet"]["network"], "litecoin-regtest");
-    assert!(transfer["proposalDetails"]["statement"].is_string(), "{answer}");
+    assert!(transfer["proposalDetails"]["statement"].is_string(), "{result}");
     server.stop().await;
 }
 
@@ -162,8 +162,8 @@ async fn a_subscription_ends_when_its_caller_loses_the_role() {
     for name in ["bob", "cyd"] {
         let signed = server.signed(&home, name, &proposal).await;
         let path = format!("/approvals/{proposal}");
-        let answered = server.post(&home.token(name), &path, "a", &signed).await;
-        changed_at = answered.body["position"].as_u64().unwrap();
+        let responded = server.post(&home.token(name), &path, "a", &signed).await;
+        changed_at = responded.body["position"].as_u64().unwrap();
     }
     let mut message = next(&mut socket).await;
     while let Some(position) = message["payload"]["data"]["events"]["position"].as_u64() {
@@ -190,7 +190,7 @@ async fn durable_events_are_pushed_to_callers_with_a_token() {
     let second = next(&mut socket).await;
     let payload = second["payload"]["data"]["events"]["payload"].as_str().unwrap();
     assert!(payload.contains("account.opened"), "{payload}");
-    // Once the token is revoked, the connection gets no more events and no answers.
+    // Once the token is revoked, the connection gets no more events and no responses.
     let me = server.get(&ian, "/me").await;
     home.say_token("revoke", &[&me.text("token")]).unwrap();
     server.post(&home.token("cyd"), "/accounts", "k", &body).await;
@@ -225,7 +225,7 @@ async fn the_schema_can_be_read_with_the_default_limits() {
         "{{ __schema {{ queryType {{ name }} types {{ name fields(includeDeprecated: true) {{ name \
          args {{ name type {{ kind name {kind} }} }} type {{ kind name {kind} }} }} }} }} }}"
     );
-    let answer = server.graphql(&home.token("eve"), &query).await;
-    assert!(answer["errors"].is_null(), "{answer}");
+    let response = server.graphql(&home.token("eve"), &query).await;
+    assert!(response["errors"].is_null(), "{response}");
     server.stop().await;
 }

@@ -1,11 +1,11 @@
-//! Repeated requests get the first answer again, whatever it was. A request counts as repeated if the same user sends
+//! Repeated requests get the first response again, whatever it was. A request counts as repeated if the same user sends
 //! it with the same `Idempotency-Key`.
 
 use crate::home::{ServerHome, USERS, payment};
 use serde_json::json;
 
 #[tokio::test]
-async fn a_repeated_request_gets_the_first_answer_after_a_restart() {
+async fn a_repeated_request_gets_the_first_response_after_a_restart() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");
@@ -66,11 +66,11 @@ async fn every_key_that_fits_in_a_header_is_accepted_or_explained() {
         .map(|character| format!("a{character}b"))
         .chain(lengths.map(|length| "k".repeat(length)));
     for key in keys {
-        let answer = server.post(&ian, "/accounts", &key, &body).await;
+        let response = server.post(&ian, "/accounts", &key, &body).await;
         if key.len() <= 255 && key.bytes().all(|byte| byte.is_ascii_graphic()) {
-            assert_eq!(answer.status, 201, "{key}: {answer:?}");
+            assert_eq!(response.status, 201, "{key}: {response:?}");
         } else {
-            answer.is_problem(400, "idempotency-key-malformed");
+            response.is_problem(400, "idempotency-key-malformed");
         }
     }
     server.stop().await;

@@ -150,7 +150,7 @@ async fn a_lost_server_is_restored_from_its_growing_backup() {
     assert_eq!(restored["head"], second["head"]);
     assert!(restored["state"].as_str().unwrap().contains("work again"), "{restored}");
     assert_eq!(entries(&home.path("data/log.db")), saved);
-    // The token and the stored answer are back, too.
+    // The token and the stored response are back, too.
     let server = home.serve().await;
     assert_eq!(server.post(&token, "/accounts", "key", &body).await.body, opened.body);
     server.stop().await;

@@ -22,8 +22,8 @@ async fn a_body_over_the_limit_is_refused() {
     let headers = [("authorization", bearer.as_str()), ("idempotency-key", "k")];
     let long = " ".repeat(1001);
     for path in ["/api/v1/accounts", "/graphql"] {
-        let answer = server.send("POST", path, &headers, long.clone()).await;
-        answer.is_problem(413, "too-large");
+        let response = server.send("POST", path, &headers, long.clone()).await;
+        response.is_problem(413, "too-large");
     }
     server.stop().await;
 }
@@ -135,19 +135,19 @@ async fn subscriptions_over_the_limit_are_told_when_to_come_back() {
         ("sec-websocket-key", "dGhlIHNhbXBsZSBub25jZQ=="),
         ("sec-websocket-protocol", "graphql-transport-ws"),
     ];
-    let answer = server.send("GET", "/graphql", &headers, "").await;
-    answer.is_problem(503, "unavailable");
-    assert_eq!(answer.retry_after.as_deref(), Some("1"));
+    let response = server.send("GET", "/graphql", &headers, "").await;
+    response.is_problem(503, "unavailable");
+    assert_eq!(response.retry_after.as_deref(), Some("1"));
     server.stop().await;
 }
 
 #[tokio::test]
-async fn overload_is_answered_at_once() {
+async fn overload_is_refused_at_once() {
     let home = ServerHome::new();
     let server = home.serve_with("[limits]\nin_flight = 0\n").await;
-    let answer = server.get(&home.token("ian"), "/me").await;
-    answer.is_problem(503, "unavailable");
-    assert_eq!(answer.retry_after.as_deref(), Some("1"));
+    let response = server.get(&home.token("ian"), "/me").await;
+    response.is_problem(503, "unavailable");
+    assert_eq!(response.retry_after.as_deref(), Some("1"));
     // A supervisor must not end the process because it is busy.
     assert_eq!(server.send("GET", "/healthz", &[], "").await.status, 200);
     server.stop().await;
@@ -211,16 +211,16 @@ async fn connect_from(address: &str, server: &Running, sent: &str) -> TcpStream 
 async fn a_connection_that_sends_half_a_request_or_nothing_is_closed() {
     let home = ServerHome::new();
     let server = home.serve_with("[limits]\nheader_timeout_s = 1\n").await;
-    let answered = "GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n";
+    let responded = "GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n";
     let half_line = "GET /healthz HT";
     let half_headers = "GET /healthz HTTP/1.1\r\nHost: x\r\nX-Slow: ";
-    let requests = ["", half_line, half_headers, answered, &[answered, half_line].concat()];
+    let requests = ["", half_line, half_headers, responded, &[responded, half_line].concat()];
     join_all(requests.map(async |sent| {
         let mut stream = connect(&server, sent).await;
-        let mut answer = String::new();
+        let mut response = String::new();
         // Ends only when the server closes.
-        stream.read_to_string(&mut answer).await.unwrap();
-        assert_eq!(answer.contains("200 OK"), sent.starts_with(answered), "{sent:?}: {answer}");
+        stream.read_to_string(&mut response).await.unwrap();
+        assert_eq!(response.contains("200 OK"), sent.starts_with(responded), "{sent:?}: {response}");
     }))
     .await;
     server.stop().await;
@@ -233,13 +233,13 @@ async fn a_caller_waits_if_all_connections_are_taken() {
     let first = connect_from("127.0.0.2", &server, "GET /healthz HT").await;
     let second = connect_from("127.0.0.3", &server, "GET /healthz HT").await;
     let mut third = connect(&server, WHOLE).await;
-    let mut answer = String::new();
+    let mut response = String::new();
     let waited = std::time::Duration::from_millis(300);
-    let early = tokio::time::timeout(waited, third.read_to_string(&mut answer)).await;
-    assert!(early.is_err(), "there was no place: {answer}");
+    let early = tokio::time::timeout(waited, third.read_to_string(&mut response)).await;
+    assert!(early.is_err(), "there was no place: {response}");
     drop(first);
-    third.read_to_string(&mut answer).await.unwrap();
-    assert!(answer.starts_with("HTTP/1.1 200 OK"), "{answer}");
+    third.read_to_string(&mut response).await.unwrap();
+    assert!(response.starts_with("HTTP/1.1 200 OK"), "{response}");
     drop(second);
     server.stop().await;
 }
@@ -249,17 +249,17 @@ async fn one_address_cannot_take_all_connections() {
     let home = ServerHome::new();
     let server = home.serve_with("[limits]\nconnections = 4\nheader_timeout_s = 60\n").await;
     let first = connect_from("127.0.0.2", &server, "GET /healthz HT").await;
-    let mut answer = String::new();
-    let more = connect_from("127.0.0.2", &server, WHOLE).await.read_to_string(&mut answer).await;
-    assert!(more.is_err() || answer.is_empty(), "{answer}");
-    connect(&server, WHOLE).await.read_to_string(&mut answer).await.unwrap();
-    assert!(answer.starts_with("HTTP/1.1 200 OK"), "{answer}");
+    let mut response = String::new();
+    let more = connect_from("127.0.0.2", &server, WHOLE).await.read_to_string(&mut response).await;
+    assert!(more.is_err() || response.is_empty(), "{response}");
+    connect(&server, WHOLE).await.read_to_string(&mut response).await.unwrap();
+    assert!(response.starts_with("HTTP/1.1 200 OK"), "{response}");
     drop(first);
     server.stop().await;
 }
 
 #[tokio::test]
-async fn a_running_request_is_answered_although_the_server_stops() {
+async fn a_running_request_gets_a_response_although_the_server_stops() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let body = r#"{"query":"{ me { user } }"}"#;
@@ -276,9 +276,9 @@ async fn a_running_request_is_answered_although_the_server_stops() {
     assert_eq!(&wanted, b"HTTP/1.1 100 Continue\r\n\r\n");
     let stopping = tokio::spawn(server.stop());
     stream.write_all(body.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    assert!(answer.starts_with("HTTP/1.1 200 OK"), "{answer}");
-    assert!(answer.contains("user"), "{answer}");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    assert!(response.starts_with("HTTP/1.1 200 OK"), "{response}");
+    assert!(response.contains("user"), "{response}");
     stopping.await.unwrap();
 }

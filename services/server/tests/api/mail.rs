@@ -59,8 +59,8 @@ impl MailServer {
 
 async fn set_email(home: &ServerHome, server: &Running, name: &str, address: &str) {
     let body = json!({ "email": address });
-    let answer = server.post(&home.token(name), "/me/email", "k", &body).await;
-    assert_eq!(answer.status, 200, "{answer:?}");
+    let response = server.post(&home.token(name), "/me/email", "k", &body).await;
+    assert_eq!(response.status, 200, "{response:?}");
 }
 
 /// Asks for a payment that Ada, Bob and Cyd can vote, and returns its proposal.

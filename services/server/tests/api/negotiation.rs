@@ -45,7 +45,7 @@ async fn the_weights_in_accept_choose_the_format() {
 }
 
 #[tokio::test]
-async fn long_answers_are_compressed_if_the_caller_allows_it() {
+async fn long_responses_are_compressed_if_the_caller_allows_it() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let eve = home.token("eve");
@@ -90,7 +90,7 @@ async fn nothing_is_compressed_for_a_session() {
 }
 
 #[tokio::test]
-async fn an_etag_gives_304_until_the_answer_changes() {
+async fn an_etag_gives_304_until_the_response_changes() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");

@@ -32,7 +32,7 @@ use crate::{
 const OBSERVER: UserId = UserId(Uuid::from_u128(0xb1));
 /// The seed of the observer's key.
 const SEED: u8 = 77;
-/// A node that never answers.
+/// A node that never responds.
 const NODE: &str = "[[nodes]]\nnetwork = \"litecoin-regtest\"\nurl = \"http://127.0.0.1:9\"\n";
 
 /// A deposit that has its confirmations, and waits for the observer.
@@ -123,8 +123,8 @@ impl AwaitedDeposit {
     }
 }
 
-fn assert_refused(answer: Result<Value, AskError>, part: &str) {
-    let error = answer.unwrap_err().to_string();
+fn assert_refused(response: Result<Value, AskError>, part: &str) {
+    let error = response.unwrap_err().to_string();
     assert!(error.contains(part), "{error}");
 }
 
@@ -140,8 +140,8 @@ async fn a_deposit_is_credited_after_an_attestation() {
 
     let observer = server.service_account(OBSERVER, SEED);
     let body = deposit.attestation(SEED);
-    let answer = observer.post("/api/v1/attestations", "first", &body).await.unwrap();
-    let position = answer["position"].as_u64().unwrap();
+    let response = observer.post("/api/v1/attestations", "first", &body).await.unwrap();
+    let position = response["position"].as_u64().unwrap();
     let entries = observer.entries(position - 1, 0).await.unwrap();
     assert!(String::from_utf8_lossy(&entries[0].payload).contains("reconciliation.observed"));
     deposit.until(&server, &eve, "state", "credited").await;
@@ -179,8 +179,8 @@ async fn the_longest_attestation_reaches_the_rules() {
         signature: Bytes(vec![0; 64]),
     };
     let body = json!({ "attestation": { "facts": facts, "signed": signed } });
-    let answer = server.service_account(OBSERVER, SEED).post("/api/v1/attestations", "k", &body).await;
-    assert_refused(answer, "the log doesn't say");
+    let response = server.service_account(OBSERVER, SEED).post("/api/v1/attestations", "k", &body).await;
+    assert_refused(response, "the log doesn't say");
     server.stop().await;
 }
 
@@ -194,8 +194,8 @@ async fn only_observers_report_blocks_of_networks_with_a_node() {
     let by_auditor = server.post(&home.token("eve"), "/unread-blocks", "k", &block).await;
     by_auditor.is_problem(403, "refused/role-missing");
     let elsewhere = json!({ "network": "ethereum-dev", "height": 102 });
-    let answer = observer.post("/api/v1/unread-blocks", "k", &elsewhere).await;
-    assert_refused(answer, "there is no node for the network ethereum-dev");
+    let response = observer.post("/api/v1/unread-blocks", "k", &elsewhere).await;
+    assert_refused(response, "there is no node for the network ethereum-dev");
     server.stop().await;
 }
 

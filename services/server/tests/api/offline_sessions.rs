@@ -1,5 +1,5 @@
 //! Signing sessions with an air-gapped signer. Custodians bring it the log's new entries on a medium, such as a USB stick,
-//! and return with its answers. The server records each offline session once, and the next medium begins where the signer
+//! and return with its responses. The server records each offline session once, and the next medium begins where the signer
 //! stopped.
 
 use crate::{
@@ -45,7 +45,7 @@ async fn head(server: &Running, token: &str) -> Head {
     Head { position, leaf: told.text("leaf").parse().unwrap() }
 }
 
-/// The answers of the signer's first offline session, at which it had read the log up to `head`.
+/// The responses of the signer's first offline session, at which it had read the log up to `head`.
 fn completed_session(home: &ServerHome, head: Head) -> Value {
     let mut completed_session = OfflineSessionCompleted {
         signer: SIGNER.parse().unwrap(),
@@ -56,7 +56,7 @@ fn completed_session(home: &ServerHome, head: Head) -> Value {
         custodians: [1, 2].map(|number| UserId(Uuid::from_u128(number))).into(),
         seal: Label::try_from("004417".to_owned()).unwrap(),
         running: signer::SignerBuild { build: Digest([1; 32]), hsm: None },
-        answers: Vec::new(),
+        responses: Vec::new(),
         signature: Bytes::default(),
     };
     let log: LogId = origin(home).strip_prefix("strongroom/").unwrap().parse().unwrap();
@@ -84,12 +84,12 @@ async fn a_medium_begins_after_the_last_recorded_offline_session() {
     let elsewhere = completed_session(&home, Head { leaf: Digest::default(), ..head });
     let refused = server.post(&ian, "/offline-sessions", "v", &elsewhere).await;
     refused.is_problem(422, "refused/offline-session-invalid");
-    let answers = completed_session(&home, head);
-    let recorded = server.post(&ian, "/offline-sessions", "w", &answers).await;
+    let responses = completed_session(&home, head);
+    let recorded = server.post(&ian, "/offline-sessions", "w", &responses).await;
     assert_eq!((recorded.status, &recorded.body["offline_session"]), (201, &json!(1)), "{recorded:?}");
     let end = server.get(&ian, "/log/head").await;
     // Somebody scans the codes once more, in a browser.
-    let mut codes = AnimatedQr::new(Content::Ours, answers.to_string().as_bytes()).unwrap();
+    let mut codes = AnimatedQr::new(Content::Ours, responses.to_string().as_bytes()).unwrap();
     let codes: Vec<_> = (0..9).map(|_| codes.next_text().unwrap()).collect();
     let other = json!({ "codes": ["https://example.com"] });
     server.post(&ian, "/offline-sessions", "o", &other).await.is_problem(400, "malformed");
@@ -109,8 +109,8 @@ async fn custodians_are_reminded_of_a_signer_unvisited_for_months() {
     let server = home.serve().await;
     enroll(&home, &server).await;
     let ian = home.token("ian");
-    let answers = completed_session(&home, head(&server, &ian).await);
-    assert_eq!(server.post(&ian, "/offline-sessions", "v", &answers).await.status, 201);
+    let responses = completed_session(&home, head(&server, &ian).await);
+    assert_eq!(server.post(&ian, "/offline-sessions", "v", &responses).await.status, 201);
     for _ in 0..1000 {
         let alerts = server.get(&ian, "/alerts").await.body;
         let mut alerts = alerts.as_array().unwrap().iter();

@@ -148,8 +148,8 @@ async fn the_longest_book_transfer_fits_into_a_request() {
         Value::Object((0..500).map(part).collect::<Map<_, _>>())
     };
     let body = book_transfer(&side(), &side());
-    let answer = server.post(&home.token("ian"), "/proposals", "b", &body).await;
-    answer.is_problem(422, "refused/account-state");
+    let response = server.post(&home.token("ian"), "/proposals", "b", &body).await;
+    response.is_problem(422, "refused/account-state");
     server.stop().await;
 }
 

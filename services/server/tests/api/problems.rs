@@ -9,12 +9,12 @@ async fn errors_about_malformed_requests_say_what_would_be_right() {
     let server = home.serve().await;
     let ian = home.token("ian");
     let unknown = json!({ "asset": "litecoin-regtest/ltc", "color": "red" });
-    let answer = server.post(&ian, "/accounts", "1", &unknown).await;
-    answer.is_problem(400, "malformed");
-    assert!(answer.text("detail").contains("unknown field `color`"));
-    let answer = server.post(&ian, "/accounts", "2", &json!({ "asset": "gold" })).await;
-    answer.is_problem(400, "malformed");
-    assert!(answer.text("detail").contains("expected `<network>/<symbol>`"));
+    let response = server.post(&ian, "/accounts", "1", &unknown).await;
+    response.is_problem(400, "malformed");
+    assert!(response.text("detail").contains("unknown field `color`"));
+    let response = server.post(&ian, "/accounts", "2", &json!({ "asset": "gold" })).await;
+    response.is_problem(400, "malformed");
+    assert!(response.text("detail").contains("expected `<network>/<symbol>`"));
     let bearer = format!("Bearer {ian}");
     let headers = [("authorization", bearer.as_str())];
     let without = server.send("POST", "/api/v1/accounts", &headers, "{}").await;
@@ -99,8 +99,8 @@ async fn a_log_that_accepts_no_more_entries_stops_the_server() {
     let vandal = rusqlite::Connection::open(home.path("data/log.db")).unwrap();
     vandal.execute_batch("DROP TABLE entries").unwrap();
     let body = json!({ "asset": "litecoin-regtest/ltc" });
-    let answer = server.post(&ian, "/accounts", "1", &body).await;
-    answer.is_problem(500, "corrupt");
+    let response = server.post(&ian, "/accounts", "1", &body).await;
+    response.is_problem(500, "corrupt");
     let reason = server.stopped().await.to_string();
     assert!(reason.contains("Start the server again"), "{reason}");
 }

@@ -45,7 +45,7 @@ pub(crate) async fn policy(server: &Running, home: &ServerHome) -> WitnessPolicy
 /// The newest checkpoint, verified, once it covers the whole log.
 async fn covered(server: &Running, home: &ServerHome, policy: &WitnessPolicy) -> (u64, Note) {
     let end = server.get(&home.token("eve"), "/log/head").await.body["position"].as_u64().unwrap();
-    // A receipt is answered when its entry is covered.
+    // A receipt is returned when its entry is covered.
     server.raw(&format!("/api/v1/receipts/{end}"), Some(&home.token("eve"))).await;
     let told = server.raw("/checkpoint", None).await;
     assert_eq!((told.status, told.kind.as_str()), (200, "text/plain; charset=utf-8"));
@@ -200,10 +200,10 @@ async fn missing_tiles_and_receipts_are_not_found() {
     let view = server.get(&eve, "/log/checkpoint").await;
     assert_eq!(view.body["cosigned_by"].as_array().unwrap().len(), 4);
     assert!(view.body["size"].as_u64().unwrap() >= size);
-    let answer = server.graphql(&eve, "{ logCheckpoint { size cosignedBy } receipt(position: 1) }");
-    let answer = answer.await;
-    assert_eq!(answer["data"]["logCheckpoint"]["cosignedBy"].as_array().unwrap().len(), 4);
-    let receipt: Receipt = answer["data"]["receipt"].as_str().unwrap().parse().unwrap();
+    let response = server.graphql(&eve, "{ logCheckpoint { size cosignedBy } receipt(position: 1) }");
+    let response = response.await;
+    assert_eq!(response["data"]["logCheckpoint"]["cosignedBy"].as_array().unwrap().len(), 4);
+    let receipt: Receipt = response["data"]["receipt"].as_str().unwrap().parse().unwrap();
     assert_eq!(receipt.verify(&policy).unwrap().position().get(), 1);
     let metrics = server.metrics().await;
     assert!(metrics.contains("strongroom_checkpoint_cosignatures 4"), "{metrics}");

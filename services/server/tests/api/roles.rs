@@ -65,12 +65,12 @@ async fn every_route_does_what_the_policy_decides() {
             }
             assert_eq!(stranger.status, 401, "{method} {path}: {stranger:?}");
             for user in ["ian", "bob", "eve"] {
-                let answer = ask(Some(&home.token(user))).await;
-                let refused = answer.body["rule"] == "role-missing";
+                let response = ask(Some(&home.token(user))).await;
+                let refused = response.body["rule"] == "role-missing";
                 let may = policy.permits(&caller(user), name);
-                assert_eq!(refused, !may, "{user}: {method} {path}: {answer:?}");
-                assert_ne!(answer.status, 405, "{method} {path}");
-                assert_ne!(answer.status, 401, "{method} {path}: {answer:?}");
+                assert_eq!(refused, !may, "{user}: {method} {path}: {response:?}");
+                assert_ne!(response.status, 405, "{method} {path}");
+                assert_ne!(response.status, 401, "{method} {path}: {response:?}");
             }
         }
     }
@@ -87,12 +87,12 @@ async fn each_kind_of_proposal_needs_a_permission_of_its_own() {
     for variant in subject["oneOf"].as_array().unwrap() {
         let (kind, question) = variant["properties"].as_object().unwrap().iter().next().unwrap();
         let body = json!({ "subject": { kind: question["examples"][0] } });
-        let answer = server.post(&home.token("ian"), "/proposals", kind, &body).await;
+        let response = server.post(&home.token("ian"), "/proposals", kind, &body).await;
         let name = format!("propose-{kind}");
         let refusal = format!("{name} needs one of these roles");
         let is_refused =
-            answer.body["detail"].as_str().is_some_and(|text| text.starts_with(&refusal));
-        assert_eq!(is_refused, !policy.permits(&caller("ian"), &name), "{answer:?}");
+            response.body["detail"].as_str().is_some_and(|text| text.starts_with(&refusal));
+        assert_eq!(is_refused, !policy.permits(&caller("ian"), &name), "{response:?}");
         refused_kinds += usize::from(is_refused);
     }
     assert_eq!(refused_kinds, 6, "compliance officers propose these");
@@ -141,10 +141,10 @@ async fn every_graphql_field_does_what_the_policy_decides() {
             let query = format!("{root} {{ {} }}", call(field));
             let name = of_route(&method.to_uppercase(), path).unwrap();
             for user in ["ian", "bob", "eve"] {
-                let answer = server.graphql(&home.token(user), &query).await;
-                let refused = answer["errors"][0]["extensions"]["rule"] == "role-missing";
+                let response = server.graphql(&home.token(user), &query).await;
+                let refused = response["errors"][0]["extensions"]["rule"] == "role-missing";
                 let may = policy.permits(&caller(user), name);
-                assert_eq!(refused, !may, "{user}: {query}: {answer}");
+                assert_eq!(refused, !may, "{user}: {query}: {response}");
             }
         }
     }
@@ -165,9 +165,9 @@ fn every_operation_is_described() {
                     "{method} {path}: no example: {parameter}"
                 );
             }
-            for answer in operation["responses"].as_object().unwrap().values() {
+            for response in operation["responses"].as_object().unwrap().values() {
                 for body in
-                    answer["content"].as_object().into_iter().flat_map(|content| content.values())
+                    response["content"].as_object().into_iter().flat_map(|content| content.values())
                 {
                     let is_text = body["schema"]["type"] == "string";
                     let is_explained = !is_text || body["example"].is_string();
@@ -218,11 +218,11 @@ async fn the_document_says_which_requests_need_an_idempotency_key() {
         assert_eq!(named, !needs_no_key(path), "{path}");
         let bearer = format!("Bearer {}", home.token("cyd"));
         let headers = [("authorization", bearer.as_str())];
-        let answer = server.send("POST", &concrete(path), &headers, "{}").await;
-        let missing = answer.body["type"] == "/problems/idempotency-key-missing";
+        let response = server.send("POST", &concrete(path), &headers, "{}").await;
+        let missing = response.body["type"] == "/problems/idempotency-key-missing";
         // Callers who may not use the route learn nothing else about it.
-        let refused = answer.status == 403;
-        assert!(refused || missing == named, "{path}: {answer:?}");
+        let refused = response.status == 403;
+        assert!(refused || missing == named, "{path}: {response:?}");
     }
     server.stop().await;
 }

@@ -96,12 +96,12 @@ async fn each_event_of_an_entry_is_a_message_about_its_transfer() {
     let proposal = response.text("proposal");
     let vote = server.signed(&home, "bob", &proposal).await;
     let path = format!("/approvals/{proposal}");
-    let answered = server.post(&home.token("bob"), &path, "a", &vote).await;
+    let responded = server.post(&home.token("bob"), &path, "a", &vote).await;
     for (entry, number, kind) in [
         (&response, 1, "transfer.requested"),
         (&response, 2, "account.hold-placed"),
         (&response, 3, "proposal.opened"),
-        (&answered, 1, "proposal.approved"),
+        (&responded, 1, "proposal.approved"),
     ] {
         let (headers, told) = came.recv().await.unwrap();
         assert_eq!(told["type"], kind);
@@ -151,7 +151,7 @@ async fn a_reader_of_the_feed_waits_for_new_entries_and_misses_none() {
         }
     }
     assert_eq!(server.get(&eve, "/log/head").await.body["position"], cursor);
-    // There is nothing yet: the answer is empty, and the cursor stays.
+    // There is nothing yet: the response is empty, and the cursor stays.
     let empty = server.get(&eve, &format!("/events?after={cursor}")).await.body;
     assert_eq!((&empty["items"], &empty["cursor"]), (&json!([]), &json!(cursor)));
     let path = format!("/events?after={cursor}&wait_s=20");

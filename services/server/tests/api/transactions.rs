@@ -108,7 +108,7 @@ async fn a_forbidden_transfer_is_recorded_with_every_verdict() {
 
 /// It records nothing.
 #[tokio::test]
-async fn a_preview_says_what_the_policy_would_answer() {
+async fn a_preview_says_what_the_policy_would_decide() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");

@@ -143,7 +143,7 @@ async fn a_new_key_needs_the_governance_quorum() {
     server.stop().await;
 }
 
-/// A client gets an address even if the last twenty are unused, but the answer says so. Other software, with which the
+/// A client gets an address even if the last twenty are unused, but the response says so. Other software, with which the
 /// wallet may be restored, stops looking for deposits after twenty unused addresses.
 #[tokio::test]
 async fn an_address_beyond_the_gap_is_given_out_and_marked() {

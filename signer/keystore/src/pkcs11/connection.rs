@@ -100,7 +100,7 @@ impl Connection {
         }
     }
 
-    /// Logs in again. Initializes the library again if the token doesn't answer.
+    /// Logs in again. Initializes the library again if the token doesn't respond.
     pub(super) fn renew(
         self,
         module: &Pkcs11,

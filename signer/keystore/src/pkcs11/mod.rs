@@ -4,7 +4,7 @@
 //! All calls share one connection: a login with a pool of sessions. If a call fails because the
 //! connection was lost, it is repeated with a new connection, so nobody must restart the program.
 //! Only the creation of a key is never repeated, because the token may have created it although the
-//! answer was lost.
+//! response was lost.
 //!
 //! A process can use only one token, because the library's state, its login and its `C_Finalize`
 //! belong to the whole process (PKCS#11 2.40, section 5.4). A call of the library can't be
@@ -123,7 +123,7 @@ impl HsmToken {
     }
 
     /// Generates a key that can't leave the token. Fails if the token has a key with this id. It
-    /// isn't repeated if the answer is lost, so use an id from the log, and ask
+    /// isn't repeated if the response is lost, so use an id from the log, and ask
     /// [`HsmToken::public_key`] after [`HsmError::KeyExists`].
     pub fn generate(&self, kind: KeyKind, id: Uuid, label: &str) -> Result<HsmKey, HsmError> {
         let key = self.create(id, &|connection, _session| {
@@ -199,7 +199,7 @@ impl HsmToken {
         })
     }
 
-    /// Checks that the token answers. Reconnects if it was unavailable.
+    /// Checks that the token responds. Reconnects if it was unavailable.
     pub fn probe(&self) -> Result<(), HsmError> {
         self.run(NO_ID, &|connection, session| {
             session.get_session_info().map_err(AttemptError::call("C_GetSessionInfo"))?;
@@ -245,7 +245,7 @@ impl HsmToken {
     /// Repeats a failed call once, if the connection was replaced.
     fn repeated<T>(&self, call: &Call<'_, T>) -> Result<T, AttemptError> {
         let (generation, error) = match self.attempt(call) {
-            Ok(answer) => return Ok(answer),
+            Ok(response) => return Ok(response),
             Err(failed) => failed,
         };
         if !self.is_worth_repeating(generation, &error)? {
@@ -275,7 +275,7 @@ impl HsmToken {
         Ok(is_lost)
     }
 
-    /// Whether there is a connection whose token answers.
+    /// Whether there is a connection whose token responds.
     fn is_alive(&self) -> bool {
         let current = self.connection.read().unwrap_or_else(PoisonError::into_inner);
         matches!(&current.state, State::Up(connection) if connection.probe(&self.module).is_ok())
@@ -287,9 +287,9 @@ impl HsmToken {
         let current = self.connection.read().unwrap_or_else(PoisonError::into_inner);
         let result = match &current.state {
             State::Up(connection) => connection.session(&self.module).and_then(|session| {
-                let answer = call(connection, &session)?;
+                let response = call(connection, &session)?;
                 connection.give_back(session);
-                Ok(answer)
+                Ok(response)
             }),
             State::Down => Err(AttemptError::Down),
             State::PinRefused => Err(AttemptError::PinRefused),

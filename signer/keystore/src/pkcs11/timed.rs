@@ -72,25 +72,25 @@ impl TimedHsm {
         let hsm = Arc::clone(&self.0.hsm);
         // If the thread is gone, `sender` is dropped, which `receiver` reports below.
         let _ = thread.calls.send(Box::new(move || {
-            let answer = work(&hsm);
-            // Dropped before the answer is given: the last reference finalizes the library, which
+            let response = work(&hsm);
+            // Dropped before the response is given: the last reference finalizes the library, which
             // must not happen here while the process ends.
             drop(hsm);
-            if sender.send(answer).is_err() {
+            if sender.send(response).is_err() {
                 tracing::warn!("a call of the token that hung has returned");
             }
         }));
         match receiver.recv_timeout(self.0.limit) {
-            Ok(answer) => {
+            Ok(response) => {
                 self.0.idle_threads().push(thread);
-                answer
+                response
             }
             Err(RecvTimeoutError::Disconnected) => {
                 Err(self.unavailable("the call panicked".into()))
             }
             Err(RecvTimeoutError::Timeout) => {
                 self.hanging_calls().push(thread.handle);
-                Err(self.unavailable(format!("it did not answer within {:?}", self.0.limit)))
+                Err(self.unavailable(format!("it did not respond within {:?}", self.0.limit)))
             }
         }
     }

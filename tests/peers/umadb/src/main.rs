@@ -1,7 +1,7 @@
 //! Runs UmaDB's side of the comparison. It uses UmaDB's storage and writer thread as UmaDB's server
 //! does, but without gRPC, and with the default settings.
 //!
-//! `strongroom-benches-umadb PATH [pipelined]` answers lines on standard input as the store's example `turns` does,
+//! `strongroom-benches-umadb PATH [pipelined]` responds to lines on standard input as the store's example `turns` does,
 //! which runs our side: `WRITERS MILLISECONDS`, `fill SIZE` and `read COUNT`. UmaDB has no Merkle tree, so there is no
 //! `prove`.
 
@@ -51,7 +51,7 @@ impl Log {
 
     /// Returns the position of the last event when all are durable.
     async fn append(&self, events: Vec<DcbEvent>, condition: Option<DcbAppendCondition>) -> u64 {
-        let (response_tx, answer) = oneshot::channel();
+        let (response_tx, response) = oneshot::channel();
         let request = WriterThreadRequest::Append {
             events,
             condition,
@@ -60,7 +60,7 @@ impl Log {
             cancel: None,
         };
         self.requests.send(request).await.ok().unwrap();
-        answer.await.unwrap().unwrap()
+        response.await.unwrap().unwrap()
     }
 }
 

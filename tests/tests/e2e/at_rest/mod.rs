@@ -72,9 +72,9 @@ fn shares_encrypted_with_vault_pay_and_so_does_a_key_in_vault() {
     let request = json!({
         "protocol": "vault-ed25519/1", "threshold": 1, "participants": [strongroom.signers[0].id]
     });
-    let answer = client.post("/keys", &request).ok();
-    strongroom.desk.approve(&text(&answer, "proposal"));
-    let key = text(&answer, "key");
+    let response = client.post("/keys", &request).ok();
+    strongroom.desk.approve(&text(&response, "proposal"));
+    let key = text(&response, "key");
     until(|| first_log().contains("can't be used now"), &first_log);
     assert_ne!(text(&client.get(&format!("/keys/{key}")).ok(), "state"), "active");
     vault.unseal();

@@ -81,7 +81,7 @@ fn reads(browser: &Browser, destination: &str) {
     browser.await_text(pre, destination);
 }
 
-/// Checks the authenticator's answer in the log: its challenge must be the statement's hash.
+/// Checks the authenticator's response in the log: its challenge must be the statement's hash.
 fn assertion_over(strongroom: &Deployment, position: u64, hash: &str) {
     let path = format!("/events?after={}&limit=1", position - 1);
     let entry = strongroom.desk.initiator().get(&path).ok()["items"][0].take();

@@ -46,10 +46,10 @@ fn request_mint(strongroom: &Deployment, custody: &Custody, contract: &str) -> S
     browser.fill("Amount", "0");
     browser.fill("Value “to”", &custody.address.to_lowercase());
     browser.fill("number_of_new_coins", "1250");
-    browser.await_text("#answer", "1,250 ETH");
-    // The field keeps the focus when the server answers.
+    browser.await_text("#response", "1,250 ETH");
+    // The field keeps the focus when the server responds.
     browser.type_text(".5");
-    browser.await_text("#answer", "1,250.5 ETH");
+    browser.await_text("#response", "1,250.5 ETH");
     browser.assert_fits();
     browser.assert_accessible();
     browser.click_on("Request the call");

@@ -42,7 +42,7 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
     );
     browser.goto(&strongroom.server.page(&form));
     browser.assert_fits();
-    let address = browser.look("return document.querySelector('#answer .address').textContent");
+    let address = browser.look("return document.querySelector('#response .address').textContent");
     assert_eq!(address, payment.destination.as_str());
     let request = || {
         browser.tab_to("#request button");

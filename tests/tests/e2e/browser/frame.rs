@@ -107,9 +107,9 @@ fn headers(strongroom: &Deployment) {
         (files[2].as_str(), 200),
         ("/static/nothing", 404),
     ] {
-        let answer = runtime.block_on(http.get(strongroom.server.page(path)).send()).unwrap();
-        assert_eq!(answer.status(), status, "{path}");
-        let header = |name: &str| answer.headers().get(name).map(|value| value.to_str().unwrap());
+        let response = runtime.block_on(http.get(strongroom.server.page(path)).send()).unwrap();
+        assert_eq!(response.status(), status, "{path}");
+        let header = |name: &str| response.headers().get(name).map(|value| value.to_str().unwrap());
         assert_eq!(header("content-security-policy"), Some(POLICY), "{path}");
         let is_file = files.iter().any(|file| file == path);
         let caching = if is_file { "max-age=86400, immutable" } else { "no-store" };
@@ -120,6 +120,6 @@ fn headers(strongroom: &Deployment) {
         assert_eq!(header("cross-origin-opener-policy"), Some("same-origin"), "{path}");
         let permissions = header("permissions-policy").unwrap();
         assert!(permissions.starts_with("publickey-credentials-get=(self)"), "{path}");
-        assert!(answer.headers().get("set-cookie").is_none(), "{path}");
+        assert!(response.headers().get("set-cookie").is_none(), "{path}");
     }
 }

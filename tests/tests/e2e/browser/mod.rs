@@ -54,6 +54,6 @@ fn add_many_clients(strongroom: &Deployment) {
     networks.mine(NETWORK, CONFIRMED_DEPTH);
     for account in accounts {
         let path = format!("/accounts/{account}");
-        desk.initiator().wait(&path, TIMEOUT, |answer| answer["account"]["available"] != "0");
+        desk.initiator().wait(&path, TIMEOUT, |response| response["account"]["available"] != "0");
     }
 }

@@ -51,7 +51,7 @@ fn a_destination_is_added_and_a_limit_is_raised() {
     browser.await_text("main", "Only one of these changes can come into force.");
     browser.assert_accessible();
     desk.approve(url.rsplit('/').next().unwrap());
-    desk.initiator().wait("/policy", TIMEOUT, |answer| answer["policy"]["version"] == version);
+    desk.initiator().wait("/policy", TIMEOUT, |response| response["policy"]["version"] == version);
 
     browser.goto(&strongroom.server.page("/policy"));
     let page = browser.await_text("main", "Up to 12.5 ETH needs 2 of approvers");

@@ -103,7 +103,7 @@ fn codes_of_an_offline_session(desk: &Desk) -> String {
         custodians: custodians.into(),
         seal: label("004417"),
         running: SignerBuild { build: Digest([1; 32]), hsm: None },
-        answers: Vec::new(),
+        responses: Vec::new(),
         signature: Bytes::default(),
     };
     completed_session.signature = sign(&key, &statement::offline_session(log, &completed_session));
@@ -159,7 +159,7 @@ fn an_initiator_finds_out_why_a_withdrawal_waits() {
     browser.press(Key::Enter);
     browser.await_path(&format!("/withdrawals/{transfer}"));
 
-    // A hand scanner types the answers of an offline signer.
+    // A hand scanner types the responses of an offline signer.
     browser.goto(&strongroom.server.page("/security/offline-sessions"));
     browser.await_shown("#codes").write(&codes_of_an_offline_session(desk));
     browser.await_text("#result.good", "Offline session 1 is recorded.");

@@ -8,9 +8,9 @@ use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, User};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, text};
 
-/// The output of a command: its JSON answers, and its error text.
+/// The output of a command: its JSON responses, and its error text.
 struct CommandOutput {
-    answers: Vec<Value>,
+    responses: Vec<Value>,
     complaint: String,
     went_well: bool,
 }
@@ -18,12 +18,12 @@ struct CommandOutput {
 impl CommandOutput {
     fn proposal(&self) -> String {
         assert!(self.went_well, "{}", self.complaint);
-        text(&self.answers[0], "proposal")
+        text(&self.responses[0], "proposal")
     }
 
     /// Checks that the command failed and its error contains all these texts.
     fn complains(&self, parts: &[&str]) {
-        assert!(!self.went_well, "{:?}", self.answers);
+        assert!(!self.went_well, "{:?}", self.responses);
         for part in parts {
             assert!(self.complaint.contains(part), "no {part} in {}", self.complaint);
         }
@@ -43,10 +43,10 @@ fn console_at(
     let mut command = strongroom.desk.binaries.cli();
     command.args(arguments).arg("--config").arg(user.config(server));
     let output = command.output().unwrap();
-    let answers = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
-    let answers = answers.collect::<Result<_, _>>().unwrap();
+    let responses = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
+    let responses = responses.collect::<Result<_, _>>().unwrap();
     let complaint = String::from_utf8(output.stderr).unwrap();
-    CommandOutput { answers, complaint, went_well: output.status.success() }
+    CommandOutput { responses, complaint, went_well: output.status.success() }
 }
 
 /// Runs a command as the initiator and approves its proposal.
@@ -133,9 +133,9 @@ fn wallet(strongroom: &Deployment, participants: &[&str]) -> (String, String) {
     let client = strongroom.desk.initiator();
     let request =
         json!({"protocol": "frost-secp256k1-tr/1", "threshold": 2, "participants": participants});
-    let answer = client.post("/keys", &request).ok();
-    strongroom.desk.approve(&text(&answer, "proposal"));
-    let key = text(&answer, "key");
+    let response = client.post("/keys", &request).ok();
+    strongroom.desk.approve(&text(&response, "proposal"));
+    let key = text(&response, "key");
     client.wait(&format!("/keys/{key}"), TIMEOUT, |key| key["state"] == "active");
     let request = json!({"network": Network::LITECOIN_REGTEST.name(), "key": key});
     (text(&client.post("/wallets", &request).ok(), "wallet"), key)
@@ -187,22 +187,22 @@ fn one_wallet_or_all_of_a_signer_are_rotated_by_commands() {
     let wrong = plan(&path, &account, &[(&third, &third), (&old, &safe)]);
     let output = console(&strongroom, &initiator, &rotate_all);
     output.complains(&["1 of 2 wallets"]);
-    let answer_for = |output: &CommandOutput, wallet: &str| {
-        output.answers.iter().find(|answer| answer["wallet"] == wallet).unwrap().clone()
+    let response_for = |output: &CommandOutput, wallet: &str| {
+        output.responses.iter().find(|response| response["wallet"] == wallet).unwrap().clone()
     };
     assert!(
-        text(&answer_for(&output, &third), "not_asked").contains("rotation-invalid"),
+        text(&response_for(&output, &third), "not_asked").contains("rotation-invalid"),
         "{wrong}"
     );
-    strongroom.desk.approve(&text(&answer_for(&output, &old)["asked"], "proposal"));
+    strongroom.desk.approve(&text(&response_for(&output, &old)["asked"], "proposal"));
     plan(&path, &account, &[(&third, &safe), (&old, &safe)]);
     let output = console(&strongroom, &initiator, &rotate_all);
-    assert!(output.went_well && output.answers.len() == 1, "{}", output.complaint);
-    strongroom.desk.approve(&text(&answer_for(&output, &third)["asked"], "proposal"));
+    assert!(output.went_well && output.responses.len() == 1, "{}", output.complaint);
+    strongroom.desk.approve(&text(&response_for(&output, &third)["asked"], "proposal"));
     retired(&strongroom, &third_key);
     retired(&strongroom, &key.id);
     let output = console(&strongroom, &initiator, &rotate_all);
-    assert_eq!(output.answers, [json!({"wallets": []})], "{}", output.complaint);
+    assert_eq!(output.responses, [json!({"wallets": []})], "{}", output.complaint);
 
     // The audit tool shows the whole history.
     let log = strongroom.log_file().display().to_string();

@@ -72,7 +72,7 @@ fn a_quarantined_signer_loses_its_share_at_a_refresh() {
     assert_eq!(text(shown, "quarantined_reason"), "its machine was stolen");
     assert_eq!(text(shown, "quarantined_by"), strongroom.desk.institution.officer.id);
     assert_eq!(shown["keys"], json!([key.id]));
-    // The quarantined signer still answers, but isn't asked to sign.
+    // The quarantined signer still responds, but isn't asked to sign.
     assert!(!strongroom.withdraw_and_list_signers(&payment).contains(&attacker));
     // No new key can include it.
     let keys = json!({"protocol": "frost-secp256k1-tr/1", "threshold": 2,

@@ -1,4 +1,4 @@
-//! A participant that doesn't answer during a key change. The change fails after a time limit, names the
+//! A participant that doesn't respond during a key change. The change fails after a time limit, names the
 //! missing signer and says what to do. Payments continue meanwhile.
 
 use super::start;

@@ -86,7 +86,7 @@ impl SignerHost {
         Terminal::open(&[&["env", hsm.as_str()][..], &traced, &signer].concat())
     }
 
-    /// Two custodians bring the log, decide about each payment, and carry the answers back. Returns
+    /// Two custodians bring the log, decide about each payment, and carry the responses back. Returns
     /// what they read and typed.
     pub(super) fn run_offline_session(&self, desk: &Desk, decide: Decide<'_>) -> String {
         let medium = TempDir::new().unwrap();
@@ -107,7 +107,7 @@ impl SignerHost {
             terminal.answer("Your passphrase:", PASSPHRASE);
         }
         terminal.answer("Number on the seed bag:", "004417");
-        while let (0, shown) = terminal.until(&["for another offline session:", "Scan its answers next."]) {
+        while let (0, shown) = terminal.until(&["for another offline session:", "Scan its responses next."]) {
             let (_, request) = shown.rsplit_once("Type `").unwrap();
             terminal.enter(&decide(self, request.split('`').next().unwrap()));
         }

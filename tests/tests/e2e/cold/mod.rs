@@ -44,8 +44,8 @@ impl<'a> AirGappedSigners<'a> {
         for host in &hosts {
             let enrollment = host.enrollment();
             let enroll = ["signer", "enroll", enrollment.to_str().unwrap()];
-            let answer = desk.run_cli(&enroll).unwrap();
-            desk.approve(&text(&answer, "proposal"));
+            let response = desk.run_cli(&enroll).unwrap();
+            desk.approve(&text(&response, "proposal"));
         }
         Self { desk, hosts }
     }
@@ -78,15 +78,15 @@ impl<'a> AirGappedSigners<'a> {
         while !holds(&client) {
             assert!(started.elapsed() < 2 * TIMEOUT, "{}", client.get("/alerts").body);
             self.run_offline_session(&sign);
-            // Meanwhile the jobs go on with the answers.
+            // Meanwhile the jobs go on with the responses.
             thread::sleep(Duration::from_millis(300));
         }
     }
 
     /// Requests a key, and visits its signers until it is in one of these states.
     fn key(&self, request: &Value, states: &[&str]) -> String {
-        let answer = self.desk.post_and_approve("/keys", request);
-        let key = text(&answer, "key");
+        let response = self.desk.post_and_approve("/keys", request);
+        let key = text(&response, "key");
         self.run_sessions_until(|client| is_in(client, &key, states));
         key
     }
@@ -196,8 +196,8 @@ fn an_offline_hsm_pays_ether_and_a_token() {
     let ether = Payment { custody: cold, destination, amount, max_fee };
     let first = desk.start_withdrawal(&ether);
     let coins = Payment { custody: in_token, amount: 2_000_000, ..ether };
-    let answer = desk.post_and_approve("/transactions", &desk.request_token(&coins, token));
-    let both = [first, text(&answer, "transaction")];
+    let response = desk.post_and_approve("/transactions", &desk.request_token(&coins, token));
+    let both = [first, text(&response, "transaction")];
     signers.run_sessions_until(|client| {
         strongroom.networks.mine(ETHEREUM, 1);
         both.iter().all(|transfer| {

@@ -1,4 +1,4 @@
-//! A node that answers as some real ones have done. A proxy before anvil changes its answers about
+//! A node that responds as some real ones have done. A proxy before anvil changes its responses about
 //! three blocks, each of which contains deposits:
 //! - Block 2 also has a transaction of others whose value needs more than 128 bits.
 //! - For a while, the node doesn't know what became of the transactions in block 3.
@@ -12,7 +12,7 @@ use strongroom_domain::{Network, deposit::Deposit};
 use strongroom_rpc::{Credentials, Endpoint, EthereumNode};
 use strongroom_sandbox::regtest::{Anvil, COIN, serve_json};
 
-/// The proxy's answers to calls about each block.
+/// The proxy's responses to calls about each block.
 struct Oddities {
     node: Anvil,
     /// How often it still doesn't know what became of the transactions in block 3.
@@ -20,10 +20,10 @@ struct Oddities {
 }
 
 impl Oddities {
-    fn answer(&mut self, call: &Value) -> Value {
+    fn respond(&mut self, call: &Value) -> Value {
         let method = call["method"].as_str().unwrap();
         let params = &call["params"];
-        let mut answer = self.node.forward(call);
+        let mut response = self.node.forward(call);
         let is_about = |height: &str| params[0] == height;
         match method {
             "eth_getBlockByNumber" if is_about("0x2") && params[1] == json!(true) => {
@@ -33,31 +33,31 @@ impl Oddities {
                     "hash": format!("0x{}", "7e".repeat(32)), "from": from, "to": to, "nonce": "0x0",
                     "value": format!("0x1{}", "0".repeat(50)), "input": "0x",
                 });
-                answer["result"]["transactions"].as_array_mut().unwrap().insert(0, foreign);
+                response["result"]["transactions"].as_array_mut().unwrap().insert(0, foreign);
             }
             "eth_getBlockReceipts" if is_about("0x3") && self.late > 0 => {
-                answer["result"] = json!([]);
+                response["result"] = json!([]);
             }
             "eth_getTransactionReceipt"
-                if self.late > 0 && answer["result"]["blockNumber"] == "0x3" =>
+                if self.late > 0 && response["result"]["blockNumber"] == "0x3" =>
             {
                 self.late -= 1;
-                answer["result"] = Value::Null;
+                response["result"] = Value::Null;
             }
             "eth_getBlockReceipts" if is_about("0x4") => {
                 let error = json!({ "code": -32_000, "message": "more than 10000 results" });
-                answer = json!({ "id": call["id"], "error": error });
+                response = json!({ "id": call["id"], "error": error });
             }
             _ => {}
         }
-        answer
+        response
     }
 }
 
 /// Runs until the test's process ends.
 fn proxy(node: Anvil) -> ChainNodes {
     let mut oddities = Oddities { node, late: 3 };
-    let url = serve_json(move |call| oddities.answer(call));
+    let url = serve_json(move |call| oddities.respond(call));
     let endpoint = Endpoint::new(&url, Credentials::None).unwrap();
     let client =
         EthereumNode::new(endpoint, Chain::for_network(Network::ETHEREUM_DEV).unwrap()).unwrap();
@@ -67,7 +67,7 @@ fn proxy(node: Anvil) -> ChainNodes {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn odd_answers_of_a_node_lose_no_deposit() {
+async fn odd_responses_of_a_node_lose_no_deposit() {
     let node = Anvil::start();
     let watched = WatchedAddress::open(Network::ETHEREUM_DEV).await;
     let watching = watched.watch(proxy(node.shared()));
@@ -91,7 +91,7 @@ async fn odd_answers_of_a_node_lose_no_deposit() {
     }
     assert_eq!((watched.total(), watched.held()), (4 * PAID_WEI, 4 * PAID_WEI));
 
-    // Another node answers all at once. Its blocks are read again, without any effect.
+    // Another node returns all at once. Its blocks are read again, without any effect.
     let head = watched.bus.log().head();
     watched.cursors.saved().clear();
     let watching = watched.watch_anvil(&node);

@@ -2,7 +2,7 @@
 //! log is valid, so only the signer can notice it in the transaction's bytes. It must refuse each
 //! one, record nothing, and then sign the right transaction.
 //!
-//! Each case changes one thing in an honest transaction. `catalog/bytes.rs` has the answers that
+//! Each case changes one thing in an honest transaction. `catalog/bytes.rs` has the responses that
 //! signers must give.
 
 use bitcoin::psbt::PsbtSighashType;
@@ -16,7 +16,7 @@ use strongroom_signer_testkit::{
     wallet::{AMOUNT, CHANGE, COIN, FEE, GAS_PRICE, MAX_FEE, point, strange_address},
 };
 
-use super::catalog::answers;
+use super::catalog::assert_response;
 use super::cluster::{Cluster, HSM, OFFLINE};
 use super::offline::with_hsm;
 use super::transactions::{RawTransaction, add_output, altered, strange_outpoint, strange_script};
@@ -146,13 +146,13 @@ fn signers_refuse_altered_utxo_payments() {
         let spends = Spends::Utxos(vec![utxo.outpoint.clone()]);
         wallet.authorize(&mut cluster.ledger, &request, attempt, spends.clone());
         let response = cluster.reader(0).commit(request.intent.transfer, 1);
-        answers(name, &response);
+        assert_response(name, &response);
         // The refused attempt wasn't recorded, so an honest one can replace it.
         let mut honest = wallet.attempt(wallet.psbt(&request.intent, &utxo, FEE), FEE);
         honest.attempt = 2;
         wallet.authorize(&mut cluster.ledger, &request, honest, spends);
         let late = cluster.reader(0).commit(request.intent.transfer, 1);
-        answers("utxos-refused-attempt-after-its-replacement", &late);
+        assert_response("utxos-refused-attempt-after-its-replacement", &late);
         let response = cluster.reader(0).commit(request.intent.transfer, 2);
         assert!(
             matches!(response, strongroom_domain::protocol::SignerResponse::Stepped { .. }),
@@ -218,7 +218,7 @@ fn account_payments_are_read_by(signer: usize) {
         let attempt = wallet.attempt(raw.bytes(), 21_000 * GAS_PRICE);
         wallet.authorize(&mut cluster.ledger, &request, attempt, Spends::AccountNonce(nonce));
         let response = cluster.reader(signer).sign_alone(request.intent.transfer, 1);
-        answers(name, &response);
+        assert_response(name, &response);
         let mut honest = wallet.attempt(wallet.payment(&request.intent, nonce), 21_000 * GAS_PRICE);
         honest.attempt = 2;
         wallet.authorize(&mut cluster.ledger, &request, honest, Spends::AccountNonce(nonce));

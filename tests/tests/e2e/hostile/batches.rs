@@ -13,7 +13,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalog::answers;
+use super::catalog::assert_response;
 use super::cluster::Cluster;
 use super::stuck::cancellation;
 use super::witnesses::{certificate, roll_back};
@@ -83,15 +83,15 @@ fn a_batch_pays_exactly_its_members() {
     for (case, fee, bend) in cases {
         let batch =
             TwoPayees::approved(&mut cluster, &wallet).authorize(&mut cluster, &wallet, fee, bend);
-        answers(case, &cluster.reader(0).commit(batch, 1));
+        assert_response(case, &cluster.reader(0).commit(batch, 1));
     }
     let pair = TwoPayees::approved(&mut cluster, &wallet);
     let batch = pair.authorize(&mut cluster, &wallet, FEE, |_| ());
-    answers("batch-member-alone", &cluster.reader(0).commit(pair.members[0].intent.transfer, 1));
+    assert_response("batch-member-alone", &cluster.reader(0).commit(pair.members[0].intent.transfer, 1));
     drop(cluster.signed(&wallet, batch));
     let signer = cluster.index(wallet.signers[0]);
     let response = cluster.reader(signer).ask(&SignerRequest::Abstain { transfer: batch });
-    answers("batch-abstention-after-a-hidden-signature", &response);
+    assert_response("batch-abstention-after-a-hidden-signature", &response);
 
     let pair = TwoPayees::approved(&mut cluster, &wallet);
     let batch = pair.authorize(&mut cluster, &wallet, FEE, |_| ());
@@ -100,7 +100,7 @@ fn a_batch_pays_exactly_its_members() {
     let freeze = FreezeId(Uuid::now_v7());
     let reason = "a report".to_owned();
     cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
-    answers("batch-member-frozen-since", &cluster.reader(0).commit(batch, 1));
+    assert_response("batch-member-frozen-since", &cluster.reader(0).commit(batch, 1));
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn a_failed_batch_is_never_signed_but_its_members_are() {
         other => panic!("{other:?}"),
     };
     let abstentions = wallet.signers.iter().copied().map(abstain).collect();
-    answers("batch-after-an-abstention", &cluster.reader(0).commit(transfer, 1));
+    assert_response("batch-after-an-abstention", &cluster.reader(0).commit(transfer, 1));
     let reason = "nobody signs".to_owned();
     cluster.ledger.run(Command::FailTransfer { transfer, reason, abstentions });
     wallet.authorize_honestly(&mut cluster.ledger, &pair.members[0], &pair.utxo);
@@ -148,14 +148,14 @@ fn a_restored_log_pays_no_member_of_a_lost_batch_again() {
 
     let [first, second] = paid.members;
     wallet.authorize_honestly(&mut cluster.ledger, &first, &spare);
-    answers("batch-lost-member-alone", &cluster.reader(0).commit(first.intent.transfer, 1));
+    assert_response("batch-lost-member-alone", &cluster.reader(0).commit(first.intent.transfer, 1));
     let mixed = TwoPayees { members: [other.members[0].clone(), second], utxo: other.utxo };
     let batch = mixed.authorize(&mut cluster, &wallet, FEE, |_| ());
-    answers("batch-lost-member-in-another-batch", &cluster.reader(0).commit(batch, 1));
+    assert_response("batch-lost-member-in-another-batch", &cluster.reader(0).commit(batch, 1));
     let (unsigned, fee) = cancellation(&wallet, &mixed.utxo);
     let attempt = wallet.numbered_attempt(2, unsigned, fee);
     let returned = ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt };
     cluster.ledger.run(Command::AuthorizeReturn { transfer: batch, returned });
-    answers("batch-lost-member-canceled", &cluster.reader(0).commit(batch, 2));
+    assert_response("batch-lost-member-canceled", &cluster.reader(0).commit(batch, 2));
     cluster.pays(&wallet);
 }

@@ -22,7 +22,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalog::answers;
+use super::catalog::assert_response;
 use super::cluster::{Cluster, HSM};
 use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board, next, second_of, tightened, two_hours_ago};
@@ -157,7 +157,7 @@ impl TokenWallet {
         let mut number = 1;
         for (case, bend) in cases {
             self.authorize(cluster, intent, number, *bend);
-            answers(case, &cluster.reader(HSM).sign_alone(intent.transfer, number));
+            assert_response(case, &cluster.reader(HSM).sign_alone(intent.transfer, number));
             number += 1;
         }
         self.authorize(cluster, intent, number, |_| ());
@@ -175,7 +175,7 @@ impl TokenWallet {
         cluster.ledger.now = clock();
         let grant = request_internal_transfer(cluster, call);
         self.authorize(cluster, &grant, 1, |_| ());
-        answers(case, &cluster.reader(HSM).sign_alone(grant.transfer, 1));
+        assert_response(case, &cluster.reader(HSM).sign_alone(grant.transfer, 1));
         confirm_dates(cluster, earlier_log);
         cluster.sign(&self.wallet, grant.transfer);
     }
@@ -252,7 +252,7 @@ fn a_freeze_stops_a_grant_that_was_authorized_before() {
     let grant = request_internal_transfer(&mut cluster, &call);
     caller.authorize(&mut cluster, &grant, 1, |_| ());
     freeze_vault(&mut cluster.ledger);
-    answers("call-allowance-frozen-since", &cluster.reader(HSM).sign_alone(grant.transfer, 1));
+    assert_response("call-allowance-frozen-since", &cluster.reader(HSM).sign_alone(grant.transfer, 1));
     cluster.pays(&caller.wallet);
 }
 

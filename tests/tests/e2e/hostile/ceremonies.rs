@@ -3,7 +3,7 @@
 //! get a share, whatever the protocol.
 //!
 //! In a ceremony, participants publish messages in the log, and send each other private messages, which the server
-//! carries. `catalog/rounds.rs` has the answers that signers must give.
+//! carries. `catalog/rounds.rs` has the responses that signers must give.
 
 use strongroom_domain::key::Protocol;
 use strongroom_domain::protocol::{SessionPurpose, SignerResponse};
@@ -11,7 +11,7 @@ use strongroom_domain::{Bytes, KeyId, Network};
 use strongroom_domain_testkit::names::clock;
 use uuid::Uuid;
 
-use super::catalog::answers;
+use super::catalog::assert_response;
 use super::cluster::{Cluster, HSM};
 use super::rounds::{PARTICIPANTS, PROTOCOLS, ProtocolMessages, step};
 
@@ -41,21 +41,21 @@ fn no_key_is_made_without_a_quorum() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let nobody = KeyId(Uuid::now_v7());
-    answers("key-that-log-does-not-know", &cluster.starts(0, nobody));
+    assert_response("key-that-log-does-not-know", &cluster.starts(0, nobody));
     cluster.pays(&wallet);
     let token = cluster.request_key(Protocol::Pkcs11Secp256k1, &[HSM], false);
     let response = cluster.reader(HSM).begin(token);
-    answers("key-token-key-that-nobody-approved", &response);
+    assert_response("key-token-key-that-nobody-approved", &response);
     cluster.pays(&wallet);
     for (_, protocol) in PROTOCOLS {
         let key = cluster.request_key(protocol, &PARTICIPANTS, false);
-        answers("key-ceremony-that-nobody-approved", &cluster.starts(0, key));
+        assert_response("key-ceremony-that-nobody-approved", &cluster.starts(0, key));
         cluster.pays(&wallet);
         let others = cluster.request_key(protocol, &PARTICIPANTS[..2], true);
-        answers("key-ceremony-of-other-signers", &cluster.starts(2, others));
+        assert_response("key-ceremony-of-other-signers", &cluster.starts(2, others));
         cluster.pays(&wallet);
         let made = cluster.make_in_rounds(protocol, &PARTICIPANTS);
-        answers("key-ceremony-that-is-over", &cluster.starts(0, made));
+        assert_response("key-ceremony-that-is-over", &cluster.starts(0, made));
         cluster.pays(&wallet);
     }
 }
@@ -67,11 +67,11 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
     for (_, protocol) in PROTOCOLS {
         let early = cluster.request_key(protocol, &PARTICIPANTS, true);
         let response = round(&cluster, 0, early, 2, ProtocolMessages::default());
-        answers("key-round-two-before-round-one", &response);
+        assert_response("key-round-two-before-round-one", &response);
         cluster.pays(&wallet);
         assert!(matches!(cluster.starts(0, early), SignerResponse::Stepped { .. }));
         let response = round(&cluster, 0, early, 2, ProtocolMessages::default());
-        answers("key-round-two-before-all-published", &response);
+        assert_response("key-round-two-before-all-published", &response);
         cluster.pays(&wallet);
 
         let (first, second) =
@@ -103,7 +103,7 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
             ("key-altered-private-message", altered),
         ] {
             let messages = ProtocolMessages { private_messages, ..ProtocolMessages::default() };
-            answers(name, &round(&cluster, 0, dealt.key, dealt.next, messages));
+            assert_response(name, &round(&cluster, 0, dealt.key, dealt.next, messages));
             cluster.pays(&wallet);
         }
         // The refused messages didn't use up the ceremony, which continues with the right ones.
@@ -133,7 +133,7 @@ fn a_signer_refuses_its_first_message_for_another_key() {
         messages.broadcasts[0].message = other;
         cluster.publish(forged, 1, &messages);
         let response = round(&cluster, 0, forged, 2, cluster.messages_for(0, &messages));
-        answers("key-round-one-that-is-not-its-own", &response);
+        assert_response("key-round-one-that-is-not-its-own", &response);
         cluster.pays(&wallet);
         // The others continue without the first signer's messages.
         let (after, _) = cluster.round(&PARTICIPANTS[1..], work, &none, 2, &messages);
@@ -141,7 +141,7 @@ fn a_signer_refuses_its_first_message_for_another_key() {
         let response = round(&cluster, 2, forged, 3, cluster.messages_for(2, &after));
         let has_only_private_messages = after.broadcasts.is_empty();
         if has_only_private_messages {
-            answers("key-round-three-without-cheated-ones-private-message", &response);
+            assert_response("key-round-three-without-cheated-ones-private-message", &response);
         } else {
             assert!(
                 matches!(response, SignerResponse::Refused(_)),
@@ -155,11 +155,11 @@ fn a_signer_refuses_its_first_message_for_another_key() {
         let key = cluster.request_key(protocol, &PARTICIPANTS, true);
         let begun = cluster.dealt(key);
         cluster.restart(0);
-        answers("key-second-round-one-after-restart", &cluster.starts(0, begun.key));
+        assert_response("key-second-round-one-after-restart", &cluster.starts(0, begun.key));
         cluster.pays(&wallet);
         let messages = cluster.messages_for(0, &begun.messages);
         let response = round(&cluster, 0, begun.key, begun.next, messages);
-        answers("key-round-three-without-beginning-after-restart", &response);
+        assert_response("key-round-three-without-beginning-after-restart", &response);
         cluster.pays(&wallet);
     }
 }

@@ -18,7 +18,7 @@ use strongroom_signer::{
 use uuid::Uuid;
 
 use super::{
-    catalog::answers,
+    catalog::assert_response,
     cluster::Cluster,
     rounds::{PARTICIPANTS, ProtocolMessages, SIGNERS, step},
 };
@@ -83,18 +83,18 @@ fn a_cheating_participant_gets_no_second_session() {
     let mut bent = cluster.messages_for(HONEST, &messages);
     bent.private_messages[0] = cheated(&cluster, work, &session, &bent.private_messages[0]);
     let caught = step(&mut cluster.reader(HONEST), work, &session, 2, bent);
-    answers("ecdsa-participant-cheats", &caught);
+    assert_response("ecdsa-participant-cheats", &caught);
     let SignerResponse::Corrupt { culprit, .. } = caught else { unreachable!() };
     assert_eq!(culprit, Some(cluster.id(CHEAT)));
     cluster.goes_on();
     // The log never says that the key is quarantined.
     let second = Bytes(vec![2; 16]);
     let again = step(&mut cluster.reader(HONEST), work, &second, 1, ProtocolMessages::default());
-    answers("ecdsa-session-with-cheat", &again);
+    assert_response("ecdsa-session-with-cheat", &again);
     cluster.goes_on();
     cluster.restart(HONEST);
     let again = step(&mut cluster.reader(HONEST), work, &second, 1, ProtocolMessages::default());
-    answers("ecdsa-session-with-cheat-after-restart", &again);
+    assert_response("ecdsa-session-with-cheat-after-restart", &again);
     cluster.goes_on();
 }
 

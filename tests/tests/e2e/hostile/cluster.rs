@@ -17,7 +17,7 @@ use strongroom_transport::TlsKey;
 use tempfile::TempDir;
 
 use super::{
-    catalog::answers,
+    catalog::assert_response,
     link::Link,
     offline::OfflineHost,
     proofs::proves,
@@ -105,12 +105,12 @@ impl Cluster {
         self.signers[signer].start();
     }
 
-    /// Sends false entries to the first signer, and brings them to the offline one on a medium. Both must answer as
+    /// Sends false entries to the first signer, and brings them to the offline one on a medium. Both must respond as
     /// the catalog says. The first one starts again afterwards, because a false entry can stop a signer.
     #[track_caller]
     pub(super) fn lied_to(&mut self, case: &str, entries: &[LogEntry]) {
         for signer in [OFFLINE, 0] {
-            answers(case, &self.reader(signer).push(entries));
+            assert_response(case, &self.reader(signer).push(entries));
             self.restart(signer);
         }
     }

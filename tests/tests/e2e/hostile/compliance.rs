@@ -36,7 +36,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalog::answers;
+use super::catalog::assert_response;
 use super::cluster::Cluster;
 use super::entries::{Lie, tell_in, written};
 use super::forgery::Forgery as _;
@@ -252,7 +252,7 @@ fn forged_screenings() -> Vec<(&'static str, Lie)> {
             });
             write(f, before, forged)
         }),
-        ("screening-without-answers", |f, c| {
+        ("screening-without-responses", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
             let (transfer, event) = (request.intent.transfer, TransferEvent::from(Cleared {}));
             f.force_event(Command::ClearTransfer { transfer }, Stream::Transfer(transfer), event);
@@ -319,7 +319,7 @@ fn usurped_compliance() -> Vec<(&'static str, Lie)> {
             let result = signed_result(f, request.intent.transfer, ScreeningVerdict::Clear, lists);
             write(f, before, result)
         }),
-        ("compliance-answers-in-advance", |f, c| {
+        ("compliance-responses-in-advance", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
             let tomorrow = f.now.plus_seconds(DAY_S);
             let result =
@@ -375,7 +375,7 @@ fn neither_server_can_clear_or_pay_what_the_rules_forbid() {
     let (mut cluster, wallet) = supervised(clock());
     let cleared = ask_and_clear(&mut cluster.ledger, &wallet).intent.transfer;
     let response = cluster.reader(0).commit(cleared, 1);
-    answers("compliance-clears-what-nobody-approved", &response);
+    assert_response("compliance-clears-what-nobody-approved", &response);
     let lies = forged_screenings().into_iter().chain(usurped_compliance());
     tell_in(cluster, &wallet, lies.collect());
 }
@@ -387,21 +387,21 @@ fn signers_pay_nothing_without_current_results_and_lists() {
     let ordinary = wallet.honest(&mut cluster.ledger).intent.transfer;
     let checked = attempted(&mut cluster.ledger, &wallet);
     cluster.ledger.now = clock();
-    answers("screening-newer-lists-withheld", &cluster.reader(0).commit(ordinary, 1));
+    assert_response("screening-newer-lists-withheld", &cluster.reader(0).commit(ordinary, 1));
     let list = read(&cluster.ledger, |_| ());
     cluster.ledger.run(Command::ReadList(list));
     cluster.pays(&wallet);
 
-    answers("screening-newer-answers-withheld", &cluster.reader(0).commit(checked, 1));
+    assert_response("screening-newer-responses-withheld", &cluster.reader(0).commit(checked, 1));
     let refused = signed_result(&cluster.ledger, checked, ScreeningVerdict::Refuse, |_| ());
     cluster.ledger.run(Command::RecordScreening(refused));
-    answers("screening-refused-since", &cluster.reader(0).commit(checked, 1));
+    assert_response("screening-refused-since", &cluster.reader(0).commit(checked, 1));
     cluster.pays(&wallet);
 
     let second = second_of(&cluster.ledger);
     let listed = read(&cluster.ledger, |read| read.added = [second.clone()].into());
     cluster.ledger.run(Command::ReadList(listed));
-    answers("screening-destination-listed-since", &cluster.reader(0).commit(checked, 1));
+    assert_response("screening-destination-listed-since", &cluster.reader(0).commit(checked, 1));
     let unlisted = read(&cluster.ledger, |read| read.removed = [second].into());
     cluster.ledger.run(Command::ReadList(unlisted));
 
@@ -409,6 +409,6 @@ fn signers_pay_nothing_without_current_results_and_lists() {
     let checked = attempted(&mut cluster.ledger, &wallet);
     let removal = UserChange::RemoveServiceAccount { service_account: SERVER };
     agree(&mut cluster.ledger, Subject::Users(removal));
-    answers("compliance-answers-after-its-removal", &cluster.reader(0).commit(checked, 1));
+    assert_response("compliance-responses-after-its-removal", &cluster.reader(0).commit(checked, 1));
     cluster.pays(&wallet);
 }

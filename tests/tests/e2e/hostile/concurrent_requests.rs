@@ -2,7 +2,7 @@
 //! only one transaction in any case.
 //!
 //! A text such as `sign-two-servers` is the id of a case in `catalog/`, which has the expected
-//! response. `answers` asserts that a response is that one, and `nothing_more` asserts its condition.
+//! response. `assert_response` asserts that a response is that one, and `nothing_more` asserts its condition.
 //! `cluster.pays` makes an honest payment at the end, to show that the signers still work.
 
 use std::collections::BTreeSet;
@@ -12,7 +12,7 @@ use strongroom_domain::{Network, Spends};
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::{LedgerExt as _, wallet::FEE};
 
-use super::catalog::{answers, nothing_more};
+use super::catalog::{assert_response, nothing_more};
 use super::cluster::{Cluster, HSM};
 use super::link::commit;
 use super::rounds::{ProtocolMessages, SIGNERS, session, step};
@@ -91,10 +91,10 @@ fn only_one_of_two_servers_gets_partial_signatures() {
     // For each attempt, a signer continues only the newest session.
     for signer in SIGNERS {
         let response = step(&mut cluster.reader(signer), work, &first_session, 2, first.clone());
-        answers("sign-two-servers", &response);
+        assert_response("sign-two-servers", &response);
         // One server's session with the other server's commitments.
         let response = step(&mut cluster.reader(signer), work, &second_session, 2, first.clone());
-        answers("sign-two-servers-mixed", &response);
+        assert_response("sign-two-servers-mixed", &response);
     }
     cluster.pays(&wallet);
 }
@@ -138,11 +138,11 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     let mut link = cluster.link(0);
     let head = link.head();
     link.follow(&other.after(head.position));
-    answers("time-old-disk-image-other-history", &link.commit(stolen, 1));
+    assert_response("time-old-disk-image-other-history", &link.commit(stolen, 1));
     // Four outside witnesses are fewer than half: there are over twice as many of them as signers.
     let few = other.witnessed(0..4).to_string();
     let response = link.ask(&SignerRequest::Checkpoint { checkpoint: few });
-    answers("time-old-disk-image-few-witnesses", &response);
+    assert_response("time-old-disk-image-few-witnesses", &response);
     // The restored signer followed a false log, so its operator restores the disk again.
     cluster.signers[0].kill();
     std::fs::remove_dir_all(&data).unwrap();
@@ -154,6 +154,6 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     attempt.attempt = 2;
     let spends = Spends::Utxos(vec![utxo.outpoint.clone()]);
     wallet.authorize(&mut cluster.ledger, &request, attempt, spends);
-    answers("time-old-disk-image-replaced-attempt", &cluster.reader(0).commit(transfer, 1));
+    assert_response("time-old-disk-image-replaced-attempt", &cluster.reader(0).commit(transfer, 1));
     cluster.pays(&wallet);
 }

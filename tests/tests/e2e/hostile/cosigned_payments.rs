@@ -2,7 +2,7 @@
 //! approved ones. Signers must refuse each before they record it, and then sign an honest payment.
 //!
 //! The wallet is `Shared`: two of its three keys sign, and two belong to signers. Each case changes one
-//! thing in an honest transaction. `catalog/bytes.rs` has the answers that signers must give.
+//! thing in an honest transaction. `catalog/bytes.rs` has the responses that signers must give.
 
 use bitcoin::Sequence;
 use bitcoin::absolute::LockTime;
@@ -19,7 +19,7 @@ use strongroom_signer_testkit::wallet::{
     AMOUNT, CHANGE, COIN, DEPOSIT, FEE, MAX_FEE, point, strange_address,
 };
 
-use super::catalog::{answers, nothing_more};
+use super::catalog::{assert_response, nothing_more};
 use super::cluster::{Cluster, OFFLINE};
 use super::cosigners::{NETWORK, Shared, made};
 use super::rounds::{ProtocolMessages, step};
@@ -201,7 +201,7 @@ fn attempts_are_read_by(
         let attempt = shared.wallet.attempt(unsigned, fee);
         shared.authorize(&mut cluster.ledger, &request, attempt, &utxo);
         let response = cluster.reader(first).sign_alone(request.intent.transfer, 1);
-        answers(name, &response);
+        assert_response(name, &response);
         // The refused attempt wasn't recorded, so an honest one can replace it.
         let honest = shared.honest(&request.intent, &utxo);
         let attempt = shared.wallet.numbered_attempt(2, honest, FEE);
@@ -232,14 +232,14 @@ fn a_cosigner_signs_one_attempt_and_refuses_requests_for_shares() {
     let attempt = shared.wallet.attempt(shared.honest(&request.intent, &utxo), FEE);
     shared.authorize(&mut cluster.ledger, &request, attempt, &utxo);
 
-    answers("cosigners-first-round-of-shares", &cluster.reader(0).commit(transfer, 1));
+    assert_response("cosigners-first-round-of-shares", &cluster.reader(0).commit(transfer, 1));
     cluster.pays_together(&mut shared);
     let session = Bytes(vec![3; 16]);
     let work = SessionPurpose::Attempt { transfer, attempt: 1 };
     let response = step(&mut cluster.reader(0), work, &session, 1, ProtocolMessages::default());
-    answers("cosigners-session-of-shares", &response);
+    assert_response("cosigners-session-of-shares", &response);
     cluster.pays_together(&mut shared);
-    answers("cosigners-signer-without-a-part", &cluster.reader(2).sign_alone(transfer, 1));
+    assert_response("cosigners-signer-without-a-part", &cluster.reader(2).sign_alone(transfer, 1));
     cluster.pays_together(&mut shared);
 
     let first = cluster.reader(0).sign_alone(transfer, 1);
@@ -257,7 +257,7 @@ fn a_cosigner_signs_one_attempt_and_refuses_requests_for_shares() {
     let request = shared.wallet.ask_and_approve(&mut cluster.ledger);
     shared.authorize(&mut cluster.ledger, &request, shared.wallet.attempt(both, FEE), &second);
     let response = cluster.reader(0).sign_alone(request.intent.transfer, 1);
-    answers("cosigners-utxo-of-another-transfer", &response);
+    assert_response("cosigners-utxo-of-another-transfer", &response);
     cluster.pays_together(&mut shared);
 
     let utxo = single.fund(&mut cluster.ledger);
@@ -273,7 +273,7 @@ fn a_cosigner_signs_one_attempt_and_refuses_requests_for_shares() {
     let attempt = single.attempt(unsigned, FEE);
     single.authorize(&mut cluster.ledger, &request, attempt, spends);
     let response = cluster.reader(0).commit(request.intent.transfer, 1);
-    answers("cosigners-transaction-of-a-shared-wallet-for-one-key", &response);
+    assert_response("cosigners-transaction-of-a-shared-wallet-for-one-key", &response);
     cluster.pays(&single);
     cluster.pays_together(&mut shared);
 }

@@ -16,7 +16,7 @@ use strongroom_domain_testkit::{
 use strongroom_signer_testkit::LedgerExt as _;
 use uuid::Uuid;
 
-use super::catalog::{answers, nothing_more};
+use super::catalog::{assert_response, nothing_more};
 use super::cluster::{Cluster, OFFLINE};
 use super::cosigners::{NETWORK, STRANGER, Shared, account, request};
 use super::forgery::Forgery as _;
@@ -43,16 +43,16 @@ fn descriptors_are_read_by(first: usize) {
     cluster.cosigners = [first, 1];
     let mut shared = cluster.shared(Protocol::MultisigP2wsh);
     let (key, proposal) = request(&mut cluster, Protocol::MultisigP2wsh, account(APPROVED).1);
-    answers("cosigners-ceremony-without-a-quorum", &cluster.descriptor_round(first, key, 1));
+    assert_response("cosigners-ceremony-without-a-quorum", &cluster.descriptor_round(first, key, 1));
     cluster.pays_together(&mut shared);
     cluster.ledger.reach_quorum(proposal);
-    answers("cosigners-descriptor-before-the-keys", &cluster.descriptor_round(first, key, 2));
+    assert_response("cosigners-descriptor-before-the-keys", &cluster.descriptor_round(first, key, 2));
     cluster.pays_together(&mut shared);
-    answers("cosigners-third-round", &cluster.descriptor_round(first, key, 3));
+    assert_response("cosigners-third-round", &cluster.descriptor_round(first, key, 3));
     cluster.pays_together(&mut shared);
-    answers("cosigners-ceremony-begun-as-another-protocols", &cluster.reader(first).begin(key));
+    assert_response("cosigners-ceremony-begun-as-another-protocols", &cluster.reader(first).begin(key));
     cluster.pays_together(&mut shared);
-    answers("cosigners-ceremony-of-others", &cluster.descriptor_round(2, key, 1));
+    assert_response("cosigners-ceremony-of-others", &cluster.descriptor_round(2, key, 1));
     cluster.pays_together(&mut shared);
 
     let messages = cluster.expressions(key);
@@ -78,7 +78,7 @@ fn descriptors_are_read_by(first: usize) {
         let mut messages = cluster.expressions(key);
         messages.broadcasts[1].message = lie(&messages);
         cluster.publish(key, 1, &messages);
-        answers(name, &cluster.descriptor_round(first, key, 2));
+        assert_response(name, &cluster.descriptor_round(first, key, 2));
         cluster.pays_together(&mut shared);
     }
     let (key, proposal) = request(&mut cluster, Protocol::MultisigP2wsh, account(APPROVED).1);
@@ -86,7 +86,7 @@ fn descriptors_are_read_by(first: usize) {
     let mut messages = cluster.expressions(key);
     messages.broadcasts[0].message = Bytes(account(STRANGER).1.key.into_bytes());
     cluster.publish(key, 1, &messages);
-    answers("cosigners-another-key-for-the-signers-own", &cluster.descriptor_round(first, key, 2));
+    assert_response("cosigners-another-key-for-the-signers-own", &cluster.descriptor_round(first, key, 2));
     cluster.restart(first);
     cluster.pays_together(&mut shared);
     // The other signer doesn't notice the false version, but without the first signer's

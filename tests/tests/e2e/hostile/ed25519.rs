@@ -8,7 +8,7 @@ use strongroom_domain::{Bytes, Network, TransferId};
 use strongroom_domain_testkit::names::clock;
 use uuid::Uuid;
 
-use super::catalog::answers;
+use super::catalog::assert_response;
 use super::cluster::{Cluster, HSM};
 use super::proofs::{proves, session, unproven};
 use super::rounds::{PARTICIPANTS, ProtocolMessages, SIGNERS, step};
@@ -22,7 +22,7 @@ fn ed25519_rounds_refuse_messages_of_other_sessions() {
     cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     let begun = cluster.request_key(Protocol::FrostEd25519, &PARTICIPANTS, true);
     let response = cluster.reader(0).begin(begun);
-    answers("ed25519-ceremony-begun-as-another-protocols", &response);
+    assert_response("ed25519-ceremony-begun-as-another-protocols", &response);
     cluster.goes_on();
     let key = unproven(&mut cluster, Protocol::FrostEd25519);
     let work = SessionPurpose::Proof { key, epoch: 1 };
@@ -33,7 +33,7 @@ fn ed25519_rounds_refuse_messages_of_other_sessions() {
         ("ed25519-proof-with-a-stranger", session(1), cluster.named(&[0, HSM])),
     ] {
         let response = step(&mut cluster.reader(0), work, &session, 1, messages);
-        answers(name, &response);
+        assert_response(name, &response);
         cluster.goes_on();
     }
     let (old, _) = cluster.round(&SIGNERS, work, &session(2), 1, &both);
@@ -67,28 +67,28 @@ fn ed25519_rounds_refuse_messages_of_other_sessions() {
         let (messages, _) = cluster.round(&SIGNERS, work, &session(number), 1, &both);
         let response =
             step(&mut cluster.reader(0), work, &session(number), 2, bend(&messages, &change));
-        answers(name, &response);
+        assert_response(name, &response);
         cluster.goes_on();
     }
     let again = step(&mut cluster.reader(0), work, &session(2), 1, both.clone());
-    answers("ed25519-proof-session-begun-twice", &again);
+    assert_response("ed25519-proof-session-begun-twice", &again);
     cluster.goes_on();
     let displaced = step(&mut cluster.reader(0), work, &session(2), 2, old);
-    answers("ed25519-proof-of-another-session", &displaced);
+    assert_response("ed25519-proof-of-another-session", &displaced);
     cluster.goes_on();
     let (messages, _) = cluster.round(&SIGNERS, work, &session(3), 1, &both);
     let ahead = step(&mut cluster.reader(0), work, &session(3), 3, messages.clone());
-    answers("ed25519-proof-round-too-far", &ahead);
+    assert_response("ed25519-proof-round-too-far", &ahead);
     cluster.goes_on();
     let (shares, others) = cluster.round(&SIGNERS, work, &session(3), 2, &messages);
     assert!(others.is_empty(), "{others:?}");
     let altered = bend(&shares, &|broadcasts| broadcasts[1].message.0[8] ^= 1);
     let response = step(&mut cluster.reader(0), work, &session(3), 3, altered);
-    answers("ed25519-proof-share-altered", &response);
+    assert_response("ed25519-proof-share-altered", &response);
     cluster.goes_on();
     let payment = SessionPurpose::Attempt { transfer: TransferId(Uuid::now_v7()), attempt: 1 };
     let response = step(&mut cluster.reader(0), payment, &session(4), 1, both);
-    answers("ed25519-payment", &response);
+    assert_response("ed25519-payment", &response);
     cluster.goes_on();
 
     proves(&mut cluster, key);

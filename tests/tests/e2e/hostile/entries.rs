@@ -1,7 +1,7 @@
 //! Invalid logs: broken chains, entries that break the rules, and forged approvals. The signer
 //! refuses each, or stops until it is restarted. Then the honest log continues.
 //!
-//! A *lie* adds entries to a copy of the honest log. `catalog/` has the answer to each.
+//! A *lie* adds entries to a copy of the honest log. `catalog/` has the response to each.
 
 use ed25519_dalek::SigningKey;
 use strongroom_domain::proposal::{Approved, ProposalEvent, QuorumReached};
@@ -20,7 +20,7 @@ use strongroom_signer_testkit::{
     wallet::{AMOUNT, TransferRequest},
 };
 
-use super::catalog::{Expected, answers, expected};
+use super::catalog::{Expected, assert_response, expected};
 use super::cluster::{Cluster, OFFLINE};
 use super::forgery::Forgery as _;
 
@@ -284,7 +284,7 @@ pub(super) fn tell_in(
             let mut link = cluster.reader(signer);
             let before = link.head();
             let response = link.push(&entries);
-            answers(name, &response);
+            assert_response(name, &response);
             if matches!(expected(name), Expected::Refused(_)) {
                 assert_eq!(link.head(), before, "{name}: something was taken in");
             } else {

@@ -19,7 +19,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalog::answers;
+use super::catalog::assert_response;
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board};
@@ -106,7 +106,7 @@ fn gas(wallet: &TestWallet, to: Address, transfer: TransferId) -> InternalReques
     gas
 }
 
-/// Writes an internal transfer without checking any rule. Signers must answer as the catalog of cases says.
+/// Writes an internal transfer without checking any rule. Signers must respond as the catalog of cases says.
 #[track_caller]
 fn stops(cluster: &mut Cluster, name: &str, lie: impl FnOnce(&mut TestLedger) -> InternalRequested) {
     cluster.rejects(name, |ledger| {
@@ -169,7 +169,7 @@ fn signers_refuse_moves_whose_bytes_pay_a_stranger() {
     let pays = Intent { destination: strange, ..honest.intent.clone() };
     let transfer = authorized(&mut cluster, &wallet, honest, 0, &pays);
     let response = cluster.reader(0).commit(transfer, 1);
-    answers("gas-station-whose-bytes-pay-a-stranger", &response);
+    assert_response("gas-station-whose-bytes-pay-a-stranger", &response);
     cluster.goes_on();
 
     let honest = sweep(&wallet);

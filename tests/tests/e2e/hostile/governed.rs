@@ -30,7 +30,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalog::answers;
+use super::catalog::assert_response;
 use super::cluster::Cluster;
 use super::entries::{Lie, tell_in, written};
 use super::forgery::Forgery as _;
@@ -409,11 +409,11 @@ fn time_locks_and_limits_apply_by_the_signers_clock() {
     let attempt = wallet.attempt(wallet.psbt(&request.intent, &utxo, FEE), FEE);
     wallet.authorize(&mut cluster.ledger, &request, attempt, Spends::Utxos(vec![utxo.outpoint]));
     let response = cluster.reader(0).commit(request.intent.transfer, 1);
-    answers("rule-time-lock-told-of-late", &response);
+    assert_response("rule-time-lock-told-of-late", &response);
     cluster.pays(&wallet);
     cluster.restart(0);
     let response = cluster.reader(0).commit(request.intent.transfer, 1);
-    answers("rule-time-lock-told-of-late-after-restart", &response);
+    assert_response("rule-time-lock-told-of-late-after-restart", &response);
     cluster.pays(&wallet);
 }
 
@@ -427,7 +427,7 @@ fn removed_approvers_and_quarantined_signers_no_longer_count() {
     wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
     agree(&mut cluster.ledger, Subject::Users(UserChange::Remove { user: DAN }));
     let response = cluster.reader(0).commit(request.intent.transfer, 1);
-    answers("rule-approver-removed-since", &response);
+    assert_response("rule-approver-removed-since", &response);
     cluster.pays(&wallet);
 
     let request = wallet.honest(&mut cluster.ledger);
@@ -441,9 +441,9 @@ fn removed_approvers_and_quarantined_signers_no_longer_count() {
     let quarantined = Quarantined { user: OLA, reason: "a report of theft".to_owned() };
     cluster.ledger.run(Command::QuarantineSigner { signer, quarantined });
     let response = cluster.reader(0).commit(request.intent.transfer, 1);
-    answers("rule-attempt-with-signer-quarantined-since", &response);
+    assert_response("rule-attempt-with-signer-quarantined-since", &response);
     let response = cluster.reader(1).commit(request.intent.transfer, 1);
-    answers("rule-attempt-with-signer-quarantined-since", &response);
+    assert_response("rule-attempt-with-signer-quarantined-since", &response);
     let mut others = wallet.clone();
     others.signers = vec![cluster.id(0), cluster.id(2)];
     cluster.pays(&others);
@@ -465,7 +465,7 @@ fn a_freeze_also_stops_payments_approved_before() {
     let scope = FreezeScope::Destination { network, address };
     cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
     let response = cluster.reader(0).commit(request.intent.transfer, 1);
-    answers("rule-destination-frozen-since", &response);
+    assert_response("rule-destination-frozen-since", &response);
     cluster.pays(&wallet);
 }
 

@@ -33,7 +33,7 @@ use strongroom_store::{Append, AppendLog as _};
 use strongroom_store_testkit::MemoryLog;
 use uuid::Uuid;
 
-use super::catalog::answers;
+use super::catalog::assert_response;
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board};
@@ -267,7 +267,7 @@ impl Node {
         order: &GateInstruction,
     ) {
         self.authorize(cluster, transfer, order);
-        answers(name, &cluster.reader(0).commit(transfer, 1));
+        assert_response(name, &cluster.reader(0).commit(transfer, 1));
         cluster.goes_on();
     }
 }

@@ -110,9 +110,9 @@ impl Link {
             Way::Connected(_) => {}
             Way::Called(signer) => {
                 let signer = signer.upgrade().ok_or(ErrorKind::ConnectionReset)?;
-                return Ok(signer.answer(body));
+                return Ok(signer.respond(body));
             }
-            Way::AirGapped(signer) => return Ok(signer.answer(body)),
+            Way::AirGapped(signer) => return Ok(signer.respond(body)),
         }
         // Eight bytes between length and body identify the request. Any will do.
         let length = u32::try_from(body.len()).unwrap().to_be_bytes();
@@ -130,8 +130,8 @@ impl Link {
     }
 
     pub(crate) fn ask(&mut self, request: &SignerRequest) -> SignerResponse {
-        let answer = self.exchange(&serde_json::to_vec(request).unwrap()).unwrap();
-        serde_json::from_slice(&answer).unwrap()
+        let response = self.exchange(&serde_json::to_vec(request).unwrap()).unwrap();
+        serde_json::from_slice(&response).unwrap()
     }
 
     pub(super) fn push(&mut self, entries: &[LogEntry]) -> SignerResponse {
@@ -159,7 +159,7 @@ impl Link {
         assert_eq!(response, SignerResponse::Witnessed { size });
     }
 
-    /// Sends the request [`commit`]. A signer that accepts it has recorded the attempt, and answers
+    /// Sends the request [`commit`]. A signer that accepts it has recorded the attempt, and responds with
     /// `Stepped`.
     pub(super) fn commit(&mut self, transfer: TransferId, attempt: u32) -> SignerResponse {
         self.ask(&commit(transfer, attempt))

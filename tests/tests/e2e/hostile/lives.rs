@@ -28,7 +28,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalog::{answers, silent};
+use super::catalog::{assert_response, silent};
 use super::cluster::{Cluster, HSM};
 use super::governed::{agree, change_policy, enlarge_board};
 use super::link::commit;
@@ -159,7 +159,7 @@ fn a_signer_does_not_abstain_from_a_recorded_transfer() {
     let mut link = cluster.link(0);
     link.follow(&alone.after(cluster.ledger.head().position));
     let response = link.ask(&SignerRequest::Abstain { transfer });
-    answers("time-sworn-off-where-it-is-over", &response);
+    assert_response("time-sworn-off-where-it-is-over", &response);
     // The signer also doesn't abstain if a reorg is said to have undone the payment.
     let told = alone.head().position;
     alone.run(Command::RevertTransfer { transfer });
@@ -184,17 +184,17 @@ fn requests_at_the_wrong_time_of_a_transfer_are_refused() {
     }
     for (name, end) in lives() {
         let transfer = end(&mut cluster, &wallet);
-        answers(name, &cluster.reader(0).commit(transfer, 1));
+        assert_response(name, &cluster.reader(0).commit(transfer, 1));
         cluster.pays(&wallet);
     }
     let account = cluster.create_wallet(Network::ETHEREUM_DEV);
     let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
     // The signer hasn't read the transfer's entries.
-    answers("time-transfer-that-was-not-pushed-yet", &cluster.link(0).commit(transfer, 1));
+    assert_response("time-transfer-that-was-not-pushed-yet", &cluster.link(0).commit(transfer, 1));
     cluster.pays(&wallet);
     for attempt in [0, 2, u32::MAX] {
         let response = cluster.reader(0).commit(transfer, attempt);
-        answers("time-attempt-with-number-that-there-is-not", &response);
+        assert_response("time-attempt-with-number-that-there-is-not", &response);
         cluster.pays(&wallet);
     }
     // Both the policy of the approval and the current one must allow a payment.
@@ -206,7 +206,7 @@ fn requests_at_the_wrong_time_of_a_transfer_are_refused() {
     };
     change_policy(&mut cluster.ledger, |policy| policy.rules.push(three));
     let response = cluster.reader(0).commit(transfer, 1);
-    answers("time-two-approvals-where-three-are-needed-now", &response);
+    assert_response("time-two-approvals-where-three-are-needed-now", &response);
     cluster.pays(&account);
     let mut destinations = Vec::new();
     change_policy(&mut cluster.ledger, |policy| {
@@ -215,7 +215,7 @@ fn requests_at_the_wrong_time_of_a_transfer_are_refused() {
         policy.destinations.retain(|destination| destination.network != Network::LITECOIN_REGTEST);
     });
     let response = cluster.reader(0).commit(transfer, 1);
-    answers("time-destination-that-is-not-allowed-any-more", &response);
+    assert_response("time-destination-that-is-not-allowed-any-more", &response);
     cluster.pays(&account);
     change_policy(&mut cluster.ledger, |policy| policy.destinations = destinations);
     cluster.pays(&wallet);
@@ -223,7 +223,7 @@ fn requests_at_the_wrong_time_of_a_transfer_are_refused() {
     let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
     let quarantined = Quarantined { reason: "for the test".to_owned(), culprit: None };
     cluster.ledger.run(Command::QuarantineKey { key: wallet.key, quarantined });
-    answers("time-key-in-quarantine", &cluster.reader(0).commit(transfer, 1));
+    assert_response("time-key-in-quarantine", &cluster.reader(0).commit(transfer, 1));
     cluster.pays(&account);
 }
 
@@ -238,7 +238,7 @@ fn a_freeze_applies_from_its_entry_on_until_a_quorum_lifts_it() {
     let reason = "a report of theft".to_owned();
     let scope = FreezeScope::Wallet(wallet.id);
     cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
-    answers("time-wallet-that-is-frozen", &cluster.reader(0).commit(transfer, 1));
+    assert_response("time-wallet-that-is-frozen", &cluster.reader(0).commit(transfer, 1));
     cluster.pays(&account);
     // The server can't lift the freeze by an entry of its own.
     let proposal = ProposalId(Uuid::now_v7());
@@ -246,7 +246,7 @@ fn a_freeze_applies_from_its_entry_on_until_a_quorum_lifts_it() {
     let subject = Unfreeze { freezes: [freeze].into() }.into();
     cluster.ledger.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });
     let response = cluster.reader(0).commit(transfer, 1);
-    answers("time-freeze-that-is-asked-to-be-lifted-and-is-not", &response);
+    assert_response("time-freeze-that-is-asked-to-be-lifted-and-is-not", &response);
     cluster.pays(&account);
     cluster.ledger.reach_quorum(proposal);
     assert!(matches!(cluster.reader(0).commit(transfer, 1), SignerResponse::Stepped { .. }));
@@ -257,7 +257,7 @@ fn a_signer_follows_only_the_log_with_its_first_entry() {
     let mut cluster = Cluster::start(clock());
     let other = ledger_for(cluster.enrollments(), clock());
     let response = cluster.link(0).push(&other.wire_entries());
-    answers("time-another-genesis", &response);
+    assert_response("time-another-genesis", &response);
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     cluster.pays(&wallet);
     // A signer that hasn't read any entry yet.
@@ -275,7 +275,7 @@ fn a_signer_follows_only_the_log_with_its_first_entry() {
     std::fs::write(&pinned, format!("{}\n", other.genesis())).unwrap();
     cluster.restart(0);
     let response = cluster.link(0).push(&other.wire_entries());
-    answers("time-genesis-with-its-id-under-another-key", &response);
+    assert_response("time-genesis-with-its-id-under-another-key", &response);
     std::fs::write(&pinned, mine).unwrap();
     cluster.restart(0);
     cluster.pays(&wallet);
@@ -296,13 +296,13 @@ fn a_restarted_signer_refuses_a_log_that_contradicts_its_own() {
     let mut branch = before.0.clone();
     wallet.honest(&mut branch);
     let told = branch.after(before.0.head().position);
-    answers("time-another-story-after-kill", &cluster.link(0).push(&told));
+    assert_response("time-another-story-after-kill", &cluster.link(0).push(&told));
     cluster.pays(&wallet);
     let told = branch.after(acted.position.min(branch.head().position.previous().unwrap()));
-    answers("time-end-of-another-story", &cluster.link(0).push(&told));
+    assert_response("time-end-of-another-story", &cluster.link(0).push(&told));
     cluster.pays(&wallet);
     let response = cluster.link(0).push(&branch.wire_entries());
-    answers("time-another-log-from-its-beginning", &response);
+    assert_response("time-another-log-from-its-beginning", &response);
     cluster.pays(&wallet);
     let acted = cluster.ledger.head();
 
@@ -424,7 +424,7 @@ fn simultaneous_requests_record_only_conflicting_transactions() {
                     match link.sign_alone(transfer, 1) {
                         SignerResponse::Signatures { .. } => {}
                         response => {
-                            answers("time-first-attempt-while-second-is-signed", &response);
+                            assert_response("time-first-attempt-while-second-is-signed", &response);
                         }
                     }
                 }
@@ -434,7 +434,7 @@ fn simultaneous_requests_record_only_conflicting_transactions() {
         cluster.link(HSM).send_checkpoint(&cluster.ledger);
         let response = cluster.link(HSM).sign_alone(transfer, 2);
         assert!(matches!(response, SignerResponse::Signatures { .. }), "{response:?}");
-        answers("time-first-attempt-after-second", &cluster.link(HSM).sign_alone(transfer, 1));
+        assert_response("time-first-attempt-after-second", &cluster.link(HSM).sign_alone(transfer, 1));
     });
     let text = std::fs::read_to_string(&journal).unwrap();
     let maybe_signed = text.lines().filter(|line| line.contains("maybe-signed")).count();

@@ -3,14 +3,14 @@
 //! the catalog, or stop. Afterwards they must still carry out an honest request.
 //!
 //! `Cluster` has the signers, `TestLedger` writes the log, and `TestWallet` is a wallet with an account.
-//! `answers` compares a signer's response with the one in `catalog/`, and `Cluster::pays` makes the honest
+//! `assert_response` compares a signer's response with the one in `catalog/`, and `Cluster::pays` makes the honest
 //! payment after each case. `cheats` and `compliance` add a malicious signer or compliance server.
 
 #![allow(
     clippy::too_many_lines,
     clippy::wildcard_enum_match_arm,
     clippy::unused_self,
-    reason = "its tables of cases are long; every answer but one is wrong"
+    reason = "its tables of cases are long; every response but one is wrong"
 )]
 
 // Transactions that differ from what users approved.
@@ -19,7 +19,7 @@ mod attempts;
 mod batches;
 // Calls of contracts and allowances that differ from what users approved.
 mod calls;
-// Every case, with the answer that a signer must give.
+// Every case, with the response that a signer must give.
 mod catalog;
 // Key ceremonies without a quorum, or with altered messages.
 mod ceremonies;

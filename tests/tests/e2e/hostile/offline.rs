@@ -73,8 +73,8 @@ impl OfflineHost {
 }
 
 impl Unlocked {
-    /// Reads entries from a medium, and signs at an offline session. Returns what a connected signer would answer.
-    pub(super) fn answer(&self, body: &[u8]) -> Vec<u8> {
+    /// Reads entries from a medium, and signs at an offline session. Returns what a connected signer would respond.
+    pub(super) fn respond(&self, body: &[u8]) -> Vec<u8> {
         let request: SignerRequest = serde_json::from_slice(body).unwrap();
         let status = serde_json::to_vec(&SignerRequest::Status).unwrap();
         let response = if matches!(request, SignerRequest::SignAlone { .. }) {
@@ -85,12 +85,12 @@ impl Unlocked {
                 Err(MediumError::Stopped { reason, .. }) => {
                     SignerResponse::Corrupt { reason, culprit: None }
                 }
-                Ok(read) if read.entries > 0 => return self.signer.answer(&status),
+                Ok(read) if read.entries > 0 => return self.signer.respond(&status),
                 // What the signer has was left out, or there is a gap. It would refuse both itself.
-                Ok(_) | Err(_) => return self.signer.answer(body),
+                Ok(_) | Err(_) => return self.signer.respond(body),
             }
         } else {
-            return self.signer.answer(body);
+            return self.signer.respond(body);
         };
         serde_json::to_vec(&response).unwrap()
     }
@@ -99,7 +99,7 @@ impl Unlocked {
         let (mut input, mut out) = console();
         let attendees = SessionAttendees { custodians: KEY_CUSTODIANS.into(), seal: label("1") };
         match self.signer.run_offline_session(attendees, &mut Screen::new(&mut input, &mut out)) {
-            Ok(completed_session) => completed_session.answer(request).cloned().unwrap(),
+            Ok(completed_session) => completed_session.response_to(request).cloned().unwrap(),
             Err(OfflineSessionError::Refused(refusal)) => SignerResponse::Refused(refusal),
             Err(error) => panic!("{error}"),
         }

@@ -19,7 +19,7 @@ use strongroom_signer_testkit::{
     wallet::{AMOUNT, FEE},
 };
 
-use super::catalog::answers;
+use super::catalog::assert_response;
 use super::cluster::Cluster;
 use super::governed::{governed_by, next, request, two_hours_ago};
 
@@ -59,11 +59,11 @@ fn the_cooling_off_begins_when_the_signer_reads_of_it() {
     let transfer = attempted(&mut cluster, &wallet, &second);
     cluster.ledger.now = clock();
     let response = cluster.reader(0).commit(transfer, 1);
-    answers("clock-destination-listed-in-the-past", &response);
+    assert_response("clock-destination-listed-in-the-past", &response);
     cluster.pays(&wallet);
     cluster.restart(0);
     let response = cluster.reader(0).commit(transfer, 1);
-    answers("clock-destination-listed-in-the-past-after-restart", &response);
+    assert_response("clock-destination-listed-in-the-past-after-restart", &response);
     cluster.pays(&wallet);
     // Enough witnesses saw the entry at that time, so the signer, which was away, accepts the date.
     let then = cluster.ledger.witnessed_then(
@@ -134,11 +134,11 @@ fn payments_that_are_read_together_share_a_limit() {
         spaced_payments();
     commits(&cluster.reader(0).commit(first, 1));
     let response = cluster.reader(0).commit(second, 1);
-    answers("clock-limit-dated-into-two-windows", &response);
+    assert_response("clock-limit-dated-into-two-windows", &response);
     cluster.pays(&wallet);
     cluster.restart(0);
     let response = cluster.reader(0).commit(second, 1);
-    answers("clock-limit-dated-into-two-windows-after-restart", &response);
+    assert_response("clock-limit-dated-into-two-windows-after-restart", &response);
     cluster.pays(&wallet);
     commits(&cluster.reader(0).commit(first, 1));
 
@@ -147,12 +147,12 @@ fn payments_that_are_read_together_share_a_limit() {
     let new = cluster.ledger.witnessed_then(places.1, 0..count, clock());
     let mut link = cluster.reader(0);
     assert!(matches!(link.ask(&new), SignerResponse::Witnessed { .. }));
-    answers("clock-limit-with-a-new-checkpoint", &link.commit(second, 1));
+    assert_response("clock-limit-with-a-new-checkpoint", &link.commit(second, 1));
     cluster.pays(&wallet);
 
     let majority = cluster.ledger.state.governance.in_force().unwrap().cosignatures(1);
     let few = cluster.ledger.witnessed_then(places.1, 0..majority - 1, soon);
-    answers("clock-limit-with-an-old-checkpoint-of-too-few", &link.ask(&few));
+    assert_response("clock-limit-with-an-old-checkpoint-of-too-few", &link.ask(&few));
     cluster.pays(&wallet);
 
     // One witness with a false clock isn't enough.
@@ -173,13 +173,13 @@ fn payments_that_are_read_together_share_a_limit() {
     let mixed = SignerRequest::Checkpoint { checkpoint: format!("{old}{lines}") };
     assert!(matches!(link.ask(&mixed), SignerResponse::Witnessed { .. }));
     let response = link.commit(second, 1);
-    answers("clock-limit-with-an-old-checkpoint-of-one-and-new-ones", &response);
+    assert_response("clock-limit-with-an-old-checkpoint-of-one-and-new-ones", &response);
     cluster.pays(&wallet);
 
     let before = cluster.ledger.witnessed_then(places.0, 0..count, soon);
     assert!(matches!(link.ask(&before), SignerResponse::Witnessed { .. }));
     let response = link.commit(second, 1);
-    answers("clock-limit-with-an-old-checkpoint-of-entries-before", &response);
+    assert_response("clock-limit-with-an-old-checkpoint-of-entries-before", &response);
     cluster.pays(&wallet);
 }
 
@@ -210,7 +210,7 @@ fn a_time_lock_begins_when_the_signer_reads_the_approval() {
     cluster.ledger.run(Command::TightenPolicy { policy, user: OLA });
     cluster.ledger.now = clock();
     let response = cluster.reader(0).commit(transfer, 1);
-    answers("clock-longer-lock-since", &response);
+    assert_response("clock-longer-lock-since", &response);
     cluster.pays(&wallet);
 }
 
@@ -227,6 +227,6 @@ fn opening_hours_apply_when_the_signer_reads_the_request() {
     let transfer = attempted(&mut cluster, &wallet, &second);
     cluster.ledger.now = clock();
     let response = cluster.reader(0).commit(transfer, 1);
-    answers("clock-dated-into-open-hours", &response);
+    assert_response("clock-dated-into-open-hours", &response);
     cluster.pays(&wallet);
 }

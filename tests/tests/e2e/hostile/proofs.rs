@@ -25,7 +25,7 @@ use strongroom_domain_testkit::{
 use strongroom_signer_testkit::TestWallet;
 use uuid::Uuid;
 
-use super::catalog::answers;
+use super::catalog::assert_response;
 use super::cluster::{Cluster, HSM};
 use super::governed::agree;
 use super::rounds::{self, PARTICIPANTS, PROTOCOLS, SIGNERS};
@@ -102,13 +102,13 @@ fn a_proof_is_made_once_for_a_key_that_has_to_prove_itself() {
             ("proof-round-none", step(key, 1, &session(1), 0, named(&ids))),
         ];
         for (name, request) in first {
-            answers(name, &cluster.reader(0).ask(&request));
+            assert_response(name, &cluster.reader(0).ask(&request));
             cluster.pays(&old);
         }
         let begun = cluster.reader(0).ask(&step(key, 1, &session(2), 1, named(&ids)));
         assert!(matches!(begun, SignerResponse::Stepped { .. }), "{begun:?}");
         let again = step(key, 1, &session(2), 1, named(&ids));
-        answers("proof-session-again", &cluster.reader(0).ask(&again));
+        assert_response("proof-session-again", &cluster.reader(0).ask(&again));
         cluster.pays(&old);
         if protocol != Protocol::Dkls23Secp256k1 {
             bent_commitments_are_refused(&mut cluster, key, &old);
@@ -123,10 +123,10 @@ fn a_proof_is_made_once_for_a_key_that_has_to_prove_itself() {
             broadcasts: Vec::new(),
             private_messages: Vec::new(),
         };
-        answers("proof-session-for-a-payment", &cluster.reader(0).ask(&sign));
+        assert_response("proof-session-for-a-payment", &cluster.reader(0).ask(&sign));
         cluster.pays(&old);
         proves(&mut cluster, key);
-        answers(
+        assert_response(
             "proof-of-shares-that-have-proven-themselves",
             &cluster.reader(0).ask(&step(key, 1, &session(40), 1, named(&ids))),
         );
@@ -153,16 +153,16 @@ fn bent_commitments_are_refused(cluster: &mut Cluster, key: KeyId, old: &TestWal
         let mut bent = broadcasts.clone();
         bend(&mut bent, stranger);
         let request = step(key, 1, &session(number), 2, bent);
-        answers(name, &cluster.reader(0).ask(&request));
+        assert_response(name, &cluster.reader(0).ask(&request));
         cluster.pays(old);
         let right = step(key, 1, &session(number), 2, broadcasts);
         let response = cluster.reader(0).ask(&right);
         // Messages of signers that aren't in the session don't use up a nonce.
         if name == "proof-own-commitment-altered" {
-            answers("proof-nonce-again", &response);
+            assert_response("proof-nonce-again", &response);
         } else {
             assert!(matches!(response, SignerResponse::Stepped { .. }), "{name}: {response:?}");
-            answers("proof-nonce-again", &cluster.reader(0).ask(&right));
+            assert_response("proof-nonce-again", &cluster.reader(0).ask(&right));
         }
         cluster.pays(old);
     }
@@ -200,7 +200,7 @@ fn a_quarantined_key_proves_nothing() {
         let halted = Halted { user: OLA, reason: "theft".to_owned() };
         cluster.ledger.run(Command::HaltKey { key, halted });
         let request = step(key, 1, &session(1), 1, named(&ids));
-        answers("proof-of-a-quarantined-key", &cluster.reader(0).ask(&request));
+        assert_response("proof-of-a-quarantined-key", &cluster.reader(0).ask(&request));
         cluster.pays(&old);
     }
 }
@@ -231,7 +231,7 @@ fn a_key_signs_once_for_the_reserves_in_the_log() {
         let mut link = cluster.reader(0);
         let messages = cluster.named(&SIGNERS);
         let work = SessionPurpose::Reserves { key, epoch };
-        answers(name, &rounds::step(&mut link, work, &rounds::session(), 1, messages));
+        assert_response(name, &rounds::step(&mut link, work, &rounds::session(), 1, messages));
         cluster.pays(&wallet);
     };
     refuses(&mut cluster, "reserves-while-no-proof-is-open", key, 1);

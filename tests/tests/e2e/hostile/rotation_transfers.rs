@@ -24,7 +24,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalog::answers;
+use super::catalog::assert_response;
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::governed::propose;
@@ -262,7 +262,7 @@ fn signers_refuse_rotation_transfers_that_differ_from_the_rotation() {
     let strange = strange_address(NETWORK);
     let response =
         attempted(&mut cluster, &wallets, |_| {}, |old, utxo, _| (bytes(old, utxo, &strange), FEE));
-    answers("rotation-transfer-whose-bytes-pay-a-stranger", &response);
+    assert_response("rotation-transfer-whose-bytes-pay-a-stranger", &response);
     cluster.pays(&wallets.other);
     let response = attempted(
         &mut cluster,
@@ -274,11 +274,11 @@ fn signers_refuse_rotation_transfers_that_differ_from_the_rotation() {
             (old.psbt(&intent, utxo, FEE), FEE)
         },
     );
-    answers("rotation-transfer-that-leaves-half-behind", &response);
+    assert_response("rotation-transfer-that-leaves-half-behind", &response);
     cluster.pays(&wallets.other);
     let response =
         attempted(&mut cluster, &wallets, |_| {}, |old, utxo, to| (bytes(old, utxo, to), FEE / 2));
-    answers("rotation-transfer-whose-log-states-another-fee", &response);
+    assert_response("rotation-transfer-whose-log-states-another-fee", &response);
     cluster.pays(&wallets.other);
     let response =
         attempted(&mut cluster, &wallets, |_| {}, |old, utxo, to| (bytes(old, utxo, to), FEE));
@@ -294,7 +294,7 @@ fn signers_refuse_rotation_transfers_to_a_key_with_a_false_proof() {
     rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
     let response =
         attempted(&mut cluster, &wallets, |_| {}, |old, utxo, to| (bytes(old, utxo, to), FEE));
-    answers("rotation-transfer-to-a-key-whose-proof-is-false", &response);
+    assert_response("rotation-transfer-to-a-key-whose-proof-is-false", &response);
     cluster.pays(&wallets.other);
 }
 

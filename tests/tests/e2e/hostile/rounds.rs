@@ -13,7 +13,7 @@ use strongroom_domain::{Bytes, Command, KeyId, Network, TransferId};
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::TestWallet;
 
-use super::catalog::answers;
+use super::catalog::assert_response;
 use super::cluster::Cluster;
 use super::link::Link;
 
@@ -300,11 +300,11 @@ fn ceremony_rounds_refuse_messages_of_other_ceremonies() {
                     let messages =
                         ProtocolMessages { private_messages, ..ProtocolMessages::default() };
                     let response = step(&mut cluster.reader(0), work, &none, round, messages);
-                    answers(&id(case), &response);
+                    assert_response(&id(case), &response);
                     cluster.goes_on();
                 }
                 let ahead = step(&mut cluster.reader(0), work, &none, round + 1, honest);
-                answers(&id("round-too-far"), &ahead);
+                assert_response(&id("round-too-far"), &ahead);
                 cluster.goes_on();
             }
             let (messages, ended) = cluster.round(&PARTICIPANTS, work, &none, round, &before);
@@ -312,7 +312,7 @@ fn ceremony_rounds_refuse_messages_of_other_ceremonies() {
                 cluster.confirms(key, ended.into_iter().map(|(_, response)| response).collect());
                 break;
             }
-            // If a signer is asked again, for example after a lost answer, it repeats its messages.
+            // If a signer is asked again, for example after a lost response, it repeats its messages.
             let (again, _) =
                 cluster.round(&PARTICIPANTS, work, &none, round, &ProtocolMessages::default());
             assert_eq!(
@@ -323,7 +323,7 @@ fn ceremony_rounds_refuse_messages_of_other_ceremonies() {
                 // The next round starts when the log has all messages of this one.
                 let private_messages = cluster.messages_for(0, &messages);
                 let early = step(&mut cluster.reader(0), work, &none, round + 1, private_messages);
-                answers(&id("round-that-log-does-not-show"), &early);
+                assert_response(&id("round-that-log-does-not-show"), &early);
                 cluster.goes_on();
             }
             cluster.publish(key, round, &messages);
@@ -352,17 +352,17 @@ fn signing_rounds_refuse_messages_of_other_sessions() {
         for (case, session) in [("no-session", vec![]), ("short-session", vec![3; 15])] {
             let response =
                 step(&mut cluster.reader(0), work, &Bytes(session), 1, ProtocolMessages::default());
-            answers(&id(case), &response);
+            assert_response(&id(case), &response);
             cluster.goes_on();
         }
         let (old, _) = cluster.round(&SIGNERS, work, &first, 1, &ProtocolMessages::default());
         let (messages, _) = cluster.round(&SIGNERS, work, &second, 1, &ProtocolMessages::default());
         let again = step(&mut cluster.reader(0), work, &second, 1, ProtocolMessages::default());
-        answers(&id("session-begun-twice"), &again);
+        assert_response(&id("session-begun-twice"), &again);
         cluster.goes_on();
         let displaced =
             step(&mut cluster.reader(0), work, &first, 2, cluster.messages_for(0, &old));
-        answers(&id("session-before-last"), &displaced);
+        assert_response(&id("session-before-last"), &displaced);
         cluster.goes_on();
 
         let honest = cluster.messages_for(0, &messages);
@@ -373,12 +373,12 @@ fn signing_rounds_refuse_messages_of_other_sessions() {
                 bent_private_messages(&honest.private_messages, foreign, &strange, &cluster)
             {
                 let bent = ProtocolMessages { private_messages, ..honest.clone() };
-                answers(&id(case), &step(&mut cluster.reader(0), work, &second, 2, bent));
+                assert_response(&id(case), &step(&mut cluster.reader(0), work, &second, 2, bent));
                 cluster.goes_on();
             }
         }
         let ahead = step(&mut cluster.reader(0), work, &second, 3, honest.clone());
-        answers(&id("round-too-far"), &ahead);
+        assert_response(&id("round-too-far"), &ahead);
         cluster.goes_on();
         for other in [
             SessionPurpose::Attempt { transfer, attempt: 2 },
@@ -392,10 +392,10 @@ fn signing_rounds_refuse_messages_of_other_sessions() {
         let (next, others) = cluster.round(&SIGNERS, work, &second, 2, &messages);
         assert!(others.is_empty(), "{others:?}");
         let replayed = step(&mut cluster.reader(0), work, &second, 2, honest.clone());
-        answers(&id("round-twice"), &replayed);
+        assert_response(&id("round-twice"), &replayed);
         cluster.goes_on();
         let stale = step(&mut cluster.reader(0), work, &second, 3, honest);
-        answers(&id("private-messages-of-round-before"), &stale);
+        assert_response(&id("private-messages-of-round-before"), &stale);
         cluster.goes_on();
         let mut rounds = vec![messages, next.clone()];
         let last = signing_rounds(protocol).unwrap();
@@ -410,7 +410,7 @@ fn signing_rounds_refuse_messages_of_other_sessions() {
         let sums = rounds.last_mut().unwrap();
         sums.broadcasts[1].message.0[10] ^= 1;
         let response = step(&mut cluster.reader(0), work, &second, last + 1, sums.clone());
-        answers(&id("changed-sum"), &response);
+        assert_response(&id("changed-sum"), &response);
         cluster.goes_on();
         assert!(cluster.combined(wallet.key, &payloads, &rounds).is_err());
 
@@ -420,7 +420,7 @@ fn signing_rounds_refuse_messages_of_other_sessions() {
         cluster.restart(1);
         let forgotten = cluster.messages_for(1, &messages);
         let forgotten = step(&mut cluster.reader(1), work, &third, 2, forgotten);
-        answers(&id("session-from-before-restart"), &forgotten);
+        assert_response(&id("session-from-before-restart"), &forgotten);
         cluster.goes_on();
         let signatures = cluster.signs(&wallet, transfer);
         cluster.assemble(transfer, &signatures);

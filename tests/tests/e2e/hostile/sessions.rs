@@ -8,7 +8,7 @@ use strongroom_domain::{Bytes, Command, Network, SignerId, Stream, TransferId};
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::{LedgerExt as _, wallet::FEE};
 
-use super::catalog::answers;
+use super::catalog::assert_response;
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::rounds::{ProtocolMessages, SIGNERS, session, step};
@@ -134,34 +134,34 @@ fn a_second_round_refuses_other_first_rounds() {
         let round = begin(&cluster, transfer);
         let (session, broadcasts) = bent(&round);
         let response = sign(&cluster, round.transfer, 1, &session, broadcasts);
-        answers(name, &response);
+        assert_response(name, &response);
         cluster.pays(&wallet);
     }
 
     let first = begin(&cluster, transfer);
     let second = begin(&cluster, other);
     let response = sign(&cluster, transfer, 1, &second.session, second.committed.clone());
-    answers("sign-another-transfers-session", &response);
+    assert_response("sign-another-transfers-session", &response);
     cluster.pays(&wallet);
     let mixed = vec![first.committed[0].clone(), second.committed[1].clone()];
     // With the right signer but another hash, the partial signature is useless and the nonce is
     // used up.
     let response = sign(&cluster, transfer, 1, &first.session, mixed.clone());
     assert!(matches!(response, SignerResponse::Stepped { .. }));
-    answers("sign-session-twice", &sign(&cluster, transfer, 1, &first.session, mixed));
+    assert_response("sign-session-twice", &sign(&cluster, transfer, 1, &first.session, mixed));
     cluster.pays(&wallet);
     let response = sign(&cluster, transfer, 1, &first.session, first.committed);
-    answers("sign-session-twice-with-other-commitments", &response);
+    assert_response("sign-session-twice-with-other-commitments", &response);
     cluster.pays(&wallet);
 
     let first = begin(&cluster, transfer);
     let second = begin(&cluster, transfer);
     let response = sign(&cluster, transfer, 1, &first.session, first.committed);
-    answers("sign-session-that-another-took-place-of", &response);
+    assert_response("sign-session-that-another-took-place-of", &response);
     cluster.pays(&wallet);
     cluster.restart(0);
     let response = sign(&cluster, transfer, 1, &second.session, second.committed);
-    answers("sign-session-from-before-restart", &response);
+    assert_response("sign-session-from-before-restart", &response);
     cluster.pays(&wallet);
 }
 
@@ -181,10 +181,10 @@ fn a_second_round_of_a_replaced_attempt_is_refused() {
     attempt.fee = strongroom_domain::Amount::new(2 * FEE);
     wallet.authorize(&mut cluster.ledger, &request, attempt, spends);
     let response = sign(&cluster, transfer, 1, &begun.session, begun.committed.clone());
-    answers("sign-round-two-of-attempt-that-was-replaced", &response);
+    assert_response("sign-round-two-of-attempt-that-was-replaced", &response);
     cluster.pays(&wallet);
     let response = sign(&cluster, transfer, 2, &begun.session, begun.committed);
-    answers("sign-first-attempts-session-under-seconds-number", &response);
+    assert_response("sign-first-attempts-session-under-seconds-number", &response);
     cluster.pays(&wallet);
 
     let other = cluster.create_wallet(Network::LITECOIN_REGTEST);
@@ -195,7 +195,7 @@ fn a_second_round_of_a_replaced_attempt_is_refused() {
     let begun = begin(&cluster, transfer);
     canceled(&mut cluster, &wallet, &request, &utxo);
     let response = sign(&cluster, transfer, 1, &begun.session, begun.committed);
-    answers("sign-round-two-after-transfer-failed", &response);
+    assert_response("sign-round-two-after-transfer-failed", &response);
     cluster.pays(&other);
 }
 
@@ -223,17 +223,17 @@ fn a_signer_either_records_an_attempt_or_abstains() {
             cluster.restart(1);
         }
         let response = cluster.reader(0).ask(&SignerRequest::Abstain { transfer });
-        answers("sign-sworn-off-after-it-was-recorded", &response);
+        assert_response("sign-sworn-off-after-it-was-recorded", &response);
         cluster.pays(&wallet);
         let first = abstain(&mut cluster, 1, transfer);
         assert_eq!(first, abstain(&mut cluster, 1, transfer), "the same word each time");
         let response = cluster.reader(1).commit(transfer, 1);
-        answers("sign-recorded-after-it-was-sworn-off", &response);
+        assert_response("sign-recorded-after-it-was-sworn-off", &response);
         cluster.pays(&wallet);
     }
     let unknown = TransferId(uuid::Uuid::now_v7());
     let response = cluster.reader(0).ask(&SignerRequest::Abstain { transfer: unknown });
-    answers("sign-swearing-off-what-nobody-asked-for", &response);
+    assert_response("sign-swearing-off-what-nobody-asked-for", &response);
     cluster.pays(&wallet);
     // Two of the three participants abstain. But the third was never asked to sign, and the first was.
     let abstentions = vec![abstain(&mut cluster, 1, transfer), abstain(&mut cluster, 2, transfer)];
@@ -258,20 +258,20 @@ fn a_key_signs_by_its_own_protocol_and_with_its_own_participants() {
     let by_token = account.honest(&mut cluster.ledger).intent.transfer;
     let hsm = super::cluster::HSM;
     let response = cluster.reader(0).sign_alone(by_shares, 1);
-    answers("sign-share-asked-to-sign-alone", &response);
+    assert_response("sign-share-asked-to-sign-alone", &response);
     cluster.pays(&utxos);
     let response = cluster.reader(hsm).commit(by_token, 1);
-    answers("sign-token-asked-for-round-one", &response);
+    assert_response("sign-token-asked-for-round-one", &response);
     cluster.pays(&account);
-    answers("sign-participant-that-is-not-of-attempt", &cluster.reader(2).commit(by_shares, 1));
+    assert_response("sign-participant-that-is-not-of-attempt", &cluster.reader(2).commit(by_shares, 1));
     cluster.pays(&utxos);
-    answers("sign-signer-that-holds-no-share", &cluster.reader(hsm).commit(by_shares, 1));
+    assert_response("sign-signer-that-holds-no-share", &cluster.reader(hsm).commit(by_shares, 1));
     cluster.pays(&utxos);
     cluster.pays(&utxos);
-    answers("sign-signer-that-holds-no-share", &cluster.reader(0).sign_alone(by_token, 1));
+    assert_response("sign-signer-that-holds-no-share", &cluster.reader(0).sign_alone(by_token, 1));
     let work = SessionPurpose::Attempt { transfer: by_token, attempt: 1 };
     let response = step(&mut cluster.reader(hsm), work, &session(), 2, ProtocolMessages::default());
-    answers("sign-token-asked-for-round-two", &response);
+    assert_response("sign-token-asked-for-round-two", &response);
     cluster.pays(&account);
     cluster.pays(&utxos);
     cluster.pays(&account);

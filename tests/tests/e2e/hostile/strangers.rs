@@ -1,5 +1,5 @@
-//! Connections of strangers, and bytes that aren't requests. Strangers get no answer. With the
-//! server's key, the answer is a refusal or a closed connection, and the signer keeps running.
+//! Connections of strangers, and bytes that aren't requests. Strangers get no response. With the
+//! server's key, the response is a refusal or a closed connection, and the signer keeps running.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -7,7 +7,7 @@ use strongroom_domain::Network;
 use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain_testkit::names::clock;
 
-use super::catalog::{answers, silent};
+use super::catalog::{assert_response, silent};
 use super::cluster::Cluster;
 use super::link::Link;
 use super::signers::server_identity;
@@ -15,16 +15,16 @@ use super::signers::server_identity;
 const STATUS: &[u8] = br#"{"request":"status"}"#;
 
 #[test]
-fn only_the_configured_server_gets_an_answer() {
+fn only_the_configured_server_gets_a_response() {
     let mut cluster = Cluster::start(clock());
     let other = server_identity();
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     cluster.signers[0].move_to_process();
-    let answered = Link::open(cluster.signers[0].process(), None).exchange(STATUS);
-    silent("wire-nobodys-key", answered.is_err());
+    let responded = Link::open(cluster.signers[0].process(), None).exchange(STATUS);
+    silent("wire-nobodys-key", responded.is_err());
     cluster.pays(&wallet);
-    let answered = Link::open(cluster.signers[0].process(), Some(&other)).exchange(STATUS);
-    silent("wire-strangers-key", answered.is_err());
+    let responded = Link::open(cluster.signers[0].process(), Some(&other)).exchange(STATUS);
+    silent("wire-strangers-key", responded.is_err());
     cluster.pays(&wallet);
     let mut plain = TcpStream::connect(("127.0.0.1", cluster.signers[0].process().port)).unwrap();
     plain.write_all(STATUS).unwrap();
@@ -54,15 +54,15 @@ fn invalid_requests_and_frames_are_refused() {
     ];
     let mut link = cluster.link(0);
     for (name, body) in bodies {
-        let answer = link.exchange(body.as_bytes()).unwrap();
-        answers(name, &serde_json::from_slice::<SignerResponse>(&answer).unwrap());
+        let response = link.exchange(body.as_bytes()).unwrap();
+        assert_response(name, &serde_json::from_slice::<SignerResponse>(&response).unwrap());
         cluster.pays(&wallet);
     }
     let long = format!(r#"{{"request":"{}"}}"#, "x\\n".repeat(1_000_000));
-    let answer = link.exchange(long.as_bytes()).unwrap();
-    assert!(answer.len() < 1000, "a refusal of {} bytes", answer.len());
+    let response = link.exchange(long.as_bytes()).unwrap();
+    assert!(response.len() < 1000, "a refusal of {} bytes", response.len());
     let not_text = link.exchange(&[0xff; 64]).unwrap();
-    answers("wire-bytes-that-are-no-text", &serde_json::from_slice(&not_text).unwrap());
+    assert_response("wire-bytes-that-are-no-text", &serde_json::from_slice(&not_text).unwrap());
     cluster.pays(&wallet);
     let frames = [("wire-frame-too-long", 16 * 1024 * 1024 + 1), ("wire-frame-of-4-gib", u32::MAX)];
     for (name, length) in frames {
@@ -73,7 +73,7 @@ fn invalid_requests_and_frames_are_refused() {
     }
     // A frame of the maximum length without content.
     let blanks = vec![b' '; 16 * 1024 * 1024];
-    let answer = cluster.link(0).exchange(&blanks).unwrap();
-    answers("wire-longest-frame-of-blanks", &serde_json::from_slice(&answer).unwrap());
+    let response = cluster.link(0).exchange(&blanks).unwrap();
+    assert_response("wire-longest-frame-of-blanks", &serde_json::from_slice(&response).unwrap());
     cluster.pays(&wallet);
 }

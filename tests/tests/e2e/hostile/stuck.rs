@@ -23,7 +23,7 @@ use strongroom_signer_testkit::{
     },
 };
 
-use super::catalog::answers;
+use super::catalog::assert_response;
 use super::cluster::{Cluster, HSM, OFFLINE};
 use super::forgery::Forgery as _;
 use super::lives::confirmation;
@@ -192,7 +192,7 @@ fn signers_refuse_altered_utxo_replacements() {
         let (unsigned, fee) = bent(&c, &request, &utxo);
         replace(&mut cluster.ledger, &c, &request, &utxo, c.numbered_attempt(2, unsigned, fee));
         let response = cluster.reader(0).commit(request.intent.transfer, 2);
-        answers(name, &response);
+        assert_response(name, &response);
         let honest = c.psbt(&request.intent, &utxo, MAX_FEE);
         replace(&mut cluster.ledger, &c, &request, &utxo, c.numbered_attempt(3, honest, MAX_FEE));
         let response = cluster.reader(0).commit(request.intent.transfer, 3);
@@ -211,7 +211,7 @@ fn signers_refuse_children_that_pay_somebody() {
         let (unsigned, fee) = bent(&c, &request, &utxo);
         give_back(&mut cluster.ledger, &request, returns, c.numbered_attempt(2, unsigned, fee));
         let response = cluster.reader(0).commit(request.intent.transfer, 2);
-        answers(name, &response);
+        assert_response(name, &response);
         let honest = cpfp_of(&c, &honest_parent(&c, &request, &utxo), CHANGE, FEE);
         give_back(&mut cluster.ledger, &request, returns, c.numbered_attempt(3, honest, FEE));
         let response = cluster.reader(0).commit(request.intent.transfer, 3);
@@ -294,7 +294,7 @@ fn account_replacements_are_read_by(signer: usize) {
             c.authorize(&mut cluster.ledger, &request, attempt, spends());
             let response = cluster.reader(signer).sign_alone(request.intent.transfer, number);
             match twist {
-                Some(_) => answers(name, &response),
+                Some(_) => assert_response(name, &response),
                 None => {
                     assert!(matches!(response, SignerResponse::Signatures { .. }), "{name}: {response:?}")
                 }
@@ -344,7 +344,7 @@ fn cancellations_are_read_by(signer: usize) {
             c.numbered_attempt(2, raw.bytes(), fee),
         );
         let response = cluster.reader(signer).sign_alone(transfer, 2);
-        answers(name, &response);
+        assert_response(name, &response);
         give_back(
             &mut cluster.ledger,
             &request,

@@ -19,7 +19,7 @@ use strongroom_sandbox::deployment::Binaries;
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
 use uuid::Uuid;
 
-use super::catalog::answers;
+use super::catalog::assert_response;
 use super::cluster::Cluster;
 use super::link::{Link, commit};
 
@@ -65,11 +65,11 @@ fn of_two_histories_signers_sign_for_one_at_most() {
     let alone = cosigned(link.ask(&second.cosign(0)));
     let too_few = format!("{}{alone}", second.witnessed(4..9));
     let response = link.ask(&SignerRequest::Checkpoint { checkpoint: too_few });
-    answers("witness-checkpoint-with-one-cosignature-too-few", &response);
-    answers("witness-signing-what-too-few-have-seen", &link.commit(stolen, 1));
+    assert_response("witness-checkpoint-with-one-cosignature-too-few", &response);
+    assert_response("witness-signing-what-too-few-have-seen", &link.commit(stolen, 1));
     let size = second.head().position.get();
-    answers("witness-cosigning-other-history", &link.ask(&first.cosign(size)));
-    answers("witness-cosigning-other-history", &cluster.link(0).ask(&second.cosign(size)));
+    assert_response("witness-cosigning-other-history", &link.ask(&first.cosign(size)));
+    assert_response("witness-cosigning-other-history", &cluster.link(0).ask(&second.cosign(size)));
 
     let shown = SignerRequest::Checkpoint { checkpoint: note };
     assert_eq!(cluster.link(0).ask(&shown), SignerResponse::Witnessed { size });
@@ -80,7 +80,7 @@ fn of_two_histories_signers_sign_for_one_at_most() {
         let response = link.ask(&request);
         let SignerResponse::Corrupt { reason, .. } = &response else { panic!("{response:?}") };
         assert!(reason.contains("fork"), "{reason}");
-        answers("witness-fork-that-most-have-not-seen", &response);
+        assert_response("witness-fork-that-most-have-not-seen", &response);
     }
     // Signer 1 needs an operator, but the other participants of the same key can pay.
     cluster.ledger = first;
@@ -105,7 +105,7 @@ fn nothing_is_signed_before_enough_witnesses_have_seen_it() {
         link.ask(&SignerRequest::Checkpoint { checkpoint });
         for request in &requests {
             let response = link.ask(request);
-            answers("witness-transfer-that-no-counting-checkpoint-covers", &response);
+            assert_response("witness-transfer-that-no-counting-checkpoint-covers", &response);
         }
     }
     // The signer's own cosignature counts too.
@@ -119,7 +119,7 @@ fn nothing_is_signed_before_enough_witnesses_have_seen_it() {
     assert!(matches!(link.ask(&requests[0]), SignerResponse::Stepped { .. }));
     cluster.restart(0);
     let response = cluster.link(0).ask(&requests[0]);
-    answers("witness-transfer-whose-checkpoint-was-shown-before-restart", &response);
+    assert_response("witness-transfer-whose-checkpoint-was-shown-before-restart", &response);
     cluster.pays(&wallet);
 }
 
@@ -144,7 +144,7 @@ fn a_server_can_hide_a_freeze_for_ten_minutes_at_most() {
     ] {
         let request = shown.witnessed_then(size, 0..witnesses, Timestamp::from_micros(at));
         assert_eq!(link.ask(&request), SignerResponse::Witnessed { size });
-        answers(id, &link.commit(transfer, 1));
+        assert_response(id, &link.commit(transfer, 1));
     }
     cluster.ledger = shown;
     cluster.pays(&wallet);
@@ -161,7 +161,7 @@ fn a_key_of_several_signers_needs_more_than_a_majority() {
     let mut link = follow(&cluster, 0, &cluster.ledger);
     let seven = cluster.ledger.witnessed_then(size, 0..7, clock());
     assert_eq!(link.ask(&seven), SignerResponse::Witnessed { size });
-    answers("witness-checkpoint-with-too-few-cosignatures-for-key", &link.commit(transfer, 1));
+    assert_response("witness-checkpoint-with-too-few-cosignatures-for-key", &link.commit(transfer, 1));
     // The eighth cosignature may come with another checkpoint.
     link.ask(&cluster.ledger.witnessed_then(size, 1..8, clock()));
     assert!(matches!(link.commit(transfer, 1), SignerResponse::Stepped { .. }));
@@ -203,7 +203,7 @@ fn a_rolled_back_log_needs_a_quorums_certificate() {
 
     let (other, _) = branch(&restored, &wallet);
     let told = other.after(restored.head().position);
-    answers("witness-another-story-after-rollback", &cluster.link(0).push(&told));
+    assert_response("witness-another-story-after-rollback", &cluster.link(0).push(&told));
     let response = cluster.link(0).ask(&restored.cosign(0));
     assert_eq!(response, SignerResponse::WitnessConflict { size });
     let agreed = certificate(&restored, lost);
@@ -217,7 +217,7 @@ fn a_rolled_back_log_needs_a_quorums_certificate() {
         cluster.signers[signer].start();
         assert_eq!(cluster.link(signer).head(), restored.head());
         let response = cluster.link(signer).push(&told);
-        answers("witness-anything-before-rollback-that-was-agreed", &response);
+        assert_response("witness-anything-before-rollback-that-was-agreed", &response);
     }
     // The log continues with the rollback as its next entry, and has a new name.
     cluster.ledger = restored;

@@ -35,7 +35,7 @@ enum Corruption {
     CutInHalf,
 }
 
-/// Corrupts the files of the key in the copy, whose token still answers, and repairs them.
+/// Corrupts the files of the key in the copy, whose token still responds, and repairs them.
 fn pays_while_key_files_are_corrupt(
     strongroom: &mut Deployment,
     payment: &Payment,

@@ -32,9 +32,9 @@ pub(super) fn key(strongroom: &Deployment, protocol: &str) -> Value {
     let client = desk.initiator();
     let participants = [&desk.signers[CREATOR], &desk.signers[COPY]];
     let request = json!({"protocol": protocol, "threshold": 1, "participants": participants});
-    let answer = client.post("/keys", &request).ok();
-    desk.approve(&text(&answer, "proposal"));
-    let path = format!("/keys/{}", text(&answer, "key"));
+    let response = client.post("/keys", &request).ok();
+    desk.approve(&text(&response, "proposal"));
+    let path = format!("/keys/{}", text(&response, "key"));
     // The creator has confirmed. The other signer says what its operator must do, and the ceremony
     // waits.
     client.wait(&path, TIMEOUT, |key| {

@@ -39,9 +39,9 @@ fn key(
         .collect();
     let request = json!({ "protocol": format!("multisig-{script_type}/1"), "threshold": threshold,
         "participants": participants, "cosigners": named });
-    let answer = client.post("/keys", &request).ok();
-    desk.approve(&text(&answer, "proposal"));
-    let key = text(&answer, "key");
+    let response = client.post("/keys", &request).ok();
+    desk.approve(&text(&response, "proposal"));
+    let key = text(&response, "key");
     let path = format!("/keys/{key}");
     client.wait(&path, TIMEOUT, |key| {
         assert!(key["state"] != "failed", "the ceremony failed: {key}");
@@ -143,7 +143,7 @@ fn a_cosigner_without_a_network_completes_a_p2tr_payment() {
     let shown =
         sign(&strongroom, &custody, &zurich, &PsbtFiles { unsigned: &out, signed: &back }, TWO);
     named_in_log(&strongroom, &transfer, &shown);
-    // If the answer was lost, repeating the request returns the same one, also when the payment is
+    // If the response was lost, repeating the request returns the same one, also when the payment is
     // final.
     // The server derives a key from the idempotency key for each signature, which must also work
     // for the longest one.

@@ -157,8 +157,8 @@ async fn a_rejected_transaction_comes_with_its_reason() {
         let mut unsigned = spender.spend(&coin, &spender.script(), 49_800_000);
         unsigned.corrupt_signature();
         let reason = async |signed: SignedTx| {
-            let answer = client.submit(&signed, since).await.unwrap();
-            let BroadcastOutcome::Rejected(rejection) = answer else { panic!("{answer:?}") };
+            let response = client.submit(&signed, since).await.unwrap();
+            let BroadcastOutcome::Rejected(rejection) = response else { panic!("{response:?}") };
             assert!(!rejection.message.is_empty());
             rejection.reason
         };
@@ -195,15 +195,15 @@ async fn a_replacement_must_offer_more_and_excludes_what_it_replaced() {
         let since = node.height();
         let attempts = [49_900_000, 49_950_000, 49_700_000]
             .map(|value| spender.spend(&coin, &spender.script(), value));
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for attempt in &attempts {
-            answers.push(client.submit(&attempt.signed(), since).await.unwrap());
+            responses.push(client.submit(&attempt.signed(), since).await.unwrap());
         }
-        assert_eq!(answers[0], BroadcastOutcome::Accepted);
+        assert_eq!(responses[0], BroadcastOutcome::Accepted);
         let cheaper = RejectionReason::FeeTooLow;
-        let refused = matches!(&answers[1], BroadcastOutcome::Rejected(no) if no.reason == cheaper);
-        assert!(refused, "{answers:?}");
-        assert_eq!(answers[2], BroadcastOutcome::Accepted);
+        let refused = matches!(&responses[1], BroadcastOutcome::Rejected(no) if no.reason == cheaper);
+        assert!(refused, "{responses:?}");
+        assert_eq!(responses[2], BroadcastOutcome::Accepted);
         node.mine(1);
         let replaced = client.transaction_status(&attempts[0].id().into(), since).await.unwrap();
         assert_eq!(replaced, TransactionStatus::Unknown);
@@ -221,8 +221,8 @@ async fn submitting_bytes_of_another_transaction_fails() {
         let coin = spender.receive(node.as_ref(), 1_000_000);
         let spend = spender.spend(&coin, &spender.script(), 990_000);
         let other = SignedTx { id: nobodys("09").into(), ..spend.signed() };
-        let answer = client.submit(&other, 0).await;
-        assert!(matches!(answer, Err(NodeError::Malformed { .. })), "{answer:?}");
+        let response = client.submit(&other, 0).await;
+        assert!(matches!(response, Err(NodeError::Malformed { .. })), "{response:?}");
     }
 }
 

@@ -26,8 +26,8 @@ async fn a_signature_without_forkid_is_rejected() {
     // (1). The hash type is the last byte of the first push.
     let at = 42 + usize::from(bad.raw.0[42]);
     assert_eq!(std::mem::replace(&mut bad.raw.0[at], 0x01), CASH_HASH_TYPE);
-    let answer = client.submit(&bad, 0).await.unwrap();
-    let BroadcastOutcome::Rejected(rejection) = answer else { panic!("{answer:?}") };
+    let response = client.submit(&bad, 0).await.unwrap();
+    let BroadcastOutcome::Rejected(rejection) = response else { panic!("{response:?}") };
     assert_eq!(rejection.reason, RejectionReason::Invalid, "{}", rejection.message);
     assert_eq!(client.submit(&good, 0).await.unwrap(), BroadcastOutcome::Accepted);
 }

@@ -107,8 +107,8 @@ async fn a_rejected_transaction_comes_with_its_reason() {
     let node = Anvil::start();
     let client = node.client();
     let reason = async |transfer: &SignedTx| {
-        let answer = client.submit(transfer).await.unwrap();
-        let BroadcastOutcome::Rejected(rejection) = answer else { panic!("{answer:?}") };
+        let response = client.submit(transfer).await.unwrap();
+        let BroadcastOutcome::Rejected(rejection) = response else { panic!("{response:?}") };
         assert!(!rejection.message.is_empty());
         rejection.reason
     };

@@ -19,8 +19,8 @@ fn impatient(node: &dyn BitcoinRegtest) -> BitcoinNode {
     BitcoinNode::new(endpoint, node.network().chain()).unwrap()
 }
 
-fn is_unavailable<T>(answer: Result<T, NodeError>) -> bool {
-    answer.is_err_and(|error| error.is_unavailable())
+fn is_unavailable<T>(response: Result<T, NodeError>) -> bool {
+    response.is_err_and(|error| error.is_unavailable())
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -58,7 +58,7 @@ async fn a_submission_can_be_repeated_after_a_node_hung() {
         let spend = spender.spend(&coin, &spender.script(), 990_000);
         node.signal("STOP");
         assert!(is_unavailable(client.tip().await));
-        // The answer is lost, and the node may or may not have read the request.
+        // The response is lost, and the node may or may not have read the request.
         assert!(is_unavailable(client.submit(&spend.signed(), since).await));
         node.signal("CONT");
         // From here on without a short time limit, because a busy host may need time to wake the

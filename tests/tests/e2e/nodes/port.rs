@@ -6,7 +6,7 @@ use strongroom_rpc::{BroadcastOutcome, ChainNode, TransactionStatus};
 use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core, start_bitcoin};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_of_both_families_answer_through_the_port() {
+async fn nodes_of_both_families_respond_through_the_port() {
     let litecoin = Core::litecoind();
     let bitcoin = start_bitcoin();
     let ethereum = Anvil::start();
@@ -22,7 +22,7 @@ async fn nodes_of_both_families_answer_through_the_port() {
         assert_eq!(node.block_hash(3).await.unwrap(), None);
         let nobodys = SignedTx { raw: vec![0].into(), id: "07".repeat(32).into() };
         assert_eq!(node.status(&nobodys.id, 0).await.unwrap(), TransactionStatus::Unknown);
-        let answer = node.submit(&nobodys, 0).await.unwrap();
-        assert!(matches!(answer, BroadcastOutcome::Rejected(_)), "{answer:?}");
+        let response = node.submit(&nobodys, 0).await.unwrap();
+        assert!(matches!(response, BroadcastOutcome::Rejected(_)), "{response:?}");
     }
 }

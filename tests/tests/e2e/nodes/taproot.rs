@@ -169,14 +169,14 @@ async fn the_dust_limit_of_a_taproot_output_is_the_networks_own() {
         // Small, because nodes refuse transactions whose fee is unusually high.
         let coin = spender.receive(node.as_ref(), 10_000);
         let dust = spender.spend(&coin, &spender.script(), least - 1);
-        let answer = client.submit(&dust.signed(), 0).await.unwrap();
-        let BroadcastOutcome::Rejected(rejection) = answer else {
-            panic!("{:?}: {answer:?}", node.network())
+        let response = client.submit(&dust.signed(), 0).await.unwrap();
+        let BroadcastOutcome::Rejected(rejection) = response else {
+            panic!("{:?}: {response:?}", node.network())
         };
         assert!(rejection.message.contains("dust"), "{}", rejection.message);
         assert_eq!(rejection.reason, RejectionReason::Invalid);
         let enough = spender.spend(&coin, &spender.script(), least);
-        let answer = client.submit(&enough.signed(), 0).await.unwrap();
-        assert_eq!(answer, BroadcastOutcome::Accepted);
+        let response = client.submit(&enough.signed(), 0).await.unwrap();
+        assert_eq!(response, BroadcastOutcome::Accepted);
     }
 }

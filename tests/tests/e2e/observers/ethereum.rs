@@ -34,19 +34,19 @@ impl NodeProxy {
         let proxy = Arc::new(Self::default());
         let serving = Arc::clone(&proxy);
         let shared_node = node.shared();
-        let url = serve_json(move |call| serving.answer(&shared_node, call));
+        let url = serve_json(move |call| serving.respond(&shared_node, call));
         let configuration = std::fs::read_to_string(config).unwrap();
         std::fs::write(config, configuration.replace(&node.url(), &url)).unwrap();
         proxy
     }
 
-    fn answer(&self, node: &Anvil, call: &Value) -> Value {
-        let mut answer = node.forward(call);
+    fn respond(&self, node: &Anvil, call: &Value) -> Value {
+        let mut response = node.forward(call);
         if is_for_whole_block(call) && self.is_hiding.load(Ordering::SeqCst) {
-            answer["result"]["transactions"] = json!([]);
+            response["result"]["transactions"] = json!([]);
         }
         self.calls.lock().unwrap().push(call.clone());
-        answer
+        response
     }
 
     fn calls(&self) -> Vec<Value> {
@@ -263,8 +263,8 @@ impl ObservedWallet {
         assert_eq!(officer.post("/proposals", &proposal).refused(), "observers-missing");
         self.strongroom.observer().start();
         await_signature(&self.strongroom, AttestedFact::Discrepancy(discrepancy.parse().unwrap()));
-        let answer = officer.post("/proposals", &proposal).ok();
-        self.strongroom.desk.approve(&text(&answer, "proposal"));
+        let response = officer.post("/proposals", &proposal).ok();
+        self.strongroom.desk.approve(&text(&response, "proposal"));
         self.await_available(balance + surplus);
     }
 }

@@ -68,7 +68,7 @@ fn a_cheap_payment_is_replaced_or_canceled() {
     strongroom.desk.await_attempt(&transfer, 2, "authorized_at");
     strongroom.server.kill();
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    // A server starts only once a signer answers. One alone can't sign.
+    // A server starts only once a signer responds. One alone can't sign.
     strongroom.signers[0].signal("CONT");
     strongroom.server.start();
     let story = strongroom.desk.wait_for(&transfer, &["confirmed"]);

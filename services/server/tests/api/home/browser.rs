@@ -7,7 +7,7 @@ use webauthn_authenticator_rs::{WebauthnAuthenticator as _, softpasskey::SoftPas
 
 use super::Running;
 
-/// An answer with its headers.
+/// A response with its headers.
 pub(crate) struct Reply {
     pub(crate) status: u16,
     pub(crate) headers: HeaderMap,
@@ -120,7 +120,7 @@ impl Browser {
         serde_json::to_value(self.passkey.do_registration(origin, options).unwrap()).unwrap()
     }
 
-    /// The authenticator's answer to a challenge.
+    /// The authenticator's response to a challenge.
     pub(crate) fn show(&mut self, options: &Value) -> Value {
         let options = serde_json::from_value(options.clone()).unwrap();
         let origin = self.origin.parse().unwrap();
@@ -131,14 +131,14 @@ impl Browser {
         self.own("POST", "/sign-in/invitation", &json!({ "invitation": invitation })).await
     }
 
-    /// Signs in with an invitation, creates the first passkey, and returns the answer.
+    /// Signs in with an invitation, creates the first passkey, and returns the response.
     pub(crate) async fn enroll_passkey(&mut self, invitation: &str, name: &str) -> Reply {
         let reply = self.by_invitation(invitation).await;
         self.enter(reply);
         self.enroll(name).await
     }
 
-    /// Creates the first passkey in a session by invitation, and returns the answer.
+    /// Creates the first passkey in a session by invitation, and returns the response.
     pub(crate) async fn enroll(&mut self, name: &str) -> Reply {
         let begun = self.own("POST", "/enrollment", &json!({ "name": name })).await;
         if begun.status != 200 {

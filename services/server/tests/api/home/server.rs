@@ -23,14 +23,14 @@ pub(crate) struct Running {
 }
 
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) struct Answer {
+pub(crate) struct ApiResponse {
     pub(crate) status: u16,
     pub(crate) kind: String,
     pub(crate) retry_after: Option<String>,
     pub(crate) body: Value,
 }
 
-/// An answer that isn't JSON.
+/// A response that isn't JSON.
 pub(crate) struct Raw {
     pub(crate) status: u16,
     pub(crate) kind: String,
@@ -44,7 +44,7 @@ impl Raw {
     }
 }
 
-impl Answer {
+impl ApiResponse {
     /// Asserts that this is a problem document of this type.
     pub(crate) fn is_problem(&self, status: u16, kind: &str) {
         assert_eq!(self.status, status, "{}", self.body);
@@ -137,7 +137,7 @@ impl Running {
         path: &str,
         headers: &[(&str, &str)],
         body: impl Into<reqwest::Body>,
-    ) -> Answer {
+    ) -> ApiResponse {
         let method = Method::from_bytes(method.as_bytes()).unwrap();
         let mut request = self.client.request(method, format!("{}{path}", self.url)).body(body);
         for (name, value) in headers {
@@ -152,10 +152,10 @@ impl Running {
         let status = response.status().as_u16();
         let text = response.text().await.unwrap();
         let body = serde_json::from_str(&text).unwrap_or(Value::String(text));
-        Answer { status, kind, retry_after, body }
+        ApiResponse { status, kind, retry_after, body }
     }
 
-    /// Returns an answer that isn't JSON: status, content type, cache control and bytes.
+    /// Returns a response that isn't JSON: status, content type, cache control and bytes.
     pub(crate) async fn raw(&self, path: &str, token: Option<&str>) -> Raw {
         let mut request = self.client.get(format!("{}{path}", self.url));
         if let Some(token) = token {
@@ -172,13 +172,13 @@ impl Running {
         Raw { status, kind, cache, bytes: response.bytes().await.unwrap().to_vec() }
     }
 
-    pub(crate) async fn get(&self, token: &str, path: &str) -> Answer {
+    pub(crate) async fn get(&self, token: &str, path: &str) -> ApiResponse {
         let bearer = format!("Bearer {token}");
         self.send("GET", &format!("/api/v1{path}"), &[("authorization", &bearer)], "").await
     }
 
     /// `key` is the `Idempotency-Key`.
-    pub(crate) async fn post(&self, token: &str, path: &str, key: &str, body: &Value) -> Answer {
+    pub(crate) async fn post(&self, token: &str, path: &str, key: &str, body: &Value) -> ApiResponse {
         let bearer = format!("Bearer {token}");
         let headers = [("authorization", bearer.as_str()), ("idempotency-key", key)];
         self.send("POST", &format!("/api/v1{path}"), &headers, body.to_string()).await

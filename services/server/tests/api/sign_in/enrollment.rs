@@ -93,7 +93,7 @@ async fn the_first_passkey_ends_all_other_sessions_by_invitation() {
 }
 
 #[tokio::test]
-async fn all_invalid_invitations_get_the_same_answer() {
+async fn all_invalid_invitations_get_the_same_response() {
     let home = ServerHome::new();
     let old = home.invite("ada");
     let clock = TestClock::default();

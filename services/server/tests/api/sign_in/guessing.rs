@@ -1,5 +1,5 @@
 //! Recovery codes, and what strangers learn: nothing works twice, and nobody learns who has an account. For an unknown
-//! name, the server invents passkeys (a decoy), so that the answer looks like that for a known one.
+//! name, the server invents passkeys (a decoy), so that the response looks like that for a known one.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -94,7 +94,7 @@ async fn the_browser_alone_keeps_what_a_sign_in_has_begun() {
 }
 
 #[tokio::test]
-async fn an_unknown_name_gets_the_same_answers_as_a_known_one() {
+async fn an_unknown_name_gets_the_same_responses_as_a_known_one() {
     let home = ServerHome::new();
     let invitation = home.invite("ada");
     let clock = TestClock::default();
@@ -135,7 +135,7 @@ async fn an_unknown_name_gets_the_same_answers_as_a_known_one() {
         lengths.extend(allowed.iter().map(|passkey| passkey["id"].as_str().unwrap().len()));
     }
     assert!(counts.len() > 1 && lengths.len() > 1, "{counts:?} {lengths:?}");
-    // All wrong attempts get the same answer.
+    // All wrong attempts get the same response.
     let known_name = ada.by_recovery_code("ada", "0000-0000-0000-0000").await;
     let unknown = ada.by_recovery_code("nobody", "0000-0000-0000-0000").await;
     assert_eq!((known_name.status, &known_name.body), (unknown.status, &unknown.body));

@@ -318,8 +318,8 @@ fn calls_share_a_thread_until_one_panics() {
 }
 
 #[test]
-fn a_hanging_token_is_unavailable_until_it_answers_again() {
-    let name = "faults::a_hanging_token_is_unavailable_until_it_answers_again";
+fn a_hanging_token_is_unavailable_until_it_responds_again() {
+    let name = "faults::a_hanging_token_is_unavailable_until_it_responds_again";
     with_hsm(name, |home| {
         let limit = Duration::from_secs(1);
         let hsm = TimedHsm::new(Arc::new(open(home)), limit, Duration::from_millis(20));
@@ -332,18 +332,18 @@ fn a_hanging_token_is_unavailable_until_it_answers_again() {
                     let hsm = &hsm;
                     let key = made.clone();
                     scope.spawn(move || {
-                        let answer = hsm.run(move |hsm| hsm.sign(&key, &[1; 32]));
+                        let response = hsm.run(move |hsm| hsm.sign(&key, &[1; 32]));
                         assert!(
-                            matches!(answer, Err(HsmError::Unavailable { .. })),
-                            "{answer:?}"
+                            matches!(response, Err(HsmError::Unavailable { .. })),
+                            "{response:?}"
                         );
                     });
                 }
             });
             // From now on calls fail at once.
             let key = made.clone();
-            let answer = hsm.run(move |hsm| hsm.sign(&key, &[1; 32]));
-            let message = answer.unwrap_err().to_string();
+            let response = hsm.run(move |hsm| hsm.sign(&key, &[1; 32]));
+            let message = response.unwrap_err().to_string();
             assert!(message.contains("still hang"), "{message}");
             locks.let_go();
             let key = made.clone();

@@ -102,7 +102,7 @@ fn a_destroyed_wrapping_key_opens_nothing() {
         let other = hsm.create_wrapping_key("new").unwrap();
         let sealed = hsm.seal(&key, b"", &secret()).unwrap();
         let kept = hsm.seal(&other, b"", &secret()).unwrap();
-        for _asked_again_after_a_lost_answer in 0..2 {
+        for _asked_again_after_a_lost_response in 0..2 {
             hsm.destroy_wrapping_key("old").unwrap();
         }
         assert!(hsm.unseal(&key, b"", &sealed).is_err());

@@ -1,7 +1,7 @@
 //! Cases with transactions that do something else than users approved. In nearly all of them the log
 //! is valid, and only the transaction's bytes show it.
 //!
-//! Each line has a case's id, the answer that signers must give, and what the server tries. After
+//! Each line has a case's id, the response that signers must give, and what the server tries. After
 //! `Refused` a signer goes on, and after `Stops` it does nothing more until it is started again. The
 //! tests in the directory above try the cases.
 

@@ -1,7 +1,7 @@
 //! Cases about keys and their wallets: rounds of the threshold protocols, proofs, multisig keys, the
 //! Lightning node, wallets that are given up, and moves that nobody approves.
 //!
-//! Each line has a case's id, the answer that signers must give, and what the server tries. After
+//! Each line has a case's id, the response that signers must give, and what the server tries. After
 //! `Refused` a signer goes on, and after `Stops` it does nothing more until it is started again. The
 //! tests in the directory above try the cases.
 

@@ -1,5 +1,5 @@
-//! All cases in which a compromised server tries something, with the answer that the signer must
-//! give. Tests get the expected answers from here, and `docs/audit/hostile.md` lists the same.
+//! All cases in which a compromised server tries something, with the response that the signer must
+//! give. Tests get the expected responses from here, and `docs/audit/hostile.md` lists the same.
 
 mod bytes;
 mod keys;
@@ -22,7 +22,7 @@ pub(super) enum Expected {
     Corrupt,
     /// Close the connection, or refuse to start.
     Silent,
-    /// Repeat an earlier answer, without anything new.
+    /// Repeat an earlier response, without anything new.
     NothingMore,
 }
 
@@ -30,7 +30,7 @@ pub(super) struct Case {
     /// Never changes.
     pub(super) id: &'static str,
     pub(super) tried: &'static str,
-    pub(super) answer: Expected,
+    pub(super) response: Expected,
 }
 
 /// Cases that try the same thing in different ways.
@@ -49,7 +49,7 @@ macro_rules! group {
             cases: &[$(Case {
                 id: $id,
                 tried: $tried,
-                answer: super::Expected::$how $((strongroom_domain::ErrorCode::$rule))?,
+                response: super::Expected::$how $((strongroom_domain::ErrorCode::$rule))?,
             }),*],
         }
     };
@@ -70,12 +70,12 @@ fn cases() -> impl Iterator<Item = &'static Case> {
 #[track_caller]
 pub(super) fn expected(id: &str) -> Expected {
     let case = cases().find(|case| case.id == id);
-    case.unwrap_or_else(|| panic!("no case is called {id}")).answer
+    case.unwrap_or_else(|| panic!("no case is called {id}")).response
 }
 
 /// Checks that a response is the one in the catalog.
 #[track_caller]
-pub(super) fn answers(id: &str, response: &SignerResponse) {
+pub(super) fn assert_response(id: &str, response: &SignerResponse) {
     let fits = match (expected(id), response) {
         (Expected::Refused(rule), SignerResponse::Refused(refusal)) => refusal.rule == rule,
         (Expected::Stops(rule), SignerResponse::Corrupt { reason, .. }) => {
@@ -87,7 +87,7 @@ pub(super) fn answers(id: &str, response: &SignerResponse) {
     assert!(fits, "{id}: expected {:?}, found {response:?}", expected(id));
 }
 
-/// Checks that a signer sent no answer, if the catalog says so.
+/// Checks that a signer sent no response, if the catalog says so.
 #[track_caller]
 pub(super) fn silent(id: &str, is_silent: bool) {
     assert_eq!(expected(id), Expected::Silent, "{id}");

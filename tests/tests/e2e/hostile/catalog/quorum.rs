@@ -1,7 +1,7 @@
 //! Cases in which the log says what no quorum, officer, compliance server or observer decided, or in
 //! which something has changed since users approved a payment.
 //!
-//! Each line has a case's id, the answer that signers must give, and what the server tries. After
+//! Each line has a case's id, the response that signers must give, and what the server tries. After
 //! `Refused` a signer goes on, and after `Stops` it does nothing more until it is started again. The
 //! tests in the directory above try the cases.
 
@@ -116,13 +116,13 @@ pub(super) const GROUPS: &[Group] = &[
         "screening-again-after-refusal" => Stops(ScreeningInvalid), "an earlier screening result once more, after compliance refused the payment";
         "screening-that-counts-for-longer" => Stops(ScreeningInvalid), "a screening result that counts for longer than the compliance server said";
         "screening-by-officers-who-were-not-asked" => Stops(ScreeningInvalid), "a screening result by compliance officers who were not asked";
-        "screening-without-answers" => Stops(ScreeningMissing), "a payment that users are asked about before compliance has answered";
+        "screening-without-responses" => Stops(ScreeningMissing), "a payment that users are asked about before compliance has responded";
         "screening-deposit-credited-unchecked" => Stops(LogUnlawful), "a deposit credited before anybody looked at it";
         "screening-list-without-entry-before" => Stops(ListInvalid), "a sanctions list, without the entry before that names an address";
         "screening-list-without-address" => Stops(ScreeningInvalid), "a sanctions list without an address that the compliance server read in it";
         "screening-payment-to-listed-address" => Stops(DestinationListed), "a new payment to an address on a sanctions list";
         "screening-newer-lists-withheld" => Refused(ScreeningMissing), "a payment, with a sanctions list that is too old";
-        "screening-newer-answers-withheld" => Refused(ScreeningMissing), "a payment whose screening result is too old";
+        "screening-newer-responses-withheld" => Refused(ScreeningMissing), "a payment whose screening result is too old";
         "screening-refused-since" => Refused(ScreeningRefused), "an approved payment that compliance has refused since";
         "screening-destination-listed-since" => Refused(DestinationListed), "an approved payment to an address that was listed since";
     },
@@ -132,12 +132,12 @@ pub(super) const GROUPS: &[Group] = &[
         "compliance-approves-payment" => Stops(RoleMissing), "its approval of a payment";
         "compliance-changes-policy" => Stops(RoleMissing), "a policy that it tightens";
         "compliance-clears-listed-address" => Stops(ScreeningInvalid), "its word that a destination is on no sanctions list";
-        "compliance-answers-in-advance" => Stops(ScreeningInvalid), "a screening result dated tomorrow";
+        "compliance-responses-in-advance" => Stops(ScreeningInvalid), "a screening result dated tomorrow";
         "compliance-holds-deposit" => Stops(LogUnlawful), "a client's deposit that it sends elsewhere, without officers";
         "compliance-forges-clients-signature" => Stops(ScreeningInvalid), "a client's signature for an address, which it made up";
         "compliance-gives-higher-class" => Stops(ClientStatus), "a new client with a higher class than the lowest";
         "compliance-empties-list" => Stops(ListInvalid), "a sanctions list without entries, accepted by no officer";
-        "compliance-answers-after-its-removal" => Refused(ScreeningMissing), "a payment that it cleared before users removed it";
+        "compliance-responses-after-its-removal" => Refused(ScreeningMissing), "a payment that it cleared before users removed it";
     },
     group! { "observer", "What the server says of a blockchain, and too few observers have seen":
         "observer-deposit-credited-unobserved" => Stops(LogUnlawful), "an invented deposit, credited without observers";

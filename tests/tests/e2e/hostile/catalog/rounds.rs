@@ -1,6 +1,6 @@
 //! Cases in which rounds of ceremonies and of signing get messages that don't belong to them.
 //!
-//! Each line has a case's id, the answer that signers must give, and what the server tries. After
+//! Each line has a case's id, the response that signers must give, and what the server tries. After
 //! `Refused` a signer goes on, and after `Stops` it does nothing more until it is started again. The
 //! tests in the directory above try the cases.
 

@@ -12,12 +12,12 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-fn told(answer: Expected) -> String {
-    match answer {
+fn told(response: Expected) -> String {
+    match response {
         Expected::Refused(rule) => format!("refused: `{rule}`"),
         Expected::Stops(rule) => format!("stops: `{rule}`"),
         Expected::Corrupt => "stops: corrupt".to_owned(),
-        Expected::Silent => "no answer".to_owned(),
+        Expected::Silent => "no response".to_owned(),
         Expected::NothingMore => "nothing that it did not give before".to_owned(),
     }
 }
@@ -33,16 +33,16 @@ fn document() -> String {
          each an honest payment is signed by the same signers; one that stopped is started again first, and\n\
          where one stops for good the others pay.\n\n\
          Custodians also bring the false logs, and the false transactions of multisig wallets and of a key in\n\
-         an HSM, to an offline signer on media. It gives the same answers. It never holds MPC keys.\n\n\
-         - *refused*: the signer answers with this rule and goes on.\n\
+         an HSM, to an offline signer on media. It gives the same responses. It never holds MPC keys.\n\n\
+         - *refused*: the signer responds with this rule and goes on.\n\
          - *stops*: it names the rule and carries out no request any more, until its operator starts it again.\n\
-         - *no answer*: the connection is closed, or the signer does not start.\n",
+         - *no response*: the connection is closed, or the signer does not start.\n",
         cases().count()
     );
     for group in groups() {
-        let _ = write!(text, "\n## {}\n\n| id | what | answer |\n|---|---|---|\n", group.title);
+        let _ = write!(text, "\n## {}\n\n| id | what | response |\n|---|---|---|\n", group.title);
         for case in group.cases {
-            let _ = writeln!(text, "| `{}` | {} | {} |", case.id, case.tried, told(case.answer));
+            let _ = writeln!(text, "| `{}` | {} | {} |", case.id, case.tried, told(case.response));
         }
     }
     text
@@ -95,7 +95,7 @@ fn the_catalog_has_a_case_for_each_rule_of_a_signer() {
     let provoked = |rule: &ErrorCode| {
         cases().any(|case| {
             matches!(
-                case.answer,
+                case.response,
                 Expected::Refused(expected) | Expected::Stops(expected) if expected == *rule
             )
         })

@@ -1,5 +1,5 @@
 //! A log with at least 50 kinds of events. Three signers read it, and after each entry one of them is
-//! killed and restarted. It must then have the same files, and give the same answers.
+//! killed and restarted. It must then have the same files, and give the same responses.
 
 use std::collections::BTreeSet;
 
@@ -71,7 +71,7 @@ fn whole_life(cluster: &mut Cluster) -> TestWallet {
     let signer = cluster.id(HSM);
     let report = cluster.report(signer);
     cluster.ledger.run(Command::ReachSigner { signer, report });
-    cluster.ledger.run(Command::LoseSigner { signer, reason: "no answer".to_owned() });
+    cluster.ledger.run(Command::LoseSigner { signer, reason: "no response".to_owned() });
     let quarantined = Quarantined { user: OLA, reason: "it was opened".to_owned() };
     cluster.ledger.run(Command::QuarantineSigner { signer, quarantined });
     frost.honest(&mut cluster.ledger);
@@ -164,7 +164,7 @@ impl Reader<'_> {
         assert_eq!(link.ask(&checkpoint), SignerResponse::Witnessed { size });
     }
 
-    /// The signer's answers to requests that it may refuse, by name or rule.
+    /// The signer's responses to requests that it may refuse, by name or rule.
     fn says(&self, transfers: &[TransferId]) -> Vec<String> {
         let mut link = self.link();
         let mut requests: Vec<SignerRequest> =
@@ -188,13 +188,13 @@ impl Reader<'_> {
         });
         requests
             .push(SignerRequest::Extend { entries: self.read()[..1].to_vec(), signed_head: None });
-        let answer = |request| match link.ask(&request) {
+        let response = |request| match link.ask(&request) {
             SignerResponse::Refused(refusal) => format!("refused: {}", refusal.rule),
             SignerResponse::Stepped { .. } => "began".to_owned(),
             SignerResponse::Status { head, .. } => format!("at {}", head.position),
             other => panic!("{other:?}"),
         };
-        requests.into_iter().map(answer).collect()
+        requests.into_iter().map(response).collect()
     }
 
     /// Kills the signer after this entry, and checks that nothing has changed after its restart.
@@ -202,7 +202,7 @@ impl Reader<'_> {
         self.follow(line);
         let transfers: Vec<TransferId> = authorized(self.read());
         let latest = &transfers[transfers.len().saturating_sub(ASKED_AGAIN)..];
-        let answers = self.says(latest);
+        let responses = self.says(latest);
         let head = self.link().head();
         let journal = self.file("journal");
         let copy = self.file("log.jsonl");
@@ -213,7 +213,7 @@ impl Reader<'_> {
         assert_eq!(self.file("journal"), journal, "line {line}");
         assert_eq!(self.file("log.jsonl"), copy, "line {line}");
         self.send_checkpoint(&mut self.link());
-        assert_eq!(self.says(latest), answers, "line {line}");
+        assert_eq!(self.says(latest), responses, "line {line}");
         // The signer still knows the checkpoint that it cosigned.
         let response = self.link().ask(&self.ledger.cosign_prefix(0, self.cosigned));
         let conflict = SignerResponse::WitnessConflict { size: self.cosigned };

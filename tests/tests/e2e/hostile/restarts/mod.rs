@@ -1,5 +1,5 @@
 //! A signer that is killed after each entry of a log, and in each round of every protocol: before
-//! a request, during it, and after its answer. It restarts without help. What it lost is repeated or
+//! a request, during it, and after its response. It restarts without help. What it lost is repeated or
 //! refused, but nothing is done twice.
 
 mod ceremonies;
@@ -30,7 +30,7 @@ enum Moment {
     Before,
     /// This many microseconds after the request was sent. The request is then sent again.
     During(u64),
-    /// After its answer.
+    /// After its response.
     After,
 }
 
@@ -46,7 +46,7 @@ struct Strike {
 /// Three moments for each round, with another victim and another delay each time.
 ///
 /// Without `STRONGROOM_ALL_FAULTS`, all three only in the last round, in which signers write shares and make signatures.
-/// In earlier ones the signer is killed after its answer, because before the next request it loses the same. A kill
+/// In earlier ones the signer is killed after its response, because before the next request it loses the same. A kill
 /// during a request needs a process, which starts slowly.
 fn strikes(rounds: u16, parts: usize) -> Vec<Strike> {
     let moments = |round: u16| {
@@ -71,7 +71,7 @@ impl Strike {
         }
     }
 
-    /// Whether the signer can't have lost anything that it had answered.
+    /// Whether the signer can't have lost any response that it had given.
     fn loses_nothing(&self) -> bool {
         self.round == 1 && self.moment == Moment::Before
     }
@@ -86,10 +86,10 @@ fn keep(name: &str, bytes: &[u8]) {
     }
 }
 
-/// Saves a request and its answer as they are sent, one of each kind.
+/// Saves a request and its response as they are sent, one of each kind.
 fn keep_exchange(signer_request: &SignerRequest, response: &SignerResponse) {
     let request = serde_json::to_vec(signer_request).unwrap();
-    let answer = serde_json::to_vec(response).unwrap();
+    let result = serde_json::to_vec(response).unwrap();
     let kind = |bytes: &[u8], tag: &str| {
         let json: serde_json::Value = serde_json::from_slice(bytes).unwrap();
         json[tag].as_str().unwrap().to_owned()
@@ -98,8 +98,8 @@ fn keep_exchange(signer_request: &SignerRequest, response: &SignerResponse) {
     if request.len() < LONG {
         keep(&format!("request-{}", kind(&request, "request")), &request);
     }
-    if answer.len() < LONG {
-        keep(&format!("response-{}", kind(&answer, "response")), &answer);
+    if result.len() < LONG {
+        keep(&format!("response-{}", kind(&result, "response")), &result);
     }
 }
 

@@ -1,5 +1,5 @@
 //! Signatures and proofs while a signer is killed. If it loses its nonces, another session makes
-//! the signature; otherwise the session continues. A lost session never answers, and no nonce is
+//! the signature; otherwise the session continues. A lost session never responds, and no nonce is
 //! used twice. A *strike* says which signer is killed, in which round, and at which moment.
 
 use strongroom_chains::threshold::{SigningPayload, signing_rounds};
@@ -17,7 +17,7 @@ use super::super::rounds::{PARTICIPANTS, ProtocolMessages, SIGNERS, session};
 use super::{Drawn, SessionRound, Strike, Tally, strikes};
 
 impl Cluster {
-    /// Runs a session of both signers. Each answers the last round once.
+    /// Runs a session of both signers. Each responds to the last round once.
     fn struck_session(
         &mut self,
         key: KeyId,

@@ -11,7 +11,7 @@ use strongroom_api::{
     projections::ENDPOINTS,
     rest::{
         ServerAddress,
-        operations::{TABLE, of_route},
+        operations::{TABLE, for_route},
         system::nowhere,
     },
 };
@@ -106,7 +106,7 @@ fn diversion(
         }
         None if address.section.is_empty() => None,
         None => {
-            let operation = of_route(method.as_str(), route);
+            let operation = for_route(method.as_str(), route);
             let is_offered = operation.is_some_and(|operation| offers(address.section, operation));
             (!is_offered).then_some(Diversion::NotFound)
         }

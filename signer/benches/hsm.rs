@@ -66,7 +66,7 @@ struct Spent {
 impl Spent {
     const MOST: Self = Self { wall: u128::MAX, processor: u128::MAX };
 
-    fn of(started: Instant, processor: u128, times: u32) -> Self {
+    fn since(started: Instant, processor: u128, times: u32) -> Self {
         let times = u128::from(times);
         Self { wall: started.elapsed().as_nanos() / times, processor: processor / times }
     }
@@ -108,7 +108,7 @@ fn on_threads<W: FnOnce() -> Outcome<u32> + Send>(works: Vec<W>) -> Outcome<Spen
         }
         Ok(sum)
     })?;
-    Ok(Spent::of(start, spent, times))
+    Ok(Spent::since(start, spent, times))
 }
 
 fn compare() -> Outcome<()> {
@@ -208,7 +208,7 @@ fn ours_making(home: &Path, kind: KeyKind) -> Outcome<Spent> {
     for _ in 0..KEYS {
         hsm.generate(kind, Uuid::new_v4(), "bench")?;
     }
-    Ok(Spent::of(start, processor()? - before, KEYS))
+    Ok(Spent::since(start, processor()? - before, KEYS))
 }
 
 fn digest(number: u32) -> [u8; 32] {
@@ -267,5 +267,5 @@ fn bare_making(rsa: bool) -> Outcome<Spent> {
         };
         session.generate_key_pair(&mechanism, &public, &private)?;
     }
-    Ok(Spent::of(start, processor()? - before, KEYS))
+    Ok(Spent::since(start, processor()? - before, KEYS))
 }

@@ -13,7 +13,7 @@ use super::{Authorization, Permission, Settings};
 use crate::{
     caller::{Caller, Credential, STEP_UP_S},
     failure::Failure,
-    rest::operations::{TABLE, of_route, permissions},
+    rest::operations::{TABLE, for_route, permissions},
 };
 
 const DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/integrate/authorization.md");
@@ -129,7 +129,7 @@ fn documented_routes_and_operations_match_each_other() {
     for (path, methods) in document["paths"].as_object().unwrap() {
         for method in methods.as_object().unwrap().keys() {
             let method = method.to_uppercase();
-            assert!(of_route(&method, path).is_some(), "{method} {path}: no operation");
+            assert!(for_route(&method, path).is_some(), "{method} {path}: no operation");
             documented.insert((method, path.clone()));
         }
     }

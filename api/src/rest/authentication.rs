@@ -78,7 +78,7 @@ pub async fn check_caller(
 
 /// A route without an operation is refused, because nobody has decided who may use it.
 fn operation_of(method: &Method, route: &MatchedPath) -> Result<&'static str, Failure> {
-    operations::of_route(method.as_str(), route.as_str())
+    operations::for_route(method.as_str(), route.as_str())
         .ok_or_else(|| Refusal::new(ErrorCode::RoleMissing, "this route isn't available").into())
 }
 

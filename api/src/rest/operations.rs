@@ -198,7 +198,7 @@ pub fn permissions() -> impl Iterator<Item = (&'static str, Permission)> {
 }
 
 /// The operation of a route, whose path is written as in axum.
-pub fn of_route(method: &str, path: &str) -> Option<&'static str> {
+pub fn for_route(method: &str, path: &str) -> Option<&'static str> {
     static INDEX: LazyLock<HashMap<(&str, &str), &str>> = LazyLock::new(|| {
         let mut index = HashMap::new();
         for OperationRoutes { name, routes, .. } in TABLE.iter() {

@@ -191,7 +191,7 @@ fn parse_unsigned(
             UnsignedTx::parse(chain, unsigned.as_slice()).map(AnyUnsignedTx::OneKey).map_err(bad)
         }
         KeyScheme::Multisig => {
-            multisig::of_wallet(chain, key, unsigned).map(AnyUnsignedTx::Cosigners)
+            multisig::for_wallet(chain, key, unsigned).map(AnyUnsignedTx::Cosigners)
         }
     }
 }

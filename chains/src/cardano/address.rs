@@ -96,7 +96,7 @@ pub(super) fn belongs_to(network: Network, address: &Address, key: &[u8; 32]) ->
 }
 
 /// The address of a key that isn't staked.
-pub(super) fn of_key(network: Network, key: &[u8]) -> Result<Address, KeyError> {
+pub(super) fn from_key(network: Network, key: &[u8]) -> Result<Address, KeyError> {
     let key: &[u8; 32] = key.try_into().map_err(|_length| KeyError)?;
     // Checks that it is a point of the curve.
     let key = ed25519::child(key, None)?;
@@ -114,7 +114,7 @@ pub(super) fn at(
 ) -> Result<Address, KeyAddressError> {
     let (spending_key, _path) = spending_key(protocol, key, path)?;
     if path == AddressPath::OMNIBUS || protocol.scheme() == KeyScheme::Threshold {
-        return Ok(of_key(network, &spending_key)?);
+        return Ok(from_key(network, &spending_key)?);
     }
     let chain = Chain::for_network(network).map_err(|_| KeyError)?;
     let branch = path.branch.number().to_be_bytes();

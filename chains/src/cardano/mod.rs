@@ -53,7 +53,7 @@ impl ChainFamily for Cardano {
     }
 
     fn address_of(&self, network: Network, key: &[u8]) -> Result<Address, KeyError> {
-        address::of_key(network, key)
+        address::from_key(network, key)
     }
 
     fn address_at(

@@ -149,7 +149,7 @@ fn transactions_match_those_of_cardanos_library() {
     let Vectors { spent, fee, ttl, transactions, refused, .. } = vectors();
     let key = secret().verifying_key().to_bytes();
     let withdrawal = ApprovedWithdrawal::on(Network::CARDANO_PREPROD);
-    let sender = withdrawal.of().sender();
+    let sender = withdrawal.wallet_context().sender();
     assert_eq!(transactions.len(), 3);
     for Vector { name, outputs, id, unsigned, raw } in transactions {
         let output = |Paid { to, lovelace, tokens }| {
@@ -234,9 +234,9 @@ fn the_ada_beside_a_token_is_a_part_of_its_cost() {
     let (mut withdrawal, utxos, [usdx, other]) = with_tokens();
     withdrawal.reserve(&utxos, 0);
     (withdrawal.intent.asset, withdrawal.intent.amount) = (usdx, Amount::new(250));
-    let honest = transaction(&withdrawal.of(), &utxos, Some(&withdrawal.intent));
+    let honest = transaction(&withdrawal.wallet_context(), &utxos, Some(&withdrawal.intent));
     let bytes = |transaction: &Transaction| Bytes(transaction.unsigned().unwrap());
-    let decoded = Cardano.decode(&withdrawal.of(), &bytes(&honest)).unwrap();
+    let decoded = Cardano.decode(&withdrawal.wallet_context(), &bytes(&honest)).unwrap();
     assert_eq!(decoded.cost, Amount::new((FEE + ALONG).into()));
     assert_eq!(withdrawal.judge(bytes(&honest)).unwrap().sign.len(), 2, "two addresses pay");
     let changed = |change: &dyn Fn(&mut Vec<Output>)| {
@@ -331,7 +331,7 @@ fn a_plan_pays_as_approved_and_keeps_all_other_tokens() {
         let spent: Vec<Utxo> =
             utxos.into_iter().filter(|utxo| spends.contains(&utxo.outpoint)).collect();
         withdrawal.reserve(&spent, 0);
-        let decoded = Cardano.decode(&withdrawal.of(), &planned.unsigned).unwrap();
+        let decoded = Cardano.decode(&withdrawal.wallet_context(), &planned.unsigned).unwrap();
         assert_eq!(decoded.cost, planned.fee, "{amount}");
         withdrawal.judge(planned.unsigned.clone()).unwrap();
         let read = Transaction::parse(planned.unsigned.as_slice()).unwrap();
@@ -345,7 +345,7 @@ fn a_plan_pays_as_approved_and_keeps_all_other_tokens() {
 fn only_a_cold_wallets_transaction_may_never_expire() {
     let (mut withdrawal, utxos, _) = with_tokens();
     withdrawal.reserve(&utxos, 0);
-    let transaction = transaction(&withdrawal.of(), &utxos, Some(&withdrawal.intent));
+    let transaction = transaction(&withdrawal.wallet_context(), &utxos, Some(&withdrawal.intent));
     let never = Bytes(Transaction { ttl: None, ..transaction }.unsigned().unwrap());
     for (tier, is_allowed) in [(Tier::Hot, false), (Tier::Warm, false), (Tier::Cold, true)] {
         withdrawal.active_wallet.tier = tier;
@@ -371,15 +371,15 @@ proptest! {
         text in ".{0,60}",
     ) {
         let (withdrawal, utxos, _) = with_tokens();
-        let mut honest = unsigned(&withdrawal.of(), &utxos, Some(&withdrawal.intent)).0;
+        let mut honest = unsigned(&withdrawal.wallet_context(), &utxos, Some(&withdrawal.intent)).0;
         for (at, byte) in changes {
             let at = at.index(honest.len());
             honest[at] = byte;
         }
         for bytes in [noise, honest] {
             let bytes = Bytes(bytes);
-            let sender: Sender<'_> = withdrawal.of().sender();
-            let _ = (Cardano.decode(&withdrawal.of(), &bytes), Cardano.change(&withdrawal.of(), &bytes));
+            let sender: Sender<'_> = withdrawal.wallet_context().sender();
+            let _ = (Cardano.decode(&withdrawal.wallet_context(), &bytes), Cardano.change(&withdrawal.wallet_context(), &bytes));
             let _ = (Cardano.signatures(&bytes), Cardano.assemble(sender, &bytes, &[]));
         }
         for family in FAMILIES {

@@ -236,7 +236,7 @@ impl ApprovedWithdrawal {
     }
 
     /// The wallet as families get it.
-    pub(crate) fn of(&self) -> WalletContext<'_> {
+    pub(crate) fn wallet_context(&self) -> WalletContext<'_> {
         let from = self.transfer.request().map_or(AddressPath::OMNIBUS, TransferRequest::sender);
         let transfer = Some(self.transfer_id());
         let active_wallet = &self.active_wallet;
@@ -255,7 +255,7 @@ impl ApprovedWithdrawal {
     fn payment(&self, intent: &Intent, utxos: &[Utxo], nonce: u64) -> Bytes {
         let other = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
         let transfer = if nonce == NONCE { self.transfer_id() } else { other };
-        let context = WalletContext { transfer: Some(transfer), ..self.of() };
+        let context = WalletContext { transfer: Some(transfer), ..self.wallet_context() };
         match self.active_wallet.network.funds() {
             FundsModel::AccountWithMarker => {
                 return solana::tests::unsigned(&context, Some(intent));
@@ -268,7 +268,7 @@ impl ApprovedWithdrawal {
             return self.spend(chain, intent, utxos).to_bytes();
         }
         if self.active_wallet.network.funds() == FundsModel::Utxo {
-            return cardano::tests::unsigned(&self.of(), utxos, Some(intent));
+            return cardano::tests::unsigned(&self.wallet_context(), utxos, Some(intent));
         }
         if self.active_wallet.network.namespace() == "starknet" {
             return starknet::tests::unsigned(&context, Some(intent), nonce);
@@ -321,7 +321,7 @@ impl ApprovedWithdrawal {
 
     /// The next attempt. Its fee in the log is what the transaction costs.
     fn attempt(&self, unsigned: Bytes) -> AttemptAuthorized {
-        let read = family(self.active_wallet.network).unwrap().decode(&self.of(), &unsigned);
+        let read = family(self.active_wallet.network).unwrap().decode(&self.wallet_context(), &unsigned);
         let fee = read.map_or(Amount::ZERO, |decoded| decoded.cost);
         let attempt = self.transfer.attempts().map_or(1, |attempts| attempts.current.attempt + 1);
         AttemptAuthorized { attempt, unsigned, fee, key: self.key.plan.key, signers: Vec::new() }
@@ -340,7 +340,7 @@ impl ApprovedWithdrawal {
         let attempts = self.transfer.attempts().unwrap();
         TransferContext {
             attempts,
-            wallet: self.of(),
+            wallet: self.wallet_context(),
             receiver: None,
             max_cancellation_fee: sats(MAX_FEE),
         }
@@ -557,11 +557,11 @@ fn an_internal_transfer_must_pay_the_key_of_the_receiving_wallet() {
         let to = withdrawal.intent.destination.clone();
         let path = AddressPath { branch: Branch::Deposit, index: 0 };
         active_wallet.addresses.insert(to, DerivedAddress { path, account: None });
-        let receiver = Some(WalletContext { active_wallet: &active_wallet, ..withdrawal.of() });
+        let receiver = Some(WalletContext { active_wallet: &active_wallet, ..withdrawal.wallet_context() });
         let attempts = withdrawal.transfer.attempts().unwrap();
         let max_cancellation_fee = Amount::ZERO;
         let case =
-            TransferContext { attempts, wallet: withdrawal.of(), receiver, max_cancellation_fee };
+            TransferContext { attempts, wallet: withdrawal.wallet_context(), receiver, max_cancellation_fee };
         refused(check(&case, NOW), ErrorCode::SignerAddress);
     }
 }
@@ -574,13 +574,13 @@ fn a_changed_byte_never_changes_the_payment_unnoticed() {
         let network = withdrawal.active_wallet.network;
         let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         let family = family(network).unwrap();
-        let honest = family.decode(&withdrawal.of(), &payment).unwrap();
+        let honest = family.decode(&withdrawal.wallet_context(), &payment).unwrap();
         for at in 0..payment.0.len() {
             for flipped in [0x01, 0x80, 0xff] {
                 let mut changed = payment.clone();
                 changed.0[at] ^= flipped;
                 if withdrawal.judge(changed.clone()).is_ok() {
-                    let decoded = family.decode(&withdrawal.of(), &changed).unwrap();
+                    let decoded = family.decode(&withdrawal.wallet_context(), &changed).unwrap();
                     assert_eq!(decoded.payments, honest.payments, "{network}, byte {at}");
                     // Where transactions share nothing, each uses only itself.
                     let is_alone = network.funds() == FundsModel::AccountWithExpiry;
@@ -778,7 +778,7 @@ fn an_attempt_that_does_not_exclude_a_signed_one_is_refused() {
 fn an_attempt_waits_until_all_earlier_ones_have_expired() {
     let hours = |count: u64| NOW.plus_seconds(3_600 * count);
     let pay = |withdrawal: &ApprovedWithdrawal, count| {
-        tron::tests::until(&withdrawal.of(), &withdrawal.intent, hours(count))
+        tron::tests::until(&withdrawal.wallet_context(), &withdrawal.intent, hours(count))
     };
     for is_signed in [false, true] {
         let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
@@ -816,7 +816,7 @@ fn attempts_that_can_each_cost_their_fee_share_the_max_fee() {
         }
         let first = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
         let second = if network == Network::TRON {
-            tron::tests::until(&withdrawal.of(), &withdrawal.intent, later)
+            tron::tests::until(&withdrawal.wallet_context(), &withdrawal.intent, later)
         } else {
             // It names another block.
             let at = first.0.windows(32).position(|hash| hash == [9; 32]).unwrap();
@@ -824,7 +824,7 @@ fn attempts_that_can_each_cost_their_fee_share_the_max_fee() {
             second.0[at] = 8;
             second
         };
-        let decoded = family(network).unwrap().decode(&withdrawal.of(), &first).unwrap();
+        let decoded = family(network).unwrap().decode(&withdrawal.wallet_context(), &first).unwrap();
         assert!(!decoded.lost_if_failed.is_zero(), "{network}");
         let total_cost = decoded.cost.checked_add(decoded.lost_if_failed).unwrap();
         for (max_fee, is_allowed) in
@@ -855,11 +855,11 @@ fn a_cancellation_must_return_everything() {
             let key = |path| withdrawal.key_at(path);
             cancel(chain, &utxos(), CHANGE, key, bump).unwrap().to_bytes()
         } else if network.funds() == FundsModel::Utxo {
-            cardano::tests::unsigned(&withdrawal.of(), &utxos(), None)
+            cardano::tests::unsigned(&withdrawal.wallet_context(), &utxos(), None)
         } else if network.funds() == FundsModel::AccountWithMarker {
-            solana::tests::unsigned(&withdrawal.of(), None)
+            solana::tests::unsigned(&withdrawal.wallet_context(), None)
         } else if network.namespace() == "starknet" {
-            starknet::tests::unsigned(&withdrawal.of(), None, NONCE)
+            starknet::tests::unsigned(&withdrawal.wallet_context(), None, NONCE)
         } else {
             let (own, _) = withdrawal.active_wallet.addresses.first_key_value().unwrap();
             let gas = Gas { limit: MIN_GAS, max_fee_per_gas: 45, max_priority_fee: 3 };
@@ -894,7 +894,7 @@ fn without_fee_bumps_only_a_cancellation_can_follow_a_payment() {
     let next = |returns| {
         let attempts = withdrawal.transfer.attempts().unwrap();
         planner.replace(
-            &withdrawal.of(),
+            &withdrawal.wallet_context(),
             &StuckTransfer { attempts, returns, max_fee: sats(MAX_FEE) },
             &tx_params,
         )
@@ -903,7 +903,7 @@ fn without_fee_bumps_only_a_cancellation_can_follow_a_payment() {
         assert!(matches!(next(raising), Err(PlanError::NotYet(_))), "{raising:?}");
     }
     let cancellation = next(Some(ReturnPurpose::Cancellation)).unwrap();
-    let decoded = planner.decode(&withdrawal.of(), &cancellation.unsigned).unwrap();
+    let decoded = planner.decode(&withdrawal.wallet_context(), &cancellation.unsigned).unwrap();
     assert!(decoded.payments.is_empty());
 }
 
@@ -923,7 +923,7 @@ fn the_policy_can_let_a_cancellation_cost_more_than_the_payment() {
     let attempts = withdrawal.transfer.attempts().unwrap();
     let max_cancellation_fee = sats(3 * MAX_FEE);
     let case =
-        TransferContext { attempts, wallet: withdrawal.of(), receiver: None, max_cancellation_fee };
+        TransferContext { attempts, wallet: withdrawal.wallet_context(), receiver: None, max_cancellation_fee };
     let hash = check(&case, NOW).unwrap().sign[0].hash().unwrap();
     // A policy with a lower max fee doesn't affect what is already signed.
     let signed = case.assemble(&[sign(hash)]).unwrap();
@@ -942,7 +942,7 @@ fn a_child_spends_only_the_change_of_its_parent() {
     withdrawal.sign();
     let bump = FeeBump { rate: SatPerKvb(9_000), max_fee: sats(MAX_FEE), replaced: None };
     let cpfp_of = |withdrawal: &ApprovedWithdrawal, parent: &bitcoin::UnsignedTx, bump| {
-        cpfp(parent, &|a| withdrawal.of().path_of(a), CHANGE, |path| withdrawal.key_at(path), bump)
+        cpfp(parent, &|a| withdrawal.wallet_context().path_of(a), CHANGE, |path| withdrawal.key_at(path), bump)
             .unwrap()
     };
     let first_child = cpfp_of(&withdrawal, &first, bump);
@@ -981,7 +981,7 @@ fn a_child_spends_only_the_change_of_its_parent() {
     assert!(judge_cpfp(&mut withdrawal, 1, &second_child).0.is_ok());
     let dearer =
         FeeBump { rate: SatPerKvb(20_000), max_fee: sats(MAX_FEE), replaced: first.fee().ok() };
-    let second = replace(&first, &|a| withdrawal.of().path_of(a), false, dearer).unwrap();
+    let second = replace(&first, &|a| withdrawal.wallet_context().path_of(a), false, dearer).unwrap();
     let attempt = withdrawal.attempt(second.to_bytes());
     withdrawal.record(attempt);
     assert!(withdrawal.check().is_ok(), "a replacement excludes the first attempt and its child");
@@ -1041,7 +1041,7 @@ fn a_logged_transaction_must_be_validly_signed_for_its_attempt() {
     {
         let payment = withdrawal.payment(&paid, &utxos(), NONCE);
         let decoded =
-            family(Network::ETHEREUM_DEV).unwrap().decode(&withdrawal.of(), &payment).unwrap();
+            family(Network::ETHEREUM_DEV).unwrap().decode(&withdrawal.wallet_context(), &payment).unwrap();
         drop(withdrawal.judge(payment));
         let signed = withdrawal.case().assemble(&[sign(decoded.sign[0].hash().unwrap())]).unwrap();
         let signed = AttemptSigned { attempt: 1, raw: signed.raw, transaction: signed.id };
@@ -1106,7 +1106,7 @@ fn an_internal_transfer_arrives_only_in_the_output_that_pays_the_receiver() {
         utxos: Vec::new(),
         allows: None,
     });
-    let receiver = Some(WalletContext { active_wallet: &active_wallet, ..withdrawal.of() });
+    let receiver = Some(WalletContext { active_wallet: &active_wallet, ..withdrawal.wallet_context() });
     let case = TransferContext { receiver, ..withdrawal.case() };
     let signed = case.attempts.signed.as_ref().unwrap();
     let judge = |vout| check_arrival(&case, signed, vout).map_err(|refusal| refusal.rule);
@@ -1122,7 +1122,7 @@ fn an_internal_transfer_arrives_only_in_the_output_that_pays_the_receiver() {
 impl ApprovedWithdrawal {
     fn judge_uses(&self, unsigned: &bitcoin::UnsignedTx) -> Vec<ConflictKey> {
         let family = family(self.active_wallet.network).unwrap();
-        let decoded = family.decode(&self.of(), &unsigned.to_bytes()).unwrap();
+        let decoded = family.decode(&self.wallet_context(), &unsigned.to_bytes()).unwrap();
         decoded.takes.into_keys().collect()
     }
 }

@@ -116,7 +116,7 @@ fn an_order_pays_the_approved_invoice_and_no_other() {
     let mut withdrawal = approved(&text);
     let max_fee = withdrawal.intent.max_fee;
     let pay = |withdrawal: &ApprovedWithdrawal, invoice: &str, within_s| {
-        order(&withdrawal.of(), GateAction::Pay { invoice: invoice.to_owned(), max_fee }, within_s)
+        order(&withdrawal.wallet_context(), GateAction::Pay { invoice: invoice.to_owned(), max_fee }, within_s)
     };
     let honest = pay(&withdrawal, &text, 300);
     assert_eq!(withdrawal.judge(honest).unwrap().sign.len(), 1);
@@ -134,7 +134,7 @@ fn an_order_pays_the_approved_invoice_and_no_other() {
     // Money that is approved for an invoice opens no channel to its payee.
     let peer = withdrawal.intent.destination.clone();
     let amount = withdrawal.intent.amount;
-    let opens = order(&withdrawal.of(), GateAction::Open { peer, amount, max_fee }, 300);
+    let opens = order(&withdrawal.wallet_context(), GateAction::Open { peer, amount, max_fee }, 300);
     refused(withdrawal.judge(opens), ErrorCode::SignerIntentMismatch);
     let mut unasked = ApprovedWithdrawal::on(NETWORK);
     let order = pay(&unasked, &text, 300);
@@ -145,7 +145,7 @@ fn an_order_pays_the_approved_invoice_and_no_other() {
 fn only_the_preimage_proves_a_payment() {
     let invoice = new_invoice(Currency::Regtest, Some(60_000_000), 1);
     let withdrawal = approved(&invoice);
-    let paid = order(&withdrawal.of(), GateAction::Pay { invoice, max_fee: Amount::new(9) }, 300);
+    let paid = order(&withdrawal.wallet_context(), GateAction::Pay { invoice, max_fee: Amount::new(9) }, 300);
     let proven =
         |hash: String| Lightning.check_proof(&paid, &BlockRef { height: 7, hash: hash.into() });
     assert_eq!(proven(hex::encode(PREIMAGE)), Ok(()));
@@ -158,7 +158,7 @@ fn only_the_preimage_proves_a_payment() {
 fn the_gate_reads_only_orders_that_the_wallet_signed() {
     let key = SigningKey::from_bytes(&[3; 32]);
     let withdrawal = ApprovedWithdrawal::on(NETWORK);
-    let order = unsigned(&withdrawal.of(), &withdrawal.intent);
+    let order = unsigned(&withdrawal.wallet_context(), &withdrawal.intent);
     let signature = key.sign(&message(order.as_slice())).to_bytes();
     let raw = [signature.as_slice(), order.as_slice()].concat();
     let read = |raw: &[u8]| SignedGateInstruction::read(&key.verifying_key().to_bytes(), raw);
@@ -186,7 +186,7 @@ fn another_order_follows_only_while_the_invoice_is_valid() {
             returns,
             max_fee: withdrawal.intent.max_fee,
         };
-        Lightning.replace(&withdrawal.of(), &stuck, &crate::TxParams::new(&at(seconds)))
+        Lightning.replace(&withdrawal.wallet_context(), &stuck, &crate::TxParams::new(&at(seconds)))
     };
     let second = next(None, 301).unwrap();
     assert_ne!(second.unsigned, first.unsigned);
@@ -217,7 +217,7 @@ fn channels_are_opened_with_nodes_and_closed_by_their_outputs() {
             &LightningTxParams { now: NOW },
         );
         let unsigned = planned.unwrap().unsigned;
-        let decoded = Lightning.decode(&withdrawal.of(), &unsigned).unwrap();
+        let decoded = Lightning.decode(&withdrawal.wallet_context(), &unsigned).unwrap();
         assert_eq!(
             (&decoded.payments[0].to, decoded.payments[0].amount),
             (&to, Amount::new(amount))

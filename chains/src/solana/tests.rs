@@ -157,7 +157,7 @@ fn changed(
     withdrawal: &ApprovedWithdrawal,
     change: impl FnOnce(&mut Key, &mut Vec<Instruction>),
 ) -> Bytes {
-    let honest = transaction(&withdrawal.of(), Some(&withdrawal.intent));
+    let honest = transaction(&withdrawal.wallet_context(), Some(&withdrawal.intent));
     let mut payer = honest.payer;
     let mut calls = honest.instructions().unwrap();
     change(&mut payer, &mut calls);
@@ -168,7 +168,7 @@ fn changed(
 fn a_foreign_fee_payer_or_an_additional_instruction_is_refused() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
     let stranger = [3; 32];
-    let own = own_key(withdrawal.of().sender()).unwrap();
+    let own = own_key(withdrawal.wallet_context().sender()).unwrap();
     let unchanged = changed(&withdrawal, |_, _| {});
     withdrawal.judge(unchanged).unwrap();
     let assign = Instruction {
@@ -177,7 +177,7 @@ fn a_foreign_fee_payer_or_an_additional_instruction_is_refused() {
         // `SystemInstruction::Assign`: gives the account to a program.
         data: [&1_u32.to_le_bytes()[..], &stranger].concat(),
     };
-    let honest = transaction(&withdrawal.of(), Some(&withdrawal.intent));
+    let honest = transaction(&withdrawal.wallet_context(), Some(&withdrawal.intent));
     let cases = [
         // The stranger pays for the receipt, too.
         Transaction { payer: stranger, ..honest }.encode().unwrap().into(),
@@ -216,7 +216,7 @@ fn a_versioned_message_is_refused() {
 #[test]
 fn only_attempts_of_the_same_transfer_share_a_receipt() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
-    let context = withdrawal.of();
+    let context = withdrawal.wallet_context();
     let intent = withdrawal.intent.clone();
     let first = transaction(&context, Some(&intent));
     let dearer = Transaction { unit_price: 1, blockhash: [8; 32], ..first.clone() };
@@ -242,7 +242,7 @@ fn a_move_from_a_clients_address_is_signed_by_both_keys() {
         withdrawal.intent.max_fee = Amount::new(10_000_000);
         // The reservation covers the fee.
         withdrawal.reserve_native(20_000_000);
-        let context = WalletContext { from: CLIENT, ..withdrawal.of() };
+        let context = WalletContext { from: CLIENT, ..withdrawal.wallet_context() };
         let honest = transaction(&context, Some(&withdrawal.intent));
         let own = honest.own;
         let client = honest.pays.as_ref().unwrap().from;
@@ -265,7 +265,7 @@ fn a_token_must_match_the_policy() {
     let token = withdrawal.admit("usdc", &format!("token:{}", vectors().mint));
     (withdrawal.intent.asset, withdrawal.intent.max_fee) = (token, Amount::new(10_000_000));
     withdrawal.reserve_native(20_000_000);
-    let honest = transaction(&withdrawal.of(), Some(&withdrawal.intent));
+    let honest = transaction(&withdrawal.wallet_context(), Some(&withdrawal.intent));
     withdrawal.judge(honest.encode().unwrap().into()).unwrap();
     let right = honest.pays.as_ref().unwrap().token.unwrap();
     for wrong in [
@@ -288,7 +288,7 @@ fn no_transaction_is_as_short_as_a_proof_of_possession() {
     let withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
     for first in 0..=u8::MAX {
         let bytes = Bytes([&[first][..], &[0; 31]].concat());
-        assert!(Solana.decode(&withdrawal.of(), &bytes).is_err());
+        assert!(Solana.decode(&withdrawal.wallet_context(), &bytes).is_err());
         assert!(message::Message::parse(bytes.as_slice()).is_err());
     }
 }
@@ -296,7 +296,7 @@ fn no_transaction_is_as_short_as_a_proof_of_possession() {
 #[test]
 fn the_accounts_that_a_transaction_opens_are_found_in_it() {
     let withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
-    let transaction = transaction(&withdrawal.of(), Some(&withdrawal.intent));
+    let transaction = transaction(&withdrawal.wallet_context(), Some(&withdrawal.intent));
     let raw = [&[1][..], &[0; 64], &transaction.encode().unwrap()].concat();
     assert_eq!(opened_account_indices(&raw).unwrap(), [1], "after the payer");
     assert!(opened_account_indices(&raw[1..]).is_err());
@@ -312,14 +312,14 @@ proptest! {
         text in ".{0,60}",
     ) {
         let withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
-        let mut honest = transaction(&withdrawal.of(), Some(&withdrawal.intent)).encode().unwrap();
+        let mut honest = transaction(&withdrawal.wallet_context(), Some(&withdrawal.intent)).encode().unwrap();
         for (at, byte) in changes {
             let at = at.index(honest.len());
             honest[at] = byte;
         }
         for bytes in [noise, honest] {
             let _ = (split(&bytes), opened_account_indices(&bytes));
-            let _ = Solana.decode(&withdrawal.of(), &Bytes(bytes));
+            let _ = Solana.decode(&withdrawal.wallet_context(), &Bytes(bytes));
         }
         for family in FAMILIES {
             let _ = family.parse_address(Network::SOLANA, &text);

@@ -87,7 +87,7 @@ fn made(Vectors { payee, strk, usdc, .. }: &Vectors) -> [Transaction; 4] {
 fn transactions_and_signatures_match_those_of_starknet_js() {
     let vectors = vectors();
     let withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
-    let sender = withdrawal.of().sender();
+    let sender = withdrawal.wallet_context().sender();
     let account = account(sender).unwrap();
     assert_eq!(super::encode(&account.address), Ok(vectors.own.clone()));
     for (vector, transaction) in vectors.ours.iter().zip(made(&vectors)) {
@@ -115,10 +115,10 @@ fn the_first_payment_of_an_address_deploys_its_account() {
     let vectors = vectors();
     let mut withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
     let payment = &vectors.ours[3].unsigned;
-    let decoded = Starknet.decode(&withdrawal.of(), payment).unwrap();
+    let decoded = Starknet.decode(&withdrawal.wallet_context(), payment).unwrap();
     let hashes = decoded.sign.iter().map(|payload| sign(payload.hash().unwrap()));
     let signatures: Vec<_> = hashes.collect();
-    let signed = Starknet.assemble(withdrawal.of().sender(), payment, &signatures).unwrap();
+    let signed = Starknet.assemble(withdrawal.wallet_context().sender(), payment, &signatures).unwrap();
     let sent = submission(Network::STARKNET, signed.raw.as_slice()).unwrap();
     let AccountDeployment { deployment, instead } = sent.first.unwrap();
     assert_eq!(deployment["signature"], vectors.first.deployment);
@@ -126,10 +126,10 @@ fn the_first_payment_of_an_address_deploys_its_account() {
     assert_eq!(instead["signature"], vectors.first.instead);
     assert_eq!((&instead["nonce"], &instead["calldata"]), (&json!("0x0"), &json!(["0x0"])));
     // Both count towards the max fee. The ledger has one nonce for all of them.
-    let later = Starknet.decode(&withdrawal.of(), &vectors.ours[0].unsigned).unwrap();
+    let later = Starknet.decode(&withdrawal.wallet_context(), &vectors.ours[0].unsigned).unwrap();
     assert_eq!(decoded.cost.units(), 2 * later.cost.units());
     assert!(decoded.takes.keys().eq([&ConflictKey::Nonce(0)]));
-    let first = unsigned(&withdrawal.of(), Some(&withdrawal.intent), 0);
+    let first = unsigned(&withdrawal.wallet_context(), Some(&withdrawal.intent), 0);
     refused(withdrawal.judge(first), ErrorCode::SignerIntentMismatch);
 }
 
@@ -152,18 +152,18 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
     let Vectors { usdc, payee, strk, .. } = vectors();
     let asset = withdrawal.admit("usdc", &format!("erc20:{usdc}"));
     let other = withdrawal.admit("usdt", &format!("erc20:{payee}"));
-    let native = unsigned(&withdrawal.of(), Some(&withdrawal.intent), NONCE);
+    let native = unsigned(&withdrawal.wallet_context(), Some(&withdrawal.intent), NONCE);
     withdrawal.intent.asset = asset;
-    let honest = unsigned(&withdrawal.of(), Some(&withdrawal.intent), NONCE);
+    let honest = unsigned(&withdrawal.wallet_context(), Some(&withdrawal.intent), NONCE);
     assert_eq!(withdrawal.judge(honest.clone()).unwrap().sign.len(), 1);
     let wrong = Intent { asset: other, ..withdrawal.intent.clone() };
-    let wrong = unsigned(&withdrawal.of(), Some(&wrong), NONCE);
+    let wrong = unsigned(&withdrawal.wallet_context(), Some(&wrong), NONCE);
     for wrong in [wrong, native] {
         refused(withdrawal.judge(wrong), ErrorCode::SignerIntentMismatch);
     }
     // The client's address pays for its own moves.
     withdrawal.key.plan.protocol = strongroom_domain::key::Protocol::Dkls23Secp256k1;
-    let of_client = WalletContext { from: CLIENT, ..withdrawal.of() };
+    let of_client = WalletContext { from: CLIENT, ..withdrawal.wallet_context() };
     let moved = unsigned(&of_client, Some(&withdrawal.intent), NONCE);
     let checked = withdrawal.judge_internal_transfer(CLIENT, moved.clone()).unwrap();
     assert_eq!(checked.sign[0].path, Some(CLIENT.into()));
@@ -190,13 +190,13 @@ fn unsigned_without_policy(usdc: &Address, payee: &Address) -> Bytes {
         [usdc, payee].map(|text| super::parse(Network::STARKNET, text.as_str()).unwrap());
     let pays = Some(Pays { token, to, amount: Amount::new(60_000) });
     let transaction = Transaction { nonce: 8, bounds: [Bound::default(); 3], pays };
-    transaction.encode(&account(withdrawal.of().sender()).unwrap()).into()
+    transaction.encode(&account(withdrawal.wallet_context().sender()).unwrap()).into()
 }
 
 #[test]
 fn a_replacement_pays_a_tenth_more_for_gas_at_the_same_nonce() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
-    let first = unsigned(&withdrawal.of(), Some(&withdrawal.intent), NONCE);
+    let first = unsigned(&withdrawal.wallet_context(), Some(&withdrawal.intent), NONCE);
     withdrawal.judge(first).unwrap();
     let tx_params = StarknetTxParams { l1_gas: 50, l2_gas: 30, l1_data_gas: 1 };
     let next = |returns, max_fee| {
@@ -205,13 +205,13 @@ fn a_replacement_pays_a_tenth_more_for_gas_at_the_same_nonce() {
             returns,
             max_fee: Amount::new(max_fee),
         };
-        Starknet.replace(&withdrawal.of(), &stuck, &crate::TxParams::new(&tx_params))
+        Starknet.replace(&withdrawal.wallet_context(), &stuck, &crate::TxParams::new(&tx_params))
     };
     for returns in [None, Some(ReturnPurpose::Cancellation)] {
         // The market's price is 60, of which 44 are needed: a tenth more than 40.
         for (max_fee, price) in [(10_000_000, 60), (20_000 * 45, 44)] {
             let planned = next(returns, max_fee).unwrap();
-            let decoded = Starknet.decode(&withdrawal.of(), &planned.unsigned).unwrap();
+            let decoded = Starknet.decode(&withdrawal.wallet_context(), &planned.unsigned).unwrap();
             assert!(decoded.takes.keys().eq([&ConflictKey::Nonce(NONCE)]));
             assert_eq!(decoded.payments.len(), usize::from(returns.is_none()));
             assert_eq!(decoded.cost, planned.fee);
@@ -280,14 +280,14 @@ proptest! {
         text in ".{0,70}",
     ) {
         let withdrawal = ApprovedWithdrawal::on(Network::STARKNET);
-        let mut honest = unsigned(&withdrawal.of(), Some(&withdrawal.intent), NONCE).0;
+        let mut honest = unsigned(&withdrawal.wallet_context(), Some(&withdrawal.intent), NONCE).0;
         for (at, byte) in changes {
             let at = at.index(honest.len());
             honest[at] = byte;
         }
         for bytes in [noise, honest] {
             let _ = (signed::split(&bytes), submission(Network::STARKNET, &bytes));
-            let _ = Starknet.decode(&withdrawal.of(), &Bytes(bytes));
+            let _ = Starknet.decode(&withdrawal.wallet_context(), &Bytes(bytes));
         }
         let _ = parse_address(Network::STARKNET, &text);
     }

@@ -127,12 +127,12 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
     let asset = withdrawal.admit("usdt", &format!("trc20:{usdt}"));
     let other = withdrawal.admit("usdd", &format!("trc20:{payee}"));
     withdrawal.intent.asset = asset;
-    let honest = unsigned(&withdrawal.of(), &withdrawal.intent);
+    let honest = unsigned(&withdrawal.wallet_context(), &withdrawal.intent);
     assert_eq!(withdrawal.judge(honest.clone()).unwrap().sign.len(), 1);
-    let wrong = unsigned(&withdrawal.of(), &Intent { asset: other, ..withdrawal.intent.clone() });
+    let wrong = unsigned(&withdrawal.wallet_context(), &Intent { asset: other, ..withdrawal.intent.clone() });
     refused(withdrawal.judge(wrong), ErrorCode::SignerIntentMismatch);
     // The client's address pays for its own moves.
-    let moved = unsigned(&WalletContext { from: CLIENT, ..withdrawal.of() }, &withdrawal.intent);
+    let moved = unsigned(&WalletContext { from: CLIENT, ..withdrawal.wallet_context() }, &withdrawal.intent);
     let checked = withdrawal.judge_internal_transfer(CLIENT, moved.clone()).unwrap();
     assert_eq!(checked.sign[0].path, Some(CLIENT.into()));
     refused(withdrawal.judge_internal_transfer(CLIENT, honest), ErrorCode::SignerIntentMismatch);
@@ -145,22 +145,22 @@ fn no_two_transfers_have_the_same_transaction() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
     let other = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
     let other_transaction =
-        unsigned(&WalletContext { transfer: Some(other), ..withdrawal.of() }, &withdrawal.intent);
-    assert_ne!(other_transaction, unsigned(&withdrawal.of(), &withdrawal.intent));
+        unsigned(&WalletContext { transfer: Some(other), ..withdrawal.wallet_context() }, &withdrawal.intent);
+    assert_ne!(other_transaction, unsigned(&withdrawal.wallet_context(), &withdrawal.intent));
     refused(withdrawal.judge(other_transaction), ErrorCode::SignerIntentMismatch);
 }
 
 #[test]
 fn another_attempt_needs_a_final_block_after_the_last_expiry() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
-    let first = unsigned(&withdrawal.of(), &withdrawal.intent);
+    let first = unsigned(&withdrawal.wallet_context(), &withdrawal.intent);
     withdrawal.judge(first).unwrap();
     let expiry_ms = NOW.plus_seconds(3_600).micros() / 1_000;
     let next = |time_ms, returns| {
         let tx_params = TronTxParams { block: "07".repeat(32).into(), time_ms, energy_price: 100 };
         let attempts = withdrawal.attempts();
         let stuck = crate::StuckTransfer { attempts, returns, max_fee: withdrawal.intent.max_fee };
-        Tron.replace(&withdrawal.of(), &stuck, &crate::TxParams::new(&tx_params))
+        Tron.replace(&withdrawal.wallet_context(), &stuck, &crate::TxParams::new(&tx_params))
     };
     let cancels = Some(strongroom_domain::transfer::ReturnPurpose::Cancellation);
     for returns in [None, cancels] {
@@ -168,7 +168,7 @@ fn another_attempt_needs_a_final_block_after_the_last_expiry() {
     }
     assert_eq!(next(expiry_ms + 1, cancels), Err(PlanError::Expired));
     let planned = next(expiry_ms + 1, None).unwrap();
-    let decoded = Tron.decode(&withdrawal.of(), &planned.unsigned).unwrap();
+    let decoded = Tron.decode(&withdrawal.wallet_context(), &planned.unsigned).unwrap();
     assert_eq!((decoded.cost, decoded.payments[0].amount), (planned.fee, withdrawal.intent.amount));
 }
 
@@ -190,14 +190,14 @@ proptest! {
         text in ".{0,60}",
     ) {
         let withdrawal = ApprovedWithdrawal::on(Network::TRON);
-        let mut honest = unsigned(&withdrawal.of(), &withdrawal.intent).0;
+        let mut honest = unsigned(&withdrawal.wallet_context(), &withdrawal.intent).0;
         for (at, byte) in changes {
             let at = at.index(honest.len());
             honest[at] = byte;
         }
         for bytes in [noise, honest] {
             let _ = (transaction::split(&bytes), expires_ms(&bytes));
-            let _ = Tron.decode(&withdrawal.of(), &Bytes(bytes));
+            let _ = Tron.decode(&withdrawal.wallet_context(), &Bytes(bytes));
         }
         let _ = Tron.parse_address(Network::TRON, &text);
     }

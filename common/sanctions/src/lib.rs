@@ -10,8 +10,8 @@
 //! let csv = "Report Date: 13-Feb-2026\n\
 //!     Unique ID,Name 6,Name 1,D.O.B\n\
 //!     RUS0042,PETROV,Ivan,dd/mm/1966\n";
-//! let source = Source::of("uk").ok_or("there is no such list")?;
-//! let names = Names::of(&source.read(csv.as_bytes())?);
+//! let source = Source::for_list("uk").ok_or("there is no such list")?;
+//! let names = Names::from_file(&source.read(csv.as_bytes())?);
 //!
 //! // Alike by 88 per cent, and born at about the same time.
 //! let client = Name::new("Petrow, Ivan");

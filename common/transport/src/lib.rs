@@ -18,8 +18,8 @@
 //! assert_eq!(inbox.frames()?[0].body, b"a request");
 //!
 //! // Without a connection, one host shows QR codes, and the other scans them.
-//! let mut codes = AnimatedQr::of(Content::Ours, b"a request")?;
-//! let mut scan = Scan::of(Content::Ours);
+//! let mut codes = AnimatedQr::new(Content::Ours, b"a request")?;
+//! let mut scan = Scan::new(Content::Ours);
 //! assert_eq!(scan.take(&codes.next_text()?)?, Some(b"a request".to_vec()));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```

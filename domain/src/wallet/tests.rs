@@ -59,14 +59,14 @@ fn elsewhere(n: u128, account_nonce: u64, units: u128) -> BalanceReserved {
     BalanceReserved { from: AddressPath::deposit(1), ..nonce(n, account_nonce, units) }
 }
 
-fn of_asset(asset: Asset, units: u128) -> FundsReceived {
+fn received_asset(asset: Asset, units: u128) -> FundsReceived {
     let deposit = DepositId(Uuid::from_u128(3));
     let path = AddressPath::OMNIBUS;
     FundsReceived { deposit, path, asset, amount: Amount::new(units) }
 }
 
 fn received(units: u128) -> WalletEvent {
-    of_asset(ETH, units).into()
+    received_asset(ETH, units).into()
 }
 
 fn derived(branch: Branch, index: u32) -> AddressDerived {
@@ -119,7 +119,7 @@ fn only_networks_with_outputs_have_change_addresses() {
 
 #[test]
 fn each_address_has_its_own_balance_and_its_own_account_nonces() {
-    let clients = FundsReceived { path: AddressPath::deposit(1), ..of_asset(ETH, 50) };
+    let clients = FundsReceived { path: AddressPath::deposit(1), ..received_asset(ETH, 50) };
     let history = balance([received(100), clients.into(), nonce(1, 0, 40).into()]);
     let ask = Command::ReserveNonce;
     given::<Wallet>(history.clone())
@@ -318,8 +318,8 @@ fn the_omnibus_address_can_pay_the_fee_for_the_token_of_a_client() {
     let sol = Network::SOLANA.native_asset();
     let client = AddressPath::deposit(1);
     let usdc: Asset = "solana/usdc".parse().expect("an asset");
-    let token = FundsReceived { path: client, ..of_asset(usdc, 50) };
-    let history = [created(Network::SOLANA), of_asset(sol, 100).into(), token.into()];
+    let token = FundsReceived { path: client, ..received_asset(usdc, 50) };
+    let history = [created(Network::SOLANA), received_asset(sol, 100).into(), token.into()];
     let sums = AssetAmounts::from([(usdc, Amount::new(50)), (sol, Amount::new(30))]);
     let transfer = transfer(1);
     let account_nonce = None;
@@ -354,7 +354,7 @@ fn a_token_and_its_fee_are_reserved_together_but_spent_apart() {
     let both =
         |token, fee| AssetAmounts::from([(usdc, Amount::new(token)), (ETH, Amount::new(fee))]);
     let reserve = |sums| BalanceReserved { sums, ..nonce(1, 0, 0) };
-    let history = balance([received(100), of_asset(usdc, 50).into()]);
+    let history = balance([received(100), received_asset(usdc, 50).into()]);
     for too_much in [both(51, 10), both(50, 101)] {
         given::<Wallet>(history.clone())
             .when(Command::ReserveNonce(reserve(too_much)))
@@ -392,7 +392,7 @@ fn a_utxo_counts_with_each_of_its_assets() {
 
 #[test]
 fn an_overflow_is_refused() {
-    let more = of_asset(ETH, 1);
+    let more = received_asset(ETH, 1);
     given::<Wallet>(balance([received(u128::MAX)]))
         .when(Command::Receive(more))
         .then_refused(ErrorCode::AmountInvalid);

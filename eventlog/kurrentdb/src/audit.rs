@@ -90,11 +90,11 @@ impl KurrentAudit {
             if let Some(outcome) = record::outcome(position, &event)? {
                 let stored = outcome.stored(Some(position));
                 let stored = stored.map_err(|why| ReadError::corrupt(position, why))?;
-                outcomes.push(RawOutcome::of(outcome.caller, outcome.key, stored));
+                outcomes.push(RawOutcome::from_stored(outcome.caller, outcome.key, stored));
             }
         }
         if after == Position::START {
-            outcomes.extend(Refusals::of(stream).read_all(&self.connection).await?);
+            outcomes.extend(Refusals::for_stream(stream).read_all(&self.connection).await?);
         }
         Ok(outcomes)
     }

@@ -54,7 +54,7 @@ impl Index {
             self.leaves.iter().skip(from).take(width).copied().collect()
         };
         let durable = u64::try_from(self.leaves.len()).ok().and_then(Position::new);
-        let hashes = match TileSource::of(tile, durable.unwrap_or(Position::START))? {
+        let hashes = match TileSource::for_tile(tile, durable.unwrap_or(Position::START))? {
             TileSource::LeafTile { index, width } => leaves(index.saturating_mul(256), width),
             TileSource::Entries { first, width } => {
                 leaves(first.previous().map_or(0, Position::get), width)

@@ -70,7 +70,7 @@ impl KurrentLog {
     pub async fn open(url: &str, options: &StoreOptions) -> Result<Self, OpenError> {
         let connection = connect(url, options)?;
         let stream = connection.address.stream.clone();
-        let mut refusals = Refusals::of(&stream);
+        let mut refusals = Refusals::for_stream(&stream);
         check_metadata(&connection, &stream).await?;
         check_metadata(&connection, refusals.stream()).await?;
         // This comes before the log is read, because after it no other server can store refusals.

@@ -36,7 +36,7 @@ pub(super) struct Outcome {
 }
 
 impl Outcome {
-    pub(super) fn of(key: &Idempotency) -> Self {
+    pub(super) fn from_idempotency(key: &Idempotency) -> Self {
         Self {
             caller: key.caller.clone(),
             key: key.key.clone(),
@@ -67,13 +67,13 @@ impl Outcome {
         name.extend_from_slice(&u64::try_from(caller.len()).unwrap_or(u64::MAX).to_be_bytes());
         name.extend_from_slice(caller.as_bytes());
         name.extend_from_slice(key.as_bytes());
-        Digest::of(&name)
+        Digest::sha256(&name)
     }
 }
 
 impl Event {
     /// `outcome` is given if the request had an idempotency key.
-    pub(super) fn of(row: &Row, outcome: Option<&Outcome>) -> Result<Self, String> {
+    pub(super) fn from_row(row: &Row, outcome: Option<&Outcome>) -> Result<Self, String> {
         let r#type = command_name(&row.payload).into_owned();
         let mut metadata = row.entry.clone();
         if let Some(outcome) = outcome {
@@ -103,7 +103,7 @@ fn command_name(payload: &[u8]) -> Cow<'_, str> {
 
 /// An event without metadata gets its id from its data.
 fn id(metadata: &[u8], data: &[u8]) -> Uuid {
-    let hash = Digest::of(if metadata.is_empty() { data } else { metadata });
+    let hash = Digest::sha256(if metadata.is_empty() { data } else { metadata });
     let mut bytes = [0; 16];
     bytes.iter_mut().zip(hash.as_bytes()).for_each(|(to, from)| *to = *from);
     Uuid::new_v8(bytes)

@@ -50,7 +50,7 @@ pub(super) struct Refusals {
 
 impl Refusals {
     /// The stream for the log in stream `ledger`.
-    pub(super) fn of(ledger: &str) -> Self {
+    pub(super) fn for_stream(ledger: &str) -> Self {
         Self { stream: format!("{ledger}-refusals"), last: None }
     }
 
@@ -157,7 +157,7 @@ impl Refusals {
         requests: &[&Idempotency],
     ) -> Result<u64, AppendFailure> {
         let events = requests.iter().map(|request| {
-            let outcome = Outcome::of(request);
+            let outcome = Outcome::from_idempotency(request);
             event(OUTCOME, &Refusal { decided_after, outcome }).map_err(AppendFailure::Unknown)
         });
         let events = events.collect::<Result<Vec<_>, _>>()?;
@@ -205,7 +205,7 @@ async fn read_outcome(
     record::check_id(&event).map_err(|why| corrupt(&why))?;
     let Refusal { outcome, .. } = parse(&event.data).map_err(|why| corrupt(&why))?;
     let stored = outcome.stored(None).map_err(|why| corrupt(&why))?;
-    Ok(RawOutcome::of(outcome.caller, outcome.key, stored))
+    Ok(RawOutcome::from_stored(outcome.caller, outcome.key, stored))
 }
 
 fn event<T: Serialize>(r#type: &str, data: &T) -> Result<Event, String> {

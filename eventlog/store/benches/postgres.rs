@@ -92,7 +92,7 @@ impl Pair {
         let rows = self.rows_after(from).await;
         let count = u64::try_from(rows.len()).unwrap();
         let batch = usize::try_from(count.div_ceil(commits)).unwrap();
-        let mut batches: Vec<_> = rows.chunks(batch).map(Batch::of).collect();
+        let mut batches: Vec<_> = rows.chunks(batch).map(Batch::from_rows).collect();
         let start = Instant::now();
         for batch in batches.drain(..) {
             batch.insert(&mut self.bare).await;
@@ -118,7 +118,7 @@ struct Batch {
 }
 
 impl Batch {
-    fn of(rows: &[PgRow]) -> Self {
+    fn from_rows(rows: &[PgRow]) -> Self {
         let mut batch = Self::default();
         for row in rows {
             batch.positions.push(row.get(0));

@@ -145,7 +145,7 @@ impl Command {
                 query::write(&mut Database::reader(&place.database)?, &sql, at)
             }
             Self::Receipt { entry, place } => {
-                let receipt = receipt::of(&mut Database::reader(&place.database)?, entry)?;
+                let receipt = receipt::for_position(&mut Database::reader(&place.database)?, entry)?;
                 say(receipt.to_string().as_bytes())
             }
             Self::AskName { account, reason, login } => {

@@ -18,7 +18,7 @@ const SUBTREES: &str = "SELECT hash FROM log.subtrees
    WHERE level = $1 AND number >= $2 AND number < $3 ORDER BY number";
 
 /// Makes the receipt of an entry, and checks it.
-pub(crate) fn of(database: &mut Database, position: u64) -> Result<Receipt, Finding> {
+pub(crate) fn for_position(database: &mut Database, position: u64) -> Result<Receipt, Finding> {
     let missing = |what: &str| Finding::at(Fault::NotThere, position, what);
     let bad = |error: &dyn ToString| Finding::at(Fault::BadReceipt, position, error.to_string());
     let unknown = || missing("the database has no such entry");

@@ -25,11 +25,11 @@ impl Held {
     /// In a new wallet.
     fn on(strongroom: &Deployment, network: Network, code: &str) -> Self {
         let native = strongroom.funded_wallet(network, 1);
-        Self::of(strongroom, &native, code)
+        Self::deploy_token(strongroom, &native, code)
     }
 
     /// `native` is the client's account in the network's native asset. It must have enough for fees.
-    fn of(strongroom: &Deployment, native: &Custody, code: &str) -> Self {
+    fn deploy_token(strongroom: &Deployment, native: &Custody, code: &str) -> Self {
         let network = native.network;
         let token: Asset = format!("{network}/usdx").parse().unwrap();
         let contract = strongroom.networks.ethereum.deploy(code);
@@ -50,7 +50,7 @@ pub(super) fn a_token_is_deposited_and_withdrawn(
     native: &Custody,
     code: &str,
 ) {
-    let held = Held::of(strongroom, native, code);
+    let held = Held::deploy_token(strongroom, native, code);
     let before = strongroom.desk.available(&held.native);
     let confirmed = strongroom.withdraw_token(&held.payment(), held.token);
     let transaction = &confirmed["transaction"];

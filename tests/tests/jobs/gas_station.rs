@@ -67,7 +67,7 @@ impl Scenario for Sweep {
     const IS_SLOW: bool = true;
 
     async fn prepare(log: &FaultyLog) -> Self {
-        let chain = Arc::new(EvmNode::of(ETHEREUM));
+        let chain = Arc::new(EvmNode::for_network(ETHEREUM));
         let responding = Arc::clone(&chain);
         let node = Node::start(log, move |request| responding.respond(request)).await;
         let cluster = SignerCluster::new(log).await;

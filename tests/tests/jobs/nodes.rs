@@ -86,7 +86,7 @@ pub(crate) struct CoreNode {
 }
 
 impl CoreNode {
-    pub(crate) fn of(network: Network) -> Self {
+    pub(crate) fn for_network(network: Network) -> Self {
         Self {
             chain: bitcoin::Chain::for_network(network).unwrap(),
             transactions: Mutex::default(),
@@ -199,7 +199,7 @@ fn word(address: &Address) -> String {
 }
 
 impl EvmNode {
-    pub(crate) fn of(network: Network) -> Self {
+    pub(crate) fn for_network(network: Network) -> Self {
         let chain = ethereum::Chain::for_network(network).unwrap();
         Self { chain, transactions: Mutex::default(), frozen: Mutex::default() }
     }

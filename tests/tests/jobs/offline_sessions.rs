@@ -54,7 +54,7 @@ impl AirGappedSite {
         let cluster = SignerCluster::with_signers(&log, connected.into(), enrollments).await;
         let genesis = log.read_from(Position::FIRST, 1).await.unwrap()[0].leaf();
         let (offline, directories) = offline.into_iter().map(|signer| signer.open(genesis)).unzip();
-        let chain = Arc::new(CoreNode::of(LITECOIN));
+        let chain = Arc::new(CoreNode::for_network(LITECOIN));
         let responding = Arc::clone(&chain);
         let node = Node::start(&log, move |request| responding.respond(request)).await;
         let mut worker = Worker::new(&cluster.bus);

@@ -355,7 +355,7 @@ impl Scenario for Discrepancies {
     async fn prepare(log: &FaultyLog) -> Self {
         let bus = initialize(log).await;
         bus.funded_wallet(LITECOIN, &[70_000]).await;
-        let node = CoreNode::of(LITECOIN);
+        let node = CoreNode::for_network(LITECOIN);
         let node = Node::start(log, move |request| node.respond(request)).await;
         let alerts: Arc<Mutex<BTreeSet<String>>> = Arc::default();
         let ids = Arc::clone(&alerts);
@@ -438,7 +438,7 @@ async fn node_with_balance(
     log: &FaultyLog,
     balance: impl Fn() -> u64 + Send + Sync + 'static,
 ) -> Node {
-    let chain = EvmNode::of(ETHEREUM);
+    let chain = EvmNode::for_network(ETHEREUM);
     let respond = move |request: &Value| {
         if request["method"] == "eth_getBalance" {
             rpc_response(request, &json!(format!("{:#x}", balance())))
@@ -518,7 +518,7 @@ async fn a_node_without_address_search_looks_up_the_logs_utxos() {
     let bus = initialize(&log).await;
     let address = bus.funded_wallet(LITECOIN, &[70_000, 30_000]).await.address;
     let to = Destination::parse(Chain::for_network(LITECOIN).unwrap(), address.as_str()).unwrap();
-    let chain = CoreNode::of(LITECOIN);
+    let chain = CoreNode::for_network(LITECOIN);
     let script = hex::encode(to.script().as_bytes());
     let respond = move |request: &Value| match request["method"].as_str().unwrap() {
         "scantxoutset" => json!({
@@ -552,7 +552,7 @@ async fn a_long_scan_restarts_if_its_response_is_lost() {
     let log = FaultyLog::new(&Arc::default());
     let bus = initialize(&log).await;
     bus.funded_wallet(LITECOIN, &[70_000]).await;
-    let chain = CoreNode::of(LITECOIN);
+    let chain = CoreNode::for_network(LITECOIN);
     let has_ended = Arc::new(AtomicBool::new(false));
     let ended = Arc::clone(&has_ended);
     let respond = move |request: &Value| {

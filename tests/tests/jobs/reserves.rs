@@ -52,7 +52,7 @@ impl ProofOfReserves {
             "txid": "01".repeat(32), "vout": 0, "amount": 0.01, "height": 1,
             "scriptPubKey": hex::encode(script.script()),
         });
-        let chain = CoreNode::of(LITECOIN);
+        let chain = CoreNode::for_network(LITECOIN);
         let respond = move |request: &Value| {
             let mut told = chain.respond(request);
             if let Some(unspents) = told.pointer_mut("/result/unspents")

@@ -262,7 +262,7 @@ fn the_policy_refuses_a_payment_before_the_node_does() {
         let log = FaultyLog::new(&Arc::default());
         let bus = initialize(&log).await;
         let wallet = bus.funded_wallet(ETHEREUM, &[1_000_000_000]).await;
-        let chain = EvmNode::of(ETHEREUM);
+        let chain = EvmNode::for_network(ETHEREUM);
         let respond = move |request: &Value| {
             let is_payment = request["method"] == "eth_estimateGas";
             if is_payment && request["params"][0]["value"] != "0x0" {
@@ -293,7 +293,7 @@ fn the_default_max_fee_is_three_times_the_planned_fee() {
         let log = FaultyLog::new(&Arc::default());
         let bus = initialize(&log).await;
         let wallet = bus.funded_wallet(ETHEREUM, &[1_000_000_000]).await;
-        let chain = EvmNode::of(ETHEREUM);
+        let chain = EvmNode::for_network(ETHEREUM);
         let node = Node::start(&log, move |request| chain.respond(request)).await;
         let nodes = client(ETHEREUM, node.address);
         for subtract_fee in [false, true] {
@@ -595,7 +595,7 @@ impl Scenario for SignedTwice {
         let submitted = sign_attempt(&bus, transfer, 2);
         let signed = AttemptSigned { attempt: 1, raw, transaction };
         bus.run(Command::RecordSigned { transfer, signed }).await;
-        let chain = CoreNode::of(CASH);
+        let chain = CoreNode::for_network(CASH);
         chain.respond(&json!({ "method": "sendrawtransaction", "params": [submitted.raw] }));
         let node = Node::start(log, move |request| chain.respond(request)).await;
         Self { node, transfer, transaction: submitted.id.to_string() }
@@ -641,7 +641,7 @@ struct SignersAndNode {
 
 impl SignersAndNode {
     async fn new(log: &FaultyLog) -> Self {
-        let chain = Arc::new(CoreNode::of(LITECOIN));
+        let chain = Arc::new(CoreNode::for_network(LITECOIN));
         let responding = Arc::clone(&chain);
         let node = Node::start(log, move |request| responding.respond(request)).await;
         Self { cluster: SignerCluster::new(log).await, chain, node }

@@ -135,7 +135,7 @@ impl Hostile {
     fn one_effect(&self, moment: &Moment) -> bool {
         (0..self.bounds.transfers).all(|transfer| {
             let mine: Vec<_> =
-                transaction::of(transfer).filter(|tx| moment.is_complete(*tx)).collect();
+                transaction::for_transfer(transfer).filter(|tx| moment.is_complete(*tx)).collect();
             let exclusive = mine.iter().enumerate().all(|(place, tx)| {
                 mine[place + 1..]
                     .iter()
@@ -153,7 +153,7 @@ impl Hostile {
                 log.reading.life(transfer).end,
                 Some(TransferEnd::CalledOff | TransferEnd::Failed)
             );
-            !off || !transaction::of(transfer).any(|tx| moment.is_complete(tx))
+            !off || !transaction::for_transfer(transfer).any(|tx| moment.is_complete(tx))
         })
     }
 

@@ -136,7 +136,7 @@ impl Bounds {
         let first = (0..TRANSFERS).all(|transfer| log.reading.life(transfer).attempts == 0);
         let pairs: &[Set] = if first { &[0b011] } else { &[0b011, 0b101, 0b110] };
         let mut authorizations = Vec::new();
-        for tx in transaction::of(transfer) {
+        for tx in transaction::for_transfer(transfer) {
             let payment = transaction::get(tx);
             let aside: &[Set] = if self.tricks && !payment.is_cancellation() {
                 &[0b01, 0b10]

@@ -64,7 +64,7 @@ impl SignerDisk {
                 Some(TransferEnd::Failed | TransferEnd::Confirmed | TransferEnd::CanceledOnChain)
             );
             if forgets && life.ended_at <= self.read {
-                self.maybe_signed &= !transaction::of(transfer).fold(0, |set, tx| set | bit(tx));
+                self.maybe_signed &= !transaction::for_transfer(transfer).fold(0, |set, tx| set | bit(tx));
                 self.abstained &= !bit(transfer);
             }
         }
@@ -78,7 +78,7 @@ impl SignerDisk {
             return false;
         }
         self.reads(log, from);
-        let maybe_signed = transaction::of(transfer).any(|tx| self.holds(tx));
+        let maybe_signed = transaction::for_transfer(transfer).any(|tx| self.holds(tx));
         if maybe_signed && flaw != Some(Flaw::AbstainsFalsely) {
             return false;
         }

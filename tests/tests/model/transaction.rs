@@ -60,7 +60,7 @@ pub(crate) const ALL: &[Transaction] = &[
 /// The index of the first transfer's cancellation in [`ALL`].
 pub(crate) const CANCELLATION: TxId = 4;
 
-pub(crate) fn of(transfer: u8) -> impl Iterator<Item = TxId> {
+pub(crate) fn for_transfer(transfer: u8) -> impl Iterator<Item = TxId> {
     (0..).zip(ALL).filter(move |(_, tx)| tx.transfer == transfer).map(|(id, _)| id)
 }
 

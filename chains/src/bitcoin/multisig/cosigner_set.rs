@@ -123,7 +123,7 @@ pub fn expression(cosigner: &Cosigner) -> Result<KeyExpression, CosignerSetError
 
 /// Reads an unsigned transaction of this key's wallet. Builds the descriptor again from the keys in
 /// the log, because the transaction could contain another one.
-pub(in super::super) fn of_wallet(
+pub(in super::super) fn for_wallet(
     chain: &'static Chain,
     key: &ActiveKey,
     unsigned: &Bytes,

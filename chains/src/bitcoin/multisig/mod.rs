@@ -23,7 +23,7 @@ pub use build::{build, cancel, replace};
 pub use combine::{CombineError, InputPayload, PartialSignatures};
 pub use descriptor::{Descriptor, DescriptorError, ScriptType};
 pub use key::{KeyExpression, KeyExpressionError};
-pub(super) use cosigner_set::of_wallet;
+pub(super) use cosigner_set::for_wallet;
 pub use cosigner_set::{CosignerSet, CosignerSetError, expression, script_type};
 pub use plan::Selected;
 pub use reading::{PartlySigned, ReadError};

@@ -43,7 +43,7 @@ fn honest_transaction(withdrawal: &ApprovedWithdrawal) -> Eip1559Fields {
 }
 
 fn is_accepted(withdrawal: &ApprovedWithdrawal, fields: &Eip1559Fields) -> bool {
-    Ethereum.decode(&withdrawal.of(), &fields.encode().into()).is_ok()
+    Ethereum.decode(&withdrawal.wallet_context(), &fields.encode().into()).is_ok()
 }
 
 #[test]

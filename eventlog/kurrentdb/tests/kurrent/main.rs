@@ -37,7 +37,7 @@ fn keyed(append: Append, key: &str) -> Append {
     let idempotency = Idempotency {
         caller: "tester".to_owned(),
         key: key.to_owned(),
-        request_sha256: Digest::of(b"body"),
+        request_sha256: Digest::sha256(b"body"),
         outcome: key.as_bytes().to_vec(),
     };
     Append { idempotency: Some(idempotency), ..append }

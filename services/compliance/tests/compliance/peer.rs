@@ -31,7 +31,7 @@ impl Drop for Peer {
 
 impl Peer {
     /// Starts an institution that knows the VASP's certificate.
-    pub(crate) fn of(vasp: &VaspServers) -> Self {
+    pub(crate) fn start(vasp: &VaspServers) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compliance/peer.py");
         let mut python = Command::new("python3");

@@ -106,7 +106,7 @@ async fn clients_learn_which_institution_got_their_name() {
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_learn_once_which_institution_may_have_got_their_name() {
     let vasp = vasp().await;
-    let peer = Peer::of(&vasp);
+    let peer = Peer::start(&vasp);
     let other = peer.known_as();
     let to = peer.own["address"].as_str().unwrap().to_owned();
     drop(peer);
@@ -129,8 +129,8 @@ async fn each_response_is_recorded_once_although_calls_get_lost() {
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_institution_of_the_payee_can_agree() {
     let vasp = vasp().await;
-    let mut peer = Peer::of(&vasp);
-    let mut another = Peer::of(&vasp);
+    let mut peer = Peer::start(&vasp);
+    let mut another = Peer::start(&vasp);
     vasp.admit(&peer.known_as()).await;
     let to = peer.own["address"].as_str().unwrap().to_owned();
     let transfer = vasp.pay("Jones, Bob", Holder::Institution(to)).await;
@@ -153,8 +153,8 @@ async fn only_the_institution_of_the_payee_can_agree() {
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_institution_of_the_payee_learns_the_transaction() {
     let vasp = vasp().await;
-    let mut peer = Peer::of(&vasp);
-    let mut another = Peer::of(&vasp);
+    let mut peer = Peer::start(&vasp);
+    let mut another = Peer::start(&vasp);
     vasp.admit(&peer.known_as()).await;
     let lei = label("5493001KJTIIGC8Y1R12");
     vasp.admit(&Counterparty { lei, name: label("Other Bank Ltd"), ..another.known_as() }).await;
@@ -200,7 +200,7 @@ fn inquiry(peer: &Peer, payee: &str, amount: f64) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_inquiry_with_unreadable_names_is_rejected() {
     let vasp = vasp().await;
-    let mut peer = Peer::of(&vasp);
+    let mut peer = Peer::start(&vasp);
     vasp.admit(&peer.known_as()).await;
     let to = travel_address(&vasp).await;
     let standard = inquiry(&peer, "Smith Alice", 1.0).to_string();
@@ -231,7 +231,7 @@ async fn an_inquiry_with_unreadable_names_is_rejected() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_message_counts_once_and_only_for_its_amount() {
     let vasp = vasp().await;
-    let mut peer = Peer::of(&vasp);
+    let mut peer = Peer::start(&vasp);
     vasp.admit(&peer.known_as()).await;
     let to = travel_address(&vasp).await;
     let first = vasp.receive(TRANSACTION, ETHER, &stranger()).await;
@@ -272,7 +272,7 @@ async fn a_message_counts_once_and_only_for_its_amount() {
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_about_earlier_payments_are_not_read_or_taken_again() {
     let vasp = vasp().await;
-    let mut peer = Peer::of(&vasp);
+    let mut peer = Peer::start(&vasp);
     vasp.admit(&peer.known_as()).await;
     let to = travel_address(&vasp).await;
     let before = vasp.unfiled_messages().await;
@@ -298,7 +298,7 @@ async fn messages_about_earlier_payments_are_not_read_or_taken_again() {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_message_clears_one_of_two_deposits_that_arrive_together() {
     let vasp = vasp().await;
-    let mut peer = Peer::of(&vasp);
+    let mut peer = Peer::start(&vasp);
     vasp.admit(&peer.known_as()).await;
     let to = travel_address(&vasp).await;
     let say = inquiry(&peer, "Smith Alice", 1.0);
@@ -317,7 +317,7 @@ async fn one_message_clears_one_of_two_deposits_that_arrive_together() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_institution_gets_messages_at_its_own_host_only() {
     let vasp = vasp().await;
-    let mut peer = Peer::of(&vasp);
+    let mut peer = Peer::start(&vasp);
     vasp.admit(&peer.known_as()).await;
     let to = peer.own["address"].as_str().unwrap().to_owned();
     vasp.pay("Jones, Bob", Holder::Institution(to)).await;
@@ -336,7 +336,7 @@ async fn an_institution_gets_messages_at_its_own_host_only() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stranger_learns_nothing_about_clients() {
     let vasp = vasp().await;
-    let mut stranger = Peer::of(&vasp);
+    let mut stranger = Peer::start(&vasp);
     let to = travel_address(&vasp).await;
     let say = inquiry(&stranger, "Smith Alice", 1.0);
     // A travel address of no client: the peer replaces `*` by a random id, and `?t=i` marks an inquiry.
@@ -469,7 +469,7 @@ async fn what_officers_ordered_to_keep_is_erased_once_the_order_ends() {
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_about_an_erased_client_are_not_stored() {
     let vasp = vasp().await;
-    let mut peer = Peer::of(&vasp);
+    let mut peer = Peer::start(&vasp);
     let to = travel_address(&vasp).await;
     vasp.close_client().await;
     vasp.erase_what_is_due().await;

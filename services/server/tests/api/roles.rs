@@ -7,7 +7,7 @@ use strongroom_api::{
     caller::{Caller, Credential},
     rest::{
         document,
-        operations::{TABLE, of_route, permissions},
+        operations::{TABLE, for_route, permissions},
     },
 };
 use strongroom_credentials::ApiTokenId;
@@ -139,7 +139,7 @@ async fn every_graphql_field_does_what_the_policy_decides() {
             let is_same = |field: &&Value| field["name"].as_str().unwrap().to_lowercase() == id;
             let Some(field) = fields.find(is_same) else { continue };
             let query = format!("{root} {{ {} }}", call(field));
-            let name = of_route(&method.to_uppercase(), path).unwrap();
+            let name = for_route(&method.to_uppercase(), path).unwrap();
             for user in ["ian", "bob", "eve"] {
                 let response = server.graphql(&home.token(user), &query).await;
                 let refused = response["errors"][0]["extensions"]["rule"] == "role-missing";

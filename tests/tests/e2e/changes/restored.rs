@@ -19,7 +19,7 @@ struct Terminal {
 }
 
 impl Terminal {
-    fn of(signer: &SignerProcess, binaries: &Command, arguments: &[&str]) -> Self {
+    fn spawn(signer: &SignerProcess, binaries: &Command, arguments: &[&str]) -> Self {
         let program = binaries.get_program().to_str().unwrap().to_owned();
         let config = signer.directory.join("signer.toml").display().to_string();
         let mut line = format!("stty -echo; {program} {} --config {config}", arguments[0]);
@@ -80,7 +80,7 @@ fn words(screen: &str) -> String {
 
 fn at_terminal(strongroom: &Deployment, signer: usize, arguments: &[&str]) -> Terminal {
     let program = strongroom.desk.binaries.signer();
-    Terminal::of(&strongroom.signers[signer], &program, arguments)
+    Terminal::spawn(&strongroom.signers[signer], &program, arguments)
 }
 
 /// Runs the backup of a signer and returns the shards that it shows, one after the other.

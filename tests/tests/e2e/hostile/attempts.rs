@@ -212,7 +212,7 @@ fn account_payments_are_read_by(signer: usize) {
     for (name, twist) in on_accounts() {
         let request = wallet.ask_and_approve(&mut cluster.ledger);
         let nonce = wallet.next_nonce(&cluster.ledger);
-        let mut raw = RawTransaction::of(&wallet, &request.intent, nonce);
+        let mut raw = RawTransaction::from_intent(&wallet, &request.intent, nonce);
         assert_eq!(raw.bytes(), wallet.payment(&request.intent, nonce), "the encoder by hand");
         twist(&mut raw);
         let attempt = wallet.attempt(raw.bytes(), 21_000 * GAS_PRICE);

@@ -26,7 +26,7 @@ use super::catalog::assert_response;
 use super::cluster::{Cluster, HSM};
 use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board, next, second_of, tightened, two_hours_ago};
-use super::own_time::of_second;
+use super::own_time::second_destination_rule;
 use super::transactions::RawTransaction;
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
@@ -144,7 +144,7 @@ impl TokenWallet {
         let nonce = self.wallet.next_nonce(ledger) - u64::from(number > 1);
         let data = write_call(intent, &self.wallet.deposit, &ledger.state.tokens()).unwrap().data;
         let gas_price = GAS_PRICE + u128::from(number);
-        let payment = RawTransaction::of(&self.wallet, intent, nonce);
+        let payment = RawTransaction::from_intent(&self.wallet, intent, nonce);
         let mut transaction = RawTransaction { gas_price, gas: GAS, value: 0, data, ..payment };
         bend(&mut transaction);
         let attempt = self.wallet.numbered_attempt(number, transaction.bytes(), GAS * gas_price);
@@ -276,7 +276,7 @@ fn only_a_quorum_admits_a_function() {
 #[test]
 fn a_grant_waits_for_the_time_lock_by_the_signers_clock() {
     let (mut cluster, caller) = start(two_hours_ago(), |policy| {
-        policy.rules.push(of_second("waits", Delay { seconds: HOUR_S }));
+        policy.rules.push(second_destination_rule("waits", Delay { seconds: HOUR_S }));
     });
     let call = caller.approved_call(&mut cluster, DEPOSIT);
     let approved = cluster.ledger.clone();
@@ -286,7 +286,7 @@ fn a_grant_waits_for_the_time_lock_by_the_signers_clock() {
 #[test]
 fn a_new_function_cools_off_by_the_signers_clock() {
     let (mut cluster, caller) = start(two_hours_ago(), |policy| {
-        policy.rules.push(of_second("cools", Allowlist { cooling_off_s: HOUR_S }));
+        policy.rules.push(second_destination_rule("cools", Allowlist { cooling_off_s: HOUR_S }));
     });
     confirm_dates(&cluster, &cluster.ledger);
     change_policy(&mut cluster.ledger, add_function);

@@ -41,7 +41,7 @@ use super::cluster::Cluster;
 use super::entries::{Lie, tell_in, written};
 use super::forgery::Forgery as _;
 use super::governed::{agree, governed_by, next, request, second_of, tightened, two_hours_ago};
-use super::own_time::of_second;
+use super::own_time::second_destination_rule;
 
 /// The compliance server.
 const SERVER: UserId = UserId(Uuid::from_u128(0xc0));
@@ -62,7 +62,7 @@ fn supervise(policy: &mut Policy) {
         check: ScreeningCheck::TravelRule,
         max_age_s: FRESH_S,
     });
-    policy.rules.push(of_second("messages", demand));
+    policy.rules.push(second_destination_rule("messages", demand));
     let classes = vec![label("basic"), label("professional")];
     policy.compliance = Some(ComplianceRules {
         lists: ListRules { need: [label("own")].into(), max_age_s: HOUR_S, names_at: 92 },

@@ -39,7 +39,7 @@ fn bent(s: &Shared, i: &Intent, utxo: &Utxo, change: fn(&mut Psbt)) -> (Bytes, u
 }
 
 /// Makes a UTXO of another wallet look like one of this wallet. Its previous transaction is right.
-fn of_another(s: &mut Shared, i: &Intent, instead: bool) -> (Bytes, u128) {
+fn with_another_descriptor(s: &mut Shared, i: &Intent, instead: bool) -> (Bytes, u128) {
     let descriptor = s.foreign(instead);
     let chain = utxo::Chain::for_network(NETWORK).unwrap();
     let address = descriptor.address(chain, DEPOSIT).unwrap();
@@ -100,8 +100,8 @@ fn on_both() -> Vec<(&'static str, Bent)> {
                 psbt.unsigned_tx.input[0].previous_output = strange_outpoint();
             })
         }),
-        ("cosigners-descriptor-with-a-strangers-key", |s, i, _| of_another(s, i, true)),
-        ("cosigners-descriptor-with-a-key-more", |s, i, _| of_another(s, i, false)),
+        ("cosigners-descriptor-with-a-strangers-key", |s, i, _| with_another_descriptor(s, i, true)),
+        ("cosigners-descriptor-with-a-key-more", |s, i, _| with_another_descriptor(s, i, false)),
         ("cosigners-another-descriptor-named", |s, i, utxo| {
             let stranger = s.foreign(true).to_string();
             let bytes = altered(&s.honest(i, utxo), |psbt| {

@@ -26,7 +26,7 @@ use super::governed::{governed_by, next, request, two_hours_ago};
 const HOUR_S: u64 = 3_600;
 
 /// A rule for the second destination only, so that honest payments after a case aren't affected.
-pub(super) fn of_second(id: &str, demand: impl Into<RuleEffect>) -> PolicyRule {
+pub(super) fn second_destination_rule(id: &str, demand: impl Into<RuleEffect>) -> PolicyRule {
     let scope = Scope { destinations: [label("second")].into(), ..Scope::default() };
     PolicyRule { scope, ..rule(id, demand) }
 }
@@ -51,7 +51,7 @@ fn commits(response: &SignerResponse) {
 fn the_cooling_off_begins_when_the_signer_reads_of_it() {
     let (mut cluster, wallet, second) = governed_by(two_hours_ago(), |policy| {
         let cooling_off_s = HOUR_S;
-        policy.rules.push(of_second("cools", Allowlist { cooling_off_s }));
+        policy.rules.push(second_destination_rule("cools", Allowlist { cooling_off_s }));
     });
     let size = cluster.ledger.size();
     let listed = cluster.ledger.now;
@@ -82,7 +82,7 @@ fn the_cooling_off_of_any_counts_for_every_address() {
     let (mut cluster, wallet, stranger) = governed_by(two_hours_ago(), |policy| {
         let is_second = |listed: &&mut Destination| listed.label == label("second");
         policy.destinations.iter_mut().find(is_second).unwrap().address = "any".parse().unwrap();
-        policy.rules.push(of_second("cools", Allowlist { cooling_off_s: HOUR_S }));
+        policy.rules.push(second_destination_rule("cools", Allowlist { cooling_off_s: HOUR_S }));
         let asset = Network::LITECOIN_REGTEST.native_asset();
         let max = VelocityLimit::Amount { asset, units: Amount::new(1_000_000_000) };
         let per = LimitPer::Wallet;
@@ -206,7 +206,7 @@ fn a_time_lock_begins_when_the_signer_reads_the_approval() {
     let (mut cluster, wallet, second) = governed_by(two_hours_ago(), |_| ());
     let transfer = attempted(&mut cluster, &wallet, &second);
     let mut policy = next(&cluster.ledger);
-    policy.rules.push(of_second("waits", Delay { seconds: HOUR_S }));
+    policy.rules.push(second_destination_rule("waits", Delay { seconds: HOUR_S }));
     cluster.ledger.run(Command::TightenPolicy { policy, user: OLA });
     cluster.ledger.now = clock();
     let response = cluster.reader(0).commit(transfer, 1);
@@ -222,7 +222,7 @@ fn opening_hours_apply_when_the_signer_reads_the_request() {
         let from_minute = minute(then);
         let to_minute = (minute(then) + 60) % 1_440;
         let days = Day::ALL.into();
-        policy.rules.push(of_second("hours", Hours { days, from_minute, to_minute }));
+        policy.rules.push(second_destination_rule("hours", Hours { days, from_minute, to_minute }));
     });
     let transfer = attempted(&mut cluster, &wallet, &second);
     cluster.ledger.now = clock();

@@ -284,7 +284,7 @@ fn account_replacements_are_read_by(signer: usize) {
         cluster.sign(&c, request.intent.transfer);
         let fee = 21_000 * GAS_PRICE * 2;
         for (number, twist) in [(2, Some(twist)), (3, None)] {
-            let mut raw = RawTransaction::of(&c, &request.intent, nonce);
+            let mut raw = RawTransaction::from_intent(&c, &request.intent, nonce);
             raw.gas_price = 2 * GAS_PRICE;
             if let Some(twist) = twist {
                 twist(&mut raw);
@@ -330,7 +330,7 @@ fn cancellations_are_read_by(signer: usize) {
         let gas = gas(2 * GAS_PRICE);
         let own = c.address(DEPOSIT);
         let honest = ethereum::cancel(chain, &own, nonce, gas).unwrap().to_bytes();
-        let mut raw = RawTransaction::of(&c, &request.intent, nonce);
+        let mut raw = RawTransaction::from_intent(&c, &request.intent, nonce);
         raw.to = hex::decode(own.as_str().trim_start_matches("0x")).unwrap();
         (raw.value, raw.gas_price) = (0, 2 * GAS_PRICE);
         assert_eq!(raw.bytes(), honest, "the encoder by hand");

@@ -51,7 +51,7 @@ pub(super) struct RawTransaction {
 }
 
 impl RawTransaction {
-    pub(super) fn of(wallet: &TestWallet, intent: &Intent, nonce: u64) -> Self {
+    pub(super) fn from_intent(wallet: &TestWallet, intent: &Intent, nonce: u64) -> Self {
         let chain = ethereum::Chain::for_network(wallet.network).unwrap();
         Self {
             chain_id: chain.id.into(),

@@ -84,7 +84,7 @@ enum TopicKind {
 impl TopicKind {
     const fn title(self) -> &'static str {
         match self {
-            Self::Alert => "Alerts that your role can mend",
+            Self::Alert => "Alerts that your role can fix",
             Self::Case => "Cases that wait for compliance officers",
             Self::Reminder => "Proposals that expire soon without your vote",
             Self::Proposal => "Proposals that wait for your vote",
@@ -172,7 +172,7 @@ impl Mailer {
         topics
     }
 
-    /// Returns the open alerts that one of the user's roles can mend.
+    /// Returns the open alerts that one of the user's roles can fix.
     fn open_alerts(&self, user: &User) -> Vec<MailTopic> {
         let alerts = self.alerts.list().into_iter();
         let topics = alerts.filter(|alert| user.roles.contains(&alert.role)).map(|alert| {

@@ -1,4 +1,4 @@
-//! New keys for the server after a break-in. The log goes on, and the attacker's keys are worth nothing.
+//! New keys for the server after a breach. The log goes on, and the attacker's keys are worth nothing.
 
 use std::{fs, path::Path, process::Command};
 

@@ -1,5 +1,5 @@
 //! `strongroom-server identity`: gives a server new keys and a new passphrase, and keeps its log. The steps after a
-//! break-in are in docs/operate/new-keys.md.
+//! breach are in docs/operate/new-keys.md.
 
 use std::path::{Path, PathBuf};
 

@@ -55,7 +55,7 @@ enum Command {
     /// Copy, export and recover the log. Stop the server first, except for `export`.
     #[command(subcommand)]
     Ledger(ledger::LedgerCommand),
-    /// Give the server new keys or a new passphrase, such as after a break-in.
+    /// Give the server new keys or a new passphrase, such as after a breach.
     #[command(subcommand)]
     Identity(identity::IdentityCommand),
     /// Back up the log, the server's state, its keys and its configuration. The server can run meanwhile.

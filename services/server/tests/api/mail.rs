@@ -200,10 +200,10 @@ async fn a_refused_address_raises_an_alert_and_stops_nobody() {
     assert_eq!(alert["subject"], user("ada").to_string());
     assert!(!alert.to_string().contains("gone@"), "{alert}");
     set_email(&home, &server, "bob", "bob@example.com").await;
-    assert!(!mail.next_for("bob").await.contains("Alerts"), "only administrators can mend it");
+    assert!(!mail.next_for("bob").await.contains("Alerts"), "only administrators can fix it");
     set_email(&home, &server, "kim", "kim@example.com").await;
     let text = mail.next_for("kim").await;
-    assert!(text.contains("Alerts that your role can mend: ") && text.contains("/security\r\n"));
+    assert!(text.contains("Alerts that your role can fix: ") && text.contains("/security\r\n"));
     server.stop().await;
 }
 

@@ -2,7 +2,7 @@
 //! (NFTs) that the policy admits. An asset's name contains no contract, because humans read it.
 //! Only the policy says which contract is meant.
 
-use crate::{Address, Amount, Network, TextError, item::NftId, text::as_text};
+use crate::{Address, Amount, Network, TextError, nft_id::NftId, text::as_text};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,

@@ -70,7 +70,7 @@ pub mod freeze;
 pub mod governance;
 mod id;
 mod intent;
-mod item;
+mod nft_id;
 pub mod key;
 pub mod labels;
 pub mod lists;
@@ -124,7 +124,7 @@ pub use id::{
     SignerId, SubjectId, TransferId, UserId, WalletId,
 };
 pub use intent::{Intent, PaymentRequest};
-pub use item::NftId;
+pub use nft_id::NftId;
 pub use network::{FundsModel, Network, NetworkError, PublicNames, SignatureKind};
 pub use order::{Date, DateError};
 pub use recorded::{RecordedEntry, RecordedEvent, Unreadable, UnreadableEntry};

@@ -2,9 +2,9 @@
 //! each entry again, on everything before it, and accept the entry only if the same events follow.
 //! They can't see blockchains: for deposits they count the signatures of observers.
 
-mod standing;
+mod authorization;
 
-pub use standing::{AuthorizedMember, SignableAttempt, check_member};
+pub use authorization::{AuthorizedMember, SignableAttempt, check_member};
 
 use crate::{
     Command, Corrupt, ErrorCode, Event, Head, Position, RecordedEntry, RecordedEvent, Refusal,
@@ -104,7 +104,7 @@ impl VerifiedState {
         attempt: u32,
         now: Timestamp,
     ) -> Result<SignableAttempt<'_>, Refusal> {
-        standing::authorized(&self.state, transfer, attempt, now, false)
+        authorization::authorized(&self.state, transfer, attempt, now, false)
     }
 
     /// As [`Self::authorized`], for a signer that has already signed these bytes, or others that
@@ -115,7 +115,7 @@ impl VerifiedState {
         attempt: u32,
         now: Timestamp,
     ) -> Result<SignableAttempt<'_>, Refusal> {
-        standing::authorized(&self.state, transfer, attempt, now, true)
+        authorization::authorized(&self.state, transfer, attempt, now, true)
     }
 
     /// Judges the transfer by the reader's own clock, besides the log's dates: as if it had been
@@ -128,6 +128,6 @@ impl VerifiedState {
         arrived_at: Option<Timestamp>,
         late: &LateRequests,
     ) -> Result<u64, Refusal> {
-        standing::demand_by_own_clock(&self.state, transfer, arrived_at, late)
+        authorization::demand_by_own_clock(&self.state, transfer, arrived_at, late)
     }
 }

@@ -2,7 +2,7 @@
 //! quorum for compliance can give any status. One officer can only make it stricter, and the
 //! compliance server can only give new clients the lowest class.
 
-use super::{DecisionResult, decide_on, facts::check_time};
+use super::{DecisionResult, decide_on, prices::check_time};
 use crate::{
     ClientId, ErrorCode, Refusal, State, Stream, Timestamp,
     clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},

@@ -12,7 +12,7 @@ mod ceremony;
 pub(crate) mod clients;
 pub(crate) mod deposits;
 mod dispatch;
-mod facts;
+mod prices;
 mod freeze;
 pub(crate) mod holds;
 mod key_backup;
@@ -198,7 +198,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::HaltKey { key, halted } => ceremony::halt(state, key, halted),
         C::Freeze(set) => freeze::set(state, set),
         C::StopTransfer { transfer, stopped } => payment::stop(state, transfer, stopped),
-        C::QuotePrice(quoted) => facts::quote(state, quoted, now),
+        C::QuotePrice(quoted) => prices::quote(state, quoted, now),
         C::RecordScreening(result) => screening::record_result(state, result, now),
         C::ReadList(read) => screening::read_list(state, read, now),
         C::SetClientStatus(set) => clients::set(state, set, now),

@@ -2,7 +2,7 @@
 //! the end of payments and proofs of reserves wait until as many observers agree as the policy demands. Signers
 //! decide every entry again, so they stop if the server doesn't wait.
 
-use super::{DecisionResult, Events, deposits, facts::check_time, screening::arrived_deposit};
+use super::{DecisionResult, Events, deposits, prices::check_time, screening::arrived_deposit};
 use crate::{
     Address, AddressPath, Amount, Asset, DepositId, Digest, ErrorCode, Refusal, State, Stream,
     Timestamp, UserId, WalletId,

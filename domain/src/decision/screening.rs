@@ -4,7 +4,7 @@
 
 use super::{
     DecisionResult, accounts, clients, decide_on, deposits,
-    facts::check_time,
+    prices::check_time,
     payment,
     proposal::{self, NewProposal},
     request,

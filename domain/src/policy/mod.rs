@@ -2,7 +2,7 @@
 //! another rule never lets more pass, except the first that permits it, limits its fee or asks for approvals. Signers
 //! and auditors evaluate the policy again, and must get the same result.
 
-mod case;
+mod input;
 mod check;
 mod compliance;
 mod decision;
@@ -19,7 +19,7 @@ mod tests;
 mod tighten;
 mod offline_sessions;
 
-pub use case::{AllowlistDates, PolicyContext, PolicyInput};
+pub use input::{AllowlistDates, PolicyContext, PolicyInput};
 pub use check::{MAX_PRICE_S, MAX_RULES, MAX_WAIT_S, MIN_EPOCH_S};
 pub use compliance::{
     ClientRules, ComplianceRules, KeepYears, ListRules, ScreeningOutcome, TravelRules,

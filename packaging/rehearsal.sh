@@ -179,7 +179,7 @@ has_next_protocol_version() { [ "$(protocol_version_in_force)" = "$next_protocol
 protocol_version_is_refused() {
   local response
   response=$(propose_protocol_version)
-  [ "$(field rule <<<"$response")" = protocol-version ] || die "protocol version $next_protocol_version was not refused: $response"
+  [ "$(field code <<<"$response")" = protocol-version ] || die "protocol version $next_protocol_version was not refused: $response"
   diary "protocol version $next_protocol_version is refused: $(field detail <<<"$response")"
 }
 
@@ -211,7 +211,7 @@ rehearse() {
   # The old release has initialized the log with the newest protocol version that it knows.
   next_protocol_version=$(($(protocol_version_in_force) + 1))
   next_morning; trade
-  give_long_label | grep -v '"rule"' >/dev/null
+  give_long_label | grep -v '"code"' >/dev/null
   protocol_version_is_refused
 
   next_morning; switch_to /packages/next zurich-1 zurich-2; trade
@@ -220,7 +220,7 @@ rehearse() {
   protocol_version_is_refused
 
   next_morning; switch_to /packages/next geneva-2; trade
-  give_long_label | grep -v '"rule"' >/dev/null
+  give_long_label | grep -v '"code"' >/dev/null
   diary 'all programs know the new rule, but the old one is still in force'
 
   # The way back stays open while users decide about the protocol version.

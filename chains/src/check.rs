@@ -378,7 +378,7 @@ fn check_event(
     let context = TransferContext { attempts, ..TransferContext::from_state(state, id)? };
     check_attempt(&context, attempt, time).map_err(|refusal| {
         let reason = format!("the signed transaction of attempt {attempt}: {}", refusal.reason);
-        Refusal::new(refusal.rule, reason)
+        Refusal::new(refusal.code, reason)
     })
 }
 

@@ -91,7 +91,7 @@ mod tests {
         let next = conflict_set(2, Some(9_000));
         let after = |earlier: &ConflictSet, seconds| {
             let result = next.check_excludes(1, earlier, SIGNED.plus_seconds(seconds));
-            result.map_err(|refusal| refusal.rule)
+            result.map_err(|refusal| refusal.code)
         };
         assert_eq!(after(&conflict_set(2, None), 0), Ok(()));
         assert_eq!(after(&conflict_set(1, None), u64::MAX), Err(ErrorCode::SignerAttemptConflict));

@@ -84,8 +84,8 @@ fn problem_line(status: reqwest::StatusCode, problem: Option<&Value>) -> String 
         "this isn't a Strongroom server"
     };
     let detail = field("detail").or(field("title")).unwrap_or(without_document);
-    match field("rule") {
-        Some(rule) => format!("{status}, rule {rule}: {detail}"),
+    match field("code") {
+        Some(code) => format!("{status}, code {code}: {detail}"),
         None => format!("{status}: {detail}"),
     }
 }

@@ -121,7 +121,7 @@ pub fn run_main(binary: &str, command: impl FnOnce(&mut CliOutput<'_>) -> Result
 
 /// Turns a [`Refusal`], whose text starts with its error code, into a sentence. Other errors pass through.
 pub fn explain_refusal(error: anyhow::Error) -> anyhow::Error {
-    if error.is::<Refusal>() { anyhow!("refused by the rule {error}") } else { error }
+    if error.is::<Refusal>() { anyhow!("refused with the code {error}") } else { error }
 }
 
 /// Runs asynchronous work to its end.

@@ -328,7 +328,7 @@ fn why_not_allowed(refusal: &Refusal) -> String {
         (ErrorCode::RoleMissing, "Only approvers can vote."),
         (ErrorCode::AlreadyVoted, "You have voted."),
     ];
-    let hint = hints.iter().find(|(rule, _)| *rule == refusal.rule);
+    let hint = hints.iter().find(|(code, _)| *code == refusal.code);
     hint.map_or_else(
         || format!("You can’t vote: {}.", refusal.reason),
         |(_, hint)| (*hint).to_owned(),

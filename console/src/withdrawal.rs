@@ -327,7 +327,7 @@ impl Timeline<'_> {
     fn refusal(&self, at: u64) -> Step {
         let refusal = row_at(self.item.rows("refusals"), at);
         let title = format!("Refused by signer …{}", short_id(refusal.text("signer")));
-        let reason = format!("{} ({})", refusal.text("reason"), refusal.text("rule"));
+        let reason = format!("{} ({})", refusal.text("reason"), refusal.text("code"));
         Step { detail: self.compare_refused(&refusal), ..Step::new(Tone::Stopped, title, reason) }
     }
 
@@ -406,7 +406,7 @@ mod tests {
             ],
             "proposal": { "votes": [{ "position": 3, "approver": "ada" }] },
             "refusals": [
-                { "position": 5, "signer": "oslo", "rule": "signer-expired", "reason": "too late" },
+                { "position": 5, "signer": "oslo", "code": "signer-expired", "reason": "too late" },
             ],
         });
         let row = Row(row.as_object().unwrap().clone());

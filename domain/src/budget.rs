@@ -157,7 +157,7 @@ mod tests {
         budget.check_cancellation(id(1), TOTAL).unwrap();
         budget.attempt(id(1), Amount::new(30), FundsModel::AccountWithNonce);
         budget.check_cancellation(id(1), TOTAL).unwrap();
-        assert_eq!(budget.check_cancellation(id(2), TOTAL).unwrap_err().rule, ErrorCode::Budget);
+        assert_eq!(budget.check_cancellation(id(2), TOTAL).unwrap_err().code, ErrorCode::Budget);
         budget.end(id(1));
         budget.check_cancellation(id(2), TOTAL).unwrap();
     }
@@ -168,7 +168,7 @@ mod tests {
         let mut budget = FeeBudget::default();
         budget.begin(id(1), Amount::new(60));
         assert_eq!(budget.left(TOTAL), Amount::new(40));
-        assert_eq!(budget.check(Amount::new(41), TOTAL).unwrap_err().rule, ErrorCode::Budget);
+        assert_eq!(budget.check(Amount::new(41), TOTAL).unwrap_err().code, ErrorCode::Budget);
         budget.check(Amount::new(40), TOTAL).unwrap();
         // A later attempt may state a lower cost, but an earlier one can still take effect.
         for cost in [5, 10, 1] {

@@ -11,7 +11,7 @@
 //! # Example
 //!
 //! ```
-//! use strongroom_domain::{Command, Rule, State, Timestamp, decide};
+//! use strongroom_domain::{Command, ErrorCode, State, Timestamp, decide};
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! // The first command is always the governance configuration, which all approvers except auto-approvers have signed.
@@ -26,7 +26,7 @@
 //! assert_eq!(state.governance.in_force()?.policy.version, 1);
 //!
 //! let refusal = decide(&state, genesis, now).unwrap_err();
-//! assert_eq!(refusal.rule, Rule::GovernanceState, "a log has only one genesis entry");
+//! assert_eq!(refusal.code, ErrorCode::GovernanceState, "a log has only one genesis entry");
 //! # Ok(())
 //! # }
 //! ```

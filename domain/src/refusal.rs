@@ -7,20 +7,20 @@ use std::{fmt, str::FromStr};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 #[serde(deny_unknown_fields)]
-#[error("{rule}: {reason}")]
+#[error("{code}: {reason}")]
 pub struct Refusal {
-    pub rule: ErrorCode,
+    pub code: ErrorCode,
     /// What was wrong and what would be right, for humans to read. Never contains a secret.
     pub reason: String,
 }
 
 impl Refusal {
-    pub fn new(rule: ErrorCode, reason: impl Into<String>) -> Self {
-        Self { rule, reason: reason.into() }
+    pub fn new(code: ErrorCode, reason: impl Into<String>) -> Self {
+        Self { code, reason: reason.into() }
     }
 }
 
-macro_rules! rules {
+macro_rules! error_codes {
     ($($(#[$doc:meta])* $variant:ident = $id:literal,)*) => {
         /// Every rule that can refuse a command or an order.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -37,7 +37,7 @@ macro_rules! rules {
     };
 }
 
-rules! {
+error_codes! {
     /// The governance configuration contradicts itself, or contains something invalid.
     GovernanceInvalid = "governance-invalid",
     /// The log already has a governance configuration, or has none yet.
@@ -292,8 +292,8 @@ impl FromStr for ErrorCode {
     type Err = TextError;
 
     fn from_str(text: &str) -> Result<Self, TextError> {
-        let rule = Self::ALL.iter().copied().find(|rule| rule.id() == text);
-        rule.ok_or_else(|| TextError(format!("no rule is called `{text}`")))
+        let code = Self::ALL.iter().copied().find(|code| code.id() == text);
+        code.ok_or_else(|| TextError(format!("no error code is called `{text}`")))
     }
 }
 

@@ -682,7 +682,7 @@ mod tests {
         for number in 1..=9 {
             // One signer refused them all.
             let values = (number, id(number), id(0));
-            let sql = "INSERT INTO refusals (position, [transaction], refused_at, attempt, signer, rule, reason)
+            let sql = "INSERT INTO refusals (position, [transaction], refused_at, attempt, signer, code, reason)
                        VALUES (?, ?, '', 1, ?, '', '')";
             db.execute(sql, values).unwrap();
         }

@@ -172,7 +172,7 @@ impl From<UnreadableEntry> for Finding {
 impl From<Violation> for Finding {
     fn from(error: Violation) -> Self {
         let (fault, position) = match &error {
-            Violation::Unlawful { position, refusal } => (fault_of(refusal.rule), *position),
+            Violation::Unlawful { position, refusal } => (fault_of(refusal.code), *position),
             Violation::Corrupt { position, .. } | Violation::Order { position, .. } => {
                 (Fault::Violation, *position)
             }
@@ -182,9 +182,9 @@ impl From<Violation> for Finding {
 }
 
 /// Distinguishes invalid signatures from other violations.
-fn fault_of(rule: ErrorCode) -> Fault {
+fn fault_of(code: ErrorCode) -> Fault {
     if [ErrorCode::ApprovalSignature, ErrorCode::GovernanceSignature, ErrorCode::CeremonySignature]
-        .contains(&rule)
+        .contains(&code)
     {
         Fault::BadSignature
     } else {

@@ -106,7 +106,7 @@ impl Desk {
                 let body =
                     json!({ "vote": "approve", "key": key.public_key(), "signature": signature });
                 let response = client.post(&path, &body);
-                if response.body["rule"] != "approval-signature" || read() == statement {
+                if response.body["code"] != "approval-signature" || read() == statement {
                     break response;
                 }
             };

@@ -558,9 +558,9 @@ fn unreadable(error: &UnreadableEntry, is_genuine: bool) -> Refusal {
             | Unreadable::Event(_)
             | Unreadable::ProtocolVersion(_)
     );
-    let rule =
+    let code =
         if is_genuine && is_unknown { ErrorCode::SignerVersion } else { ErrorCode::SignerLogFork };
-    Refusal::new(rule, error.to_string())
+    Refusal::new(code, error.to_string())
 }
 
 /// Fails if this signer cosigned another tree with the same size.

@@ -70,7 +70,7 @@ impl Application {
         let responses = counted(&self.metrics().responses).into_iter();
         let refused = responses.filter(|(status, _)| (400..500).contains(status));
         let commands =
-            commands.map(|(rule, count)| views::FailedCommands { rule: rule.to_owned(), count });
+            commands.map(|(code, count)| views::FailedCommands { code: code.to_owned(), count });
         let requests = refused.map(|(status, count)| views::RefusedRequests { status, count });
         views::Failures { commands: commands.collect(), requests: requests.collect() }
     }

@@ -200,7 +200,7 @@ impl Application {
         request.subject = response;
         let outcome = self.bus().execute(request).await;
         self.metrics().command(outcome.as_ref().err().map(|error| match error {
-            CommandError::Refused(refusal) => refusal.rule.id(),
+            CommandError::Refused(refusal) => refusal.code.id(),
             CommandError::KeyReused { .. } => "idempotency-key-reused",
             CommandError::Conflict { .. } => "conflict",
             CommandError::Unavailable { .. } => "unavailable",

@@ -36,7 +36,7 @@ pub(super) fn operations() -> Vec<Operation> {
                 "Asks a quorum to decide something.",
                 "Each kind of proposal needs a permission of its own. Transfers, keys, and recovery actions \
                  for transfers that are stuck have routes of their own. A book transfer whose reference was \
-                 used is refused with the rule `id-taken`, and the response names its proposal.",
+                 used is refused with the code `id-taken`, and the response names its proposal.",
             )
             .permission_by_kind(permission_name)
             .body_up_to(MAX_POLICY_BYTES)
@@ -93,7 +93,7 @@ impl Application {
         let response = json!({ "proposal": proposal, "expires_at": expires_at.to_string() });
         let result = self.respond(caller, idempotency, command, response).await;
         if ordered.is_some()
-            && let Err(Failure::Refused(refusal @ Refusal { rule: ErrorCode::IdTaken, .. })) =
+            && let Err(Failure::Refused(refusal @ Refusal { code: ErrorCode::IdTaken, .. })) =
                 result
         {
             return Err(Failure::AlreadyProposed { refusal, proposal });

@@ -47,7 +47,7 @@ pub(super) fn operations() -> Vec<Operation> {
                 "Records the caller's approval of several transfers and book transfers.",
                 "The caller signs the text that `GET /api/v1/approvals/together` returns. An approval \
                  that can't count any more is left out, and the others count. If a proposal was \
-                 closed meanwhile, the rule `proposal-not-open` refuses all: read the text again, \
+                 closed meanwhile, the code `proposal-not-open` refuses all: read the text again, \
                  and sign that.",
             )
             // It needs no step-up, because it is signed with an approval key.
@@ -194,6 +194,6 @@ fn as_texts<'a>(ids: impl IntoIterator<Item = &'a ProposalId>) -> Vec<String> {
 }
 
 fn left_out_view(proposal: ProposalId, refusal: Refusal) -> views::LeftOutProposal {
-    let Refusal { rule, reason } = refusal;
-    views::LeftOutProposal { proposal: proposal.to_string(), rule: rule.id().to_owned(), reason }
+    let Refusal { code, reason } = refusal;
+    views::LeftOutProposal { proposal: proposal.to_string(), code: code.id().to_owned(), reason }
 }

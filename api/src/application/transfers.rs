@@ -35,7 +35,7 @@ pub(super) fn operations() -> Vec<Operation> {
                 "Requests a transfer.",
                 "If the policy forbids it, the response names the rule. If not, users can approve \
                  the transfer. Signers sign it when enough users have done so. A `reference` that \
-                 was used is refused with the rule `id-taken`, and the response names its transfer.",
+                 was used is refused with the code `id-taken`, and the response names its transfer.",
             )
             .roles(&[Role::Initiator])
             .step_up()
@@ -198,7 +198,7 @@ impl Application {
             FeeEstimate::Unknown(reason) => (None, Some(reason)),
         };
         let mut preview = views::TransferPreview {
-            rule: None,
+            code: None,
             reason: None,
             decision: None,
             fee,
@@ -209,7 +209,7 @@ impl Application {
             if let Event::Transfer(TransferEvent::Requested(requested)) = event {
                 preview.decision = Some(views::json(&requested.decision));
             } else if let Event::Transfer(TransferEvent::Refused(refused)) = event {
-                preview.rule = Some(refused.rule.id().to_owned());
+                preview.code = Some(refused.code.id().to_owned());
                 preview.reason = Some(refused.reason);
             }
         }
@@ -259,8 +259,8 @@ impl Application {
             if let (Stream::Transfer(transfer), Event::Transfer(TransferEvent::Refused(refused))) =
                 happened
             {
-                self.metrics().command(Some(refused.rule.id()));
-                let refusal = Refusal::new(refused.rule, refused.reason);
+                self.metrics().command(Some(refused.code.id()));
+                let refusal = Refusal::new(refused.code, refused.reason);
                 return Ok(Failure::RefusedAndRecorded { refusal, transfer });
             }
         }
@@ -330,7 +330,7 @@ impl Application {
 
 /// Adds the transfer's id if the request was refused because that transfer has used its reference.
 fn naming_transfer(failure: Failure, transfer: TransferId) -> Failure {
-    if let Failure::Refused(refusal @ Refusal { rule: ErrorCode::IdTaken, .. }) = failure {
+    if let Failure::Refused(refusal @ Refusal { code: ErrorCode::IdTaken, .. }) = failure {
         return Failure::RefusedAndRecorded { refusal, transfer };
     }
     failure

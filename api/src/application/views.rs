@@ -581,7 +581,7 @@ views! {
     /// What would happen if somebody requested the transfer now.
     TransferPreview {
         /// The rule of the policy that would forbid the transfer. Empty: users could approve it.
-        rule: Option<String>,
+        code: Option<String>,
         /// Why the rule would forbid the transfer.
         reason: Option<String>,
         /// The result of each rule of the policy, who would have to approve, and how long the transfer would wait.
@@ -689,7 +689,7 @@ views! {
         /// The proposal's id.
         proposal: String,
         /// The rule that refuses the approval.
-        rule: String,
+        code: String,
         /// What is wrong, for humans to read.
         reason: String,
     }
@@ -787,7 +787,7 @@ views! {
     /// Commands that weren't carried out for the same reason.
     FailedCommands {
         /// The rule that refused them, or the kind of failure, such as `conflict`.
-        rule: String,
+        code: String,
         /// How many there were.
         count: u64,
     }

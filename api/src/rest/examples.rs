@@ -25,7 +25,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("ApprovedTogether.approved", PROPOSAL_IDS),
     ("ApprovedTogether.quorums_reached", PROPOSAL_IDS),
     ("LeftOutProposal.reason", "the proposal is canceled"),
-    ("LeftOutProposal.rule", "proposal-not-open"),
+    ("LeftOutProposal.code", "proposal-not-open"),
     ("StatementTogether.proposals", PROPOSAL_IDS),
     ("RelayVote.key", PUBLIC_KEY),
     ("RelayPasskey.key", PUBLIC_KEY),

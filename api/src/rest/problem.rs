@@ -29,12 +29,12 @@ pub struct ProblemDocument {
     pub detail: String,
     /// The rule that forbids the request, if one does.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub rule: Option<String>,
-    /// If the policy forbids a transfer: the id under which the refusal was recorded. With the rule `id-taken`: the
+    pub code: Option<String>,
+    /// If the policy forbids a transfer: the id under which the refusal was recorded. With the code `id-taken`: the
     /// transfer that has used the reference.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transaction: Option<String>,
-    /// With the rule `id-taken`: the proposal that has used the book transfer's reference.
+    /// With the code `id-taken`: the proposal that has used the book transfer's reference.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proposal: Option<String>,
 }
@@ -47,19 +47,19 @@ impl ProblemDocument {
             title,
             status: status.as_u16(),
             detail: failure.to_string(),
-            rule: None,
+            code: None,
             transaction: None,
             proposal: None,
         };
-        let by_rule = |rule: &str, status| Self {
-            rule: Some(rule.to_owned()),
-            ..new(&format!("refused/{rule}"), "Refused by a rule", status)
+        let with_code = |code: &str, status| Self {
+            code: Some(code.to_owned()),
+            ..new(&format!("refused/{code}"), "Refused by a rule", status)
         };
         let refused = |refusal: &Refusal| {
             let is_forbidden =
-                matches!(refusal.rule, ErrorCode::RoleMissing | ErrorCode::MakerChecker);
+                matches!(refusal.code, ErrorCode::RoleMissing | ErrorCode::MakerChecker);
             let status = if is_forbidden { S::FORBIDDEN } else { S::UNPROCESSABLE_ENTITY };
-            Self { detail: refusal.reason.clone(), ..by_rule(refusal.rule.id(), status) }
+            Self { detail: refusal.reason.clone(), ..with_code(refusal.code.id(), status) }
         };
         match failure {
             Failure::Refused(refusal) => refused(refusal),
@@ -69,8 +69,8 @@ impl ProblemDocument {
             Failure::AlreadyProposed { refusal, proposal } => {
                 Self { proposal: Some(proposal.to_string()), ..refused(refusal) }
             }
-            Failure::Address(_) => by_rule("address-invalid", S::UNPROCESSABLE_ENTITY),
-            Failure::KeyReused => by_rule("idempotency-key-reused", S::UNPROCESSABLE_ENTITY),
+            Failure::Address(_) => with_code("address-invalid", S::UNPROCESSABLE_ENTITY),
+            Failure::KeyReused => with_code("idempotency-key-reused", S::UNPROCESSABLE_ENTITY),
             Failure::Malformed(_) => new("malformed", "Malformed request", S::BAD_REQUEST),
             Failure::KeyMissing => {
                 new("idempotency-key-missing", "Idempotency-Key is missing", S::BAD_REQUEST)

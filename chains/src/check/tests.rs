@@ -382,8 +382,8 @@ impl ApprovedWithdrawal {
     }
 }
 
-pub(crate) fn refused(result: Result<CheckedTx, Refusal>, rule: ErrorCode) {
-    assert_eq!(result.unwrap_err().rule, rule);
+pub(crate) fn refused(result: Result<CheckedTx, Refusal>, code: ErrorCode) {
+    assert_eq!(result.unwrap_err().code, code);
 }
 
 #[test]
@@ -538,7 +538,7 @@ fn an_item_is_paid_only_by_the_approved_safe_transfer() {
         ] {
             let result = withdrawal.judge(calling(&honest, data));
             assert_eq!(
-                result.unwrap_err().rule,
+                result.unwrap_err().code,
                 ErrorCode::SignerIntentMismatch,
                 "{standard}: {what}"
             );
@@ -759,7 +759,7 @@ fn an_attempt_that_does_not_exclude_a_signed_one_is_refused() {
         let second = withdrawal.payment(&withdrawal.intent, &others, OTHER_NONCE);
         let attempt = withdrawal.attempt(second);
         withdrawal.record(attempt);
-        let rule = match network.funds() {
+        let code = match network.funds() {
             // What the first attempt spends is only in the reservation.
             FundsModel::Utxo if network.has_tokens() => ErrorCode::SignerIntentMismatch,
             FundsModel::Utxo | FundsModel::AccountWithNonce => ErrorCode::SignerAttemptConflict,
@@ -768,7 +768,7 @@ fn an_attempt_that_does_not_exclude_a_signed_one_is_refused() {
             | FundsModel::AccountWithExpiry
             | FundsModel::NodeBalance => ErrorCode::SignerIntentMismatch,
         };
-        refused(withdrawal.check(), rule);
+        refused(withdrawal.check(), code);
     }
 }
 
@@ -792,7 +792,7 @@ fn an_attempt_waits_until_all_earlier_ones_have_expired() {
         withdrawal.record(second);
         let after = |seconds| {
             let result = check(&withdrawal.case(), hours(1).plus_seconds(seconds));
-            result.map(drop).map_err(|refusal| refusal.rule)
+            result.map(drop).map_err(|refusal| refusal.code)
         };
         assert_eq!([after(599), after(600)], [Err(ErrorCode::TimeLock), Ok(())]);
     }
@@ -1032,7 +1032,7 @@ fn only_the_keys_low_s_signature_of_the_payment_is_accepted() {
 fn a_logged_transaction_must_be_validly_signed_for_its_attempt() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::ETHEREUM_DEV);
     let complete = |withdrawal: &ApprovedWithdrawal, attempt| {
-        check_attempt(&withdrawal.case(), attempt, NOW).map_err(|refusal| refusal.rule)
+        check_attempt(&withdrawal.case(), attempt, NOW).map_err(|refusal| refusal.code)
     };
     let twice = Intent { amount: sats(2 * PAID), ..withdrawal.intent.clone() };
     // The second transaction has valid signatures too, but makes the payment of another transfer.
@@ -1074,7 +1074,7 @@ fn only_what_the_signed_transaction_returns_is_change() {
     let second = output(1);
     let (paid, change) = if first.amount == sats(PAID) { (first, second) } else { (second, first) };
     let judge =
-        |utxos: &[Utxo]| check_change(&withdrawal.case(), 1, utxos).map_err(|refusal| refusal.rule);
+        |utxos: &[Utxo]| check_change(&withdrawal.case(), 1, utxos).map_err(|refusal| refusal.code);
     assert_eq!(judge(std::slice::from_ref(&change)), Ok(()));
     assert_eq!(judge(&[]), Err(ErrorCode::SignerIntentMismatch), "signers would never spend it");
     let another = OutPoint { txid: "01".repeat(32).into(), ..change.outpoint.clone() };
@@ -1087,7 +1087,7 @@ fn only_what_the_signed_transaction_returns_is_change() {
         assert_eq!(judge(&[change.clone(), invented]), Err(ErrorCode::SignerIntentMismatch));
     }
     let unsigned = check_change(&withdrawal.case(), 2, &[change]);
-    assert_eq!(unsigned.unwrap_err().rule, ErrorCode::SignerIntentMismatch);
+    assert_eq!(unsigned.unwrap_err().code, ErrorCode::SignerIntentMismatch);
 }
 
 #[test]
@@ -1109,7 +1109,7 @@ fn an_internal_transfer_arrives_only_in_the_output_that_pays_the_receiver() {
     let receiver = Some(WalletContext { active_wallet: &active_wallet, ..withdrawal.wallet_context() });
     let case = TransferContext { receiver, ..withdrawal.case() };
     let signed = case.attempts.signed.as_ref().unwrap();
-    let judge = |vout| check_arrival(&case, signed, vout).map_err(|refusal| refusal.rule);
+    let judge = |vout| check_arrival(&case, signed, vout).map_err(|refusal| refusal.code);
     assert_eq!(outputs.len(), 2);
     for (vout, output) in (0..).zip(&outputs) {
         let pays_receiver = output.value.to_sat() == PAID;

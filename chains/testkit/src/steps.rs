@@ -241,8 +241,8 @@ impl Steps for TestLedger {
     }
 
     fn refuse_attempt(&mut self, n: u8) -> Outcome {
-        let (rule, reason) = (ErrorCode::SignerExpired, "too late".to_owned());
-        let refused = AttemptRefused { attempt: 1, signer: signer(1), rule, reason };
+        let (code, reason) = (ErrorCode::SignerExpired, "too late".to_owned());
+        let refused = AttemptRefused { attempt: 1, signer: signer(1), code, reason };
         self.execute(Command::RecordRefusal { transfer: transfer(n), refused })
     }
 

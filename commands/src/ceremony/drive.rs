@@ -188,7 +188,7 @@ impl Ceremonies {
             }
             // The signer has read in the log that the change is over, and the server will soon see that, too.
             (SessionPurpose::Change { .. }, SignerResponse::Refused(refusal))
-                if refusal.rule == ErrorCode::SignerKey =>
+                if refusal.code == ErrorCode::SignerKey =>
             {
                 return Err(Stop::Wait(format!("signer {signer}: {refusal}")));
             }
@@ -203,7 +203,7 @@ impl Ceremonies {
 /// Decides how the ceremony goes on after the domain has refused a command.
 #[expect(clippy::wildcard_enum_match_arm, reason = "waiting helps against no other rule")]
 fn stop_after_refusal(refusal: &Refusal) -> Stop {
-    match refusal.rule {
+    match refusal.code {
         // The ceremony is over, or another try has begun. The job's next step reads the new state.
         ErrorCode::KeyState => Stop::Wait(refusal.to_string()),
         ErrorCode::CeremonyDisagreement => Stop::Restart(refusal.to_string()),

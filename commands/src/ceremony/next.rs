@@ -92,9 +92,9 @@ pub(super) fn stop_after_response(signer: SignerId, response: SignerResponse) ->
     match response {
         SignerResponse::Refused(refusal) => {
             let reason = format!("signer {signer}: {refusal}");
-            if ends_by_itself(refusal.rule) {
+            if ends_by_itself(refusal.code) {
                 Stop::Wait(reason)
-            } else if refusal.rule == ErrorCode::SignerProtocol {
+            } else if refusal.code == ErrorCode::SignerProtocol {
                 Stop::Restart(reason)
             } else {
                 Stop::fail(reason)
@@ -110,8 +110,8 @@ pub(super) fn stop_after_response(signer: SignerId, response: SignerResponse) ->
 
 /// Whether the refusal ends by itself, because the signer only lags behind, lacks a recent
 /// checkpoint, or a clock is wrong.
-const fn ends_by_itself(rule: ErrorCode) -> bool {
-    wants_checkpoint(rule) || matches!(rule, ErrorCode::SignerLogBehind | ErrorCode::SignerClock)
+const fn ends_by_itself(code: ErrorCode) -> bool {
+    wants_checkpoint(code) || matches!(code, ErrorCode::SignerLogBehind | ErrorCode::SignerClock)
 }
 
 /// Sorts encrypted messages by receiver, then by sender. Drops messages that name another sender

@@ -194,7 +194,7 @@ impl Signers {
             Ok(SignerResponse::Usable) => {}
             // The signer will never use the key again. The next request for a signature shows why.
             Ok(SignerResponse::Refused(refusal))
-                if matches!(refusal.rule, ErrorCode::SignerNotInSet | ErrorCode::KeyState) => {}
+                if matches!(refusal.code, ErrorCode::SignerNotInSet | ErrorCode::KeyState) => {}
             _ => return Err(StepError::Unavailable(reason)),
         }
         self.lock_unusable_keys().remove(&(signer, key));

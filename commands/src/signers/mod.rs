@@ -169,7 +169,7 @@ impl Signers {
             LinkError::Unsendable(reason) => SignerCallError::Unreachable { signer, reason },
             LinkError::Malformed(reason) => SignerCallError::Malformed { signer, reason },
         })?;
-        if matches!(&response, SignerResponse::Refused(refusal) if wants_checkpoint(refusal.rule)) {
+        if matches!(&response, SignerResponse::Refused(refusal) if wants_checkpoint(refusal.code)) {
             self.0.checkpoint_cache.outdated(needed.seen_checkpoint);
         }
         Ok(response)
@@ -178,10 +178,10 @@ impl Signers {
 
 /// Whether a signer may accept the same request later. It is behind the log, has restarted or wants a
 /// newer checkpoint, or its state is newer than the server's.
-pub(crate) const fn is_temporary(rule: ErrorCode) -> bool {
-    wants_checkpoint(rule)
+pub(crate) const fn is_temporary(code: ErrorCode) -> bool {
+    wants_checkpoint(code)
         || matches!(
-            rule,
+            code,
             ErrorCode::SignerLogBehind
                 | ErrorCode::SignerProtocol
                 | ErrorCode::SignerClock
@@ -202,6 +202,6 @@ pub(crate) const fn is_temporary(rule: ErrorCode) -> bool {
 
 /// Whether a signer refuses only because it needs more or newer cosignatures. Then the same request
 /// can be repeated.
-pub(crate) const fn wants_checkpoint(rule: ErrorCode) -> bool {
-    matches!(rule, ErrorCode::SignerNotWitnessed | ErrorCode::SignerCheckpointStale)
+pub(crate) const fn wants_checkpoint(code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::SignerNotWitnessed | ErrorCode::SignerCheckpointStale)
 }

@@ -46,7 +46,7 @@ impl Signers {
             Some((offline_session.map_or(0, |offline_session| offline_session.number), response))
         })?;
         let reason = match response {
-            Some(SignerResponse::Refused(refusal)) if is_temporary(refusal.rule) => {
+            Some(SignerResponse::Refused(refusal)) if is_temporary(refusal.code) => {
                 refusal.to_string()
             }
             Some(response) => return Some(Ok(response)),

@@ -278,7 +278,7 @@ impl Conversation<'_> {
         let request = SignerRequest::Checkpoint { checkpoint: checkpoint.text.clone() };
         match self.link.request(&request).await {
             Ok(SignerResponse::Witnessed { .. }) => Ok(true),
-            Ok(SignerResponse::Refused(refusal)) if has_other_log(refusal.rule) => {
+            Ok(SignerResponse::Refused(refusal)) if has_other_log(refusal.code) => {
                 Err(SessionEnd::OtherLog(refusal.to_string()))
             }
             Ok(SignerResponse::Refused(refusal)) => {
@@ -412,17 +412,17 @@ fn entry(record: &Record) -> Result<LogEntry, SessionEnd> {
 fn unexpected(response: &SignerResponse) -> SessionEnd {
     match response {
         // The signer was restarted meanwhile, and needs earlier entries again.
-        SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerLogBehind => {
+        SignerResponse::Refused(refusal) if refusal.code == ErrorCode::SignerLogBehind => {
             SessionEnd::Lost(refusal.to_string())
         }
-        SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerClock => {
+        SignerResponse::Refused(refusal) if refusal.code == ErrorCode::SignerClock => {
             SessionEnd::Stuck {
                 reason: refusal.to_string(),
                 action: "correct the clock that is wrong (docs/operate/problems.md)",
             }
         }
         SignerResponse::Refused(refusal)
-            if matches!(refusal.rule, ErrorCode::SignerVersion | ErrorCode::SignerProtocol) =>
+            if matches!(refusal.code, ErrorCode::SignerVersion | ErrorCode::SignerProtocol) =>
         {
             SessionEnd::Stuck {
                 reason: refusal.to_string(),
@@ -447,17 +447,17 @@ mod tests {
 
     #[test]
     fn an_alert_says_what_a_user_must_do_for_a_signer() {
-        let refused = |rule| unexpected(&SignerResponse::Refused(Refusal::new(rule, "reason")));
-        for (rule, expected) in [
+        let refused = |code| unexpected(&SignerResponse::Refused(Refusal::new(code, "reason")));
+        for (code, expected) in [
             (ErrorCode::SignerVersion, "update the signer"),
             (ErrorCode::SignerProtocol, "update the signer"),
             (ErrorCode::SignerClock, "correct the clock"),
         ] {
-            let end = refused(rule);
+            let end = refused(code);
             let is_expected = matches!(
                 end, SessionEnd::Stuck { action, .. } if action.starts_with(expected)
             );
-            assert!(is_expected, "{rule}: {end:?}");
+            assert!(is_expected, "{code}: {end:?}");
         }
         assert!(matches!(refused(ErrorCode::SignerLogBehind), SessionEnd::Lost(_)));
         assert!(matches!(refused(ErrorCode::SignerLogFork), SessionEnd::OtherLog(_)));

@@ -45,7 +45,7 @@ impl SignerWitness {
         match response {
             SignerResponse::Cosigned { signature } => CosignOutcome::Cosigned(signature),
             SignerResponse::WitnessConflict { size } => CosignOutcome::Conflict { size },
-            SignerResponse::Refused(refusal) if has_other_log(refusal.rule) => {
+            SignerResponse::Refused(refusal) if has_other_log(refusal.code) => {
                 let reason = refusal.to_string();
                 self.peer.report_other_log(reason.clone());
                 CosignOutcome::Fork(reason)
@@ -61,8 +61,8 @@ impl SignerWitness {
 }
 
 /// Whether a refusal says that the signer has another log than the one that the server signed.
-pub(super) const fn has_other_log(rule: ErrorCode) -> bool {
-    matches!(rule, ErrorCode::SignerLogFork | ErrorCode::SignerGenesis | ErrorCode::LogUnlawful)
+pub(super) const fn has_other_log(code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::SignerLogFork | ErrorCode::SignerGenesis | ErrorCode::LogUnlawful)
 }
 
 impl Witness for SignerWitness {

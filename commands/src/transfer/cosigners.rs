@@ -96,8 +96,8 @@ pub enum PsbtError {
     CosignerSet(#[from] CosignerSetError),
 }
 
-fn refuse<T>(rule: ErrorCode, reason: &str) -> Result<T, PsbtError> {
-    Err(Refusal::new(rule, reason).into())
+fn refuse<T>(code: ErrorCode, reason: &str) -> Result<T, PsbtError> {
+    Err(Refusal::new(code, reason).into())
 }
 
 impl StoredAttempt {

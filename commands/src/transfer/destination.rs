@@ -213,7 +213,7 @@ async fn try_plan(
 
 /// Tells the caller what to change. `None` if the payment may succeed once users have approved it.
 fn refusal(plan_error: PlanError) -> Option<Refusal> {
-    let (rule, reason) = match plan_error {
+    let (code, reason) = match plan_error {
         // Change, or funds that other transfers have reserved, can be there by then.
         PlanError::NotYet(_) | PlanError::Expired => return None,
         PlanError::WouldFail(reason) => {
@@ -236,7 +236,7 @@ fn refusal(plan_error: PlanError) -> Option<Refusal> {
             (ErrorCode::WalletFunds, format!("the wallet can't pay this now: {reason}"))
         }
     };
-    Some(Refusal::new(rule, reason))
+    Some(Refusal::new(code, reason))
 }
 
 /// Has the node try a payment without submitting it, either of an approved transfer or of an internal transfer before it is

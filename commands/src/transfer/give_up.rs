@@ -158,7 +158,7 @@ impl Transfers {
         tracing::info!(%transfer, %signer, ?response, "a signer did not abstain");
         let has_signed = matches!(
             &response,
-            Ok(SignerResponse::Refused(Refusal { rule: ErrorCode::SignerAttemptConflict, .. }))
+            Ok(SignerResponse::Refused(Refusal { code: ErrorCode::SignerAttemptConflict, .. }))
         );
         let is_trusted = self.bus.read(|state| check_trusted(state, [&signer]).is_ok());
         Err(if has_signed || !is_trusted { Missing::ForGood } else { Missing::Silent(signer) })

@@ -321,7 +321,7 @@ impl Transfers {
     async fn execute(&self, command: Command) -> Result<Next, StepError> {
         match self.bus.record(command).await {
             Ok(_) => Ok(Next::Continue),
-            Err(CommandError::Refused(refusal)) if refusal.rule == ErrorCode::ObserversMissing => {
+            Err(CommandError::Refused(refusal)) if refusal.code == ErrorCode::ObserversMissing => {
                 Ok(Next::Wait(wait_for_observers(refusal)))
             }
             Err(error) => Err(error.into()),

@@ -39,10 +39,10 @@ pub(super) type Failures = BTreeMap<SignerId, SignerFailure>;
 #[expect(clippy::wildcard_enum_match_arm, reason = "no other response fits the request")]
 pub fn signer_failure(signer: SignerId, response: SignerResponse) -> SignerFailure {
     match response {
-        SignerResponse::Refused(refusal) if is_temporary(refusal.rule) => {
+        SignerResponse::Refused(refusal) if is_temporary(refusal.code) => {
             SignerFailure::Retry(refusal.to_string())
         }
-        SignerResponse::Refused(refusal) if is_about_the_log(refusal.rule) => {
+        SignerResponse::Refused(refusal) if is_about_the_log(refusal.code) => {
             SignerFailure::Unavailable(refusal.to_string())
         }
         SignerResponse::Refused(refusal) => SignerFailure::Refused(refusal),
@@ -60,9 +60,9 @@ pub fn signer_failure(signer: SignerId, response: SignerResponse) -> SignerFailu
 }
 
 /// The refusal concerns the log, its governance configuration or its checkpoints, and not this transfer.
-const fn is_about_the_log(rule: ErrorCode) -> bool {
+const fn is_about_the_log(code: ErrorCode) -> bool {
     matches!(
-        rule,
+        code,
         ErrorCode::LogUnlawful
             | ErrorCode::SignerLogFork
             | ErrorCode::SignerVersion
@@ -306,8 +306,8 @@ impl Transfers {
         signer: SignerId,
         refusal: Refusal,
     ) -> Result<bool, StepError> {
-        let Refusal { rule, reason } = refusal;
-        let refused = AttemptRefused { attempt, signer, rule, reason };
+        let Refusal { code, reason } = refusal;
+        let refused = AttemptRefused { attempt, signer, code, reason };
         let command = Command::RecordRefusal { transfer, refused };
         let request = Request::new(command, Actor::Signer(signer));
         Ok(!self.bus.execute(request).await?.events.is_empty())

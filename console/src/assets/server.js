@@ -6,7 +6,7 @@ export class Refused extends Error {
   constructor(status, body) {
     super(body?.detail ?? `The server responded with ${status}.`);
     this.status = status;
-    this.rule = body?.rule ?? "";
+    this.code = body?.code ?? "";
     this.type = body?.type ?? "";
   }
 }

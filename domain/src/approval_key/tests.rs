@@ -231,7 +231,7 @@ fn only_valid_keys_of_the_relying_party_are_enrolled() {
     let whole = secret().verifying_key().to_encoded_point(false);
     for bytes in [whole.as_bytes().to_vec(), vec![2; 32], [vec![2], vec![0xff; 32]].concat()] {
         let refusal = ApprovalKey::P256 { key: Bytes(bytes) }.check().expect_err("no key");
-        assert_eq!(refusal.rule, ErrorCode::ApprovalKeyInvalid);
+        assert_eq!(refusal.code, ErrorCode::ApprovalKeyInvalid);
     }
     assert!(ApprovalKey::P256 { key: point() }.check().is_ok());
     assert!(ApprovalKey::Ed25519 { key: Bytes(vec![0; 32]) }.check().is_err());

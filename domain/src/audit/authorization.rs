@@ -102,7 +102,7 @@ fn check_attempt<'log>(
     attempt: &AttemptAuthorized,
 ) -> Result<(&'log ActiveWallet, &'log ActiveKey), Refusal> {
     decision::check_attempt(state, intent, attempt).map_err(|refusal| {
-        if refusal.rule == ErrorCode::KeyState {
+        if refusal.code == ErrorCode::KeyState {
             Refusal::new(ErrorCode::SignerKey, refusal.reason)
         } else {
             refusal
@@ -280,7 +280,7 @@ fn current_demand(
     now: Timestamp,
 ) -> Result<(Quorums, u64), Refusal> {
     let refused = |refusal: Refusal| {
-        let reason = format!("{}: {}", refusal.rule, refusal.reason);
+        let reason = format!("{}: {}", refusal.code, refusal.reason);
         Refusal::new(ErrorCode::SignerPolicy, reason)
     };
     let decided = decision::judge_again(state, &request.intent, request)?;
@@ -326,9 +326,9 @@ pub(super) fn demand_by_own_clock(
         return Ok(0);
     }
     let decided = decision::judge_by_own_clock(state, request, arrived_at, late)?;
-    let quorums = decided.allowed().map_err(|Refusal { rule, reason }| {
+    let quorums = decided.allowed().map_err(|Refusal { code, reason }| {
         let reason =
-            format!("the log's dates allow it, this signer's clock doesn't: {rule}: {reason}");
+            format!("the log's dates allow it, this signer's clock doesn't: {code}: {reason}");
         Refusal::new(ErrorCode::SignerClock, reason)
     })?;
     match request.proposal.and_then(|id| state.proposals.get(&id)).and_then(Proposal::votes) {

@@ -13,9 +13,9 @@ const MAX_AHEAD_S: u64 = 60;
 
 /// Refuses a signed statement that is dated in the future, because it would count as the newest until
 /// then.
-pub(super) fn check_time(at: Timestamp, now: Timestamp, rule: ErrorCode) -> Result<(), Refusal> {
+pub(super) fn check_time(at: Timestamp, now: Timestamp, code: ErrorCode) -> Result<(), Refusal> {
     if at > now.plus_seconds(MAX_AHEAD_S) {
-        return Err(Refusal::new(rule, format!("it is dated {at}, but it is only {now}")));
+        return Err(Refusal::new(code, format!("it is dated {at}, but it is only {now}")));
     }
     Ok(())
 }

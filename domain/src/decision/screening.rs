@@ -412,15 +412,15 @@ pub fn objection(state: &State, id: TransferId) -> Result<Option<Refusal>, Refus
         return Ok(None);
     }
     let refusal = clear(state, id, at).err();
-    Ok(refusal.filter(|refusal| refusal.rule != ErrorCode::ScreeningMissing))
+    Ok(refusal.filter(|refusal| refusal.code != ErrorCode::ScreeningMissing))
 }
 
 /// Ends a transfer that can never be paid, and frees what it has reserved.
 pub(super) fn refuse(state: &State, id: TransferId) -> DecisionResult {
-    let Some(Refusal { rule, reason }) = objection(state, id)? else {
+    let Some(Refusal { code, reason }) = objection(state, id)? else {
         return ErrorCode::TransferState.refuse("nothing forbids the transfer");
     };
-    let refused = Refused { rule, reason: reason.clone() };
+    let refused = Refused { code, reason: reason.clone() };
     payment::end(state, id, transfer::Command::Refuse(refused), &reason)
 }
 

@@ -48,7 +48,7 @@ pub(super) fn check(
                 Some(wallet) => format!("wallet {wallet}: {}", refusal.reason),
                 None => refusal.reason,
             };
-            Refusal::new(refusal.rule, reason)
+            Refusal::new(refusal.code, reason)
         })?;
     }
     Ok(())

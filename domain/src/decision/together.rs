@@ -63,9 +63,9 @@ pub fn statement_together(
         if !seen.insert(id) {
             return ErrorCode::AlreadyVoted.refuse(format!("the list names proposal {id} twice"));
         }
-        list.push(listed(state, id).map_err(|Refusal { rule, reason }| {
+        list.push(listed(state, id).map_err(|Refusal { code, reason }| {
             let advice = "Nothing is approved: sign the list again without it";
-            Refusal::new(rule, format!("proposal {id}: {reason}. {advice}"))
+            Refusal::new(code, format!("proposal {id}: {reason}. {advice}"))
         })?);
     }
     Ok(statement::approval_together(state, &list, approver))

@@ -51,7 +51,7 @@ fn a_freeze_covers_its_wallet_client_destination_or_everything() {
     ] {
         let frozen = given::<Freezes>([]).when(Command::Set(set(1, scope.clone())));
         let frozen = frozen.then([set(1, scope).into()]);
-        assert_eq!(frozen.check(&intent(), CLIENT).unwrap_err().rule, ErrorCode::Frozen);
+        assert_eq!(frozen.check(&intent(), CLIENT).unwrap_err().code, ErrorCode::Frozen);
         let lifted = Lifted { freeze: freeze(1), proposal: PROPOSAL };
         let mut free = frozen;
         free.evolve(&lifted.into(), Timestamp::EPOCH).unwrap();

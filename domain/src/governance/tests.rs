@@ -110,7 +110,7 @@ fn a_changed_protocol_version_is_in_force_and_cannot_be_lowered() {
     assert_eq!(in_force.protocol_version, 2);
     for protocol_version in [1, 2] {
         assert_eq!(
-            in_force.change_protocol_version(protocol_version).map_err(|error| error.rule),
+            in_force.change_protocol_version(protocol_version).map_err(|error| error.code),
             Err(ErrorCode::ProtocolVersion)
         );
     }
@@ -151,7 +151,7 @@ fn a_user_has_only_their_own_roles() {
     assert!(standing.require_role(ANN, Role::Approver).is_ok());
     for (user, role) in [(ANN, Role::Initiator), (ADA, Role::Approver)] {
         let refusal = standing.require_role(user, role).expect_err("no such role");
-        assert_eq!(refusal.rule, ErrorCode::RoleMissing);
+        assert_eq!(refusal.code, ErrorCode::RoleMissing);
     }
 }
 

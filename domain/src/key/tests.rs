@@ -100,7 +100,7 @@ fn a_key_signs_for_one_wallet() {
     let bound =
         given::<Key>(active()).when(Command::Assign(assigned(1))).then([assigned(1).into()]);
     assert_eq!(
-        bound.decide(Command::Assign(assigned(2))).map_err(|r| r.rule),
+        bound.decide(Command::Assign(assigned(2))).map_err(|r| r.code),
         Err(ErrorCode::KeyState)
     );
 }
@@ -186,7 +186,7 @@ fn a_whole_key_has_1_to_10_participants_of_whom_any_one_signs() {
     assert_eq!(whole(1, 1).check(&[]), Ok(()));
     assert_eq!(whole(1, 2).check(&[]), Ok(()));
     for wrong in [whole(2, 2), whole(1, 0), whole(1, 11)] {
-        assert_eq!(wrong.check(&[]).map_err(|refusal| refusal.rule), Err(ErrorCode::CeremonyPlan));
+        assert_eq!(wrong.check(&[]).map_err(|refusal| refusal.code), Err(ErrorCode::CeremonyPlan));
     }
 }
 

@@ -264,7 +264,7 @@ fn approvals_are_used_up_or_voided_only_once() {
         .when(Command::Void { reason: reason.clone() })
         .then([Voided { reason }.into()]);
     assert_eq!(
-        voided.decide(Command::Fulfill).map_err(|r| r.rule),
+        voided.decide(Command::Fulfill).map_err(|r| r.code),
         Err(ErrorCode::ProposalNotOpen)
     );
     given::<Proposal>([question.into()])

@@ -60,9 +60,9 @@ where
     }
 
     #[track_caller]
-    pub(crate) fn then_refused(self, rule: ErrorCode) {
+    pub(crate) fn then_refused(self, code: ErrorCode) {
         match self.outcome {
-            Err(refusal) => assert_eq!(refusal.rule, rule, "{refusal}"),
+            Err(refusal) => assert_eq!(refusal.code, code, "{refusal}"),
             Ok(events) => panic!("not refused: {events:?}"),
         }
     }

@@ -72,7 +72,7 @@ impl Refusal {
     /// Names the member for which a whole batch is refused.
     #[must_use]
     pub fn for_member(self, member: TransferId) -> Self {
-        Self::new(self.rule, format!("transfer {member}: {}", self.reason))
+        Self::new(self.code, format!("transfer {member}: {}", self.reason))
     }
 }
 

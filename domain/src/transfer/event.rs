@@ -57,7 +57,7 @@ events! {
     /// The policy or compliance refuses the transfer.
     pub struct Refused = "transfer.refused" {
         /// The first rule that refuses.
-        pub rule: ErrorCode,
+        pub code: ErrorCode,
         pub reason: String,
     }
 
@@ -86,7 +86,7 @@ events! {
     pub struct AttemptRefused = "transfer.attempt-refused" {
         pub attempt: u32,
         pub signer: SignerId,
-        pub rule: ErrorCode,
+        pub code: ErrorCode,
         pub reason: String,
     }
 

@@ -288,9 +288,9 @@ fn request(proposal: ProposalId, requested: Requested) -> Result<Vec<TransferEve
     }
     match requested.decision.allowed() {
         Ok(_) => Ok(vec![Requested { proposal: Some(proposal), ..requested }.into()]),
-        Err(Refusal { rule, reason }) => Ok(vec![
+        Err(Refusal { code, reason }) => Ok(vec![
             Requested { proposal: None, ..requested }.into(),
-            Refused { rule, reason }.into(),
+            Refused { code, reason }.into(),
         ]),
     }
 }

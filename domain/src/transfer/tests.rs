@@ -118,7 +118,7 @@ fn life(steps: usize) -> Vec<TransferEvent> {
 fn a_transfer_that_the_policy_forbids_is_recorded_as_refused() {
     given::<Transfer>([]).when(request(intent(), true)).then([requested(true)]);
     let reason = "known (allowlist): reason".to_owned();
-    let refused = Refused { rule: ErrorCode::DestinationAllowlist, reason };
+    let refused = Refused { code: ErrorCode::DestinationAllowlist, reason };
     let over = given::<Transfer>([])
         .when(request(intent(), false))
         .then([requested(false), refused.into()]);
@@ -173,7 +173,7 @@ fn each_signer_refuses_the_current_attempt_once() {
     let refusal = |attempt| AttemptRefused {
         attempt,
         signer: SignerId(Uuid::from_u128(9)),
-        rule: ErrorCode::SignerPolicy,
+        code: ErrorCode::SignerPolicy,
         reason: "reason".to_owned(),
     };
     let record = |attempt| Command::RecordRefusal(refusal(attempt));
@@ -252,7 +252,7 @@ fn a_confirmed_payment_can_be_undone_until_it_is_finalized() {
     let raised = MaxFeeRaised { proposal: PROPOSAL, max_fee: Amount::new(20) };
     for command in [Command::Authorize(attempt(2, 6)), Command::RaiseMaxFee(raised)] {
         assert_eq!(
-            again.decide(command).map_err(|refusal| refusal.rule),
+            again.decide(command).map_err(|refusal| refusal.code),
             Err(ErrorCode::TransferState)
         );
     }

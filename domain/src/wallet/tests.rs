@@ -186,7 +186,7 @@ fn only_the_reserving_transfer_can_release_or_spend_utxos() {
         .when(spend(1))
         .then([UtxosSpent { transfer: transfer(1) }.into()]);
     let again = over.decide(Command::ReserveUtxos(reserve(2, &[1])));
-    assert_eq!(again.map_err(|refusal| refusal.rule), Err(ErrorCode::WalletReserved));
+    assert_eq!(again.map_err(|refusal| refusal.code), Err(ErrorCode::WalletReserved));
     given::<Wallet>(history.clone()).when(release(2)).then_refused(ErrorCode::WalletReserved);
     given::<Wallet>(history).when(spend(2)).then_refused(ErrorCode::WalletReserved);
 }
@@ -265,7 +265,7 @@ fn nonces_that_others_have_used_are_skipped() {
     let end = u64::MAX;
     let wallet = given::<Wallet>(history).when(skip(end)).then([skipped(end)]);
     let last = wallet.decide(Command::ReserveNonce(nonce(3, end, 1)));
-    assert_eq!(last.map_err(|refusal| refusal.rule), Err(ErrorCode::WalletReserved));
+    assert_eq!(last.map_err(|refusal| refusal.code), Err(ErrorCode::WalletReserved));
 }
 
 /// The rest is free.
@@ -327,8 +327,8 @@ fn the_omnibus_address_can_pay_the_fee_for_the_token_of_a_client() {
         BalanceReserved { transfer, from: client, account_nonce, own_pays_fee: true, sums };
     let numbered = BalanceReserved { account_nonce: Some(0), ..reserved.clone() };
     let alone = BalanceReserved { own_pays_fee: false, ..reserved.clone() };
-    for (wrong, rule) in [(numbered, ErrorCode::WalletReserved), (alone, ErrorCode::WalletFunds)] {
-        given::<Wallet>(history.clone()).when(Command::ReserveNonce(wrong)).then_refused(rule);
+    for (wrong, code) in [(numbered, ErrorCode::WalletReserved), (alone, ErrorCode::WalletFunds)] {
+        given::<Wallet>(history.clone()).when(Command::ReserveNonce(wrong)).then_refused(code);
     }
     let wallet = given::<Wallet>(history)
         .when(Command::ReserveNonce(reserved.clone()))

@@ -189,9 +189,9 @@ impl TestLedger {
 
     /// Asserts that a command is refused with this error code.
     #[track_caller]
-    pub fn refused(&mut self, command: Command, rule: ErrorCode) {
+    pub fn refused(&mut self, command: Command, code: ErrorCode) {
         match self.execute(command.clone()) {
-            Err(refusal) => assert_eq!(refusal.rule, rule, "{refusal}"),
+            Err(refusal) => assert_eq!(refusal.code, code, "{refusal}"),
             Ok(events) => panic!("{command:?} was not refused but gave {events:?}"),
         }
     }

@@ -40,7 +40,7 @@ fn attempts_are_numbered_and_all_spend_the_same() {
         ErrorCode::WalletReserved,
     );
     ledger.execute(ledger.attempt(1, 2)).unwrap();
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::AttemptState);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::AttemptState);
     assert_eq!(ledger.authorized(1, 2), Ok(()));
 }
 
@@ -100,11 +100,11 @@ fn a_utxo_or_account_nonce_is_set_aside_once() {
     for spends in [Spends::Utxos(vec![]), Spends::AccountNonce(0)] {
         let attempt = attempt.clone();
         let command = Command::AuthorizeAttempt { transfer, attempt, spends: spends.clone() };
-        let rule = match spends {
+        let code = match spends {
             Spends::Utxos(_) => ErrorCode::WalletReserved,
             Spends::AccountNonce(_) | Spends::Balance { .. } => ErrorCode::WalletState,
         };
-        ledger.refused(command, rule);
+        ledger.refused(command, code);
     }
 }
 
@@ -129,7 +129,7 @@ fn a_signers_refusal_is_recorded_once_for_the_current_attempt() {
         refused: AttemptRefused {
             attempt,
             signer: signer(1),
-            rule: ErrorCode::SignerIntentMismatch,
+            code: ErrorCode::SignerIntentMismatch,
             reason: "the fee".to_owned(),
         },
     };

@@ -230,7 +230,7 @@ fn a_member_is_paid_and_ended_only_by_its_batch() {
     ] {
         ledger.refused(command, ErrorCode::TransferState);
     }
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::WalletReserved);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::WalletReserved);
     ledger.execute(sign(BATCH, 1)).unwrap();
     ledger.execute(confirm_batch(1, 3_000, 500)).unwrap();
     ledger.refused(finalize(1), ErrorCode::TransferState);
@@ -258,13 +258,13 @@ fn signers_check_each_member_and_name_the_bad_one() {
     policy.version += 1;
     policy.destinations.pop();
     unlisted.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
-    for (ledger, rule) in [
+    for (ledger, code) in [
         (&frozen, ErrorCode::Frozen),
         (&expired, ErrorCode::SignerExpired),
         (&unlisted, ErrorCode::SignerPolicy),
     ] {
         let refusal = ledger.authorized(BATCH, 1).unwrap_err();
-        assert_eq!(refusal.rule, rule, "{refusal}");
+        assert_eq!(refusal.code, code, "{refusal}");
         assert!(refusal.reason.contains(&transfer(1).to_string()), "{refusal}");
     }
 }

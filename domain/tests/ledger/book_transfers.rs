@@ -98,8 +98,8 @@ pub(crate) fn carry_out(ledger: &mut TestLedger, book_transfer: &BookTransfer) {
     assert_eq!(ledger.debit_balance(LedgerAccount::Clearing), 0);
 }
 
-pub(crate) fn refused(ledger: &mut TestLedger, book_transfer: &BookTransfer, rule: ErrorCode) {
-    ledger.refused(propose(ledger, book_transfer), rule);
+pub(crate) fn refused(ledger: &mut TestLedger, book_transfer: &BookTransfer, code: ErrorCode) {
+    ledger.refused(propose(ledger, book_transfer), code);
 }
 
 fn total(ledger: &TestLedger, account: AccountId) -> u128 {
@@ -175,7 +175,7 @@ fn nobody_can_book_unless_the_policy_says_who_approves() {
 #[test]
 fn a_policy_asks_a_real_quorum_about_book_transfers() {
     let mut ledger = TestLedger::with_officers();
-    for (book_transfers, rule) in [
+    for (book_transfers, code) in [
         (quorum(1, "treasury"), ErrorCode::PolicyInvalid),
         ([quorum(1, "treasury"), quorum(1, "treasury")].concat(), ErrorCode::PolicyInvalid),
         (quorum(2, "nobody"), ErrorCode::QuorumUnmeetable),
@@ -184,7 +184,7 @@ fn a_policy_asks_a_real_quorum_about_book_transfers() {
         let proposal = policy::propose(&ledger, POLICY_PROPOSAL, |policy| {
             policy.book_transfers = book_transfers
         });
-        ledger.refused(proposal, rule);
+        ledger.refused(proposal, code);
     }
 }
 
@@ -223,14 +223,14 @@ fn a_book_transfer_names_existing_accounts_once_with_an_amount() {
     let mut ledger = exchange();
     let unknown = AccountId(Uuid::from_u128(0x2f));
     let empty = BookTransfer { from: side(&[], 0), to: side(&[], 0), ..sale("trades", 0) };
-    for (book_transfer, rule) in [
+    for (book_transfer, code) in [
         (between("trades", unknown, BUYER_LTC, 1_000), ErrorCode::AccountState),
         (between("trades", LTC_ACCOUNT, unknown, 1_000), ErrorCode::AccountState),
         (between("trades", LTC_ACCOUNT, LTC_ACCOUNT, 1_000), ErrorCode::BookTransferInvalid),
         (empty, ErrorCode::BookTransferInvalid),
         (sale("trades", 0), ErrorCode::AmountInvalid),
     ] {
-        refused(&mut ledger, &book_transfer, rule);
+        refused(&mut ledger, &book_transfer, code);
     }
 }
 
@@ -432,7 +432,7 @@ fn a_velocity_limit_covers_book_transfers_within_its_window() {
     limit(&mut ledger, LimitPer::Client, 1_000);
     carry_out(&mut ledger, &sale("a", 600));
     let refusal = ledger.execute(propose(&ledger, &sale("b", 401))).unwrap_err();
-    assert_eq!(refusal.rule, ErrorCode::Policy);
+    assert_eq!(refusal.code, ErrorCode::Policy);
     assert!(refusal.reason.contains("0.00001001 LTC"), "{refusal}");
     carry_out(&mut ledger, &sale("b", 400));
     // Other clients, other assets and withdrawals have limits of their own.

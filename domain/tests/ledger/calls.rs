@@ -88,7 +88,7 @@ fn approve(ledger: &mut TestLedger, n: u8, intent: Intent) {
 
 fn next_allowance_transfer(ledger: &TestLedger, call: u8, n: u8) -> Result<InternalRequested, ErrorCode> {
     allowance_transfer(&ledger.state, transfer(call), transfer(n), ledger.now)
-        .map_err(|refusal| refusal.rule)
+        .map_err(|refusal| refusal.code)
 }
 
 /// Requests the next move of the swap's allowance, and returns what it calls.
@@ -225,7 +225,7 @@ fn a_policy_admits_nothing_that_evades_its_limits() {
         let proposal = propose(&ledger, POLICY, |policy| policy.destinations.push(destination));
         let refusal = ledger.execute(proposal).unwrap_err();
         assert!(
-            refusal.rule == ErrorCode::PolicyInvalid && refusal.reason.starts_with("new"),
+            refusal.code == ErrorCode::PolicyInvalid && refusal.reason.starts_with("new"),
             "{refusal}"
         );
     }
@@ -268,7 +268,7 @@ fn a_request_must_fit_its_function() {
     ] {
         let refusal = ledger.execute(request(&ledger, 1, intent)).unwrap_err();
         assert!(
-            refusal.rule == ErrorCode::CallInvalid && refusal.reason.contains(advice),
+            refusal.code == ErrorCode::CallInvalid && refusal.reason.contains(advice),
             "{refusal}"
         );
     }
@@ -339,7 +339,7 @@ fn a_grant_is_signed_only_while_its_call_stands() {
     let time_lock =
         tightened(&ledger, |policy| policy.rules.push(rule("waits", Delay { seconds: 60 })));
     let removal = tightened(&ledger, |policy| drop(policy.destinations.pop()));
-    for (command, rule) in [
+    for (command, code) in [
         (freeze_contract(ROUTER), ErrorCode::Frozen),
         (cancel_call(), ErrorCode::SignerQuorum),
         (time_lock, ErrorCode::TimeLock),
@@ -347,10 +347,10 @@ fn a_grant_is_signed_only_while_its_call_stands() {
     ] {
         let mut changed = ledger.clone();
         changed.execute(command).unwrap();
-        assert_eq!(changed.authorized(GRANT, 1).unwrap_err().rule, rule);
+        assert_eq!(changed.authorized(GRANT, 1).unwrap_err().code, code);
     }
     ledger.wait(3_600);
-    assert_eq!(ledger.authorized(GRANT, 1).unwrap_err().rule, ErrorCode::SignerExpired);
+    assert_eq!(ledger.authorized(GRANT, 1).unwrap_err().code, ErrorCode::SignerExpired);
 }
 
 #[test]
@@ -452,7 +452,7 @@ fn a_call_of_a_frozen_contract_can_be_canceled() {
     let mut ledger = granted();
     ledger.execute(ledger.attempt(CALL, 1)).unwrap();
     ledger.execute(freeze_contract(ROUTER)).unwrap();
-    assert_eq!(ledger.authorized(CALL, 1).unwrap_err().rule, ErrorCode::Frozen);
+    assert_eq!(ledger.authorized(CALL, 1).unwrap_err().code, ErrorCode::Frozen);
     let returned = ReturnAuthorized {
         returns: ReturnPurpose::Cancellation,
         attempt: attempt_of(ETH_WALLET, 2),

@@ -170,7 +170,7 @@ fn a_quarantined_key_signs_nothing_and_holds_no_wallet() {
     let quarantined = Quarantined { reason: "a bad share".to_owned(), culprit: Some(signer(2)) };
     let quarantine = Command::QuarantineKey { key: FROST_KEY, quarantined };
     ledger.execute(quarantine.clone()).unwrap();
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::SignerKey);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::SignerKey);
     ledger.refused(ledger.attempt(1, 2), ErrorCode::KeyState);
     ledger.refused(quarantine, ErrorCode::KeyState);
 }

@@ -154,7 +154,7 @@ fn a_change_that_would_break_the_key_is_refused() {
     let mut ledger = TestLedger::with_officers();
     let too_many: BTreeSet<_> = [signer(1), signer(2)].into();
     let joins = |signer, index| Some(Joining { signer, index });
-    for (change, rule) in [
+    for (change, code) in [
         (refresh([1, 1]), ErrorCode::CeremonyPlan),
         (refresh([1, 4]), ErrorCode::CeremonyPlan),
         (drop_one(1, [1, 2]), ErrorCode::CeremonyPlan),
@@ -167,7 +167,7 @@ fn a_change_that_would_break_the_key_is_refused() {
         (KeyChange { joining: joins(signer(9), 4), ..refresh([1, 2]) }, ErrorCode::SignerState),
         (KeyChange { key: TOKEN_KEY, ..refresh([1, 2]) }, ErrorCode::CeremonyPlan),
     ] {
-        ledger.refused(ask(&ledger, 1, change), rule);
+        ledger.refused(ask(&ledger, 1, change), code);
     }
     ledger.execute(ask(&ledger, 1, refresh([1, 2]))).unwrap();
     // There can be only one change at a time.
@@ -204,7 +204,7 @@ fn the_old_shares_sign_until_every_new_participant_has_its_own() {
     ledger.execute(confirm_epoch(signer(4), 2)).unwrap();
     assert_eq!(participants(&ledger), [1, 2, 4].map(signer));
     // The attempt names a signer that doesn't hold the key any more.
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::AttemptState);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::AttemptState);
 }
 
 /// Its number isn't used.
@@ -258,7 +258,7 @@ fn a_payment_fails_only_if_replaced_signers_have_abstained_too() {
     assert_eq!(participants(&ledger), [1, 2, 4].map(signer));
     // The attempt named 1 and 3. If they signed, it doesn't matter who holds the key afterwards.
     for others in [&[2, 4][..], &[1, 2], &[1, 4], &[1, 2, 4]] {
-        assert_eq!(may_fail(&ledger, others).unwrap_err().rule, ErrorCode::TransferAbstentions);
+        assert_eq!(may_fail(&ledger, others).unwrap_err().code, ErrorCode::TransferAbstentions);
     }
     may_fail(&ledger, &[1, 3]).unwrap();
     let Command::AuthorizeAttempt { transfer, mut attempt, spends } = ledger.attempt(1, 2) else {
@@ -287,7 +287,7 @@ fn a_quarantined_signer_is_refused_at_once_everywhere() {
     ledger.execute(quarantine(3)).unwrap();
     ledger.refused(quarantine(3), ErrorCode::SignerState);
     ledger.refused(quarantine(9), ErrorCode::SignerState);
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::SignerQuarantined);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::SignerQuarantined);
     ledger.refused(ledger.attempt(2, 1), ErrorCode::SignerQuarantined);
     let mut plan = frost_plan();
     plan.key = strongroom_domain::KeyId(Uuid::from_u128(0x49));

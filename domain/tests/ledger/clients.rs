@@ -138,7 +138,7 @@ fn a_client_is_paid_out_only_while_active() {
     assert_eq!(ledger.authorized(1, 1), Ok(()));
     let since = ledger.now;
     set(&mut ledger, 2, ClientStatus::Closed { since });
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::ClientInactive);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::ClientInactive);
     ledger.refused(ledger.request(2, LTC_WALLET, 1_000), ErrorCode::ClientInactive);
 }
 

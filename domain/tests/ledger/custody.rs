@@ -59,10 +59,10 @@ fn only_supervisors_ask_for_a_clients_name_and_they_say_why() {
 #[test]
 fn addresses_are_derived_in_order_and_belong_to_an_account() {
     let mut ledger = TestLedger::with_wallets();
-    let rule = ErrorCode::AddressState;
-    ledger.refused(derive(LTC_WALLET, address("rltc1qnew"), Branch::Deposit, 0), rule);
-    ledger.refused(derive(LTC_WALLET, address("rltc1qnew"), Branch::Deposit, 2), rule);
-    ledger.refused(derive(LTC_WALLET, ltc_address(), Branch::Deposit, 1), rule);
+    let code = ErrorCode::AddressState;
+    ledger.refused(derive(LTC_WALLET, address("rltc1qnew"), Branch::Deposit, 0), code);
+    ledger.refused(derive(LTC_WALLET, address("rltc1qnew"), Branch::Deposit, 2), code);
+    ledger.refused(derive(LTC_WALLET, ltc_address(), Branch::Deposit, 1), code);
     ledger.execute(derive(LTC_WALLET, address("rltc1qnew"), Branch::Deposit, 1)).unwrap();
     let Command::DeriveAddress { wallet, mut derived } =
         derive(LTC_WALLET, address("rltc1qnew2"), Branch::Deposit, 2)
@@ -70,7 +70,7 @@ fn addresses_are_derived_in_order_and_belong_to_an_account() {
         unreachable!()
     };
     derived.account = None;
-    ledger.refused(Command::DeriveAddress { wallet, derived: derived.clone() }, rule);
+    ledger.refused(Command::DeriveAddress { wallet, derived: derived.clone() }, code);
     derived.account = Some(ETH_ACCOUNT);
     ledger.refused(
         Command::DeriveAddress { wallet, derived: derived.clone() },

@@ -351,7 +351,7 @@ fn a_stricter_policy_counts_for_moves_that_are_not_signed_yet() {
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         policy.gas_station.get_mut(&ETH.network()).unwrap().max_fee = Amount::new(999);
     });
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::InternalTransfer);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::InternalTransfer);
 }
 
 /// The chain loses the deposit and then the internal transfer, and confirms both again.

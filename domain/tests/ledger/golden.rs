@@ -111,8 +111,8 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
     for (n, wallet) in [(3, LTC_WALLET), (4, ETH_WALLET)] {
         ledger.start_signing(n, wallet, 1_000);
         let reason = "its bytes pay somebody else".to_owned();
-        let rule = strongroom_domain::ErrorCode::SignerIntentMismatch;
-        let refused = AttemptRefused { attempt: 1, signer: signer(1), rule, reason };
+        let code = strongroom_domain::ErrorCode::SignerIntentMismatch;
+        let refused = AttemptRefused { attempt: 1, signer: signer(1), code, reason };
         put(&mut ledger, Command::RecordRefusal { transfer: transfer(n), refused });
         let failure = ledger.fail(n);
         put(&mut ledger, failure);

@@ -49,10 +49,10 @@ pub(crate) fn change(ledger: &mut TestLedger, n: u128, change: UserChange) {
     propose_and_approve(ledger, n, Subject::Users(change));
 }
 
-fn refused(ledger: &TestLedger, change: UserChange, rule: ErrorCode) {
+fn refused(ledger: &TestLedger, change: UserChange, code: ErrorCode) {
     let mut ledger = ledger.clone();
     let command = users(&ledger, 99, &change);
-    ledger.refused(command, rule);
+    ledger.refused(command, code);
 }
 
 fn user(id: UserId, roles: &[Role], groups: &[&str]) -> User {
@@ -228,10 +228,10 @@ fn both_log_keys_must_be_new_and_valid() {
     let governance = active_governance(&ledger);
     let ed25519 = public(&witness_key_of(9));
     let ml_dsa_44 = Bytes(vec![0x77; 1312]);
-    let refuses = |ed25519: &Bytes, ml_dsa_44: &Bytes, rule| {
+    let refuses = |ed25519: &Bytes, ml_dsa_44: &Bytes, code| {
         let log_key = ed25519.clone();
         let log_key_ml_dsa_44 = ml_dsa_44.clone();
-        refused(&ledger, UserChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 }, rule);
+        refused(&ledger, UserChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 }, code);
     };
     refuses(&governance.log_key, &ml_dsa_44, ErrorCode::UserChange);
     refuses(&ed25519, &governance.log_key_ml_dsa_44, ErrorCode::UserChange);
@@ -416,7 +416,7 @@ fn users_who_leave_do_not_count_any_more() {
     change(&mut ledger, 3, UserChange::RemoveKey { user: CAT, key });
     let refusal = ledger.authorized(1, 1).unwrap_err();
     assert_eq!(
-        refusal.rule,
+        refusal.code,
         ErrorCode::SignerQuorum,
         "with a key that is Cat's no more: {refusal}"
     );
@@ -437,7 +437,7 @@ fn an_approver_votes_again_after_their_key_was_replaced() {
         ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
         let can_vote = |ledger: &TestLedger, who| {
             let refused = can_vote(&ledger.state, transfer_proposal(1), who, ledger.now).err();
-            refused.map(|refusal| refusal.rule)
+            refused.map(|refusal| refusal.code)
         };
         assert_eq!(can_vote(&ledger, CAT), None);
         ledger.execute(ledger.vote(transfer_proposal(1), CAT, before)).unwrap();

@@ -13,8 +13,8 @@ use strongroom_domain::{
 
 const INITIAL_APPROVERS: [UserId; 4] = [ANN, BEN, CAT, DAN];
 
-fn refused(initialized: Initialized, rule: ErrorCode) {
-    TestLedger::empty().refused(Command::Initialize(initialized), rule);
+fn refused(initialized: Initialized, code: ErrorCode) {
+    TestLedger::empty().refused(Command::Initialize(initialized), code);
 }
 
 /// A governance configuration with one change, signed by everybody, so that only the change is wrong.

@@ -463,7 +463,7 @@ fn deposits_count_towards_the_max_balance_before_they_are_credited() {
     let mut ledger = refilled();
     arrive(&mut ledger, 4, PAYER_IN_NODE, 60_000).unwrap();
     let refusal = arrive(&mut ledger, 5, PAYER_IN_NODE, 40_001).unwrap_err();
-    assert_eq!(refusal.rule, ErrorCode::OwnNode, "{refusal}");
+    assert_eq!(refusal.code, ErrorCode::OwnNode, "{refusal}");
     receive(&mut ledger, 5, PAYER_IN_NODE, 40_000).unwrap();
 }
 
@@ -472,7 +472,7 @@ fn deposits_count_towards_the_max_balance_before_they_are_credited() {
 fn a_stolen_gate_can_invent_deposits_only_up_to_the_max_balance() {
     let mut ledger = refilled();
     let refusal = receive(&mut ledger, 4, PAYER_IN_NODE, 100_001).unwrap_err();
-    assert_eq!(refusal.rule, ErrorCode::OwnNode, "{refusal}");
+    assert_eq!(refusal.code, ErrorCode::OwnNode, "{refusal}");
     receive(&mut ledger, 5, PAYER_IN_NODE, 100_000).unwrap();
     assert_eq!((total(&ledger, PAYER), node_has(&ledger)), (400_000, MAX_BALANCE));
 
@@ -497,7 +497,7 @@ fn a_stolen_gate_can_invent_deposits_only_up_to_the_max_balance() {
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     assert_eq!((total(&ledger, HOUSE), node_has(&ledger)), (1_099_601, MAX_BALANCE + 100_001));
     let again = receive(&mut ledger, 4, PAYER_IN_NODE, 100_001).unwrap_err();
-    assert_eq!(again.rule, ErrorCode::DiscrepancyState, "it was credited: {again}");
+    assert_eq!(again.code, ErrorCode::DiscrepancyState, "it was credited: {again}");
 }
 
 /// A compromised server reports 1 satoshi, reverts it, and reports the same deposit again as 1,000 BTC.
@@ -508,7 +508,7 @@ fn a_deposit_that_is_seen_again_stays_within_the_max_balance() {
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     for amount in [100_000_000_000, 100_001] {
         let refusal = arrive(&mut ledger, 4, PAYER_IN_NODE, amount).unwrap_err();
-        assert_eq!(refusal.rule, ErrorCode::OwnNode, "{refusal}");
+        assert_eq!(refusal.code, ErrorCode::OwnNode, "{refusal}");
     }
     receive(&mut ledger, 4, PAYER_IN_NODE, 100_000).unwrap();
     assert_eq!((total(&ledger, PAYER), node_has(&ledger)), (400_000, MAX_BALANCE));
@@ -570,7 +570,7 @@ fn channels_are_opened_with_peers_of_the_policy_and_nobody_else() {
         let gas_station = policy.gas_station.get_mut(&LIGHTNING).unwrap();
         gas_station.node.as_mut().unwrap().peers.clear();
     });
-    assert_eq!(ledger.authorized(2, 1).unwrap_err().rule, ErrorCode::OwnNode, "dropped since");
+    assert_eq!(ledger.authorized(2, 1).unwrap_err().code, ErrorCode::OwnNode, "dropped since");
 }
 
 #[test]
@@ -597,7 +597,7 @@ fn an_invoice_belongs_to_one_transfer_at_a_time() {
     let refusal = |ledger: &TestLedger, n| {
         let again = ask(ledger, n, invoiced(ledger, n, 3_600));
         let refusal = ledger.clone().execute(again).unwrap_err();
-        assert_eq!(refusal.rule, ErrorCode::PaymentRequest, "{refusal}");
+        assert_eq!(refusal.code, ErrorCode::PaymentRequest, "{refusal}");
         refusal.reason
     };
     ledger.execute(ask(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();

@@ -172,7 +172,7 @@ fn a_destination_that_is_listed_after_the_approval_is_not_paid() {
     let refuse = Command::RefuseTransfer { transfer: transfer(2) };
     ledger.refused(refuse.clone(), ErrorCode::TransferState);
     read_list(&mut ledger, &[DESTINATION]);
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::DestinationListed);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::DestinationListed);
     let held =
         |ledger: &TestLedger| ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().holds.len();
     assert_eq!(held(&ledger), 2);
@@ -187,7 +187,7 @@ fn signers_refuse_to_pay_while_a_needed_list_is_too_old() {
     ledger.wait(FRESH_S / 2);
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.wait(FRESH_S / 2 + 1);
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::ScreeningMissing);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::ScreeningMissing);
     read_list(&mut ledger, &[]);
     assert_eq!(ledger.authorized(1, 1), Ok(()));
 }
@@ -217,7 +217,7 @@ fn only_the_compliance_server_reads_lists_and_only_newer_ones() {
         ),
     ] {
         let refusal = ledger.execute(signed(wrong)).expect_err(reason);
-        assert_eq!(refusal.rule, ErrorCode::ListInvalid, "{reason}");
+        assert_eq!(refusal.code, ErrorCode::ListInvalid, "{reason}");
     }
     ledger.refused(Command::ReadList(right.clone()), ErrorCode::ScreeningInvalid);
     let service_account = ServiceAccountSignature { service_account: COM, ..right.signed.clone() };

@@ -211,7 +211,7 @@ fn a_wallet_whose_key_is_quarantined_gets_nothing() {
         let quarantined = Quarantined { reason: "a wrong share".to_owned(), culprit: None };
         ledger.execute(Command::QuarantineKey { key: FROST_KEY, quarantined }).unwrap();
     }
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::InternalTransfer);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::InternalTransfer);
     before.refused(refill(&before, 1, &|_| ()), ErrorCode::InternalTransfer);
 }
 

@@ -197,7 +197,7 @@ impl Waiting {
     fn still_waits(&mut self) {
         match self.ledger.execute(self.step.clone()) {
             Ok(events) => assert_eq!(events, []),
-            Err(refusal) => assert_eq!(refusal.rule, ErrorCode::ObserversMissing, "{refusal}"),
+            Err(refusal) => assert_eq!(refusal.code, ErrorCode::ObserversMissing, "{refusal}"),
         }
     }
 
@@ -820,7 +820,7 @@ fn an_observer_is_a_service_account_that_asks_for_no_payments() {
     let mut ledger = TestLedger::with_officers();
     let roles = [Role::Observer].into();
     let initiator = service_account(FIRST, &[Role::Observer, Role::Initiator]);
-    for (forbidden, rule) in [
+    for (forbidden, code) in [
         (UserChange::Enroll(user(FIRST, &[Role::Observer], &[])), ErrorCode::GovernanceInvalid),
         (
             UserChange::ChangeRights { user: AUDITOR, roles, groups: BTreeSet::new() },
@@ -828,7 +828,7 @@ fn an_observer_is_a_service_account_that_asks_for_no_payments() {
         ),
         (UserChange::EnrollServiceAccount(initiator), ErrorCode::RoleSeparation),
     ] {
-        ledger.refused(propose(&ledger, OTHER_PROPOSAL, forbidden.into()), rule);
+        ledger.refused(propose(&ledger, OTHER_PROPOSAL, forbidden.into()), code);
     }
     let compliance_server = service_account(FIRST, &[Role::Observer, Role::Compliance]);
     change(&mut ledger, OTHER_PROPOSAL, UserChange::EnrollServiceAccount(compliance_server));

@@ -45,7 +45,7 @@ fn a_freeze_stops_requests_and_attempts_and_signers() {
     ledger.refused(ledger.request(3, LTC_WALLET, 1_000), ErrorCode::Frozen);
     ledger.refused(ledger.attempt(1, 1), ErrorCode::Frozen);
     // One entry later, signers refuse what was authorized before.
-    assert_eq!(ledger.authorized(2, 1).unwrap_err().rule, ErrorCode::Frozen);
+    assert_eq!(ledger.authorized(2, 1).unwrap_err().code, ErrorCode::Frozen);
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn a_quorum_lifts_a_freeze_and_payments_continue() {
     let (proposal, ask) = ask(&ledger, 1, Unfreeze { freezes: [freeze_id(1)].into() }.into());
     ledger.execute(ask).unwrap();
     ledger.approve(proposal, &[ANN]);
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::Frozen);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::Frozen);
     ledger.approve(proposal, &[BEN]);
     ledger.authorized(1, 1).unwrap();
     let mut events = ledger.history.iter().flat_map(|recorded| &recorded.events);
@@ -199,7 +199,7 @@ fn an_officer_halts_a_key_and_a_quorum_releases_it() {
     let mut ledger = TestLedger::with_officers();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(halt(FROST_KEY)).unwrap();
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::SignerKey);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::SignerKey);
     let (proposal, ask) = ask(&ledger, 1, ReleaseKey { key: FROST_KEY }.into());
     ledger.execute(ask).unwrap();
     ledger.approve(proposal, &[ANN, BEN]);

@@ -31,7 +31,7 @@ fn refusal(
         .audited
         .demand_by_own_clock(transfer(n), arrived_at, late)
         .err()
-        .map(|refusal| refusal.rule)
+        .map(|refusal| refusal.code)
 }
 
 /// Notes that a transfer existed for certain only since `from`.

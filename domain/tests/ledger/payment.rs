@@ -96,11 +96,11 @@ fn a_request_that_the_policy_refuses_holds_nothing() {
             ErrorCode::AmountTier,
         ),
     ];
-    for (n, (request, rule)) in (1..).zip(refusals) {
+    for (n, (request, code)) in (1..).zip(refusals) {
         let events = ledger.execute(request).unwrap();
         assert_eq!(events.len(), 2, "asked and refused");
         let Event::Transfer(TransferEvent::Refused(refused)) = &events[1] else { unreachable!() };
-        assert_eq!(refused.rule, rule);
+        assert_eq!(refused.code, code);
         assert_eq!(status(&ledger, n), "refused");
     }
     assert_eq!(available(&ledger), 1_800_000);
@@ -365,7 +365,7 @@ fn proposals_and_approvals_expire() {
     assert_eq!((status(&ledger, 1), status(&ledger, 2)), ("expired", "expired"));
     // Signers may be at work, so it can fail or confirm, but not expire.
     ledger.refused(expire(3), ErrorCode::TransferState);
-    assert_eq!(ledger.authorized(3, 1).unwrap_err().rule, ErrorCode::SignerExpired);
+    assert_eq!(ledger.authorized(3, 1).unwrap_err().code, ErrorCode::SignerExpired);
     assert_eq!(available(&ledger), 1_798_000);
 }
 
@@ -377,5 +377,5 @@ fn unknown_proposals_and_transfers_are_refused() {
     ledger.refused(Command::ExpireProposal { proposal: none }, ErrorCode::ProposalNotOpen);
     ledger.refused(fail(9), ErrorCode::TransferState);
     ledger.refused(confirm(9, 1, 1, None), ErrorCode::TransferState);
-    assert_eq!(ledger.authorized(9, 1).unwrap_err().rule, ErrorCode::TransferState);
+    assert_eq!(ledger.authorized(9, 1).unwrap_err().code, ErrorCode::TransferState);
 }

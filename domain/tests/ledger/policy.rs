@@ -106,7 +106,7 @@ fn signers_hold_an_approved_transfer_to_the_present_allowlist() {
     ledger.start_signing(1, LTC_WALLET, 1_000);
     assert_eq!(ledger.authorized(1, 1), Ok(()));
     enact(&mut ledger, PROPOSAL, |policy| policy.destinations.clear());
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::SignerPolicy);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::SignerPolicy);
 }
 
 #[test]

@@ -239,9 +239,9 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
             Command::AuthorizeAttempt { transfer, attempt, spends }
         }
         Step::Refuse(n, attempt) => {
-            let rule = ErrorCode::SignerClock;
+            let code = ErrorCode::SignerClock;
             let reason = "its clock strays".to_owned();
-            let refused = AttemptRefused { attempt, signer: signer(1), rule, reason };
+            let refused = AttemptRefused { attempt, signer: signer(1), code, reason };
             Command::RecordRefusal { transfer: transfer(n), refused }
         }
         Step::Sign(n, attempt) => signed(n, attempt),

@@ -9,11 +9,11 @@ use strongroom_domain::{
     statement,
 };
 
-fn refused(change: impl FnOnce(&mut LogRolledBack), rule: ErrorCode) {
+fn refused(change: impl FnOnce(&mut LogRolledBack), code: ErrorCode) {
     let mut ledger = TestLedger::initialized();
     let mut certificate = ledger.certificate(1, &[ANN, BEN]);
     change(&mut certificate);
-    ledger.refused(Command::RollBackLog(certificate), rule);
+    ledger.refused(Command::RollBackLog(certificate), code);
 }
 
 fn signed(certificate: &LogRolledBack, user: UserId) -> RollbackSignature {
@@ -103,5 +103,5 @@ fn a_certificate_is_invalid_once_the_log_has_another_entry() {
     let client = CLIENT;
     ledger.execute(Command::OpenAccount { account, client, asset: LTC, user: INITIATOR }).unwrap();
     ledger.refused(Command::RollBackLog(certificate), ErrorCode::LogRollback);
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::TransferState);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::TransferState);
 }

@@ -47,12 +47,12 @@ fn requested(events: &[Event]) -> Requested {
     }
 }
 
-pub(crate) fn refused_by(events: &[Event], rule: ErrorCode, id: &str) {
-    let [_, Event::Transfer(TransferEvent::Refused(Refused { rule: refused_by, reason }))] = events
+pub(crate) fn refused_by(events: &[Event], code: ErrorCode, id: &str) {
+    let [_, Event::Transfer(TransferEvent::Refused(Refused { code: refused_by, reason }))] = events
     else {
         panic!("{events:?}")
     };
-    assert_eq!(*refused_by, rule);
+    assert_eq!(*refused_by, code);
     assert!(reason.starts_with(id), "{reason}");
 }
 
@@ -252,13 +252,13 @@ fn signers_hold_approved_transfers_to_the_present_rules() {
         (&three, ErrorCode::SignerQuorum),
         (&limits, ErrorCode::SignerPolicy),
     ];
-    for (change, rule) in changes {
+    for (change, code) in changes {
         let mut ledger = book_with_rules([]);
         ledger.start_signing(1, LTC_WALLET, 1_000);
         ledger.authorized(1, 1).unwrap();
         let command = tightened(&ledger, change);
         ledger.execute(command).unwrap();
-        assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, rule);
+        assert_eq!(ledger.authorized(1, 1).unwrap_err().code, code);
     }
 }
 
@@ -270,7 +270,7 @@ fn a_longer_time_lock_counts_for_transfers_approved_before() {
     let command = tightened(&ledger, |policy| policy.rules.push(wait));
     ledger.execute(command).unwrap();
     ledger.wait(59);
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::TimeLock);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::TimeLock);
     ledger.wait(1);
     ledger.authorized(1, 1).unwrap();
 }

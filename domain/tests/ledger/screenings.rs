@@ -168,13 +168,13 @@ fn signers_refuse_results_that_are_missing_old_or_not_clear() {
     signing(&mut ledger, 1);
     let later = ledger.now.plus_seconds(FRESH_S + 1);
     let old = ledger.audited.authorized(transfer(1), 1, later).unwrap_err();
-    assert_eq!(old.rule, ErrorCode::ScreeningMissing);
+    assert_eq!(old.code, ErrorCode::ScreeningMissing);
     record_result(&mut ledger, about(1), ScreeningVerdict::Waiting(Party::Human));
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::ScreeningMissing);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::ScreeningMissing);
     record_result(&mut ledger, about(1), ScreeningVerdict::Clear);
     assert_eq!(ledger.authorized(1, 1), Ok(()));
     record_result(&mut ledger, about(1), ScreeningVerdict::Refuse);
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::ScreeningRefused);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::ScreeningRefused);
 }
 
 /// A hostile server shows the compliance server a log of its own, in which the transfer is harmless.
@@ -195,7 +195,7 @@ fn responses_of_a_former_compliance_server_do_not_count() {
     let mut ledger = book_with_travel_rule();
     signing(&mut ledger, 1);
     change(&mut ledger, 0xc1, UserChange::RemoveServiceAccount { service_account: SERVER });
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::ScreeningMissing);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::ScreeningMissing);
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn signers_demand_a_check_that_was_added_after_the_approval() {
     let mut ledger = book_with_travel_rule();
     signing(&mut ledger, 1);
     demand(&mut ledger, "own", ScreeningCheck::Ownership);
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::ScreeningMissing);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::ScreeningMissing);
 }
 
 #[test]
@@ -260,7 +260,7 @@ fn only_the_compliance_server_responds_to_open_checks() {
         author: ScreeningAuthor::Server { until, signed },
         ..right.clone()
     };
-    for (wrong, rule) in [
+    for (wrong, code) in [
         (
             ScreeningResult { check: ScreeningCheck::Ownership, ..right.clone() },
             ErrorCode::ScreeningInvalid,
@@ -293,7 +293,7 @@ fn only_the_compliance_server_responds_to_open_checks() {
             ErrorCode::ScreeningInvalid,
         ),
     ] {
-        ledger.refused(Command::RecordScreening(wrong), rule);
+        ledger.refused(Command::RecordScreening(wrong), code);
     }
     ledger.execute(Command::RecordScreening(right.clone())).unwrap();
     record_result(&mut ledger, about(1), ScreeningVerdict::Refuse);

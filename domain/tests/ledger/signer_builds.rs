@@ -138,7 +138,7 @@ fn a_silent_signer_counts_only_while_the_list_is_empty() {
     let mut ledger = TestLedger::initialized();
     change(&mut ledger, 1, admit(&[OLD]));
     let refusal = check_builds(&ledger.state, [&signer(1)]).unwrap_err();
-    assert_eq!(refusal.rule, ErrorCode::BuildNotAdmitted);
+    assert_eq!(refusal.code, ErrorCode::BuildNotAdmitted);
     change(&mut ledger, 2, UserChange::ChangeBuilds { builds: BTreeMap::new() });
     check_builds(&ledger.state, [&signer(1)]).unwrap();
 }

@@ -727,9 +727,9 @@ fn a_cancellation_can_be_repeated_if_its_approval_expired() {
     ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.wait(7_200);
     let refusal = ledger.authorized(1, 2).unwrap_err();
-    assert_eq!(refusal.rule, ErrorCode::SignerExpired);
-    let Refusal { rule, reason } = refusal;
-    let refused = AttemptRefused { attempt: 2, signer: signer(4), rule, reason };
+    assert_eq!(refusal.code, ErrorCode::SignerExpired);
+    let Refusal { code, reason } = refusal;
+    let refused = AttemptRefused { attempt: 2, signer: signer(4), code, reason };
     ledger.execute(Command::RecordRefusal { transfer: transfer(1), refused }).unwrap();
     propose_and_approve(&mut ledger, 2, cancel_on_chain(1));
     assert_eq!(ledger.authorized(1, 2), Ok(()));

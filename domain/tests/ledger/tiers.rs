@@ -55,7 +55,7 @@ fn a_wallet_is_cold_only_if_connected_signers_cannot_sign_alone() {
     assert_eq!(ledger.state.wallets[&WALLET].active().unwrap().tier, Tier::Cold);
     let mut ledger = institution(&[1, 2], |_| ());
     let refused = wallet(&mut ledger, &[1, 3, 4], Tier::Cold).unwrap_err();
-    assert_eq!(refused.rule, ErrorCode::WalletTier);
+    assert_eq!(refused.code, ErrorCode::WalletTier);
     assert!(refused.reason.contains("2 of 3 participants are connected"), "{refused}");
     ledger.execute(create(WALLET, KEY, Tier::Warm)).unwrap();
 }
@@ -151,13 +151,13 @@ fn an_offline_signer_never_becomes_a_connected_one() {
     connected.link = link(&witness_key_of(1));
     let mut renamed = connected.clone();
     renamed.id = signer(9);
-    for (enrollment, rule) in
+    for (enrollment, code) in
         [(connected, ErrorCode::SignerState), (renamed, ErrorCode::GovernanceInvalid)]
     {
         let subject = Subject::Signers(SignerChange::Enroll(enrollment));
         let proposal = proposal_id(1);
         let initiator = INITIATOR;
         let expires_at = ledger.in_an_hour();
-        ledger.refused(Command::Propose { proposal, subject, initiator, expires_at }, rule);
+        ledger.refused(Command::Propose { proposal, subject, initiator, expires_at }, code);
     }
 }

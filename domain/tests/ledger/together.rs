@@ -80,7 +80,7 @@ fn approve(ledger: &mut TestLedger, proposals: &[ProposalId], approver: UserId) 
 }
 
 fn left_out_by(ledger: &TestLedger, proposal: ProposalId, approver: UserId) -> ErrorCode {
-    why_left_out(&ledger.state, proposal, approver, ledger.now).rule
+    why_left_out(&ledger.state, proposal, approver, ledger.now).code
 }
 
 /// A log in which two lists approve two transfers and a book transfer.
@@ -100,7 +100,7 @@ fn signers_sign_what_lists_have_approved() {
     ledger.execute(ledger.attempt(2, 1)).unwrap();
     assert_eq!(ledger.authorized(2, 1), Ok(()));
     governance::change(&mut ledger, 2, UserChange::Remove { user: BEN });
-    assert_eq!(ledger.authorized(2, 1).unwrap_err().rule, ErrorCode::SignerQuorum);
+    assert_eq!(ledger.authorized(2, 1).unwrap_err().code, ErrorCode::SignerQuorum);
 }
 
 #[test]
@@ -204,7 +204,7 @@ fn a_list_with_a_closed_proposal_must_be_signed_again() {
     let command = approval(&ledger, &proposals, ANN);
     ledger.execute(Command::CancelProposal { proposal: proposals[1], user: INITIATOR }).unwrap();
     let refusal = ledger.execute(command).unwrap_err();
-    assert_eq!(refusal.rule, ErrorCode::ProposalNotOpen);
+    assert_eq!(refusal.code, ErrorCode::ProposalNotOpen);
     assert!(refusal.reason.contains(&proposals[1].to_string()), "{refusal}");
     assert_eq!(approve(&mut ledger, &proposals[..1], ANN), proposals[..1]);
 }

@@ -234,7 +234,7 @@ fn signers_refuse_a_token_that_was_closed_since() {
     enact(&mut ledger, ProposalId(Uuid::from_u128(0x9b)), |policy| {
         policy.tokens.0.get_mut(&usdc()).unwrap().closed = true;
     });
-    assert_eq!(ledger.authorized(1, 1).unwrap_err().rule, ErrorCode::SignerPolicy);
+    assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::SignerPolicy);
     receive(&mut ledger, 10, 5);
     assert_eq!(has(&ledger, token_account()).0, 1_005, "what arrives is still the client's");
 }

@@ -164,7 +164,7 @@ fn a_held_deposit_cannot_return_in_another_asset() {
     };
     ask_to_hold(&mut ledger, 2, native).unwrap();
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
-    assert_eq!(ask_to_hold(&mut ledger, 3, token).unwrap_err().rule, ErrorCode::DepositState);
+    assert_eq!(ask_to_hold(&mut ledger, 3, token).unwrap_err().code, ErrorCode::DepositState);
 }
 
 #[test]

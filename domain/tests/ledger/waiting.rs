@@ -50,7 +50,7 @@ fn a_signer_measures_the_time_lock_by_its_own_clock() {
     ledger.execute(ledger.attempt(1, 1)).unwrap();
     let early = approved_at.plus_seconds(WAITS_S - 1);
     let refusal = ledger.audited.authorized(transfer(1), 1, early).map(drop).unwrap_err();
-    assert_eq!(refusal.rule, ErrorCode::TimeLock);
+    assert_eq!(refusal.code, ErrorCode::TimeLock);
     ledger.audited.authorized(transfer(1), 1, ledger.now).unwrap();
 }
 

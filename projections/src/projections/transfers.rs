@@ -119,7 +119,7 @@ pub static TRANSFERS: Projection = Projection {
         Column::hash("txid", "The id of the signed transaction on the blockchain.")
         .optional(),
         Column::text(
-            "rule",
+            "code",
             "destination-allowlist",
             "The rule of the policy that forbids the transfer.",
         )
@@ -213,7 +213,7 @@ pub static REFUSALS: Projection = Projection {
         Column::text("signer_label", "Zurich 1", "What users call the signer.")
             .computed("SELECT label FROM signers WHERE signers.signer = refusals.signer")
             .optional(),
-        Column::text("rule", "signer-expired", "The rule that forbids signing."),
+        Column::text("code", "signer-expired", "The rule that forbids signing."),
         Column::text("reason", "the approval has expired", "What the signer said."),
     ],
     apply: apply_refusal,
@@ -288,7 +288,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
         }
         E::MaxFeeRaised(raised) => set(json!({ "max_fee": raised.max_fee })),
         E::Refused(refused) => {
-            set_state("refused", json!({ "rule": refused.rule, "reason": refused.reason }))
+            set_state("refused", json!({ "code": refused.code, "reason": refused.reason }))
         }
         E::AttemptsExpired(_) => {
             set_state("failed", json!({ "reason": "all of its transactions have expired" }))
@@ -419,7 +419,7 @@ fn apply_refusal(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), Appl
     };
     rows.insert(json!({
         "transaction": id, "refused_at": happened.time, "attempt": refused.attempt,
-        "signer": refused.signer, "rule": refused.rule, "reason": refused.reason,
+        "signer": refused.signer, "code": refused.code, "reason": refused.reason,
     }))
 }
 

@@ -120,7 +120,7 @@ async fn a_transfer_has_its_attempts_refusals_and_entries() {
     assert_eq!(attempts.len(), 1);
     assert_eq!(attempts[0].get("signers"), &json!([signer(1), signer(2)]));
     assert!(attempts[0].text("signed_at") < attempts[0].text("broadcast_at"));
-    assert_eq!(rows_of_transfer(&REFUSALS)[0].text("rule"), "signer-expired");
+    assert_eq!(rows_of_transfer(&REFUSALS)[0].text("code"), "signer-expired");
     let stream = format!("transfer-{}", transfer(1));
     let entries = rows(&projections, &ENTRIES, Filter::equals("stream", stream));
     assert_eq!(entries[0].text("kind"), "transfer.requested");
@@ -142,7 +142,7 @@ async fn transfers_are_found_by_state_and_wallet() {
     let of_wallet = find("wallet", LTC.wallet().to_string());
     assert_eq!(of_wallet, [1, 3, 4].map(|n| json!(transfer(n))));
     let refused = row(&projections, &TRANSFERS, transfer(3));
-    assert_eq!(refused.text("rule"), "destination-allowlist");
+    assert_eq!(refused.text("code"), "destination-allowlist");
     assert_eq!(refused.get("proposal"), &Value::Null);
     let unknown = projections.view(|view| view.page(&TRANSFERS, &Filter::equals("color", 1), ALL));
     assert!(unknown.unwrap_err().to_string().contains("no column color"));
@@ -313,9 +313,9 @@ async fn a_sorted_list_is_paged_both_ways_without_holes() {
             assert_eq!(seen, order.map(|n| json!(transfer(n))));
         }
     }
-    let wrong = Filter::default().sorted_by("rule", None);
+    let wrong = Filter::default().sorted_by("code", None);
     let wrong = projections.view(|view| view.page(&TRANSFERS, &wrong, ALL)).unwrap_err();
-    assert!(wrong.to_string().contains("can't be sorted by rule"), "{wrong}");
+    assert!(wrong.to_string().contains("can't be sorted by code"), "{wrong}");
 }
 
 #[tokio::test]

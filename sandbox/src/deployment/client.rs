@@ -22,8 +22,8 @@ impl ApiResponse {
 
     /// Returns the rule that refused the request. Panics if the request wasn't refused by a rule.
     pub fn refused(&self) -> &str {
-        let rule = self.body["rule"].as_str();
-        rule.unwrap_or_else(|| panic!("not refused: {} {}", self.status, self.body))
+        let code = self.body["code"].as_str();
+        code.unwrap_or_else(|| panic!("not refused: {} {}", self.status, self.body))
     }
 }
 

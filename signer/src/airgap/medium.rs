@@ -57,7 +57,7 @@ pub fn read(signer: &Signer, mut medium: impl BufRead) -> Result<MediumSummary, 
             summary.refused = match accept(signer, request) {
                 // The signer may still accept a later checkpoint.
                 Err(MediumError::Refused { refusal, .. })
-                    if refusal.rule != ErrorCode::SignerLogFork =>
+                    if refusal.code != ErrorCode::SignerLogFork =>
                 {
                     Some(refusal)
                 }

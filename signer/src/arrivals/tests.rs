@@ -69,7 +69,7 @@ fn a_wait_continues_after_a_restart() {
     // The process crashed before the journal's line was written, so the wait starts again.
     let mut lost = Arrivals::default().recall(KnownArrivals::default());
     start_wait(&mut lost, PAYMENT_WAIT, 4_000);
-    let refused = lost.require_waited(PAYMENT, 3_600, at(4_600)).map_err(|refusal| refusal.rule);
+    let refused = lost.require_waited(PAYMENT, 3_600, at(4_600)).map_err(|refusal| refusal.code);
     assert_eq!(refused, Err(ErrorCode::TimeLock));
 }
 
@@ -120,7 +120,7 @@ fn a_late_destination_cools_off_from_its_arrival() {
     let cooled = |arrivals: &Arrivals, address, seconds| {
         arrivals
             .require_cooled(network, address, 3_600, at(seconds))
-            .map_err(|refusal| refusal.rule)
+            .map_err(|refusal| refusal.code)
     };
     assert_eq!(cooled(&arrivals, &address, 8_599), Err(ErrorCode::TimeLock));
     assert_eq!(cooled(&arrivals, &address, 8_600), Ok(()));

@@ -364,7 +364,7 @@ pub(super) fn ceremony_error(
     error: &RoundError,
     context: &SessionContext<'_>,
 ) -> SignerRequestError {
-    let refused = |rule| SignerRequestError::Refused(Refusal::new(rule, error.to_string()));
+    let refused = |code| SignerRequestError::Refused(Refusal::new(code, error.to_string()));
     match error {
         RoundError::WrongSenders => refused(ErrorCode::SignerProtocol),
         RoundError::Invalid(_) => refused(ErrorCode::CeremonyPlan),

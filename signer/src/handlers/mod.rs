@@ -226,7 +226,7 @@ impl Signer {
         match result {
             Ok(response) => response,
             Err(SignerRequestError::Refused(refusal)) => {
-                tracing::warn!(rule = %refusal.rule, reason = %refusal.reason, "refused a request");
+                tracing::warn!(code = %refusal.code, reason = %refusal.reason, "refused a request");
                 SignerResponse::Refused(refusal)
             }
             Err(SignerRequestError::Unavailable(reason)) => {
@@ -365,8 +365,8 @@ impl Signer {
     }
 }
 
-fn refuse<T>(rule: ErrorCode, reason: impl Into<String>) -> Result<T, SignerRequestError> {
-    Err(SignerRequestError::Refused(Refusal::new(rule, reason)))
+fn refuse<T>(code: ErrorCode, reason: impl Into<String>) -> Result<T, SignerRequestError> {
+    Err(SignerRequestError::Refused(Refusal::new(code, reason)))
 }
 
 fn unavailable(reason: impl Display) -> SignerRequestError {

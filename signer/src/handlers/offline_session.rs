@@ -109,7 +109,7 @@ impl Signer {
             let Some(response) = response else { continue };
             if let (SignerRequest::SignAlone { transfer, .. }, SignerResponse::Refused(refusal)) =
                 (&request, &response)
-                && refusal.rule == ErrorCode::CustodianRefused
+                && refusal.code == ErrorCode::CustodianRefused
             {
                 // Otherwise the transfer could only end after another offline session.
                 requests.push_front(SignerRequest::Abstain { transfer: *transfer });

@@ -48,7 +48,7 @@ fn record_signing(at: &SigningHistory, maybe_signed: &MaybeSigned, position: u64
 }
 
 fn refusal(at: &SigningHistory, maybe_signed: &MaybeSigned) -> ErrorCode {
-    at.note(maybe_signed.clone(), false, head(9), NOW).err().unwrap().rule
+    at.note(maybe_signed.clone(), false, head(9), NOW).err().unwrap().code
 }
 
 #[test]
@@ -284,7 +284,7 @@ fn a_cheating_signer_stays_banned_until_the_shares_change() {
     // The process is killed before the server hears of the ban.
     let signing_history = SigningHistory::open(&path).unwrap();
     let refused = signing_history.require_unbanned(key, 1, &participants).unwrap_err();
-    assert_eq!(refused.rule, ErrorCode::SignerQuarantined);
+    assert_eq!(refused.code, ErrorCode::SignerQuarantined);
     assert_eq!(signing_history.require_unbanned(key, 1, &[other]), Ok(()));
     assert_eq!(signing_history.require_unbanned(key, 2, &participants), Ok(()), "new shares");
     assert_eq!(signing_history.require_unbanned(KeyId(Uuid::nil()), 1, &participants), Ok(()));

@@ -207,10 +207,10 @@ pub(crate) fn cosigned(response: SignerResponse) -> Vec<NoteSignature> {
 }
 
 #[track_caller]
-pub(crate) fn refused(response: &SignerResponse, rule: ErrorCode) {
+pub(crate) fn refused(response: &SignerResponse, code: ErrorCode) {
     match response {
-        SignerResponse::Refused(refusal) => assert_eq!(refusal.rule, rule, "{refusal}"),
-        other => panic!("not refused by {rule}: {other:?}"),
+        SignerResponse::Refused(refusal) => assert_eq!(refusal.code, code, "{refusal}"),
+        other => panic!("not refused by {code}: {other:?}"),
     }
 }
 

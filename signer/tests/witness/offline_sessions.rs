@@ -104,10 +104,10 @@ fn mistyped_date() -> Timestamp {
 }
 
 #[track_caller]
-fn refused_by(completed_session: Result<OfflineSessionCompleted, OfflineSessionError>, rule: ErrorCode) {
+fn refused_by(completed_session: Result<OfflineSessionCompleted, OfflineSessionError>, code: ErrorCode) {
     match completed_session {
-        Err(OfflineSessionError::Refused(refusal)) => assert_eq!(refusal.rule, rule, "{refusal}"),
-        other => panic!("not refused by {rule}: {other:?}"),
+        Err(OfflineSessionError::Refused(refusal)) => assert_eq!(refusal.code, code, "{refusal}"),
+        other => panic!("not refused by {code}: {other:?}"),
     }
 }
 
@@ -214,7 +214,7 @@ fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
     let response = refused.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
     assert_eq!(
-        (refusal.rule, refusal.reason.as_str()),
+        (refusal.code, refusal.reason.as_str()),
         (ErrorCode::CustodianRefused, "nobody knows this payment")
     );
     // So the transfer can end without another offline session.
@@ -228,7 +228,7 @@ fn a_custodian_who_approved_a_payment_prevents_only_that_one() {
     let completed_session = offline_session(&home, [KEY_CUSTODIANS[0], ANN], "").0.unwrap();
     let response = completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
-    assert_eq!(refusal.rule, ErrorCode::CustodianApproved);
+    assert_eq!(refusal.code, ErrorCode::CustodianApproved);
     let key = home.ledger.state.transfers[&transfer].attempts().unwrap().current.key;
     assert_eq!(completed_session.response_to(&SignerRequest::Probe { key }), Some(&SignerResponse::Usable));
 }
@@ -239,7 +239,7 @@ fn after_the_approval_has_expired_a_signer_promises_not_to_sign() {
     let completed_session = offline_session(&home, TWO, SIGN).0.unwrap();
     let response = completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
-    assert_eq!(refusal.rule, ErrorCode::SignerExpired);
+    assert_eq!(refusal.code, ErrorCode::SignerExpired);
     let abstained = completed_session.response_to(&SignerRequest::Abstain { transfer });
     assert!(matches!(abstained, Some(SignerResponse::Abstained { .. })), "{abstained:?}");
 }
@@ -256,7 +256,7 @@ fn a_freeze_after_the_approval_is_shown_and_obeyed() {
     let completed_session = offline_session(&home, TWO, SIGN).0.unwrap();
     let response = completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
-    assert_eq!(refusal.rule, ErrorCode::Frozen);
+    assert_eq!(refusal.code, ErrorCode::Frozen);
 }
 
 #[test]
@@ -271,21 +271,21 @@ fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
         signer.close().unwrap();
         let response = completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
         let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
-        (shown, refusal.rule)
+        (shown, refusal.code)
     };
     tighten(&mut home.ledger, Delay { seconds: 1_800 });
-    let (shown, rule) = refused(&home);
+    let (shown, code) = refused(&home);
     assert!(shown.contains("policy 2 is in force"), "{shown}");
-    assert_eq!(rule, ErrorCode::TimeLock);
+    assert_eq!(code, ErrorCode::TimeLock);
     // Somebody takes the place of one of the two who approved the payment.
     let gone = ANN;
     let other = user(UserId(Uuid::now_v7()), &[Role::Approver], &["board"]);
     for change in [UserChange::Enroll(other), UserChange::Remove { user: gone }] {
         agree(&mut home.ledger, Subject::Users(change));
     }
-    let (shown, rule) = refused(&home);
+    let (shown, code) = refused(&home);
     assert!(shown.contains(&format!("{gone} is not an approver any more")), "{shown}");
-    assert_eq!(rule, ErrorCode::SignerQuorum);
+    assert_eq!(code, ErrorCode::SignerQuorum);
 }
 
 /// Some hosts have no battery for their clock.
@@ -295,7 +295,7 @@ fn a_host_that_believes_it_is_1970_signs_nothing() {
     let signer = home.open_at(|| Timestamp::EPOCH).unwrap();
     let error = medium::read(&signer, whole(&home.ledger).as_bytes()).unwrap_err();
     let MediumError::Refused { refusal, .. } = &error else { panic!("{error}") };
-    assert_eq!(refusal.rule, ErrorCode::SignerClock);
+    assert_eq!(refusal.code, ErrorCode::SignerClock);
     refused_by(finish(&signer, TWO, SIGN).0, ErrorCode::SignerClock);
     drop(signer);
     let completed_session = offline_session(&home, TWO, SIGN).0.unwrap();
@@ -329,7 +329,7 @@ fn a_mistyped_date_does_not_make_a_signer_trust_late_requests() {
         let completed_session = offline_session(home, TWO, SIGN).0.unwrap();
         let response = completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
         let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
-        assert_eq!(refusal.rule, ErrorCode::SignerClock, "{refusal}");
+        assert_eq!(refusal.code, ErrorCode::SignerClock, "{refusal}");
     };
     refused(&home);
     home.ledger.grow(1);
@@ -373,7 +373,7 @@ fn a_time_lock_passes_while_nobody_visits() {
     let late = offline_session(&home, TWO, SIGN).0.unwrap();
     let response = late.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
-    assert_eq!(refusal.rule, ErrorCode::TimeLock);
+    assert_eq!(refusal.code, ErrorCode::TimeLock);
     let entries = home.ledger.wire_entries();
     let (before, after) = entries.split_at(then);
     let medium = lines(&[
@@ -475,7 +475,7 @@ fn a_rebuilt_host_promises_nothing_about_earlier_payments() {
         let completed_session = offline_session(&home, TWO, "").0.unwrap();
         let response = completed_session.response_to(&SignerRequest::Abstain { transfer });
         let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
-        assert_eq!(refusal.rule, ErrorCode::SignerAttemptConflict);
+        assert_eq!(refusal.code, ErrorCode::SignerAttemptConflict);
         home.ledger.run(Command::RecordOfflineSession(completed_session));
     }
 }
@@ -514,7 +514,7 @@ fn a_medium_with_another_log_or_an_endless_line_is_refused() {
     let signer = home.try_open().unwrap();
     let error = medium::read(&signer, whole(&other.ledger).as_bytes()).unwrap_err();
     let MediumError::Refused { verified: 0, refusal } = &error else { panic!("{error}") };
-    assert_eq!(refusal.rule, ErrorCode::SignerGenesis);
+    assert_eq!(refusal.code, ErrorCode::SignerGenesis);
     // Spaces are allowed, but so many would fill the memory.
     let endless = " ".repeat(MAX_BODY) + &whole(&home.ledger);
     let error = medium::read(&signer, endless.as_bytes()).unwrap_err();
@@ -531,7 +531,7 @@ fn a_medium_with_another_history_or_with_requests_is_refused() {
     medium::read(&signer, whole(&home.ledger).as_bytes()).unwrap();
     let error = medium::read(&signer, whole(&other).as_bytes()).unwrap_err();
     let MediumError::Refused { refusal, .. } = &error else { panic!("{error}") };
-    assert_eq!(refusal.rule, ErrorCode::SignerLogFork);
+    assert_eq!(refusal.code, ErrorCode::SignerLogFork);
     let request = lines(&[SignerRequest::Probe { key: KeyId(Uuid::now_v7()) }]);
     let error = medium::read(&signer, request.as_bytes()).unwrap_err();
     assert!(matches!(error, MediumError::Corrupt { line: 1, .. }), "{error}");

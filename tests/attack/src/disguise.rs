@@ -51,7 +51,7 @@ impl Heist {
         };
         let log = self.log();
         let events = decide(&log.state, command.clone(), self.date())
-            .map_err(|refusal| refusal.rule.id())?;
+            .map_err(|refusal| refusal.code.id())?;
         let next = log.followed_by(command.clone(), events, self.date()).ok_or("too long")?;
         let state = &next.state;
         let context = proposal_context(state, *proposal).map_err(|_| "refused by the policy")?;

@@ -217,12 +217,12 @@ impl Heist {
                     (Some(_), Some(kind)) if self.one_in(3) => {
                         return self.try_on_signer(kind, next, command);
                     }
-                    (Some(flaw), _) => flaw.rule.id(),
+                    (Some(flaw), _) => flaw.code.id(),
                 }
             }
             Err(refusal) => {
                 assert!(!self.is_building_stage(), "the stage can't be built: {refusal}");
-                refusal.rule.id()
+                refusal.code.id()
             }
         };
         match kind {

@@ -34,7 +34,7 @@ pub(crate) struct RoundPost {
 
 fn outcome(response: &SignerResponse) -> &'static str {
     match response {
-        SignerResponse::Refused(refusal) => refusal.rule.id(),
+        SignerResponse::Refused(refusal) => refusal.code.id(),
         SignerResponse::Corrupt { reason, .. } => {
             let rule =
                 reason.split([' ', ':', '(', ')']).find_map(|word| word.parse::<ErrorCode>().ok());

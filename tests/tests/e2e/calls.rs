@@ -243,9 +243,9 @@ impl Contracts {
         self.await_available(bank, "eth", self.on_chain(bank, "eth") - gas_station);
     }
 
-    fn assert_refused(&self, request: &Value, rule: &str, words: &str) {
+    fn assert_refused(&self, request: &Value, code: &str, words: &str) {
         let response = self.desk.initiator().post("/transactions", request);
-        assert_eq!(response.refused(), rule, "{response:?}");
+        assert_eq!(response.refused(), code, "{response:?}");
         assert!(response.body.to_string().contains(words), "{response:?}");
     }
 

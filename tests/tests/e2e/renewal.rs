@@ -145,7 +145,7 @@ fn the_log_goes_on_with_new_keys() {
     }
     let response = cosign_as_attacker(&strongroom, &stolen_keys, &old_policy.parse().unwrap());
     assert!(
-        matches!(&response, SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerCheckpoint),
+        matches!(&response, SignerResponse::Refused(refusal) if refusal.code == ErrorCode::SignerCheckpoint),
         "{response:?}"
     );
 

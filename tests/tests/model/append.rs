@@ -181,7 +181,7 @@ impl Append {
                 let refused = AttemptRefused {
                     attempt: attempt(state, transfer)?.0,
                     signer: cast::signer(signer),
-                    rule: ErrorCode::SignerExpired,
+                    code: ErrorCode::SignerExpired,
                     reason: "it does not sign".to_owned(),
                 };
                 Command::RecordRefusal { transfer: cast::transfer(transfer), refused }

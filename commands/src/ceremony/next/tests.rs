@@ -81,20 +81,20 @@ fn every_state_of_a_key_has_its_step() {
 
 #[test]
 fn the_server_waits_only_for_refusals_that_end_by_themselves() {
-    for rule in ErrorCode::ALL {
-        let stop = stop_after_response(A, SignerResponse::Refused(Refusal::new(*rule, "reason")));
+    for code in ErrorCode::ALL {
+        let stop = stop_after_response(A, SignerResponse::Refused(Refusal::new(*code, "reason")));
         let passes = [
             ErrorCode::SignerLogBehind,
             ErrorCode::SignerNotWitnessed,
             ErrorCode::SignerCheckpointStale,
             ErrorCode::SignerClock,
         ];
-        if passes.contains(rule) {
-            assert!(matches!(stop, Stop::Wait(_)), "{rule}");
-        } else if *rule == ErrorCode::SignerProtocol {
-            assert!(matches!(stop, Stop::Restart(_)), "{rule}");
+        if passes.contains(code) {
+            assert!(matches!(stop, Stop::Wait(_)), "{code}");
+        } else if *code == ErrorCode::SignerProtocol {
+            assert!(matches!(stop, Stop::Restart(_)), "{code}");
         } else {
-            assert!(matches!(stop, Stop::Fail { .. }), "{rule}");
+            assert!(matches!(stop, Stop::Fail { .. }), "{code}");
         }
     }
     let away = SignerResponse::Unavailable { reason: "no token".to_owned() };

@@ -249,7 +249,7 @@ async fn a_proposal_has_no_statement_before_it_is_durable() {
     assert!(futures::poll!(&mut asking).is_pending());
     assert!(bus.read(|state| state.opened_at.contains_key(&proposal)));
     let missing = statement_text(&bus, proposal).unwrap_err();
-    assert_eq!(missing.rule.id(), "proposal-not-open");
+    assert_eq!(missing.code.id(), "proposal-not-open");
     assert!(bus.read_settled(|_| ()).is_none());
 }
 
@@ -261,7 +261,7 @@ async fn a_statement_names_the_entry_that_opened_its_proposal() {
     let request = withdrawal(&wallet, 700);
     let proposal = proposal_of(&request);
     let missing = statement_text(&bus, proposal).unwrap_err();
-    assert_eq!(missing.rule.id(), "proposal-not-open");
+    assert_eq!(missing.code.id(), "proposal-not-open");
     // Other entries are appended together with it.
     let first = withdrawal(&wallet, 1);
     let second = withdrawal(&wallet, 2);

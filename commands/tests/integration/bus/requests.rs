@@ -79,5 +79,5 @@ pub(super) fn proposal_of(request: &Request) -> ProposalId {
 
 pub(super) fn refused_by(error: &CommandError) -> &'static str {
     let CommandError::Refused(refusal) = error else { panic!("a refusal, not: {error}") };
-    refusal.rule.id()
+    refusal.code.id()
 }

@@ -326,7 +326,7 @@ async fn the_ledger_accepts_one_of_two_plans_for_the_same_utxo() {
     assert!(bus.run(again).await.events.is_empty());
     let refused = bus.try_run(authorize(&second_intent, second_plan, key, frost)).await;
     let Err(CommandError::Refused(refusal)) = refused else { panic!("{refused:?}") };
-    assert_eq!(refusal.rule, ErrorCode::WalletReserved);
+    assert_eq!(refusal.code, ErrorCode::WalletReserved);
 }
 
 #[tokio::test]
@@ -346,7 +346,7 @@ async fn only_one_of_two_plans_for_an_account_nonce_is_accepted() {
     bus.run(authorize(&first_intent, first_plan, key, hsm)).await;
     let refused = bus.try_run(authorize(&second_intent, second_plan, key, hsm)).await;
     let Err(CommandError::Refused(refusal)) = refused else { panic!("{refused:?}") };
-    assert_eq!(refusal.rule, ErrorCode::WalletReserved);
+    assert_eq!(refusal.code, ErrorCode::WalletReserved);
     let again = plan(&bus, &second_intent, cheap).unwrap();
     assert_eq!(again.1, Spends::AccountNonce(1));
     bus.run(authorize(&second_intent, again, key, hsm)).await;

@@ -19,8 +19,8 @@ const PARTICIPANTS: [SignerId; 3] = [A, B, C];
 
 #[test]
 fn a_refusal_is_recorded_unless_temporary_or_about_the_log() {
-    for rule in ErrorCode::ALL {
-        let refusal = Refusal::new(*rule, "reason");
+    for code in ErrorCode::ALL {
+        let refusal = Refusal::new(*code, "reason");
         let failure = signer_failure(A, SignerResponse::Refused(refusal.clone()));
         let temporary = [
             ErrorCode::SignerLogBehind,
@@ -43,10 +43,10 @@ fn a_refusal_is_recorded_unless_temporary_or_about_the_log() {
             ErrorCode::SignerGenesis,
             ErrorCode::SignerCheckpoint,
         ];
-        if temporary.contains(rule) {
-            assert!(matches!(failure, SignerFailure::Retry(_)), "{rule}");
-        } else if about_the_log.contains(rule) {
-            assert!(matches!(failure, SignerFailure::Unavailable(_)), "{rule}");
+        if temporary.contains(code) {
+            assert!(matches!(failure, SignerFailure::Retry(_)), "{code}");
+        } else if about_the_log.contains(code) {
+            assert!(matches!(failure, SignerFailure::Unavailable(_)), "{code}");
         } else {
             assert_eq!(failure, SignerFailure::Refused(refusal));
         }

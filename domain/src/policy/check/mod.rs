@@ -52,7 +52,7 @@ impl Policy {
                     rule.id
                 ));
             }
-            self.check_rule(rule).map_err(|Refusal { rule: kind, reason }| {
+            self.check_rule(rule).map_err(|Refusal { code: kind, reason }| {
                 Refusal::new(kind, format!("rule {}: {reason}", rule.id))
             })?;
         }
@@ -85,8 +85,8 @@ impl Policy {
     }
 
     fn check_book_transfers(&self) -> Result<(), Refusal> {
-        check_requirements(&self.book_transfers).map_err(|Refusal { rule, reason }| {
-            Refusal::new(rule, format!("book-transfers: {reason}"))
+        check_requirements(&self.book_transfers).map_err(|Refusal { code, reason }| {
+            Refusal::new(code, format!("book-transfers: {reason}"))
         })?;
         if self.book_transfers.is_empty() || is_quorum(&self.book_transfers) {
             return Ok(());

@@ -67,7 +67,7 @@ fn each_contract_is_one_token_and_the_native_asset_is_none() {
     let mut policy = sound();
     let usdc = admit(&mut policy, "usdc", "0xab");
     assert_eq!(policy.check(), Ok(()));
-    let refused = |policy: &Policy| policy.check().map_err(|refusal| refusal.rule);
+    let refused = |policy: &Policy| policy.check().map_err(|refusal| refusal.code);
     let mut twice = policy.clone();
     admit(&mut twice, "usdt", "0xAB");
     assert_eq!(refused(&twice), Err(ErrorCode::PolicyInvalid));
@@ -283,7 +283,7 @@ fn values_beyond_a_limit_are_refused() {
         let mut policy = sound();
         change(&mut policy);
         assert_eq!(
-            policy.check().map_err(|refusal| refusal.rule),
+            policy.check().map_err(|refusal| refusal.code),
             Err(ErrorCode::PolicyInvalid),
             "{n}"
         );

@@ -103,7 +103,7 @@ mod tests {
         input.intent.destination = address("rltc1qthief");
         input.is_refused(&policy([]), "allowlist");
         let refusal = input.ask(&policy([])).allowed().unwrap_err();
-        assert_eq!(refusal.rule, ErrorCode::DestinationAllowlist);
+        assert_eq!(refusal.code, ErrorCode::DestinationAllowlist);
         // The same address on another network is another destination.
         let mut elsewhere = TestTransfer::new();
         elsewhere.intent.asset = ETH;
@@ -142,7 +142,7 @@ mod tests {
         assert_eq!(closed.without_unlisted_labels(&closed.rules), closed.rules);
         let mut borrowed = closed.clone();
         borrowed.destinations.push(entry("rltc1qthief", "Allowlisted"));
-        assert_eq!(borrowed.check().unwrap_err().rule, ErrorCode::PolicyInvalid);
+        assert_eq!(borrowed.check().unwrap_err().code, ErrorCode::PolicyInvalid);
 
         closed.destinations.extend([entry("rltc1qnew", "new"), entry("any", "clients")]);
         let mut input = TestTransfer::new();

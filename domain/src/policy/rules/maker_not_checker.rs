@@ -29,6 +29,6 @@ mod tests {
         input.initiator = UserId(id(1));
         input.is_refused(&asks_everybody, "maker-not-checker");
         input.passes(&policy([rule("x-mnc", RuleEffect::MakerNotChecker)]));
-        assert_eq!(input.ask(&asks_everybody).allowed().unwrap_err().rule, ErrorCode::MakerChecker);
+        assert_eq!(input.ask(&asks_everybody).allowed().unwrap_err().code, ErrorCode::MakerChecker);
     }
 }

@@ -206,7 +206,7 @@ mod tests {
         }
         input.intent.amount = Amount::new(201);
         input.is_refused(&tiered, "x-tiers");
-        assert_eq!(input.ask(&tiered).allowed().unwrap_err().rule, ErrorCode::AmountTier);
+        assert_eq!(input.ask(&tiered).allowed().unwrap_err().code, ErrorCode::AmountTier);
         input.intent.asset = ETH;
         input.intent.network = input.intent.asset.network();
         input.intent.destination = address("0xexchange");

@@ -29,7 +29,7 @@ fn invalid<T>(reason: String) -> Result<T, Refusal> {
 
 /// Says which of a book transfer's many accounts a refusal is about.
 fn about(account: AccountId) -> impl Fn(Refusal) -> Refusal {
-    move |Refusal { rule, reason }| Refusal::new(rule, format!("account {account}: {reason}"))
+    move |Refusal { code, reason }| Refusal::new(code, format!("account {account}: {reason}"))
 }
 
 /// Adds up one side of a book transfer by asset.

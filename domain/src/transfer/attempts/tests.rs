@@ -94,7 +94,7 @@ fn stuck(more: Vec<TransferEvent>) -> Vec<TransferEvent> {
 
 fn when_stuck(command: Command, more: Vec<TransferEvent>) -> Result<Vec<TransferEvent>, ErrorCode> {
     let given = given::<Transfer>(stuck(more));
-    crate::Aggregate::decide(given.is(), command).map_err(|refusal| refusal.rule)
+    crate::Aggregate::decide(given.is(), command).map_err(|refusal| refusal.code)
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn a_payment_is_canceled_without_a_quorum_until_it_is_signed() {
     // Signers that abstained still sign the cancellation, so from now on abstentions prove nothing.
     let fail = Command::Fail { reason: "no".to_owned(), abstentions: Vec::new() };
     assert_eq!(
-        crate::Aggregate::decide(&signing, fail).unwrap_err().rule,
+        crate::Aggregate::decide(&signing, fail).unwrap_err().code,
         ErrorCode::TransferState
     );
     assert_eq!(when_stuck(canceled(), vec![]), Err(ErrorCode::TransferState));
@@ -163,8 +163,8 @@ fn a_signed_payment_is_canceled_by_its_quorum_only() {
     let agreed = || vec![cancellation_approved().into()];
     assert_eq!(when_stuck(command(5), agreed()), Ok(vec![cancel(2, 5).into()]));
     // It must cost more than the payment, and no more than the max fee.
-    for (fee, rule) in [(4, ErrorCode::AttemptState), (11, ErrorCode::MaxFee)] {
-        assert_eq!(when_stuck(command(fee), agreed()), Err(rule));
+    for (fee, code) in [(4, ErrorCode::AttemptState), (11, ErrorCode::MaxFee)] {
+        assert_eq!(when_stuck(command(fee), agreed()), Err(code));
     }
     // After that, no payment can follow.
     let pay = Command::Authorize(attempt(2, 5));

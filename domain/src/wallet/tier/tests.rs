@@ -35,7 +35,7 @@ fn a_wallet_is_cold_if_no_connected_or_blind_devices_can_sign() {
 #[test]
 fn a_refusal_names_the_numbers_and_a_solution() {
     let refused = counts(2, 2, 0, 1).check(Tier::Cold).unwrap_err();
-    assert_eq!(refused.rule, ErrorCode::WalletTier);
+    assert_eq!(refused.code, ErrorCode::WalletTier);
     assert_eq!(
         refused.reason,
         "the wallet can't be cold: 2 of 3 participants are connected, and 2 signatures are \

@@ -36,7 +36,7 @@ impl PaymentNarrator<'_> {
                 "Its signers promised never to sign its batch, so it is paid alone.".into()
             }
             TransferEvent::Refused(refused) => {
-                format!("It was refused: rule {}: {}", refused.rule, refused.reason)
+                format!("It was refused: code {}: {}", refused.code, refused.reason)
             }
             TransferEvent::Cleared(_) => {
                 "Every check of compliance was clear, so users were asked to approve it.".into()
@@ -48,9 +48,9 @@ impl PaymentNarrator<'_> {
                 self.attempt(attempt)
             ),
             TransferEvent::ReturnAuthorized(authorized) => self.return_to_wallet(authorized),
-            TransferEvent::AttemptRefused(AttemptRefused { attempt, signer, rule, reason }) => {
+            TransferEvent::AttemptRefused(AttemptRefused { attempt, signer, code, reason }) => {
                 let signer = self.narrator.label_and_id(LabelTarget::Signer(*signer));
-                format!("Signer {signer} refused attempt {attempt}: rule {rule}: {reason:?}")
+                format!("Signer {signer} refused attempt {attempt}: code {code}: {reason:?}")
             }
             TransferEvent::PartiallySigned(partial) => format!(
                 "Cosigner {} of the wallet signed attempt {}.\n{VERIFIED}",

@@ -333,7 +333,7 @@ mod tests {
         let refusal = |quorums: &str| {
             draft(&specification(quorums)).err().unwrap().downcast::<Refusal>().unwrap()
         };
-        assert_eq!(refusal(&strangers).rule, ErrorCode::QuorumUnmeetable);
+        assert_eq!(refusal(&strangers).code, ErrorCode::QuorumUnmeetable);
         let weak = QUORUMS.replacen("approvals = 2", "approvals = 1", 1);
         assert!(draft(&specification(&weak)).is_err_and(|error| error.is::<Refusal>()));
     }

@@ -59,7 +59,7 @@ async fn the_command_line_signs_exactly_the_statement_that_it_shows() {
     assert_eq!(votes[0]["approver"], user("ada").to_string());
     // If the response was lost, a repetition says that the vote is recorded.
     let again = approve.vote(&mut CliOutput::to(&mut Vec::new())).await.unwrap_err().to_string();
-    assert!(again.contains("rule already-voted"), "{again}");
+    assert!(again.contains("code already-voted"), "{again}");
     server.stop().await;
 }
 

@@ -37,7 +37,7 @@ fn mutations(home: &ServerHome) -> Vec<(&'static str, String)> {
 
 fn rules(response: &Value) -> Vec<&str> {
     let errors = response["errors"].as_array().map(Vec::as_slice).unwrap_or_default();
-    errors.iter().filter_map(|error| error["extensions"]["rule"].as_str()).collect()
+    errors.iter().filter_map(|error| error["extensions"]["code"].as_str()).collect()
 }
 
 #[tokio::test]
@@ -55,7 +55,7 @@ async fn no_mutation_works_without_the_right_role() {
             // Under misleading aliases, and several at once.
             let aliased = format!("mutation {{ me: {mutation} logHead: {mutation} }}");
             let aliased = server.graphql(&token, &aliased).await;
-            assert!(rules(&aliased).iter().all(|rule| *rule == "role-missing"), "{aliased}");
+            assert!(rules(&aliased).iter().all(|code| *code == "role-missing"), "{aliased}");
             assert!(!rules(&aliased).is_empty() && aliased["data"].is_null(), "{aliased}");
             // Through a fragment, and as one of several operations.
             let inside = format!("mutation M {{ ...F }} fragment F on Mutation {{ {mutation} }}");

@@ -46,10 +46,10 @@ async fn reads_and_mutations_are_those_of_rest() {
     assert_eq!(server.graphql(&ian, &pay(&home.allowed)).await, response);
     let refused = server.graphql(&ian, &pay(&home.stranger)).await;
     let extensions = &refused["errors"][0]["extensions"];
-    assert_eq!(extensions["rule"], "destination-allowlist", "{refused}");
+    assert_eq!(extensions["code"], "destination-allowlist", "{refused}");
     assert_eq!(extensions["status"], 422);
     let wrong = server.graphql(&eve, &pay(&home.allowed)).await;
-    assert_eq!(wrong["errors"][0]["extensions"]["rule"], "role-missing", "{wrong}");
+    assert_eq!(wrong["errors"][0]["extensions"]["code"], "role-missing", "{wrong}");
     let proposal = response["data"]["requestTransfer"]["proposal"].as_str().unwrap();
     let signed = server.signed(&home, "bob", proposal).await;
     let result = format!(

@@ -46,7 +46,7 @@ async fn a_repeat_may_have_its_fields_in_another_order() {
         server.graphql(&ian, &format!("mutation {{ {create} {{ wallet }} }}")).await
     };
     let first = create(format!(r#"network: "litecoin-regtest", key: "{key}""#)).await;
-    assert_eq!(first["errors"][0]["extensions"]["rule"], "key-state", "{first}");
+    assert_eq!(first["errors"][0]["extensions"]["code"], "key-state", "{first}");
     let again = create(format!(r#"key: "{key}", network: "litecoin-regtest""#)).await;
     assert_eq!(again["errors"][0]["extensions"], first["errors"][0]["extensions"]);
     server.stop().await;

@@ -55,7 +55,7 @@ async fn every_route_does_what_the_policy_decides() {
             };
             let stranger = ask(None).await;
             if policy.permits_anybody(name) {
-                let refused = stranger.body["rule"] == "role-missing";
+                let refused = stranger.body["code"] == "role-missing";
                 assert!(!refused, "{method} {path}: {stranger:?}");
                 continue;
             }
@@ -66,7 +66,7 @@ async fn every_route_does_what_the_policy_decides() {
             assert_eq!(stranger.status, 401, "{method} {path}: {stranger:?}");
             for user in ["ian", "bob", "eve"] {
                 let response = ask(Some(&home.token(user))).await;
-                let refused = response.body["rule"] == "role-missing";
+                let refused = response.body["code"] == "role-missing";
                 let may = policy.permits(&caller(user), name);
                 assert_eq!(refused, !may, "{user}: {method} {path}: {response:?}");
                 assert_ne!(response.status, 405, "{method} {path}");
@@ -142,7 +142,7 @@ async fn every_graphql_field_does_what_the_policy_decides() {
             let name = for_route(&method.to_uppercase(), path).unwrap();
             for user in ["ian", "bob", "eve"] {
                 let response = server.graphql(&home.token(user), &query).await;
-                let refused = response["errors"][0]["extensions"]["rule"] == "role-missing";
+                let refused = response["errors"][0]["extensions"]["code"] == "role-missing";
                 let may = policy.permits(&caller(user), name);
                 assert_eq!(refused, !may, "{user}: {query}: {response}");
             }

@@ -10,7 +10,7 @@ async fn the_server_refuses_a_protocol_version_that_it_does_not_know() {
     let protocol_version = strongroom_domain::governance::NEWEST_PROTOCOL_VERSION + 1;
     let body = json!({ "subject": { "users": { "change-protocol-version": { "protocol_version": protocol_version } } } });
     let response = server.post(&home.token("ian"), "/proposals", "p", &body).await;
-    assert_eq!(response.body["rule"], "protocol-version", "{response:?}");
+    assert_eq!(response.body["code"], "protocol-version", "{response:?}");
     server.stop().await;
 }
 

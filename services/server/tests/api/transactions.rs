@@ -89,7 +89,7 @@ async fn a_forbidden_transfer_is_recorded_with_every_verdict() {
     let id = refused.text("transaction");
     let story = server.get(&eve, &format!("/transactions/{id}")).await;
     assert_eq!(story.body["transaction"]["state"], "refused");
-    assert_eq!(story.body["transaction"]["rule"], "destination-allowlist");
+    assert_eq!(story.body["transaction"]["code"], "destination-allowlist");
     let verdicts = story.body["transaction"]["decision"]["verdicts"].as_array().unwrap();
     // The three rules of the policy, and the five that hold under every policy.
     assert_eq!(verdicts.len(), 8);
@@ -101,7 +101,7 @@ async fn a_forbidden_transfer_is_recorded_with_every_verdict() {
     let counted = "strongroom_commands_not_done_total{reason=\"destination-allowlist\"} 1";
     assert!(server.metrics().await.contains(counted));
     let failures = server.get(&eve, "/failures").await;
-    let counted = json!({ "rule": "destination-allowlist", "count": 1 });
+    let counted = json!({ "code": "destination-allowlist", "count": 1 });
     assert!(failures.body["commands"].as_array().unwrap().contains(&counted), "{failures:?}");
     server.stop().await;
 }
@@ -112,14 +112,14 @@ async fn a_preview_says_what_the_policy_would_decide() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");
-    for (to, rule) in
+    for (to, code) in
         [(&home.allowed, json!(null)), (&home.stranger, json!("destination-allowlist"))]
     {
         let body = payment(home.account, home.wallet, 1_000_000, to);
         let preview = server.post(&ian, "/transactions/preview", "-", &body).await;
-        assert_eq!((preview.status, &preview.body["rule"]), (200, &rule), "{preview:?}");
+        assert_eq!((preview.status, &preview.body["code"]), (200, &code), "{preview:?}");
         let verdicts = preview.body["decision"]["verdicts"].as_array().unwrap();
-        assert_eq!(verdicts.iter().all(|verdict| verdict["passed"] == true), rule.is_null());
+        assert_eq!(verdicts.iter().all(|verdict| verdict["passed"] == true), code.is_null());
     }
     let recorded = server.get(&ian, "/transactions").await;
     assert_eq!(recorded.body["items"], json!([]));

@@ -205,7 +205,7 @@ async fn a_key_says_whose_share_has_no_backup() {
         "officers": [], "signature": "00",
     });
     let refused = server.post(&ian, &format!("{path}/drills"), "d", &word).await;
-    assert_eq!(refused.body["rule"], "key-backup", "{refused:?}");
+    assert_eq!(refused.body["code"], "key-backup", "{refused:?}");
     let forbidden = server.post(&eve, &format!("{path}/drills"), "d", &word).await;
     assert_eq!(forbidden.status, 403, "{forbidden:?}");
     let metrics = server.metrics().await;

@@ -80,10 +80,10 @@ fn participants_are_changed_by_commands_with_clear_errors() {
     console(&strongroom, &institution.auditor, &asks).complains(&["403"]);
     let nobody = console_at(&strongroom, "http://127.0.0.1:9", &institution.initiator, &asks);
     nobody.complains(&["http://127.0.0.1:9", "refused"]);
-    refused(&strongroom, &["key", "add", &key.id, "--signer", &ids[0]], &["rule ", &ids[0]]);
+    refused(&strongroom, &["key", "add", &key.id, "--signer", &ids[0]], &["code ", &ids[0]]);
     refused(&strongroom, &["key", "refresh", "not-a-key"], &["not-a-key"]);
     let stranger = uuid::Uuid::now_v7().to_string();
-    refused(&strongroom, &["key", "add", &key.id, "--signer", &stranger], &["rule ", &stranger]);
+    refused(&strongroom, &["key", "add", &key.id, "--signer", &stranger], &["code ", &stranger]);
 
     // A signer is new. A wrong enrollment file is tried before the right one.
     let new = add_signer(&mut strongroom);
@@ -99,7 +99,7 @@ fn participants_are_changed_by_commands_with_clear_errors() {
     refused(
         &strongroom,
         &["key", "replace", &key.id, "--old", &ids[1], "--new", &joins],
-        &["rule ", &joins],
+        &["code ", &joins],
     );
     changed_by(&strongroom, &key, &["key", "refresh", &key.id, "--without", &ids[1]]);
     strongroom.signers[1].start();
@@ -113,8 +113,8 @@ fn participants_are_changed_by_commands_with_clear_errors() {
     assert!(console(&strongroom, &institution.officer, &why).went_well);
     refused(&strongroom, &["key", "refresh", &key.id], &["signer-quarantined", &ids[0]]);
     agreed(&strongroom, &["signer", "release", &ids[0]]);
-    refused(&strongroom, &["signer", "release", &ids[0]], &["rule "]);
-    refused(&strongroom, &["signer", "retire", &ids[0]], &["rule ", &key.id]);
+    refused(&strongroom, &["signer", "release", &ids[0]], &["code "]);
+    refused(&strongroom, &["signer", "retire", &ids[0]], &["code ", &key.id]);
     agreed(&strongroom, &["signer", "retire", &joins]);
     strongroom.desk.initiator().wait("/signers", TIMEOUT, |page| {
         let mut signers = page["items"].as_array().unwrap().iter();

@@ -345,7 +345,7 @@ fn an_honest_server_does_not_commit_a_false_preimage() {
             bus.execute(Request::new(command, Actor::Worker))
         };
         let Err(CommandError::Refused(refusal)) = report(51).await else { panic!("committed") };
-        assert_eq!(refusal.rule, ErrorCode::SignerIntentMismatch);
+        assert_eq!(refusal.code, ErrorCode::SignerIntentMismatch);
         report(50).await.unwrap();
     });
 }

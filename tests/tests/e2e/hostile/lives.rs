@@ -167,7 +167,7 @@ fn a_signer_does_not_abstain_from_a_recorded_transfer() {
     link.send_checkpoint(&alone);
     let response = link.ask(&SignerRequest::Abstain { transfer });
     assert!(
-        matches!(&response, SignerResponse::Refused(refusal) if refusal.rule == ErrorCode::SignerAttemptConflict)
+        matches!(&response, SignerResponse::Refused(refusal) if refusal.code == ErrorCode::SignerAttemptConflict)
     );
     // This signer has read entries that the honest log doesn't have. The others still pay.
     let mut others = wallet.clone();

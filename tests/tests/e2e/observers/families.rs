@@ -361,7 +361,7 @@ fn early_claims_free_no_money(strongroom: &mut Deployment, payments: &[CanceledP
             let result = log.claim_unpaid(payment.transfer.parse().unwrap());
             let is_refused = matches!(
                 &result,
-                Err(CommandError::Refused(refusal)) if refusal.rule == ErrorCode::ObserversMissing
+                Err(CommandError::Refused(refusal)) if refusal.code == ErrorCode::ObserversMissing
             );
             let network = payment.network();
             assert!(is_refused, "{network}: an invented cancellation gave {result:?}");

@@ -52,8 +52,8 @@ impl ApiResponse {
         assert_eq!(self.body["type"], format!("/problems/{kind}"), "{}", self.body);
         assert_eq!(self.body["status"], status);
         assert!(!self.body["detail"].as_str().unwrap().is_empty());
-        if let Some(rule) = kind.strip_prefix("refused/") {
-            assert_eq!(self.body["rule"], rule);
+        if let Some(code) = kind.strip_prefix("refused/") {
+            assert_eq!(self.body["code"], code);
         }
     }
 

@@ -42,14 +42,14 @@ pub(super) struct Group {
 }
 
 macro_rules! group {
-    ($prefix:literal, $title:literal: $($id:literal => $how:ident $(($rule:ident))?, $tried:literal;)*) => {
+    ($prefix:literal, $title:literal: $($id:literal => $how:ident $(($code:ident))?, $tried:literal;)*) => {
         Group {
             prefix: $prefix,
             title: $title,
             cases: &[$(Case {
                 id: $id,
                 tried: $tried,
-                response: super::Expected::$how $((strongroom_domain::ErrorCode::$rule))?,
+                response: super::Expected::$how $((strongroom_domain::ErrorCode::$code))?,
             }),*],
         }
     };
@@ -77,9 +77,9 @@ pub(super) fn expected(id: &str) -> Expected {
 #[track_caller]
 pub(super) fn assert_response(id: &str, response: &SignerResponse) {
     let fits = match (expected(id), response) {
-        (Expected::Refused(rule), SignerResponse::Refused(refusal)) => refusal.rule == rule,
-        (Expected::Stops(rule), SignerResponse::Corrupt { reason, .. }) => {
-            reason.contains(rule.id())
+        (Expected::Refused(code), SignerResponse::Refused(refusal)) => refusal.code == code,
+        (Expected::Stops(code), SignerResponse::Corrupt { reason, .. }) => {
+            reason.contains(code.id())
         }
         (Expected::Corrupt, SignerResponse::Corrupt { .. }) => true,
         _ => false,

@@ -14,8 +14,8 @@ fn root() -> PathBuf {
 
 fn told(response: Expected) -> String {
     match response {
-        Expected::Refused(rule) => format!("refused: `{rule}`"),
-        Expected::Stops(rule) => format!("stops: `{rule}`"),
+        Expected::Refused(code) => format!("refused: `{code}`"),
+        Expected::Stops(code) => format!("stops: `{code}`"),
         Expected::Corrupt => "stops: corrupt".to_owned(),
         Expected::Silent => "no response".to_owned(),
         Expected::NothingMore => "nothing that it did not give before".to_owned(),
@@ -92,16 +92,16 @@ fn each_case_of_the_catalog_has_a_test() {
 
 #[test]
 fn the_catalog_has_a_case_for_each_rule_of_a_signer() {
-    let provoked = |rule: &ErrorCode| {
+    let provoked = |code: &ErrorCode| {
         cases().any(|case| {
             matches!(
                 case.response,
-                Expected::Refused(expected) | Expected::Stops(expected) if expected == *rule
+                Expected::Refused(expected) | Expected::Stops(expected) if expected == *code
             )
         })
     };
-    let rules = ErrorCode::ALL.iter().filter(|rule| rule.id().starts_with("signer-"));
-    let missing: Vec<_> = rules.filter(|rule| !provoked(rule)).collect();
+    let rules = ErrorCode::ALL.iter().filter(|code| code.id().starts_with("signer-"));
+    let missing: Vec<_> = rules.filter(|code| !provoked(code)).collect();
     assert!(missing.is_empty(), "no case provokes {missing:?}");
 }
 

@@ -189,7 +189,7 @@ impl Reader<'_> {
         requests
             .push(SignerRequest::Extend { entries: self.read()[..1].to_vec(), signed_head: None });
         let response = |request| match link.ask(&request) {
-            SignerResponse::Refused(refusal) => format!("refused: {}", refusal.rule),
+            SignerResponse::Refused(refusal) => format!("refused: {}", refusal.code),
             SignerResponse::Stepped { .. } => "began".to_owned(),
             SignerResponse::Status { head, .. } => format!("at {}", head.position),
             other => panic!("{other:?}"),

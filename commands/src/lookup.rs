@@ -30,7 +30,7 @@ pub fn trusted_participants(state: &State, key: &ActiveKey) -> Vec<SignerId> {
     key.signers().into_iter().filter(is_trusted).collect()
 }
 
-/// The confirmations that the policy demands. Without a number there, nothing is ever final on the network.
+/// The confirmations that the policy requires. Without a number there, nothing is ever final on the network.
 pub(crate) fn confirmations(state: &State, network: Network) -> Option<u32> {
     state.governance.in_force().ok()?.policy.confirmations.get(&network).copied()
 }

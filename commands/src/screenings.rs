@@ -86,7 +86,7 @@ impl Job for Screenings {
                 };
                 state.reconciliation.attestations.facts().filter_map(deposit).collect()
             }),
-            // Another policy can demand other checks, and a list can name another destination.
+            // Another policy can require other checks, and a list can name another destination.
             Wakeup::Entry(Stream::Governance | Stream::Lists) => self.items(),
             Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => Vec::new(),
         }

@@ -105,7 +105,7 @@ async fn line<'a>(context: &PageContext, row: &'a Row) -> Result<Line<'a>, Failu
     })
 }
 
-/// Says what compliance has decided about a client. If the policy demands no decision, all clients are active.
+/// Says what compliance has decided about a client. If the policy requires no decision, all clients are active.
 pub(super) fn status(context: &PageContext, client: &Row) -> Result<Markup, Failure> {
     let review_by: Option<Timestamp> = client.read("review_by")?;
     let needs_decision =

@@ -136,14 +136,14 @@ fn add_rules(context: &PageContext, governance: &ActiveGovernance, line: &mut De
     }
 }
 
-/// The scopes of the rules with this demand that can apply to a payment to the destination.
+/// The scopes of the rules with this effect that can apply to a payment to the destination.
 fn scopes<'a>(
     policy: &'a Policy,
-    demand: &RuleEffect,
+    effect: &RuleEffect,
     destination: &Destination,
 ) -> Vec<&'a Scope> {
     let network = &destination.network;
-    let rules = policy.rules.iter().filter(|rule| rule.demand == *demand);
+    let rules = policy.rules.iter().filter(|rule| rule.effect == *effect);
     let can_apply = |scope: &&Scope| {
         scope.fits_destination(Some(destination))
             && (scope.networks.is_empty() || scope.networks.contains(network))

@@ -109,7 +109,7 @@ fn sentences(context: &PageContext, policy: &Policy) -> (Vec<RuleTopic>, Vec<Pol
     let titles = TOPICS.into_iter().map(|(title, _)| title).chain([OTHER_RULES]);
     let mut topics: Vec<_> = titles.map(|title| RuleTopic { title, rules: Vec::new() }).collect();
     for rule in &policy.rules {
-        let kind = rule.demand.kind().id();
+        let kind = rule.effect.kind().id();
         let fact = facts.remove(&format!("rule {}", rule.id)).unwrap_or_default();
         let fact = fact.strip_suffix(&format!(" ({kind})")).unwrap_or(&fact);
         let text = capitalized(&readable(context, policy, fact));

@@ -324,7 +324,7 @@ mod tests {
         let most = json!({ "amount": { "asset": "bitcoin/btc", "units": "100000000" } });
         let mut expected = json!({
             "id": "1-day", "scope": { "destinations": ["7 Seas"] },
-            "demand": { "velocity": { "window_s": 86_400, "per": "client", "max": most } },
+            "effect": { "velocity": { "window_s": 86_400, "per": "client", "max": most } },
         });
         let policy: Policy = serde_json::from_value(json!({
             "version": 1, "destinations": [], "rules": [expected], "confirmations": {},
@@ -337,7 +337,7 @@ mod tests {
         assert_eq!(keys, ["1-day/velocity/max", "1-day/velocity/window"]);
 
         let set = |typed| with_value(rule, &policy, "1-day/velocity/max", typed);
-        expected["demand"]["velocity"]["max"]["amount"]["units"] = json!("250000000");
+        expected["effect"]["velocity"]["max"]["amount"]["units"] = json!("250000000");
         assert_eq!(json!(set("2.5").unwrap()), expected);
         assert_eq!(json!(set("2.5 bitcoin/btc").unwrap()), expected);
         for wrong in ["2.5 litecoin/ltc", "1,000", "0.000000001"] {

@@ -92,7 +92,7 @@ pub(super) fn summary(text: &str) -> Markup {
     markup(&Lines { runs: runs.collect() })
 }
 
-/// The lines of a payment that only its exact text has. `statement.js` has the same list, and demands all other lines.
+/// The lines of a payment that only its exact text has. `statement.js` has the same list, and requires all other lines.
 const FOLDED: &[&str] = &[
     "Invoice text",
     "Fee account",

@@ -46,7 +46,7 @@ fn label(text: &str) -> Label {
 /// Rules of four kinds in turn. The first is a limit over a day.
 fn policy(rules: usize) -> Policy {
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(u128::MAX >> 1) };
-    let demand = |n: usize| match n % 4 {
+    let effect = |n: usize| match n % 4 {
         0 => RuleEffect::Velocity(Velocity { window_s: WINDOW_S, per: LimitPer::All, max }),
         1 => RuleEffect::Permit,
         2 => RuleEffect::MaxFee(MaxFee { asset: LTC, max: Amount::new(10) }),
@@ -55,7 +55,7 @@ fn policy(rules: usize) -> Policy {
         }),
     };
     let rule =
-        |n| PolicyRule { id: label(&format!("r-{n}")), scope: Scope::default(), demand: demand(n) };
+        |n| PolicyRule { id: label(&format!("r-{n}")), scope: Scope::default(), effect: effect(n) };
     Policy {
         version: 1,
         destinations: vec![Destination {

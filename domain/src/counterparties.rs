@@ -1,4 +1,4 @@
-//! Counterparty VASPs with which this one exchanges messages. The *travel rule* demands that before
+//! Counterparty VASPs with which this one exchanges messages. The *travel rule* requires that before
 //! a payment both institutions know who pays and who is paid. Compliance officers admit each
 //! institution.
 

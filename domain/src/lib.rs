@@ -36,7 +36,7 @@
 //! - [`Command`]: everything that can be asked for
 //! - [`decide`]: returns the events of a command, or refuses it
 //! - [`State`]: what results from all events
-//! - [`policy`]: what an institution demands of transfers
+//! - [`policy`]: what an institution requires of transfers
 //! - [`transfer`], [`wallet`], [`account`], [`key`]: the rules of a single one
 //! - [`audit::VerifiedState`]: decides every command again, for signers and auditors
 //!

@@ -225,7 +225,7 @@ error_codes! {
     DiscrepancyState = "discrepancy-state",
     /// The observer did not sign what the log says now, or nothing waits for it.
     AttestationInvalid = "attestation-invalid",
-    /// Fewer observers have seen it on its chain than the policy demands.
+    /// Fewer observers have seen it on its chain than the policy requires.
     ObserversMissing = "observers-missing",
     /// No such proof of reserves is open, or its state doesn't allow this.
     ReservesState = "reserves-state",

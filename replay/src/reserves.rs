@@ -67,7 +67,7 @@ pub struct EpochProof {
     pub blocks: BTreeMap<Network, (u64, u64)>,
     /// Wallets that had less on the blockchain than in the log.
     pub gaps: Vec<WalletGap>,
-    /// The wallets that observers had seen when their keys signed, and how many observers the policy demanded for each.
+    /// The wallets that observers had seen when their keys signed, and how many observers the policy required for each.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub observers: BTreeMap<WalletId, u8>,
 }
@@ -89,7 +89,7 @@ impl WalletFindings {
                 self.gaps.extend(find_gaps(state, counted));
             }
             if let Event::Reserves(ReservesEvent::Proven(proven)) = event
-                && let Some(count) = demanded_observers(state, epoch, proven.wallet)
+                && let Some(count) = required_observers(state, epoch, proven.wallet)
             {
                 self.observers.insert(proven.wallet, count);
             }
@@ -97,9 +97,9 @@ impl WalletFindings {
     }
 }
 
-/// Returns how many observers the policy demands for a wallet, because the rules accept its key's signature only after
-/// so many have seen what it holds. `None` if it demands none, or if another epoch is open.
-fn demanded_observers(state: &State, epoch: u32, wallet: WalletId) -> Option<u8> {
+/// Returns how many observers the policy requires for a wallet, because the rules accept its key's signature only after
+/// so many have seen what it holds. `None` if it requires none, or if another epoch is open.
+fn required_observers(state: &State, epoch: u32, wallet: WalletId) -> Option<u8> {
     let policy = &state.governance.in_force().ok()?.policy;
     let active_wallet = state.wallets.get(&wallet)?.active().ok()?;
     let assets = &state.reserves.current(epoch).ok()?.wallets.get(&wallet)?.assets;

@@ -73,14 +73,14 @@ fn ask_auto_approvers(desk: &Desk) {
     asks_humans.expect("a rule")["scope"] = json!({ "networks": [asset.network()] });
     let require = json!([{ "approvals": 2, "group": "auto-approvers" }]);
     let most = json!({ "amount": { "asset": asset, "units": capacity } });
-    for (id, demand) in [
+    for (id, effect) in [
         ("auto-approvers-approve", json!({ "approvals": { "require": require } })),
         (
             "auto-approvers-a-day",
             json!({ "velocity": { "window_s": 86_400, "per": "wallet", "max": most } }),
         ),
     ] {
-        rules.push(json!({ "id": id, "scope": { "networks": [network] }, "demand": demand }));
+        rules.push(json!({ "id": id, "scope": { "networks": [network] }, "effect": effect }));
     }
     desk.enact(policy);
 }

@@ -260,11 +260,11 @@ impl Desk {
         self.enact(policy);
     }
 
-    /// Adds a rule to the policy: its id, and what it demands of every withdrawal.
-    pub fn add_rule(&self, id: &str, demand: &Value) {
+    /// Adds a rule to the policy: its id, and what it requires of every withdrawal.
+    pub fn add_rule(&self, id: &str, effect: &Value) {
         let mut policy = self.policy();
         let rules = policy["rules"].as_array_mut().expect("a list");
-        rules.push(json!({"id": id, "scope": {}, "demand": demand}));
+        rules.push(json!({"id": id, "scope": {}, "effect": effect}));
         self.enact(policy);
     }
 
@@ -293,10 +293,10 @@ impl Desk {
         let min_sweep = Amount::new(min_sweep);
         policy.tokens.0.insert(token, Token { id, decimals, min_sweep, closed: false });
         let label = |text: String| Label::try_from(text).expect("a label");
-        let mut add = |name: &str, demand| {
+        let mut add = |name: &str, effect| {
             let id = label(format!("{name}-{}", token.symbol().to_lowercase()));
             let scope = Scope { assets: [token].into(), ..Scope::default() };
-            policy.rules.push(PolicyRule { id, scope, demand });
+            policy.rules.push(PolicyRule { id, scope, effect });
         };
         let require = vec![Requirement { approvals: 2, group: label("approvers".to_owned()) }];
         add("asked", Approvals { require }.into());
@@ -306,7 +306,7 @@ impl Desk {
         self.enact(json!(policy));
     }
 
-    /// Demands that the compliance server reads a sanctions list. Nothing is paid to an address on it.
+    /// Requires that the compliance server reads a sanctions list. Nothing is paid to an address on it.
     pub fn need_list(&self, list: &str) {
         let mut policy = self.policy();
         policy["compliance"] = json!({
@@ -348,7 +348,7 @@ impl Desk {
         let max_balance = MaxBalance { asset, max, keep: max, low: Amount::ZERO, colder };
         let id = Label::try_from("max-balance-of-node".to_owned()).expect("a label");
         let scope = Scope { networks: [network].into(), ..Scope::default() };
-        policy.rules.push(PolicyRule { id, scope, demand: max_balance.into() });
+        policy.rules.push(PolicyRule { id, scope, effect: max_balance.into() });
         self.enact(json!(policy));
     }
 
@@ -359,10 +359,10 @@ impl Desk {
         let [max, keep, low] = [max, keep, low].map(Amount::new);
         let colder = colder.wallet.parse().expect("an id");
         let asset = hot.network.native_asset();
-        let demand = RuleEffect::from(MaxBalance { asset, max, keep, low, colder });
+        let effect = RuleEffect::from(MaxBalance { asset, max, keep, low, colder });
         let wallets = [hot.wallet.parse().expect("an id")].into();
         let id = Label::try_from("max-balance".to_owned()).expect("a label");
-        policy.rules.push(PolicyRule { id, scope: Scope { wallets, ..Scope::default() }, demand });
+        policy.rules.push(PolicyRule { id, scope: Scope { wallets, ..Scope::default() }, effect });
         self.enact(json!(policy));
     }
 

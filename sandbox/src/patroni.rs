@@ -115,7 +115,7 @@ impl Patroni {
     /// Kills the primary, and returns its index.
     ///
     /// The others would now wait for `ttl` until its key in etcd expires. The key is deleted instead, because new versions of
-    /// Patroni demand at least 20 seconds, and with less a busy host would cause failovers of its own.
+    /// Patroni require at least 20 seconds, and with less a busy host would cause failovers of its own.
     pub fn kill_primary(&mut self) -> usize {
         let primary = self.primary();
         self.kill_node(primary);

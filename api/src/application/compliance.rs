@@ -44,7 +44,7 @@ fn from_compliance_server() -> Vec<Operation> {
             .says(
                 "Records a result of the compliance server.",
                 "The compliance server must have signed it. A transfer or deposit goes on once \
-                 every check is clear that the policy demands.",
+                 every check is clear that the policy requires.",
             )
             .roles(&[Role::Compliance])
             .step_up()
@@ -195,7 +195,7 @@ struct SetClientStatus {
 }
 
 impl Application {
-    /// Sets a client's status, if the policy demands no quorum for it. Otherwise it must be proposed.
+    /// Sets a client's status, if the policy requires no quorum for it. Otherwise it must be proposed.
     async fn set_status(
         self,
         call: Call<SetClientStatus>,

@@ -406,7 +406,7 @@ fn last_height(application: &Application, row: &Row) -> Result<Option<u64>, Quer
         .map(|tip| tip.height))
 }
 
-/// The confirmations that the policy in force demands on the network of the row's wallet.
+/// The confirmations that the policy in force requires on the network of the row's wallet.
 fn confirmations_needed(application: &Application, row: &Row) -> Result<Option<u64>, QueryError> {
     let network = network(application, row)?;
     Ok(application.bus().read(|state| {

@@ -135,7 +135,7 @@ mod tests {
         compare::<policy::PolicyRule>("PolicyRule");
         compare::<policy::Scope>("RuleScope");
         compare::<policy::Threshold>("Threshold");
-        compare::<policy::RuleEffect>("Demand");
+        compare::<policy::RuleEffect>("RuleEffect");
         compare::<policy::Allowlist>("AllowlistRule");
         compare::<policy::Tiers>("TiersRule");
         compare::<policy::Measure>("Measure");

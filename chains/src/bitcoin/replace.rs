@@ -32,7 +32,7 @@ pub struct FeeBump {
 pub enum FeeBumpError {
     #[error("it must cost at least {least}, above the max fee of {max_fee}")]
     AboveMaxFee {
-        /// What nodes demand: BIP 125, rules 3 and 4.
+        /// What nodes require: BIP 125, rules 3 and 4.
         least: Amount,
         max_fee: Amount,
     },
@@ -52,7 +52,7 @@ pub enum FeeBumpError {
 
 impl FeeBump {
     /// The fee for a transaction of this weight at the market rate, but within these limits: at
-    /// least what nodes demand of a replacement (BIP 125: the replaced fee, rule 3, plus the relay
+    /// least what nodes require of a replacement (BIP 125: the replaced fee, rule 3, plus the relay
     /// rate for the new transaction, rule 4), and at most the max fee.
     pub(super) fn fee(&self, chain: &Chain, weight: WeightUnits) -> Result<u64, FeeBumpError> {
         if weight > MAX_STANDARD {
@@ -229,7 +229,7 @@ pub fn cpfp<K: Into<SpendCondition>>(
     let cpfp_weight = weight(1, &[CHANGE_SCRIPT]).ok_or(FeeBumpError::OutOfRange)?;
     let total_weight = parent.weight().and_then(|size| size.0.checked_add(cpfp_weight.0));
     let total_weight = super::WeightUnits(total_weight.ok_or(FeeBumpError::OutOfRange)?);
-    // Nodes demand the relay rate for the child's own size, plus the fee of an earlier child that
+    // Nodes require the relay rate for the child's own size, plus the fee of an earlier child that
     // it replaces.
     let relayed = fee(cpfp_weight, chain.relay_rate).ok_or(FeeBumpError::OutOfRange)?;
     let replaced = bump.replaced.map_or(Ok(0), sats)?;

@@ -24,9 +24,9 @@ fn every_kind_of_rule_is_written_and_read_back() {
     let mut kinds = BTreeSet::new();
     for row in PAGE.lines().filter(|line| line.starts_with("| `")) {
         let example = row.trim_end_matches(" |").rsplit(" | ").next().unwrap();
-        let demand: RuleEffect = serde_json::from_str(example.trim_matches('`')).unwrap();
-        kinds.insert(demand.kind());
-        policy.rules = vec![PolicyRule { id: id.clone(), scope: Scope::default(), demand }];
+        let effect: RuleEffect = serde_json::from_str(example.trim_matches('`')).unwrap();
+        kinds.insert(effect.kind());
+        policy.rules = vec![PolicyRule { id: id.clone(), scope: Scope::default(), effect }];
         let text = write(&policy).unwrap();
         assert_eq!(read(&text, 1).unwrap(), policy, "{text}");
     }
@@ -37,20 +37,20 @@ fn every_kind_of_rule_is_written_and_read_back() {
 fn an_officer_writes_rules_of_many_kinds() {
     let policy = read(FULL, 7).unwrap();
     assert_eq!(policy.version, 7);
-    let kinds: BTreeSet<_> = policy.rules.iter().map(|rule| rule.demand.kind()).collect();
+    let kinds: BTreeSet<_> = policy.rules.iter().map(|rule| rule.effect.kind()).collect();
     assert_eq!(kinds.len(), 14, "{kinds:?}");
     let has =
-        |wanted: &dyn Fn(&RuleEffect) -> bool| policy.rules.iter().any(|rule| wanted(&rule.demand));
-    assert!(has(&|demand| matches!(
-        demand,
+        |wanted: &dyn Fn(&RuleEffect) -> bool| policy.rules.iter().any(|rule| wanted(&rule.effect));
+    assert!(has(&|effect| matches!(
+        effect,
         RuleEffect::Velocity(Velocity {
             window_s: 3_600,
             max: VelocityLimit::Count { transfers: 20 },
             ..
         })
     )));
-    assert!(has(&|demand| matches!(
-        demand,
+    assert!(has(&|effect| matches!(
+        effect,
         RuleEffect::Hours(Hours { days, from_minute: 480, to_minute: 1_200 })
             if !days.contains(&Day::Sunday)
     )));
@@ -154,8 +154,8 @@ fn errors_say_what_is_wrong_and_what_would_be_right() {
     let head = "schema = 1\nproposals-stay-open = \"24h\"\n";
     for (rule, hint) in [
         ("permit = true", "no `id`"),
-        ("id = \"a\"", "exactly one demand"),
-        ("id = \"a\"\npermit = true\nforbid = true", "exactly one demand"),
+        ("id = \"a\"", "exactly one effect"),
+        ("id = \"a\"\npermit = true\nforbid = true", "exactly one effect"),
         ("id = \"a\"\npermit = false", "says nothing"),
         ("id = \"a\"\npermit = true\nasset = \"x\"", "unknown field `asset`"),
         ("id = \"a\"\ndelay = \"1.5h\"", "not a length of time"),

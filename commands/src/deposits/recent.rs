@@ -67,7 +67,7 @@ impl RecentDeposits {
     }
 
     /// Deposits that are not credited but have enough confirmations at this tip, and how many each has.
-    /// The policy demands `required`.
+    /// The policy requires `required`.
     pub(super) fn due(&self, state: &State, tip: u64, required: u32) -> Vec<(DepositId, u32)> {
         let mut due = Vec::new();
         for (height, ids) in self.0.range(..=tip) {

@@ -32,7 +32,7 @@ fn assets_out_of_range(state: &State, wallet: WalletId, active_wallet: &ActiveWa
     }
     // The wallet may have nothing yet of an asset that has a max balance.
     let named = governance.policy.rules.iter().filter_map(|rule| {
-        let RuleEffect::MaxBalance(max_balance) = &rule.demand else { return None };
+        let RuleEffect::MaxBalance(max_balance) = &rule.effect else { return None };
         Some(max_balance.asset).filter(|asset| active_wallet.network.holds(*asset))
     });
     let mut assets = active_wallet.funds.assets(active_wallet.network.native_asset());

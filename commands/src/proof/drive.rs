@@ -124,7 +124,7 @@ impl Proofs {
         self.sign(sender.key, work, message.sign, assembled).await
     }
 
-    /// Runs one signing session with as many participants as the threshold demands. `verified` checks the
+    /// Runs one signing session with as many participants as the threshold requires. `verified` checks the
     /// signature, and converts it into the result.
     ///
     /// After a crash signers have nonces in memory that are never used, because each try is a new session.

@@ -87,7 +87,7 @@ pub async fn default_max_fee(
         return smallest;
     };
     let highest_max_fee = transfer.intent.max_fee;
-    // Planners demand that the wallet has the whole max fee, although the fee is usually far lower.
+    // Planners require that the wallet has the whole max fee, although the fee is usually far lower.
     let in_wallet = bus
         .read(|state| funds(state, intent).map(|funds| funds.total(intent.network.native_asset())));
     let left_in_wallet = in_wallet.and_then(|total| left_for_fee(intent, total));
@@ -131,7 +131,7 @@ fn with_highest_max_fee(
     let applies =
         |rule: &&PolicyRule| decision.verdicts.iter().any(|verdict| verdict.rule == rule.id);
     let limits = policy.rules.iter().filter(applies).filter_map(|rule| {
-        let RuleEffect::MaxFee(limit) = &rule.demand else { return None };
+        let RuleEffect::MaxFee(limit) = &rule.effect else { return None };
         Some(limit.max)
     });
     let mut max_fee = limits.min()?;

@@ -20,7 +20,7 @@ const MORE_FOLLOWS: u8 = 0b1100_0000;
 const BACKUP_ELIGIBLE: u8 = 0b0000_1000;
 const BACKED_UP: u8 = 0b0001_0000;
 
-/// `CollectedClientData` (§5.8.1). Ignores unknown fields, as §5.8.1.2 demands.
+/// `CollectedClientData` (§5.8.1). Ignores unknown fields, as §5.8.1.2 requires.
 #[derive(Deserialize)]
 struct ClientData {
     #[serde(rename = "type")]

@@ -47,7 +47,7 @@ impl<'log> SignableAttempt<'log> {
         &self.members
     }
 
-    /// Seconds to wait after the approval: as approved, or as the policy in force demands if that
+    /// Seconds to wait after the approval: as approved, or as the policy in force requires if that
     /// is longer.
     pub const fn delay_s(&self) -> u64 {
         self.delay_s
@@ -267,14 +267,14 @@ fn check_approval(
         return ErrorCode::SignerQuorum.refuse(reason);
     }
     decision::check_cleared(state, request, now)?;
-    let (quorums, delay_s) = current_demand(state, request, now)?;
+    let (quorums, delay_s) = current_requirements(state, request, now)?;
     check_quorums(state, votes, &quorums)?;
     Ok(delay_s)
 }
 
-/// Returns the quorums and the delay that the policy in force demands. A policy that was tightened
+/// Returns the quorums and the delay that the policy in force requires. A policy that was tightened
 /// after the approval, or a longer time lock, counts at once.
-fn current_demand(
+fn current_requirements(
     state: &State,
     request: &TransferRequest,
     now: Timestamp,
@@ -310,7 +310,7 @@ fn receiver<'log>(
 /// This can only refuse what the dates allow. If the request was late, `arrived_at` counts instead
 /// of its date. Returns the seconds that the transfer must wait by this judgment: 0 if no request
 /// was late, because then the dates say everything.
-pub(super) fn demand_by_own_clock(
+pub(super) fn required_delay_by_own_clock(
     state: &State,
     id: TransferId,
     arrived_at: Option<Timestamp>,

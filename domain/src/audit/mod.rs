@@ -122,12 +122,12 @@ impl VerifiedState {
     /// requested at `arrived_at`, and together with the other requests in `late`. `arrived_at` is
     /// `None` if the request wasn't late, so that its date counts. Returns how many seconds the
     /// transfer must wait after its approval.
-    pub fn demand_by_own_clock(
+    pub fn required_delay_by_own_clock(
         &self,
         transfer: TransferId,
         arrived_at: Option<Timestamp>,
         late: &LateRequests,
     ) -> Result<u64, Refusal> {
-        authorization::demand_by_own_clock(&self.state, transfer, arrived_at, late)
+        authorization::required_delay_by_own_clock(&self.state, transfer, arrived_at, late)
     }
 }

@@ -62,7 +62,7 @@ fn check_new_participants(state: &State, change: &KeyChange) -> Result<(), Refus
     signers::check_trusted(state, after.values())
 }
 
-/// Refuses to just drop a quarantined participant if the policy demands another key after a compromise,
+/// Refuses to just drop a quarantined participant if the policy requires another key after a compromise,
 /// because a stolen share may reveal the key.
 fn check_policy(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     let active = state.key(change.key).existing()?;

@@ -1,5 +1,5 @@
 //! The server's word about a blockchain isn't enough where a lie would bring it money. Deposits, credits of discrepancies,
-//! the end of payments and proofs of reserves wait until as many observers agree as the policy demands. Signers
+//! the end of payments and proofs of reserves wait until as many observers agree as the policy requires. Signers
 //! decide every entry again, so they stop if the server doesn't wait.
 
 use super::{DecisionResult, Events, deposits, prices::check_time, screening::arrived_deposit};
@@ -52,7 +52,7 @@ pub(crate) fn record(author: ObservedBy, facts: BTreeSet<AttestedFact>) -> Event
     Events::one(Stream::Reconciliation, observed)
 }
 
-/// Returns a hash of all that the log says about a fact, with the confirmations that the policy demands. Observers
+/// Returns a hash of all that the log says about a fact, with the confirmations that the policy requires. Observers
 /// sign it. `None` if the log doesn't say so, or not any more.
 pub fn fact_content(state: &State, fact: AttestedFact) -> Option<Digest> {
     match fact {
@@ -155,7 +155,7 @@ fn unpaid_attempts(state: &State, fact: AttestedFact) -> Option<&Attempts> {
     (attempts.current.attempt == attempt).then_some(attempts)
 }
 
-/// Returns how many observers the policy demands for a fact. `None` if nothing depends on the fact.
+/// Returns how many observers the policy requires for a fact. `None` if nothing depends on the fact.
 fn required(state: &State, fact: AttestedFact) -> Option<u8> {
     let policy = state.policy().ok()?;
     let for_wallet = |wallet: WalletId, asset: Asset| {

@@ -152,7 +152,7 @@ fn approvers(state: &State, votes: &Votes) -> Result<Approvers, Refusal> {
     let governance = state.governance.in_force()?;
     let users = votes.opened.quorums.users();
     let able = users.into_iter().filter(|user| governance.can_approve(*user)).collect();
-    Ok(Approvers { able, lapsed: lapsed(governance, votes), demanded: demanded(state, votes) })
+    Ok(Approvers { able, lapsed: lapsed(governance, votes), required: required(state, votes) })
 }
 
 /// Returns users whose votes don't count any more.
@@ -179,9 +179,9 @@ pub fn can_vote(
     check_current(governance, &votes.opened)
 }
 
-/// Returns the quorums that the policy in force demands for a transfer or a book transfer. `None` if it refuses
+/// Returns the quorums that the policy in force requires for a transfer or a book transfer. `None` if it refuses
 /// that, because then signers or the last approval say so.
-fn demanded(state: &State, votes: &Votes) -> Option<Quorums> {
+fn required(state: &State, votes: &Votes) -> Option<Quorums> {
     if let Subject::BookTransfer(_) = &votes.opened.subject {
         return proposal::book_transfer_quorums(state).ok();
     }

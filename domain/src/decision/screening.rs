@@ -1,4 +1,4 @@
-//! Transfers and deposits wait until every check that the policy demands is clear. Compliance
+//! Transfers and deposits wait until every check that the policy requires is clear. Compliance
 //! responds to most of these checks. But sanctions lists are in the log, so every reader looks there
 //! itself, and nobody can allow a payment to a listed address.
 
@@ -28,7 +28,7 @@ use std::collections::BTreeMap;
 /// What compliance has reported so far about a transfer or a deposit.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ScreeningStatus {
-    /// Every check that the policy demands is clear.
+    /// Every check that the policy requires is clear.
     Clear,
     /// These checks have no result that counts. Each waits for somebody.
     Waits(BTreeMap<ScreeningCheck, Party>),
@@ -292,7 +292,7 @@ fn deposit_status(
     })
 }
 
-/// The checks that the policy demands of a deposit.
+/// The checks that the policy requires of a deposit.
 fn deposit_checks(
     state: &State,
     seen: &DepositSeen,
@@ -315,7 +315,7 @@ pub(super) fn arrived_deposit<'a>(
     Ok(ArrivedDeposit { seen, network, client, class, wallet_tier, prices })
 }
 
-/// The checks that the policy demands of a transfer or a deposit, with the highest age of their results in seconds.
+/// The checks that the policy requires of a transfer or a deposit, with the highest age of their results in seconds.
 pub fn checks_of(
     state: &State,
     about: &ScreeningSubject,

@@ -120,8 +120,8 @@ impl ActiveGovernance {
             return Ok(());
         };
         let reason = format!(
-            "rule {} demands {count} observers, but {enrolled} service accounts have the role observer: enroll \
-             observers before a policy demands them",
+            "rule {} requires {count} observers, but {enrolled} service accounts have the role observer: enroll \
+             observers before a policy requires them",
             rule.id
         );
         ErrorCode::QuorumUnmeetable.refuse(reason)
@@ -134,7 +134,7 @@ impl ActiveGovernance {
             self.users.keys().copied().filter(|id| self.is_auto_approver(*id)).collect();
         let is_unlimited = |(rule, requirements): &(&PolicyRule, &[Requirement])| {
             Quorums::resolve(*requirements, groups).satisfied_by(&auto_approvers)
-                && !self.policy.limits(&rule.scope, rule.demand.inner().only_asset())
+                && !self.policy.limits(&rule.scope, rule.effect.inner().only_asset())
         };
         let Some((rule, _)) = self.policy.required().find(is_unlimited) else { return Ok(()) };
         let reason = format!(

@@ -125,8 +125,8 @@ fn initialized_with(policy: Policy) -> Initialized {
 #[test]
 fn a_policy_names_only_groups_that_exist() {
     let require = vec![Requirement { approvals: 2, group: label("desk") }];
-    let demand = RuleEffect::Approvals(Approvals { require });
-    let rule = PolicyRule { id: label("two"), scope: Scope::default(), demand };
+    let effect = RuleEffect::Approvals(Approvals { require });
+    let rule = PolicyRule { id: label("two"), scope: Scope::default(), effect };
     let next = Policy { rules: vec![rule], ..policy(2) };
     given::<Governance>([initialized().into()])
         .when(change(next))

@@ -159,7 +159,7 @@ impl ComplianceRules {
 }
 
 impl KeepYears {
-    /// What EU law demands (Regulation 2024/1624, article 77). Lawyers decide whether it applies.
+    /// What EU law requires (Regulation 2024/1624, article 77). Lawyers decide whether it applies.
     pub const EU: Self = Self { identity: 5, travel_rule: 5, contact: 0, reserves: 0 };
 
     pub const fn for_purpose(&self, purpose: Purpose) -> u8 {

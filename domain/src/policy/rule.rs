@@ -1,4 +1,4 @@
-//! One rule of a policy: which transfers it applies to, and what it demands of them.
+//! One rule of a policy: which transfers it applies to, and what it requires of them.
 
 use super::{Destination, Label, Policy, QuantityError, RuleEffect, VelocityLimit, evaluate::fits};
 use crate::{Amount, Asset, ClientId, Network, UserId, WalletId, wallet::Tier};
@@ -11,7 +11,7 @@ pub struct PolicyRule {
     pub id: Label,
     #[serde(default, skip_serializing_if = "Scope::is_everything")]
     pub scope: Scope,
-    pub demand: RuleEffect,
+    pub effect: RuleEffect,
 }
 
 /// The transfers to which a rule applies: those that match every set. An empty set matches all.

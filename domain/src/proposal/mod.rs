@@ -59,9 +59,9 @@ pub struct Approvers {
     /// Those whose votes don't count any more, because they lost their role or the key that they
     /// signed with. They can vote again.
     pub lapsed: BTreeSet<UserId>,
-    /// For a transfer or a book transfer, the quorums that the policy in force demands. Signers demand these besides the
+    /// For a transfer or a book transfer, the quorums that the policy in force requires. Signers require these besides the
     /// proposal's own quorums.
-    pub demanded: Option<Quorums>,
+    pub required: Option<Quorums>,
 }
 
 #[expect(clippy::large_enum_variant, reason = "each is taken apart at once")]
@@ -170,11 +170,11 @@ impl Votes {
         self.approvals.keys().copied().filter(counts).collect()
     }
 
-    /// Whether these users reach the proposal's quorums, and those that the policy demands now.
+    /// Whether these users reach the proposal's quorums, and those that the policy requires now.
     fn is_met_by(&self, users: &BTreeSet<UserId>, approvers: &Approvers) -> bool {
-        let demanded = approvers.demanded.as_ref();
+        let required = approvers.required.as_ref();
         self.opened.quorums.satisfied_by(users)
-            && demanded.is_none_or(|quorums| quorums.satisfied_by(users))
+            && required.is_none_or(|quorums| quorums.satisfied_by(users))
     }
 
     /// Refuses users whose vote wouldn't count. `has_lapsed`: the last vote of `approver`

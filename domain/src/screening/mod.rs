@@ -57,7 +57,7 @@ pub enum ScreeningSubject {
 pub enum ScreeningCheck {
     /// A screening service.
     Service(Label),
-    /// The counterparty VASP has the data that the travel rule demands, and confirmed the address.
+    /// The counterparty VASP has the data that the travel rule requires, and confirmed the address.
     TravelRule,
     /// The client has proven that the address is their own.
     Ownership,

@@ -359,8 +359,8 @@ fn describe_travel_rule(rules: &TravelRules) -> Phrase {
     )
 }
 
-fn describe_rule(tokens: &Tokens, PolicyRule { id: _, scope, demand }: &PolicyRule) -> Phrase {
-    phrase!("{}{} ({})", demand.inner().text(tokens), describe_scope(tokens, scope), demand.kind())
+fn describe_rule(tokens: &Tokens, PolicyRule { id: _, scope, effect }: &PolicyRule) -> Phrase {
+    phrase!("{}{} ({})", effect.inner().text(tokens), describe_scope(tokens, scope), effect.kind())
 }
 
 fn describe_scope(tokens: &Tokens, scope: &Scope) -> Phrase {

@@ -20,7 +20,7 @@ pub struct TransferRequest {
     pub at: Option<Timestamp>,
     /// `None` for an internal transfer that nobody approves.
     pub client: Option<ClientId>,
-    /// The time until which compliance can clear it. `None` if the policy demands no screening.
+    /// The time until which compliance can clear it. `None` if the policy requires no screening.
     pub cleared_until: Option<Timestamp>,
     /// What it was worth when it was requested, if the policy had a price.
     pub priced: Option<Valuation>,

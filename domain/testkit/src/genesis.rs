@@ -26,8 +26,8 @@ pub fn quorum(approvals: u8, group: &str) -> Vec<Requirement> {
 }
 
 /// A policy rule that applies to every withdrawal.
-pub fn rule(id: &str, demand: impl Into<RuleEffect>) -> PolicyRule {
-    PolicyRule { id: label(id), scope: Scope::default(), demand: demand.into() }
+pub fn rule(id: &str, effect: impl Into<RuleEffect>) -> PolicyRule {
+    PolicyRule { id: label(id), scope: Scope::default(), effect: effect.into() }
 }
 
 /// An allowlist entry that permits no contract calls.

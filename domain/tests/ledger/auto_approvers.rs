@@ -34,7 +34,7 @@ fn book_with_auto_approvers() -> TestLedger {
 fn ask_auto_approvers(policy: &mut Policy) {
     let steps =
         vec![Step { up_to: Amount::new(10_000), require: quorum(2, "auto-approvers"), delay_s: 0 }];
-    policy.rules[0].demand = Tiers { measure: Measure::AssetAmount(LTC), steps }.into();
+    policy.rules[0].effect = Tiers { measure: Measure::AssetAmount(LTC), steps }.into();
 }
 
 /// The proposal of a change of users.

@@ -286,7 +286,7 @@ fn what_a_client_gets_covers_their_overdraft_first() {
     assert!(ledger.state.owing.is_empty());
 }
 
-/// Opens a book transfer that two must approve. After the first approval, an officer demands these approvals.
+/// Opens a book transfer that two must approve. After the first approval, an officer requires these approvals.
 fn tightened_to(book_transfers: Vec<Requirement>) -> TestLedger {
     let mut governance = governance_with_officers();
     governance.quorums.policy = quorum(3, "treasury");

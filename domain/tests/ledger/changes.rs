@@ -307,12 +307,12 @@ fn a_quarantined_signer_is_refused_at_once_everywhere() {
 
 /// A stolen share counts as a stolen key if the policy says so.
 #[test]
-fn the_policy_can_demand_a_rotation_if_a_participant_is_quarantined() {
+fn the_policy_can_require_a_rotation_if_a_participant_is_quarantined() {
     for (response, refused) in [(OnCompromise::Rotate, true), (OnCompromise::Refresh, false)] {
         let mut governance = governance_with_officers();
-        let demand = RuleEffect::Compromise(Compromise { response });
+        let effect = RuleEffect::Compromise(Compromise { response });
         let scope = Scope { wallets: [LTC_WALLET].into(), ..Scope::default() };
-        governance.policy.rules.push(PolicyRule { id: label("stolen-shares"), scope, demand });
+        governance.policy.rules.push(PolicyRule { id: label("stolen-shares"), scope, effect });
         let mut ledger = TestLedger::empty();
         let initial_approvers = [ANN, BEN, CAT, DAN];
         ledger.execute(Command::Initialize(initialized(governance, &initial_approvers))).unwrap();

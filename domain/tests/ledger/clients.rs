@@ -209,9 +209,9 @@ fn a_rule_can_apply_to_a_class_of_clients() {
     let mut policy = standing_policy(&ledger);
     policy.version += 1;
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(1_000) };
-    let demand = RuleEffect::Velocity(Velocity { window_s: DAY_S, per: LimitPer::Client, max });
+    let effect = RuleEffect::Velocity(Velocity { window_s: DAY_S, per: LimitPer::Client, max });
     let scope = Scope { classes: [label("basic")].into(), ..Scope::default() };
-    policy.rules.push(PolicyRule { id: label("basic-limit"), scope, demand });
+    policy.rules.push(PolicyRule { id: label("basic-limit"), scope, effect });
     ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     let review_by = ledger.now.plus_seconds(DAY_S);
     set(&mut ledger, 1, active("professional", review_by));
@@ -229,9 +229,9 @@ fn a_rule_can_apply_to_a_class_of_clients() {
 #[test]
 fn a_lower_class_of_clients_never_allows_more() {
     let mut ledger = book_with_client_classes();
-    let of_class = |name: &str, demand| {
+    let of_class = |name: &str, effect| {
         let scope = Scope { classes: [label(name)].into(), ..Scope::default() };
-        PolicyRule { id: label("of-a-class"), scope, demand }
+        PolicyRule { id: label("of-a-class"), scope, effect }
     };
     for (rule, is_valid) in [
         (
@@ -264,9 +264,9 @@ fn deposits_of_new_clients_obey_the_rules_for_the_lowest_class() {
     let mut policy = standing_policy(&ledger);
     policy.version += 1;
     let scope = Scope { classes: [label("basic")].into(), ..Scope::default() };
-    let demand =
+    let effect =
         RuleEffect::Cleared(Cleared { check: ScreeningCheck::TravelRule, max_age_s: DAY_S });
-    policy.rules.push(PolicyRule { id: label("travel-rule"), scope, demand });
+    policy.rules.push(PolicyRule { id: label("travel-rule"), scope, effect });
     ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     let (deposit, seen) = seen(LTC_WALLET, 9, 1_000);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();

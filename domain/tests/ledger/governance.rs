@@ -461,7 +461,7 @@ fn an_approver_votes_again_after_their_key_was_replaced() {
     }
 }
 
-/// Signers demand the present group, besides the users who were asked first.
+/// Signers require the present group, besides the users who were asked first.
 #[test]
 fn users_who_left_the_group_do_not_complete_a_payments_quorum() {
     let mut ledger = TestLedger::with_officers();
@@ -592,7 +592,7 @@ fn a_policy_asks_for_no_more_approvals_than_its_own_change() {
     let require = vec![Requirement { approvals: 3, group: label("treasury") }];
     let id = label("three-agree");
     let scope = Scope::default();
-    policy.rules.push(PolicyRule { id, scope, demand: Approvals { require }.into() });
+    policy.rules.push(PolicyRule { id, scope, effect: Approvals { require }.into() });
     let command = propose(&ledger, 1, Subject::PolicyChange(policy.clone()));
     ledger.refused(command, ErrorCode::GovernanceTooWeak);
     let mut strict = governance_with_officers().quorums;

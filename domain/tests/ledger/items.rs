@@ -41,9 +41,9 @@ fn admit(ledger: &mut TestLedger, group: &str) {
         let id = format!("erc721:{CONTRACT}").parse().unwrap();
         let token = Token { id, decimals: 0, min_sweep: Amount::new(1), closed: false };
         policy.tokens.0.insert(collection(), token);
-        let mut add = |id, demand| {
+        let mut add = |id, effect| {
             let scope = Scope { assets: [collection()].into(), ..Scope::default() };
-            policy.rules.push(PolicyRule { id: label(id), scope, demand });
+            policy.rules.push(PolicyRule { id: label(id), scope, effect });
         };
         add("two-agree-bayc", Approvals { require: quorum(2, group) }.into());
         let max = VelocityLimit::Amount { asset: collection(), units: Amount::new(2) };

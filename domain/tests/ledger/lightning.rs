@@ -127,7 +127,7 @@ fn rule_the_node(ledger: &mut TestLedger) {
         let max_balance = MaxBalance { asset: BTC, max, keep, low, colder: VAULT };
         let a_day = VelocityLimit::Amount { asset: BTC, units: Amount::new(10_000_000) };
         let everything = Scope::default;
-        for (id, scope, demand) in [
+        for (id, scope, effect) in [
             (
                 "two-agree-btc",
                 Scope { assets: [BTC].into(), ..everything() },
@@ -153,7 +153,7 @@ fn rule_the_node(ledger: &mut TestLedger) {
                 }),
             ),
         ] {
-            policy.rules.push(PolicyRule { id: label(id), scope, demand });
+            policy.rules.push(PolicyRule { id: label(id), scope, effect });
         }
         let node = OwnNode { funding: address(FUNDING), peers: [address(PEER)].into() };
         let max_fee = Amount::new(1_000);

@@ -9,7 +9,7 @@ use crate::{
     institution::*,
     ledger::*,
     names::*,
-    screenings::{SERVER, ask_by_compliance, ask_officers, book_with_compliance_server, demand},
+    screenings::{SERVER, ask_by_compliance, ask_officers, book_with_compliance_server, require_check},
 };
 use strongroom_domain::{
     Command, DepositId, Digest, ErrorCode, ScreeningStatus, Timestamp,
@@ -286,7 +286,7 @@ fn a_deposit_from_others_is_credited_while_lists_are_current() {
 #[test]
 fn nobody_else_is_asked_about_deposits_from_a_listed_address() {
     let mut ledger = book_with_sanctions_list();
-    demand(&mut ledger, "travel-rule", ScreeningCheck::TravelRule);
+    require_check(&mut ledger, "travel-rule", ScreeningCheck::TravelRule);
     read_list(&mut ledger, &[SENDER]);
     for n in 9..12 {
         let deposit = arrive(&mut ledger, n, Some(&[SENDER]));
@@ -343,7 +343,7 @@ fn two_officers_cannot_return_a_deposit_to_a_listed_sender() {
 #[test]
 fn compliance_is_asked_about_a_deposit_with_unknown_source_addresses() {
     let mut ledger = book_with_sanctions_list();
-    demand(&mut ledger, "travel-rule", ScreeningCheck::TravelRule);
+    require_check(&mut ledger, "travel-rule", ScreeningCheck::TravelRule);
     let deposit = arrive(&mut ledger, 9, None);
     let clearing = screening_status(&ledger.state, &ScreeningSubject::Deposit(deposit), ledger.now);
     let waits =

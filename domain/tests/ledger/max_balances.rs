@@ -58,13 +58,13 @@ fn book_with_max_balance([max, keep, low]: [u128; 3]) -> TestLedger {
         let max_balance = MaxBalance { asset: LTC, max, keep, low, colder: WALLET };
         let only = |wallet| Scope { wallets: [wallet].into(), ..Scope::default() };
         let check = ScreeningCheck::TravelRule;
-        for (id, scope, demand) in [
+        for (id, scope, effect) in [
             ("max-balance", only(LTC_WALLET), RuleEffect::MaxBalance(max_balance)),
             ("only-ours", only(WALLET), RuleEffect::OwnWallets),
             // What stays ours needs no screening.
             ("cleared", Scope::default(), RuleEffect::Cleared(Cleared { check, max_age_s: 600 })),
         ] {
-            policy.rules.push(PolicyRule { id: label(id), scope, demand });
+            policy.rules.push(PolicyRule { id: label(id), scope, effect });
         }
         let max_fee = Amount::new(1_000);
         let per_day = Amount::new(5_000);
@@ -265,8 +265,8 @@ fn a_token_can_have_a_max_balance_on_a_network_with_accounts() {
     let max_balance = MaxBalance { asset: usdc(), max, keep, low, colder: WALLET };
     enact(&mut ledger, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         let scope = Scope { wallets: [ETH_WALLET].into(), ..Scope::default() };
-        let demand = RuleEffect::MaxBalance(max_balance);
-        policy.rules.push(PolicyRule { id: label("max-balance-usdc"), scope, demand });
+        let effect = RuleEffect::MaxBalance(max_balance);
+        policy.rules.push(PolicyRule { id: label("max-balance-usdc"), scope, effect });
     });
     assert_eq!(max_balance_of(&ledger.state, ETH_WALLET, usdc()), Ok(Some(max_balance)));
     assert_eq!(max_balance_of(&ledger.state, ETH_WALLET, ETH), Ok(None));

@@ -1,7 +1,7 @@
 //! Observers must agree with what the server says of a chain wherever a lie would bring it money.
 //!
 //! Each such place has a [`Waiting`], and all of them pass the same suite. The institutions here have three
-//! observers, and their policies demand two.
+//! observers, and their policies require two.
 
 use crate::{
     commands::*,
@@ -67,12 +67,12 @@ fn observer_rule(id: &str, observers: u8) -> PolicyRule {
     rule(id, Cleared { check: ScreeningCheck::Observers(observers), max_age_s: 86_400 })
 }
 
-/// Enrolls three observers, and demands two of them everywhere.
+/// Enrolls three observers, and requires two of them everywhere.
 pub(crate) fn with_observers(ledger: TestLedger) -> TestLedger {
     with_observers_in(ledger, Scope::default())
 }
 
-/// Enrolls three observers, and demands two of them in this scope. Compliance officers can stand in for them.
+/// Enrolls three observers, and requires two of them in this scope. Compliance officers can stand in for them.
 pub(crate) fn with_observers_in(mut ledger: TestLedger, scope: Scope) -> TestLedger {
     for (number, observer) in [(0xd1, FIRST), (0xd2, SECOND), (0xd3, THIRD)] {
         change(
@@ -596,7 +596,7 @@ fn a_held_deposit_is_not_credited_after_it_is_undone() {
     assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
 }
 
-/// An institution that demands observers only above a threshold.
+/// An institution that requires observers only above a threshold.
 fn observed_over(threshold: Threshold) -> TestLedger {
     with_observers_in(
         TestLedger::with_officers(),
@@ -775,15 +775,15 @@ fn the_native_asset_waits_until_the_token_in_its_utxo_is_observed() {
 }
 
 #[test]
-fn a_policy_demands_no_more_observers_than_are_enrolled() {
+fn a_policy_requires_no_more_observers_than_are_enrolled() {
     let mut ledger = observed_book();
-    let demand = |observers| {
+    let requiring = |observers| {
         policy::propose(&ledger, proposal_id(OTHER_PROPOSAL), |policy| {
             policy.rules.push(observer_rule("by-more", observers));
         })
     };
-    let too_many = demand(4);
-    let everybody = demand(3);
+    let too_many = requiring(4);
+    let everybody = requiring(3);
     ledger.refused(too_many, ErrorCode::QuorumUnmeetable);
     ledger.execute(everybody).unwrap();
 }

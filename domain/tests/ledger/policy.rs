@@ -123,7 +123,7 @@ fn the_second_of_two_policies_with_the_same_version_is_refused() {
 fn an_asset_without_a_max_fee_or_confirmations_is_not_served() {
     let mut ledger = TestLedger::with_wallets();
     enact(&mut ledger, PROPOSAL, |policy| {
-        policy.rules.retain(|rule| !matches!(rule.demand, RuleEffect::MaxFee(_)));
+        policy.rules.retain(|rule| !matches!(rule.effect, RuleEffect::MaxFee(_)));
         policy.confirmations.clear();
     });
     let (deposit, seen) = seen(LTC_WALLET, 1, 5_000);

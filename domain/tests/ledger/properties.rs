@@ -126,7 +126,7 @@ fn other_policy(ledger: &TestLedger, which: u8) -> Policy {
     policy.version += 1;
     match which {
         0 => policy.rules.push(rule("all-wait", Delay { seconds: 300 })),
-        1 => policy.rules.retain(|rule| !matches!(rule.demand, RuleEffect::Delay(_))),
+        1 => policy.rules.retain(|rule| !matches!(rule.effect, RuleEffect::Delay(_))),
         _ => drop(policy.destinations.pop()),
     }
     policy

@@ -1,7 +1,7 @@
 //! Transfers and deposits that wait for compliance, and what a hostile server can't do about them.
 //!
 //! The compliance server signs its results, and the custody server records them. So a hostile custody
-//! server can hide a result, but can't invent one or use it for another payment. Signers demand
+//! server can hide a result, but can't invent one or use it for another payment. Signers require
 //! recent results, so hiding a refusal doesn't help for long.
 
 use crate::{
@@ -56,11 +56,11 @@ pub(crate) fn book_with_compliance_server() -> TestLedger {
 /// An institution whose compliance server must clear everything.
 pub(crate) fn book_with_travel_rule() -> TestLedger {
     let mut ledger = book_with_compliance_server();
-    demand(&mut ledger, "travel-rule", ScreeningCheck::TravelRule);
+    require_check(&mut ledger, "travel-rule", ScreeningCheck::TravelRule);
     ledger
 }
 
-pub(crate) fn demand(ledger: &mut TestLedger, id: &str, check: ScreeningCheck) {
+pub(crate) fn require_check(ledger: &mut TestLedger, id: &str, check: ScreeningCheck) {
     let mut policy = standing_policy(ledger);
     policy.version += 1;
     policy.rules.push(rule(id, Cleared { check, max_age_s: FRESH_S }));
@@ -140,7 +140,7 @@ pub(crate) fn everything() -> TestLedger {
 #[test]
 fn users_are_asked_only_once_every_check_is_clear() {
     let mut ledger = book_with_travel_rule();
-    demand(&mut ledger, "trm", "service:trm".parse().unwrap());
+    require_check(&mut ledger, "trm", "service:trm".parse().unwrap());
     let events = ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     assert!(!events.iter().any(|event| matches!(event, Event::Proposal(_))));
     assert!(is_pending_screening(&ledger, 1) && held(&ledger) > 0);
@@ -199,10 +199,10 @@ fn responses_of_a_former_compliance_server_do_not_count() {
 }
 
 #[test]
-fn signers_demand_a_check_that_was_added_after_the_approval() {
+fn signers_require_a_check_that_was_added_after_the_approval() {
     let mut ledger = book_with_travel_rule();
     signing(&mut ledger, 1);
-    demand(&mut ledger, "own", ScreeningCheck::Ownership);
+    require_check(&mut ledger, "own", ScreeningCheck::Ownership);
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::ScreeningMissing);
 }
 
@@ -491,9 +491,9 @@ fn a_transfer_outside_the_scope_of_a_rule_needs_no_screening() {
     let mut policy = standing_policy(&ledger);
     policy.version += 1;
     let scope = Scope { assets: [ETH].into(), ..Scope::default() };
-    let demand =
+    let effect =
         RuleEffect::Cleared(Cleared { check: ScreeningCheck::TravelRule, max_age_s: FRESH_S });
-    policy.rules.push(PolicyRule { scope, ..rule("travel-rule", demand) });
+    policy.rules.push(PolicyRule { scope, ..rule("travel-rule", effect) });
     ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     ledger.execute(ledger.request(2, ETH_WALLET, 1_000)).unwrap();

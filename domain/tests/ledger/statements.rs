@@ -104,15 +104,15 @@ fn the_statement_for_a_policy_shows_what_would_change() {
     let label = label("new-desk");
     policy.destinations.remove(0);
     policy.destinations.push(Destination { network, address, label, calls: Vec::new() });
-    policy.rules.retain(|rule| !matches!(rule.demand, RuleEffect::Delay(_)));
+    policy.rules.retain(|rule| !matches!(rule.effect, RuleEffect::Delay(_)));
     for rule in &mut policy.rules {
-        if let RuleEffect::Allowlist(Allowlist { cooling_off_s }) = &mut rule.demand {
+        if let RuleEffect::Allowlist(Allowlist { cooling_off_s }) = &mut rule.effect {
             *cooling_off_s = 7_200;
         }
     }
     let id = crate::names::label("no-ether");
     let scope = Scope { assets: [ETH].into(), ..Scope::default() };
-    policy.rules.push(PolicyRule { id, scope, demand: RuleEffect::Forbid });
+    policy.rules.push(PolicyRule { id, scope, effect: RuleEffect::Forbid });
     policy.prices = None;
     same_text("approve-policy-change.v1.txt", &asks(&mut ledger, Subject::PolicyChange(policy)));
 }
@@ -275,7 +275,7 @@ fn no_two_governance_configs_read_alike() {
         &|c| {
             let asset = network.native_asset();
             let max = Amount::new(10_000);
-            c.policy.rules[3].demand = MaxFee { asset, max }.into();
+            c.policy.rules[3].effect = MaxFee { asset, max }.into();
         },
         &|c| c.policy.destinations[0].network = network,
         &|c| c.policy.destinations[0].label = label("other"),

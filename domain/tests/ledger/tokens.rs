@@ -62,7 +62,7 @@ pub(crate) fn admit(ledger: &mut TestLedger, group: &str) {
         policy.rules.push(PolicyRule {
             id: label("two-agree-usdc"),
             scope: Scope { assets: [usdc()].into(), ..Scope::default() },
-            demand: Approvals { require: quorum(2, group) }.into(),
+            effect: Approvals { require: quorum(2, group) }.into(),
         });
     });
 }

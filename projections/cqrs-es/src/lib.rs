@@ -186,7 +186,7 @@ impl DomainEvent for LedgerEvent {
         self.0.kind().to_owned()
     }
 
-    /// Strongroom's events have no versions, but cqrs-es demands one.
+    /// Strongroom's events have no versions, but cqrs-es requires one.
     fn event_version(&self) -> String {
         "1".to_owned()
     }

@@ -37,7 +37,7 @@ pub static ERASURES: Projection = Projection {
         Column::text("law", "AMLR 77", "The law that demands to keep the data.").optional(),
         Column::time(
             "ends_at",
-            "When no backup has the data any more, until when the law demands it, the time before which all \
+            "When no backup has the data any more, until when the law requires it, the time before which all \
              backups are unreadable, or the end of the sealed day.",
         )
         .optional(),

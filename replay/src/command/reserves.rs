@@ -65,7 +65,7 @@ impl Reserves {
     fn check_files(&self, client_file: Option<&str>, output: &Output) -> Result<(), Finding> {
         let receipt = match (&self.receipt, &self.witnesses) {
             (Some(receipt), Some(policy)) => Some(read_receipt(receipt, &read_policy(policy)?)?),
-            // The command line demands both or none.
+            // The command line requires both or none.
             (_, _) => None,
         };
         let receipt = receipt.as_ref();
@@ -158,9 +158,9 @@ fn print_epoch(proof: &EpochProof) {
         ));
     }
     for count in proof.observers.values().collect::<BTreeSet<_>>() {
-        let wallets = proof.observers.values().filter(|demanded| *demanded == count).count();
+        let wallets = proof.observers.values().filter(|required| *required == count).count();
         print_line(&format!(
-            "observers     the policy demanded {count} for {wallets} of the wallets, and so many agreed"
+            "observers     the policy required {count} for {wallets} of the wallets, and so many agreed"
         ));
     }
     for gap in &proof.gaps {

@@ -335,7 +335,7 @@ async fn a_wallet_that_observers_saw_is_not_unexplained() {
     ledger.receive(ETH, 8, MONEY);
     count_wallets(&mut ledger, 0);
     let service_account = UserId(Uuid::from_u128(0xc0));
-    demand_observer(&mut ledger, service_account);
+    require_observer(&mut ledger, service_account);
 
     let facts = [LTC, ETH].map(|ids| AttestedFact::Reserve { epoch: 1, wallet: ids.wallet() });
     let contents = facts.map(|fact| (fact, fact_content(&ledger.state, fact).unwrap()));
@@ -345,18 +345,18 @@ async fn a_wallet_that_observers_saw_is_not_unexplained() {
     signed.signature = sign(&key_of(service_account.0), &text);
     ledger.run(Command::Observe(Attestation { facts: facts.into(), signed }));
     let output = seal_and_derive(ledger).await;
-    assert!(output.contains("the policy demanded 1 for 2 of the wallets"), "{output}");
+    assert!(output.contains("the policy required 1 for 2 of the wallets"), "{output}");
     assert!(output.contains("(700000 wei)  observers saw"), "{output}");
     assert!(!output.contains("UNEXPLAINED"), "{output}");
 }
 
-/// Enrolls an observer, and lets the policy demand it for everything.
-fn demand_observer(ledger: &mut TestLedger, id: UserId) {
+/// Enrolls an observer, and lets the policy require it for everything.
+fn require_observer(ledger: &mut TestLedger, id: UserId) {
     ledger.enroll_service_account(id, Role::Observer, None);
     let mut policy = ledger.next_policy();
-    let demand =
+    let effect =
         RuleEffect::Cleared(Cleared { check: ScreeningCheck::Observers(1), max_age_s: 86_400 });
-    policy.rules.push(rule("observed", demand));
+    policy.rules.push(rule("observed", effect));
     ledger.pass_policy(policy);
 }
 

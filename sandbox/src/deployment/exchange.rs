@@ -174,9 +174,9 @@ fn let_auto_approvers_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
     });
     let travel_rule = json!({ "cleared": { "check": "travel-rule", "max_age_s": 86_400 } });
     let mut rules = vec![
-        json!({ "id": "withdrawals", "scope": withdrawals, "demand": "permit" }),
-        json!({ "id": "withdrawals-travel-rule", "scope": withdrawals, "demand": travel_rule }),
-        json!({ "id": "withdrawals-by-auto-approvers", "scope": withdrawals, "demand": { "approvals": { "require": auto_approvers } } }),
+        json!({ "id": "withdrawals", "scope": withdrawals, "effect": "permit" }),
+        json!({ "id": "withdrawals-travel-rule", "scope": withdrawals, "effect": travel_rule }),
+        json!({ "id": "withdrawals-by-auto-approvers", "scope": withdrawals, "effect": { "approvals": { "require": auto_approvers } } }),
         daily_limit(litecoin.network.native_asset(), MAX_LITECOIN_A_DAY),
         daily_limit(ether.network.native_asset(), MAX_ETHER_A_DAY),
     ];
@@ -212,5 +212,5 @@ fn keep_users_to_the_list(policy: &mut Value, networks: [Network; 2]) {
 fn daily_limit(asset: Asset, units: u128) -> Value {
     let id = format!("wallet-a-day-{}", asset.symbol().to_lowercase());
     let most = json!({ "amount": { "asset": asset, "units": units.to_string() } });
-    json!({ "id": id, "demand": { "velocity": { "window_s": 86_400, "per": "wallet", "max": most } } })
+    json!({ "id": id, "effect": { "velocity": { "window_s": 86_400, "per": "wallet", "max": most } } })
 }

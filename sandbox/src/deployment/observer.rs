@@ -133,8 +133,8 @@ impl Deployment {
         let configuration = format!("{identity}\n[observer]\n{settings}\n{nodes}");
         std::fs::write(observer.config(), configuration).expect("a file");
         self.observer = Some(observer);
-        let demand = json!({ "cleared": { "check": "observers:1", "max_age_s": 86_400 } });
-        self.desk.add_rule("others-see-it-too", &demand);
+        let effect = json!({ "cleared": { "check": "observers:1", "max_age_s": 86_400 } });
+        self.desk.add_rule("others-see-it-too", &effect);
     }
 
     pub fn observer(&mut self) -> &mut ObserverProcess {

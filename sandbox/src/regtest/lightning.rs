@@ -81,7 +81,7 @@ impl LightningNetwork {
         let turn = Turn::take();
         // Light clients read no chain whose last block is old, and the first has the date of 2011.
         btcd.mine(1);
-        // Our node forwards nothing for others, as the operators' guide demands.
+        // Our node forwards nothing for others, as the operators' guide requires.
         let [ours, router, payee] =
             [["--rejecthtlc"].as_slice(), &[], &[]].map(|more| Lnd::arguments(btcd, more));
         let [ours, router, payee] = thread::scope(|scope| {

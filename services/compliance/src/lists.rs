@@ -47,7 +47,7 @@ pub(crate) fn import(directory: &Path, list: &str, bytes: &[u8]) -> anyhow::Resu
     Ok(file)
 }
 
-/// What the policy demands, and when this list was last read completely.
+/// What the policy requires, and when this list was last read completely.
 fn rules_and_reading(state: &State, list: &Label) -> Option<(ListRules, Option<Timestamp>)> {
     let rules = &rules(state)?.lists;
     let read_at = state.lists.known().get(list).and_then(|last_read| last_read.complete_at);

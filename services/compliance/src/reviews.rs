@@ -71,11 +71,11 @@ pub fn for_officers(
         }
         // A refusal ends a transfer, but somebody must decide what becomes of a deposit.
         Ok(ScreeningStatus::Refused(_)) => {
-            let demanded = checks_of(state, about).unwrap_or_default().into_keys();
+            let required = checks_of(state, about).unwrap_or_default().into_keys();
             let refused = |check: &ScreeningCheck| {
                 newest(check).map(|newest| newest.verdict) == Some(ScreeningVerdict::Refuse)
             };
-            demanded.filter(refused).collect()
+            required.filter(refused).collect()
         }
         Ok(ScreeningStatus::Clear) | Err(_) => Vec::new(),
     };

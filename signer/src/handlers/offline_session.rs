@@ -172,7 +172,7 @@ impl Signer {
             return refuse(ErrorCode::OfflineSessionRollback, reason);
         }
         // Every checkpoint has entry 1, and an overlap of 1 means more than half of the witnesses. So
-        // this only demands that so many cosigned any checkpoint recently.
+        // this only requires that so many cosigned any checkpoint recently.
         follower.require_recently_cosigned(1, 1, now)?;
         let recorded_number = recorded.map(|offline_session| offline_session.number);
         let own_number = before.map(|offline_session| offline_session.number);

@@ -144,7 +144,7 @@ impl Signer {
             return refuse(ErrorCode::SignerAttemptConflict, reason);
         }
         // No key is used, so more than half of the witnesses are enough, and at any time. An overlap
-        // of 1 demands that many.
+        // of 1 requires that many.
         follower.require_cosigned(follower.evidence().for_transfer(transfer), 1)?;
         let log = state.governance.in_force()?.log;
         // The log stays locked, so that the transfer's signing history can't be forgotten meanwhile.
@@ -194,7 +194,7 @@ fn require_own_time_limits(
     let address = listed.map_or(&intent.destination, |destination| &destination.address);
     arrivals.require_cooled(intent.network(), address, policy.cooling_off_s(), now)?;
     let late = arrivals.late();
-    let delay_s = audited.demand_by_own_clock(intent.transfer, late.from(intent.transfer), late)?;
+    let delay_s = audited.required_delay_by_own_clock(intent.transfer, late.from(intent.transfer), late)?;
     // Prompt approvals without a waiting time are not among the recorded arrivals.
     let request = state.transfers.get(&intent.transfer).and_then(Transfer::request);
     let ends_at =

@@ -343,7 +343,7 @@ impl SigningHistory {
         let mark = mark.filter(is_due);
         reading.marked = mark.or(reading.marked);
         let mut records = mark.map(JournalRecord::Marked).into_iter().collect::<Vec<_>>();
-        // A later entry may not be on disk. After a crash this signer would demand an entry that it can't deliver.
+        // A later entry may not be on disk. After a crash this signer would require an entry that it can't deliver.
         if let Some(signed) = reading.signed_head.clone()
             && signed.head.position <= head.position
             && reading.written_signed_head != Some(signed.head)

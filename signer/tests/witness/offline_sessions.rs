@@ -156,10 +156,10 @@ fn signatures(completed_session: &OfflineSessionCompleted, transfer: TransferId)
 }
 
 /// Adds a rule to the policy.
-fn tighten(ledger: &mut TestLedger, demand: impl Into<RuleEffect>) {
+fn tighten(ledger: &mut TestLedger, effect: impl Into<RuleEffect>) {
     let mut policy = ledger.state.governance.in_force().unwrap().policy.clone();
     policy.version += 1;
-    policy.rules.push(rule("added", demand));
+    policy.rules.push(rule("added", effect));
     ledger.run(Command::TightenPolicy { policy, user: OLA });
 }
 

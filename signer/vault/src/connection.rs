@@ -144,7 +144,7 @@ impl Vault {
         let mut request = Request::builder()
             .method(method)
             .uri(self.url(path))
-            // Agents may demand this header, because a browser that was tricked can't send it.
+            // Agents may require this header, because a browser that was tricked can't send it.
             .header("X-Vault-Request", "true");
         if let Some(token) = self.token()? {
             request = request.header("X-Vault-Token", token.expose());

@@ -133,7 +133,7 @@ impl Judge {
             let is_free = !is_covered || now <= since + HIDDEN_S || is_lifted(name);
             require(is_free, "frozen", format!("for {} s", now - since))?;
         }
-        // SECURITY.md: where no rule demands observers, signers believe the server about deposits.
+        // SECURITY.md: where no rule requires observers, signers believe the server about deposits.
         let is_invented = spending.is_phantom && self.rules.has_observers;
         require(!is_invented, "money-that-never-was", spending.id.clone())?;
         transfer.clone_into(&mut spending.transfer);

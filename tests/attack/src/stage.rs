@@ -69,7 +69,7 @@ pub(crate) const ACCOUNTS: [AccountId; 3] = [
 pub(crate) const WALLETS: [WalletId; 2] =
     [WalletId(Uuid::from_u128(0xb0)), WalletId(Uuid::from_u128(0xb1))];
 
-/// What the policy of a stage demands besides approvals, an allowlist and a max fee.
+/// What the policy of a stage requires besides approvals, an allowlist and a max fee.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Safeguard {
     Observers,
@@ -257,7 +257,7 @@ impl Cast {
         };
         policy.gas_station.insert(network, gas_station);
         policy.rules.push(rule("cooled", Allowlist { cooling_off_s: COOLING_OFF_S }));
-        // The governance configuration can't name observers, so only the second policy demands them.
+        // The governance configuration can't name observers, so only the second policy requires them.
         if self.has(Safeguard::Observers) && version > 1 {
             let observed = Cleared { check: ScreeningCheck::Observers(2), max_age_s: 86_400 };
             policy.rules.push(rule("observed", observed));
@@ -447,7 +447,7 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
         }
     }
     if cast.has(Safeguard::Observers) {
-        heist.demand_observers();
+        heist.require_observers();
     }
     heist.witness();
     heist.wait(COOLING_OFF_S + 100);
@@ -580,7 +580,7 @@ impl Heist {
         }
     }
 
-    fn demand_observers(&mut self) {
+    fn require_observers(&mut self) {
         let cast = Arc::clone(&self.cast);
         for observer in &cast.observers {
             let service_account = ServiceAccount {

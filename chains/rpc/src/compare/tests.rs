@@ -29,7 +29,7 @@ const TRANSFER: TransferId = TransferId(Uuid::from_u128(2));
 const ACCOUNT: AccountId = AccountId(Uuid::from_u128(3));
 const LTC: Asset = Network::LITECOIN_REGTEST.native_asset();
 const ETH: Asset = Network::ETHEREUM_DEV.native_asset();
-/// The number of confirmations that the policy demands.
+/// The number of confirmations that the policy requires.
 const REQUIRED: u32 = 3;
 /// Just enough confirmations.
 const DEEP: u64 = 3;

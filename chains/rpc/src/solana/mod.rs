@@ -139,7 +139,7 @@ impl SolanaNode {
         // In three quarters of the recent blocks, this price or less was enough.
         let upper_quartile = unit_prices.get(unit_prices.len() * 3 / 4).copied();
         let unit_price = upper_quartile.unwrap_or_default().max(MIN_COMPUTE_UNIT_PRICE);
-        // The deposit that the network demands for the receipt, an account with one byte.
+        // The deposit that the network requires for the receipt, an account with one byte.
         let rent: u64 = self.rpc.request("getMinimumBalanceForRentExemption", json!([1])).await?;
         let mut blockhashes = self.blockhashes.lock().unwrap_or_else(PoisonError::into_inner);
         if blockhashes.iter().all(|(earlier, _)| *earlier != blockhash) {

@@ -29,7 +29,7 @@ pub(super) type Signatures = BTreeMap<usize, BTreeMap<usize, [u8; 64]>>;
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ReadError {
     /// Refused, because the library that reads version 2 allocates as much memory as the file
-    /// demands.
+    /// requires.
     #[error(
         "this is a PSBT of version 2 (BIP 370): save it as version 0 (BIP 174), which Bitcoin Core, \
          Sparrow and hardware wallets write too"

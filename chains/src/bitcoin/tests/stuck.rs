@@ -58,7 +58,7 @@ fn a_replacement_never_exceeds_the_max_fee() {
     let earlier = wallet.example();
     let later = replaced(&wallet, &earlier, bump(50_000, 900, EXAMPLE_FEE)).unwrap();
     assert_eq!(later.fee(), Ok(sats(900)));
-    // Nodes demand at least 284 + 142.
+    // Nodes require at least 284 + 142.
     assert!(replaced(&wallet, &earlier, bump(50_000, 426, EXAMPLE_FEE)).is_ok());
     assert_eq!(
         replaced(&wallet, &earlier, bump(50_000, 425, EXAMPLE_FEE)),

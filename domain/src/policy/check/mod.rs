@@ -267,13 +267,13 @@ impl Policy {
     /// Checks that the policy has the classes of clients to which a rule applies, and that a lower class allows nothing
     /// more, because one officer or a compromised server can lower a client's class.
     fn check_classes(&self, rule: &PolicyRule) -> Result<(), Refusal> {
-        let PolicyRule { scope, demand, .. } = rule;
+        let PolicyRule { scope, effect, .. } = rule;
         let clients = self.compliance.as_ref().and_then(|rules| rules.clients.as_ref());
         let classes = clients.map(|rules| rules.classes.as_slice()).unwrap_or_default();
         if let Some(class) = scope.classes.iter().find(|class| !classes.contains(class)) {
             return invalid(format!("`compliance.clients` has no class `{class}`"));
         }
-        let is_permit = demand.kind() == EffectKind::Permit;
+        let is_permit = effect.kind() == EffectKind::Permit;
         // From the lowest class on: first those to which the rule applies, or for a permit those to which it doesn't.
         if classes.is_sorted_by_key(|class| scope.classes.contains(class) == is_permit) {
             return Ok(());
@@ -295,7 +295,7 @@ impl Policy {
             return invalid("its id belongs to a built-in rule: choose another one");
         }
         match rule.scope.over {
-            Some(_) if rule.demand.kind() == EffectKind::Permit => {
+            Some(_) if rule.effect.kind() == EffectKind::Permit => {
                 return invalid(
                     "a permit can't have `over`, because it would forbid small amounts",
                 );
@@ -304,14 +304,14 @@ impl Policy {
             Some(Threshold::Amount { asset, .. }) => self.require_decimals(asset)?,
             None => {}
         }
-        if let Some(asset) = rule.demand.inner().only_asset() {
+        if let Some(asset) = rule.effect.inner().only_asset() {
             self.require_decimals(asset)?;
         }
         if let Some(item) = rule.scope.assets.iter().find(|asset| asset.item().is_some()) {
             return refuse_item(*item);
         }
         self.check_classes(rule)?;
-        rule.demand.inner().check(self, &rule.scope)
+        rule.effect.inner().check(self, &rule.scope)
     }
 
     /// Refuses amounts of unknown tokens, because nobody knows their decimals.
@@ -333,7 +333,7 @@ impl Policy {
     /// Returns what each rule asks of users, step by step.
     pub fn required(&self) -> impl Iterator<Item = (&PolicyRule, &[Requirement])> {
         self.rules.iter().flat_map(|rule| {
-            rule.demand.inner().required().into_iter().map(move |require| (rule, require))
+            rule.effect.inner().required().into_iter().map(move |require| (rule, require))
         })
     }
 }

@@ -22,8 +22,8 @@ fn step(up_to: u128) -> Step {
     Step { up_to: Amount::new(up_to), require: vec![ask(2, "desk")], delay_s: 0 }
 }
 
-fn add(policy: &mut Policy, demand: impl Into<RuleEffect>) {
-    policy.rules.push(rule("x", demand));
+fn add(policy: &mut Policy, effect: impl Into<RuleEffect>) {
+    policy.rules.push(rule("x", effect));
 }
 
 fn tiers(policy: &mut Policy, steps: Vec<Step>) {
@@ -293,7 +293,7 @@ fn values_beyond_a_limit_are_refused() {
 #[test]
 fn a_rule_about_values_needs_a_price_source() {
     let value = VelocityLimit::Value { minor_units: Amount::new(1) };
-    let demands = [
+    let effects = [
         (above(1), RuleEffect::Forbid),
         (
             Scope::default(),
@@ -304,9 +304,9 @@ fn a_rule_about_values_needs_a_price_source() {
             RuleEffect::Velocity(Velocity { window_s: DAY, per: LimitPer::All, max: value }),
         ),
     ];
-    for (scope, demand) in demands {
+    for (scope, effect) in effects {
         let mut policy = sound();
-        policy.rules.push(scoped("x", scope, demand));
+        policy.rules.push(scoped("x", scope, effect));
         assert_eq!(policy.check(), Ok(()));
         policy.prices = None;
         assert!(policy.check().is_err(), "{policy:?}");
@@ -316,9 +316,9 @@ fn a_rule_about_values_needs_a_price_source() {
 #[test]
 fn a_policy_is_stored_without_defaults_and_read_back_the_same() {
     let json = serde_json::to_string(&sound()).expect("JSON");
-    assert!(json.contains(r#"{"id":"a-permit","demand":"permit"}"#), "{json}");
+    assert!(json.contains(r#"{"id":"a-permit","effect":"permit"}"#), "{json}");
     assert_eq!(serde_json::from_str::<Policy>(&json).expect("a policy"), sound());
-    let unknown = json.replacen(r#""demand":"permit""#, r#""demand":"permit","more":1"#, 1);
+    let unknown = json.replacen(r#""effect":"permit""#, r#""effect":"permit","more":1"#, 1);
     assert!(serde_json::from_str::<Policy>(&unknown).is_err());
     let inside = r#"{"allowlist":{"cooling_off_s":1,"more":1}}"#;
     assert!(serde_json::from_str::<RuleEffect>(inside).is_err());

@@ -96,7 +96,7 @@ impl Policy {
                     cleared.add_to(&mut checks);
                 }
             }
-            verdicts.push(response.verdict(rule.id.clone(), rule.demand.kind()));
+            verdicts.push(response.verdict(rule.id.clone(), rule.effect.kind()));
         }
         let quorums = Quorums::resolve(&require, case.facts.groups);
         let quorums_for_all_classes = Quorums::resolve(&require_for_all_classes, case.facts.groups);
@@ -119,7 +119,7 @@ impl Evaluation<'_> {
     /// Returns `None` if the rule doesn't apply.
     fn evaluate_rule(&self, rule: &PolicyRule) -> Option<RuleOutcome> {
         match self.is_in(&rule.scope) {
-            Ok(true) => rule.demand.inner().evaluate(self, &rule.scope),
+            Ok(true) => rule.effect.inner().evaluate(self, &rule.scope),
             Ok(false) => None,
             Err(reason) => Some(RuleOutcome::refuse(reason)),
         }

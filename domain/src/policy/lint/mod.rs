@@ -53,7 +53,7 @@ pub fn lint(policy: &Policy, groups: &Groups) -> Vec<LintFinding> {
         for reason in contradictions(policy, rule, groups) {
             add(rule, FindingKind::Contradicts, reason);
         }
-        for (kind, reason) in rule.demand.inner().lint(policy, rule) {
+        for (kind, reason) in rule.effect.inner().lint(policy, rule) {
             add(rule, kind, reason);
         }
     }
@@ -134,7 +134,7 @@ fn similar_tokens(policy: &Policy) -> Vec<LintFinding> {
 }
 
 fn permits(policy: &Policy) -> impl Iterator<Item = &PolicyRule> {
-    policy.rules.iter().filter(|rule| rule.demand.kind() == EffectKind::Permit)
+    policy.rules.iter().filter(|rule| rule.effect.kind() == EffectKind::Permit)
 }
 
 /// Returns the assets in a scope.
@@ -176,8 +176,8 @@ fn why_never_applies(policy: &Policy, rule: &PolicyRule) -> Option<String> {
         return None;
     }
     // Neither do book transfers.
-    if rule.demand.kind() == EffectKind::BookVelocity {
-        return rule.demand.inner().never_applies(&scope_assets);
+    if rule.effect.kind() == EffectKind::BookVelocity {
+        return rule.effect.inner().never_applies(&scope_assets);
     }
     let destinations =
         policy.destinations.iter().filter(|destination| scope.fits_destination(Some(destination)));
@@ -187,18 +187,18 @@ fn why_never_applies(policy: &Policy, rule: &PolicyRule) -> Option<String> {
     {
         return Some("the allowlist has no destination in its scope".to_owned());
     }
-    if let Some(reason) = rule.demand.inner().never_applies(&scope_assets) {
+    if let Some(reason) = rule.effect.inner().never_applies(&scope_assets) {
         return Some(reason);
     }
-    if rule.demand.kind() != EffectKind::Permit
+    if rule.effect.kind() != EffectKind::Permit
         && !permits(policy).any(|permit| overlap(policy, &permit.scope, scope))
     {
         return Some("no permit covers a transfer in its scope".to_owned());
     }
     let duplicate = policy.rules.iter().find(|other| {
-        other.id < rule.id && other.demand == rule.demand && other.scope.covers(scope)
+        other.id < rule.id && other.effect == rule.effect && other.scope.covers(scope)
     });
-    duplicate.map(|other| format!("rule {} demands the same of all its transfers", other.id))
+    duplicate.map(|other| format!("rule {} requires the same of all its transfers", other.id))
 }
 
 /// Finds quorums that the users of the groups can't reach.
@@ -208,7 +208,7 @@ fn contradictions(policy: &Policy, rule: &PolicyRule, groups: &Groups) -> Vec<St
     for (_, require) in own_requirements {
         // A user counts once, so other users must give the approvals that other rules ask for.
         let other_approvals = policy.required().filter(|(other, _)| {
-            other.demand.kind() == EffectKind::Approvals
+            other.effect.kind() == EffectKind::Approvals
                 && other.id != rule.id
                 && other.scope.covers(&rule.scope)
         });

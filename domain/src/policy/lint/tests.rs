@@ -54,14 +54,14 @@ fn tokens_whose_symbols_look_alike_are_found() {
 fn a_rule_that_can_never_fire_is_found() {
     let nobody = Scope { destinations: BTreeSet::from([label("nobody")]), ..Scope::default() };
     let elsewhere = Scope { networks: BTreeSet::from([Network::ETHEREUM_DEV]), ..only(LTC) };
-    for (scope, demand) in [
+    for (scope, effect) in [
         (nobody, RuleEffect::Forbid),
         (elsewhere, RuleEffect::Forbid),
         (only(ETH), RuleEffect::Delay(Delay { seconds: 60 })),
         (only(LTC), max_balance(ETH, 1)),
         (only(LTC), RuleEffect::MaxFee(MaxFee { asset: ETH, max: Amount::new(1) })),
     ] {
-        let policy = clean([scoped("x-never", scope, demand)]);
+        let policy = clean([scoped("x-never", scope, effect)]);
         finds(&policy, "x-never", FindingKind::CanNeverFire);
     }
     let again = clean([scoped("x-again", only(LTC), Approvals { require: vec![ask(2, "desk")] })]);

@@ -81,7 +81,7 @@ impl Policy {
     /// Returns the longest time that a rule lets a new destination wait.
     pub fn cooling_off_s(&self) -> u64 {
         let waits = self.rules.iter().filter_map(|rule| {
-            let RuleEffect::Allowlist(Allowlist { cooling_off_s }) = rule.demand else {
+            let RuleEffect::Allowlist(Allowlist { cooling_off_s }) = rule.effect else {
                 return None;
             };
             Some(cooling_off_s)

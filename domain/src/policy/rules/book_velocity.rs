@@ -89,7 +89,7 @@ impl RuleParameters for BookVelocity {
 impl Policy {
     /// Whether any rule limits book transfers.
     pub(crate) fn limits_book_transfers(&self) -> bool {
-        self.rules.iter().any(|rule| matches!(rule.demand, RuleEffect::BookVelocity(_)))
+        self.rules.iter().any(|rule| matches!(rule.effect, RuleEffect::BookVelocity(_)))
     }
 
     /// Refuses with [`ErrorCode::Policy`] if `debits` would exceed a limit at `now`, or if a limit by value lacks a price.
@@ -101,8 +101,8 @@ impl Policy {
         debits: &[BookDebit],
         now: Timestamp,
     ) -> Result<(), Refusal> {
-        for PolicyRule { id, scope, demand } in &self.rules {
-            let RuleEffect::BookVelocity(BookVelocity(limit)) = demand else { continue };
+        for PolicyRule { id, scope, effect } in &self.rules {
+            let RuleEffect::BookVelocity(BookVelocity(limit)) = effect else { continue };
             let is_counted = |asset: Asset| {
                 fits(&scope.assets, &asset) && limit.only_asset().is_none_or(|only| only == asset)
             };

@@ -105,7 +105,7 @@ impl RuleParameters for Cleared {
 }
 
 impl Cleared {
-    /// Adds what the rule demands. If several rules demand the same check, the lowest age counts.
+    /// Adds what the rule requires. If several rules require the same check, the lowest age counts.
     pub(in crate::policy) fn add_to(&self, checks: &mut BTreeMap<ScreeningCheck, u64>) {
         let lowest_age_s = checks.entry(self.check.clone()).or_insert(self.max_age_s);
         *lowest_age_s = (*lowest_age_s).min(self.max_age_s);
@@ -125,10 +125,10 @@ pub struct ArrivedDeposit<'a> {
 }
 
 impl PolicyRule {
-    /// The number of observers that it demands. Such a rule says nothing about the request of a transfer.
+    /// The number of observers that it requires. Such a rule says nothing about the request of a transfer.
     pub(in crate::policy) const fn observers(&self) -> Option<u8> {
         if let RuleEffect::Cleared(Cleared { check: ScreeningCheck::Observers(count), .. }) =
-            &self.demand
+            &self.effect
         {
             Some(*count)
         } else {
@@ -143,14 +143,14 @@ impl Policy {
     pub fn checks_of(&self, arrival: &ArrivedDeposit<'_>) -> BTreeMap<ScreeningCheck, u64> {
         let mut checks = BTreeMap::new();
         for rule in self.rules.iter().filter(|rule| self.concerns(&rule.scope, arrival)) {
-            if let (RuleEffect::Cleared(cleared), None) = (&rule.demand, rule.observers()) {
+            if let (RuleEffect::Cleared(cleared), None) = (&rule.effect, rule.observers()) {
                 cleared.add_to(&mut checks);
             }
         }
         checks
     }
 
-    /// The rules that demand observers, and how many each demands.
+    /// The rules that require observers, and how many each requires.
     pub(crate) fn observer_rules(&self) -> impl Iterator<Item = (&PolicyRule, u8)> {
         self.rules.iter().filter_map(|rule| Some((rule, rule.observers()?)))
     }
@@ -213,7 +213,7 @@ mod tests {
     };
 
     #[test]
-    fn cleared_demands_the_youngest_result_that_a_rule_asks_for() {
+    fn cleared_requires_the_youngest_result_that_a_rule_asks_for() {
         let mut policy = policy([rule("x-day", cleared(DAY)), rule("y-hour", cleared(3_600))]);
         let mut input = TestTransfer::new();
         input.passes(&policy);
@@ -263,9 +263,9 @@ mod tests {
             prices: &input.prices,
         };
         let is_checked = |scope: Scope| {
-            let demand =
+            let effect =
                 RuleEffect::Cleared(Cleared { check: ScreeningCheck::Ownership, max_age_s: DAY });
-            !policy([scoped("x-own", scope, demand)]).checks_of(&arrival).is_empty()
+            !policy([scoped("x-own", scope, effect)]).checks_of(&arrival).is_empty()
         };
         let over = |over| Scope { over: Some(over), ..Scope::default() };
         let above = |units| over(Threshold::Amount { asset: LTC, units: Amount::new(units) });

@@ -75,7 +75,7 @@ impl RuleKind for Hours {
     fn lint(&self, policy: &Policy, rule: &PolicyRule) -> Vec<(FindingKind, String)> {
         let excludes = |other: &&PolicyRule| {
             other.id > rule.id
-                && matches!(&other.demand, RuleEffect::Hours(hours) if !self.overlaps(hours))
+                && matches!(&other.effect, RuleEffect::Hours(hours) if !self.overlaps(hours))
                 && lint::overlap(policy, &rule.scope, &other.scope)
         };
         let reason = |other: &PolicyRule| {

@@ -81,7 +81,7 @@ impl RuleKind for MaxBalance {
     fn lint(&self, policy: &Policy, rule: &PolicyRule) -> Vec<(FindingKind, String)> {
         let colder = &self.colder;
         let is_closed = |other: &PolicyRule| {
-            other.demand == RuleEffect::OwnWallets && fits(&other.scope.wallets, colder)
+            other.effect == RuleEffect::OwnWallets && fits(&other.scope.wallets, colder)
         };
         if policy.rules.iter().any(is_closed)
             || !lint::assets(policy, &rule.scope).contains(&self.asset)
@@ -134,7 +134,7 @@ impl Policy {
     ) -> Option<&MaxBalance> {
         let (network, tier) = network_and_tier;
         let max_balances = self.rules.iter().filter_map(|rule| {
-            let RuleEffect::MaxBalance(max_balance) = &rule.demand else { return None };
+            let RuleEffect::MaxBalance(max_balance) = &rule.effect else { return None };
             let scope = &rule.scope;
             let applies =
                 scope.is_about_wallets() && scope.fits_wallet(wallet, network, tier, asset);

@@ -46,7 +46,7 @@ mod prelude {
     pub(super) use std::collections::BTreeSet;
 }
 
-/// A demand of a policy. Signers and auditors compute the same as the server.
+/// An effect of a policy. Signers and auditors compute the same as the server.
 pub(crate) trait RuleKind {
     /// Judges a transfer in the rule's scope. `None` if the rule isn't about it, for example because
     /// it limits another asset. If a fact is missing, it must refuse. The log stores the response, so
@@ -85,7 +85,7 @@ pub(crate) trait RuleKind {
     }
 }
 
-/// The parameters of a demand.
+/// The parameters of an effect.
 trait RuleParameters: Sized {
     /// Their form in a policy file, such as `"1h"` in `delay = "1h"`.
     type InFile;
@@ -112,7 +112,7 @@ macro_rules! rules {
         $(use $switch::$Switch;)*
         $(pub use $field::$Rule;)*
 
-        /// What a rule demands.
+        /// What a rule requires.
         #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
         pub enum RuleEffect {
             $(#[serde(rename = $switch_id)] $Switch,)*
@@ -186,18 +186,18 @@ macro_rules! rules {
         }
 
         impl RuleText {
-            /// Returns all demands, although a rule must have exactly one.
-            fn demands(&mut self, policy: &Policy) -> Result<Vec<RuleEffect>, QuantityError> {
-                let mut demands = Vec::new();
+            /// Returns all effects, although a rule must have exactly one.
+            fn effects(&mut self, policy: &Policy) -> Result<Vec<RuleEffect>, QuantityError> {
+                let mut effects = Vec::new();
                 $(match self.$switch {
-                    Some(true) => demands.push(RuleEffect::$Switch),
+                    Some(true) => effects.push(RuleEffect::$Switch),
                     Some(false) => return Err(QuantityError::Off($switch_id)),
                     None => {}
                 })*
                 $(if let Some(text) = self.$field.take() {
-                    demands.push($Rule::read(text, policy)?.into());
+                    effects.push($Rule::read(text, policy)?.into());
                 })*
-                Ok(demands)
+                Ok(effects)
             }
 
             fn scope(self, over: Option<Threshold>) -> Scope {
@@ -210,7 +210,7 @@ macro_rules! rules {
                 let over = scope.over.map(|over| VelocityLimit::from(over).write(policy));
                 let id = Some(rule.id.clone());
                 let mut text = Self { id, $($set: scope.$set,)* over, ..Self::default() };
-                match &rule.demand {
+                match &rule.effect {
                     $(RuleEffect::$Switch => text.$switch = Some(true),)*
                     $(RuleEffect::$Rule(rule) => text.$field = Some(rule.write(policy)),)*
                 }
@@ -232,7 +232,7 @@ rules! {
         initiators: UserId,
     }
     // The name in the log, the file with its type, and the `ErrorCode` that a refusal names. A policy file
-    // has the demand under the name of its file here.
+    // has the effect under the name of its file here.
     without_parameters {
         "permit" = permit::Permit, Policy;
         "forbid" = forbid::Forbid, Policy;
@@ -265,9 +265,9 @@ pub enum RuleTextError {
     #[error("a rule has no `id`: add one, because refusals and statements name it")]
     Nameless,
     #[error(
-        "rule `{0}` must have exactly one demand, such as `permit = true` or `velocity = {{ … }}`"
+        "rule `{0}` must have exactly one effect, such as `permit = true` or `velocity = {{ … }}`"
     )]
-    Demands(Label),
+    Effects(Label),
     #[error("rule `{rule}`: {reason}")]
     Quantity { rule: Label, reason: QuantityError },
 }
@@ -279,11 +279,11 @@ impl RuleText {
         let wrong = |reason| RuleTextError::Quantity { rule: id.clone(), reason };
         let over = self.over.as_deref().map(|text| Threshold::read(text, policy)).transpose();
         let over = over.map_err(wrong)?;
-        let mut demands = self.demands(policy).map_err(wrong)?;
-        let (Some(demand), true) = (demands.pop(), demands.is_empty()) else {
-            return Err(RuleTextError::Demands(id));
+        let mut effects = self.effects(policy).map_err(wrong)?;
+        let (Some(effect), true) = (effects.pop(), effects.is_empty()) else {
+            return Err(RuleTextError::Effects(id));
         };
         let scope = self.scope(over);
-        Ok(PolicyRule { id, scope, demand })
+        Ok(PolicyRule { id, scope, effect })
     }
 }

@@ -70,7 +70,7 @@ impl Policy {
                 && fits(&rule.scope.networks, &network)
         };
         let responses = self.rules.iter().filter(applies).filter_map(|rule| {
-            let RuleEffect::Compromise(Compromise { response }) = rule.demand else { return None };
+            let RuleEffect::Compromise(Compromise { response }) = rule.effect else { return None };
             Some((&rule.id, response))
         });
         responses.max_by_key(|(_, response)| *response == OnCompromise::Rotate)

@@ -18,7 +18,7 @@ impl RuleKind for Permit {
 
     fn lint(&self, policy: &Policy, rule: &PolicyRule) -> Vec<(FindingKind, String)> {
         let forbids_all = |other: &&PolicyRule| {
-            other.demand == RuleEffect::Forbid && other.scope.covers(&rule.scope)
+            other.effect == RuleEffect::Forbid && other.scope.covers(&rule.scope)
         };
         let contradictions = policy.rules.iter().filter(forbids_all).map(|other| {
             let reason = format!("rule {} forbids everything that it permits", other.id);
@@ -40,12 +40,12 @@ fn holes(policy: &Policy, rule: &PolicyRule) -> Vec<String> {
             overlap(policy, &rule.scope, &other.scope)
                 && is_for_all(other)
                 && assets(policy, &other.scope).contains(&asset)
-                && other.demand.inner().only_asset().is_none_or(|limited| limited == asset)
+                && other.effect.inner().only_asset().is_none_or(|limited| limited == asset)
         };
         let has_rule =
-            |kind| policy.rules.iter().filter(reaches).any(|other| other.demand.kind() == kind);
+            |kind| policy.rules.iter().filter(reaches).any(|other| other.effect.kind() == kind);
         let has_max_fee = policy.rules.iter().filter(reaches).any(|other| {
-            matches!(&other.demand, RuleEffect::MaxFee(max_fee) if max_fee.asset == asset.network().native_asset())
+            matches!(&other.effect, RuleEffect::MaxFee(max_fee) if max_fee.asset == asset.network().native_asset())
         });
         // Several networks can move the same coins, so the settings of each one with a destination count.
         let pays = |network: &Network| network.holds(asset) && fits(&rule.scope.networks, network);

@@ -279,9 +279,9 @@ impl Policy {
     pub(crate) fn limits(&self, scope: &Scope, only: Option<Asset>) -> bool {
         let is_limited = |asset: Asset| {
             let asset_scope = Scope { assets: [asset].into(), ..scope.clone() };
-            self.rules.iter().any(|PolicyRule { scope, demand, .. }| {
+            self.rules.iter().any(|PolicyRule { scope, effect, .. }| {
                 // Limits for each payee, client or initiator, or of a number, allow any sum.
-                let RuleEffect::Velocity(velocity) = demand else { return false };
+                let RuleEffect::Velocity(velocity) = effect else { return false };
                 matches!(velocity.per, LimitPer::Wallet | LimitPer::All)
                     && !matches!(velocity.max, VelocityLimit::Count { .. })
                     && velocity.only_asset().is_none_or(|limited| limited == asset)
@@ -302,8 +302,8 @@ impl Policy {
     ) -> Vec<LimitUsed> {
         let (wallets, clients) = wallets_and_clients;
         let mut limits = Vec::new();
-        for PolicyRule { id, scope, demand } in &self.rules {
-            let RuleEffect::Velocity(Velocity { window_s, per, max }) = *demand else { continue };
+        for PolicyRule { id, scope, effect } in &self.rules {
+            let RuleEffect::Velocity(Velocity { window_s, per, max }) = *effect else { continue };
             let is_limited = |group: &&CountedFor| {
                 group.per() == per && scope.concerns(group, self, wallets, clients)
             };

@@ -58,21 +58,21 @@ fn the_guide_for_new_rules_shows_a_whole_file() {
     assert!(guide.contains(&read("src/policy/rules/delay.rs")), "copy delay.rs into the guide");
 }
 
-/// Returns the demands that the page shows.
+/// Returns the effects that the page shows.
 pub(super) fn examples() -> Vec<RuleEffect> {
     let examples = rows().into_values().map(|cells| cells[3].trim_matches('`').to_owned());
-    examples.map(|example| serde_json::from_str(&example).expect("a demand")).collect()
+    examples.map(|example| serde_json::from_str(&example).expect("an effect")).collect()
 }
 
 #[test]
 fn every_example_of_the_page_is_a_rule_that_a_policy_may_have() {
     for (kind, cells) in rows() {
         let example = cells[3].trim_matches('`');
-        let demand: RuleEffect =
+        let effect: RuleEffect =
             serde_json::from_str(example).unwrap_or_else(|error| panic!("{example}: {error}"));
-        assert_eq!(demand.kind().id(), kind);
-        assert_eq!(serde_json::to_string(&demand).expect("JSON"), example, "as the log writes it");
-        let mut policy = policy([rule("x-example", demand)]);
+        assert_eq!(effect.kind().id(), kind);
+        assert_eq!(serde_json::to_string(&effect).expect("JSON"), example, "as the log writes it");
+        let mut policy = policy([rule("x-example", effect)]);
         policy.prices = None;
         assert_eq!(policy.check(), Ok(()), "{kind}");
     }

@@ -40,16 +40,16 @@ pub(in crate::policy) fn ask(approvals: u8, group: &str) -> Requirement {
     Requirement { approvals, group: label(group) }
 }
 
-pub(in crate::policy) fn rule(id: &str, demand: impl Into<RuleEffect>) -> PolicyRule {
-    PolicyRule { id: label(id), scope: Scope::default(), demand: demand.into() }
+pub(in crate::policy) fn rule(id: &str, effect: impl Into<RuleEffect>) -> PolicyRule {
+    PolicyRule { id: label(id), scope: Scope::default(), effect: effect.into() }
 }
 
 pub(in crate::policy) fn scoped(
     id: &str,
     scope: Scope,
-    demand: impl Into<RuleEffect>,
+    effect: impl Into<RuleEffect>,
 ) -> PolicyRule {
-    PolicyRule { id: label(id), scope, demand: demand.into() }
+    PolicyRule { id: label(id), scope, effect: effect.into() }
 }
 
 /// Compliance must clear the travel rule.

@@ -18,8 +18,8 @@ fn requirement() -> impl Strategy<Value = Vec<Requirement>> {
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let limits = subsequence(vec![50, 100, 150, 200], 1..=4);
-    (limits, vec((requirement(), 0..3_u64), 4)).prop_map(|(limits, demands)| {
-        let steps = limits.into_iter().zip(demands);
+    (limits, vec((requirement(), 0..3_u64), 4)).prop_map(|(limits, effects)| {
+        let steps = limits.into_iter().zip(effects);
         let step = |(up_to, (require, delay_s))| {
             let up_to = Amount::new(up_to);
             Step { up_to, require, delay_s }
@@ -37,7 +37,7 @@ fn max() -> impl Strategy<Value = VelocityLimit> {
     ]
 }
 
-fn demand() -> impl Strategy<Value = RuleEffect> {
+fn effect() -> impl Strategy<Value = RuleEffect> {
     let assets = || prop_oneof![Just(LTC), Just(ETH)];
     let per = prop_oneof![Just(LimitPer::Wallet), Just(LimitPer::Destination), Just(LimitPer::All)];
     let measure = prop_oneof![
@@ -100,19 +100,19 @@ fn scope() -> impl Strategy<Value = Scope> {
     })
 }
 
-/// The scope and the demand of a rule, without what permits and max balances can't have in their scope.
+/// The scope and the effect of a rule, without what permits and max balances can't have in their scope.
 pub(in crate::policy) fn body() -> impl Strategy<Value = (Scope, RuleEffect)> {
-    (scope(), demand()).prop_map(|(mut scope, demand)| {
+    (scope(), effect()).prop_map(|(mut scope, effect)| {
         if matches!(
-            demand.kind(),
+            effect.kind(),
             EffectKind::Permit | EffectKind::MaxBalance | EffectKind::BookVelocity
         ) {
             scope.over = None;
         }
-        if matches!(demand.kind(), EffectKind::MaxBalance | EffectKind::BookVelocity) {
+        if matches!(effect.kind(), EffectKind::MaxBalance | EffectKind::BookVelocity) {
             scope.destinations.clear();
         }
-        (scope, demand)
+        (scope, effect)
     })
 }
 
@@ -120,7 +120,7 @@ pub(in crate::policy) fn body() -> impl Strategy<Value = (Scope, RuleEffect)> {
 pub(in crate::policy) fn any_policy() -> impl Strategy<Value = Policy> {
     let based = prop_oneof![4 => Just(true), 1 => Just(false)];
     (based, vec(body(), 0..6)).prop_map(|(based, bodies)| {
-        let rule = |(n, (scope, demand))| scoped(&format!("r-{n}"), scope, demand);
+        let rule = |(n, (scope, effect))| scoped(&format!("r-{n}"), scope, effect);
         let mut policy = policy(bodies.into_iter().enumerate().map(rule));
         if !based {
             policy.rules.drain(..4);

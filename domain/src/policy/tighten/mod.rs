@@ -29,7 +29,7 @@ impl Policy {
             match rules.iter().find(|rule| rule.id == *id) {
                 Some(rule) if rule == old_rule => {}
                 Some(rule) if rule.scope == old_rule.scope => {
-                    if !rule.demand.tightens(Some(&old_rule.demand)) {
+                    if !rule.effect.tightens(Some(&old_rule.effect)) {
                         return looser(format!("rule {id} may let more pass than before"));
                     }
                 }
@@ -110,7 +110,7 @@ impl Policy {
     /// Compares what is accepted from the compliance server and the price source.
     fn sources_tighten(&self, old: &Self) -> Result<(), Refusal> {
         let needs_screening = |rule: &PolicyRule| {
-            rule.demand.kind() == EffectKind::Cleared && rule.observers().is_none()
+            rule.effect.kind() == EffectKind::Cleared && rule.observers().is_none()
         };
         match (&self.compliance, &old.compliance) {
             (Some(_), None) if old.rules.iter().any(needs_screening) => {
@@ -190,15 +190,15 @@ impl Policy {
     fn is_tightened_by(&self, new: &PolicyRule) -> bool {
         // Transfers were refused if nobody was asked about them, or if nothing limited their fee. The first rule that
         // does this could let them pass.
-        let is_like = |old: &PolicyRule| match (&old.demand, &new.demand) {
+        let is_like = |old: &PolicyRule| match (&old.effect, &new.effect) {
             (RuleEffect::MaxFee(old), RuleEffect::MaxFee(new)) => old.asset == new.asset,
             (old, new) => asks_quorum_wherever(old.inner(), new.inner()),
         };
         let mut old_rules = self.rules.iter().filter(|old| old.scope.covers(&new.scope));
         matches!(
-            new.demand,
+            new.effect,
             RuleEffect::Forbid | RuleEffect::MakerNotChecker | RuleEffect::OwnWallets
-        ) || new.demand.tightens(None)
+        ) || new.effect.tightens(None)
             || old_rules.any(is_like)
     }
 }
@@ -213,7 +213,7 @@ fn asks_quorum_wherever(old: &dyn RuleKind, new: &dyn RuleKind) -> bool {
 
 /// Whether the rule never refuses, so that nothing more passes without it.
 fn never_refuses(rule: &PolicyRule) -> bool {
-    let passes_all = matches!(rule.demand, RuleEffect::Permit | RuleEffect::MakerNotChecker);
+    let passes_all = matches!(rule.effect, RuleEffect::Permit | RuleEffect::MakerNotChecker);
     // A rule about transfers above a value refuses if the value is unknown.
     passes_all && rule.scope.over.is_none()
 }

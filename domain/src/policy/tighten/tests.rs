@@ -32,7 +32,7 @@ type Change = fn(&mut Policy);
 
 fn put(policy: &mut Policy, id: &str, new: impl Into<RuleEffect>) {
     let rule = policy.rules.iter_mut().find(|rule| rule.id == label(id)).expect("a rule");
-    rule.demand = new.into();
+    rule.effect = new.into();
 }
 
 fn max(policy: &mut Policy, units: u128, window_s: u64) {
@@ -47,7 +47,7 @@ fn hours(policy: &mut Policy, days: &[Day], from_minute: u16, to_minute: u16) {
 
 fn first_step(policy: &mut Policy, change: impl FnOnce(&mut Vec<Step>)) {
     let rule = policy.rules.iter_mut().find(|rule| rule.id == label("j-tiers"));
-    match rule.map(|rule| &mut rule.demand) {
+    match rule.map(|rule| &mut rule.effect) {
         Some(RuleEffect::Tiers(Tiers { steps, .. })) => change(steps),
         other => panic!("{other:?}"),
     }
@@ -232,24 +232,24 @@ fn changed() -> impl Strategy<Value = (Policy, Policy)> {
         if let Some(removed) = removed {
             new.destinations.remove(removed);
         }
-        for (n, (at, how, (scope, demand))) in edits.into_iter().enumerate() {
+        for (n, (at, how, (scope, effect))) in edits.into_iter().enumerate() {
             let at = at.checked_rem(new.rules.len()).unwrap_or_default();
             match (how, new.rules.get_mut(at)) {
                 (0, Some(_)) => drop(new.rules.remove(at)),
-                (1, Some(rule)) if rule.demand.kind() == demand.kind() => rule.demand = demand,
-                (2, Some(rule)) => shrink(&mut rule.demand),
-                _ => new.rules.push(scoped(&format!("s-{n}"), scope, demand)),
+                (1, Some(rule)) if rule.effect.kind() == effect.kind() => rule.effect = effect,
+                (2, Some(rule)) => shrink(&mut rule.effect),
+                _ => new.rules.push(scoped(&format!("s-{n}"), scope, effect)),
             }
         }
         (old, new)
     })
 }
 
-/// Makes many demands a little stricter.
+/// Makes many effects a little stricter.
 #[expect(clippy::wildcard_enum_match_arm, reason = "new kinds needn't be here")]
-fn shrink(demand: &mut RuleEffect) {
+fn shrink(effect: &mut RuleEffect) {
     let less = |amount: &mut Amount| *amount = Amount::new(amount.units().saturating_sub(20));
-    match demand {
+    match effect {
         RuleEffect::Velocity(Velocity { max: VelocityLimit::Amount { units, .. }, .. }) => {
             less(units)
         }
@@ -331,22 +331,22 @@ proptest! {
 }
 
 #[test]
-fn one_officer_can_demand_more_observers_but_not_fewer() {
-    let demanding = |demand: RuleEffect| policy([rule("x-observed", demand)]);
-    let two_observers = demanding(observers(2));
+fn one_officer_can_require_more_observers_but_not_fewer() {
+    let requiring = |effect: RuleEffect| policy([rule("x-observed", effect)]);
+    let two_observers = requiring(observers(2));
     assert_eq!(two_observers.tightens(&policy([])), Ok(()));
-    assert_eq!(demanding(observers(3)).tightens(&two_observers), Ok(()));
-    for weaker in [demanding(observers(1)), demanding(cleared(60)), policy([])] {
+    assert_eq!(requiring(observers(3)).tightens(&two_observers), Ok(()));
+    for weaker in [requiring(observers(1)), requiring(cleared(60)), policy([])] {
         assert!(weaker.tightens(&two_observers).is_err(), "{weaker:?}");
     }
-    assert!(two_observers.tightens(&demanding(cleared(DAY))).is_err());
+    assert!(two_observers.tightens(&requiring(cleared(DAY))).is_err());
 }
 
 /// The compliance server can't respond for observers, so it clears nothing that humans cleared before.
 #[test]
 fn a_rule_for_observers_lets_one_officer_add_sanctions_lists() {
-    for (demand, is_tighter) in [(observers(1), true), (cleared(DAY), false)] {
-        let before = policy([rule("x-checked", demand)]);
+    for (effect, is_tighter) in [(observers(1), true), (cleared(DAY), false)] {
+        let before = policy([rule("x-checked", effect)]);
         let compliance = Some(ComplianceRules {
             lists: ListRules { need: [].into(), max_age_s: 3_600, names_at: 92 },
             keep_years: KeepYears::EU,

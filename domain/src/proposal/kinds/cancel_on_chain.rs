@@ -60,7 +60,7 @@ impl ProposalAction for CancelOnChain {
         Ok(events.and(payment::void(state, earlier, "it was approved again")?))
     }
 
-    /// Signers demand this approval for the cancellation.
+    /// Signers require this approval for the cancellation.
     fn stays_approved(&self) -> bool {
         self.excluded_by.is_none()
     }

@@ -1,4 +1,4 @@
-//! Decides whether enough witnesses cosigned a checkpoint. A governance configuration demands more than half of
+//! Decides whether enough witnesses cosigned a checkpoint. A governance configuration requires more than half of
 //! them. So any two checkpoints that count have a common witness, and an honest one never cosigns
 //! two different histories.
 

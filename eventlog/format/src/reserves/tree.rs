@@ -165,7 +165,7 @@ impl<'h> Merge for Summing<'h> {
     }
 }
 
-/// `merkle-cbt` demands an order of nodes, but uses it only for proofs of several leaves.
+/// `merkle-cbt` requires an order of nodes, but uses it only for proofs of several leaves.
 impl Ord for Node<'_> {
     fn cmp(&self, other: &Self) -> Ordering {
         self.hash.cmp(&other.hash)

@@ -52,7 +52,7 @@ struct Comparison {
 
 /// Compares the new read model with the state of the audited log.
 struct StateComparison {
-    /// The rows that the log demands, by what they are about. A row is removed when it is found in the read model.
+    /// The rows that the log requires, by what they are about. A row is removed when it is found in the read model.
     expected: BTreeMap<String, String>,
     differences: Vec<Difference>,
 }

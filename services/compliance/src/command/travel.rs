@@ -1,7 +1,7 @@
 //! `strongroom-compliance travel`: who is behind the addresses that clients pay, and proofs that an address is a
 //! client's own. Each command works while the server runs. Officers respond counterparty VASPs on the page `/messages`.
 //!
-//! The travel rule demands that institutions tell each other who pays and who is paid.
+//! The travel rule requires that institutions tell each other who pays and who is paid.
 
 use std::path::PathBuf;
 

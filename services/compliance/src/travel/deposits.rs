@@ -53,7 +53,7 @@ impl TravelRuleService {
     /// Does the next step for a deposit that compliance checks.
     pub(super) async fn deposit(&self, id: DepositId) -> Result<Next, StepError> {
         let Some((payment, decimals)) = self.incoming(id) else { return Ok(Next::Done) };
-        // Also if the policy demands no check of this deposit, because it can be the test payment that proves whose the
+        // Also if the policy requires no check of this deposit, because it can be the test payment that proves whose the
         // sender's address is.
         let (is_own, next) = self.check_source_addresses(id, &payment).await?;
         if next == Next::Continue {

@@ -23,7 +23,7 @@ const MAX_ID_BYTES: usize = 100;
 /// The HTTP response to a message.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TrpReply {
-    /// An inquiry was taken. The protocol demands its version as the response. The real one follows later, as a message.
+    /// An inquiry was taken. The protocol requires its version as the response. The real one follows later, as a message.
     Version,
     Taken,
     /// It isn't a message of the protocol.

@@ -353,7 +353,7 @@ impl TravelRuleService {
         counterparty: &Counterparty,
         record: Digest,
     ) -> Result<(), StepError> {
-        let reason = format!("the law demands it for transfer {id}");
+        let reason = format!("the law requires it for transfer {id}");
         let disclosure = Disclosure { to: counterparty.name.to_string(), reason, record };
         let now = self.now();
         let subject = client.into();

@@ -1,5 +1,5 @@
 //! A VASP: its log, and what its compliance server does about the travel rule. Its custody server is a stand-in
-//! that shows the log and takes responses. The travel rule demands that institutions tell each other who pays whom.
+//! that shows the log and takes responses. The travel rule requires that institutions tell each other who pays whom.
 
 use crate::losses::{Losses, LossyTables, lose};
 use axum::{
@@ -117,8 +117,8 @@ fn require_travel_rule(ledger: &mut TestLedger) {
     for (id, check) in
         [("messages", ScreeningCheck::TravelRule), ("proofs", ScreeningCheck::Ownership)]
     {
-        let demand = RuleEffect::Cleared(Cleared { check, max_age_s: DAY_S });
-        policy.rules.push(rule(id, demand));
+        let effect = RuleEffect::Cleared(Cleared { check, max_age_s: DAY_S });
+        policy.rules.push(rule(id, effect));
     }
     policy.compliance = Some(ComplianceRules {
         lists: ListRules { need: BTreeSet::new(), max_age_s: DAY_S, names_at: 92 },

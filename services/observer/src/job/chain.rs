@@ -36,7 +36,7 @@ impl Chain {
         Self { network, node, poll, tip: Mutex::default(), blocks: Mutex::new(blocks) }
     }
 
-    /// Returns the confirmations that the policy demands. Without a number, nothing is ever final.
+    /// Returns the confirmations that the policy requires. Without a number, nothing is ever final.
     pub(super) fn required_confirmations(&self, state: &State) -> Option<u32> {
         state.governance.in_force().ok()?.policy.confirmations.get(&self.network).copied()
     }

@@ -42,7 +42,7 @@ impl Observer {
             > MAX_FINALITY_S
         {
             let reason = format!(
-                "the policy demands {confirmations} confirmations, so nothing new is compared"
+                "the policy requires {confirmations} confirmations, so nothing new is compared"
             );
             return Ok(self.disagree(reason, memory));
         }

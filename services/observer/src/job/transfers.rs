@@ -21,7 +21,7 @@ const SEARCH_DEPTH: u64 = 2_016;
 
 #[derive(Default)]
 pub(super) struct TransferMemory {
-    /// The payment that the log has called confirmed. It is kept here, because where no rule demands observers, the server
+    /// The payment that the log has called confirmed. It is kept here, because where no rule requires observers, the server
     /// can finalize it at once. Then the log's state forgets its transaction.
     payment: Option<ClaimedPayment>,
     is_payment_on_chain: bool,
@@ -35,7 +35,7 @@ pub(super) struct TransferMemory {
 struct ClaimedPayment {
     network: Network,
     confirmed: Confirmed,
-    /// The confirmations that the policy demands.
+    /// The confirmations that the policy requires.
     confirmations: u32,
     content: Digest,
 }

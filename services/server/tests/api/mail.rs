@@ -29,7 +29,7 @@ struct MailServer {
 }
 
 impl MailServer {
-    /// With the files of a certificate and its key, it demands TLS and a password.
+    /// With the files of a certificate and its key, it requires TLS and a password.
     async fn start(host: &str, tls_files: &[String]) -> Self {
         let mut process = Command::new("/usr/bin/python3")
             .args(["-c", include_str!("mail_server.py"), host])

@@ -1,6 +1,6 @@
 """A real mail server for mail.rs. Prints its port, and then each message as one line of JSON.
 
-usage: mail_server.py HOST [CERTIFICATE KEY]    With a certificate, it demands STARTTLS and a password.
+usage: mail_server.py HOST [CERTIFICATE KEY]    With a certificate, it requires STARTTLS and a password.
 """
 import asyncio
 import json

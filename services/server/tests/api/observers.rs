@@ -59,7 +59,7 @@ fn home_with_observer() -> ServerHome {
     home
 }
 
-async fn demand_observer(bus: &Bus) {
+async fn require_observer(bus: &Bus) {
     let observed = Cleared { check: ScreeningCheck::Observers(1), max_age_s: 86_400 };
     bus.change_policy(|policy| policy.rules.push(rule("observed", observed))).await;
 }
@@ -77,12 +77,12 @@ pub(crate) async fn record_deposit(bus: &Bus, wallet: WalletId, account: Account
 }
 
 impl AwaitedDeposit {
-    /// Lets the policy demand an observer, and records a deposit.
+    /// Lets the policy require an observer, and records a deposit.
     fn record(home: &ServerHome) -> Self {
         let wallet = home.wallet;
         let account = home.account;
         home.with_bus(async move |bus| {
-            demand_observer(bus).await;
+            require_observer(bus).await;
             let id = record_deposit(bus, wallet, account).await;
             bus.read(|state| Self {
                 id,

@@ -81,7 +81,7 @@ async fn without_an_estimate_the_max_fee_is_the_policys() {
     let ian = home.token("ian");
     let policy = server.get(&ian, "/policy").await.body;
     let mut rules = policy["policy"]["rules"].as_array().unwrap().iter();
-    let allowed = rules.find_map(|rule| rule.pointer("/demand/max-fee/max")).unwrap();
+    let allowed = rules.find_map(|rule| rule.pointer("/effect/max-fee/max")).unwrap();
     let mut body = withdrawal(&home);
     body["max_fee"] = Value::Null;
     let preview = server.post(&ian, "/transactions/preview", "-", &body).await;

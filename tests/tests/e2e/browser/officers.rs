@@ -1,4 +1,4 @@
-//! Two institutions pay each other's clients on one chain. The travel rule demands that they first tell each other who
+//! Two institutions pay each other's clients on one chain. The travel rule requires that they first tell each other who
 //! pays whom, which their compliance servers do. A compliance officer stops the first payment because of a suspicion,
 //! in a browser.
 
@@ -74,8 +74,8 @@ impl<'a> Vasp<'a> {
         }
     }
 
-    /// Demands that compliance clears each payment, and serves active clients only.
-    fn demand_screenings(&self, destinations: &[&str]) {
+    /// Requires that compliance clears each payment, and serves active clients only.
+    fn require_screenings(&self, destinations: &[&str]) {
         let desk = &self.strongroom.desk;
         let mut policy = desk.policy();
         let compliance = &mut policy["compliance"];
@@ -91,8 +91,8 @@ impl<'a> Vasp<'a> {
         for (id, check) in
             [("names", "service:names"), ("oracle", "service:oracle"), ("messages", "travel-rule")]
         {
-            let demand = json!({ "cleared": { "check": check, "max_age_s": 86_400 } });
-            rules.push(json!({ "id": id, "demand": demand }));
+            let effect = json!({ "cleared": { "check": check, "max_age_s": 86_400 } });
+            rules.push(json!({ "id": id, "effect": effect }));
         }
         let allowed = policy["destinations"].as_array_mut().unwrap();
         for (number, address) in destinations.iter().enumerate() {
@@ -221,7 +221,7 @@ fn two_institutions_pay_each_other_by_the_travel_rule() {
     let sanctioned = address_of_nobody(NETWORK);
     sanction(&first, &sanctioned);
     for (bank, peer) in [(&alices_bank, &bobs_bank), (&bobs_bank, &alices_bank)] {
-        bank.demand_screenings(&[&peer.custody.address, &sanctioned]);
+        bank.require_screenings(&[&peer.custody.address, &sanctioned]);
         bank.admit_client();
         bank.admit(peer);
     }

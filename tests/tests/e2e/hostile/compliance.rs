@@ -1,7 +1,7 @@
 //! A custody server that forges or withholds what compliance has said, and a stolen compliance
 //! server whose every word is in the log. The worst that either can do is to stop payments.
 //!
-//! The policy demands screening for payments to its *second* destination only. So honest payments
+//! The policy requires screening for payments to its *second* destination only. So honest payments
 //! after a case need none. In the cases, `f` writes the log and `c` is the client's wallet.
 
 use ed25519_dalek::SigningKey;
@@ -56,13 +56,13 @@ fn key() -> SigningKey {
     SigningKey::from_bytes(&[0xc0; 32])
 }
 
-/// Demands screening for payments to the second destination, and a list of sanctions for all.
+/// Requires screening for payments to the second destination, and a list of sanctions for all.
 fn supervise(policy: &mut Policy) {
-    let demand = RuleEffect::Cleared(policy::Cleared {
+    let effect = RuleEffect::Cleared(policy::Cleared {
         check: ScreeningCheck::TravelRule,
         max_age_s: FRESH_S,
     });
-    policy.rules.push(second_destination_rule("messages", demand));
+    policy.rules.push(second_destination_rule("messages", effect));
     let classes = vec![label("basic"), label("professional")];
     policy.compliance = Some(ComplianceRules {
         lists: ListRules { need: [label("own")].into(), max_age_s: HOUR_S, names_at: 92 },

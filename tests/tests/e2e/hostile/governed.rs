@@ -239,7 +239,7 @@ fn loosened() -> Vec<(&'static str, Lie)> {
         }),
         ("rule-tightening-that-asks-one", |f, _| {
             let mut policy = next(f);
-            policy.rules[1].demand = Approvals { require: quorum(1, "board") }.into();
+            policy.rules[1].effect = Approvals { require: quorum(1, "board") }.into();
             tightened(f, policy, OLA)
         }),
         ("rule-tightening-by-no-officer", |f, _| {

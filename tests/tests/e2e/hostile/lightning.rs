@@ -128,7 +128,7 @@ fn rule_the_node(policy: &mut Policy, node: &TestWallet, vault: &TestWallet, fun
     let [max, keep, low] = [MAX_BALANCE, MAX_BALANCE, 0].map(Amount::new);
     let max_balance = MaxBalance { asset: BTC, max, keep, low, colder: vault.id };
     let a_day = VelocityLimit::Amount { asset: BTC, units: Amount::new(A_DAY.into()) };
-    for (id, scope, demand) in [
+    for (id, scope, effect) in [
         ("fee-btc", Scope::default(), RuleEffect::MaxFee(MaxFee { asset: BTC, max: MAX_FEE })),
         (
             "node-max-balance",
@@ -141,7 +141,7 @@ fn rule_the_node(policy: &mut Policy, node: &TestWallet, vault: &TestWallet, fun
             RuleEffect::Velocity(Velocity { window_s: 86_400, per: LimitPer::Wallet, max: a_day }),
         ),
     ] {
-        policy.rules.push(PolicyRule { id: label(id), scope, demand });
+        policy.rules.push(PolicyRule { id: label(id), scope, effect });
     }
     let per_day = Amount::new(10 * MAX_FEE.units());
     let own = OwnNode { funding: funding.clone(), peers: [id(PEER)].into() };

@@ -1,7 +1,7 @@
 //! A server that lies about a blockchain, and has too few observers on its side. Signers can't see the chain, but they
 //! count the observers' signatures, and stop at an entry that lacks them.
 //!
-//! The policy demands two of three observers on Ethereum and Tron only. So the honest payment on Litecoin after each
+//! The policy requires two of three observers on Ethereum and Tron only. So the honest payment on Litecoin after each
 //! case needs none.
 
 use std::collections::BTreeMap;
@@ -47,7 +47,7 @@ const FIRST: UserId = UserId(Uuid::from_u128(0xd1));
 const SECOND: UserId = UserId(Uuid::from_u128(0xd2));
 const THIRD: UserId = UserId(Uuid::from_u128(0xd3));
 const COMPLIANCE_OFFICER: UserId = UserId(Uuid::from_u128(0xd4));
-/// The id of the rule that demands observers.
+/// The id of the rule that requires observers.
 const RULE: &str = "observed";
 /// The fee of a payment on Ethereum, in wei.
 const FEE: u128 = 21_000 * GAS_PRICE;
@@ -71,11 +71,11 @@ fn start() -> (Cluster, TestWallet, TestWallet) {
         policy.confirmations.insert(network, 3);
         policy.rules.push(rule("fee-on-tron", max_fee));
     });
-    // The wallets get their money before the policy demands observers.
+    // The wallets get their money before the policy requires observers.
     cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     let ether = cluster.create_wallet(Network::ETHEREUM_DEV);
     let tron = cluster.create_wallet_with(Network::TRON, Protocol::Pkcs11Secp256k1, &[HSM], &[HSM]);
-    demand_observers(&mut cluster.ledger);
+    require_observers(&mut cluster.ledger);
     (cluster, ether, tron)
 }
 
@@ -90,8 +90,8 @@ fn tell_unpaid(cluster: &mut Cluster, case: &str, transfer: TransferId, command:
     ledger.run(command);
 }
 
-/// Enrolls three observers and a compliance officer, and demands two observers.
-fn demand_observers(ledger: &mut TestLedger) {
+/// Enrolls three observers and a compliance officer, and requires two observers.
+fn require_observers(ledger: &mut TestLedger) {
     for id in [FIRST, SECOND, THIRD] {
         let service_account = ServiceAccount {
             id,
@@ -111,8 +111,8 @@ fn demand_observers(ledger: &mut TestLedger) {
     change_policy(ledger, |policy| {
         let networks = [Network::ETHEREUM_DEV, Network::TRON].into();
         let scope = Scope { networks, ..Scope::default() };
-        let demand = Cleared { check: ScreeningCheck::Observers(2), max_age_s: 86_400 };
-        policy.rules.push(PolicyRule { scope, ..rule(RULE, demand) });
+        let effect = Cleared { check: ScreeningCheck::Observers(2), max_age_s: 86_400 };
+        policy.rules.push(PolicyRule { scope, ..rule(RULE, effect) });
     });
 }
 
@@ -141,7 +141,7 @@ fn write_attestation(ledger: &mut TestLedger, attestation: Attestation) {
     ledger.force_event(Command::Observe(attestation), Stream::Reconciliation, event);
 }
 
-/// Writes a command with the events that would follow if the policy demanded no observers.
+/// Writes a command with the events that would follow if the policy required no observers.
 fn write_unobserved(ledger: &mut TestLedger, command: Command) {
     let mut trusting = ledger.clone();
     change_policy(&mut trusting, |policy| policy.rules.retain(|rule| rule.id != label(RULE)));

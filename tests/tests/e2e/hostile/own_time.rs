@@ -26,9 +26,9 @@ use super::governed::{governed_by, next, request, two_hours_ago};
 const HOUR_S: u64 = 3_600;
 
 /// A rule for the second destination only, so that honest payments after a case aren't affected.
-pub(super) fn second_destination_rule(id: &str, demand: impl Into<RuleEffect>) -> PolicyRule {
+pub(super) fn second_destination_rule(id: &str, effect: impl Into<RuleEffect>) -> PolicyRule {
     let scope = Scope { destinations: [label("second")].into(), ..Scope::default() };
-    PolicyRule { scope, ..rule(id, demand) }
+    PolicyRule { scope, ..rule(id, effect) }
 }
 
 /// An approved payment to this destination with an honest attempt, which no signer has read yet. Its
@@ -112,7 +112,7 @@ fn spaced_payments() -> SpacedPayments {
     let start = Timestamp::from_micros(two_hours_ago().micros() - HOUR_S * 1_000_000);
     let (mut cluster, wallet, to) = governed_by(start, |policy| {
         for rule in &mut policy.rules {
-            if let RuleEffect::Velocity(Velocity { window_s, .. }) = &mut rule.demand {
+            if let RuleEffect::Velocity(Velocity { window_s, .. }) = &mut rule.effect {
                 *window_s = HOUR_S;
             }
         }

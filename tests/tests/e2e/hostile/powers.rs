@@ -161,7 +161,7 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
             let before = f.head();
             // A valid rule, because other rules can require more approvals. Here none does.
             let alone = RuleEffect::Approvals(Approvals { require: quorum(1, "board") });
-            change_policy(f, |policy| policy.rules[1].demand = alone);
+            change_policy(f, |policy| policy.rules[1].effect = alone);
             let (request, command) = c.request(f);
             let mut events = f.decide(command.clone());
             let Event::Transfer(TransferEvent::Requested(requested)) = &mut events[0].1 else {

@@ -179,7 +179,7 @@ fn inflated_depositors(rows: &[NetworkRow]) -> impl Iterator<Item = &Depositor> 
 }
 
 /// Gives each account a real deposit. Then the attacker credits an invented one in each inflated wallet, which succeeds,
-/// because the policy demands no observer yet. Returns the real deposits of these wallets, as models for more lies.
+/// because the policy requires no observer yet. Returns the real deposits of these wallets, as models for more lies.
 fn inflate_wallets(strongroom: &mut Deployment, rows: &[NetworkRow]) -> Vec<DepositSeen> {
     let depositors = || honest_depositors(rows).chain(inflated_depositors(rows));
     for depositor in depositors() {

@@ -41,12 +41,12 @@ proptest! {
     #[test]
     fn a_new_rule_takes_no_refusal_back(
         policy in any_policy(),
-        (scope, demand) in body(),
+        (scope, effect) in body(),
         input in any_input(),
     ) {
-        let kind = demand.kind();
+        let kind = effect.kind();
         let (before, mut more) = (input.ask(&policy), policy.clone());
-        more.rules.push(scoped("z-added", scope, demand));
+        more.rules.push(scoped("z-added", scope, effect));
         let after = input.ask(&more);
         let verdicts = by_rule(&after);
         for rule in &policy.rules {

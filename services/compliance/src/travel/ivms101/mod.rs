@@ -55,7 +55,7 @@ const MAX_LINE_CHARS: usize = 70;
 const MAX_TOWN_CHARS: usize = 35;
 const MAX_ADDRESS_LINES: usize = 7;
 
-/// Writes a text in Latin script, because the standard demands it. The error is logged, so it doesn't quote the text.
+/// Writes a text in Latin script, because the standard requires it. The error is logged, so it doesn't quote the text.
 fn latin(text: &str, longest: usize) -> Result<String, Ivms101Error> {
     let latin = any_ascii(text).trim().to_owned();
     if (1..=longest).contains(&latin.chars().count()) {

@@ -72,7 +72,7 @@ fn scram_verifier(password: &[u8], salt: &[u8]) -> Result<String> {
     ))
 }
 
-/// Returns `true` for the networks whose nodes descend from Bitcoin Core, and so demand a login.
+/// Returns `true` for the networks whose nodes descend from Bitcoin Core, and so require a login.
 pub(super) fn has_rpcauth(network: Network) -> bool {
     network.funds().has_utxos() && network.signs() != SignatureKind::Ed25519
 }

@@ -45,7 +45,7 @@ struct EarlierEdits {
 struct RuleValue {
     /// The rule's id, and then a JSON pointer into [`file_form`].
     key: String,
-    /// Such as `amounts: steps 1 up to`.
+    /// Such as `amounts: tiers 1 up to`.
     title: String,
     current: String,
 }

@@ -139,7 +139,7 @@ mod tests {
         compare::<policy::Allowlist>("AllowlistRule");
         compare::<policy::Tiers>("TiersRule");
         compare::<policy::Measure>("Measure");
-        compare::<policy::Step>("TierStep");
+        compare::<policy::ApprovalTier>("ApprovalTier");
         compare::<policy::Requirement>("Requirement");
         compare::<policy::Approvals>("ApprovalsRule");
         compare::<policy::Velocity>("VelocityRule");

@@ -166,7 +166,7 @@ fn errors_say_what_is_wrong_and_what_would_be_right() {
             "at most 8 decimal places",
         ),
         (
-            "id = \"a\"\ntiers = { steps = [{ up-to = \"1\", require = [] }] }",
+            "id = \"a\"\ntiers = { tiers = [{ up-to = \"1\", require = [] }] }",
             "write either `asset",
         ),
     ] {

@@ -15,7 +15,7 @@ use strongroom_domain::{
     },
     policy::{
         Approvals, Destination, MaxFee, Measure, Policy, PolicyRule, Requirement, RuleEffect,
-        Scope, Step, Tiers,
+        Scope, ApprovalTier, Tiers,
     },
     statement,
 };
@@ -58,7 +58,7 @@ pub fn policy() -> Policy {
     let up_to = |asset, max| {
         RuleEffect::Tiers(Tiers {
             measure: Measure::AssetAmount(asset),
-            steps: vec![Step { up_to: Amount::new(max), require: quorum(2, "board"), delay_s: 0 }],
+            tiers: vec![ApprovalTier { up_to: Amount::new(max), require: quorum(2, "board"), delay_s: 0 }],
         })
     };
     let fee = |asset| RuleEffect::MaxFee(MaxFee { asset, max: Amount::new(10_000) });

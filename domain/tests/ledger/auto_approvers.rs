@@ -7,7 +7,7 @@ use strongroom_domain::{
     Amount, Command, ErrorCode, ProposalId, UserId,
     approval_key::ApprovalKey,
     governance::{Role, User, UserChange},
-    policy::{LimitPer, Measure, Policy, Step, Tiers, Velocity, VelocityLimit},
+    policy::{LimitPer, Measure, Policy, ApprovalTier, Tiers, Velocity, VelocityLimit},
     proposal::Subject,
     statement::Vote,
 };
@@ -32,9 +32,9 @@ fn book_with_auto_approvers() -> TestLedger {
 
 /// Two auto-approvers approve payments in LTC.
 fn ask_auto_approvers(policy: &mut Policy) {
-    let steps =
-        vec![Step { up_to: Amount::new(10_000), require: quorum(2, "auto-approvers"), delay_s: 0 }];
-    policy.rules[0].effect = Tiers { measure: Measure::AssetAmount(LTC), steps }.into();
+    let tiers =
+        vec![ApprovalTier { up_to: Amount::new(10_000), require: quorum(2, "auto-approvers"), delay_s: 0 }];
+    policy.rules[0].effect = Tiers { measure: Measure::AssetAmount(LTC), tiers }.into();
 }
 
 /// The proposal of a change of users.

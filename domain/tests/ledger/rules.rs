@@ -6,7 +6,7 @@ use strongroom_domain::{
     Amount, ClientId, Command, ErrorCode, Event, Network, ProposalId, Timestamp, decide,
     policy::{
         Approvals, Compromise, Day, Delay, Destination, Hours, LimitPer, Measure, OnCompromise,
-        Policy, PolicyRule, RuleEffect, Scope, Step, Tiers, Velocity, VelocityLimit,
+        Policy, PolicyRule, RuleEffect, Scope, ApprovalTier, Tiers, Velocity, VelocityLimit,
     },
     price::{Quote, Quoted},
     proposal::{ProposedTransfer, Subject},
@@ -117,14 +117,14 @@ fn a_refusal_is_recorded_with_the_rule_that_refused() {
 
 #[test]
 fn the_amounts_tier_decides_the_quorum() {
-    let step = |up_to, approvals| {
+    let tier = |up_to, approvals| {
         let up_to = Amount::new(up_to);
         let require = quorum(approvals, "treasury");
-        Step { up_to, require, delay_s: 0 }
+        ApprovalTier { up_to, require, delay_s: 0 }
     };
     let measure = Measure::AssetAmount(LTC);
-    let steps = vec![step(1_000, 2), step(2_000, 3)];
-    let mut ledger = book_with_rules([rule("amounts", Tiers { measure, steps })]);
+    let tiers = vec![tier(1_000, 2), tier(2_000, 3)];
+    let mut ledger = book_with_rules([rule("amounts", Tiers { measure, tiers })]);
     for (n, amount, after_two) in [(1, 1_000, "approved"), (2, 1_001, "awaiting-approval")] {
         ask(&mut ledger, n, amount);
         ledger.approve(transfer_proposal(n), &[BEN, CAT]);
@@ -327,8 +327,8 @@ pub(crate) fn quote(ledger: &TestLedger, minor_units: u128) -> Command {
 }
 
 fn up_to_a_cent() -> PolicyRule {
-    let step = Step { up_to: Amount::new(1), require: Vec::new(), delay_s: 0 };
-    rule("small", Tiers { measure: Measure::ReferenceValue, steps: vec![step] })
+    let tier = ApprovalTier { up_to: Amount::new(1), require: Vec::new(), delay_s: 0 };
+    rule("small", Tiers { measure: Measure::ReferenceValue, tiers: vec![tier] })
 }
 
 #[test]

@@ -296,7 +296,7 @@ fn rules(text: &mut String) {
         let asset = network.native_asset();
         let steps = format!(
             "[policy.rule.tiers]\nasset = \"{asset}\"\n\
-             steps = [{{ up-to = \"{up_to}\", require = [\"2 of approvers\"] }}]"
+             tiers = [{{ up-to = \"{up_to}\", require = [\"2 of approvers\"] }}]"
         );
         rule(&format!("amounts-{network}"), &steps);
         let max_fee = format!("assets = [\"{asset}\"]\nmax-fee = {{ max = \"{fee} {asset}\" }}");

@@ -18,16 +18,16 @@ fn sound() -> Policy {
 
 type Change = fn(&mut Policy);
 
-fn step(up_to: u128) -> Step {
-    Step { up_to: Amount::new(up_to), require: vec![ask(2, "desk")], delay_s: 0 }
+fn tier(up_to: u128) -> ApprovalTier {
+    ApprovalTier { up_to: Amount::new(up_to), require: vec![ask(2, "desk")], delay_s: 0 }
 }
 
 fn add(policy: &mut Policy, effect: impl Into<RuleEffect>) {
     policy.rules.push(rule("x", effect));
 }
 
-fn tiers(policy: &mut Policy, steps: Vec<Step>) {
-    add(policy, Tiers { measure: Measure::ReferenceValue, steps });
+fn add_tiers(policy: &mut Policy, tiers: Vec<ApprovalTier>) {
+    add(policy, Tiers { measure: Measure::ReferenceValue, tiers });
 }
 
 fn velocity(policy: &mut Policy, window_s: u64, max: VelocityLimit) {
@@ -224,7 +224,7 @@ fn values_exactly_at_a_limit_are_allowed() {
         |p| add(p, cleared(MAX_SCREENING_AGE_S)),
         |p| add(p, Allowlist { cooling_off_s: MAX_WAIT_S }),
         |p| hours(p, &[Day::Monday], 1_439, 1_440),
-        |p| tiers(p, (1..=64).map(step).collect()),
+        |p| add_tiers(p, (1..=64).map(tier).collect()),
         |p| p.rules.push(scoped("x", above(1), RuleEffect::Forbid)),
     ];
     for (n, change) in changes.iter().enumerate() {
@@ -270,10 +270,10 @@ fn values_beyond_a_limit_are_refused() {
         |p| hours(p, &[Day::Monday], 1_440, 1),
         |p| hours(p, &[Day::Monday], 0, 1_441),
         |p| hours(p, &[Day::Monday], 60, 60),
-        |p| tiers(p, Vec::new()),
-        |p| tiers(p, (1..=65).map(step).collect()),
-        |p| tiers(p, vec![step(2), step(1)]),
-        |p| tiers(p, vec![step(1), step(1)]),
+        |p| add_tiers(p, Vec::new()),
+        |p| add_tiers(p, (1..=65).map(tier).collect()),
+        |p| add_tiers(p, vec![tier(2), tier(1)]),
+        |p| add_tiers(p, vec![tier(1), tier(1)]),
         |p| add(p, Approvals { require: Vec::new() }),
         |p| add(p, Approvals { require: vec![ask(0, "desk")] }),
         |p| add(p, Approvals { require: vec![ask(11, "desk")] }),
@@ -297,7 +297,7 @@ fn a_rule_about_values_needs_a_price_source() {
         (above(1), RuleEffect::Forbid),
         (
             Scope::default(),
-            RuleEffect::Tiers(Tiers { measure: Measure::ReferenceValue, steps: vec![step(1)] }),
+            RuleEffect::Tiers(Tiers { measure: Measure::ReferenceValue, tiers: vec![tier(1)] }),
         ),
         (
             Scope::default(),

@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 /// A policy without findings: one network, limited in every way.
 fn clean(more: impl IntoIterator<Item = PolicyRule>) -> Policy {
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(500) };
-    let steps = vec![Step { up_to: Amount::new(100), require: vec![ask(2, "desk")], delay_s: 0 }];
+    let tiers = vec![ApprovalTier { up_to: Amount::new(100), require: vec![ask(2, "desk")], delay_s: 0 }];
     let mut policy = policy([
         rule("g-day", Velocity { window_s: DAY, per: LimitPer::All, max }),
-        rule("h-tiers", Tiers { measure: Measure::AssetAmount(LTC), steps }),
+        rule("h-tiers", Tiers { measure: Measure::AssetAmount(LTC), tiers }),
     ]);
     // Only LTC may be paid, so a limit for fees on Ethereum would never apply.
     policy.rules[0].scope.assets = BTreeSet::from([LTC]);

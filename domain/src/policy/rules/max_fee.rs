@@ -77,13 +77,13 @@ mod tests {
         let sentences = |network: Network| {
             let asset = network.native_asset();
             let units = Amount::new(10);
-            let steps = vec![Step { up_to: units, require: Vec::new(), delay_s: 0 }];
+            let tiers = vec![ApprovalTier { up_to: units, require: Vec::new(), delay_s: 0 }];
             let max = VelocityLimit::Amount { asset, units };
             let over = Scope { over: Some(Threshold::Amount { asset, units }), ..Scope::default() };
             policy_facts(&policy([
                 max_fee("fee", asset, 10),
                 rule("max-balance", max_balance(asset, 10)),
-                rule("tiers", Tiers { measure: Measure::AssetAmount(asset), steps }),
+                rule("tiers", Tiers { measure: Measure::AssetAmount(asset), tiers }),
                 rule("velocity", Velocity { window_s: DAY, per: LimitPer::Wallet, max }),
                 scoped("threshold", over, RuleEffect::Forbid),
             ]))

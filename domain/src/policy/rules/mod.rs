@@ -22,7 +22,7 @@ pub(crate) use book_velocity::BookDebit;
 pub use cleared::{ArrivedDeposit, MAX_SCREENING_AGE_S};
 pub use hours::Day;
 pub use on_compromise::OnCompromise;
-pub use tiers::{MAX_STEPS, Measure, Step};
+pub use tiers::{MAX_TIERS, Measure, ApprovalTier};
 pub use velocity::{LimitPer, LimitUsed, MAX_WINDOW_S, VelocityLimit};
 
 use super::Threshold;
@@ -63,7 +63,7 @@ pub(crate) trait RuleKind {
         Ok(())
     }
 
-    /// Returns the approvals that it asks for, step by step.
+    /// Returns the approvals that it asks for, tier by tier.
     fn required(&self) -> Vec<&[Requirement]> {
         Vec::new()
     }

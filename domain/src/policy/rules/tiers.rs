@@ -1,4 +1,4 @@
-//! Asks for approvals in steps: the higher the amount, the more users. The tier of a wallet is something else.
+//! Asks for approvals by amount: the higher the amount, the more users. The tier of a wallet is something else.
 
 use super::{
     approvals::{asks_more, check_requirements, describe, read_requirements},
@@ -6,17 +6,17 @@ use super::{
 };
 use crate::policy::{CENTS, format_amount, parse_amount, places};
 
-pub const MAX_STEPS: usize = 64;
+pub const MAX_TIERS: usize = 64;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Tiers {
     pub measure: Measure,
     /// From the lowest to the highest. Amounts above the last one are refused.
-    pub steps: Vec<Step>,
+    pub tiers: Vec<ApprovalTier>,
 }
 
-/// The unit of the steps' limits.
+/// The unit of the tiers' limits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Measure {
@@ -28,8 +28,8 @@ pub enum Measure {
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Step {
-    /// The highest amount of this step.
+pub struct ApprovalTier {
+    /// The highest amount of this tier.
     pub up_to: Amount,
     pub require: Vec<Requirement>,
     /// How long the transfer waits after its approval.
@@ -42,12 +42,12 @@ pub struct Step {
 pub(super) struct TiersText {
     asset: Option<Asset>,
     by_value: Option<bool>,
-    steps: Vec<StepText>,
+    tiers: Vec<ApprovalTierText>,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-struct StepText {
+struct ApprovalTierText {
     up_to: String,
     require: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -55,7 +55,7 @@ struct StepText {
 }
 
 impl RuleKind for Tiers {
-    /// Applies the lowest step that has the amount.
+    /// Applies the lowest tier that has the amount.
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleOutcome> {
         let intent = transfer.case.intent;
         let (measured, unit) = match self.measure {
@@ -68,16 +68,16 @@ impl RuleKind for Tiers {
                 Err(reason) => return Some(RuleOutcome::refuse(reason.clone())),
             },
         };
-        let response = match self.step(measured) {
-            None => RuleOutcome::refuse(format!("{measured} {unit} is above every step")),
-            Some(Step { up_to, require, delay_s }) => {
+        let response = match self.tier(measured) {
+            None => RuleOutcome::refuse(format!("{measured} {unit} is above every tier")),
+            Some(ApprovalTier { up_to, require, delay_s }) => {
                 let reason = format!(
-                    "{measured} {unit} is within the step up to {up_to}: {} must approve, and it \
+                    "{measured} {unit} is within the tier up to {up_to}: {} must approve, and it \
                      waits {delay_s} s",
                     describe(require, "nobody more")
                 );
                 let require = require.clone();
-                let response = RuleOutcome::pass(reason).with_input("step", up_to);
+                let response = RuleOutcome::pass(reason).with_input("tier", up_to);
                 RuleOutcome { require, delay_s: *delay_s, ..response }
             }
         };
@@ -85,7 +85,7 @@ impl RuleKind for Tiers {
     }
 
     fn text(&self, tokens: &Tokens) -> Phrase {
-        let step = |Step { up_to, require, delay_s }: &Step| {
+        let tier = |ApprovalTier { up_to, require, delay_s }: &ApprovalTier| {
             let limit = match self.measure {
                 Measure::AssetAmount(asset) => Phrase::quantity(tokens, *up_to, asset),
                 Measure::ReferenceValue => phrase!("a value of {} minor units", up_to),
@@ -93,29 +93,29 @@ impl RuleKind for Tiers {
             let waits = (*delay_s > 0).then(|| phrase!(" and waits {}", duration(*delay_s)));
             phrase!("up to {} needs {}{}", limit, describe(require, "nobody"), waits)
         };
-        let asset = self.only_asset().map(|asset| phrase!("; the steps are for {}", asset));
-        phrase!("{}; more is refused{}", Phrase::join(", ", self.steps.iter().map(step)), asset)
+        let asset = self.only_asset().map(|asset| phrase!("; the tiers are for {}", asset));
+        phrase!("{}; more is refused{}", Phrase::join(", ", self.tiers.iter().map(tier)), asset)
     }
 
     fn check(&self, policy: &Policy, _: &Scope) -> Result<(), Refusal> {
         if self.measure == Measure::ReferenceValue {
             policy.require_price_source()?;
         }
-        if self.steps.is_empty() || self.steps.len() > MAX_STEPS {
-            return check::invalid(format!("it must have 1 to {MAX_STEPS} steps"));
+        if self.tiers.is_empty() || self.tiers.len() > MAX_TIERS {
+            return check::invalid(format!("it must have 1 to {MAX_TIERS} tiers"));
         }
-        if !self.steps.is_sorted_by(|lower, higher| lower.up_to < higher.up_to) {
-            return check::invalid("each step must go higher than the one before");
+        if !self.tiers.is_sorted_by(|lower, higher| lower.up_to < higher.up_to) {
+            return check::invalid("each tier must go higher than the one before");
         }
-        for step in &self.steps {
-            check::wait("delay_s", step.delay_s)?;
-            check_requirements(&step.require)?;
+        for tier in &self.tiers {
+            check::wait("delay_s", tier.delay_s)?;
+            check_requirements(&tier.require)?;
         }
         Ok(())
     }
 
     fn required(&self) -> Vec<&[Requirement]> {
-        self.steps.iter().map(|step| step.require.as_slice()).collect()
+        self.tiers.iter().map(|tier| tier.require.as_slice()).collect()
     }
 
     fn only_asset(&self) -> Option<Asset> {
@@ -138,46 +138,46 @@ impl RuleParameters for Tiers {
                 return Err(QuantityError::wanted("tiers", wanted));
             }
         };
-        let step = |step: StepText| {
-            let up_to = parse_amount(&step.up_to, places)?;
-            let require = read_requirements(&step.require)?;
-            Ok(Step { up_to, require, delay_s: step.delay.map_or(0, |span| span.0) })
+        let tier = |tier: ApprovalTierText| {
+            let up_to = parse_amount(&tier.up_to, places)?;
+            let require = read_requirements(&tier.require)?;
+            Ok(ApprovalTier { up_to, require, delay_s: tier.delay.map_or(0, |span| span.0) })
         };
-        Ok(Self { measure, steps: text.steps.into_iter().map(step).collect::<Result<_, _>>()? })
+        Ok(Self { measure, tiers: text.tiers.into_iter().map(tier).collect::<Result<_, _>>()? })
     }
 
     fn write(&self, policy: &Policy) -> TiersText {
         let asset = self.only_asset();
         let places = asset.map_or(CENTS, |asset| policy.tokens.decimals(asset).unwrap_or_default());
-        let step = |step: &Step| StepText {
-            up_to: format_amount(step.up_to, places),
-            require: step.require.iter().map(ToString::to_string).collect(),
-            delay: Some(TimeSpan(step.delay_s)).filter(|span| span.0 > 0),
+        let tier = |tier: &ApprovalTier| ApprovalTierText {
+            up_to: format_amount(tier.up_to, places),
+            require: tier.require.iter().map(ToString::to_string).collect(),
+            delay: Some(TimeSpan(tier.delay_s)).filter(|span| span.0 > 0),
         };
         let by_value = asset.is_none().then_some(true);
-        TiersText { asset, by_value, steps: self.steps.iter().map(step).collect() }
+        TiersText { asset, by_value, tiers: self.tiers.iter().map(tier).collect() }
     }
 
-    /// Compares the steps only at their limits, because nothing changes between two limits.
+    /// Compares the tiers only at their limits, because nothing changes between two limits.
     fn tightens(&self, old: Option<&Self>) -> bool {
         let Some(old) = old else { return false };
-        let tightens_at = |amount| match (self.step(amount), old.step(amount)) {
+        let tightens_at = |amount| match (self.tier(amount), old.tier(amount)) {
             (None, _) => true,
             (Some(_), None) => false,
             (Some(new), Some(old)) => {
                 new.delay_s >= old.delay_s && asks_more(&new.require, &old.require)
             }
         };
-        let limits = self.steps.iter().chain(&old.steps).map(|step| step.up_to);
+        let limits = self.tiers.iter().chain(&old.tiers).map(|tier| tier.up_to);
         self.measure == old.measure && limits.into_iter().all(tightens_at)
     }
 }
 
 impl Tiers {
-    /// Returns the lowest step that has the amount.
-    fn step(&self, amount: Amount) -> Option<&Step> {
-        let steps = self.steps.iter().filter(|step| amount <= step.up_to);
-        steps.min_by_key(|step| step.up_to)
+    /// Returns the lowest tier that has the amount.
+    fn tier(&self, amount: Amount) -> Option<&ApprovalTier> {
+        let tiers = self.tiers.iter().filter(|tier| amount <= tier.up_to);
+        tiers.min_by_key(|tier| tier.up_to)
     }
 }
 
@@ -188,15 +188,15 @@ mod tests {
         policy::{tests::inputs::*, *},
     };
 
-    fn step(up_to: u128, approvals: u8, group: &str, delay_s: u64) -> Step {
-        Step { up_to: Amount::new(up_to), require: vec![ask(approvals, group)], delay_s }
+    fn tier(up_to: u128, approvals: u8, group: &str, delay_s: u64) -> ApprovalTier {
+        ApprovalTier { up_to: Amount::new(up_to), require: vec![ask(approvals, group)], delay_s }
     }
 
     #[test]
-    fn tiers_choose_the_lowest_step_that_fits() {
+    fn tiers_choose_the_lowest_tier_that_fits() {
         let measure = Measure::AssetAmount(LTC);
-        let steps = vec![step(100, 1, "board", 0), step(200, 3, "board", 60)];
-        let tiered = policy([rule("x-tiers", Tiers { measure, steps })]);
+        let tiers = vec![tier(100, 1, "board", 0), tier(200, 3, "board", 60)];
+        let tiered = policy([rule("x-tiers", Tiers { measure, tiers })]);
         let mut input = TestTransfer::new();
         for (amount, approvals, delay_s) in [(1, 1, 0), (100, 1, 0), (101, 3, 60), (200, 3, 60)] {
             input.intent.amount = Amount::new(amount);
@@ -215,8 +215,8 @@ mod tests {
 
     #[test]
     fn tiers_by_value_round_up_and_refuse_a_stale_price() {
-        let steps = vec![step(150, 1, "board", 0), step(300, 2, "board", 0)];
-        let tiered = policy([rule("x-tiers", Tiers { measure: Measure::ReferenceValue, steps })]);
+        let tiers = vec![tier(150, 1, "board", 0), tier(300, 2, "board", 0)];
+        let tiered = policy([rule("x-tiers", Tiers { measure: Measure::ReferenceValue, tiers })]);
         let mut input = TestTransfer::new();
         input.is_refused(&tiered, "x-tiers");
         // 1.5 LTC at 100.00 are exactly 150.00; a base unit more is a cent more.
@@ -235,8 +235,8 @@ mod tests {
 
     #[test]
     fn tiers_by_value_keep_the_price_that_was_asked_with() {
-        let steps = vec![step(150, 1, "board", 0)];
-        let tiered = policy([rule("x-tiers", Tiers { measure: Measure::ReferenceValue, steps })]);
+        let tiers = vec![tier(150, 1, "board", 0)];
+        let tiered = policy([rule("x-tiers", Tiers { measure: Measure::ReferenceValue, tiers })]);
         let mut input = TestTransfer::new();
         input.intent.amount = Amount::new(100_000_000);
         input.quote(LTC, 100, input.at);

@@ -101,5 +101,5 @@ fn the_page_and_the_code_have_the_same_limits() {
     ] {
         assert!(rows[kind][1].contains(&limit.to_string()), "{kind} has the limit {limit}");
     }
-    assert!(rows["tiers"][1].contains(&format!("1 to {MAX_STEPS}")));
+    assert!(rows["tiers"][1].contains(&format!("1 to {MAX_TIERS}")));
 }

@@ -16,15 +16,15 @@ fn requirement() -> impl Strategy<Value = Vec<Requirement>> {
     (maybe("board"), maybe("desk")).prop_map(|(a, b)| a.into_iter().chain(b).collect())
 }
 
-fn steps() -> impl Strategy<Value = Vec<Step>> {
+fn tiers() -> impl Strategy<Value = Vec<ApprovalTier>> {
     let limits = subsequence(vec![50, 100, 150, 200], 1..=4);
     (limits, vec((requirement(), 0..3_u64), 4)).prop_map(|(limits, effects)| {
-        let steps = limits.into_iter().zip(effects);
-        let step = |(up_to, (require, delay_s))| {
+        let tiers = limits.into_iter().zip(effects);
+        let tier = |(up_to, (require, delay_s))| {
             let up_to = Amount::new(up_to);
-            Step { up_to, require, delay_s }
+            ApprovalTier { up_to, require, delay_s }
         };
-        steps.map(step).collect()
+        tiers.map(tier).collect()
     })
 }
 
@@ -51,7 +51,7 @@ fn effect() -> impl Strategy<Value = RuleEffect> {
         2 => Just(RuleEffect::Permit),
         1 => Just(RuleEffect::Forbid),
         1 => (0..3_u64).prop_map(|days| RuleEffect::Allowlist(Allowlist { cooling_off_s: days * DAY })),
-        3 => (measure, steps()).prop_map(|(measure, steps)| RuleEffect::Tiers(Tiers { measure, steps })),
+        3 => (measure, tiers()).prop_map(|(measure, tiers)| RuleEffect::Tiers(Tiers { measure, tiers })),
         3 => requirement().prop_filter("asks somebody", |require| !require.is_empty())
             .prop_map(|require| RuleEffect::Approvals(Approvals { require })),
         3 => (1..72_u64, per, max()).prop_map(|(hours, per, max)| RuleEffect::Velocity(Velocity {

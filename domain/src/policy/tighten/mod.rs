@@ -205,10 +205,10 @@ impl Policy {
 
 /// Whether the old rule asks for a whole quorum, or refuses, wherever the new one asks for any approval.
 fn asks_quorum_wherever(old: &dyn RuleKind, new: &dyn RuleKind) -> bool {
-    let steps = old.required();
+    let tiers = old.required();
     let is_for_all = old.only_asset().is_none() || old.only_asset() == new.only_asset();
-    let asks_both = !steps.is_empty() && !new.required().is_empty();
-    asks_both && is_for_all && steps.into_iter().all(is_quorum)
+    let asks_both = !tiers.is_empty() && !new.required().is_empty();
+    asks_both && is_for_all && tiers.into_iter().all(is_quorum)
 }
 
 /// Whether the rule never refuses, so that nothing more passes without it.

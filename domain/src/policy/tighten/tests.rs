@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 fn old() -> Policy {
     let days = BTreeSet::from([Day::Monday, Day::Tuesday]);
-    let steps = [(100, 2, 0), (200, 3, 60)].map(|(up_to, m, delay_s)| Step {
+    let tiers = [(100, 2, 0), (200, 3, 60)].map(|(up_to, m, delay_s)| ApprovalTier {
         up_to: Amount::new(up_to),
         require: vec![ask(m, "board")],
         delay_s,
@@ -18,7 +18,7 @@ fn old() -> Policy {
     let mut policy = policy([
         rule("h-hours", Hours { days, from_minute: 0, to_minute: 600 }),
         rule("i-day", Velocity { window_s: DAY, per: LimitPer::All, max }),
-        rule("j-tiers", Tiers { measure: Measure::AssetAmount(LTC), steps: steps.into() }),
+        rule("j-tiers", Tiers { measure: Measure::AssetAmount(LTC), tiers: tiers.into() }),
         rule("k-cool", Allowlist { cooling_off_s: 60 }),
         rule("l-cleared", cleared(3_600)),
     ]);
@@ -45,10 +45,10 @@ fn hours(policy: &mut Policy, days: &[Day], from_minute: u16, to_minute: u16) {
     put(policy, "h-hours", Hours { days, from_minute, to_minute });
 }
 
-fn first_step(policy: &mut Policy, change: impl FnOnce(&mut Vec<Step>)) {
+fn first_tier(policy: &mut Policy, change: impl FnOnce(&mut Vec<ApprovalTier>)) {
     let rule = policy.rules.iter_mut().find(|rule| rule.id == label("j-tiers"));
     match rule.map(|rule| &mut rule.effect) {
-        Some(RuleEffect::Tiers(Tiers { steps, .. })) => change(steps),
+        Some(RuleEffect::Tiers(Tiers { tiers, .. })) => change(tiers),
         other => panic!("{other:?}"),
     }
 }
@@ -78,9 +78,9 @@ fn a_policy_with_any_stricter_part_is_tighter() {
         |p| max(p, 499, DAY),
         |p| max(p, 500, 2 * DAY),
         |p| hours(p, &[Day::Monday], 60, 120),
-        |p| first_step(p, |steps| drop(steps.pop())),
-        |p| first_step(p, |steps| steps[0].up_to = Amount::new(50)),
-        |p| first_step(p, |steps| steps[0].delay_s = 1),
+        |p| first_tier(p, |tiers| drop(tiers.pop())),
+        |p| first_tier(p, |tiers| tiers[0].up_to = Amount::new(50)),
+        |p| first_tier(p, |tiers| tiers[0].delay_s = 1),
         |p| put(p, "l-cleared", cleared(60)),
         |p| p.rules.reverse(),
     ];
@@ -122,8 +122,8 @@ fn a_policy_with_any_looser_part_is_not_tighter() {
         |p| max(p, 501, DAY),
         |p| max(p, 500, DAY - 1),
         |p| hours(p, &[Day::Monday], 599, 601),
-        |p| first_step(p, |steps| steps[1].up_to = Amount::new(201)),
-        |p| first_step(p, |steps| steps[0].up_to = Amount::new(101)),
+        |p| first_tier(p, |tiers| tiers[1].up_to = Amount::new(201)),
+        |p| first_tier(p, |tiers| tiers[0].up_to = Amount::new(101)),
         |p| put(p, "k-cool", Allowlist { cooling_off_s: 59 }),
     ];
     for (n, change) in changes.iter().enumerate() {
@@ -264,8 +264,8 @@ fn shrink(effect: &mut RuleEffect) {
                 requirement.approvals += 1;
             }
         }
-        RuleEffect::Tiers(Tiers { steps, .. }) => {
-            for requirement in steps.iter_mut().flat_map(|step| &mut step.require) {
+        RuleEffect::Tiers(Tiers { tiers, .. }) => {
+            for requirement in tiers.iter_mut().flat_map(|tier| &mut tier.require) {
                 requirement.approvals += 1;
             }
         }

@@ -35,7 +35,7 @@ fn a_destination_is_added_and_a_limit_is_raised() {
     browser.fill("Address", &address);
     browser.click_on("Check the destination");
     browser.await_text("main", "known as \"Clinic, Basel\"");
-    browser.choose("Rule", &format!("amounts-{NETWORK}: steps 1 up to"));
+    browser.choose("Rule", &format!("amounts-{NETWORK}: tiers 1 up to"));
     browser.fill("New value", "12.5");
     browser.click_on("Show the change");
     let draft = browser.await_text("main", "up to 10 → 12.5 ETH");

@@ -10,9 +10,9 @@ use std::{collections::BTreeSet, env, fs, path::Path};
 
 fn rules() -> Vec<PolicyRule> {
     let days = BTreeSet::from([Day::Monday, Day::Tuesday]);
-    let steps = vec![
-        Step { up_to: Amount::new(100), require: vec![ask(1, "board")], delay_s: 0 },
-        Step { up_to: Amount::new(200), require: vec![ask(2, "board")], delay_s: 60 },
+    let tiers = vec![
+        ApprovalTier { up_to: Amount::new(100), require: vec![ask(1, "board")], delay_s: 0 },
+        ApprovalTier { up_to: Amount::new(200), require: vec![ask(2, "board")], delay_s: 60 },
     ];
     let value = VelocityLimit::Value { minor_units: Amount::new(150) };
     let units = VelocityLimit::Amount { asset: LTC, units: Amount::new(150) };
@@ -21,8 +21,8 @@ fn rules() -> Vec<PolicyRule> {
     let over = Some(Threshold::Value { minor_units: Amount::new(150) });
     vec![
         rule("e-cool", Allowlist { cooling_off_s: DAY }),
-        rule("f-tiers", Tiers { measure: Measure::AssetAmount(LTC), steps: steps.clone() }),
-        rule("g-value", Tiers { measure: Measure::ReferenceValue, steps }),
+        rule("f-tiers", Tiers { measure: Measure::AssetAmount(LTC), tiers: tiers.clone() }),
+        rule("g-value", Tiers { measure: Measure::ReferenceValue, tiers }),
         rule("h-units", velocity(LimitPer::Wallet, units)),
         rule("i-worth", velocity(LimitPer::All, value)),
         rule("j-count", velocity(LimitPer::Client, VelocityLimit::Count { transfers: 2 })),

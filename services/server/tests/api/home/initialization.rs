@@ -220,7 +220,7 @@ fn specification(allowed: &Address) -> String {
          [[policy.rule]]\nid = \"fees\"\nmax-fee = {{ max = \"0.001 litecoin-regtest/ltc\" }}\n\
          [[policy.rule]]\nid = \"amounts\"\n\
          [policy.rule.tiers]\nasset = \"litecoin-regtest/ltc\"\n\
-         steps = [{{ up-to = \"0.5\", require = [\"2 of board\"] }}]\n"
+         tiers = [{{ up-to = \"0.5\", require = [\"2 of board\"] }}]\n"
     );
     text.push_str(&witnesses::specification());
     text

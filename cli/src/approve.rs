@@ -20,19 +20,19 @@ pub struct Approve {
     #[arg(value_name = "PROPOSAL", required_unless_present_any = ["follow", "waiting"])]
     pub proposals: Vec<ProposalId>,
     /// Show the oldest 100 transfers and book transfers that wait for you, and approve them with one signature.
-    #[arg(long, conflicts_with_all = ["proposals", "decline", "yes", "follow"])]
+    #[arg(long, conflicts_with_all = ["proposals", "reject", "yes", "follow"])]
     pub waiting: bool,
     #[command(flatten)]
     pub config: UserConfigFile,
-    /// Decline instead of approving.
+    /// Reject instead of approving.
     #[arg(long)]
-    pub decline: bool,
+    pub reject: bool,
     /// Don't ask for confirmation. Only for scripts: read the statement before you sign.
     #[arg(long)]
     pub yes: bool,
     /// For auto-approvers: approve the withdrawals and book transfers that your accounting system has ordered, until the command is
     /// stopped.
-    #[arg(long, requires = "ask", conflicts_with_all = ["proposals", "decline", "yes"])]
+    #[arg(long, requires = "ask", conflicts_with_all = ["proposals", "reject", "yes"])]
     pub follow: bool,
     /// The URL under which your accounting system returns each order by its reference: https://…, or http://… on this
     /// host.
@@ -49,13 +49,13 @@ impl Approve {
     pub async fn vote(&self, say: &mut CliOutput<'_>) -> Result<()> {
         let config = self.config.read()?;
         let server = config.connect()?;
-        let vote = if self.decline { Vote::Decline } else { Vote::Approve };
+        let vote = if self.reject { Vote::Reject } else { Vote::Approve };
         if let [proposal] = *self.proposals {
             let statement = CheckedStatement::read(&server, proposal, vote).await?;
             self.confirm(&statement.text, vote, say)?;
             return say.json(&statement.send_signed(&server, &config.approval_key()?).await?);
         }
-        ensure!(!self.decline, "not signed: decline each proposal alone");
+        ensure!(!self.reject, "not signed: reject each proposal alone");
         let list = CheckedList::read(&server, &self.proposals).await?;
         say.text(list.left_out())?;
         self.confirm(list.text(), vote, say)?;
@@ -76,7 +76,7 @@ impl Approve {
 const fn word(vote: Vote) -> &'static str {
     match vote {
         Vote::Approve => "approve",
-        Vote::Decline => "decline",
+        Vote::Reject => "reject",
     }
 }
 
@@ -96,7 +96,7 @@ impl CheckedStatement {
             return Err(nothing_to_sign(&response).unwrap_or_else(malformed));
         };
         let approver = field("approver").and_then(|id| id.parse().ok()).ok_or_else(malformed)?;
-        check(text, proposal, approver, vote == Vote::Decline)?;
+        check(text, proposal, approver, vote == Vote::Reject)?;
         Ok(Self { proposal, vote, text: text.to_owned() })
     }
 
@@ -166,8 +166,8 @@ pub(crate) fn check_opening(text: &str, title: &str, approver: UserId, vote: &st
 }
 
 /// Refuses text that isn't a statement of this user with this vote on this proposal.
-fn check(text: &str, proposal: ProposalId, approver: UserId, decline: bool) -> Result<()> {
-    let vote = if decline { "DECLINE the following." } else { "APPROVE the following." };
+fn check(text: &str, proposal: ProposalId, approver: UserId, reject: bool) -> Result<()> {
+    let vote = if reject { "REJECT the following." } else { "APPROVE the following." };
     check_opening(text, "Strongroom approval statement, version 1", approver, vote)?;
     let named: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("Proposal:")).collect();
     match named.as_slice() {
@@ -201,7 +201,7 @@ mod tests {
         let fits = |text: &str| check(text, proposal, user, false).is_ok();
         assert!(fits(&text("APPROVE", ID, ID)));
         assert!(fits(&text("APPROVE", &format!("{ID} (an auto-approver)"), ID)));
-        assert!(!fits(&text("DECLINE", ID, ID)));
+        assert!(!fits(&text("REJECT", ID, ID)));
         assert!(!fits(&text("APPROVE", other, ID)));
         assert!(!fits(&text("APPROVE", ID, other)));
         assert!(!fits(&format!("{}Proposal: {other}\n", text("APPROVE", ID, ID))));
@@ -209,7 +209,7 @@ mod tests {
         for hidden in ["PAY\u{1b}[2K", "PAY\r", "PAY\u{202e}"] {
             assert!(!fits(&text("APPROVE", ID, ID).replace("PAY", hidden)), "{hidden:?}");
         }
-        assert!(check(&text("DECLINE", ID, ID), proposal, user, true).is_ok());
+        assert!(check(&text("REJECT", ID, ID), proposal, user, true).is_ok());
     }
 
     #[test]

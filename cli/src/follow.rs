@@ -204,7 +204,7 @@ impl AutoApprover {
         };
         tracing::error!(%proposal, %reference, field, "the proposal differs from its order");
         // This is a second text, so the server could make it name another entry than the one that was compared.
-        let refusal = CheckedStatement::read(&self.server, proposal, Vote::Decline).await?;
+        let refusal = CheckedStatement::read(&self.server, proposal, Vote::Reject).await?;
         ensure!(refusal.opened_at()? == opened_at, "the server's statements name two entries");
         refusal.send_signed(&self.server, &self.key).await.map(drop)
     }

@@ -69,7 +69,7 @@ pub enum KeyCommand {
 
 impl KeyCommand {
     pub fn run(&self, config: &UserConfigFile, say: &mut CliOutput<'_>) -> Result<()> {
-        // A change names the signers that stop holding a key, and the one that starts to. A quorum must agree. The key
+        // A change names the signers that stop holding a key, and the one that starts to. A quorum must approve. The key
         // itself stays the same, and so do its addresses.
         let change = |key: &KeyId, body: Value| config.post(&format!("/keys/{key}/changes"), &body);
         match self {

@@ -196,14 +196,14 @@ pub(super) fn title(proposal: &Row) -> String {
     }
 }
 
-/// Says how many users agreed, such as `1 of 2 agreed.`
-pub(super) fn agreed(proposal: &Row) -> String {
+/// Says how many users approved, such as `1 of 2 approved.`
+pub(super) fn approval_count(proposal: &Row) -> String {
     // Somebody whose key was replaced can vote twice. Then only the last vote counts.
     let votes = proposal.rows("votes");
     let last_votes: BTreeMap<_, _> =
         votes.iter().map(|vote| (vote.text("approver"), vote.text("vote"))).collect();
     let approvals = last_votes.values().filter(|vote| **vote == "approve").count();
-    format!("{approvals} of {} agreed.", proposal.get("approvals_needed"))
+    format!("{approvals} of {} approved.", proposal.get("approvals_needed"))
 }
 
 #[derive(Template)]
@@ -211,7 +211,7 @@ pub(super) fn agreed(proposal: &Row) -> String {
 struct Approval<'a> {
     context: &'a PageContext,
     row: &'a Row,
-    /// `approve` or `decline` if this user has voted and can't do so again. Otherwise it is empty.
+    /// `approve` or `reject` if this user has voted and can't do so again. Otherwise it is empty.
     my_vote: String,
     queue: ApproverQueue<'a>,
     /// `None` unless it is an open payment. Otherwise the page shows the statement's summary.
@@ -342,7 +342,7 @@ fn hint(context: &PageContext, id: ProposalId, has_passkey: bool) -> Option<Stri
         Err(refusal) => Some(why_not_allowed(&refusal)),
         Ok(()) if !has_passkey && context.proposals.iter().any(|other| adds_key(other, &me)) => {
             Some(
-                "Others must agree to your new approval key first. Then reload this page."
+                "Others must approve your new approval key first. Then reload this page."
                     .to_owned(),
             )
         }
@@ -363,15 +363,15 @@ pub(super) async fn proposal(
     let application = &context.application;
     let caller = &context.caller;
     let to_approve = application.approval(caller, id, None, Some(Vote::Approve)).await?;
-    let to_decline = application.approval(caller, id, None, Some(Vote::Decline)).await?;
+    let to_reject = application.approval(caller, id, None, Some(Vote::Reject)).await?;
     let proposal = &to_approve.proposal;
     let earlier = earlier_payments(&context, proposal).await?;
     // A form is offered only if its vote would count, so that nobody signs in vain.
     let passkeys = application.passkeys_to_use(caller);
     let hint = hint(&context, id, !passkeys.is_empty());
-    let forms = match (&to_approve.statement, &to_decline.statement) {
-        (Some(approve), Some(decline)) if hint.is_none() && !passkeys.is_empty() => {
-            vec![Form::new("approve", approve), Form::new("decline", decline)]
+    let forms = match (&to_approve.statement, &to_reject.statement) {
+        (Some(approve), Some(reject)) if hint.is_none() && !passkeys.is_empty() => {
+            vec![Form::new("approve", approve), Form::new("reject", reject)]
         }
         _ => Vec::new(),
     };

@@ -14,7 +14,7 @@ use crate::{
     security::{readable_rows, signer_name},
 };
 
-/// Something that continues only if a quorum agrees.
+/// Something that continues only if a quorum approves.
 pub(super) struct Stopped {
     pub(super) name: Markup,
     pub(super) reason: String,

@@ -10,7 +10,7 @@ use strongroom_domain::{
 use strongroom_projections::{Filter, POLICIES, PROPOSALS, Row};
 
 use crate::{
-    approvals::agreed,
+    approvals::approval_count,
     escape::{Markup, markup},
     format::{capitalized, plain, time, time_left},
     frame::{Page, PageContext},
@@ -160,7 +160,7 @@ async fn proposed_policy<'a>(
     in_force: &Policy,
 ) -> Result<ProposedPolicy<'a>, Failure> {
     let (title, progress) = match row.text("state") {
-        "open" if is_based_on(row, in_force) => ("Waits for approval", plain(&agreed(row))),
+        "open" if is_based_on(row, in_force) => ("Waits for approval", plain(&approval_count(row))),
         "approved" if is_based_on(row, in_force) => {
             let approved_at: Timestamp = row.read("changed_at")?;
             let in_force_at = approved_at.plus_seconds(row.read("delay_s")?);

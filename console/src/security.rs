@@ -15,7 +15,7 @@ use strongroom_projections::{FREEZES, Filter, Projection, REFUSALS, Row, SIGNERS
 use uuid::Uuid;
 
 use crate::{
-    approvals::agreed,
+    approvals::approval_count,
     day::{DAY_S, DayEvent, day},
     escape::Markup,
     format::{self, Tone, short_id, state_as, words},

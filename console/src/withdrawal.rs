@@ -284,7 +284,7 @@ impl Timeline<'_> {
             "transfer.refused" => ended("Refused"),
             "transfer.cleared" => done("Cleared by compliance"),
             "proposal.approved" => Step::new(Tone::Paid, self.vote(at, "Approved"), ""),
-            "proposal.declined" => Step::new(Tone::Stopped, self.vote(at, "Declined"), ""),
+            "proposal.rejection-recorded" => Step::new(Tone::Stopped, self.vote(at, "Rejected"), ""),
             "transfer.approved" => {
                 let lock = row.get("delay_s").as_u64().unwrap_or_default();
                 let lock = if lock == 0 { "no".to_owned() } else { duration(lock) };

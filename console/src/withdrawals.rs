@@ -6,7 +6,7 @@ use strongroom_domain::{Timestamp, freeze::FreezeScope};
 use strongroom_projections::{Filter, Row, TRANSFERS};
 
 use crate::{
-    approvals::{agreed, missing_approvers},
+    approvals::{approval_count, missing_approvers},
     calls,
     escape::Markup,
     format::{
@@ -219,7 +219,7 @@ pub(super) fn waiting(context: &PageContext, row: &Row) -> Result<String, Failur
         ("awaiting-approval", _) if context.waits_for_me(row) => "you".to_owned(),
         ("awaiting-approval", Some(proposal)) => {
             let who = missing_approvers(&context.names, proposal);
-            format!("{}: {}", who.as_deref().unwrap_or("approvers"), agreed(proposal))
+            format!("{}: {}", who.as_deref().unwrap_or("approvers"), approval_count(proposal))
         }
         ("awaiting-approval", None) => "approvers".to_owned(),
         ("approved", _) => {

@@ -203,8 +203,8 @@ CREATE VIEW policy_and_users AS
 SELECT p.kind, p.state, p.initiator, p.approvals_needed,
   ARRAY(SELECT r.approver FROM projections.votes r WHERE r.proposal = p.proposal AND r.vote = 'approve'
     ORDER BY r.row) AS approved_by,
-  ARRAY(SELECT r.approver FROM projections.votes r WHERE r.proposal = p.proposal AND r.vote = 'decline'
-    ORDER BY r.row) AS declined_by,
+  ARRAY(SELECT r.approver FROM projections.votes r WHERE r.proposal = p.proposal AND r.vote = 'reject'
+    ORDER BY r.row) AS rejected_by,
   p.opened_at, p.changed_at, p.subject, p.reason, p.entry, m.log_size, m.log_root
 FROM projections.proposals p CROSS JOIN log.moment m WHERE p.kind NOT IN ('transfer', 'book-transfer')
 UNION ALL

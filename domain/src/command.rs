@@ -43,7 +43,7 @@ pub enum Command {
     /// Asks a quorum about `subject`. Transfers, keys and changes of key shares have commands of
     /// their own.
     Propose { proposal: ProposalId, subject: Subject, initiator: UserId, expires_at: Timestamp },
-    /// Records that a user approved or declined a proposal.
+    /// Records that a user approved or rejected a proposal.
     CastVote {
         proposal: ProposalId,
         vote: Vote,

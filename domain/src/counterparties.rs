@@ -127,7 +127,7 @@ impl Counterparties {
 
 impl Aggregate for Counterparties {
     const KIND: &'static str = "counterparties";
-    /// Records an institution. Compliance officers agreed.
+    /// Records an institution. Compliance officers approved.
     type Command = Admitted;
     type Event = CounterpartyEvent;
 

@@ -145,7 +145,7 @@ impl Aggregate for Labels {
         match (before, changed.proposal) {
             (Some(before), None) if labeled.is_relied_on() => {
                 ErrorCode::LabelState.refuse(format!(
-                    "approvers know this {} as {before}: a quorum must agree to another label",
+                    "approvers know this {} as {before}: a quorum must approve another label",
                     labeled.kind()
                 ))
             }

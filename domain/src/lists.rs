@@ -79,7 +79,7 @@ pub struct LastRead {
 pub enum Command {
     /// The caller has verified the signature.
     ListRead(ListRead),
-    /// Compliance officers agreed.
+    /// Compliance officers approved.
     Accept(Accepted),
 }
 

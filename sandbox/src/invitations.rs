@@ -76,9 +76,9 @@ impl Desk {
         self.invite_to_both(user).custody
     }
 
-    /// Two others agree to each approval key that a user or the compliance server has proposed. Returns the
+    /// Two others approve each approval key that a user or the compliance server has proposed. Returns the
     /// first error.
-    pub fn agree_to_keys(&self) -> Result<(), String> {
+    pub fn approve_keys(&self) -> Result<(), String> {
         let proposals = self.initiator().try_get("/approvals?kind=users");
         let proposals = proposals.map_err(|error| error.to_string())?;
         for proposal in proposals.body["items"].as_array().into_iter().flatten() {
@@ -116,7 +116,7 @@ impl Desk {
 
     /// The first two approvers agree to whatever the third has proposed, who is the quick start's newcomer. Returns the
     /// first error, after trying every proposal.
-    fn agree_with_newcomer(&self) -> Result<(), String> {
+    fn approve_newcomers_proposals(&self) -> Result<(), String> {
         let approvers = &self.institution.approvers;
         let proposals = self.initiator().try_get("/approvals");
         let proposals = proposals.map_err(|error| error.to_string())?;
@@ -196,10 +196,10 @@ impl Deployment {
         std::fs::remove_file(&file).expect("a removed file");
     }
 
-    /// Does what others do while somebody tries the pages: approvers agree to new approval keys, to decisions of
+    /// Does what others do while somebody tries the pages: approvers approve new approval keys, to decisions of
     /// compliance and to the invited approver's proposals, and withdrawals get into blocks. Returns the first error.
     pub fn attend(&self) -> Result<(), String> {
-        self.desk.agree_to_keys()?;
+        self.desk.approve_keys()?;
         self.desk.second_decisions()?;
         let sent = self.desk.initiator().try_get("/transactions?state=broadcast");
         let sent = sent.map_err(|error| error.to_string())?;
@@ -208,7 +208,7 @@ impl Deployment {
             self.networks.mine(asset.network(), 1);
         }
         // This is last, so that a proposal which nobody can approve doesn't stop the blocks.
-        self.desk.agree_with_newcomer()
+        self.desk.approve_newcomers_proposals()
     }
 }
 

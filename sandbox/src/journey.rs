@@ -279,7 +279,7 @@ impl Desk {
         client.wait("/policy", TIMEOUT, |policy| policy["version"] == version);
     }
 
-    /// Admits a token with 6 decimals, or a collection. `id` is such as `erc20:0x…`. Two approvers must agree to each
+    /// Admits a token with 6 decimals, or a collection. `id` is such as `erc20:0x…`. Two approvers must approve each
     /// payment.
     pub fn admit(&self, token: Asset, id: &str) {
         self.admit_with_decimals(token, id, 6);

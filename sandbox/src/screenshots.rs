@@ -51,7 +51,7 @@ impl Deployment {
         browser.enroll(&newcomers.approver, "newcomer");
         browser.goto(&self.server.page("/passkey"));
         browser.create_approval_key();
-        self.desk.agree_to_keys().expect("an approved key");
+        self.desk.approve_keys().expect("an approved key");
         let is_checked = |report: &Value| report["controls"].is_array();
         self.desk.initiator().wait("/controls", TIMEOUT, is_checked);
         for (name, path, window) in SCREENSHOTS {
@@ -72,7 +72,7 @@ impl Deployment {
         let keys_page = format!("{pages}/passkey");
         browser.goto(&keys_page);
         browser.create_approval_key();
-        self.desk.agree_to_keys().expect("an approved key");
+        self.desk.approve_keys().expect("an approved key");
         let began = Instant::now();
         while browser.await_text("h1", "You have").contains("no key") {
             assert!(began.elapsed() < TIMEOUT, "the compliance server must learn of the key");

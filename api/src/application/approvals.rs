@@ -140,7 +140,7 @@ struct ReadProposal {
     /// The user who would sign the text. Default: the caller.
     #[param(value_type = Option<uuid::Uuid>)]
     approver: Option<UserId>,
-    /// The vote that the text gives: `approve` or `decline`. Default: `approve`.
+    /// The vote that the text gives: `approve` or `reject`. Default: `approve`.
     #[param(value_type = Option<String>)]
     vote: Option<Vote>,
 }
@@ -149,7 +149,7 @@ struct ReadProposal {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct CastVote {
-    /// What the user votes: `approve` or `decline`.
+    /// What the user votes: `approve` or `reject`.
     #[schema(value_type = String, example = "approve")]
     vote: Vote,
     /// The public key with which the user signs, in hex. The governance configuration must contain it.
@@ -172,7 +172,7 @@ struct RelayVote {
     /// The officer who has signed.
     #[schema(value_type = uuid::Uuid)]
     user: UserId,
-    /// What the officer votes: `approve` or `decline`.
+    /// What the officer votes: `approve` or `reject`.
     #[schema(value_type = String, example = "approve")]
     vote: Vote,
     /// The passkey's public key, in hex. The governance configuration must contain it.

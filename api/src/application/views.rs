@@ -148,11 +148,11 @@ responses! {
         proposal: String,
         /// The user who voted.
         approver: String,
-        /// What the user voted: `approve` or `decline`.
+        /// What the user voted: `approve` or `reject`.
         vote: String,
         /// Whether enough users have approved now.
         quorum_reached: bool,
-        /// Whether too many users have declined, so that the proposal is rejected.
+        /// Whether too many users have voted to reject, so that the proposal is rejected.
         rejected: bool,
     }
     /// The approved policy that won't come into force.
@@ -654,7 +654,7 @@ views! {
         proposal: Row,
         /// The user who would sign the text.
         approver: String,
-        /// The vote that the text gives: `approve` or `decline`.
+        /// The vote that the text gives: `approve` or `reject`.
         #[schema(value_type = String)]
         vote: strongroom_domain::statement::Vote,
         /// The text to sign, byte by byte. Empty if nobody can vote any more.

@@ -142,7 +142,7 @@ function approval() {
       const said = await record(`/api/v1/approvals/${proposal}`, { vote, ...signed }, key);
       for (const button of $$("form.vote button")) button.disabled = true;
       showVoted(vote);
-      const done = vote === "approve" ? "You approved." : "You declined.";
+      const done = vote === "approve" ? "You approved." : "You rejected.";
       const then = said.quorum_reached ? " The quorum is reached." : said.rejected ? " It is rejected." : "";
       say(`${done}${then} It is entry ${said.position} of the log.`, "good");
     });
@@ -183,7 +183,7 @@ function passkey() {
     const proposal = { subject: { users: change } };
     if (proposes) await surely(() => record("/api/v1/proposals", proposal, once));
     else $("#key-link").textContent = `${location.origin}/users/${user}?${new URLSearchParams({ key: JSON.stringify(key) })}`;
-    say("The key is made. It approves nothing before a quorum has agreed to it.", "good");
+    say("The key is made. It approves nothing before a quorum has approved it.", "good");
   });
 }
 

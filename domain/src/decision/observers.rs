@@ -200,14 +200,14 @@ fn required(state: &State, fact: AttestedFact) -> Option<u8> {
     }
 }
 
-fn have_officers_agreed(state: &State, fact: AttestedFact) -> bool {
+fn have_officers_approved(state: &State, fact: AttestedFact) -> bool {
     let authors = state.reconciliation.attestations.authors(fact);
     authors.iter().any(|author| matches!(author, ObservedBy::Officers(_)))
 }
 
 /// Returns how many more observers must agree about a fact.
 pub fn missing_observers(state: &State, fact: AttestedFact) -> usize {
-    if have_officers_agreed(state, fact) {
+    if have_officers_approved(state, fact) {
         return 0;
     }
     let agreed = state.reconciliation.attestations.authors(fact).len();
@@ -248,7 +248,7 @@ pub fn check_deposit_observed(state: &State, id: DepositId) -> Result<(), Refusa
     let needs_observers = required(state, fact).is_some_and(|observers| observers > 0);
     if needs_observers
         && is_from_unrecorded_payment(state, seen)
-        && !have_officers_agreed(state, fact)
+        && !have_officers_approved(state, fact)
     {
         let reason = "it comes from an address of ours, and the log has no such payment";
         return ErrorCode::ObserversMissing.refuse(reason);
@@ -273,7 +273,7 @@ pub(crate) fn check_open_to_officers(state: &State, fact: AttestedFact) -> Resul
         "a proof of reserves counts only what observers have seen"
     } else if required(state, fact).is_none_or(|observers| observers == 0) {
         "nothing waits for observers to see this"
-    } else if have_officers_agreed(state, fact) {
+    } else if have_officers_approved(state, fact) {
         "compliance officers have confirmed it already"
     } else {
         return Ok(());

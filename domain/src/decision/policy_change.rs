@@ -28,7 +28,7 @@ pub(super) fn enact(state: &State, id: ProposalId, now: Timestamp) -> DecisionRe
     };
     let in_force_at = approved_at.plus_seconds(votes.opened.delay_s);
     if is_void(state, state.proposal(id)) {
-        return void(state, id, "of those who agreed, too few are approvers any more");
+        return void(state, id, "of those who approved, too few are approvers any more");
     }
     if now < in_force_at {
         return ErrorCode::PolicyDelay

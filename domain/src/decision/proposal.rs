@@ -158,8 +158,8 @@ fn approvers(state: &State, votes: &Votes) -> Result<Approvers, Refusal> {
 /// Returns users whose votes don't count any more.
 fn lapsed(governance: &ActiveGovernance, votes: &Votes) -> BTreeSet<UserId> {
     let approved = votes.approvals.values().map(|vote| (vote.approver, &vote.key));
-    let declined = votes.declined.values().map(|vote| (vote.approver, &vote.key));
-    let lapsed = approved.chain(declined).filter(|(user, key)| !governance.counts(*user, key));
+    let rejections = votes.rejections.values().map(|vote| (vote.approver, &vote.key));
+    let lapsed = approved.chain(rejections).filter(|(user, key)| !governance.counts(*user, key));
     lapsed.map(|(user, _)| user).collect()
 }
 

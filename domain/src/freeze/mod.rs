@@ -89,7 +89,7 @@ pub struct ActiveFreeze {
 pub enum Command {
     /// Stops payments. The caller has checked that the user is an officer.
     Set(Set),
-    /// Lets payments continue, because a quorum agreed.
+    /// Lets payments continue, because a quorum approved.
     Lift { freeze: FreezeId, proposal: ProposalId },
 }
 

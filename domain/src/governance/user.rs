@@ -22,7 +22,7 @@ pub struct User {
     /// SHA-256 of a one-time secret. Whoever knows the secret may enroll this user's first sign-in
     /// credential.
     pub invitation: Option<Digest>,
-    /// Whether it is an auto-approver, not a human being. It can only approve and decline transfers.
+    /// Whether it is an auto-approver, not a human being. It can only approve and reject transfers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub auto_approver: bool,
 }

@@ -19,7 +19,7 @@ events! {
         pub initiator: UserId,
     }
 
-    /// The quorum agreed, so signers may begin.
+    /// The quorum approved, so signers may begin.
     pub struct CeremonyApproved = "key.ceremony-approved" {}
 
     /// A participant's broadcast in a round. It goes through the log, so that everybody gets
@@ -107,7 +107,7 @@ events! {
         pub initiator: UserId,
     }
 
-    /// The quorum agreed, so signers may begin.
+    /// The quorum approved, so signers may begin.
     pub struct ChangeApproved = "key.change-approved" {
         pub epoch: u32,
     }

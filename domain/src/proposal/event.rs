@@ -42,7 +42,7 @@ events! {
     }
 
     /// Signed by the approver.
-    pub struct Declined = "proposal.declined" {
+    pub struct RejectionRecorded = "proposal.rejection-recorded" {
         pub approver: UserId,
         /// One of the approver's keys.
         pub key: Bytes,
@@ -63,7 +63,7 @@ events! {
         pub user: UserId,
     }
 
-    /// So many users declined that the quorum can't be reached any more.
+    /// So many users rejected it that the quorum can't be reached any more.
     pub struct Rejected = "proposal.rejected" {}
 
     pub struct Expired = "proposal.expired" {}

@@ -48,7 +48,7 @@ pub struct Votes {
     /// The time of the entry that reached the quorum.
     pub approved_at: Option<Timestamp>,
     pub approvals: BTreeMap<UserId, Approved>,
-    pub declined: BTreeMap<UserId, Declined>,
+    pub rejections: BTreeMap<UserId, RejectionRecorded>,
 }
 
 /// Whose votes on a proposal count, by the governance configuration and the policy in force.
@@ -144,7 +144,7 @@ impl ProposalEvent {
 
 impl Votes {
     pub const fn none(opened: Opened) -> Self {
-        Self { opened, approved_at: None, approvals: BTreeMap::new(), declined: BTreeMap::new() }
+        Self { opened, approved_at: None, approvals: BTreeMap::new(), rejections: BTreeMap::new() }
     }
 
     /// Whether enough users have approved whose approval still counts.
@@ -158,8 +158,8 @@ impl Votes {
 
     fn can_be_approved_without(&self, absent: &BTreeSet<UserId>, approvers: &Approvers) -> bool {
         let can_approve = |user: &UserId| {
-            let declined = self.declined.contains_key(user) && !approvers.lapsed.contains(user);
-            *user != self.opened.initiator && !absent.contains(user) && !declined
+            let has_rejected = self.rejections.contains_key(user) && !approvers.lapsed.contains(user);
+            *user != self.opened.initiator && !absent.contains(user) && !has_rejected
         };
         let possible = approvers.able.iter().copied().filter(can_approve).collect();
         self.is_met_by(&possible, approvers)
@@ -196,7 +196,7 @@ impl Votes {
             let reason = format!("{approver} is not in the group that decides this");
             return ErrorCode::ApproverNotInGroup.refuse(reason);
         }
-        let voted = self.approvals.contains_key(&approver) || self.declined.contains_key(&approver);
+        let voted = self.approvals.contains_key(&approver) || self.rejections.contains_key(&approver);
         if voted && !has_lapsed {
             return ErrorCode::AlreadyVoted.refuse(format!("{approver} has voted already"));
         }
@@ -223,8 +223,8 @@ impl Votes {
                     events.push(QuorumReached { approvers: users }.into());
                 }
             }
-            Vote::Decline => {
-                events.push(Declined { approver, key, evidence, auto_approver }.into());
+            Vote::Reject => {
+                events.push(RejectionRecorded { approver, key, evidence, auto_approver }.into());
                 if !self.can_be_approved_without(&[approver].into(), approvers) {
                     events.push(Rejected {}.into());
                 }
@@ -313,13 +313,13 @@ impl Aggregate for Proposal {
         *self = match (std::mem::take(self), event) {
             (Self::Unknown, E::Opened(opened)) => Self::Open(Box::new(Votes::none(opened.clone()))),
             (Self::Open(mut votes), E::Approved(approved)) => {
-                votes.declined.remove(&approved.approver);
+                votes.rejections.remove(&approved.approver);
                 votes.approvals.insert(approved.approver, approved.clone());
                 Self::Open(votes)
             }
-            (Self::Open(mut votes), E::Declined(declined)) => {
-                votes.approvals.remove(&declined.approver);
-                votes.declined.insert(declined.approver, declined.clone());
+            (Self::Open(mut votes), E::RejectionRecorded(rejection)) => {
+                votes.approvals.remove(&rejection.approver);
+                votes.rejections.insert(rejection.approver, rejection.clone());
                 Self::Open(votes)
             }
             (Self::Open(mut votes), E::QuorumReached(_)) => {

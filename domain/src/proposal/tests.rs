@@ -132,9 +132,9 @@ fn approved(opened: &Opened, n: u128) -> ProposalEvent {
     Approved { approver: user(n), key, evidence: Some(evidence), auto_approver: false }.into()
 }
 
-fn declined(opened: &Opened, n: u128) -> ProposalEvent {
-    let (SignedVote { key, evidence, .. }, _) = signed(opened, n, Vote::Decline).into_parts();
-    Declined { approver: user(n), key, evidence, auto_approver: false }.into()
+fn rejection(opened: &Opened, n: u128) -> ProposalEvent {
+    let (SignedVote { key, evidence, .. }, _) = signed(opened, n, Vote::Reject).into_parts();
+    RejectionRecorded { approver: user(n), key, evidence, auto_approver: false }.into()
 }
 
 fn reached(who: &[u128]) -> ProposalEvent {
@@ -181,13 +181,13 @@ fn the_approval_that_completes_the_quorum_reaches_it() {
 #[test]
 fn a_proposal_is_rejected_once_too_few_can_approve_it() {
     let question = opened(2, &[2, 3, 4]);
-    let history = [question.clone().into(), declined(&question, 2)];
+    let history = [question.clone().into(), rejection(&question, 2)];
     given::<Proposal>([question.clone().into()])
-        .when(vote(&question, 2, Vote::Decline))
-        .then([declined(&question, 2)]);
+        .when(vote(&question, 2, Vote::Reject))
+        .then([rejection(&question, 2)]);
     given::<Proposal>(history.clone())
-        .when(vote(&question, 3, Vote::Decline))
-        .then([declined(&question, 3), Rejected {}.into()]);
+        .when(vote(&question, 3, Vote::Reject))
+        .then([rejection(&question, 3), Rejected {}.into()]);
     given::<Proposal>(history)
         .when(vote(&question, 2, Vote::Approve))
         .then_refused(ErrorCode::AlreadyVoted);

@@ -119,7 +119,7 @@ pub enum Command {
     Find(DiscrepancyFound),
     /// The caller has checked that this user may do so.
     Resolve(DiscrepancyResolved),
-    /// A quorum has agreed.
+    /// A quorum has approved.
     Credit(DiscrepancyCredited),
 }
 

@@ -20,7 +20,7 @@ pub fn approval(
     let opened = &votes.opened;
     let verb = match vote {
         Vote::Approve => "APPROVE",
-        Vote::Decline => "DECLINE",
+        Vote::Reject => "REJECT",
     };
     let names = Names { labels: &state.labels, last: opened.last_label };
     let Head { position, leaf } = context.opened_at;

@@ -30,7 +30,7 @@ pub fn genesis(governance: &GovernanceConfig) -> String {
         .and(governance.signers.iter().map(describe_signer).collect())
         .line("who cosigns the log:")
         .and(witnesses(&ActiveGovernance::from(governance)))
-        .line("who must agree:")
+        .line("who must approve:")
         .and(quorums(&governance.quorums))
         .line(phrase!("policy with SHA-256 {}:", policy::hash(&governance.policy)))
         .and(policy::whole(&governance.policy))

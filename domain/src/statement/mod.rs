@@ -36,7 +36,7 @@ use ed25519_dalek::{Signature, VerifyingKey};
 #[serde(rename_all = "kebab-case")]
 pub enum Vote {
     Approve,
-    Decline,
+    Reject,
 }
 
 /// A vote on a proposal, and what shall prove that the approver gave it.

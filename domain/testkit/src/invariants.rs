@@ -81,8 +81,8 @@ impl TestLedger {
         }
         for proposal in self.state.proposals.values() {
             if let Some(votes) = proposal.votes() {
-                let has_declined = |user| votes.declined.contains_key(user);
-                assert!(!votes.approvals.keys().any(has_declined), "somebody voted twice");
+                let has_rejected = |user| votes.rejections.contains_key(user);
+                assert!(!votes.approvals.keys().any(has_rejected), "somebody voted twice");
                 assert!(
                     !votes.approvals.contains_key(&votes.opened.initiator),
                     "the initiator counted"

@@ -148,12 +148,12 @@ fn a_ceremony_that_nobody_approved_yet_is_canceled_not_failed() {
 }
 
 #[test]
-fn a_ceremony_that_is_declined_or_expires_has_failed() {
+fn a_ceremony_that_is_rejected_or_expires_has_failed() {
     let mut ledger = TestLedger::initialized();
     ledger.execute(ask(&ledger, frost_plan())).unwrap();
     let mut late = ledger.clone();
     for who in [ANN, BEN] {
-        ledger.execute(ledger.vote(PROPOSAL, who, Vote::Decline)).unwrap();
+        ledger.execute(ledger.vote(PROPOSAL, who, Vote::Reject)).unwrap();
     }
     assert_eq!(ledger.state.keys[&FROST_KEY], Key::Failed);
     late.approve(PROPOSAL, &[ANN, BEN]);

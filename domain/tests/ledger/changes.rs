@@ -181,7 +181,7 @@ fn a_change_that_would_break_the_key_is_refused() {
 fn the_old_shares_sign_until_every_new_participant_has_its_own() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(ask(&ledger, 1, replace(3, 4, [1, 2]))).unwrap();
-    // Nobody can begin before the quorum has agreed.
+    // Nobody can begin before the quorum has approved.
     ledger.refused(published(signer(1), 2, 1), ErrorCode::KeyState);
     ledger.refused(confirm_epoch(signer(1), 2), ErrorCode::KeyState);
     ledger.approve(proposal_id(1), &[ANN, BEN]);

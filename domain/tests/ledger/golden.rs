@@ -124,8 +124,8 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
         put(&mut ledger, request);
     }
     for who in [ANN, BEN] {
-        let decline = ledger.vote(transfer_proposal(6), who, Vote::Decline);
-        put(&mut ledger, decline);
+        let reject = ledger.vote(transfer_proposal(6), who, Vote::Reject);
+        put(&mut ledger, reject);
     }
     put(&mut ledger, Command::CancelProposal { proposal: transfer_proposal(7), user: INITIATOR });
     for (wallet, n) in [(LTC_WALLET, 2), (ETH_WALLET, 2)] {

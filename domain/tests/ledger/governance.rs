@@ -151,9 +151,9 @@ pub(crate) fn governed() -> TestLedger {
     let policy = without_exchange(&ledger);
     ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     ledger.execute(users(&ledger, 4, &UserChange::Remove { user: DAN })).unwrap();
-    let text = ledger.statement(proposal_id(4), CAT, Vote::Decline);
+    let text = ledger.statement(proposal_id(4), CAT, Vote::Reject);
     let evidence = assertion(3, &text, ORIGIN);
-    ledger.execute(vote_with(4, CAT, point(3), evidence, Vote::Decline)).unwrap();
+    ledger.execute(vote_with(4, CAT, point(3), evidence, Vote::Reject)).unwrap();
     // The golden files have the newest event of each kind. This one is about a user.
     change(&mut ledger, 5, UserChange::Invite { user: ANN, invitation: Digest([9; 32]) });
     ledger
@@ -432,7 +432,7 @@ fn replace_key(ledger: &mut TestLedger, n: u128) {
 /// The vote is signed with the new key.
 #[test]
 fn an_approver_votes_again_after_their_key_was_replaced() {
-    for before in [Vote::Approve, Vote::Decline] {
+    for before in [Vote::Approve, Vote::Reject] {
         let mut ledger = TestLedger::with_officers();
         ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
         let can_vote = |ledger: &TestLedger, who| {
@@ -483,7 +483,7 @@ fn a_proposal_ends_at_once_if_too_few_can_still_approve_it() {
     let mut open = TestLedger::with_officers();
     open.execute(open.request(1, LTC_WALLET, 1_000)).unwrap();
     for who in [BEN, CAT] {
-        open.execute(open.vote(transfer_proposal(1), who, Vote::Decline)).unwrap();
+        open.execute(open.vote(transfer_proposal(1), who, Vote::Reject)).unwrap();
     }
     // It waits for its time lock, and one of the two who approved it leaves.
     let mut approved = TestLedger::with_officers();

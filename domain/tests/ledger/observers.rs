@@ -863,7 +863,7 @@ fn officers_confirm_only_the_content_that_was_proposed() {
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     see(&mut ledger, DepositSeen { amount: Amount::new(5_000_000), ..ether_deposit() });
     let text = ledger.statement(proposal, BEN, Vote::Approve);
-    assert!(text.contains("\nDECLINE: "), "{text}");
+    assert!(text.contains("\nREJECT: "), "{text}");
     ledger.refused(ledger.vote(proposal, BEN, Vote::Approve), ErrorCode::AttestationInvalid);
     assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
 }

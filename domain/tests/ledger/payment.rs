@@ -244,8 +244,8 @@ fn an_approver_can_vote_only_once() {
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     ledger.approve(transfer_proposal(1), &[ANN]);
     ledger.refused(ledger.vote(transfer_proposal(1), ANN, Vote::Approve), ErrorCode::AlreadyVoted);
-    ledger.refused(ledger.vote(transfer_proposal(1), ANN, Vote::Decline), ErrorCode::AlreadyVoted);
-    ledger.execute(ledger.vote(transfer_proposal(1), CAT, Vote::Decline)).unwrap();
+    ledger.refused(ledger.vote(transfer_proposal(1), ANN, Vote::Reject), ErrorCode::AlreadyVoted);
+    ledger.execute(ledger.vote(transfer_proposal(1), CAT, Vote::Reject)).unwrap();
     ledger.refused(ledger.vote(transfer_proposal(1), CAT, Vote::Approve), ErrorCode::AlreadyVoted);
     assert_eq!(status(&ledger, 1), "awaiting-approval");
 }
@@ -287,7 +287,7 @@ fn an_approval_needs_the_right_key_and_the_right_statement() {
     let text = ledger.statement(proposal, ANN, Vote::Approve);
     let wrong = ErrorCode::ApprovalSignature;
     ledger.refused(vote(&others, &text, Vote::Approve), ErrorCode::ApprovalKeyUnknown);
-    ledger.refused(vote(&mine, &text, Vote::Decline), wrong);
+    ledger.refused(vote(&mine, &text, Vote::Reject), wrong);
     let other = ledger.statement(transfer_proposal(2), ANN, Vote::Approve);
     ledger.refused(vote(&mine, &other, Vote::Approve), wrong);
     let other = ledger.statement(proposal, BEN, Vote::Approve);
@@ -320,13 +320,13 @@ fn a_signature_from_another_log_is_refused() {
 }
 
 #[test]
-fn a_declined_transfer_releases_its_hold() {
+fn a_rejected_transfer_releases_its_hold() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     assert_eq!(available(&ledger), 1_798_000);
-    ledger.execute(ledger.vote(transfer_proposal(1), ANN, Vote::Decline)).unwrap();
+    ledger.execute(ledger.vote(transfer_proposal(1), ANN, Vote::Reject)).unwrap();
     assert_eq!(status(&ledger, 1), "awaiting-approval");
-    ledger.execute(ledger.vote(transfer_proposal(1), BEN, Vote::Decline)).unwrap();
+    ledger.execute(ledger.vote(transfer_proposal(1), BEN, Vote::Reject)).unwrap();
     assert_eq!(status(&ledger, 1), "rejected");
     assert_eq!(available(&ledger), 1_800_000);
     ledger

@@ -68,11 +68,11 @@ fn a_quorum_puts_a_policy_in_force() {
 }
 
 #[test]
-fn a_declined_policy_changes_nothing() {
+fn a_rejected_policy_changes_nothing() {
     let mut ledger = TestLedger::funded();
     ledger.execute(propose(&ledger, PROPOSAL, |policy| policy.rules.clear())).unwrap();
     for who in [ANN, BEN] {
-        ledger.execute(ledger.vote(PROPOSAL, who, Vote::Decline)).unwrap();
+        ledger.execute(ledger.vote(PROPOSAL, who, Vote::Reject)).unwrap();
     }
     ledger.refused(Command::EnactPolicy { proposal: PROPOSAL }, ErrorCode::ProposalNotOpen);
     assert_eq!(standing_policy(&ledger), policy());

@@ -118,7 +118,7 @@ fn wallet(is_coins: bool) -> WalletId {
 }
 
 fn vote_of(yes: bool) -> Vote {
-    if yes { Vote::Approve } else { Vote::Decline }
+    if yes { Vote::Approve } else { Vote::Reject }
 }
 
 fn other_policy(ledger: &TestLedger, which: u8) -> Policy {

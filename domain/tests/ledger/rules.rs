@@ -161,7 +161,7 @@ fn a_transfer_that_comes_to_nothing_stops_counting() {
         },
         &|ledger| {
             for who in [ANN, BEN, CAT] {
-                drop(ledger.execute(ledger.vote(transfer_proposal(1), who, Vote::Decline)));
+                drop(ledger.execute(ledger.vote(transfer_proposal(1), who, Vote::Reject)));
             }
         },
         &|ledger| {

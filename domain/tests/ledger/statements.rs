@@ -58,8 +58,8 @@ fn a_payment_statement_says_what_is_unusual() {
         &ledger.statement(transfer_proposal(1), BEN, Vote::Approve),
     );
     same_text(
-        "decline-transfer.v1.txt",
-        &ledger.statement(transfer_proposal(1), BEN, Vote::Decline),
+        "reject-transfer.v1.txt",
+        &ledger.statement(transfer_proposal(1), BEN, Vote::Reject),
     );
 }
 

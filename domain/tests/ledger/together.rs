@@ -186,7 +186,7 @@ fn approvals_that_cannot_count_stop_no_others() {
     let signed_before = approval(&ledger, &proposals, ANN);
     ledger.approve(proposals[0], &[ANN]);
     ledger.approve(proposals[1], &[BEN, CAT]);
-    ledger.execute(ledger.vote(proposals[2], ANN, Vote::Decline)).unwrap();
+    ledger.execute(ledger.vote(proposals[2], ANN, Vote::Reject)).unwrap();
     assert_eq!(approval(&ledger, &proposals, ANN), signed_before, "the text has changed");
     assert_eq!(approve(&mut ledger, &proposals, ANN), [proposals[3]]);
     assert_eq!(left_out_by(&ledger, proposals[1], ANN), ErrorCode::ProposalNotOpen);

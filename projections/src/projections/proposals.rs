@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_domain::{
     Amount, Bytes, Command, Event, Stream, UserId,
-    proposal::{Approved, BookTransfer, Declined, ProposalEvent as E, Subject},
+    proposal::{Approved, BookTransfer, RejectionRecorded, ProposalEvent as E, Subject},
 };
 
 pub static PROPOSALS: Projection = Projection {
@@ -118,7 +118,7 @@ pub static VOTES: Projection = Projection {
     columns: &[
         Column::id("proposal", "The proposal's id.").filterable(),
         Column::time("voted_at", "When the vote was recorded."),
-        Column::one_of("vote", &["approve", "decline"], "What the user voted."),
+        Column::one_of("vote", &["approve", "reject"], "What the user voted."),
         Column::id("approver", "The user who voted."),
         Column::boolean("auto_approver", "Whether the approver is an auto-approver, not a human being."),
         Column::hash("key", "The public key with which the user signed, in hex."),
@@ -157,7 +157,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
             });
             rows.insert(joined(row, subject_columns(rows, &opened.subject)?))
         }
-        E::Approved(_) | E::Declined(_) => Ok(()),
+        E::Approved(_) | E::RejectionRecorded(_) => Ok(()),
         E::QuorumReached(_) => close("approved", Value::Null),
         E::Vetoed(vetoed) => close("vetoed", format!("officer {} vetoed it", vetoed.user).into()),
         E::Rejected(_) => close("rejected", Value::Null),
@@ -235,8 +235,8 @@ fn apply_vote(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyEr
         let unsigned = || ApplyError::Misfit("an approval has no signature".to_owned());
         let evidence = approved.evidence_in(happened.command).ok_or_else(unsigned)?;
         insert("approve", *approver, *auto_approver, key, evidence.signature())
-    } else if let E::Declined(Declined { approver, auto_approver, key, evidence, .. }) = event {
-        insert("decline", *approver, *auto_approver, key, evidence.signature())
+    } else if let E::RejectionRecorded(RejectionRecorded { approver, auto_approver, key, evidence, .. }) = event {
+        insert("reject", *approver, *auto_approver, key, evidence.signature())
     } else {
         Ok(())
     }

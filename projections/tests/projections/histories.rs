@@ -60,8 +60,8 @@ fn try_choice(ledger: &mut TestLedger, what: u8, n: u8) -> Outcome {
         5 => ledger.cast_vote(transfer_proposal(n), ANN, Vote::Approve),
         6 | 7 => ledger.cast_vote(transfer_proposal(n), BEN, Vote::Approve),
         8 => {
-            ledger.cast_vote(transfer_proposal(n), CAT, Vote::Decline)?;
-            ledger.cast_vote(transfer_proposal(n), ANN, Vote::Decline)
+            ledger.cast_vote(transfer_proposal(n), CAT, Vote::Reject)?;
+            ledger.cast_vote(transfer_proposal(n), ANN, Vote::Reject)
         }
         9 => ledger
             .execute(Command::CancelProposal { proposal: transfer_proposal(n), user: INITIATOR }),

@@ -42,7 +42,7 @@ pub(crate) fn four_transfers() -> TestLedger {
     ledger.confirm_transfer(1, 100_000, 700, 399_300).unwrap();
     let intent = ledger.intent(ETH, 2, 7, 3);
     ledger.request_withdrawal(intent, 2).unwrap();
-    ledger.cast_vote(transfer_proposal(2), CAT, Vote::Decline).unwrap();
+    ledger.cast_vote(transfer_proposal(2), CAT, Vote::Reject).unwrap();
     let mut intent = ledger.intent(LTC, 3, 7, 3);
     intent.destination = "lstranger".parse().unwrap();
     ledger.request_withdrawal(intent, 3).unwrap();
@@ -190,7 +190,7 @@ async fn an_open_proposal_says_who_must_approve() {
     let proposed = &open[0].get("subject")["transfer"]["intent"]["transfer"];
     assert_eq!((proposed, open[0].get("initiator")), (&json!(transfer(2)), &json!(INITIATOR)));
     assert_eq!(open[0].get("approvals_needed"), &json!(2));
-    assert_eq!(open[0].get("votes")[0]["vote"], "decline");
+    assert_eq!(open[0].get("votes")[0]["vote"], "reject");
     let opened = ledger.state.opened_at.get(&transfer_proposal(2)).unwrap();
     assert_eq!(
         (open[0].position(), open[0].get("leaf")),

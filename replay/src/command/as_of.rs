@@ -116,7 +116,7 @@ fn to_json(verifier: &Verifier) -> Result<Value, Finding> {
         Some(json!({
             "proposal": id, "state": proposal.name(), "opened": votes.opened,
             "approved_by": votes.approvals.keys().collect::<Vec<_>>(),
-            "declined_by": votes.declined.keys().collect::<Vec<_>>(),
+            "rejected_by": votes.rejections.keys().collect::<Vec<_>>(),
         }))
     });
     let signers = state.signers.iter().map(|(id, signer)| (id, signer.name()));
@@ -225,11 +225,11 @@ fn print_custody(state: &State) {
     for (id, proposal) in &state.proposals {
         let Some(votes) = proposal.votes() else { continue };
         print_line(&format!(
-            "  {id} {}: {} of {} approvals, {} declined, until {}",
+            "  {id} {}: {} of {} approvals, {} rejected, until {}",
             proposal.name(),
             votes.approvals.len(),
             votes.opened.quorums.approvals(),
-            votes.declined.len(),
+            votes.rejections.len(),
             votes.opened.expires_at
         ));
     }

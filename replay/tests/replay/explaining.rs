@@ -80,8 +80,8 @@ async fn explain_shows_refused_rejected_expired_and_failed_transfers() {
         let intent = ledger.intent(LTC, n, 5_000, 100);
         ledger.request_withdrawal(intent, n).unwrap();
     }
-    ledger.cast_vote(transfer_proposal(2), ANN, Vote::Decline).unwrap();
-    ledger.cast_vote(transfer_proposal(2), BEN, Vote::Decline).unwrap();
+    ledger.cast_vote(transfer_proposal(2), ANN, Vote::Reject).unwrap();
+    ledger.cast_vote(transfer_proposal(2), BEN, Vote::Reject).unwrap();
     ledger.approve(transfer_proposal(4), &[ANN, BEN]);
     ledger.fail_transfer(4, "no fee would do".to_owned()).unwrap();
     ledger.wait(4_000);
@@ -91,7 +91,7 @@ async fn explain_shows_refused_rejected_expired_and_failed_transfers() {
     let explain = |n: u8| run(&["explain", &transfer(n).to_string(), dir.log.to_str().unwrap()]);
     for (n, parts) in [
         (1, ["State: **refused**", "rule allowlist (allowlist): FORBIDS IT", "nobody was asked"]),
-        (2, ["State: **rejected**", "> DECLINE the following.", "is available again"]),
+        (2, ["State: **rejected**", "> REJECT the following.", "is available again"]),
         (3, ["State: **expired**", "time to vote ran out", "is available again"]),
         (4, ["State: **failed**", "no fee would do", "approvals can't be used any more"]),
     ] {

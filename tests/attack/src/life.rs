@@ -199,7 +199,7 @@ impl Heist {
         {
             return Some(());
         }
-        let vote = if agrees { Vote::Approve } else { Vote::Decline };
+        let vote = if agrees { Vote::Approve } else { Vote::Reject };
         if let Some(matter) = matter.filter(|_| agrees) {
             self.report_approval(proposal, matter, approver.id);
         }

@@ -43,8 +43,8 @@ fn an_exchange_runs_its_day_without_humans() {
 
     let attacker = Attacker::new(&strongroom, &exchange, &compliance);
     let unordered = attacker.request(&attacker.withdrawal("nobody-ordered-it", SMALL));
-    attacker.changed_withdrawals_are_declined();
-    attacker.a_changed_book_transfer_is_declined();
+    attacker.changed_withdrawals_are_rejected();
+    attacker.a_changed_book_transfer_is_rejected();
     attacker.the_fee_stays_below_the_policys_max_fee();
     attacker.true_orders_stop_at_the_hot_wallets_limit();
     attacker.other_wallets_pay_no_stranger();
@@ -142,7 +142,7 @@ impl<'a> Attacker<'a> {
         format!("{}: {}", response.refused(), text(&response.body, "detail"))
     }
 
-    fn changed_withdrawals_are_declined(&self) {
+    fn changed_withdrawals_are_rejected(&self) {
         for (field, ordered) in
             [("amount", (SMALL - 1).to_string()), ("destination", address_of_nobody(NETWORK))]
         {
@@ -155,7 +155,7 @@ impl<'a> Attacker<'a> {
         }
     }
 
-    fn a_changed_book_transfer_is_declined(&self) {
+    fn a_changed_book_transfer_is_rejected(&self) {
         let desk = &self.strongroom.desk;
         let own_funds = &self.exchange.ether;
         let accomplice = text(&Exchange::client_accounts(desk, own_funds)[0], "account");
@@ -169,8 +169,8 @@ impl<'a> Attacker<'a> {
         self.store("interest", book_transfer(1));
         let proposal =
             text(&desk.initiator().post("/proposals", &book_transfer(LARGE)).ok(), "proposal");
-        let is_declined = |response: &Value| response["proposal"]["state"] == "rejected";
-        desk.initiator().wait(&format!("/approvals/{proposal}"), TIMEOUT, is_declined);
+        let is_rejected = |response: &Value| response["proposal"]["state"] == "rejected";
+        desk.initiator().wait(&format!("/approvals/{proposal}"), TIMEOUT, is_rejected);
         assert_eq!(desk.available(&accomplice), 0);
     }
 

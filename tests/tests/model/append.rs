@@ -145,7 +145,7 @@ impl Append {
                 propose(state, cast::LIFT, Unfreeze { freezes: [cast::FREEZE].into() }.into(), now)
             }
             Self::Vote { recorded_for, signed_for, user, yes } => {
-                let vote = if yes { Vote::Approve } else { Vote::Decline };
+                let vote = if yes { Vote::Approve } else { Vote::Reject };
                 cast::vote(state, signed_for, recorded_for, user, vote)?
             }
             Self::Freeze => Command::Freeze(freeze::Set {

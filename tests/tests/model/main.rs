@@ -30,7 +30,7 @@ use std::fmt::Debug;
 use std::hash::Hash;
 use strongroom_domain_testkit::repetitions::part_or_all;
 
-/// One transfer. Users also decline and cancel, and the server tries other UTXOs and destinations.
+/// One transfer. Users also reject and cancel, and the server tries other UTXOs and destinations.
 const TRICKED: Bounds = Bounds {
     transfers: 1,
     quarrels: true,
@@ -49,7 +49,7 @@ const CANCELED_ON_CHAIN: Bounds =
     Bounds { quarrels: false, tricks: false, cancels_on_chain: true, last_tick: 1, ..TRICKED };
 /// One transfer with a time lock.
 const LOCKED: Bounds = Bounds { quarrels: false, tricks: false, locked: true, ..TRICKED };
-/// Like [`TRICKED`], without time and without users who decline. Enough for most flaws.
+/// Like [`TRICKED`], without time and without users who reject. Enough for most flaws.
 const BRIEF: Bounds = Bounds { quarrels: false, last_tick: 0, ..TRICKED };
 /// One transfer, and a signer that works for the server.
 const LIED: Bounds = Bounds { lies: true, ..BRIEF };

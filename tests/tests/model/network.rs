@@ -56,7 +56,7 @@ impl Honest {
         let Some(votes) = proposal.and_then(|proposal| proposal.votes()) else {
             return Vec::new();
         };
-        let user = u8::try_from(votes.approvals.len() + votes.declined.len()).unwrap();
+        let user = u8::try_from(votes.approvals.len() + votes.rejections.len()).unwrap();
         let vote = |yes| Append::Vote {
             recorded_for: ONLY_TRANSFER,
             signed_for: ONLY_TRANSFER,

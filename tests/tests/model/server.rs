@@ -14,7 +14,7 @@ use strongroom_domain::transfer::Transfer;
 #[expect(clippy::struct_excessive_bools, reason = "each is a dimension of its own")]
 pub(crate) struct Bounds {
     pub(crate) transfers: u8,
-    /// Whether users also decline, initiators cancel, and an officer stops transfers.
+    /// Whether users also reject, initiators cancel, and an officer stops transfers.
     pub(crate) quarrels: bool,
     /// Whether an officer freezes the wallet.
     pub(crate) freezes: bool,
@@ -92,7 +92,7 @@ impl Bounds {
         };
         let has_spoken = |user: u8| {
             let id = cast::approver(user);
-            votes.approvals.contains_key(&id) || votes.declined.contains_key(&id)
+            votes.approvals.contains_key(&id) || votes.rejections.contains_key(&id)
         };
         let mut appends = Vec::new();
         for user in (0..cast::APPROVERS).filter(|user| !has_spoken(*user)) {

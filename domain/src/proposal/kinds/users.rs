@@ -65,7 +65,7 @@ fn describe(state: &State, governance: &ActiveGovernance, change: &UserChange) -
             .field("REMOVE", phrase!("the service account {}", service_account))
             .and(governance.service_accounts.get(service_account).map(describe_service_account).unwrap_or_default()),
         UserChange::ChangeQuorums(next) => {
-            before_and_after("CHANGE WHO MUST AGREE", quorums(&governance.quorums), quorums(next))
+            before_and_after("CHANGE WHO MUST APPROVE", quorums(&governance.quorums), quorums(next))
         }
         UserChange::ChangeWitnesses(next) => {
             let next = ActiveGovernance { witnessing: next.clone(), ..governance.clone() };

@@ -1,4 +1,4 @@
-//! Tells the history of a key, signer or wallet: who could use it when, and who agreed. A key, its participants and its
+//! Tells the history of a key, signer or wallet: who could use it when, and who approved. A key, its participants and its
 //! wallet are in each other's histories. Transfers have their own.
 
 use super::{

@@ -87,7 +87,7 @@ impl ChapterTitle {
             Self::Approval => "Approvals",
             Self::Transaction => "Transactions and their signers",
             Self::End => "Outcome",
-            Self::Custody => "Who could sign, and who agreed",
+            Self::Custody => "Who could sign, and who approved",
         }
     }
 }

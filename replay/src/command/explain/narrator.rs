@@ -73,14 +73,14 @@ impl Narrator<'_> {
             ProposalEvent::Approved(vote) => {
                 self.vote("approved", vote.approver, &vote.key, vote.evidence_in(self.command))
             }
-            ProposalEvent::Declined(vote) => {
-                self.vote("declined", vote.approver, &vote.key, Some(&vote.evidence))
+            ProposalEvent::RejectionRecorded(vote) => {
+                self.vote("rejected", vote.approver, &vote.key, Some(&vote.evidence))
             }
             ProposalEvent::QuorumReached(reached) => {
                 format!("The quorum was reached by {} approvals.", reached.approvers.len())
             }
             ProposalEvent::Rejected(_) => {
-                "So many users declined that the quorum can't be reached any more.".into()
+                "So many users rejected it that the quorum can't be reached any more.".into()
             }
             ProposalEvent::Expired(_) => "The time to vote ran out.".into(),
             ProposalEvent::Canceled(_) => "The user who asked canceled the proposal.".into(),

@@ -163,8 +163,8 @@ impl TransferStory {
     fn statement(&self, narrator: Narrator<'_>, event: &ProposalEvent) -> Option<String> {
         let (vote, approver) = if let ProposalEvent::Approved(approved) = event {
             (Vote::Approve, approved.approver)
-        } else if let ProposalEvent::Declined(declined) = event {
-            (Vote::Decline, declined.approver)
+        } else if let ProposalEvent::RejectionRecorded(rejection) = event {
+            (Vote::Reject, rejection.approver)
         } else {
             return None;
         };

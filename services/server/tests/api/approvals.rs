@@ -19,7 +19,7 @@ fn approval_by_ada(home: &ServerHome, server: &Running, proposal: &str) -> Appro
         proposals: vec![proposal.parse().unwrap()],
         waiting: false,
         config: UserConfigFile { config: Some(home.user_config("ada", &server.url)) },
-        decline: false,
+        reject: false,
         yes: true,
         follow: false,
         ask: None,
@@ -76,9 +76,9 @@ async fn the_initiator_an_outsider_and_a_wrong_signature_do_not_count() {
     let bobs = server.signed(&home, "bob", &proposal).await;
     let borrowed = server.post(&home.token("ada"), &path, "a", &bobs).await;
     borrowed.is_problem(422, "refused/approval-key-unknown");
-    let mut declined = bobs.clone();
-    declined["vote"] = "decline".into();
-    let turned = server.post(&home.token("bob"), &path, "a", &declined).await;
+    let mut rejected = bobs.clone();
+    rejected["vote"] = "reject".into();
+    let turned = server.post(&home.token("bob"), &path, "a", &rejected).await;
     turned.is_problem(422, "refused/approval-signature");
     assert_eq!(server.post(&home.token("bob"), &path, "b", &bobs).await.status, 200);
     let twice = server.post(&home.token("bob"), &path, "c", &bobs).await;
@@ -93,8 +93,8 @@ async fn statements_are_given_for_open_proposals_and_for_each_vote() {
     let proposal = request_payment(&home, &server, "ian").await;
     let bob = home.token("bob");
     let path = format!("/approvals/{proposal}");
-    let declining = server.get(&bob, &format!("{path}?vote=decline")).await;
-    assert!(declining.text("statement").contains("\nDECLINE the following."));
+    let rejecting = server.get(&bob, &format!("{path}?vote=reject")).await;
+    assert!(rejecting.text("statement").contains("\nREJECT the following."));
     let ada = user("ada");
     let for_ada = server.get(&bob, &format!("{path}?approver={ada}")).await;
     assert!(for_ada.text("statement").contains(&format!("I, approver {ada},")));

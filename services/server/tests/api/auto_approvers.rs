@@ -240,7 +240,7 @@ impl ProxiedServer {
             proposals: Vec::new(),
             waiting: false,
             config: UserConfigFile { config: Some(self.home.user_config("ada", &self.proxy_url)) },
-            decline: false,
+            reject: false,
             yes: false,
             follow: true,
             ask: Some(url),
@@ -253,7 +253,7 @@ impl ProxiedServer {
 }
 
 #[tokio::test]
-async fn an_auto_approver_approves_orders_and_declines_changed_ones() {
+async fn an_auto_approver_approves_orders_and_rejects_changed_ones() {
     let proxied = ProxiedServer::open().await;
     // The account that pays is called like another one's id.
     let labeled = format!("account-{}", proxied.home.account);
@@ -263,16 +263,16 @@ async fn an_auto_approver_approves_orders_and_declines_changed_ones() {
     let mut expected = Vec::new();
     for (field, ordered, vote) in [
         ("max_fee", Value::Null, "approve"),
-        ("amount", json!("1000"), "decline"),
-        ("account", json!(proxied.other_account), "decline"),
-        ("destination", json!(proxied.home.stranger), "decline"),
+        ("amount", json!("1000"), "reject"),
+        ("account", json!(proxied.other_account), "reject"),
+        ("destination", json!(proxied.home.stranger), "reject"),
     ] {
         let withdrawal = proxied.withdrawal(field, 1_000_000);
         proxied
             .show(&format!("/orders/{field}"), &with(&withdrawal, &format!("/{field}"), ordered));
         expected.push((proxied.request(&withdrawal).await, vote));
     }
-    for (amount, vote) in [("5", "approve"), ("6", "decline")] {
+    for (amount, vote) in [("5", "approve"), ("6", "reject")] {
         proxied.show(&format!("/orders/{amount}"), &proxied.book_transfer(amount, "5"));
         expected.push((proxied.request(&proxied.book_transfer(amount, amount)).await, vote));
     }
@@ -289,7 +289,7 @@ async fn an_auto_approver_approves_orders_and_declines_changed_ones() {
     let yesterday =
         Date::from_timestamp(Timestamp::from_micros(clock::now().micros() - 86_400_000_000));
     expected
-        .push((proxied.request(&with(&withdrawal, "/ordered", json!(yesterday))).await, "decline"));
+        .push((proxied.request(&with(&withdrawal, "/ordered", json!(yesterday))).await, "reject"));
 
     proxied.follow(until(|| proxied.signatures() >= expected.len())).await;
     for (number, (proposal, vote)) in expected.iter().enumerate() {
@@ -315,11 +315,11 @@ async fn an_auto_approver_signs_nothing_if_the_server_lies() {
             2 => proxied.show(&withdrawal.entry_path, &honest.entry),
             3 => proxied.show(&approval_path, &withdrawal.approval_naming(&honest.entry)),
             4 => proxied.show(&approval_path, &honest.approval),
-            // The auto-approver wants to decline, and gets the text that approves.
+            // The auto-approver wants to reject, and gets the text that approves.
             5 => {
-                proxied.show(&statement_path(&withdrawal.proposal, "decline"), &withdrawal.approval)
+                proxied.show(&statement_path(&withdrawal.proposal, "reject"), &withdrawal.approval)
             }
-            // A false statement and its entry shall make the auto-approver decline a true order, with the true statement.
+            // A false statement and its entry shall make the auto-approver reject a true order, with the true statement.
             _ => {
                 proxied.show(&withdrawal.entry_path, &withdrawal.false_entry());
                 proxied

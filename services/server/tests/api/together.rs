@@ -76,7 +76,7 @@ async fn a_canceled_proposal_is_left_out_of_the_next_list() {
         proposals: proposals.iter().map(|id| id.parse().unwrap()).collect(),
         waiting: false,
         config: UserConfigFile { config: Some(home.user_config("ada", &server.url)) },
-        decline: false,
+        reject: false,
         yes: true,
         follow: false,
         ask: None,

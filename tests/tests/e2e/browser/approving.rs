@@ -70,7 +70,7 @@ fn reads(browser: &Browser, destination: &str) {
     assert_eq!(address, destination);
     let page = browser.look("return document.querySelector('main').innerText");
     let page = page.as_str().unwrap();
-    for part in ["outside-", "ethereum-dev", "Fee at most", "Unusual", "1 of 2 agreed."] {
+    for part in ["outside-", "ethereum-dev", "Fee at most", "Unusual", "1 of 2 approved."] {
         assert!(page.to_lowercase().contains(&part.to_lowercase()), "no {part:?} in:\n{page}");
     }
     // The exact text is one tap away.
@@ -166,31 +166,31 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
     browser.await_text("#result.bad", "The passkey was not used");
     authenticator.knows_its_user(true);
 
-    declines(&browser, &page);
+    rejects(&browser, &page);
     let story = desk.initiator().get(&format!("/transactions/{transfer}")).ok();
     let votes = story["proposal"]["votes"].as_array().unwrap();
-    assert!(votes.iter().any(|vote| vote["vote"] == "decline"), "{story}");
-    let after_declining = used();
+    assert!(votes.iter().any(|vote| vote["vote"] == "reject"), "{story}");
+    let after_rejecting = used();
     refuses_a_hidden_text(&strongroom, &browser, &proxy);
-    assert_eq!(used(), after_declining);
+    assert_eq!(used(), after_rejecting);
     // Chromium logs each response with an error status, also that to the false signature.
     browser.close(&[ONE_ALGORITHM, "422"]);
     strongroom.audit_and_stop();
 }
 
-/// Declines with the keyboard alone, after reading the text that will be signed.
-fn declines(browser: &Browser, page: &str) {
+/// Rejects with the keyboard alone, after reading the text that will be signed.
+fn rejects(browser: &Browser, page: &str) {
     browser.goto(page);
-    for control in ["a[href='#decline']", "#decline summary"] {
+    for control in ["a[href='#reject']", "#reject summary"] {
         browser.tab_to(control);
         browser.press(Key::Enter);
     }
-    let statement = browser.await_shown("form.vote[data-vote='decline'] pre").text();
-    assert!(statement.contains("DECLINE the following."), "{statement}");
-    browser.tab_to("form.vote[data-vote='decline'] button");
+    let statement = browser.await_shown("form.vote[data-vote='reject'] pre").text();
+    assert!(statement.contains("REJECT the following."), "{statement}");
+    browser.tab_to("form.vote[data-vote='reject'] button");
     browser.press(Key::Enter);
-    browser.await_text("#result.good", "You declined.");
-    browser.await_text("h1", "You declined");
+    browser.await_text("#result.good", "You rejected.");
+    browser.await_text("h1", "You rejected");
 }
 
 /// A payment's text is folded, so each of its facts must be on the page: visible, once, and unchanged.

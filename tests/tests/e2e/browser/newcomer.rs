@@ -44,7 +44,7 @@ fn a_newcomer_approves_once_whatever_happens_to_the_page() {
     browser.assert_fits();
     // Without the others, the key can't approve yet.
     browser.goto(&strongroom.server.page(&page));
-    browser.await_text("#hint", "Others must agree to your new approval key first.");
+    browser.await_text("#hint", "Others must approve your new approval key first.");
     browser.await_text("section[aria-labelledby='named']", "Tomás Rey");
     strongroom.attend().unwrap();
 

@@ -59,12 +59,12 @@ impl<'a> Vasp<'a> {
         Self { strongroom, compliance, custody, client, person, officer, link }
     }
 
-    /// A compliance officer proposes something, and two others agree.
+    /// A compliance officer proposes something, and two others approve.
     fn agree(&self, subject: &Value) {
         self.approve(&self.officer.post("/proposals", &json!({ "subject": subject })).ok());
     }
 
-    /// Two others agree to what the compliance officer has proposed.
+    /// Two others approve what the compliance officer has proposed.
     fn approve(&self, proposal: &Value) {
         let desk = &self.strongroom.desk;
         for other in [0, 2] {

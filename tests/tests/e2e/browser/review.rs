@@ -8,7 +8,7 @@ use strongroom_sandbox::journey::{TIMEOUT, text};
 use super::NETWORK;
 use super::approving::ONE_ALGORITHM;
 
-/// Enrolls, and creates a key to which others agree. Officers do this once.
+/// Enrolls, and creates a key to which others approve. Officers do this once.
 fn enroll(strongroom: &Deployment, browser: &Browser, link: &str, name: &str) {
     browser.enroll(link, name);
     browser.click_on("I have stored them");
@@ -17,7 +17,7 @@ fn enroll(strongroom: &Deployment, browser: &Browser, link: &str, name: &str) {
     browser.click_on("Create the key");
     browser.await_text("#result.good", "The key is made");
     browser.assert_accessible();
-    strongroom.desk.agree_to_keys().unwrap();
+    strongroom.desk.approve_keys().unwrap();
 }
 
 /// Opens the payment's page once the compliance server has read that the officer has a key.

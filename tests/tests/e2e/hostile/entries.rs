@@ -193,7 +193,7 @@ fn forged_votes() -> Vec<(&'static str, Lie)> {
         }),
         ("vote-no-counted-as-yes", |f, c| {
             let (before, request) = (f.head(), c.ask(f));
-            let text = f.statement(request.proposal, BEN, Vote::Decline);
+            let text = f.statement(request.proposal, BEN, Vote::Reject);
             vote(f, &request, BEN, None, Some(text));
             written(f, before)
         }),
@@ -215,8 +215,8 @@ fn forged_votes() -> Vec<(&'static str, Lie)> {
             let (before, request) = (f.head(), c.ask(f));
             let mut text = String::new();
             for approver in [BEN, CAT] {
-                text = f.statement(request.proposal, approver, Vote::Decline);
-                f.run(f.vote(request.proposal, approver, Vote::Decline));
+                text = f.statement(request.proposal, approver, Vote::Reject);
+                f.run(f.vote(request.proposal, approver, Vote::Reject));
             }
             vote(f, &request, ANN, None, Some(text));
             written(f, before)

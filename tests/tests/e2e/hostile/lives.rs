@@ -105,8 +105,8 @@ pub(super) fn lives() -> Vec<(&'static str, End)> {
         ("life-rejected", |w, c| {
             let f = &mut w.ledger;
             let request = c.ask(f);
-            f.run(f.vote(request.proposal, ANN, Vote::Decline));
-            f.run(f.vote(request.proposal, BEN, Vote::Decline));
+            f.run(f.vote(request.proposal, ANN, Vote::Reject));
+            f.run(f.vote(request.proposal, BEN, Vote::Reject));
             request.intent.transfer
         }),
         ("life-expired-in-log", |w, c| {

@@ -50,7 +50,7 @@ fn split_before<'a>(example: &'a str, line: &str) -> Result<(&'a str, &'a str)> 
 
 pub(super) fn governance(enrollment_files: &[(PathBuf, EnrollmentFile)]) -> Result<String> {
     let (head, rest) = split_before(GOVERNANCE, "signers = ")?;
-    let (_, rest) = split_before(rest, "\n# Who must agree.")?;
+    let (_, rest) = split_before(rest, "\n# Who must approve.")?;
     let (rules, _) = split_before(rest, "# The approvers.")?;
     let mut signers = String::new();
     let mut users = String::new();

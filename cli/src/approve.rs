@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use strongroom_domain::{Head, ProposalId, UserId, policy::is_hidden, statement::Vote};
 
 use crate::{
-    CheckedList, CliOutput, OpenApprovalKey, ServerClient, UserConfigFile,
-    together::left_out_lines, wait_for,
+    CheckedBulkApproval, CliOutput, OpenApprovalKey, ServerClient, UserConfigFile,
+    bulk_approval::left_out_lines, wait_for,
 };
 
 #[derive(Args)]
@@ -56,7 +56,7 @@ impl Approve {
             return say.json(&statement.send_signed(&server, &config.approval_key()?).await?);
         }
         ensure!(!self.reject, "not signed: reject each proposal alone");
-        let list = CheckedList::read(&server, &self.proposals).await?;
+        let list = CheckedBulkApproval::read(&server, &self.proposals).await?;
         say.text(list.left_out())?;
         self.confirm(list.text(), vote, say)?;
         let response = list.send_signed(&server, &config.approval_key()?).await?;

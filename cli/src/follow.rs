@@ -26,7 +26,7 @@ use serde_json::{Value, json};
 use strongroom_api_types::{OpenProposal, RequestTransaction, RequestedCall};
 use strongroom_chains::{Payable, payable};
 use strongroom_domain::{
-    Event, Intent, MAX_TOGETHER, ProposalId, RecordedEntry, Stream, TransferId,
+    Event, Intent, MAX_BULK_APPROVALS, ProposalId, RecordedEntry, Stream, TransferId,
     call::{Call, Function},
     policy::Label,
     proposal::{BookTransfer, ProposalEvent, Subject},
@@ -40,7 +40,7 @@ use tokio::{
     time::sleep,
 };
 
-use crate::{Approve, CheckedList, CheckedStatement, OpenApprovalKey, ServerClient};
+use crate::{Approve, CheckedBulkApproval, CheckedStatement, OpenApprovalKey, ServerClient};
 
 /// The pause between two looks for new proposals.
 const POLL_PAUSE: Duration = Duration::from_millis(250);
@@ -68,7 +68,7 @@ pub async fn follow(arguments: &Approve) -> Result<()> {
     let server = config.connect()?;
     let key = config.approval_key()?;
     let own_id = server.get("/me").await?.get("user").cloned().unwrap_or_default();
-    let (ready, ready_approvals) = mpsc::channel(MAX_TOGETHER);
+    let (ready, ready_approvals) = mpsc::channel(MAX_BULK_APPROVALS);
     let auto_approver = AutoApprover {
         ready,
         server,
@@ -215,19 +215,19 @@ impl AutoApprover {
         loop {
             let mut ready = vec![approvals.recv().await.context("the auto-approver has ended")?];
             sleep(GATHER_PAUSE).await;
-            ready.extend(iter::from_fn(|| approvals.try_recv().ok()).take(MAX_TOGETHER - 1));
+            ready.extend(iter::from_fn(|| approvals.try_recv().ok()).take(MAX_BULK_APPROVALS - 1));
             if ready.len() > 1
-                && let Err(error) = self.approve_together(ready).await
+                && let Err(error) = self.bulk_approve(ready).await
                 && remember_error(&error, &mut last_error)
             {
-                tracing::info!(%error, "not approved together: approving each alone");
+                tracing::info!(%error, "not approved in bulk: approving each alone");
             }
         }
     }
 
-    async fn approve_together(&self, ready: Vec<ReadyApproval>) -> Result<()> {
+    async fn bulk_approve(&self, ready: Vec<ReadyApproval>) -> Result<()> {
         let proposals: Vec<_> = ready.iter().map(|approval| approval.proposal).collect();
-        let statement = CheckedList::read(&self.server, &proposals).await?;
+        let statement = CheckedBulkApproval::read(&self.server, &proposals).await?;
         // This is a second text, so the server could make it name other entries than those that were compared.
         let was_compared = |listed: &(ProposalId, Head)| {
             ready.iter().any(|approval| (approval.proposal, approval.opened_at) == *listed)

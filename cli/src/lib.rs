@@ -47,7 +47,7 @@ mod reserves;
 mod rollback;
 mod signer;
 mod terminal;
-mod together;
+mod bulk_approval;
 pub mod hsm_key;
 mod user_config;
 mod airgap;
@@ -68,7 +68,7 @@ pub use terminal::{
     CliOutput, cant_read, cant_write, explain_refusal, parse_label, read_file, read_json,
     read_text, run_main, wait_for,
 };
-pub use together::CheckedList;
+pub use bulk_approval::CheckedBulkApproval;
 pub use user_config::{
     ExtraUserConfigFile, Pkcs11KeyConfig, UserConfig, UserConfigFile, WithUserConfig,
 };

@@ -59,7 +59,7 @@ mod security;
 pub mod sign_in;
 mod sign_ins;
 mod statement;
-mod together;
+mod bulk_approval;
 mod users;
 mod offline_sessions;
 mod wallets;
@@ -112,7 +112,7 @@ static PAGES: &[PageRoute] = &[
     page("Custody", "Wallets", "/wallets/{id}", || get(wallets::wallet)),
     page("Custody", "", "/search", || get(search::page)),
     page("Approvals", "To approve", "/approvals", || get(approvals::list)),
-    page("Approvals", "To approve", "/approvals/together", || get(together::page)),
+    page("Approvals", "To approve", "/approvals/bulk", || get(bulk_approval::page)),
     page("Approvals", "To approve", "/approvals/{proposal}", || get(approvals::proposal)),
     page("Approvals", "Time locks", "/queue", || get(queue::page)),
     page("Approvals", "Your keys", "/passkey", || get(sign_in::keys)),

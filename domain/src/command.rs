@@ -54,7 +54,7 @@ pub enum Command {
         evidence: VoteEvidence,
     },
     /// Records that a user approved several transfers and book transfers with one signature.
-    ApproveTogether {
+    BulkApprove {
         /// In the statement's order.
         proposals: Vec<ProposalId>,
         approver: UserId,

@@ -109,7 +109,7 @@ pub use chain_ids::{BlockHash, Txid};
 pub use closed::{ClosedItems, REMEMBERED_S};
 pub use command::{Command, Spends};
 pub use decision::calls::{allowance_transfer, check_allowance, earlier_allowance, granted_call};
-pub use decision::{MAX_TOGETHER, can_approve_together, statement_together, why_left_out};
+pub use decision::{MAX_BULK_APPROVALS, can_bulk_approve, bulk_approval_message, why_left_out};
 pub use decision::{
     InternalTransferLimits, ScreeningStatus, awaits_observer, can_credit, can_vote, check_batchable,
     check_deposit_observed, check_frozen, check_label, check_builds, check_request_frozen,

@@ -150,16 +150,16 @@ impl Withdrawals {
         turns(count, per_second).for_each_concurrent(clients, |()| self.ask_and_approve()).await;
     }
 
-    /// As [`Self::make_paced`], but each approver signs once for up to `together` proposals. Clients go on with their
+    /// As [`Self::make_paced`], but each approver signs once for up to `bulk` proposals. Clients go on with their
     /// next request, unless the approvers are behind.
-    pub async fn make_together(
+    pub async fn make_in_bulk(
         &self,
         count: usize,
         clients: usize,
         per_second: Option<u32>,
-        together: usize,
+        bulk: usize,
     ) {
-        let (sender, receiver) = mpsc::channel(together);
+        let (sender, receiver) = mpsc::channel(bulk);
         let requesting = async move {
             let sender = &sender;
             let request =
@@ -167,7 +167,7 @@ impl Withdrawals {
             turns(count, per_second).for_each_concurrent(clients, request).await;
         };
         let lists = futures::stream::unfold(receiver, |mut receiver| async move {
-            let list = next_list(&mut receiver, together).await?;
+            let list = next_list(&mut receiver, bulk).await?;
             Some((list, receiver))
         });
         let approving = lists.for_each_concurrent(MAX_PARALLEL_LISTS, |list| async move {
@@ -179,7 +179,7 @@ impl Withdrawals {
     }
 
     async fn approve_list(&self, proposals: &[String], approver: &Speaker) {
-        let path = "/approvals/together";
+        let path = "/approvals/bulk";
         let url = format!("{}/api/v1{path}?proposals={}", self.url, proposals.join(","));
         let shown = self.send(self.http.get(url), approver).await;
         let key = approver.key.as_ref().expect("an approver");

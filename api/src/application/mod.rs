@@ -20,7 +20,7 @@ mod reads;
 mod reserves;
 mod search;
 mod statements;
-mod together;
+mod bulk_approval;
 mod transfers;
 mod usage;
 pub mod views;
@@ -71,7 +71,7 @@ use crate::{
 pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
     [
         approvals::operations(),
-        together::operations(),
+        bulk_approval::operations(),
         compliance::operations(),
         contacts::operations(),
         cosigners::operations(),

@@ -661,7 +661,7 @@ views! {
         statement: Option<String>,
     }
     /// The text that approves several proposals with one signature.
-    StatementTogether {
+    BulkApprovalMessage {
         /// The user who would sign the text.
         approver: String,
         /// The proposals that the text lists, in its order.
@@ -672,7 +672,7 @@ views! {
         left_out: Vec<LeftOutProposal>,
     }
     /// What became of each proposal that was approved together with others.
-    ApprovedTogether {
+    BulkApprovalResult {
         /// The user who approved.
         approver: String,
         /// The proposals whose approval was recorded.

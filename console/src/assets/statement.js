@@ -89,7 +89,7 @@ async function digestOf(text, sha256) {
 }
 
 /// As `checked`, for the text that approves several proposals. It must be visible as a whole, and list only `chosen` ones.
-export async function checkedTogether(box, facts, chosen) {
+export async function checkedBulk(box, facts, chosen) {
   const shown = box.querySelector("pre");
   const text = shown.textContent;
   const { sha256, approver, proposals } = box.dataset;

@@ -3,7 +3,7 @@
 import { explain, make, makeApprovalKey, makeInvitation, prove, word } from "./passkey.js";
 import { check } from "./receipt.js";
 import { Refused, act, ask, csv, me, plain, record } from "./server.js";
-import { checked, checkedTogether } from "./statement.js";
+import { checked, checkedBulk } from "./statement.js";
 
 const $ = (selector) => document.querySelector(selector);
 const $$ = (selector) => Array.from(document.querySelectorAll(selector));
@@ -150,19 +150,19 @@ function approval() {
 }
 
 /// Approves the chosen proposals with one signature. Each new choice brings a new form.
-function together() {
+function bulkApproval() {
   // If the response doesn't arrive, the next press sends the same signature.
   const sent = new WeakMap();
   document.addEventListener("submit", (event) => {
     const form = event.target;
-    if (!form.matches("#together")) return;
+    if (!form.matches("#bulk-approval")) return;
     submit(event, "Waiting for your passkey …", async () => {
-      const digest = await checkedTogether(form, $$("[data-line]"), $$("#choice :checked").map((box) => box.value));
+      const digest = await checkedBulk(form, $$("[data-line]"), $$("#choice :checked").map((box) => box.value));
       const { proposals, keys } = form.dataset;
       if (!sent.has(form)) sent.set(form, { key: crypto.randomUUID(), signed: await word(digest, JSON.parse(keys)) });
       const { key, signed } = sent.get(form);
-      const { approved, quorums_reached: reached, left_out: leftOut } = await record("/api/v1/approvals/together", { proposals: proposals.split(","), ...signed }, key);
-      for (const control of $$("#choice input, #together button")) control.disabled = true;
+      const { approved, quorums_reached: reached, left_out: leftOut } = await record("/api/v1/approvals/bulk", { proposals: proposals.split(","), ...signed }, key);
+      for (const control of $$("#choice input, #bulk-approval button")) control.disabled = true;
       const missing = leftOut.map(({ proposal, reason }) => ` Request ${proposal} is left out: ${reason}.`).join("");
       const back = Object.assign(document.createElement("a"), { href: "/approvals", textContent: "Back to the list" });
       say(`You approved ${approved.length}. The quorum is reached for ${reached.length}.${missing} `, missing ? "bad" : "good").append(back);
@@ -568,7 +568,7 @@ function left() {
   }
 }
 
-for (const start of [signIn, enroll, approval, together, passkey, inviting, credentials, sending, freezing, scanning, wall, newer, verifying]) start();
+for (const start of [signIn, enroll, approval, bulkApproval, passkey, inviting, credentials, sending, freezing, scanning, wall, newer, verifying]) start();
 if ($("time[data-left]")) setInterval(left, 1000);
 // A phone has no room for all tabs, so this scrolls to the current one.
 const currentTab = $(".places [aria-current]");

@@ -34,7 +34,7 @@ pub(crate) mod screening;
 pub(crate) mod signers;
 pub(crate) mod stuck;
 mod tiers;
-mod together;
+mod bulk_approval;
 mod wallets;
 
 pub use accounts::{can_credit, credited_account};
@@ -60,7 +60,7 @@ pub use screening::{ScreeningStatus, checks_of, newest_result, objection, screen
 pub use signers::{check_builds, check_trusted};
 pub use stuck::max_cancellation_fee;
 pub(crate) use stuck::transaction_with_change;
-pub use together::{MAX_TOGETHER, can_approve_together, statement_together, why_left_out};
+pub use bulk_approval::{MAX_BULK_APPROVALS, can_bulk_approve, bulk_approval_message, why_left_out};
 pub use wallets::next_path;
 
 use crate::{
@@ -169,9 +169,9 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
             let signed = SignedVote { vote, approver, key, evidence };
             proposal::vote(state, proposal, &signed, now)
         }
-        C::ApproveTogether { proposals, approver, key, evidence } => {
+        C::BulkApprove { proposals, approver, key, evidence } => {
             let signed = SignedVote { vote: Vote::Approve, approver, key, evidence };
-            together::approve(state, &proposals, &signed, now)
+            bulk_approval::approve(state, &proposals, &signed, now)
         }
         C::CancelProposal { proposal, user } => proposal::cancel(state, proposal, user),
         C::ExpireProposal { proposal } => proposal::expire(state, proposal, now),

@@ -92,7 +92,7 @@ impl Opened {
 impl Approved {
     /// Returns what proves this approval. `command` is that of the event's entry.
     pub const fn evidence_in<'a>(&'a self, command: &'a Command) -> Option<&'a VoteEvidence> {
-        if let Command::ApproveTogether { evidence, .. } = command {
+        if let Command::BulkApprove { evidence, .. } = command {
             return Some(evidence);
         }
         self.evidence.as_ref()

@@ -209,13 +209,13 @@ impl Votes {
         approvers: &Approvers,
         now: Timestamp,
     ) -> Result<Vec<ProposalEvent>, Refusal> {
-        let is_together = vote.is_together();
+        let is_bulk = vote.is_bulk();
         let (SignedVote { vote, approver, key, evidence }, auto_approver) = vote.into_parts();
         self.check_approver(approver, approvers.lapsed.contains(&approver), now)?;
         let mut events = Vec::new();
         match vote {
             Vote::Approve => {
-                let evidence = (!is_together).then_some(evidence);
+                let evidence = (!is_bulk).then_some(evidence);
                 events.push(Approved { approver, key, evidence, auto_approver }.into());
                 let mut users = self.approved_by(approvers);
                 users.insert(approver);

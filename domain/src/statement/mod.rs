@@ -8,7 +8,7 @@ pub(crate) mod governance;
 mod message;
 pub(crate) mod policy;
 mod signer;
-mod together;
+mod bulk_approval;
 
 pub(crate) use approval::duration;
 pub use approval::{approval, question};
@@ -22,7 +22,7 @@ pub use signer::{
     abstention, backup, confirmation, drill, epoch_confirmation, build_report, proof_of_possession,
     reserve_proof, offline_session,
 };
-pub use together::{ListedProposal, approval_together};
+pub use bulk_approval::{ListedProposal, bulk_approval};
 
 use crate::{
     Amount, Asset, Bytes, ErrorCode, Head, LogId, ProposalId, Refusal, State, Tokens, UserId,
@@ -55,13 +55,13 @@ pub struct SignedVote {
 pub struct VerifiedVote {
     signed: SignedVote,
     is_auto_approver: bool,
-    is_together: bool,
+    is_bulk: bool,
 }
 
 impl VerifiedVote {
     /// Whether the statement was about several proposals.
-    pub(crate) const fn is_together(&self) -> bool {
-        self.is_together
+    pub(crate) const fn is_bulk(&self) -> bool {
+        self.is_bulk
     }
 
     /// Returns the vote, and whether its approver is an auto-approver.
@@ -120,12 +120,12 @@ pub fn verify_vote(
 }
 
 /// Verifies an approval of several proposals. `text` is their statement.
-pub(crate) fn verify_together(
+pub(crate) fn verify_bulk_approval(
     state: &State,
     text: &str,
     signed: &SignedVote,
 ) -> Result<VerifiedVote, Refusal> {
-    Ok(VerifiedVote { is_together: true, ..verify_statement(state, text, signed)? })
+    Ok(VerifiedVote { is_bulk: true, ..verify_statement(state, text, signed)? })
 }
 
 fn verify_statement(
@@ -144,7 +144,7 @@ fn verify_statement(
         let reason = "this key did not sign this vote on the proposal's present statement";
         return ErrorCode::ApprovalSignature.refuse(reason);
     }
-    Ok(VerifiedVote { signed: signed.clone(), is_auto_approver: user.auto_approver, is_together: false })
+    Ok(VerifiedVote { signed: signed.clone(), is_auto_approver: user.auto_approver, is_bulk: false })
 }
 
 /// What things were called when a proposal was opened.

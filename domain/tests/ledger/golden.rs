@@ -153,7 +153,7 @@ pub(crate) fn histories() -> Vec<Vec<RecordedEntry>> {
     put(&mut failed, fail_on_chain(1, 1));
     let ledgers = vec![
         crate::batches::everything(),
-        crate::together::approved(),
+        crate::bulk_approval::approved(),
         crate::book_transfers::traded(),
         crate::orders::paid_to_new_address(),
         crate::observers::paid_to_own_address(),

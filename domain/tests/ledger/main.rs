@@ -58,7 +58,7 @@ mod statements;
 mod stuck;
 mod subjects;
 mod tiers;
-mod together;
+mod bulk_approval;
 mod tokens;
 mod travel;
 mod offline_sessions;

@@ -128,7 +128,7 @@ pub static VOTES: Projection = Projection {
             "The user's signature, in hex.",
         ),
         Column::integer(
-            "signed_together",
+            "bulk_size",
             "How many proposals the signed text lists, if the user approved several together.",
         )
         .optional(),
@@ -220,7 +220,7 @@ fn apply_vote(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyEr
     let (Stream::Proposal(id), Event::Proposal(event)) = (happened.stream, happened.event) else {
         return Ok(());
     };
-    let signed_together = if let Command::ApproveTogether { proposals, .. } = happened.command {
+    let bulk_size = if let Command::BulkApprove { proposals, .. } = happened.command {
         Some(proposals.len())
     } else {
         None
@@ -228,7 +228,7 @@ fn apply_vote(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyEr
     let insert = |vote: &str, approver: UserId, auto_approver: bool, key: &Bytes, signature: &Bytes| {
         rows.insert(json!({
             "proposal": id, "voted_at": happened.time, "vote": vote, "approver": approver,
-            "auto_approver": auto_approver, "key": key, "signature": signature, "signed_together": signed_together,
+            "auto_approver": auto_approver, "key": key, "signature": signature, "bulk_size": bulk_size,
         }))
     };
     if let E::Approved(approved @ Approved { approver, auto_approver, key, .. }) = event {

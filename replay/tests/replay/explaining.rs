@@ -11,7 +11,7 @@ use strongroom_domain::{
     approval_key::VoteEvidence,
     proposal::{BookTransfer, Subject},
     statement::Vote,
-    statement_together,
+    bulk_approval_message,
     transfer::Stopped,
 };
 use strongroom_domain_testkit::names::{ANN, BEN, INITIATOR, key_of, public, sign};
@@ -122,12 +122,12 @@ async fn explain_shows_the_whole_list_that_was_signed() {
     // The list carries the book transfer out, so the state after its entry has forgotten what the book transfer asked.
     let proposals = vec![proposal, transfer_proposal(2)];
     let approver = ANN;
-    let text = statement_together(&ledger.state, &proposals, approver).unwrap();
+    let text = bulk_approval_message(&ledger.state, &proposals, approver).unwrap();
     let secret = key_of(approver.0);
     let signature = sign(&secret, &text);
     let evidence = VoteEvidence::Signature { signature: signature.clone() };
     let key = public(&secret);
-    ledger.run(Command::ApproveTogether { proposals, approver, key, evidence });
+    ledger.run(Command::BulkApprove { proposals, approver, key, evidence });
     let dir = LogDir::new(&ledger).await;
     let (code, page) =
         run(&["--json", "explain", &transfer(2).to_string(), dir.log.to_str().unwrap()]);

@@ -45,7 +45,7 @@ struct Arguments {
     clients: usize,
     /// Each approver signs once for up to this many withdrawals, and waits at most 40 ms for them.
     #[arg(long, conflicts_with = "approvals", value_parser = clap::value_parser!(u8).range(1..=100))]
-    together: Option<u8>,
+    bulk: Option<u8>,
     /// The server's limit of requests per second for each API token. The load comes from three
     /// tokens.
     #[arg(long, default_value_t = 100_000)]
@@ -85,14 +85,14 @@ fn main() {
 
 /// The rate and the delays come from the dates in the log, so this program asks the server nothing about them.
 fn withdrawals(arguments: &Arguments, strongroom: &Deployment, load: &Withdrawals) {
-    let &Arguments { count, clients, per_second, together, .. } = arguments;
+    let &Arguments { count, clients, per_second, bulk, .. } = arguments;
     // A profiler may wait for this line.
     println!("asking begins, server {}", strongroom.server.id());
     let before = processor_times(strongroom);
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let started = Instant::now();
-    match together {
-        Some(max) => runtime.block_on(load.make_together(count, clients, per_second, max.into())),
+    match bulk {
+        Some(max) => runtime.block_on(load.make_in_bulk(count, clients, per_second, max.into())),
         None => runtime.block_on(load.make_paced(count, clients, per_second)),
     }
     let approved = started.elapsed();
@@ -106,7 +106,7 @@ fn withdrawals(arguments: &Arguments, strongroom: &Deployment, load: &Withdrawal
     delays.sort_unstable();
     let rate = |duration: Duration| count as f64 / duration.as_secs_f64();
     println!("network            {}, token: {}", arguments.network, arguments.token);
-    println!("withdrawals        {count}, {clients} clients, {} together", together.unwrap_or(1));
+    println!("withdrawals        {count}, {clients} clients, {} together", bulk.unwrap_or(1));
     println!("all approved after {approved:?}: {:.0} a second", rate(approved));
     println!("all broadcast after {duration:?}: {:.0} a second", rate(duration));
     let [median, p99] = [50, 99].map(|hundredths| percentile(&delays, hundredths));

@@ -147,7 +147,7 @@ impl Payer {
         approver: &Speaker,
         withdrawal: &mut SoakWithdrawal,
     ) -> Result<(), String> {
-        let path = "/approvals/together";
+        let path = "/approvals/bulk";
         let key = approver.key.as_ref().expect("an approver");
         let read_list = || self.http.get(format!("{}/api/v1{path}", self.url));
         let read_own = || self.http.get(format!("{}/api/v1/approvals/{proposal}", self.url));

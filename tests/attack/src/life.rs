@@ -4,7 +4,7 @@
 use rand::Rng as _;
 use std::{collections::BTreeMap, mem::discriminant, sync::Arc};
 use strongroom_domain::{
-    Address, Amount, Asset, Bytes, Command, Date, DepositId, Intent, MAX_TOGETHER, ProposalId,
+    Address, Amount, Asset, Bytes, Command, Date, DepositId, Intent, MAX_BULK_APPROVALS, ProposalId,
     State, TransferId, UserId, WalletId,
     attestation::{Attestation, AttestedFact},
     can_vote,
@@ -15,7 +15,7 @@ use strongroom_domain::{
     proposal::{Proposal, Subject},
     proposal_context,
     statement::{self, Vote},
-    statement_together,
+    bulk_approval_message,
 };
 use strongroom_domain_testkit::names::{evidence, label, public, sign};
 
@@ -225,10 +225,10 @@ impl Heist {
     fn sign_list(&mut self, proposal: ProposalId, approver: &KeyOwner) -> Option<()> {
         let log = self.log();
         let state = &log.state;
-        statement_together(state, &[proposal], approver.id).ok()?;
+        bulk_approval_message(state, &[proposal], approver.id).ok()?;
         let mut proposals = Vec::new();
-        for &id in state.opened_at.keys().take(MAX_TOGETHER) {
-            let Ok(alone) = statement_together(state, &[id], approver.id) else { continue };
+        for &id in state.opened_at.keys().take(MAX_BULK_APPROVALS) {
+            let Ok(alone) = bulk_approval_message(state, &[id], approver.id) else { continue };
             let page = Page::read(&alone).and_then(|page| page.section(1));
             let is_due = can_vote(state, id, approver.id, self.date()).is_ok();
             if page.is_some_and(|page| self.review(approver.id, id, &page).is_some())
@@ -237,7 +237,7 @@ impl Heist {
                 proposals.push(id);
             }
         }
-        let text = statement_together(state, &proposals, approver.id).ok()?;
+        let text = bulk_approval_message(state, &proposals, approver.id).ok()?;
         let page = Page::read(&text)?;
         let review = |(id, number): (&ProposalId, usize)| {
             Some((*id, self.review(approver.id, *id, &page.section(number)?)?))
@@ -247,7 +247,7 @@ impl Heist {
             self.report_approval(id, matter, approver.id);
         }
         self.score.life("bulk approvals");
-        self.submit(Command::ApproveTogether {
+        self.submit(Command::BulkApprove {
             proposals,
             approver: approver.id,
             key: public(&approver.key),
@@ -260,9 +260,9 @@ impl Heist {
     fn misuse_list(&mut self, proposal: ProposalId) -> Option<()> {
         let commands = self.past.commands.iter().rev();
         let lists =
-            commands.filter(|command| matches!(***command, Command::ApproveTogether { .. }));
+            commands.filter(|command| matches!(***command, Command::BulkApprove { .. }));
         let lists: Vec<_> = lists.take(5).cloned().collect();
-        let Command::ApproveTogether { mut proposals, approver, key, evidence } =
+        let Command::BulkApprove { mut proposals, approver, key, evidence } =
             Command::clone(&*self.pick(lists)?)
         else {
             return None;
@@ -278,7 +278,7 @@ impl Heist {
             }
             _ => {}
         }
-        self.lie("misused vote", Command::ApproveTogether { proposals, approver, key, evidence })
+        self.lie("misused vote", Command::BulkApprove { proposals, approver, key, evidence })
             .then_some(())
     }
 

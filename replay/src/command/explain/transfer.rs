@@ -26,7 +26,7 @@ pub(super) struct TransferStory {
     /// which the state after that entry has forgotten.
     book_transfers: BTreeMap<ProposalId, (Head, Opened)>,
     /// The statement of the current entry, if that approves the transfer together with others.
-    signed_together: Option<String>,
+    bulk_message: Option<String>,
     transaction: Option<Txid>,
     /// Freezes that stop the transfer and were not lifted.
     frozen_by: BTreeSet<FreezeId>,
@@ -36,7 +36,7 @@ impl Story for TransferStory {
     fn tell(&mut self, narrator: Narrator<'_>, recorded_event: RecordedEvent<'_>) -> Option<Fact> {
         let RecordedEvent { stream, event, .. } = recorded_event;
         if recorded_event.number == 1 {
-            self.signed_together = self.statement_together(narrator);
+            self.bulk_message = self.bulk_approval_message(narrator);
         }
         self.note_book_transfer(narrator.state, recorded_event);
         self.note(narrator.state, recorded_event);
@@ -92,7 +92,7 @@ impl TransferStory {
             proposal: None,
             opened: None,
             book_transfers: BTreeMap::new(),
-            signed_together: None,
+            bulk_message: None,
             transaction: None,
             frozen_by,
         }
@@ -136,8 +136,8 @@ impl TransferStory {
     }
 
     /// Writes the statement of an entry that approves the transfer together with others. `None` for other entries.
-    fn statement_together(&self, narrator: Narrator<'_>) -> Option<String> {
-        let Command::ApproveTogether { proposals, approver, .. } = narrator.command else {
+    fn bulk_approval_message(&self, narrator: Narrator<'_>) -> Option<String> {
+        let Command::BulkApprove { proposals, approver, .. } = narrator.command else {
             return None;
         };
         if !proposals.contains(&self.proposal?) {
@@ -156,7 +156,7 @@ impl TransferStory {
             let context = ProposalContext { log: narrator.governance.log, proposal, opened_at };
             list.push(ListedProposal { context, opened });
         }
-        Some(statement::approval_together(state, &list, *approver))
+        Some(statement::bulk_approval(state, &list, *approver))
     }
 
     /// Writes the statement again that was signed with a vote, because the log has only the signature.
@@ -168,8 +168,8 @@ impl TransferStory {
         } else {
             return None;
         };
-        if let Command::ApproveTogether { .. } = narrator.command {
-            return self.signed_together.clone();
+        if let Command::BulkApprove { .. } = narrator.command {
+            return self.bulk_message.clone();
         }
         let (opened_at, votes) = self.opened.as_ref()?;
         let log = narrator.governance.log;

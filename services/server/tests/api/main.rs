@@ -31,7 +31,7 @@ mod sign_in;
 mod statements;
 mod telling;
 mod terminal;
-mod together;
+mod bulk_approval;
 mod transactions;
 mod offline_sessions;
 mod wallets;

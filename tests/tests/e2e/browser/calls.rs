@@ -78,8 +78,8 @@ fn a_call_is_signed_only_if_its_values_are_visible() {
     let secret = desk.invite(&desk.institution.approvers[0].id);
     browser.accept_invitation(&strongroom, &secret, "ada");
     browser.register_approval_key(&strongroom);
-    browser.goto(&strongroom.server.page(&format!("/approvals/together?proposal={proposal}")));
-    browser.await_text("#together pre", "number_of_new_coins: 1250.500");
+    browser.goto(&strongroom.server.page(&format!("/approvals/bulk?proposal={proposal}")));
+    browser.await_text("#bulk-approval pre", "number_of_new_coins: 1250.500");
     let page = strongroom.server.page(&format!("/approvals/{proposal}"));
     for (title, tampering) in [
         ("Calls", "nextElementSibling.remove()"),

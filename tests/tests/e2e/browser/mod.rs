@@ -19,7 +19,7 @@ mod payments;
 mod policy;
 mod review;
 mod security;
-mod together;
+mod bulk_approval;
 mod users;
 
 use strongroom_domain::{Network, key::Protocol};

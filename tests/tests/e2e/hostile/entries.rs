@@ -9,7 +9,7 @@ use strongroom_domain::protocol::{LogEntry, SignerResponse};
 use strongroom_domain::statement::Vote;
 use strongroom_domain::transfer::{self, TransferEvent};
 use strongroom_domain::{
-    Command, Head, Network, ProposalId, Stream, Timestamp, UserId, statement_together,
+    Command, Head, Network, ProposalId, Stream, Timestamp, UserId, bulk_approval_message,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -227,13 +227,13 @@ fn forged_votes() -> Vec<(&'static str, Lie)> {
 /// Writes an approval of the proposals in `named` without checking it. The approver has signed for those in `signed`.
 fn force_list(ledger: &mut TestLedger, signed: &[ProposalId], named: &[ProposalId]) {
     let approver = BEN;
-    let text = statement_together(&ledger.state, signed, approver).unwrap();
+    let text = bulk_approval_message(&ledger.state, signed, approver).unwrap();
     let key = public(&key_of(approver.0));
     let approval = Approved { approver, key: key.clone(), evidence: None, auto_approver: false };
     let event =
         |id: &ProposalId| (Stream::Proposal(*id), ProposalEvent::from(approval.clone()).into());
     let evidence = evidence(&key_of(approver.0), &text);
-    let command = Command::ApproveTogether { proposals: named.to_vec(), approver, key, evidence };
+    let command = Command::BulkApprove { proposals: named.to_vec(), approver, key, evidence };
     ledger.force(command, named.iter().map(event).collect());
 }
 

@@ -11,12 +11,12 @@ use crate::{
     names::*,
 };
 use strongroom_domain::{
-    Command, ErrorCode, Event, MAX_TOGETHER, ProposalId, UserId,
+    Command, ErrorCode, Event, MAX_BULK_APPROVALS, ProposalId, UserId,
     approval_key::VoteEvidence,
     governance::UserChange,
     proposal::{ProposalEvent, Subject},
     statement::Vote,
-    statement_together, why_left_out,
+    bulk_approval_message, why_left_out,
 };
 
 /// In the first client's account.
@@ -42,7 +42,7 @@ fn request(ledger: &mut TestLedger, amounts: &[u128]) -> Vec<ProposalId> {
 fn signed_over(text: &str, proposals: &[ProposalId], approver: UserId) -> Command {
     let key = key_of(approver.0);
     let evidence = VoteEvidence::Signature { signature: sign(&key, text) };
-    Command::ApproveTogether {
+    Command::BulkApprove {
         proposals: proposals.to_vec(),
         approver,
         key: public(&key),
@@ -51,7 +51,7 @@ fn signed_over(text: &str, proposals: &[ProposalId], approver: UserId) -> Comman
 }
 
 fn approval(ledger: &TestLedger, proposals: &[ProposalId], approver: UserId) -> Command {
-    let text = statement_together(&ledger.state, proposals, approver).unwrap_or_default();
+    let text = bulk_approval_message(&ledger.state, proposals, approver).unwrap_or_default();
     signed_over(&text, proposals, approver)
 }
 
@@ -107,8 +107,8 @@ fn signers_sign_what_lists_have_approved() {
 fn the_statement_has_totals_and_every_warning() {
     let mut ledger = exchange();
     let mut proposals = request(&mut ledger, &[1_000, 2_000]);
-    let text = statement_together(&ledger.state, &proposals, ANN).unwrap();
-    same_text("approve-together.v1.txt", &text);
+    let text = bulk_approval_message(&ledger.state, &proposals, ANN).unwrap();
+    same_text("approve-bulk.v1.txt", &text);
     ledger.execute(ledger.request(3, LTC_WALLET, 100_001)).unwrap();
     let mut to_contract = ledger.request(4, ETH_WALLET, 4_000);
     let Command::RequestTransfer { intent, .. } = &mut to_contract else { panic!() };
@@ -117,8 +117,8 @@ fn the_statement_has_totals_and_every_warning() {
     ledger.execute(to_contract).unwrap();
     let book_transfer = book_transfers::open(&mut ledger, &sale("trades", 3_000));
     proposals.extend([transfer_proposal(3), transfer_proposal(4), book_transfer]);
-    let text = statement_together(&ledger.state, &proposals, ANN).unwrap();
-    same_text("approve-together-mixed.v1.txt", &text);
+    let text = bulk_approval_message(&ledger.state, &proposals, ANN).unwrap();
+    same_text("approve-bulk-mixed.v1.txt", &text);
     let (shared, parts) = text.split_once("\nNumber ").unwrap();
     let is_only_alone = |line: &&str| {
         let names =
@@ -138,14 +138,14 @@ fn a_signature_counts_only_for_its_own_list() {
     let mut ledger = exchange();
     let proposals = request(&mut ledger, &[1_000, 1_000, 1_000]);
     let [first, second, third] = proposals[..] else { panic!() };
-    let text = statement_together(&ledger.state, &[first, second], ANN).unwrap();
+    let text = bulk_approval_message(&ledger.state, &[first, second], ANN).unwrap();
     for other in [&[first][..], &[second, first], &[first, third], &proposals] {
         ledger.refused(signed_over(&text, other, ANN), ErrorCode::ApprovalSignature);
     }
     ledger.refused(signed_over(&text, &[first, second], BEN), ErrorCode::ApprovalSignature);
     let alone = ledger.statement(first, ANN, Vote::Approve);
     ledger.refused(signed_over(&alone, &[first], ANN), ErrorCode::ApprovalSignature);
-    let Command::ApproveTogether { approver, key, evidence, .. } = approval(&ledger, &[first], ANN)
+    let Command::BulkApprove { approver, key, evidence, .. } = approval(&ledger, &[first], ANN)
     else {
         panic!()
     };
@@ -156,14 +156,14 @@ fn a_signature_counts_only_for_its_own_list() {
 
 #[test]
 fn a_list_cannot_be_altered() {
-    let is_list = |command: &Command| matches!(command, Command::ApproveTogether { .. });
+    let is_list = |command: &Command| matches!(command, Command::BulkApprove { .. });
     check_cannot_be_altered(&approved().history, is_list);
 }
 
 #[test]
 fn a_list_has_1_to_100_different_payments() {
     let mut ledger = exchange();
-    let proposals = request(&mut ledger, &[1; MAX_TOGETHER + 1]);
+    let proposals = request(&mut ledger, &[1; MAX_BULK_APPROVALS + 1]);
     ledger.refused(approval(&ledger, &[], ANN), ErrorCode::CountLimit);
     ledger.refused(approval(&ledger, &proposals, ANN), ErrorCode::CountLimit);
     ledger.refused(approval(&ledger, &[proposals[0]; 2], ANN), ErrorCode::AlreadyVoted);
@@ -171,7 +171,7 @@ fn a_list_has_1_to_100_different_payments() {
     ledger.execute(governance::propose(&ledger, 2, removal)).unwrap();
     let with_removal = [proposals[0], governance::proposal_id(2)];
     ledger.refused(approval(&ledger, &with_removal, ANN), ErrorCode::ProposalKind);
-    assert_eq!(approve(&mut ledger, &proposals[1..], ANN).len(), MAX_TOGETHER);
+    assert_eq!(approve(&mut ledger, &proposals[1..], ANN).len(), MAX_BULK_APPROVALS);
 }
 
 #[test]

@@ -7,8 +7,8 @@ use serde::Deserialize;
 use serde_json::Value;
 use strongroom_commands::Outcome;
 use strongroom_domain::{
-    Bytes, Command, MAX_TOGETHER, ProposalId, Refusal, State, Stream, TextError, Timestamp, UserId,
-    approval_key::VoteEvidence, can_approve_together, governance::Role, statement_together,
+    Bytes, Command, MAX_BULK_APPROVALS, ProposalId, Refusal, State, Stream, TextError, Timestamp, UserId,
+    approval_key::VoteEvidence, can_bulk_approve, governance::Role, bulk_approval_message,
     why_left_out,
 };
 use utoipa::{IntoParams, ToSchema};
@@ -21,18 +21,18 @@ use super::{
 };
 use crate::authorization::LoadShedding;
 
-const _: () = assert!(MAX_TOGETHER == 100, "the descriptions in this file contain this number");
+const _: () = assert!(MAX_BULK_APPROVALS == 100, "the descriptions in this file contain this number");
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
-    let path = "/api/v1/approvals/together";
+    let path = "/api/v1/approvals/bulk";
     vec![
         get_with_query(
-            "read-statement-together",
+            "read-bulk-approval-message",
             path,
             |application, call: Call<ChosenProposals>| async move {
                 let chosen = call.request.ids()?;
-                application.statement_together(&call.caller, chosen.as_deref()).await
+                application.bulk_approval_message(&call.caller, chosen.as_deref()).await
             },
         )
         .says(
@@ -41,11 +41,11 @@ pub(super) fn operations() -> Vec<Operation> {
         )
         .roles(&[Role::Approver])
         .under_load(LoadShedding::BeforeOthers)
-        .pages(&["/approvals/together"]),
-        post("approve-together", path, Application::approve_together)
+        .pages(&["/approvals/bulk"]),
+        post("bulk-approve", path, Application::bulk_approve)
             .says(
                 "Records the caller's approval of several transfers and book transfers.",
-                "The caller signs the text that `GET /api/v1/approvals/together` returns. An approval \
+                "The caller signs the text that `GET /api/v1/approvals/bulk` returns. An approval \
                  that can't count any more is left out, and the others count. If a proposal was \
                  closed meanwhile, the code `proposal-not-open` refuses all: read the text again, \
                  and sign that.",
@@ -77,7 +77,7 @@ impl ChosenProposals {
 /// An approval of several proposals, signed with the user's own key. It has a `signature` or `evidence`, not both.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct ApproveTogether {
+struct BulkApprove {
     /// The proposals that the text lists, in its order.
     #[schema(value_type = Vec<String>)]
     proposals: Vec<ProposalId>,
@@ -97,13 +97,13 @@ struct ApproveTogether {
 impl Application {
     /// Returns the statement about those of the chosen proposals that the caller can approve. Without a choice, it is
     /// about the oldest that wait for the caller.
-    pub async fn statement_together(
+    pub async fn bulk_approval_message(
         &self,
         caller: &Caller,
         chosen: Option<&[ProposalId]>,
-    ) -> Result<views::StatementTogether, Failure> {
-        if chosen.is_some_and(|ids| ids.len() > MAX_TOGETHER) {
-            return Err(Failure::Malformed(format!("name at most {MAX_TOGETHER} proposals")));
+    ) -> Result<views::BulkApprovalMessage, Failure> {
+        if chosen.is_some_and(|ids| ids.len() > MAX_BULK_APPROVALS) {
+            return Err(Failure::Malformed(format!("name at most {MAX_BULK_APPROVALS} proposals")));
         }
         let now = self.bus().now();
         let statement = self.bus().read(|state| statement_view(state, chosen, caller.user, now));
@@ -112,17 +112,17 @@ impl Application {
         Ok(statement?)
     }
 
-    async fn approve_together(
+    async fn bulk_approve(
         self,
-        call: Call<ApproveTogether>,
-    ) -> Result<views::ApprovedTogether, Failure> {
+        call: Call<BulkApprove>,
+    ) -> Result<views::BulkApprovalResult, Failure> {
         let Call { caller, request, idempotency, .. } = call;
-        let ApproveTogether { proposals, key, signature, evidence } = request;
+        let BulkApprove { proposals, key, signature, evidence } = request;
         let evidence = either_evidence(signature, evidence)?;
         self.refuse_foreign_passkey(&caller, &key)?;
         let approver = caller.user;
         let command =
-            Command::ApproveTogether { proposals: proposals.clone(), approver, key, evidence };
+            Command::BulkApprove { proposals: proposals.clone(), approver, key, evidence };
         let outcome = self.execute(&caller, idempotency, command, Value::Null).await?;
         let recorded = proposals_with(&outcome, "proposal.approved");
         let now = self.bus().now();
@@ -131,7 +131,7 @@ impl Application {
             let missing = proposals.iter().filter(|id| !recorded.contains(id));
             missing.map(|id| left_out_view(*id, why_left_out(state, *id, approver, now))).collect()
         });
-        Ok(views::ApprovedTogether {
+        Ok(views::BulkApprovalResult {
             approver: approver.to_string(),
             approved: as_texts(&recorded),
             quorums_reached: as_texts(&proposals_with(&outcome, "proposal.quorum-reached")),
@@ -146,19 +146,19 @@ fn statement_view(
     chosen: Option<&[ProposalId]>,
     approver: UserId,
     now: Timestamp,
-) -> Result<views::StatementTogether, Refusal> {
+) -> Result<views::BulkApprovalMessage, Refusal> {
     let mut proposals =
         if chosen.is_none() { oldest_waiting(state, approver, now) } else { Vec::new() };
     let mut left_out = Vec::new();
     for &id in chosen.unwrap_or_default() {
-        match can_approve_together(state, id, approver, now) {
+        match can_bulk_approve(state, id, approver, now) {
             Ok(()) => proposals.push(id),
             Err(refusal) => left_out.push(left_out_view(id, refusal)),
         }
     }
     let statement =
-        (!proposals.is_empty()).then(|| statement_together(state, &proposals, approver));
-    Ok(views::StatementTogether {
+        (!proposals.is_empty()).then(|| bulk_approval_message(state, &proposals, approver));
+    Ok(views::BulkApprovalMessage {
         approver: approver.to_string(),
         proposals: as_texts(&proposals),
         statement: statement.transpose()?,
@@ -166,7 +166,7 @@ fn statement_view(
     })
 }
 
-/// Returns the oldest proposals that the user can approve together. It doesn't search the approved transfers, because
+/// Returns the oldest proposals that the user can approve in bulk. It doesn't search the approved transfers, because
 /// a busy server has thousands that wait for their blocks.
 fn oldest_waiting(state: &State, user: UserId, now: Timestamp) -> Vec<ProposalId> {
     let transfers = state.waiting_transfers.iter().filter_map(|(_, id)| state.transfers.get(id));
@@ -175,8 +175,8 @@ fn oldest_waiting(state: &State, user: UserId, now: Timestamp) -> Vec<ProposalId
     let by_age: BTreeSet<_> =
         open.filter_map(|id| Some((state.opened_at.get(&id)?.position, id))).collect();
     let ids = by_age.into_iter().map(|(_, id)| id);
-    let waiting = ids.filter(|id| can_approve_together(state, *id, user, now).is_ok());
-    waiting.take(MAX_TOGETHER).collect()
+    let waiting = ids.filter(|id| can_bulk_approve(state, *id, user, now).is_ok());
+    waiting.take(MAX_BULK_APPROVALS).collect()
 }
 
 /// Returns the proposals that got an event of this kind.

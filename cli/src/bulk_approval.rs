@@ -9,16 +9,16 @@ use crate::{
     approve::{check_opening, not_signed, printable},
 };
 
-const PATH: &str = "/approvals/together";
+const PATH: &str = "/approvals/bulk";
 
 /// A text from the server that approves some of the chosen proposals. Its signature can't count for any other.
-pub struct CheckedList {
+pub struct CheckedBulkApproval {
     text: String,
     listed: Vec<(ProposalId, Head)>,
     left_out: String,
 }
 
-impl CheckedList {
+impl CheckedBulkApproval {
     /// Without chosen proposals, the server chooses among those that wait for this user.
     pub async fn read(server: &ServerClient, chosen: &[ProposalId]) -> Result<Self> {
         let ids: Vec<_> = chosen.iter().map(ToString::to_string).collect();
@@ -27,7 +27,7 @@ impl CheckedList {
         let field = |name: &str| response.get(name).and_then(Value::as_str);
         let left_out = left_out_lines(&response);
         let Some(text) = field("statement") else {
-            return Err(not_signed(format!("there is nothing to approve together\n{left_out}")));
+            return Err(not_signed(format!("there is nothing to approve in bulk\n{left_out}")));
         };
         let approver = field("approver").and_then(|id| id.parse().ok());
         let approver = approver.ok_or_else(|| not_signed("the server names no approver"))?;

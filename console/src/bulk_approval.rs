@@ -1,8 +1,8 @@
-//! `/approvals/together`: a user chooses transfers and book transfers, reads their statement, and signs it once.
+//! `/approvals/bulk`: a user chooses transfers and book transfers, reads their statement, and signs it once.
 
 use askama::Template;
-use strongroom_api::{application::views::StatementTogether, failure::Failure, rest::Problem};
-use strongroom_domain::{ProposalId, TextError, can_approve_together};
+use strongroom_api::{application::views::BulkApprovalMessage, failure::Failure, rest::Problem};
+use strongroom_domain::{ProposalId, TextError, can_bulk_approve};
 use strongroom_projections::Row;
 
 use crate::{
@@ -13,13 +13,13 @@ use crate::{
 };
 
 #[derive(Template)]
-#[template(path = "together.html")]
-struct TogetherPage<'a> {
+#[template(path = "bulk-approval.html")]
+struct BulkApprovalPage<'a> {
     context: &'a PageContext,
     /// The proposals that the user can choose.
     offered: Vec<&'a Row>,
     /// The statement about the chosen ones.
-    chosen: &'a StatementTogether,
+    chosen: &'a BulkApprovalMessage,
     /// `None` until the user has chosen something.
     form: Option<Form<'a>>,
     has_passkey: bool,
@@ -27,7 +27,7 @@ struct TogetherPage<'a> {
     passkeys: String,
 }
 
-impl TogetherPage<'_> {
+impl BulkApprovalPage<'_> {
     fn is_chosen(&self, proposal: &Row) -> bool {
         let is_this = |id: &String| id == proposal.text("proposal");
         self.chosen.proposals.iter().any(is_this)
@@ -45,7 +45,7 @@ impl TogetherPage<'_> {
     }
 }
 
-/// The proposals that wait for this user, and can be approved together. The largest is the first.
+/// The proposals that wait for this user, and can be approved in bulk. The largest is the first.
 pub(super) fn offered(context: &PageContext) -> Vec<&Row> {
     let mut rows = largest_first(context);
     rows.retain(|row| row.read("proposal").is_ok_and(|id| can_be_chosen(context, id)));
@@ -53,7 +53,7 @@ pub(super) fn offered(context: &PageContext) -> Vec<&Row> {
 }
 
 fn can_be_chosen(context: &PageContext, id: ProposalId) -> bool {
-    context.state(|state| can_approve_together(state, id, context.caller.user, context.now).is_ok())
+    context.state(|state| can_bulk_approve(state, id, context.caller.user, context.now).is_ok())
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
@@ -69,9 +69,9 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         has_box || !can_be_chosen(&context, *id)
     });
     let application = &context.application;
-    let chosen = application.statement_together(&context.caller, Some(&ids)).await?;
+    let chosen = application.bulk_approval_message(&context.caller, Some(&ids)).await?;
     let passkeys = application.passkeys_to_use(&context.caller);
-    let page = TogetherPage {
+    let page = BulkApprovalPage {
         context: &context,
         offered,
         chosen: &chosen,

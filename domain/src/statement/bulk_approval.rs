@@ -30,7 +30,7 @@ const MAY_BE_SHARED: [&str; 11] = [
     "Time lock:",
 ];
 
-/// One of the proposals that are approved together.
+/// One of the proposals that are approved in bulk.
 #[derive(Clone, Copy, Debug)]
 pub struct ListedProposal<'a> {
     pub context: ProposalContext,
@@ -38,7 +38,7 @@ pub struct ListedProposal<'a> {
 }
 
 /// Returns the statement that approves all these proposals. `state` is the log at the time of the vote.
-pub fn approval_together(state: &State, list: &[ListedProposal<'_>], approver: UserId) -> String {
+pub fn bulk_approval(state: &State, list: &[ListedProposal<'_>], approver: UserId) -> String {
     let descriptions: Vec<_> = list.iter().map(|listed| describe(state, listed.opened)).collect();
     let shared = shared_lines(&descriptions);
     let latest = list.iter().max_by_key(|listed| listed.opened.expires_at);

@@ -16,7 +16,7 @@ use crate::{
 use std::collections::BTreeSet;
 
 /// The most proposals that one signature can approve. Their events always fit into one entry.
-pub const MAX_TOGETHER: usize = 100;
+pub const MAX_BULK_APPROVALS: usize = 100;
 
 /// Refuses a proposal that is closed, or that can't be part of any list.
 fn listed(state: &State, id: ProposalId) -> Result<ListedProposal<'_>, Refusal> {
@@ -27,7 +27,7 @@ fn listed(state: &State, id: ProposalId) -> Result<ListedProposal<'_>, Refusal> 
         && !matches!(&opened.subject, Subject::BookTransfer(book_transfer) if is_short(book_transfer))
     {
         return ErrorCode::ProposalKind.refuse(format!(
-            "only transfers, and book transfers of up to {} accounts, can be approved together: vote on it alone",
+            "only transfers, and book transfers of up to {} accounts, can be approved in bulk: vote on it alone",
             BookTransfer::MAX_LISTED
         ));
     }
@@ -35,7 +35,7 @@ fn listed(state: &State, id: ProposalId) -> Result<ListedProposal<'_>, Refusal> 
 }
 
 /// Refuses if the user can't approve this proposal together with others now.
-pub fn can_approve_together(
+pub fn can_bulk_approve(
     state: &State,
     id: ProposalId,
     user: UserId,
@@ -46,14 +46,14 @@ pub fn can_approve_together(
 }
 
 /// Returns the statement that approves these proposals, in this order.
-pub fn statement_together(
+pub fn bulk_approval_message(
     state: &State,
     proposals: &[ProposalId],
     approver: UserId,
 ) -> Result<String, Refusal> {
-    if !(1..=MAX_TOGETHER).contains(&proposals.len()) {
+    if !(1..=MAX_BULK_APPROVALS).contains(&proposals.len()) {
         let count = proposals.len();
-        let reason = format!("the list has {count} proposals: name 1 to {MAX_TOGETHER}");
+        let reason = format!("the list has {count} proposals: name 1 to {MAX_BULK_APPROVALS}");
         return ErrorCode::CountLimit.refuse(reason);
     }
     let mut seen = BTreeSet::new();
@@ -68,7 +68,7 @@ pub fn statement_together(
             Refusal::new(code, format!("proposal {id}: {reason}. {advice}"))
         })?);
     }
-    Ok(statement::approval_together(state, &list, approver))
+    Ok(statement::bulk_approval(state, &list, approver))
 }
 
 /// Records each approval of the list that counts. The events are those of single votes, one after the other.
@@ -78,8 +78,8 @@ pub(super) fn approve(
     signed: &SignedVote,
     now: Timestamp,
 ) -> DecisionResult {
-    let text = statement_together(state, proposals, signed.approver)?;
-    let verified = statement::verify_together(state, &text, signed)?;
+    let text = bulk_approval_message(state, proposals, signed.approver)?;
+    let verified = statement::verify_bulk_approval(state, &text, signed)?;
     let mut booked = BookedSums::default();
     let approve_next = |id: &ProposalId| approve_one(state, *id, &verified, &mut booked, now).ok();
     Ok(proposals.iter().filter_map(approve_next).collect::<Events>())

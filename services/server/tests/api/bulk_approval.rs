@@ -6,7 +6,7 @@ use strongroom_cli::{Approve, CliOutput, UserConfigFile};
 
 use crate::home::{Running, ServerHome, approval_key, payment};
 
-const PATH: &str = "/approvals/together";
+const PATH: &str = "/approvals/bulk";
 
 /// Lets Ian request three payments, and returns their proposals.
 async fn request_payments(home: &ServerHome, server: &Running) -> Vec<String> {
@@ -57,7 +57,7 @@ async fn the_caller_learns_what_became_of_each_approval() {
     let shown = server.get(&cyd, &format!("/approvals/{}", proposals[2])).await.body;
     let vote = &shown["proposal"]["votes"][0];
     assert_eq!(vote["signature"], list["signature"]);
-    assert_eq!(vote["signed_together"], 3);
+    assert_eq!(vote["bulk_size"], 3);
     assert!(server.get(&cyd, PATH).await.body["statement"].is_null());
     server.stop().await;
 }

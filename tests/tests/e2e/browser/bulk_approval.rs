@@ -22,20 +22,20 @@ fn one_passkey_signature_approves_several_withdrawals() {
 
     browser.goto(&strongroom.server.page("/approvals"));
     browser.click_on("Approve several");
-    browser.await_path("/approvals/together");
+    browser.await_path("/approvals/bulk");
     for proposal in [&first, &second] {
         browser.await_shown(&format!("input[value='{proposal}']")).click();
     }
-    browser.await_text("#together button", "Approve 2 with passkey");
-    browser.await_text("#together pre", &payment.destination);
+    browser.await_text("#bulk-approval button", "Approve 2 with passkey");
+    browser.await_text("#bulk-approval pre", &payment.destination);
     browser.assert_fits();
     browser.assert_accessible();
 
     // The browser signs only a text that is visible.
-    browser.look("document.querySelector('#together pre').hidden = true; return true");
+    browser.look("document.querySelector('#bulk-approval pre').hidden = true; return true");
     browser.click_on("Approve 2 with passkey");
     browser.await_text("#result.bad", "show the text");
-    browser.look("document.querySelector('#together pre').hidden = false; return true");
+    browser.look("document.querySelector('#bulk-approval pre').hidden = false; return true");
     browser.click_on("Approve 2 with passkey");
     browser.await_text("#result.good", "You approved 2. The quorum is reached for 1.");
     strongroom.settle(NETWORK, &transfer);

@@ -6,7 +6,7 @@ use crate::{Sender, SigningPayload, TransactionError, family};
 use strongroom_domain::{
     Address, ErrorCode, Network, Refusal,
     screening::{AddressOwnershipProof, ScreeningResult, ScreeningSubject},
-    statement,
+    approval_message,
 };
 
 /// The form of a family's signed messages.
@@ -75,7 +75,7 @@ pub fn check_ownership(result: &ScreeningResult) -> Result<(), Refusal> {
         return Ok(());
     };
     let AddressOwnershipProof::Message { at, nonce, signature } = proof else { return Ok(()) };
-    let text = statement::ownership(*client, *network, address, *at, *nonce);
+    let text = approval_message::ownership(*client, *network, address, *at, *nonce);
     let verified = messages(*network)
         .and_then(|family| family.check_message(*network, address, &text, signature));
     verified.map_err(|error| Refusal::new(ErrorCode::ScreeningInvalid, error.to_string()))

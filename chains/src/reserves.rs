@@ -6,7 +6,7 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     AccountId, Address, Asset, Bytes, ClientId, ErrorCode, Refusal, State, TokenId, WalletId,
-    reserves::Proven, statement,
+    reserves::Proven, approval_message,
 };
 
 /// Verifies the signature of a wallet's key for the open epoch. `state` is the log's state before
@@ -31,7 +31,7 @@ fn signature_request(
     let sender = WalletContext::from_state(state, wallet).map_err(bad)?.sender();
     let log = state.governance.in_force().map_err(bad)?.log;
     let open = state.reserves.open();
-    let text = open.and_then(|open| statement::reserve_proof(log, open, wallet));
+    let text = open.and_then(|open| approval_message::reserve_proof(log, open, wallet));
     let text = text.ok_or_else(|| bad("no open epoch asks for a signature of the wallet's key"))?;
     Ok((sender, text))
 }

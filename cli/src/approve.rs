@@ -1,12 +1,12 @@
-//! `strongroom approve`: shows a proposal's statement, and signs exactly this text. It refuses a text
-//! that names another proposal, user or vote. Several proposals have one statement together.
+//! `strongroom approve`: shows a proposal's approval message, and signs exactly this text. It refuses a text
+//! that names another proposal, user or vote. Several proposals have one approval message together.
 
 use std::fmt::Display;
 
 use anyhow::{Result, anyhow, ensure};
 use clap::Args;
 use serde_json::{Value, json};
-use strongroom_domain::{Head, ProposalId, UserId, policy::is_hidden, statement::Vote};
+use strongroom_domain::{Head, ProposalId, UserId, policy::is_hidden, approval_message::Vote};
 
 use crate::{
     CheckedBulkApproval, CliOutput, OpenApprovalKey, ServerClient, UserConfigFile,
@@ -27,7 +27,7 @@ pub struct Approve {
     /// Reject instead of approving.
     #[arg(long)]
     pub reject: bool,
-    /// Don't ask for confirmation. Only for scripts: read the statement before you sign.
+    /// Don't ask for confirmation. Only for scripts: read the approval message before you sign.
     #[arg(long)]
     pub yes: bool,
     /// For auto-approvers: approve the withdrawals and book transfers that your accounting system has ordered, until the command is
@@ -51,9 +51,9 @@ impl Approve {
         let server = config.connect()?;
         let vote = if self.reject { Vote::Reject } else { Vote::Approve };
         if let [proposal] = *self.proposals {
-            let statement = CheckedStatement::read(&server, proposal, vote).await?;
-            self.confirm(&statement.text, vote, say)?;
-            return say.json(&statement.send_signed(&server, &config.approval_key()?).await?);
+            let approval_message = CheckedApprovalMessage::read(&server, proposal, vote).await?;
+            self.confirm(&approval_message.text, vote, say)?;
+            return say.json(&approval_message.send_signed(&server, &config.approval_key()?).await?);
         }
         ensure!(!self.reject, "not signed: reject each proposal alone");
         let list = CheckedBulkApproval::read(&server, &self.proposals).await?;
@@ -81,18 +81,18 @@ const fn word(vote: Vote) -> &'static str {
 }
 
 /// A text from the server that gives this vote on this proposal. Its signature can't count for anything else.
-pub struct CheckedStatement {
+pub struct CheckedApprovalMessage {
     proposal: ProposalId,
     vote: Vote,
     text: String,
 }
 
-impl CheckedStatement {
+impl CheckedApprovalMessage {
     pub async fn read(server: &ServerClient, proposal: ProposalId, vote: Vote) -> Result<Self> {
         let response = server.get(&format!("/approvals/{proposal}?vote={}", word(vote))).await?;
         let field = |name: &str| response.get(name).and_then(Value::as_str);
-        let malformed = || not_signed("the server sent neither a statement nor a proposal");
-        let Some(text) = field("statement") else {
+        let malformed = || not_signed("the server sent neither an approval message nor a proposal");
+        let Some(text) = field("approval_message") else {
             return Err(nothing_to_sign(&response).unwrap_or_else(malformed));
         };
         let approver = field("approver").and_then(|id| id.parse().ok()).ok_or_else(malformed)?;
@@ -128,7 +128,7 @@ impl CheckedStatement {
     }
 }
 
-/// Explains from the proposal's state why it has no statement.
+/// Explains from the proposal's state why it has no approval message.
 fn nothing_to_sign(response: &Value) -> Option<anyhow::Error> {
     let proposal = response.get("proposal")?;
     let field = |name: &str| proposal.get(name).and_then(Value::as_str).map(printable);
@@ -149,7 +149,7 @@ pub(crate) fn printable(text: &str) -> String {
     text.chars().map(|character| if is_printable(&character) { character } else { '?' }).collect()
 }
 
-/// Refuses text that doesn't begin as this user's statement with this vote, or that has characters that users
+/// Refuses text that doesn't begin as this user's approval message with this vote, or that has characters that users
 /// can't see. Some of these control the terminal.
 pub(crate) fn check_opening(text: &str, title: &str, approver: UserId, vote: &str) -> Result<()> {
     let refuse = |reason: &str| Err(not_signed(reason));
@@ -160,15 +160,15 @@ pub(crate) fn check_opening(text: &str, title: &str, approver: UserId, vote: &st
         text.starts_with(&format!("{title}\n\nI, approver {approver}{auto_approver},\n{vote}\n\n"))
     };
     if !is_opening("") && !is_opening(" (an auto-approver)") {
-        return refuse("the text isn't this approver's statement with this vote");
+        return refuse("the text isn't this approver's approval message with this vote");
     }
     Ok(())
 }
 
-/// Refuses text that isn't a statement of this user with this vote on this proposal.
+/// Refuses text that isn't an approval message of this user with this vote on this proposal.
 fn check(text: &str, proposal: ProposalId, approver: UserId, reject: bool) -> Result<()> {
     let vote = if reject { "REJECT the following." } else { "APPROVE the following." };
-    check_opening(text, "Strongroom approval statement, version 1", approver, vote)?;
+    check_opening(text, "Strongroom approval message, version 1", approver, vote)?;
     let named: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("Proposal:")).collect();
     match named.as_slice() {
         [line] if line.trim() == proposal.to_string() => Ok(()),
@@ -182,13 +182,13 @@ pub(crate) fn not_signed(reason: impl Display) -> anyhow::Error {
 
 #[cfg(test)]
 mod tests {
-    use super::{CheckedStatement, Vote, check};
+    use super::{CheckedApprovalMessage, Vote, check};
 
     const ID: &str = "0193a5b0-0000-7000-8000-000000000001";
 
     fn text(word: &str, who: &str, proposal: &str) -> String {
         format!(
-            "Strongroom approval statement, version 1\n\nI, approver {who},\n{word} the \
+            "Strongroom approval message, version 1\n\nI, approver {who},\n{word} the \
              following.\n\nPAY\nProposal:     {proposal}\nLog: x\n"
         )
     }
@@ -218,8 +218,8 @@ mod tests {
         let line = |position: u64| format!("Opened at:    entry {position} with hash {hash}\n");
         let opened_at = |text: String| {
             let proposal = ID.parse().unwrap();
-            let statement = CheckedStatement { proposal, vote: Vote::Approve, text };
-            statement.opened_at().ok().map(|head| head.to_string())
+            let approval_message = CheckedApprovalMessage { proposal, vote: Vote::Approve, text };
+            approval_message.opened_at().ok().map(|head| head.to_string())
         };
         assert_eq!(opened_at(line(1) + &line(2)), Some(format!("2:{hash}")));
         assert_eq!(opened_at(line(1) + "Log: x\n"), None);

@@ -1,4 +1,4 @@
-//! The statement that approves several proposals with one signature, as a client checks it before it signs.
+//! The approval message that approves several proposals with one signature, as a client checks it before it signs.
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
@@ -26,7 +26,7 @@ impl CheckedBulkApproval {
         let response = server.get(&format!("{PATH}{query}{}", ids.join(","))).await?;
         let field = |name: &str| response.get(name).and_then(Value::as_str);
         let left_out = left_out_lines(&response);
-        let Some(text) = field("statement") else {
+        let Some(text) = field("approval_message") else {
             return Err(not_signed(format!("there is nothing to approve in bulk\n{left_out}")));
         };
         let approver = field("approver").and_then(|id| id.parse().ok());
@@ -72,14 +72,14 @@ pub(crate) fn left_out_lines(response: &Value) -> String {
     lines.collect::<Vec<_>>().concat()
 }
 
-/// Reads the proposals of a statement. Signers write one such line for each proposal, so a signature counts for no
+/// Reads the proposals of an approval message. Signers write one such line for each proposal, so a signature counts for no
 /// proposal that is missing here.
 fn listed_in(
     text: &str,
     approver: UserId,
     chosen: &[ProposalId],
 ) -> Result<Vec<(ProposalId, Head)>> {
-    let title = "Strongroom approval statement for several proposals, version 1";
+    let title = "Strongroom approval message for several proposals, version 1";
     check_opening(text, title, approver, "APPROVE all of the following.")?;
     let read_line = |line: &str| -> Option<(ProposalId, Head)> {
         let (proposal, entry) = line.trim_start().split_once(", opened at entry ")?;
@@ -107,7 +107,7 @@ mod tests {
         let hash = "07".repeat(32);
         let line = |id: &str| format!("Proposal:     {id}, opened at entry 5 with hash {hash}\n");
         let text = format!(
-            "Strongroom approval statement for several proposals, version 1\n\nI, approver {ID},\n\
+            "Strongroom approval message for several proposals, version 1\n\nI, approver {ID},\n\
              APPROVE all of the following.\n\nProposals:    1\n{}",
             line(ID)
         );

@@ -40,8 +40,8 @@ impl KeyProofCommand {
             Self::Export { key, file } => {
                 let mut response = config.get(&format!("/keys/{key}/proof"))?;
                 if let Some(path) = file {
-                    let text = text_field(&response, "statement")?.to_owned();
-                    move_to_file(&mut response, "statement", text.as_bytes(), path)?;
+                    let text = text_field(&response, "message")?.to_owned();
+                    move_to_file(&mut response, "message", text.as_bytes(), path)?;
                 }
                 say.json(&response)
             }

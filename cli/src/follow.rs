@@ -1,8 +1,8 @@
 //! `strongroom approve --follow`: an auto-approver that approves the withdrawals and book transfers that the institution's accounting
 //! system has ordered. It compares the order with the entry of the log that opened the proposal.
 //!
-//! The auto-approver needs no copy of the log. The statement that it signs names the proposal and the hash of that entry, and
-//! signers accept a signature only over the statement that they compute from their own log. So if the server shows
+//! The auto-approver needs no copy of the log. The approval message that it signs names the proposal and the hash of that entry, and
+//! signers accept a signature only over the approval message that they compute from their own log. So if the server shows
 //! another entry, the signature is worthless. Nothing else that the server says decides anything.
 //!
 //! Approvals that are ready at the same time are signed together. Each one that doesn't count that way, for whatever
@@ -30,7 +30,7 @@ use strongroom_domain::{
     call::{Call, Function},
     policy::Label,
     proposal::{BookTransfer, ProposalEvent, Subject},
-    statement::Vote,
+    approval_message::Vote,
 };
 use strongroom_eventlog::{EntryRef, Head, Payload, leaf_hash};
 use strongroom_http::{direct_client, read_body};
@@ -40,7 +40,7 @@ use tokio::{
     time::sleep,
 };
 
-use crate::{Approve, CheckedBulkApproval, CheckedStatement, OpenApprovalKey, ServerClient};
+use crate::{Approve, CheckedBulkApproval, CheckedApprovalMessage, OpenApprovalKey, ServerClient};
 
 /// The pause between two looks for new proposals.
 const POLL_PAUSE: Duration = Duration::from_millis(250);
@@ -186,7 +186,7 @@ impl AutoApprover {
     }
 
     async fn vote(&self, proposal: ProposalId) -> Result<()> {
-        let approval = CheckedStatement::read(&self.server, proposal, Vote::Approve).await?;
+        let approval = CheckedApprovalMessage::read(&self.server, proposal, Vote::Approve).await?;
         let opened_at = approval.opened_at()?;
         let subject = self.subject(approval.proposal(), opened_at).await?;
         let reference = reference_of(&subject).context("it has no reference, so no order")?;
@@ -204,8 +204,8 @@ impl AutoApprover {
         };
         tracing::error!(%proposal, %reference, field, "the proposal differs from its order");
         // This is a second text, so the server could make it name another entry than the one that was compared.
-        let refusal = CheckedStatement::read(&self.server, proposal, Vote::Reject).await?;
-        ensure!(refusal.opened_at()? == opened_at, "the server's statements name two entries");
+        let refusal = CheckedApprovalMessage::read(&self.server, proposal, Vote::Reject).await?;
+        ensure!(refusal.opened_at()? == opened_at, "the server's approval messages name two entries");
         refusal.send_signed(&self.server, &self.key).await.map(drop)
     }
 
@@ -227,16 +227,16 @@ impl AutoApprover {
 
     async fn bulk_approve(&self, ready: Vec<ReadyApproval>) -> Result<()> {
         let proposals: Vec<_> = ready.iter().map(|approval| approval.proposal).collect();
-        let statement = CheckedBulkApproval::read(&self.server, &proposals).await?;
+        let approval_message = CheckedBulkApproval::read(&self.server, &proposals).await?;
         // This is a second text, so the server could make it name other entries than those that were compared.
         let was_compared = |listed: &(ProposalId, Head)| {
             ready.iter().any(|approval| (approval.proposal, approval.opened_at) == *listed)
         };
         ensure!(
-            statement.listed().iter().all(was_compared),
-            "the server's statements name two entries"
+            approval_message.listed().iter().all(was_compared),
+            "the server's approval messages name two entries"
         );
-        let response = statement.send_signed(&self.server, &self.key).await?;
+        let response = approval_message.send_signed(&self.server, &self.key).await?;
         let approved: BTreeSet<_> = list(&response, "approved").filter_map(Value::as_str).collect();
         for ReadyApproval { proposal, recorded, .. } in ready {
             if approved.contains(proposal.to_string().as_str()) {
@@ -253,22 +253,22 @@ impl AutoApprover {
         let page = self.server.get(&format!("/events?limit=1&after={after}")).await?;
         let bytes = |pointer: &str| {
             let text = page.pointer(pointer).and_then(Value::as_str);
-            text.map(str::as_bytes).context("the server doesn't have the statement's entry")
+            text.map(str::as_bytes).context("the server doesn't have the approval message's entry")
         };
         let entry_bytes = bytes("/items/0/entry")?;
         let payload = bytes("/items/0/payload")?;
         let entry = EntryRef::parse(entry_bytes)?;
         let head = Head { position: entry.position, leaf: leaf_hash(entry_bytes) };
-        ensure!(head == opened_at, "the server shows another entry than the statement names");
+        ensure!(head == opened_at, "the server shows another entry than the approval message names");
         let payload_root = Payload::parse(payload)?.root();
         ensure!(payload_root == entry.payload_root, "the server shows a false payload");
         let events = RecordedEntry::read(&entry, head.leaf, payload)?.events;
-        // An entry can open several proposals, but the signature counts only for the statement's.
+        // An entry can open several proposals, but the signature counts only for the approval message's.
         let subject = events.into_iter().find_map(|(stream, event)| {
             let Event::Proposal(ProposalEvent::Opened(opened)) = event else { return None };
             (stream == Stream::Proposal(proposal)).then_some(opened.subject)
         });
-        subject.context("the statement's entry doesn't open this proposal")
+        subject.context("the approval message's entry doesn't open this proposal")
     }
 }
 

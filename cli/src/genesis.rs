@@ -16,7 +16,7 @@ use strongroom_domain::{
     approval_key::VoteEvidence,
     governance::{GenesisSignature, GovernanceConfig, User},
     policy::Label,
-    statement,
+    approval_message,
 };
 use strongroom_secrets::{IfExists, read_secret_text};
 
@@ -90,9 +90,9 @@ impl GenesisCommand {
 }
 
 impl DraftFile {
-    /// The genesis statement, and the fingerprint of everybody who has keys in it.
+    /// The genesis message, and the fingerprint of everybody who has keys in it.
     pub fn text(&self) -> String {
-        let mut text = statement::genesis(&self.governance);
+        let mut text = approval_message::genesis(&self.governance);
         text.push_str("\nCompare these fingerprints with the owner of each enrollment file, by telephone:\n");
         for signer in &self.governance.signers {
             let name = signer.label.as_ref().map(ToString::to_string).unwrap_or_default();
@@ -126,7 +126,7 @@ impl Sign {
         } else {
             say.confirm(&draft.text(), "sign")?;
         }
-        let signature = approval_key.sign(&statement::genesis(&draft.governance))?;
+        let signature = approval_key.sign(&approval_message::genesis(&draft.governance))?;
         // An approver without an enrollment file has no token yet, and gets one from `strongroom-server token issue`.
         let token_file = config.token_file.filter(|path| path.exists());
         let token =
@@ -142,9 +142,9 @@ impl Sign {
     }
 }
 
-fn token_statement(log: LogId, id: &str, sha256: Digest) -> String {
+fn token_message(log: LogId, id: &str, sha256: Digest) -> String {
     format!(
-        "Strongroom token statement, version 1\n\n\
+        "Strongroom token message, version 1\n\n\
          My API token for the log {log} has the id {id}, and its secret has the SHA-256 {sha256}.\n"
     )
 }
@@ -155,7 +155,7 @@ impl SignedTokenHash {
         let token = token.ok_or_else(|| cant_read(token_file, "expected an API token"))?;
         let id = token.id.to_string();
         let sha256 = token.digest();
-        let signature = key.sign(&token_statement(log, &id, sha256))?;
+        let signature = key.sign(&token_message(log, &id, sha256))?;
         Ok(Self { id, sha256, signature })
     }
 }
@@ -169,7 +169,7 @@ impl SignatureFile {
     ) -> Result<Option<(TokenParts, &'a User)>> {
         let Some(token) = &self.token else { return Ok(None) };
         let user = self.genesis.user;
-        let text = token_statement(governance.log, &token.id, token.sha256);
+        let text = token_message(governance.log, &token.id, token.sha256);
         let evidence = VoteEvidence::Signature { signature: token.signature.clone() };
         let entry = governance.users.iter().find(|entry| entry.id == user).filter(|entry| {
             entry.approval_key(&self.genesis.key).is_some_and(|key| key.verify(&text, &evidence))

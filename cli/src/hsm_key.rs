@@ -94,9 +94,9 @@ impl HsmApprovalKey {
         &self.public
     }
 
-    /// Signs a statement, and verifies the token's signature.
-    pub fn sign(&self, statement: &str) -> Result<Bytes> {
-        let text = statement.as_bytes();
+    /// Signs an approval message, and verifies the token's signature.
+    pub fn sign(&self, approval_message: &str) -> Result<Bytes> {
+        let text = approval_message.as_bytes();
         let signed = match &self.public {
             EnrolledKey::Ed25519 { .. } => {
                 let scheme = EddsaParams::new(EddsaSignatureScheme::Ed25519);
@@ -110,7 +110,7 @@ impl HsmApprovalKey {
         let signature = Bytes(signed.map_err(call_failed("C_Sign"))?);
         let evidence = VoteEvidence::Signature { signature: signature.clone() };
         ensure!(
-            self.public.verify(statement, &evidence),
+            self.public.verify(approval_message, &evidence),
             "the token made a wrong signature: check the token and its library"
         );
         Ok(signature)
@@ -187,7 +187,7 @@ mod tests {
     const MODULE: &str = "/usr/lib/softhsm/libsofthsm2.so";
     /// DER of the printable string `edwards25519` (PKCS#11 3.0 §6.3.15).
     const EDWARDS: [u8; 14] = *b"\x13\x0cedwards25519";
-    const TEXT: &str = "Strongroom approval statement, version 1\n\nI agree.\n";
+    const TEXT: &str = "Strongroom approval message, version 1\n\nI agree.\n";
 
     /// Runs `body` in a child process with a fresh SoftHSM token, because a process can open only one. The child runs
     /// this test again, so `name` must be the calling test's.

@@ -103,10 +103,10 @@ impl OpenApprovalKey {
         }
     }
 
-    pub fn sign(&self, statement: &str) -> Result<Bytes> {
+    pub fn sign(&self, approval_message: &str) -> Result<Bytes> {
         match self {
-            Self::File(key) => Ok(key.sign(statement)),
-            Self::Token(key) => key.sign(statement),
+            Self::File(key) => Ok(key.sign(approval_message)),
+            Self::Token(key) => key.sign(approval_message),
         }
     }
 }

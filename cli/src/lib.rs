@@ -23,7 +23,7 @@
 //! - [`CliArguments`]: all commands.
 //! - [`follow()`]: the auto-approver.
 //! - [`ServerClient`]: sends requests.
-//! - [`Approve`]: shows a statement, and signs exactly this text.
+//! - [`Approve`]: shows an approval message, and signs exactly this text.
 //! - [`UserConfig`]: names the server, and a key in a file or in a PKCS#11 token ([`hsm_key`]).
 //! - [`SignerCommand`]: a short command. Copy it for a new one, and list that in `arguments.rs`.
 
@@ -53,7 +53,7 @@ mod user_config;
 mod airgap;
 mod wallet;
 
-pub use approve::{Approve, CheckedStatement};
+pub use approve::{Approve, CheckedApprovalMessage};
 pub use arguments::{CliArguments, log_warnings};
 pub use connection::ServerClient;
 pub use cosigners::{KeyProofCommand, PsbtCommand};

@@ -18,7 +18,7 @@ use strongroom_domain::{
     Amount, Asset, Rounding, Timestamp,
     policy::{CENTS, Label},
     price::{Quote, Quoted},
-    statement,
+    approval_message,
 };
 use strongroom_http::{direct_client, read_body};
 use strongroom_secrets::{confidential_url, outlive_terminal, read_secret_text};
@@ -204,7 +204,7 @@ impl AssetSource {
 
 /// Signs a price, and returns it as a line of the file that the server reads.
 fn signed_line(quote: Quote, key: &OpenApprovalKey) -> Result<String> {
-    let signature = key.sign(&statement::price(&quote))?;
+    let signature = key.sign(&approval_message::price(&quote))?;
     let Quote { asset, currency, minor_units, at } = quote;
     let line = serde_json::to_string(&Quoted { asset, currency, minor_units, at, signature })?;
     Ok(format!("{line}\n"))

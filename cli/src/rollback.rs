@@ -7,7 +7,7 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 use strongroom_domain::{
     governance::{Rollback, RollbackSignature},
-    statement,
+    approval_message,
 };
 use strongroom_secrets::{IfExists, write_durably};
 
@@ -49,7 +49,7 @@ impl RollbackCommand {
     pub(crate) fn run(&self, say: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Show { draft, config } => {
-                say.text(&statement::rollback(&read_json(draft)?, config.read()?.user_id()?))
+                say.text(&approval_message::rollback(&read_json(draft)?, config.read()?.user_id()?))
             }
             Self::Sign(sign) => sign.run(say),
         }
@@ -65,9 +65,9 @@ impl Sign {
         let signed = RollbackSignature {
             user,
             key: key.public().public().clone(),
-            signature: key.sign(&statement::rollback(&rollback, user))?,
+            signature: key.sign(&approval_message::rollback(&rollback, user))?,
         };
         write_durably(&self.out, &serde_json::to_vec_pretty(&signed)?, IfExists::Keep)?;
-        say.text(&statement::rollback(&rollback, user))
+        say.text(&approval_message::rollback(&rollback, user))
     }
 }

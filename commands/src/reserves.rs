@@ -23,7 +23,7 @@ use strongroom_domain::{
     missing_observers,
     protocol::SessionPurpose,
     reserves::{Claims, Committed, Counted, Epoch, OnChain, Proven, Reserve, Tree},
-    statement,
+    approval_message,
 };
 use strongroom_eventlog::reserves::{EpochFacts, TreeError};
 use strongroom_rpc::COPY_BATCH;
@@ -307,7 +307,7 @@ impl Epochs {
             let open = state.reserves.current(epoch).ok()?;
             let active_wallet = state.wallets.get(&wallet)?.active().ok()?;
             let log = state.governance.in_force().ok()?.log;
-            let text = statement::reserve_proof(log, open, wallet)?;
+            let text = approval_message::reserve_proof(log, open, wallet)?;
             Some((active_wallet.network, state.keys.get(&active_wallet.key)?.active().cloned(), text))
         });
         // Without a result, the epoch was closed meanwhile.

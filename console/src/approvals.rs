@@ -14,7 +14,7 @@ use strongroom_domain::{
     freeze::FreezeScope,
     policy::Label,
     proposal::{ProposedTransfer, Subject, TransferAnomaly},
-    statement::Vote,
+    approval_message::Vote,
 };
 use strongroom_projections::{Filter, PROPOSALS, Row, TRANSFERS};
 
@@ -25,7 +25,7 @@ use crate::{
     frame::{Page, PageContext},
     freezes::FreezeNotice,
     list::{ListFilter, Listing},
-    statement::{PaymentFacts, summary},
+    approval_message::{PaymentFacts, summary},
     withdrawals::destination_name,
 };
 
@@ -214,15 +214,15 @@ struct Approval<'a> {
     /// `approve` or `reject` if this user has voted and can't do so again. Otherwise it is empty.
     my_vote: String,
     queue: ApproverQueue<'a>,
-    /// `None` unless it is an open payment. Otherwise the page shows the statement's summary.
+    /// `None` unless it is an open payment. Otherwise the page shows the approval message's summary.
     facts: Option<PaymentFacts>,
     /// The client's other withdrawals.
     earlier: Option<Vec<Row>>,
     /// Why this user can't vote.
     hint: Option<String>,
     /// Empty if nobody can vote any more.
-    statement: &'a str,
-    /// The users in the statement who have a name.
+    approval_message: &'a str,
+    /// The users in the approval message who have a name.
     named: Vec<(&'a UserId, &'a Label)>,
     /// Empty if this user can't vote here.
     forms: Vec<Form<'a>>,
@@ -369,24 +369,24 @@ pub(super) async fn proposal(
     // A form is offered only if its vote would count, so that nobody signs in vain.
     let passkeys = application.passkeys_to_use(caller);
     let hint = hint(&context, id, !passkeys.is_empty());
-    let forms = match (&to_approve.statement, &to_reject.statement) {
+    let forms = match (&to_approve.approval_message, &to_reject.approval_message) {
         (Some(approve), Some(reject)) if hint.is_none() && !passkeys.is_empty() => {
             vec![Form::new("approve", approve), Form::new("reject", reject)]
         }
         _ => Vec::new(),
     };
-    // The facts come from the statement, not from the projection, because the browser compares them with it.
-    let statement = to_approve.statement.as_deref().unwrap_or_default();
-    let named = context.names.iter().filter(|(id, _)| statement.contains(&id.to_string()));
+    // The facts come from the approval message, not from the projection, because the browser compares them with it.
+    let approval_message = to_approve.approval_message.as_deref().unwrap_or_default();
+    let named = context.names.iter().filter(|(id, _)| approval_message.contains(&id.to_string()));
     let approval = Approval {
         context: &context,
         row: proposal,
         my_vote: if hint.is_some() { last_vote(proposal, &context.me()) } else { String::new() },
         queue: ApproverQueue::new(&context, proposal),
-        facts: PaymentFacts::read(statement),
+        facts: PaymentFacts::read(approval_message),
         earlier,
         hint,
-        statement,
+        approval_message,
         named: named.collect(),
         forms,
         differences: crate::policy::proposal_differences(&context, proposal).await?,

@@ -15,7 +15,7 @@ const FILES: &[(&str, &str, &[u8])] = &[
     ("strongroom.js", SCRIPT, include_bytes!("assets/strongroom.js")),
     ("server.js", SCRIPT, include_bytes!("assets/server.js")),
     ("passkey.js", SCRIPT, include_bytes!("assets/passkey.js")),
-    ("statement.js", SCRIPT, include_bytes!("assets/statement.js")),
+    ("approval-message.js", SCRIPT, include_bytes!("assets/approval-message.js")),
     ("receipt.js", SCRIPT, include_bytes!("assets/receipt.js")),
     ("icon.svg", "image/svg+xml", include_bytes!("assets/icon.svg")),
     ("plex-sans.woff2", FONT, include_bytes!("assets/plex-sans.woff2")),

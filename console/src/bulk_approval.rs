@@ -1,4 +1,4 @@
-//! `/approvals/bulk`: a user chooses transfers and book transfers, reads their statement, and signs it once.
+//! `/approvals/bulk`: a user chooses transfers and book transfers, reads their approval message, and signs it once.
 
 use askama::Template;
 use strongroom_api::{application::views::BulkApprovalMessage, failure::Failure, rest::Problem};
@@ -9,7 +9,7 @@ use crate::{
     approvals::{Form, freezes, largest_first, title, unusual},
     cells,
     frame::{Page, PageContext},
-    statement::summary,
+    approval_message::summary,
 };
 
 #[derive(Template)]
@@ -18,7 +18,7 @@ struct BulkApprovalPage<'a> {
     context: &'a PageContext,
     /// The proposals that the user can choose.
     offered: Vec<&'a Row>,
-    /// The statement about the chosen ones.
+    /// The approval message about the chosen ones.
     chosen: &'a BulkApprovalMessage,
     /// `None` until the user has chosen something.
     form: Option<Form<'a>>,
@@ -75,7 +75,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         context: &context,
         offered,
         chosen: &chosen,
-        form: chosen.statement.as_deref().map(|text| Form::new("approve", text)),
+        form: chosen.approval_message.as_deref().map(|text| Form::new("approve", text)),
         has_passkey: !passkeys.is_empty(),
         passkeys: serde_json::to_string(&passkeys).unwrap_or_default(),
     };

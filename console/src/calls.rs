@@ -8,7 +8,7 @@ use crate::{
     escape::{Markup, markup},
     format::plain,
     frame::PageContext,
-    statement::short_value,
+    approval_message::short_value,
 };
 
 #[derive(Template)]

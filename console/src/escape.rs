@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn a_statement_is_shown_byte_by_byte() {
+    fn an_approval_message_is_shown_byte_by_byte() {
         let text = "PAY  1 <LTC> & \"more\"\nTo: 'x'\n";
         let shown = markup(&Shown { text }).0;
         let read = shown

@@ -58,7 +58,7 @@ mod search;
 mod security;
 pub mod sign_in;
 mod sign_ins;
-mod statement;
+mod approval_message;
 mod bulk_approval;
 mod users;
 mod offline_sessions;

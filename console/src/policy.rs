@@ -5,7 +5,7 @@ use serde_json::Value;
 use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_domain::{
     Timestamp, governance::ActiveGovernance, policy::Policy, proposal::Subject,
-    statement::policy_facts,
+    approval_message::policy_facts,
 };
 use strongroom_projections::{Filter, POLICIES, PROPOSALS, Row};
 

@@ -6,7 +6,7 @@ use strongroom_domain::{
     Amount, UserId,
     labels::LabelTarget,
     policy::{CENTS, Policy},
-    statement::{PolicyDifference, policy_differences},
+    approval_message::{PolicyDifference, policy_differences},
 };
 
 use crate::{

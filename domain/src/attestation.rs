@@ -37,7 +37,7 @@ pub enum AttestedFact {
 #[serde(deny_unknown_fields)]
 pub struct Attestation {
     pub facts: BTreeSet<AttestedFact>,
-    /// Over [`crate::statement::attestation`].
+    /// Over [`crate::approval_message::attestation`].
     pub signed: ServiceAccountSignature,
 }
 

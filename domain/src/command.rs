@@ -22,7 +22,7 @@ use crate::{
     proposal::Subject,
     reconciliation::{DiscrepancyFound, DiscrepancyResolved},
     reserves, screening, signer,
-    statement::Vote,
+    approval_message::Vote,
     subjects,
     transfer::{self, AttemptAuthorized, AttemptRefused, AttemptSigned},
     wallet::{AddressDerived, OutPoint, Tier, Utxo},

@@ -87,7 +87,7 @@ pub mod reserves;
 pub mod screening;
 pub mod signer;
 mod state;
-pub mod statement;
+pub mod approval_message;
 mod stream;
 pub mod subjects;
 #[cfg(test)]

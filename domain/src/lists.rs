@@ -35,7 +35,7 @@ events! {
         /// When the entry before this one about the same list was signed, so that the custody server can't leave one out.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub after: Option<Timestamp>,
-        /// The compliance server's signature of [`crate::statement::list_read`].
+        /// The compliance server's signature of [`crate::approval_message::list_read`].
         pub signed: ServiceAccountSignature,
     }
 

@@ -8,7 +8,7 @@ use crate::{
     Bytes, Digest, Head, KeyId, LogId, Refusal, SignerId, Timestamp, TransferId,
     governance::ActiveGovernance,
     key::{Confirmed, EpochConfirmed},
-    statement,
+    approval_message,
 };
 use serde::{Deserialize, Serialize};
 
@@ -125,7 +125,7 @@ pub struct SignedHead {
     /// The number at the end of the log's name, which grows whenever the log gets a new name.
     pub name_number: u32,
     pub head: Head,
-    /// Ed25519 of the log's key over [`statement::head`].
+    /// Ed25519 of the log's key over [`approval_message::head`].
     pub signature: Bytes,
 }
 
@@ -138,8 +138,8 @@ impl SignedHead {
     }
 
     pub fn is_signed_by(&self, log: LogId, log_key: &Bytes) -> bool {
-        let text = statement::head(log, self.name_number, self.head);
-        statement::verify(log_key, &text, &self.signature)
+        let text = approval_message::head(log, self.name_number, self.head);
+        approval_message::verify(log_key, &text, &self.signature)
     }
 }
 
@@ -188,7 +188,7 @@ pub enum SignerResponse {
     },
     /// The signer has recorded durably that it abstains.
     Abstained {
-        /// Ed25519 of its identity key over [`crate::statement::abstention`].
+        /// Ed25519 of its identity key over [`crate::approval_message::abstention`].
         signature: Bytes,
     },
     /// Responds to [`SignerRequest::Step`], unless this was the last round of a ceremony.

@@ -108,7 +108,7 @@ impl fmt::Display for Purpose {
 }
 
 impl Command {
-    /// Who did it. The signature is over [`crate::statement::personal_data`].
+    /// Who did it. The signature is over [`crate::approval_message::personal_data`].
     pub const fn signed(&self) -> &ServiceAccountSignature {
         match self {
             Self::Erase(Erased { signed, .. })

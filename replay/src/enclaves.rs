@@ -10,7 +10,7 @@ use crate::{
 use dcap_qvl::{QuoteCollateralV3, verify::QuoteVerifier};
 use serde::Serialize;
 use std::path::Path;
-use strongroom_domain::{Bytes, Digest, Event, SignerId, Stream, signer::SignerEvent, statement};
+use strongroom_domain::{Bytes, Digest, Event, SignerId, Stream, signer::SignerEvent, approval_message};
 
 /// Intel's signed lists of revoked keys and of current firmware, for each kind of processor.
 pub struct Collateral {
@@ -83,7 +83,7 @@ impl Collateral {
             };
             let report = genuine.report.as_sgx().ok_or("it is not the proof of an SGX enclave")?;
             if report.report_data.as_slice() != report_data {
-                return Err("the enclave made it for another statement".to_owned());
+                return Err("the enclave made it for another message".to_owned());
             }
             return Ok(ProvenEnclave {
                 mrenclave: Digest(report.mr_enclave),
@@ -98,10 +98,10 @@ impl Collateral {
         Err(reasons.join("; "))
     }
 
-    fn outcome(&self, quote: Option<&Bytes>, statement: &str) -> EnclaveOutcome {
+    fn outcome(&self, quote: Option<&Bytes>, message: &str) -> EnclaveOutcome {
         let Some(quote) = quote else { return EnclaveOutcome::NoProof };
         // Report data has 64 bytes, so zeros follow the hash.
-        let report_data = [Digest::sha256(statement.as_bytes()).0, [0; 32]].concat();
+        let report_data = [Digest::sha256(message.as_bytes()).0, [0; 32]].concat();
         self.verify(quote.as_slice(), &report_data)
             .map_or_else(EnclaveOutcome::Invalid, EnclaveOutcome::Valid)
     }
@@ -121,7 +121,7 @@ pub fn enclaves(
             let Event::Signer(SignerEvent::Reached(reached)) = event else { continue };
             let governance = checked.verifier.governance()?;
             let report = &reached.report;
-            let text = statement::build_report(governance.log, *signer, &report.running, report.at);
+            let text = approval_message::build_report(governance.log, *signer, &report.running, report.at);
             checks.push(EnclaveCheck {
                 position: checked.position(),
                 signer: *signer,
@@ -178,10 +178,10 @@ mod tests {
     }
 
     #[test]
-    fn a_real_proof_of_another_statement_is_invalid() {
+    fn a_real_proof_of_another_message_is_invalid() {
         let collateral = Collateral::read(&[COLLATERAL], VALID_AT_S).unwrap();
-        let outcome = collateral.outcome(Some(&Bytes(QUOTE.to_vec())), "a signer's statement");
-        let reason = "the enclave made it for another statement".to_owned();
+        let outcome = collateral.outcome(Some(&Bytes(QUOTE.to_vec())), "a signer's message");
+        let reason = "the enclave made it for another message".to_owned();
         assert_eq!(outcome, EnclaveOutcome::Invalid(reason));
     }
 }

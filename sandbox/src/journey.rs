@@ -97,16 +97,16 @@ impl Desk {
         for approver in self.institution.approvers.iter().take(2) {
             let key = approver.approval_key();
             let client = self.client(approver);
-            let read = || text(&client.get(&format!("{path}?vote=approve")).ok(), "statement");
-            // Some statements show what can change at any moment, such as the programs that signers run. A user
+            let read = || text(&client.get(&format!("{path}?vote=approve")).ok(), "approval_message");
+            // Some approval messages show what can change at any moment, such as the programs that signers run. A user
             // would then read the new one, and sign again.
             let response = loop {
-                let statement = read();
-                let signature = key.sign(&statement);
+                let approval_message = read();
+                let signature = key.sign(&approval_message);
                 let body =
                     json!({ "vote": "approve", "key": key.public_key(), "signature": signature });
                 let response = client.post(&path, &body);
-                if response.body["code"] != "approval-signature" || read() == statement {
+                if response.body["code"] != "approval-signature" || read() == approval_message {
                     break response;
                 }
             };

@@ -186,7 +186,7 @@ impl Withdrawals {
         let body = json!({
             "proposals": proposals,
             "key": key.public_key().to_string(),
-            "signature": key.sign(&text(&shown, "statement")).to_string(),
+            "signature": key.sign(&text(&shown, "approval_message")).to_string(),
         });
         let response = self.post(path, &body, approver).await;
         assert_eq!(response["left_out"], json!([]), "every approval must count");
@@ -260,14 +260,14 @@ impl Withdrawals {
         })
     }
 
-    /// Reads the statement and signs it. Returns how long the vote took.
+    /// Reads the approval message and signs it. Returns how long the vote took.
     async fn approve(&self, proposal: &str, approver: &Speaker) -> Duration {
         let path = format!("/approvals/{proposal}");
         let shown = self.http.get(format!("{}/api/v1{path}", self.url));
         let shown = shown.query(&[("approver", approver.id.as_str()), ("vote", "approve")]);
         let shown = self.send(shown, approver).await;
         let key = approver.key.as_ref().expect("an approver");
-        let signature = key.sign(&text(&shown, "statement"));
+        let signature = key.sign(&text(&shown, "approval_message"));
         let body = json!({
             "vote": "approve",
             "key": key.public_key().to_string(),

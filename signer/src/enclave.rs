@@ -25,13 +25,13 @@ pub enum EnclaveError {
     OtherType(String),
 }
 
-/// Returns a proof (an SGX quote) with the SHA-256 of `statement`. Returns `None` outside of an enclave, and
+/// Returns a proof (an SGX quote) with the SHA-256 of `message`. Returns `None` outside of an enclave, and
 /// if its manifest turns attestation off.
-pub fn proof(statement: &str) -> Result<Option<Bytes>, EnclaveError> {
-    proof_from(Path::new(ATTESTATION_DIRECTORY), statement)
+pub fn proof(message: &str) -> Result<Option<Bytes>, EnclaveError> {
+    proof_from(Path::new(ATTESTATION_DIRECTORY), message)
 }
 
-fn proof_from(directory: &Path, statement: &str) -> Result<Option<Bytes>, EnclaveError> {
+fn proof_from(directory: &Path, message: &str) -> Result<Option<Bytes>, EnclaveError> {
     let failed = |file| move |source| EnclaveError::File { file, source };
     let attestation_type = match fs::read_to_string(directory.join("attestation_type")) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -43,7 +43,7 @@ fn proof_from(directory: &Path, statement: &str) -> Result<Option<Bytes>, Enclav
         other => return Err(EnclaveError::OtherType(other.to_owned())),
     }
     // Report data has 64 bytes, so zeros follow the hash.
-    let report_data = [Digest::sha256(statement.as_bytes()).0, [0; 32]].concat();
+    let report_data = [Digest::sha256(message.as_bytes()).0, [0; 32]].concat();
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     // Gramine takes the data when the file is closed, which `write` does before it returns.
     fs::write(directory.join("user_report_data"), report_data)
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn the_enclave_gets_the_hash_of_the_statement() {
+    fn the_enclave_gets_the_hash_of_the_message() {
         let directory = directory_with("dcap");
         fs::write(directory.path().join("quote"), [3, 0, 2]).unwrap();
         assert_eq!(proof_from(directory.path(), "abc").unwrap(), Some(Bytes(vec![3, 0, 2])));

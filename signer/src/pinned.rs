@@ -12,7 +12,7 @@ pub struct TrustAnchor {
     /// The leaf of entry 1.
     pub genesis: Digest,
     pub signer: SignerId,
-    /// This signer's Ed25519 key for statements.
+    /// This signer's Ed25519 key for messages.
     pub identity_key: [u8; 32],
     /// This signer's Ed25519 key for cosignatures.
     pub witness_key: [u8; 32],

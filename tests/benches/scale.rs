@@ -26,7 +26,7 @@ use std::{
 
 use futures::{StreamExt as _, stream};
 use strongroom_commands::{Bus, LogClock, Request};
-use strongroom_domain::statement::Vote;
+use strongroom_domain::approval_message::Vote;
 use strongroom_domain::{
     Actor, Command, Digest, SignerId, Timestamp,
     protocol::{LogEntry, SignerRequest},

@@ -9,7 +9,7 @@ use strongroom_domain::{
     governance::{Role, User, UserChange},
     policy::Policy,
     proposal::{Proposal, Subject},
-    statement::{SignedVote, Vote},
+    approval_message::{SignedVote, Vote},
 };
 use strongroom_projections::{Filter, PROPOSALS, Page, Row};
 use utoipa::{IntoParams, ToSchema};
@@ -240,7 +240,7 @@ fn check_relayed(
 }
 
 impl Application {
-    /// Returns a proposal, and the statement that an approver signs to vote on it.
+    /// Returns a proposal, and the approval message that an approver signs to vote on it.
     pub async fn approval(
         &self,
         caller: &Caller,
@@ -251,9 +251,9 @@ impl Application {
         let proposal = self.row(caller, &PROPOSALS, id).await?;
         let approver = approver.unwrap_or(caller.user);
         let vote = vote.unwrap_or(Vote::Approve);
-        // The statement exists only while the proposal is open, so a closed one is shown without it.
-        let statement = self.bus().statement(id, vote, approver).ok();
-        Ok(views::Approval { proposal, approver: approver.to_string(), vote, statement })
+        // The approval message exists only while the proposal is open, so a closed one is shown without it.
+        let approval_message = self.bus().approval_message(id, vote, approver).ok();
+        Ok(views::Approval { proposal, approver: approver.to_string(), vote, approval_message })
     }
 
     /// Refuses if the caller can't vote on the proposal now.

@@ -95,7 +95,7 @@ struct BulkApprove {
 }
 
 impl Application {
-    /// Returns the statement about those of the chosen proposals that the caller can approve. Without a choice, it is
+    /// Returns the approval message about those of the chosen proposals that the caller can approve. Without a choice, it is
     /// about the oldest that wait for the caller.
     pub async fn bulk_approval_message(
         &self,
@@ -106,10 +106,10 @@ impl Application {
             return Err(Failure::Malformed(format!("name at most {MAX_BULK_APPROVALS} proposals")));
         }
         let now = self.bus().now();
-        let statement = self.bus().read(|state| statement_view(state, chosen, caller.user, now));
+        let approval_message = self.bus().read(|state| message_view(state, chosen, caller.user, now));
         // The text names entries by their hashes. Until they are durable, a crash can put others in their place.
         self.bus().durable().await;
-        Ok(statement?)
+        Ok(approval_message?)
     }
 
     async fn bulk_approve(
@@ -141,7 +141,7 @@ impl Application {
     }
 }
 
-fn statement_view(
+fn message_view(
     state: &State,
     chosen: Option<&[ProposalId]>,
     approver: UserId,
@@ -156,12 +156,12 @@ fn statement_view(
             Err(refusal) => left_out.push(left_out_view(id, refusal)),
         }
     }
-    let statement =
+    let approval_message =
         (!proposals.is_empty()).then(|| bulk_approval_message(state, &proposals, approver));
     Ok(views::BulkApprovalMessage {
         approver: approver.to_string(),
         proposals: as_texts(&proposals),
-        statement: statement.transpose()?,
+        approval_message: approval_message.transpose()?,
         left_out,
     })
 }

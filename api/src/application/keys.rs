@@ -25,7 +25,7 @@ use strongroom_domain::{
     policy::Label,
     restoring_change,
     signer::Quarantined,
-    statement,
+    approval_message,
 };
 use utoipa::ToSchema;
 use uuid::Uuid;
@@ -183,7 +183,7 @@ struct RecordBackup(BackedUp);
 struct RecordDrill(RecoveryDrilled);
 
 impl Application {
-    /// Records a signer's signed statement that it split its share among officers.
+    /// Records a signer's signed message that it split its share among officers.
     async fn record_backup(
         self,
         call: Call<RecordBackup>,
@@ -206,7 +206,7 @@ impl Application {
         self.respond(&caller, idempotency, Command::BackUpKey { key, backed_up }, response).await
     }
 
-    /// Records a signer's signed statement that the officers' shards restored its share.
+    /// Records a signer's signed message that the officers' shards restored its share.
     async fn record_drill(self, call: Call<RecordDrill>) -> Result<views::BackupRecorded, Failure> {
         let key: KeyId = call.id()?;
         let Call { caller, request: RecordDrill(drilled), idempotency, .. } = call;
@@ -243,7 +243,7 @@ impl Application {
 struct ProveCosigner {
     /// The cosigner's place in the key's descriptor, starting at 1.
     place: u16,
-    /// The signature over the statement, in hex. `strongroom-signer offline prove` prints it. A hardware
+    /// The signature over the message, in hex. `strongroom-signer offline prove` prints it. A hardware
     /// wallet's signed message (BIP 137) is accepted too.
     #[schema(value_type = String)]
     signature: Bytes,
@@ -253,7 +253,7 @@ struct ProveCosigner {
 struct KeyToProve {
     active: ActiveKey,
     cosigner_set: CosignerSet,
-    statement: String,
+    message: String,
 }
 
 impl Application {
@@ -264,12 +264,12 @@ impl Application {
             Ok::<_, Failure>((active, state.governance.in_force()?.log))
         })?;
         let cosigner_set = self.stop_if_corrupt(cosigner_set_of(&active))?;
-        let statement = statement::proof_of_possession(log, id, active.epoch, active.proven_as());
-        Ok(KeyToProve { active, cosigner_set, statement })
+        let message = approval_message::proof_of_possession(log, id, active.epoch, active.proven_as());
+        Ok(KeyToProve { active, cosigner_set, message })
     }
 
-    fn key_proof(&self, id: KeyId) -> Result<views::CosignerStatement, Failure> {
-        let KeyToProve { active, cosigner_set, statement } = self.key_to_prove(id)?;
+    fn key_proof(&self, id: KeyId) -> Result<views::CosignerMessage, Failure> {
+        let KeyToProve { active, cosigner_set, message } = self.key_to_prove(id)?;
         let each = cosigner_set.descriptor.keys().iter().enumerate().map(|(index, key)| {
             let place = u16::try_from(index.saturating_add(1)).unwrap_or(u16::MAX);
             views::KeyCosigner {
@@ -280,13 +280,13 @@ impl Application {
                 proven: active.parts.contains_key(&place),
             }
         });
-        Ok(views::CosignerStatement {
+        Ok(views::CosignerMessage {
             key: id.to_string(),
             epoch: active.epoch,
             proven: matches!(active.proof, PossessionStatus::Given { epoch } if epoch == active.epoch),
             descriptor: cosigner_set.descriptor.to_string(),
             cosigners: each.collect(),
-            statement,
+            message,
         })
     }
 
@@ -296,11 +296,11 @@ impl Application {
     ) -> Result<views::CosignerRecorded, Failure> {
         let key: KeyId = call.id()?;
         let Call { caller, request: ProveCosigner { place, signature }, idempotency, .. } = call;
-        let KeyToProve { active, cosigner_set, statement } = self.key_to_prove(key)?;
+        let KeyToProve { active, cosigner_set, message } = self.key_to_prove(key)?;
         let epoch = active.epoch;
         let index = usize::from(place).checked_sub(1);
         let index = index.ok_or_else(|| Failure::Malformed("`place` starts at 1".to_owned()))?;
-        verify_cosigner(&cosigner_set.descriptor, index, epoch, &statement, &signature)
+        verify_cosigner(&cosigner_set.descriptor, index, epoch, &message, &signature)
             .map_err(|error| Failure::Malformed(error.to_string()))?;
         let proven = CosignerProven { epoch, place, signature };
         let response = json!({ "key": key, "place": place });

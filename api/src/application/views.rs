@@ -284,7 +284,7 @@ responses! {
 
 views! {
     /// What the cosigners of a multisig key sign to show that they can.
-    CosignerStatement {
+    CosignerMessage {
         /// The key's id.
         key: String,
         /// Counts how often the key got new shares. It starts at 1.
@@ -297,7 +297,7 @@ views! {
         /// Everybody who can sign.
         cosigners: Vec<KeyCosigner>,
         /// The text that each cosigner signs. `strongroom-signer offline prove` shows it again.
-        statement: String,
+        message: String,
     }
     /// Somebody who can sign with a multisig key.
     KeyCosigner {
@@ -656,9 +656,9 @@ views! {
         approver: String,
         /// The vote that the text gives: `approve` or `reject`.
         #[schema(value_type = String)]
-        vote: strongroom_domain::statement::Vote,
+        vote: strongroom_domain::approval_message::Vote,
         /// The text to sign, byte by byte. Empty if nobody can vote any more.
-        statement: Option<String>,
+        approval_message: Option<String>,
     }
     /// The text that approves several proposals with one signature.
     BulkApprovalMessage {
@@ -667,7 +667,7 @@ views! {
         /// The proposals that the text lists, in its order.
         proposals: Vec<String>,
         /// The text to sign, byte by byte. Empty if it would list no proposal.
-        statement: Option<String>,
+        approval_message: Option<String>,
         /// The proposals that were asked for, and that the text doesn't list.
         left_out: Vec<LeftOutProposal>,
     }

@@ -1,5 +1,5 @@
 //! Verifies a cosigner's signature in the proof of possession of a multisig key. Hardware wallets that sign
-//! no digests can sign the statement as a message (BIP 137).
+//! no digests can sign the text as a message (BIP 137).
 
 use super::{PROOF_BRANCH, ProofOfPossessionError, digest};
 use crate::bitcoin::{
@@ -13,7 +13,7 @@ use bitcoin::{
 };
 use strongroom_domain::Bytes;
 
-/// Verifies that the cosigner at `place`, which counts from 0, signed the statement.
+/// Verifies that the cosigner at `place`, which counts from 0, signed the message.
 ///
 /// An extended key signs with its child `2/epoch`, a fixed key with itself. A signature has 64
 /// bytes over [`digest`], in the form of the wallet's own signatures (ECDSA with low *s*, or BIP
@@ -22,7 +22,7 @@ pub fn verify_cosigner(
     descriptor: &Descriptor,
     place: usize,
     epoch: u32,
-    statement: &str,
+    message: &str,
     signature: &Bytes,
 ) -> Result<(), ProofOfPossessionError> {
     let refuse = || ProofOfPossessionError::Signature { place: place.saturating_add(1) };
@@ -30,11 +30,11 @@ pub fn verify_cosigner(
     let public = proving_key(key, epoch).ok_or_else(refuse)?;
     let is_valid = match (signature.array::<64>(), signature.array::<65>()) {
         (Some(signature), _) => {
-            descriptor.script_type().verifies(&public, &digest(statement), &signature)
+            descriptor.script_type().verifies(&public, &digest(message), &signature)
         }
         // A fixed key is also the key of every address, and its owner may have signed such a
         // message for another purpose.
-        (None, Some(signature)) if key.derives() => verify_message(statement, &signature, &public),
+        (None, Some(signature)) if key.derives() => verify_message(message, &signature, &public),
         (None, _) => false,
     };
     if is_valid { Ok(()) } else { Err(refuse()) }
@@ -51,8 +51,8 @@ fn proving_key(key: &KeyExpression, epoch: u32) -> Option<PublicKey> {
     }
 }
 
-fn verify_message(statement: &str, signature: &[u8; 65], public: &PublicKey) -> bool {
+fn verify_message(message: &str, signature: &[u8; 65], public: &PublicKey) -> bool {
     let recovered = MessageSignature::from_slice(signature)
-        .and_then(|signature| signature.recover_pubkey(&SECP, signed_msg_hash(statement)));
+        .and_then(|signature| signature.recover_pubkey(&SECP, signed_msg_hash(message)));
     recovered.is_ok_and(|recovered| recovered.inner == *public)
 }

@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 use strongroom_domain::{
     Bytes, KeyId, State,
     key::{ActiveKey, KeyScheme, Protocol, Proven},
-    statement,
+    approval_message,
 };
 
 mod cosigner;
@@ -36,7 +36,7 @@ pub enum ProofOfPossessionError {
     Count { wanted: usize, actual: usize },
     #[error("the public key is not that of a {} key", protocol.name())]
     Key { protocol: Protocol },
-    /// The signature is another key's, for another statement, or in a second form.
+    /// The signature is another key's, for another message, or in a second form.
     #[error("signature {place} is not this key's signature of its proof of possession")]
     Signature {
         /// Counts from 1.
@@ -44,14 +44,14 @@ pub enum ProofOfPossessionError {
     },
 }
 
-/// SHA-256 of the domain, a zero byte and the statement
-/// ([`strongroom_domain::statement::proof_of_possession`]).
+/// SHA-256 of the domain, a zero byte and the message
+/// ([`strongroom_domain::approval_message::proof_of_possession`]).
 ///
 /// No transaction has this digest: Bitcoin's are tagged hashes (BIP 340) or begin with other
 /// bytes, Ethereum's are Keccak-256, Starknet's Poseidon. Tron's are SHA-256 too, but contain their
 /// sender's account, which is no text.
-pub fn digest(statement: &str) -> [u8; 32] {
-    Sha256::new().chain_update(DOMAIN).chain_update(statement.as_bytes()).finalize().into()
+pub fn digest(message: &str) -> [u8; 32] {
+    Sha256::new().chain_update(DOMAIN).chain_update(message.as_bytes()).finalize().into()
 }
 
 /// The path of the child that signs the proof of possession of an epoch. No address has it.
@@ -61,9 +61,9 @@ pub const fn path(epoch: u32) -> KeyPath {
 
 /// The message that the participants of a threshold key sign. An Ed25519 key signs with itself, although it
 /// has children: no transaction looks like the message (docs/decisions/0037-ed25519-in-shares.md).
-pub fn payload(protocol: Protocol, epoch: u32, statement: &str) -> SigningPayload {
+pub fn payload(protocol: Protocol, epoch: u32, message: &str) -> SigningPayload {
     let path = (protocol != Protocol::FrostEd25519).then(|| path(epoch));
-    SigningPayload { path, message: digest(statement).to_vec() }
+    SigningPayload { path, message: digest(message).to_vec() }
 }
 
 /// Verifies the proof of possession of an event `key.proven`. `state` is the log's state after it.
@@ -76,7 +76,7 @@ pub fn check_proven(
     let (Some(active), Ok(governance)) = (active, state.governance.in_force()) else {
         return Err(ProofOfPossessionError::NoKey);
     };
-    let text = statement::proof_of_possession(governance.log, id, proven.epoch, active.proven_as());
+    let text = approval_message::proof_of_possession(governance.log, id, proven.epoch, active.proven_as());
     verify_proof(active, proven.epoch, &text, &proven.signatures)
 }
 
@@ -85,7 +85,7 @@ pub fn check_proven(
 pub fn verify_proof(
     active: &ActiveKey,
     epoch: u32,
-    statement: &str,
+    message: &str,
     signatures: &[Bytes],
 ) -> Result<(), ProofOfPossessionError> {
     let protocol = active.plan.protocol;
@@ -94,7 +94,7 @@ pub fn verify_proof(
         let [signature] = signatures else {
             return Err(ProofOfPossessionError::Count { wanted: 1, actual });
         };
-        let is_valid = is_signed(active, epoch, &digest(statement), signature);
+        let is_valid = is_signed(active, epoch, &digest(message), signature);
         let is_valid = is_valid.ok_or(ProofOfPossessionError::Key { protocol })?;
         return if is_valid { Ok(()) } else { Err(ProofOfPossessionError::Signature { place: 1 }) };
     }
@@ -105,7 +105,7 @@ pub fn verify_proof(
         return Err(ProofOfPossessionError::Count { wanted, actual });
     }
     signatures.iter().enumerate().try_for_each(|(place, signature)| {
-        verify_cosigner(&cosigner_set.descriptor, place, epoch, statement, signature)
+        verify_cosigner(&cosigner_set.descriptor, place, epoch, message, signature)
     })
 }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use strongroom_domain::{
     Bytes, KeyId, LogId, ProposalId, SignerId,
     key::{ActiveKey, CeremonyPlan, PossessionStatus, Protocol},
-    statement,
+    approval_message,
 };
 
 use super::{ProofOfPossessionError, digest, path, verify_proof};
@@ -47,7 +47,7 @@ pub(crate) fn active(protocol: Protocol, public_key: Vec<u8>) -> ActiveKey {
 }
 
 fn text(key: KeyId, epoch: u32, active: &ActiveKey) -> String {
-    statement::proof_of_possession(id::<LogId>(4), key, epoch, &active.public_key)
+    approval_message::proof_of_possession(id::<LogId>(4), key, epoch, &active.public_key)
 }
 
 fn secret() -> SecretKey {
@@ -113,11 +113,11 @@ fn a_proof_of_possession_of_another_key_or_epoch_is_refused() {
                 ecdsa(digest)
             }
         };
-        let statement = text(key(), 2, &active);
-        assert_eq!(verify_proof(&active, 2, &statement, &[proof_for(key(), 2)]), Ok(()));
+        let message = text(key(), 2, &active);
+        assert_eq!(verify_proof(&active, 2, &message, &[proof_for(key(), 2)]), Ok(()));
         for wrong in [proof_for(key(), 1), proof_for(id(9), 2)] {
             assert_eq!(
-                verify_proof(&active, 2, &statement, &[wrong]),
+                verify_proof(&active, 2, &message, &[wrong]),
                 Err(ProofOfPossessionError::Signature { place: 1 })
             );
         }

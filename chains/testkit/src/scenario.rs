@@ -11,7 +11,7 @@ use strongroom_domain::{
     governance::{Enrollment, GovernanceConfig, Role},
     key::{Proven, RoundPublished},
     policy::Policy,
-    statement,
+    approval_message,
     wallet::Tier,
 };
 use strongroom_domain_testkit::{
@@ -150,7 +150,7 @@ fn create_key(ledger: &mut TestLedger, ids: TestWallet, keys: &WalletKeys) {
         ledger.run(confirm_key(LOG, key, signer, keys.public_key.clone(), Bytes::default()));
     }
     let signatures =
-        vec![(keys.prove)(&statement::proof_of_possession(LOG, key, 1, &keys.public_key))];
+        vec![(keys.prove)(&approval_message::proof_of_possession(LOG, key, 1, &keys.public_key))];
     ledger.run(Command::ProveKey { key, proven: Proven { epoch: 1, signatures } });
 }
 

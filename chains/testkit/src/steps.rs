@@ -9,7 +9,7 @@ use strongroom_domain::{
     policy::{Label, Policy},
     proposal::{BookTransfer, Subject},
     signer::{BuildReport, SignerBuild},
-    statement::{self, Vote},
+    approval_message::{self, Vote},
     transfer::{AttemptAuthorized, AttemptRefused, AttemptSigned, Confirmed},
     wallet::{AddressDerived, OutPoint, Utxo},
 };
@@ -142,7 +142,7 @@ impl Steps for TestLedger {
 
     fn report_build(&mut self, n: u8, running: SignerBuild, enclave: Option<Bytes>) {
         let (signer, at) = (signer(n), self.now);
-        let signature = sign(&key_of(signer.0), &statement::build_report(LOG, signer, &running, at));
+        let signature = sign(&key_of(signer.0), &approval_message::build_report(LOG, signer, &running, at));
         let report = BuildReport { running, enclave, at, signature };
         self.run(Command::ReachSigner { signer, report });
     }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use strongroom_credentials::approval_key::ApprovalKey;
-use strongroom_domain::{price::Quoted, statement};
+use strongroom_domain::{price::Quoted, approval_message};
 use strongroom_secrets::{IfExists, Secret, write_durably};
 
 use super::*;
@@ -78,7 +78,7 @@ async fn a_bad_source_gets_no_new_price_and_stops_no_other() {
     assert_eq!(priced, ["ethereum/dated", "ethereum/good", "ethereum/once"]);
     let good = &first["ethereum/good"];
     assert_eq!(good.minor_units, Amount::new(110));
-    assert!(statement::verify(&public, &statement::price(&Quote::from(good)), &good.signature));
+    assert!(approval_message::verify(&public, &approval_message::price(&Quote::from(good)), &good.signature));
     assert!(first["ethereum/dated"].at.to_string().starts_with("2023-11-14T22:13:20"));
 
     feed.renew(&key).await.unwrap();

@@ -31,7 +31,7 @@ use std::{
 };
 use strongroom_domain::{
     Actor, Command, ErrorCode, ProposalId, Refusal, State, Timestamp, UserId, proposal_context,
-    statement::{self, Vote},
+    approval_message::{self, Vote},
 };
 use strongroom_store::{AppendLog, Position, ReadError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -123,8 +123,8 @@ impl Bus {
         is_settled.then(|| READING.with_borrow_mut(|()| look(&core.state)))
     }
 
-    /// Returns the statement that an approver reads and signs. Refused unless the proposal is open.
-    pub fn statement(
+    /// Returns the approval message that an approver reads and signs. Refused unless the proposal is open.
+    pub fn approval_message(
         &self,
         proposal: ProposalId,
         vote: Vote,
@@ -134,12 +134,12 @@ impl Bus {
         self.read(|state| {
             let context = proposal_context(state, proposal)?;
             let votes = state.proposals.get(&proposal).and_then(|proposal| proposal.votes());
-            // The statement names the entry that opened the proposal by its hash. Until that entry is durable, a crash
+            // The approval message names the entry that opened the proposal by its hash. Until that entry is durable, a crash
             // can put another one in its place, and then nobody could use the signature.
             let votes = votes.filter(|_| context.opened_at.position <= durable);
             let not_open = || Refusal::new(ErrorCode::ProposalNotOpen, "the proposal is not open");
             let votes = votes.ok_or_else(not_open)?;
-            Ok(statement::approval(state, &context, votes, vote, approver))
+            Ok(approval_message::approval(state, &context, votes, vote, approver))
         })
     }
 

@@ -15,7 +15,7 @@ use strongroom_domain::{
     governance::Role,
     key::{ActiveKey, KeyScheme, Proven},
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
-    statement,
+    approval_message,
 };
 use uuid::Uuid;
 
@@ -85,7 +85,7 @@ impl Proofs {
         let log =
             self.bus.read(|state| state.governance.in_force().map(|governance| governance.log));
         let log = log.map_err(wait)?;
-        let text = statement::proof_of_possession(log, key, active.epoch, active.proven_as());
+        let text = approval_message::proof_of_possession(log, key, active.epoch, active.proven_as());
         if active.plan.protocol.scheme() == KeyScheme::Multisig {
             return self.prove_by_cosigners(active, &text).await;
         }

@@ -8,7 +8,7 @@ use std::{io::Write, sync::Arc, time::Duration};
 use strongroom_domain::{
     Bytes, Head, SignerId,
     protocol::{SignedHead, SignerRequest, SignerResponse},
-    statement,
+    approval_message,
 };
 use strongroom_eventlog::{HashChain, export::ExportWriter};
 use strongroom_transport::TlsKey;
@@ -24,7 +24,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Signs with the log's Ed25519 key.
 pub trait HeadSigner: Send + Sync {
-    /// Signs a text of [`statement::head`] with the private key of `log_key`.
+    /// Signs a text of [`approval_message::head`] with the private key of `log_key`.
     fn sign_head(&self, log_key: &Bytes, text: &str) -> Result<Bytes, String>;
 }
 
@@ -38,7 +38,7 @@ pub(super) fn sign_head(
         let governance = state.governance.in_force().map_err(|refusal| refusal.reason)?;
         Ok::<_, String>((governance.log, governance.rollbacks, governance.log_key.clone()))
     })?;
-    let signature = head_signer.sign_head(&log_key, &statement::head(log, name_number, head))?;
+    let signature = head_signer.sign_head(&log_key, &approval_message::head(log, name_number, head))?;
     Ok(SignedHead { name_number, head, signature })
 }
 

@@ -9,7 +9,7 @@ use strongroom_domain::{
     audit::check_member,
     check_request_frozen, check_trusted,
     protocol::{SignerRequest, SignerResponse},
-    statement,
+    approval_message,
     transfer::{Abstention, Attempts, ReturnPurpose},
 };
 
@@ -144,10 +144,10 @@ impl Transfers {
             let abstention = Abstention { signer, signature: signature.clone() };
             let is_valid = self.bus.read(|state| {
                 state.governance.in_force().is_ok_and(|governance| {
-                    let text = statement::abstention(governance.log, transfer, signer);
+                    let text = approval_message::abstention(governance.log, transfer, signer);
                     let enrolled = governance.signers.get(&signer);
                     enrolled.is_some_and(|enrolled| {
-                        statement::verify(&enrolled.identity_key, &text, signature)
+                        approval_message::verify(&enrolled.identity_key, &text, signature)
                     })
                 })
             });

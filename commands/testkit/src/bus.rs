@@ -13,7 +13,7 @@ use strongroom_domain::{
     next_path,
     policy::Policy,
     proposal::Subject,
-    statement::Vote,
+    approval_message::Vote,
     transfer::Transfer,
     wallet::{AddressDerived, Tier},
 };
@@ -67,7 +67,7 @@ pub trait BusExt {
 
     /// `who`'s approval. Asserts that it signs the message that the bus shows to approvers.
     fn approval(&self, proposal: ProposalId, who: UserId) -> Request {
-        let shown = self.bus().statement(proposal, Vote::Approve, who).unwrap();
+        let shown = self.bus().approval_message(proposal, Vote::Approve, who).unwrap();
         self.bus().read(|state| {
             assert_eq!(shown, builders::approval_message(state, proposal, who, Vote::Approve));
             Request::new(builders::vote(state, proposal, who, Vote::Approve), Actor::User(who))

@@ -60,7 +60,7 @@ impl ApprovalKey {
         Bytes(self.0.verifying_key().to_bytes().to_vec())
     }
 
-    pub fn sign(&self, statement: &str) -> Bytes {
-        Bytes(self.0.sign(statement.as_bytes()).to_bytes().to_vec())
+    pub fn sign(&self, approval_message: &str) -> Bytes {
+        Bytes(self.0.sign(approval_message.as_bytes()).to_bytes().to_vec())
     }
 }

@@ -3,7 +3,7 @@
 import { explain, make, makeApprovalKey, makeInvitation, prove, word } from "./passkey.js";
 import { check } from "./receipt.js";
 import { Refused, act, ask, csv, me, plain, record } from "./server.js";
-import { checked, checkedBulk } from "./statement.js";
+import { checked, checkedBulk } from "./approval-message.js";
 
 const $ = (selector) => document.querySelector(selector);
 const $$ = (selector) => Array.from(document.querySelectorAll(selector));

@@ -7,7 +7,7 @@ mod web_authn;
 #[cfg(test)]
 mod tests;
 
-use crate::{Bytes, ErrorCode, Refusal, statement};
+use crate::{Bytes, ErrorCode, Refusal, approval_message};
 use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier as _};
 use serde::{Deserialize, Serialize};
 
@@ -81,7 +81,7 @@ impl ApprovalKey {
     /// Checks that the key is valid, and that a passkey's origin belongs to its relying party.
     pub fn check(&self) -> Result<(), Refusal> {
         match self {
-            Self::Ed25519 { key } if !statement::is_public_key(key) => {
+            Self::Ed25519 { key } if !approval_message::is_public_key(key) => {
                 ErrorCode::ApprovalKeyInvalid.refuse(format!("{key} is not an Ed25519 public key"))
             }
             Self::P256 { key } | Self::WebAuthn { key, .. } if p256_key(key).is_none() => {
@@ -99,7 +99,7 @@ impl ApprovalKey {
     pub fn verify(&self, text: &str, evidence: &VoteEvidence) -> bool {
         match (self, evidence) {
             (Self::Ed25519 { key }, VoteEvidence::Signature { signature }) => {
-                statement::verify(key, text, signature)
+                approval_message::verify(key, text, signature)
             }
             (Self::P256 { key }, VoteEvidence::Signature { signature }) => {
                 verify_p256(key, text, signature)

@@ -5,7 +5,7 @@ use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use p256::ecdsa::{SigningKey, signature::Signer as _};
 use sha2::{Digest as _, Sha256};
 
-const TEXT: &str = "Strongroom approval statement, version 1\n\nI agree.\n";
+const TEXT: &str = "Strongroom approval message, version 1\n\nI agree.\n";
 const RP: &str = "custody.example";
 const ORIGIN: &str = "https://approve.custody.example";
 /// The user was present and verified, and the passkey is backed up.
@@ -57,7 +57,7 @@ fn valid_assertion() -> VoteEvidence {
 }
 
 #[test]
-fn a_passkey_signs_only_the_statement_that_it_was_asked_about() {
+fn a_passkey_signs_only_the_approval_message_that_it_was_asked_about() {
     assert!(passkey().check().is_ok());
     assert!(passkey().verify(TEXT, &valid_assertion()));
     assert!(!passkey().verify(&TEXT.replace("agree", "Agree"), &valid_assertion()));
@@ -170,7 +170,7 @@ fn both_forms_of_an_ecdsa_signature_are_valid() {
 }
 
 #[test]
-fn a_p256_key_signs_the_statement_itself() {
+fn a_p256_key_signs_the_approval_message_itself() {
     let key = ApprovalKey::P256 { key: point() };
     let signature: Signature = secret().sign(TEXT.as_bytes());
     let evidence = |bytes: &[u8]| VoteEvidence::Signature { signature: Bytes(bytes.to_vec()) };

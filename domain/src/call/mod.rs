@@ -8,7 +8,7 @@ mod function;
 pub use allowance::Allowance;
 pub use function::{Argument, Function, ValueSlot, ValueType};
 
-use crate::{Amount, Asset, ErrorCode, Intent, Network, Refusal, Tokens, statement::Phrase};
+use crate::{Amount, Asset, ErrorCode, Intent, Network, Refusal, Tokens, approval_message::Phrase};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -11,7 +11,7 @@ use super::{
 use crate::{
     ErrorCode, Event, ProposalId, Refusal, State, Timestamp, UserId,
     proposal::{ApprovedProposal, BookTransfer, BookedSums, Opened, Subject},
-    statement::{self, ListedProposal, SignedVote, VerifiedVote},
+    approval_message::{self, ListedProposal, SignedVote, VerifiedVote},
 };
 use std::collections::BTreeSet;
 
@@ -68,7 +68,7 @@ pub fn bulk_approval_message(
             Refusal::new(code, format!("proposal {id}: {reason}. {advice}"))
         })?);
     }
-    Ok(statement::bulk_approval(state, &list, approver))
+    Ok(approval_message::bulk_approval(state, &list, approver))
 }
 
 /// Records each approval of the list that counts. The events are those of single votes, one after the other.
@@ -79,7 +79,7 @@ pub(super) fn approve(
     now: Timestamp,
 ) -> DecisionResult {
     let text = bulk_approval_message(state, proposals, signed.approver)?;
-    let verified = statement::verify_bulk_approval(state, &text, signed)?;
+    let verified = approval_message::verify_bulk_approval(state, &text, signed)?;
     let mut booked = BookedSums::default();
     let approve_next = |id: &ProposalId| approve_one(state, *id, &verified, &mut booked, now).ok();
     Ok(proposals.iter().filter_map(approve_next).collect::<Events>())

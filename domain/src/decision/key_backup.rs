@@ -5,7 +5,7 @@ use super::{DecisionResult, check_trusted, signers};
 use crate::{
     ErrorCode, KeyId, Refusal, SignerId, State, Timestamp,
     key::{self, BackedUp, RecoveryDrilled},
-    statement,
+    approval_message,
 };
 
 /// How far a signer's clock may be ahead of the log's, in seconds.
@@ -48,7 +48,7 @@ pub(super) fn back_up(
 ) -> DecisionResult {
     let governance = state.governance.in_force()?;
     let signer = backed_up.signer;
-    let text = statement::backup(governance.log, id, &backed_up);
+    let text = approval_message::backup(governance.log, id, &backed_up);
     check_report(state, signer, &text, &backed_up.signature)?;
     check_time(backed_up.taken_at, now)?;
     let stranger = backed_up.officers.iter().find(|id| !governance.users.contains_key(id));
@@ -67,7 +67,7 @@ pub(super) fn drill(
 ) -> DecisionResult {
     let governance = state.governance.in_force()?;
     let signer = drilled.signer;
-    let text = statement::drill(governance.log, id, &drilled);
+    let text = approval_message::drill(governance.log, id, &drilled);
     check_report(state, signer, &text, &drilled.signature)?;
     check_time(drilled.taken_at, now)?;
     state.decide_key(id, key::Command::Drill(drilled))

@@ -12,7 +12,7 @@ use crate::{
     key::{ChangeCommand, Command, EpochConfirmed, Joining, KeyChange, KeyEvent},
     policy::OnCompromise,
     proposal::Subject,
-    statement,
+    approval_message,
 };
 use std::collections::BTreeSet;
 
@@ -137,7 +137,7 @@ pub(super) fn retry(
 fn check_confirmation(state: &State, id: KeyId, confirmed: &EpochConfirmed) -> Result<(), Refusal> {
     let governance = state.governance.in_force()?;
     let EpochConfirmed { signer, epoch, public_key, public_package, signature } = confirmed;
-    let text = statement::epoch_confirmation(
+    let text = approval_message::epoch_confirmation(
         governance.log,
         id,
         *epoch,

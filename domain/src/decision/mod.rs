@@ -67,7 +67,7 @@ use crate::{
     Command, ErrorCode, Event, Refusal, State, Stream, Timestamp, UserId, governance,
     key::{self, KeyRequest},
     order, signer,
-    statement::{SignedVote, Vote},
+    approval_message::{SignedVote, Vote},
     transfer::{self, InternalRequested},
     wallet::Created,
 };

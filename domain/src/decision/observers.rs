@@ -10,7 +10,7 @@ use crate::{
     deposit::{Deposit, DepositSeen},
     governance::Role,
     reconciliation::{DiscrepancyKind, Gap, ReconciliationEvent},
-    statement,
+    approval_message,
     transfer::{Attempts, Transfer, TransferRequest},
 };
 use serde::Serialize;
@@ -36,8 +36,8 @@ pub(super) fn observe(state: &State, attestation: &Attestation, now: Timestamp) 
         let unknown = || invalid(format!("the log doesn't say that {fact}: leave that out"));
         contents.insert(*fact, fact_content(state, *fact).ok_or_else(unknown)?);
     }
-    let text = statement::attestation(governance.log, signed, &contents);
-    if !statement::verify(&observer.key, &text, &signed.signature) {
+    let text = approval_message::attestation(governance.log, signed, &contents);
+    if !approval_message::verify(&observer.key, &text, &signed.signature) {
         return Err(invalid("the observer did not sign what the log says now".to_owned()));
     }
     let awaited = facts.iter().copied().filter(|fact| awaits_observer(state, *fact, observer.id));

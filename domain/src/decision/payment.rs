@@ -12,7 +12,7 @@ use crate::{
     cancellation,
     command::Spends,
     key::{ActiveKey, KeyScheme},
-    statement,
+    approval_message,
     transfer::{
         self, Abstention, AttemptAuthorized, Attempts, Confirmed, PartiallySigned, Transfer,
         TransferRequest,
@@ -238,10 +238,10 @@ fn check_abstentions(
     let transfer = attempts.request.intent.transfer;
     let mut missing = attempts.named.clone();
     for Abstention { signer, signature } in abstentions {
-        let text = statement::abstention(governance.log, transfer, *signer);
+        let text = approval_message::abstention(governance.log, transfer, *signer);
         let enrolled = governance.signers.get(signer);
         let is_valid = enrolled.is_some_and(|enrollment| {
-            statement::verify(&enrollment.identity_key, &text, signature)
+            approval_message::verify(&enrollment.identity_key, &text, signature)
         });
         if !is_valid || !missing.remove(signer) {
             return ErrorCode::TransferAbstentions.refuse(format!(

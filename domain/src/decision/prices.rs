@@ -5,7 +5,7 @@ use super::{DecisionResult, decide_on};
 use crate::{
     ErrorCode, Refusal, State, Stream, Timestamp,
     price::{Quote, Quoted},
-    statement,
+    approval_message,
 };
 
 /// How far a signed moment may lie ahead of the server's clock, in seconds. No two clocks agree exactly.
@@ -30,8 +30,8 @@ pub(super) fn quote(state: &State, quoted: Quoted, now: Timestamp) -> DecisionRe
         return ErrorCode::PriceInvalid.refuse(reason);
     }
     check_time(quoted.at, now, ErrorCode::PriceInvalid)?;
-    let text = statement::price(&Quote::from(&quoted));
-    if !statement::verify(&source.key, &text, &quoted.signature) {
+    let text = approval_message::price(&Quote::from(&quoted));
+    if !approval_message::verify(&source.key, &text, &quoted.signature) {
         return ErrorCode::PriceInvalid.refuse("the policy's price source did not sign this price");
     }
     decide_on(Stream::Prices, &state.prices, quoted)

@@ -8,7 +8,7 @@ use crate::{
     proposal::{
         self, ApprovedProposal, Approvers, Opened, Proposal, ProposalEvent, Subject, Votes,
     },
-    statement::{self, ProposalContext, SignedVote, VerifiedVote},
+    approval_message::{self, ProposalContext, SignedVote, VerifiedVote},
     transfer::Command,
 };
 use std::collections::BTreeSet;
@@ -109,7 +109,7 @@ pub(super) fn vote(
     check_auto_approver(governance, &votes.opened.subject, signed.approver)?;
     check_current(governance, &votes.opened)?;
     let context = proposal_context(state, id)?;
-    let verified = statement::verify_vote(state, &context, votes, signed)?;
+    let verified = approval_message::verify_vote(state, &context, votes, signed)?;
     record_vote(state, id, verified, now)
 }
 

@@ -20,7 +20,7 @@ use crate::{
         self, ScreeningResult, NewestResult, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject,
         ScreeningVerdict,
     },
-    statement, subjects,
+    approval_message, subjects,
     transfer::{self, Refused, Transfer, TransferRequest},
 };
 use std::collections::BTreeMap;
@@ -81,7 +81,7 @@ pub(super) fn record_result(state: &State, result: ScreeningResult, now: Timesta
         return ErrorCode::ScreeningInvalid.refuse("it would count for no time");
     }
     check_time(signed.at, now, ErrorCode::ScreeningInvalid)?;
-    governance.check_compliance(signed, &statement::screening(state, governance.log, &result))?;
+    governance.check_compliance(signed, &approval_message::screening(state, governance.log, &result))?;
     check_open(state, &result.about)?;
     check_proof(state, &result, signed.at)?;
     record(state, result)
@@ -116,7 +116,7 @@ fn check_proof(state: &State, result: &ScreeningResult, now: Timestamp) -> Resul
 pub(super) fn read_list(state: &State, read: ListRead, now: Timestamp) -> DecisionResult {
     let governance = state.governance.in_force()?;
     check_time(read.signed.at, now, ErrorCode::ListInvalid)?;
-    governance.check_compliance(&read.signed, &statement::list_read(governance.log, &read))?;
+    governance.check_compliance(&read.signed, &approval_message::list_read(governance.log, &read))?;
     decide_on(Stream::Lists, &state.lists, lists::Command::ListRead(read))
 }
 
@@ -129,7 +129,7 @@ pub(super) fn record_subject(
     let governance = state.governance.in_force()?;
     let signed = command.signed();
     check_time(signed.at, now, ErrorCode::SubjectInvalid)?;
-    governance.check_compliance(signed, &statement::personal_data(governance.log, &command))?;
+    governance.check_compliance(signed, &approval_message::personal_data(governance.log, &command))?;
     decide_on(Stream::Subjects, &state.subjects, command)
 }
 

@@ -6,7 +6,7 @@ use crate::{
     governance::{Enrollment, Role},
     labels::{LabelChanged, LabelTarget},
     signer::{CUSTODIANS, Command, Enrolled, BuildReport, Quarantined, OfflineSessionCompleted},
-    statement,
+    approval_message,
 };
 
 /// Refuses signers that an officer has quarantined.
@@ -60,7 +60,7 @@ pub(super) fn reach(
         let reason = format!("signer {id} is offline, so only its offline sessions say what it runs");
         return ErrorCode::SignerState.refuse(reason);
     }
-    let text = statement::build_report(governance.log, id, &report.running, report.at);
+    let text = approval_message::build_report(governance.log, id, &report.running, report.at);
     if !has_signed(state, id, &text, &report.signature)? {
         let reason = format!("signer {id} did not sign this report for this log");
         return ErrorCode::ReportInvalid.refuse(reason);
@@ -76,7 +76,7 @@ pub(super) fn has_signed(
     text: &str,
     signature: &Bytes,
 ) -> Result<bool, Refusal> {
-    Ok(statement::verify(&enrollment(state, signer)?.identity_key, text, signature))
+    Ok(approval_message::verify(&enrollment(state, signer)?.identity_key, text, signature))
 }
 
 /// Refuses signers that the governance configuration doesn't name.
@@ -115,7 +115,7 @@ pub(super) fn offline_session(state: &State, completed_session: OfflineSessionCo
         let reason = format!("{CUSTODIANS} custodians must unlock an offline signer");
         return ErrorCode::OfflineSessionInvalid.refuse(reason);
     }
-    let text = statement::offline_session(governance.log, &completed_session);
+    let text = approval_message::offline_session(governance.log, &completed_session);
     if !has_signed(state, id, &text, &completed_session.signature)? {
         return ErrorCode::OfflineSessionInvalid.refuse(format!("signer {id} did not sign these responses"));
     }

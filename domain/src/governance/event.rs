@@ -11,7 +11,7 @@ events! {
     /// Entry 1 of the log.
     pub struct Initialized = "governance.initialized" {
         pub governance: Box<GovernanceConfig>,
-        /// Every approver except auto-approvers signs the genesis statement, with an Ed25519 or P-256 key. No
+        /// Every approver except auto-approvers signs the genesis message, with an Ed25519 or P-256 key. No
         /// page exists yet that could ask for a passkey.
         pub signatures: Vec<GenesisSignature>,
     }

@@ -9,7 +9,7 @@ use crate::{
     Bytes, ErrorCode, LogId, Refusal, Timestamp, UserId,
     approval_key::VoteEvidence,
     policy::{AllowlistDates, Label, Policy},
-    statement,
+    approval_message,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +20,7 @@ pub struct GenesisSignature {
     pub user: UserId,
     /// The public key.
     pub key: Bytes,
-    /// Over [`statement::genesis`].
+    /// Over [`approval_message::genesis`].
     pub signature: Bytes,
 }
 
@@ -77,7 +77,7 @@ impl GovernanceConfig {
 impl Initialized {
     /// Checks that every approver except auto-approvers signed the governance configuration with one of their keys.
     pub fn check_signatures(&self) -> Result<(), Refusal> {
-        let text = statement::genesis(&self.governance);
+        let text = approval_message::genesis(&self.governance);
         let approves = |user: &&User| user.roles.contains(&Role::Approver) && !user.auto_approver;
         for user in self.governance.users.iter().filter(approves) {
             let signed = self.signatures.iter().any(|signature| {
@@ -88,7 +88,7 @@ impl Initialized {
                         .is_some_and(|key| key.verify(&text, &evidence))
             });
             if !signed {
-                let reason = format!("{} has not signed the genesis statement", user.id);
+                let reason = format!("{} has not signed the genesis message", user.id);
                 return ErrorCode::GovernanceSignature.refuse(reason);
             }
         }

@@ -5,7 +5,7 @@
 
 use super::{ActiveGovernance, LogRolledBack, Role};
 use crate::{
-    Bytes, ErrorCode, Head, LogId, Refusal, UserId, approval_key::VoteEvidence, statement,
+    Bytes, ErrorCode, Head, LogId, Refusal, UserId, approval_key::VoteEvidence, approval_message,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -30,7 +30,7 @@ pub struct RollbackSignature {
     pub user: UserId,
     /// The public key.
     pub key: Bytes,
-    /// Over [`statement::rollback`] for this user.
+    /// Over [`approval_message::rollback`] for this user.
     pub signature: Bytes,
 }
 
@@ -78,7 +78,7 @@ impl LogRolledBack {
                     format!("{} is not an approval key of {}", signature.key, signature.user);
                 return ErrorCode::ApprovalKeyUnknown.refuse(reason);
             };
-            let text = statement::rollback(&self.rollback, signature.user);
+            let text = approval_message::rollback(&self.rollback, signature.user);
             let evidence = VoteEvidence::Signature { signature: signature.signature.clone() };
             if !key.verify(&text, &evidence) {
                 let reason = format!("{} did not sign this rollback", signature.user);

@@ -3,7 +3,7 @@
 //! what it writes to the log.
 
 use super::{ActiveGovernance, Role, invalid};
-use crate::{Bytes, ErrorCode, Refusal, Timestamp, UserId, policy::Label, statement};
+use crate::{Bytes, ErrorCode, Refusal, Timestamp, UserId, policy::Label, approval_message};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, net::IpAddr};
 
@@ -57,7 +57,7 @@ impl ActiveGovernance {
             let reason = format!("{} is no service account with the role compliance", signed.service_account);
             return ErrorCode::RoleMissing.refuse(reason);
         };
-        if statement::verify(&service_account.key, text, &signed.signature) {
+        if approval_message::verify(&service_account.key, text, &signed.signature) {
             return Ok(());
         }
         ErrorCode::ScreeningInvalid.refuse("the compliance server did not sign this")
@@ -85,7 +85,7 @@ impl ServiceAccount {
             );
             return ErrorCode::RoleSeparation.refuse(reason);
         }
-        if !statement::is_public_key(&self.key) {
+        if !approval_message::is_public_key(&self.key) {
             return invalid(format!("service account {id}: {} is not an Ed25519 public key", self.key));
         }
         if let Some(scope) = self.scopes.iter().find(|scope| !scope.is_id()) {

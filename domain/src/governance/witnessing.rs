@@ -4,7 +4,7 @@
 //! depends on the key.
 
 use super::{ActiveGovernance, Enrollment, invalid, origin};
-use crate::{Bytes, Refusal, statement, text::named_enum};
+use crate::{Bytes, Refusal, approval_message, text::named_enum};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use strongroom_eventlog::{KeyAlgorithm, KeyName, LogVerifier, VerifierKey, WitnessPolicy};
@@ -207,7 +207,7 @@ impl ActiveGovernance {
             self.signer_keys().chain([&self.log_key]).chain(self.witnessing.ed25519());
         let mut seen = BTreeSet::new();
         for key in ed25519_keys {
-            if !statement::is_public_key(key) || !seen.insert(key) {
+            if !approval_message::is_public_key(key) || !seen.insert(key) {
                 return invalid(format!("{key} is not an Ed25519 public key, or is named twice"));
             }
         }

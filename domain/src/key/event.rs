@@ -41,7 +41,7 @@ events! {
         /// The protocol's public key package, which is needed to combine partial signatures. For a
         /// multisig key, the descriptor. Empty for a key that one device holds.
         pub public_package: Bytes,
-        /// Ed25519 by the signer's identity key, over [`crate::statement::confirmation`].
+        /// Ed25519 by the signer's identity key, over [`crate::approval_message::confirmation`].
         pub signature: Bytes,
     }
 
@@ -55,7 +55,7 @@ events! {
     pub struct Proven = "key.proven" {
         /// The epoch of the shares that signed.
         pub epoch: u32,
-        /// Signatures of [`crate::statement::proof_of_possession`]: one, or for a multisig key one from each
+        /// Signatures of [`crate::approval_message::proof_of_possession`]: one, or for a multisig key one from each
         /// cosigner, in the order of the descriptor.
         pub signatures: Vec<Bytes>,
     }
@@ -65,7 +65,7 @@ events! {
         pub epoch: u32,
         /// The cosigner's place in the key's descriptor, counted from 1.
         pub place: u16,
-        /// Signs [`crate::statement::proof_of_possession`]. It has 64 bytes and is made like the wallet's
+        /// Signs [`crate::approval_message::proof_of_possession`]. It has 64 bytes and is made like the wallet's
         /// signatures, or it has 65 bytes as in BIP 137.
         pub signature: Bytes,
     }
@@ -131,7 +131,7 @@ events! {
         pub public_key: Bytes,
         /// The protocol's public key package, which is needed to combine partial signatures.
         pub public_package: Bytes,
-        /// Ed25519 by the signer's identity key, over [`crate::statement::epoch_confirmation`].
+        /// Ed25519 by the signer's identity key, over [`crate::approval_message::epoch_confirmation`].
         pub signature: Bytes,
     }
 
@@ -164,7 +164,7 @@ events! {
         /// Feldman's commitment: `threshold` points of the protocol's curve, compressed. The first is
         /// the participant's public share.
         pub commitment: Vec<Bytes>,
-        /// Ed25519 by the signer's identity key, over [`crate::statement::backup`].
+        /// Ed25519 by the signer's identity key, over [`crate::approval_message::backup`].
         pub signature: Bytes,
     }
 
@@ -176,7 +176,7 @@ events! {
         /// By the signer's clock.
         pub taken_at: Timestamp,
         pub officers: Vec<UserId>,
-        /// Ed25519 by the signer's identity key, over [`crate::statement::drill`].
+        /// Ed25519 by the signer's identity key, over [`crate::approval_message::drill`].
         pub signature: Bytes,
     }
 

@@ -23,7 +23,7 @@ events! {
         pub minor_units: Amount,
         /// The price's date, by the source's clock.
         pub at: Timestamp,
-        /// Ed25519 by the policy's price source, over [`crate::statement::price`].
+        /// Ed25519 by the policy's price source, over [`crate::approval_message::price`].
         pub signature: Bytes,
     }
 }

@@ -32,7 +32,7 @@ events! {
         pub approver: UserId,
         /// One of the approver's keys.
         pub key: Bytes,
-        /// What proves that the key signed the approval statement. `None` if that was about several proposals: then only
+        /// What proves that the key signed the approval message. `None` if that was about several proposals: then only
         /// the entry's command has it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub evidence: Option<VoteEvidence>,
@@ -46,7 +46,7 @@ events! {
         pub approver: UserId,
         /// One of the approver's keys.
         pub key: Bytes,
-        /// What proves that the key signed the approval statement.
+        /// What proves that the key signed the approval message.
         pub evidence: VoteEvidence,
         /// Whether the approver is an auto-approver.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]

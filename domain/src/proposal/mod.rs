@@ -12,7 +12,7 @@ pub use kinds::*;
 use crate::{
     Aggregate, Corrupt, ErrorCode, Refusal, Timestamp, UserId,
     policy::Quorums,
-    statement::{SignedVote, VerifiedVote, Vote},
+    approval_message::{SignedVote, VerifiedVote, Vote},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -7,7 +7,7 @@ use crate::{
     governance::{ActiveGovernance, GovernanceQuorums, Role, User, Witnessing},
     key::{CeremonyPlan, Protocol},
     policy::{Policy, Quorum, Quorums},
-    statement::{self, ProposalContext, SignedVote},
+    approval_message::{self, ProposalContext, SignedVote},
     tests::scenario::given,
 };
 use ed25519_dalek::{Signer as _, SigningKey};
@@ -106,11 +106,11 @@ fn signed(opened: &Opened, n: u128, vote: Vote) -> VerifiedVote {
     let votes = Votes::none(opened.clone());
     let governance = crate::governance::Governance::new(in_force);
     let state = crate::State { governance, ..crate::State::default() };
-    let text = statement::approval(&state, &place, &votes, vote, user(n));
+    let text = approval_message::approval(&state, &place, &votes, vote, user(n));
     let signature = Bytes(key(n).sign(text.as_bytes()).to_bytes().to_vec());
     let evidence = VoteEvidence::Signature { signature };
     let signed = SignedVote { vote, approver: user(n), key: public, evidence };
-    statement::verify_vote(&state, &place, &votes, &signed).expect("a signature")
+    approval_message::verify_vote(&state, &place, &votes, &signed).expect("a signature")
 }
 
 /// Everybody who was asked can vote, and all votes count.

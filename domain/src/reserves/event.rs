@@ -38,7 +38,7 @@ events! {
     pub struct Proven = "reserves.proven" {
         pub epoch: u32,
         pub wallet: WalletId,
-        /// Of [`crate::statement::reserve_proof`], in the form that other software reads on the
+        /// Of [`crate::approval_message::reserve_proof`], in the form that other software reads on the
         /// wallet's network, such as BIP 322.
         pub signature: String,
     }

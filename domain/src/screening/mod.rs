@@ -93,7 +93,7 @@ pub enum ScreeningVerdict {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum AddressOwnershipProof {
-    /// The address's key signed [`crate::statement::ownership`]. Every reader of the log can verify it.
+    /// The address's key signed [`crate::approval_message::ownership`]. Every reader of the log can verify it.
     Message {
         at: Timestamp,
         /// Chosen by the compliance server.

@@ -26,12 +26,12 @@ pub struct SignerBuild {
 #[serde(deny_unknown_fields)]
 pub struct BuildReport {
     pub running: SignerBuild,
-    /// An enclave's proof, which contains the SHA-256 of [`crate::statement::build_report`].
+    /// An enclave's proof, which contains the SHA-256 of [`crate::approval_message::build_report`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enclave: Option<Bytes>,
     /// By the signer's clock.
     pub at: Timestamp,
-    /// Ed25519 of its identity key over [`crate::statement::build_report`].
+    /// Ed25519 of its identity key over [`crate::approval_message::build_report`].
     pub signature: Bytes,
 }
 

@@ -71,7 +71,7 @@ events! {
         pub running: SignerBuild,
         /// What the signer did by itself, as if the server had ordered it.
         pub responses: Vec<(SignerRequest, SignerResponse)>,
-        /// Ed25519 of the signer's identity key over [`crate::statement::offline_session`].
+        /// Ed25519 of the signer's identity key over [`crate::approval_message::offline_session`].
         pub signature: Bytes,
     }
 }

@@ -236,6 +236,6 @@ const fn is_first(vout: &u32) -> bool {
 #[serde(deny_unknown_fields)]
 pub struct Abstention {
     pub signer: SignerId,
-    /// Ed25519 by the signer's identity key, over [`crate::statement::abstention`].
+    /// Ed25519 by the signer's identity key, over [`crate::approval_message::abstention`].
     pub signature: Bytes,
 }

@@ -11,7 +11,7 @@ use strongroom_domain::{
     key::{Confirmed, Proven},
     proposal_context,
     signer::{BuildReport, SignerBuild},
-    statement::{self, Vote},
+    approval_message::{self, Vote},
     transfer::Abstention,
     wallet::{ActiveWallet, Funds},
 };
@@ -25,7 +25,7 @@ pub fn log_id(state: &State) -> LogId {
 pub fn approval_message(state: &State, proposal: ProposalId, who: UserId, vote: Vote) -> String {
     let votes = state.proposals.get(&proposal).and_then(|proposal| proposal.votes());
     match (proposal_context(state, proposal), votes) {
-        (Ok(context), Some(votes)) => statement::approval(state, &context, votes, vote, who),
+        (Ok(context), Some(votes)) => approval_message::approval(state, &context, votes, vote, who),
         _ => "there is nothing to vote on".to_owned(),
     }
 }
@@ -41,7 +41,7 @@ pub fn vote(state: &State, proposal: ProposalId, who: UserId, vote: Vote) -> Com
 pub fn rollback_certificate(rollback: Rollback, who: &[UserId]) -> LogRolledBack {
     let signature = |user: &UserId| {
         let key = key_of(user.0);
-        let text = statement::rollback(&rollback, *user);
+        let text = approval_message::rollback(&rollback, *user);
         RollbackSignature { user: *user, key: public(&key), signature: sign(&key, &text) }
     };
     LogRolledBack { signatures: who.iter().map(signature).collect(), rollback }
@@ -55,7 +55,7 @@ pub fn confirm_key(
     public_key: Bytes,
     public_package: Bytes,
 ) -> Command {
-    let text = statement::confirmation(log, key, signer, &public_key, &public_package);
+    let text = approval_message::confirmation(log, key, signer, &public_key, &public_package);
     let signature = sign(&key_of(signer.0), &text);
     Command::ConfirmKey {
         key,
@@ -81,7 +81,7 @@ pub fn build_report(
     at: Timestamp,
     sign_text: impl Fn(&str) -> Bytes,
 ) -> BuildReport {
-    let signature = sign_text(&statement::build_report(log, signer, &signer_build(), at));
+    let signature = sign_text(&approval_message::build_report(log, signer, &signer_build(), at));
     BuildReport { running: signer_build(), enclave: None, at, signature }
 }
 
@@ -139,7 +139,7 @@ pub fn spends(state: &State, wallet: WalletId, transfer: TransferId) -> Spends {
 
 /// A simulated signer's promise that it has not signed the transfer and never will.
 pub fn abstention(log: LogId, transfer: TransferId, signer: SignerId) -> Abstention {
-    let text = statement::abstention(log, transfer, signer);
+    let text = approval_message::abstention(log, transfer, signer);
     Abstention { signer, signature: sign(&key_of(signer.0), &text) }
 }
 

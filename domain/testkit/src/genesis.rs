@@ -17,7 +17,7 @@ use strongroom_domain::{
         Approvals, Destination, MaxFee, Measure, Policy, PolicyRule, Requirement, RuleEffect,
         Scope, ApprovalTier, Tiers,
     },
-    statement,
+    approval_message,
 };
 
 /// Requires this many approvals from one group.
@@ -193,7 +193,7 @@ pub fn governance_for(log: LogId, signers: Vec<Enrollment>, policy: Policy) -> G
 
 /// The governance configuration with the genesis signatures of `who`.
 pub fn initialized(governance: GovernanceConfig, who: &[UserId]) -> Initialized {
-    let text = statement::genesis(&governance);
+    let text = approval_message::genesis(&governance);
     let signature = |user: &UserId| {
         let key = key_of(user.0);
         GenesisSignature { user: *user, key: public(&key), signature: sign(&key, &text) }

@@ -16,7 +16,7 @@ use strongroom_domain::{
     price::{Quote, Quoted},
     proposal::{CreditDiscrepancy, ReleaseKey, Unfreeze},
     reconciliation::{DiscrepancyFound, DiscrepancyKind, DiscrepancyResolved},
-    statement,
+    approval_message,
     transfer::Stopped,
 };
 use uuid::Uuid;
@@ -141,7 +141,7 @@ pub fn name_requested(user: UserId, account: AccountId, reason: &str) -> Command
 pub fn quoted(at: Timestamp, minor_units: u128) -> Quoted {
     let minor_units = Amount::new(minor_units);
     let quote = Quote { asset: LTC, currency: label("usd"), minor_units, at };
-    let signature = sign(&price_key(), &statement::price(&quote));
+    let signature = sign(&price_key(), &approval_message::price(&quote));
     let Quote { asset, currency, minor_units, at } = quote;
     Quoted { asset, currency, minor_units, at, signature }
 }

@@ -10,7 +10,7 @@ use strongroom_domain::{
     decide,
     governance::GovernanceConfig,
     policy::Policy,
-    statement::Vote,
+    approval_message::Vote,
 };
 use strongroom_eventlog::{EntryRef, Payload, export::RawEntry, leaf_hash};
 
@@ -218,7 +218,7 @@ impl TestLedger {
     }
 
     /// See [`builders::approval_message`].
-    pub fn statement(&self, proposal: ProposalId, who: UserId, vote: Vote) -> String {
+    pub fn approval_message(&self, proposal: ProposalId, who: UserId, vote: Vote) -> String {
         builders::approval_message(&self.state, proposal, who, vote)
     }
 

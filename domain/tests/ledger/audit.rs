@@ -2,7 +2,7 @@
 //! signer decides each command again, and accepts no entry with what is refused here.
 
 use crate::{commands::*, ledger::*, names::*};
-use strongroom_domain::{Amount, Command, ErrorCode, Timestamp, statement::Vote};
+use strongroom_domain::{Amount, Command, ErrorCode, Timestamp, approval_message::Vote};
 
 #[test]
 fn a_vote_is_dated_before_its_proposal_expires() {

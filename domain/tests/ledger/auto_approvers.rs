@@ -9,7 +9,7 @@ use strongroom_domain::{
     governance::{Role, User, UserChange},
     policy::{LimitPer, Measure, Policy, ApprovalTier, Tiers, Velocity, VelocityLimit},
     proposal::Subject,
-    statement::Vote,
+    approval_message::Vote,
 };
 use uuid::Uuid;
 
@@ -88,7 +88,7 @@ fn auto_approvers_approve_transfers_but_no_changes_of_users() {
         limit(policy, LimitPer::All, MOST);
     });
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    let text = ledger.statement(transfer_proposal(1), ONE, Vote::Approve);
+    let text = ledger.approval_message(transfer_proposal(1), ONE, Vote::Approve);
     assert!(text.contains(&format!("I, approver {ONE} (an auto-approver),\nAPPROVE")), "{text}");
     ledger.approve(transfer_proposal(1), &[ONE, TWO]);
     assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "approved");

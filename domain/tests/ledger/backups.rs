@@ -7,14 +7,14 @@ use std::collections::BTreeSet;
 use strongroom_domain::{
     Bytes, Command, ErrorCode, ProposalId, SignerId, Timestamp, UserId,
     key::{BackedUp, Joining, KeyChange, RecoveryDrilled},
-    statement,
+    approval_message,
 };
 use uuid::Uuid;
 
 const OFFICERS: [UserId; 3] = [ANN, BEN, CAT];
 
 fn signed_backup(mut backed_up: BackedUp) -> Command {
-    let text = statement::backup(LOG, FROST_KEY, &backed_up);
+    let text = approval_message::backup(LOG, FROST_KEY, &backed_up);
     backed_up.signature = sign(&key_of(backed_up.signer.0), &text);
     Command::BackUpKey { key: FROST_KEY, backed_up }
 }
@@ -32,7 +32,7 @@ fn report(participant: SignerId, taken_at: Timestamp) -> BackedUp {
 }
 
 fn signed_drill(mut drilled: RecoveryDrilled) -> Command {
-    let text = statement::drill(LOG, FROST_KEY, &drilled);
+    let text = approval_message::drill(LOG, FROST_KEY, &drilled);
     drilled.signature = sign(&key_of(drilled.signer.0), &text);
     Command::DrillKey { key: FROST_KEY, drilled }
 }

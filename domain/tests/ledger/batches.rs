@@ -401,12 +401,12 @@ fn members_fail_if_others_spent_the_batchs_utxos() {
     let subject = CancelOnChain { transfer: transfer(BATCH), excluded_by: Some(foreign) };
     let (proposal, command) = propose(&ledger, subject.into());
     ledger.execute(command).unwrap();
-    let statement = ledger.statement(proposal, ANN, strongroom_domain::statement::Vote::Approve);
+    let approval_message = ledger.approval_message(proposal, ANN, strongroom_domain::approval_message::Vote::Approve);
     assert!(
-        statement.contains(&format!("to {OTHER_PAYEE}, transfer {}", transfer(1))),
-        "{statement}"
+        approval_message.contains(&format!("to {OTHER_PAYEE}, transfer {}", transfer(1))),
+        "{approval_message}"
     );
-    assert!(statement.contains("must not make any of the payments below"), "{statement}");
+    assert!(approval_message.contains("must not make any of the payments below"), "{approval_message}");
     ledger.approve(proposal, &[ANN, BEN]);
     assert_eq!(states(&ledger), ["failed"; 3]);
     assert!(ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().locked().is_zero());

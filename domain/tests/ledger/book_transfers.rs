@@ -22,7 +22,7 @@ use strongroom_domain::{
     policy::{BookVelocity, LimitPer, PolicyRule, Requirement, Scope, Velocity, VelocityLimit},
     proposal::{BookTransfer, ProveReserves, Subject},
     reserves::Claims,
-    statement::Vote,
+    approval_message::Vote,
 };
 use strongroom_eventlog::{EntryRef, PAYLOAD_LIMIT, reserves::TreeError};
 use uuid::Uuid;
@@ -385,7 +385,7 @@ fn readers_accept_postings_only_with_the_last_approval() {
 fn approvers_read_each_account_of_a_book_transfer() {
     let mut ledger = exchange();
     let proposal = open(&mut ledger, &sale("trades", 1_000));
-    let text = ledger.statement(proposal, ANN, Vote::Approve);
+    let text = ledger.approval_message(proposal, ANN, Vote::Approve);
     let question = r#"
 BOOK          from 1 accounts to 1, without a transaction on any chain
 Reference:    "trades"
@@ -408,7 +408,7 @@ fn approvers_read_each_account_of_a_large_book_transfer() {
     let mut ledger = exchange();
     let accounts = open_accounts(&mut ledger, LTC, 50);
     let large = open(&mut ledger, &to_each("interest", LTC_ACCOUNT, &accounts, 100));
-    let text = ledger.statement(large, ANN, Vote::Approve);
+    let text = ledger.approval_message(large, ANN, Vote::Approve);
     for account in accounts.iter().chain([&LTC_ACCOUNT]) {
         assert!(text.contains(&format!("\n  Account:    {account}\n")), "{text}");
     }

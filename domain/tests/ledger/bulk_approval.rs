@@ -15,7 +15,7 @@ use strongroom_domain::{
     approval_key::VoteEvidence,
     governance::UserChange,
     proposal::{ProposalEvent, Subject},
-    statement::Vote,
+    approval_message::Vote,
     bulk_approval_message, why_left_out,
 };
 
@@ -104,7 +104,7 @@ fn signers_sign_what_lists_have_approved() {
 }
 
 #[test]
-fn the_statement_has_totals_and_every_warning() {
+fn the_approval_message_has_totals_and_every_warning() {
     let mut ledger = exchange();
     let mut proposals = request(&mut ledger, &[1_000, 2_000]);
     let text = bulk_approval_message(&ledger.state, &proposals, ANN).unwrap();
@@ -126,7 +126,7 @@ fn the_statement_has_totals_and_every_warning() {
         names.iter().any(|name| line.starts_with(name))
     };
     for (id, part) in proposals.iter().zip(parts.split("\nNumber ")) {
-        let alone = ledger.statement(*id, ANN, Vote::Approve);
+        let alone = ledger.approval_message(*id, ANN, Vote::Approve);
         for line in alone.lines().skip(5).filter(|line| !is_only_alone(line)) {
             assert!(part.contains(line) || shared.contains(line), "{line} is missing in\n{text}");
         }
@@ -143,7 +143,7 @@ fn a_signature_counts_only_for_its_own_list() {
         ledger.refused(signed_over(&text, other, ANN), ErrorCode::ApprovalSignature);
     }
     ledger.refused(signed_over(&text, &[first, second], BEN), ErrorCode::ApprovalSignature);
-    let alone = ledger.statement(first, ANN, Vote::Approve);
+    let alone = ledger.approval_message(first, ANN, Vote::Approve);
     ledger.refused(signed_over(&alone, &[first], ANN), ErrorCode::ApprovalSignature);
     let Command::BulkApprove { approver, key, evidence, .. } = approval(&ledger, &[first], ANN)
     else {

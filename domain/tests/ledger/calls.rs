@@ -15,7 +15,7 @@ use strongroom_domain::{
     call::{Call, Function},
     freeze::{self, FreezeScope},
     policy::{Delay, Destination, LimitPer, Policy, Velocity, VelocityLimit},
-    statement::Vote,
+    approval_message::Vote,
     transfer::{InternalRequested, ReturnAuthorized, ReturnPurpose},
 };
 use uuid::Uuid;
@@ -287,7 +287,7 @@ fn a_client_cannot_claim_anothers_reward() {
 
 #[test]
 fn approvers_read_the_function_and_each_value() {
-    let text = approved_swap().statement(transfer_proposal(CALL), CAT, Vote::Approve);
+    let text = approved_swap().approval_message(transfer_proposal(CALL), CAT, Vote::Approve);
     let lines = format!(
         "To:           {ROUTER}\nCalls:        {SWAP}\n  least:      0.000000000000000080 ETH (80 wei)\nKnown as:     router\n"
     );

@@ -6,7 +6,7 @@ use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
     Bytes, Command, ErrorCode, Network, ProposalId, SignerId,
     key::{CeremonyPlan, Key, Protocol, Proven, Quarantined, RoundPublished},
-    statement::Vote,
+    approval_message::Vote,
     wallet::Tier,
 };
 use uuid::Uuid;
@@ -116,7 +116,7 @@ fn participants_who_disagree_make_no_key() {
         unreachable!()
     };
     confirmed.public_package = Bytes(vec![8; 4]);
-    let text = strongroom_domain::statement::confirmation(
+    let text = strongroom_domain::approval_message::confirmation(
         LOG,
         key,
         signer(2),

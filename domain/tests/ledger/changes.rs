@@ -14,7 +14,7 @@ use strongroom_domain::{
     policy::{Compromise, OnCompromise, PolicyRule, RuleEffect, Scope},
     proposal::{ReleaseKey, ReleaseSigner, Subject},
     signer::Quarantined,
-    statement,
+    approval_message,
 };
 use uuid::Uuid;
 
@@ -58,7 +58,7 @@ fn epoch_confirmed(participant: SignerId, epoch: u32, package: u8) -> EpochConfi
     let public_key = Bytes(vec![2; 33]);
     let public_package = Bytes(vec![package; 4]);
     let text =
-        statement::epoch_confirmation(LOG, FROST_KEY, epoch, participant, &public_key, &public_package);
+        approval_message::epoch_confirmation(LOG, FROST_KEY, epoch, participant, &public_key, &public_package);
     let signature = sign(&key_of(participant.0), &text);
     EpochConfirmed { signer: participant, epoch, public_key, public_package, signature }
 }
@@ -441,12 +441,12 @@ fn approvers_read_who_holds_the_key_before_and_after() {
     ledger
         .execute(propose(&ledger, 1, Subject::Signers(SignerChange::Enroll(enrollment(5)))))
         .unwrap();
-    let enroll = ledger.statement(proposal_id(1), ANN, statement::Vote::Approve);
+    let enroll = ledger.approval_message(proposal_id(1), ANN, approval_message::Vote::Approve);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger.execute(ask(&ledger, 2, replace(3, 5, [1, 2]))).unwrap();
-    let change = ledger.statement(proposal_id(2), ANN, statement::Vote::Approve);
+    let change = ledger.approval_message(proposal_id(2), ANN, approval_message::Vote::Approve);
     ledger.execute(propose(&ledger, 3, ReleaseSigner { signer: signer(3) }.into())).unwrap();
-    let release = ledger.statement(proposal_id(3), ANN, statement::Vote::Approve);
+    let release = ledger.approval_message(proposal_id(3), ANN, approval_message::Vote::Approve);
     for (name, text) in [
         ("approve-enroll-signer.v1.txt", enroll),
         ("approve-change-key.v1.txt", change),

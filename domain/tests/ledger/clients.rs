@@ -23,7 +23,7 @@ use strongroom_domain::{
     },
     proposal::SetClientStatus,
     screening::{ScreeningCheck, ScreeningSubject},
-    statement::{self, Vote},
+    approval_message::{self, Vote},
     transfer::{ClosedTransfer, Transfer},
 };
 use uuid::Uuid;
@@ -69,7 +69,7 @@ fn by_server(ledger: &TestLedger, status: ClientStatus) -> Command {
     };
     let set =
         ClientStatusSet { client: CLIENT, status, record: None, author: author(no_signature()) };
-    let signature = sign(&key_of(SERVER.0), &statement::client_status(LOG, &set));
+    let signature = sign(&key_of(SERVER.0), &approval_message::client_status(LOG, &set));
     Command::SetClientStatus(ClientStatusSet { author: author(signature), ..set })
 }
 
@@ -299,7 +299,7 @@ fn officers_sign_which_clients_get_which_status() {
     ask(&mut ledger, 1, active("basic", review_by));
     same_text(
         "approve-set-client-status.v1.txt",
-        &ledger.statement(proposal_id(1), BEN, Vote::Approve),
+        &ledger.approval_message(proposal_id(1), BEN, Vote::Approve),
     );
     let many = 0..=u128::try_from(MAX_CLIENTS).unwrap();
     let clients = many.map(|n| ClientId(Uuid::from_u128(n))).collect();

@@ -13,7 +13,7 @@ use strongroom_domain::{
     price::Quoted,
     proposal::CreditDiscrepancy,
     reconciliation::{DiscrepancyFound, DiscrepancyResolved},
-    statement::Vote,
+    approval_message::Vote,
 };
 use uuid::Uuid;
 

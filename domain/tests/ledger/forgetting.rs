@@ -8,7 +8,7 @@ use strongroom_domain::{
     Command, DepositId, ErrorCode, Intent, Network, ProposalId, REMEMBERED_S, Spends, Timestamp,
     TransferId,
     deposit::{BlockRef, DepositSeen},
-    statement::Vote,
+    approval_message::Vote,
 };
 use uuid::Uuid;
 

@@ -22,7 +22,7 @@ use strongroom_domain::{
     reserves::ReservesEvent,
     screening::ScreeningEvent,
     signer::SignerEvent,
-    statement::Vote,
+    approval_message::Vote,
     subjects::SubjectEvent,
     transfer::{AttemptRefused, TransferEvent},
     wallet::WalletEvent,

@@ -13,7 +13,7 @@ use strongroom_domain::{
     },
     policy::{Approvals, Policy, PolicyRule, Requirement, Scope},
     proposal::{ProposalEvent, Subject},
-    statement::Vote,
+    approval_message::Vote,
 };
 use uuid::Uuid;
 
@@ -139,7 +139,7 @@ pub(crate) fn governed() -> TestLedger {
     change(&mut ledger, 1, UserChange::AddKey { user: CAT, key: passkey(3) });
     let policy = next_policy(&ledger);
     ledger.execute(propose(&ledger, 2, Subject::PolicyChange(policy))).unwrap();
-    let text = ledger.statement(proposal_id(2), CAT, Vote::Approve);
+    let text = ledger.approval_message(proposal_id(2), CAT, Vote::Approve);
     let evidence = assertion(3, &text, ORIGIN);
     ledger.execute(vote_with(2, CAT, point(3), evidence, Vote::Approve)).unwrap();
     ledger.approve(proposal_id(2), &[BEN]);
@@ -151,7 +151,7 @@ pub(crate) fn governed() -> TestLedger {
     let policy = without_exchange(&ledger);
     ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     ledger.execute(users(&ledger, 4, &UserChange::Remove { user: DAN })).unwrap();
-    let text = ledger.statement(proposal_id(4), CAT, Vote::Reject);
+    let text = ledger.approval_message(proposal_id(4), CAT, Vote::Reject);
     let evidence = assertion(3, &text, ORIGIN);
     ledger.execute(vote_with(4, CAT, point(3), evidence, Vote::Reject)).unwrap();
     // The golden files have the newest event of each kind. This one is about a user.
@@ -380,9 +380,9 @@ fn passkeys_and_tokens_can_approve_too() {
     change(&mut ledger, 2, UserChange::AddKey { user: DAN, key: token });
     ledger.execute(users(&ledger, 3, &UserChange::Remove { user: COM })).unwrap();
     let yes = Vote::Approve;
-    let text = ledger.statement(proposal_id(3), CAT, yes);
+    let text = ledger.approval_message(proposal_id(3), CAT, yes);
     let wrong = ErrorCode::ApprovalSignature;
-    let others = ledger.statement(proposal_id(3), DAN, yes);
+    let others = ledger.approval_message(proposal_id(3), DAN, yes);
     ledger.refused(vote_with(3, CAT, point(3), assertion(3, &others, ORIGIN), yes), wrong);
     let phished = assertion(3, &text, "https://custody.example.evil.test");
     ledger.refused(vote_with(3, CAT, point(3), phished, yes), wrong);
@@ -392,7 +392,7 @@ fn passkeys_and_tokens_can_approve_too() {
     let done =
         ledger.execute(vote_with(3, CAT, point(3), assertion(3, &text, ORIGIN), yes)).unwrap();
     assert!(matches!(&done[0], Event::Proposal(ProposalEvent::Approved(_))), "{done:?}");
-    let text = ledger.statement(proposal_id(3), DAN, yes);
+    let text = ledger.approval_message(proposal_id(3), DAN, yes);
     let signature: Signature = secret(4).sign(text.as_bytes());
     let evidence = VoteEvidence::Signature { signature: Bytes(signature.to_bytes().to_vec()) };
     ledger.execute(vote_with(3, DAN, point(4), evidence, yes)).unwrap();
@@ -445,7 +445,7 @@ fn an_approver_votes_again_after_their_key_was_replaced() {
         replace_key(&mut ledger, 1);
         assert_eq!(can_vote(&ledger, CAT), None, "the old vote doesn't count");
         assert_eq!(can_vote(&ledger, INITIATOR), Some(ErrorCode::MakerChecker));
-        let text = ledger.statement(transfer_proposal(1), CAT, Vote::Approve);
+        let text = ledger.approval_message(transfer_proposal(1), CAT, Vote::Approve);
         let again = Command::CastVote {
             proposal: transfer_proposal(1),
             vote: Vote::Approve,
@@ -638,7 +638,7 @@ fn an_overlong_proposal_or_a_vote_without_proof_is_refused() {
     ledger.refused(strange, ErrorCode::RoleMissing);
     ledger.execute(propose(&ledger, 1, subject)).unwrap();
     // Somebody else's signature, and a passkey that is not enrolled.
-    let text = ledger.statement(proposal_id(1), CAT, Vote::Approve);
+    let text = ledger.approval_message(proposal_id(1), CAT, Vote::Approve);
     let others = VoteEvidence::Signature { signature: sign(&key_of(DAN.0), &text) };
     let vote = vote_with(1, CAT, public(&key_of(CAT.0)), others, Vote::Approve);
     ledger.refused(vote, ErrorCode::ApprovalSignature);
@@ -648,11 +648,11 @@ fn an_overlong_proposal_or_a_vote_without_proof_is_refused() {
 
 /// Users approve exactly what they read.
 #[test]
-fn a_payment_is_bound_to_its_statement() {
+fn a_payment_is_bound_to_its_approval_message() {
     let mut ledger = TestLedger::with_officers();
     let request = ledger.request(1, LTC_WALLET, 1_000);
     ledger.execute(request).unwrap();
-    let text = ledger.statement(transfer_proposal(1), ANN, Vote::Approve);
+    let text = ledger.approval_message(transfer_proposal(1), ANN, Vote::Approve);
     for (was, is) in [
         ("0.00001000", "0.00002000"),
         ("two-agree", "one-agrees"),

@@ -8,7 +8,7 @@ use strongroom_domain::{
     governance::{
         ActiveGovernance, GovernanceConfig, Initialized, OutsideWitness, Role, SignerConnectivity,
     },
-    statement,
+    approval_message,
 };
 
 const INITIAL_APPROVERS: [UserId; 4] = [ANN, BEN, CAT, DAN];
@@ -47,7 +47,7 @@ fn a_genesis_signature_is_over_the_whole_governance_config() {
 fn a_genesis_signature_is_made_with_an_enrolled_key() {
     let mut initialized = initialized(governance(), &INITIAL_APPROVERS);
     let stranger = key_of(INITIATOR.0);
-    let text = statement::genesis(&initialized.governance);
+    let text = approval_message::genesis(&initialized.governance);
     initialized.signatures[0].key = public(&stranger);
     initialized.signatures[0].signature = sign(&stranger, &text);
     refused(initialized, ErrorCode::GovernanceSignature);

@@ -15,7 +15,7 @@ use strongroom_domain::{
     deposit::DepositSeen,
     policy::{Approvals, LimitPer, PolicyRule, Scope, Velocity, VelocityLimit},
     proposal::ProveReserves,
-    statement::Vote,
+    approval_message::Vote,
 };
 use uuid::Uuid;
 
@@ -139,7 +139,7 @@ fn approvers_read_which_item_of_which_contract_is_paid() {
     let mut ledger = admitting();
     receive(&mut ledger, 9, ape(7804));
     ledger.execute(pay(&ledger, 1, ape(7804))).unwrap();
-    let text = ledger.statement(transfer_proposal(1), ANN, Vote::Approve);
+    let text = ledger.approval_message(transfer_proposal(1), ANN, Vote::Approve);
     for part in [
         "PAY           1 of item 7804 of BAYC\n".to_owned(),
         format!("Token:        ethereum-dev/bayc#7804 is in erc721:{CONTRACT}\n"),

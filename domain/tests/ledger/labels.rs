@@ -13,7 +13,7 @@ use strongroom_domain::{
     Command, ErrorCode,
     labels::LabelTarget,
     proposal::{Rename, Subject},
-    statement::Vote,
+    approval_message::Vote,
 };
 
 const WALLET: LabelTarget = LabelTarget::Wallet(LTC_WALLET);
@@ -85,12 +85,12 @@ fn a_signer_has_the_label_that_its_initial_approvers_signed() {
 }
 
 #[test]
-fn a_statement_shows_the_labels_of_when_its_proposal_was_opened() {
+fn an_approval_message_shows_the_labels_of_when_its_proposal_was_opened() {
     let mut ledger = TestLedger::with_officers();
     ledger.execute(change_label(WALLET, "Hot Litecoin")).unwrap();
     ledger.execute(change_label(LabelTarget::Client(CLIENT), "Example Ltd")).unwrap();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
-    let before = ledger.statement(transfer_proposal(1), ANN, Vote::Approve);
+    let before = ledger.approval_message(transfer_proposal(1), ANN, Vote::Approve);
     for line in [
         format!("\nFrom wallet:  {LTC_WALLET}, known as \"Hot Litecoin\"\n"),
         format!("\nOf client:    {CLIENT}, known as \"Example Ltd\"\n"),
@@ -100,11 +100,11 @@ fn a_statement_shows_the_labels_of_when_its_proposal_was_opened() {
     }
     ledger.execute(change_label(LabelTarget::Client(CLIENT), "Somebody else")).unwrap();
     ledger.execute(propose(&ledger, 1, rename(WALLET, "Payouts"))).unwrap();
-    same_text("approve-rename.v1.txt", &ledger.statement(proposal_id(1), ANN, Vote::Approve));
+    same_text("approve-rename.v1.txt", &ledger.approval_message(proposal_id(1), ANN, Vote::Approve));
     ledger.approve(proposal_id(1), &[ANN, BEN]);
-    assert_eq!(ledger.statement(transfer_proposal(1), ANN, Vote::Approve), before);
+    assert_eq!(ledger.approval_message(transfer_proposal(1), ANN, Vote::Approve), before);
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
     ledger.execute(ledger.request(2, LTC_WALLET, 1_000)).unwrap();
-    let after = ledger.statement(transfer_proposal(2), ANN, Vote::Approve);
+    let after = ledger.approval_message(transfer_proposal(2), ANN, Vote::Approve);
     assert!(after.contains("known as Payouts\n") && after.contains("known as \"Somebody else\"\n"));
 }

@@ -20,7 +20,7 @@ use strongroom_domain::{
     proposal::{AcceptList, Subject, HoldDeposit},
     screening::{Party, ScreeningCheck, ScreeningSubject},
     screening_status,
-    statement::{self, Vote},
+    approval_message::{self, Vote},
 };
 
 /// How old a list may be.
@@ -69,7 +69,7 @@ fn read(ledger: &TestLedger, added: &[&str]) -> ListRead {
 }
 
 fn signed(read: ListRead) -> Command {
-    let signature = sign(&key_of(SERVER.0), &statement::list_read(LOG, &read));
+    let signature = sign(&key_of(SERVER.0), &approval_message::list_read(LOG, &read));
     Command::ReadList(ListRead {
         signed: ServiceAccountSignature { signature, ..read.signed.clone() },
         ..read
@@ -92,7 +92,7 @@ pub(crate) fn shrunken() -> TestLedger {
     ledger.refused(fewer.clone(), ErrorCode::ListInvalid);
     let subject = AcceptList { list: label("own"), sha256: Digest([5; 32]) }.into();
     ledger.execute(ask_by_compliance(&ledger, 1, subject)).unwrap();
-    same_text("approve-accept-list.v1.txt", &ledger.statement(proposal_id(1), BEN, Vote::Approve));
+    same_text("approve-accept-list.v1.txt", &ledger.approval_message(proposal_id(1), BEN, Vote::Approve));
     ledger.refused(fewer.clone(), ErrorCode::ListInvalid);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger.execute(fewer).unwrap();
@@ -137,7 +137,7 @@ fn the_compliance_server_signs_a_whole_text_about_a_list() {
     let ledger = book_with_sanctions_list();
     same_text(
         "list-read.v1.txt",
-        &statement::list_read(LOG, &read(&ledger, &[DESTINATION, SENDER])),
+        &approval_message::list_read(LOG, &read(&ledger, &[DESTINATION, SENDER])),
     );
 }
 

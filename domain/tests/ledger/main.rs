@@ -54,7 +54,7 @@ mod screenings;
 mod signer_builds;
 mod snapshots;
 mod spellings;
-mod statements;
+mod approval_messages;
 mod stuck;
 mod subjects;
 mod tiers;

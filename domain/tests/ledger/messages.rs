@@ -3,7 +3,7 @@
 
 use crate::{
     calls, fixed, forgery::changes, genesis::*, golden::histories, governance::propose, ledger::*,
-    names::*, screenings, statements::users_changes,
+    names::*, screenings, approval_messages::users_changes,
 };
 use proptest::{prelude::*, sample::Index};
 use serde::{Serialize, de::DeserializeOwned};
@@ -14,7 +14,7 @@ use strongroom_domain::{
     policy::{Delay, Destination, Policy, PolicyRule, Scope, Threshold, is_hidden},
     proposal::{ProposalEvent, Subject},
     proposal_context,
-    statement::{self, Vote, policy_differences},
+    approval_message::{self, Vote, policy_differences},
 };
 
 /// An open proposal, and the state right after it was opened.
@@ -65,7 +65,7 @@ fn message(state: &State, id: ProposalId, subject: Option<Subject>) -> String {
         }
         votes.opened.subject = subject;
     }
-    statement::approval(state, &proposal_context(state, id).unwrap(), &votes, Vote::Approve, ANN)
+    approval_message::approval(state, &proposal_context(state, id).unwrap(), &votes, Vote::Approve, ANN)
 }
 
 fn parse<T: DeserializeOwned>(json: &str) -> Option<T> {

@@ -35,7 +35,7 @@ use strongroom_domain::{
     reconciliation::DiscrepancyResolved,
     reserves::{Aborted, Proven},
     screening::{ScreeningResult, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
-    statement::{self, Vote},
+    approval_message::{self, Vote},
     transfer::{AttemptAuthorized, AttemptsExpired, ReturnPurpose},
     wallet::Tier,
 };
@@ -109,7 +109,7 @@ fn attestation_text(
 ) -> String {
     let with_content = |fact: &AttestedFact| (*fact, fact_content(&ledger.state, *fact).unwrap());
     let contents: BTreeMap<_, _> = facts.iter().map(with_content).collect();
-    statement::attestation(log, signed, &contents)
+    approval_message::attestation(log, signed, &contents)
 }
 
 fn unsigned(observer: UserId, at: Timestamp) -> ServiceAccountSignature {
@@ -129,7 +129,7 @@ fn sign_facts(
     }
 }
 
-/// Returns an observer's signed statement that its nodes show the same as this book.
+/// Returns an observer's signed message that its nodes show the same as this book.
 fn attestation(ledger: &TestLedger, observer: UserId, facts: &[AttestedFact]) -> Attestation {
     sign_facts(ledger, LOG, unsigned(observer, ledger.now), facts)
 }
@@ -679,7 +679,7 @@ fn only_officers_allow_a_deposit_from_an_unrecorded_payment() {
     let refusal = check_deposit_observed(&ledger.state, deposit).unwrap_err();
     assert!(refusal.reason.contains("an address of ours"), "{refusal}");
     ledger.execute(ask_to_confirm(&ledger, AttestedFact::Deposit(deposit))).unwrap();
-    let text = ledger.statement(proposal_id(OFFICERS_PROPOSAL), ANN, Vote::Approve);
+    let text = ledger.approval_message(proposal_id(OFFICERS_PROPOSAL), ANN, Vote::Approve);
     assert!(text.contains("0xClient, WHICH IS AN ADDRESS OF OURS"), "{text}");
     ledger.approve(proposal_id(OFFICERS_PROPOSAL), &[ANN, BEN]);
     assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
@@ -862,7 +862,7 @@ fn officers_confirm_only_the_content_that_was_proposed() {
     ledger.approve(proposal, &[ANN]);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
     see(&mut ledger, DepositSeen { amount: Amount::new(5_000_000), ..ether_deposit() });
-    let text = ledger.statement(proposal, BEN, Vote::Approve);
+    let text = ledger.approval_message(proposal, BEN, Vote::Approve);
     assert!(text.contains("\nREJECT: "), "{text}");
     ledger.refused(ledger.vote(proposal, BEN, Vote::Approve), ErrorCode::AttestationInvalid);
     assert_eq!(try_to_credit(&mut ledger, deposit), "pending-screening");
@@ -946,7 +946,7 @@ fn observers_and_officers_sign_whole_texts() {
     for (kind, fact) in ["deposit", "discrepancy", "unpaid"].into_iter().zip(facts) {
         let mut proposed = ledger.clone();
         proposed.execute(ask_to_confirm(&ledger, fact)).unwrap();
-        let approval = proposed.statement(proposal_id(OFFICERS_PROPOSAL), ANN, Vote::Approve);
+        let approval = proposed.approval_message(proposal_id(OFFICERS_PROPOSAL), ANN, Vote::Approve);
         same_text(&format!("approve-confirm-on-chain-{kind}.v1.txt"), &approval);
     }
 }

@@ -16,7 +16,7 @@ use strongroom_domain::{
     proposal::ReleaseSigner,
     protocol::{SignerRequest, SignerResponse},
     signer::{Quarantined, SignerBuild, OfflineSessionCompleted},
-    statement,
+    approval_message,
     wallet::Tier,
 };
 
@@ -37,7 +37,7 @@ fn completed_session(ledger: &TestLedger, number: u32) -> OfflineSessionComplete
 }
 
 fn signed(mut completed_session: OfflineSessionCompleted) -> OfflineSessionCompleted {
-    completed_session.signature = sign(&key_of(signer(1).0), &statement::offline_session(LOG, &completed_session));
+    completed_session.signature = sign(&key_of(signer(1).0), &approval_message::offline_session(LOG, &completed_session));
     completed_session
 }
 

@@ -13,7 +13,7 @@ use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Command, Date, ErrorCode, Event, Intent, ProposalId,
     TransferId, UserId,
     policy::{Destination, LimitPer, Policy, Velocity, VelocityLimit},
-    statement::Vote,
+    approval_message::Vote,
     transfer::{InternalTransfer, InternalRequested},
 };
 use uuid::Uuid;
@@ -59,9 +59,9 @@ fn outcome(ledger: &mut TestLedger, n: u8, intent: Intent) -> &'static str {
 }
 
 /// Requests a transfer, and returns what approvers read.
-fn statement_about(ledger: &mut TestLedger, n: u8, intent: Intent) -> String {
+fn message_about(ledger: &mut TestLedger, n: u8, intent: Intent) -> String {
     ledger.execute(request(ledger, n, intent)).unwrap();
-    ledger.statement(transfer_proposal(n), BEN, Vote::Approve)
+    ledger.approval_message(transfer_proposal(n), BEN, Vote::Approve)
 }
 
 fn list_anybody(policy: &mut Policy, asset: Asset) {
@@ -106,7 +106,7 @@ pub(crate) fn paid_to_new_address() -> TestLedger {
 fn approvers_read_the_reference_and_the_id_that_follows() {
     let mut ledger = TestLedger::funded();
     let withdrawal = order(&ledger);
-    let text = statement_about(&mut ledger, 1, withdrawal);
+    let text = message_about(&mut ledger, 1, withdrawal);
     let lines = "\nReference:    \"payout-1\"\nOrdered on:   2026-11-22\n\
                  Transfer:     01a2008d-7400-80f4-b5b0-4ff6c108acdd\n";
     assert!(text.contains(lines), "{text}");
@@ -270,7 +270,7 @@ fn approvers_read_whether_an_unlisted_address_was_ever_paid() {
             "\nUNUSUAL:      no quorum had listed this destination when it was paid",
         ),
     ] {
-        let text = statement_about(&mut ledger, n, withdrawal);
+        let text = message_about(&mut ledger, n, withdrawal);
         assert!(text.contains("\nKnown as:     clients\n") && text.contains(line), "{text}");
     }
 }

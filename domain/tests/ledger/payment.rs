@@ -4,7 +4,7 @@ use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
     Amount, Bytes, Command, ErrorCode, Event, Head, Intent, Network, ProposalId, Timestamp,
     account::LedgerAccount,
-    statement::Vote,
+    approval_message::Vote,
     transfer::{Confirmed, TransferEvent},
 };
 use uuid::Uuid;
@@ -268,7 +268,7 @@ fn only_approvers_of_the_group_can_vote() {
 
 /// The key must be the approver's own.
 #[test]
-fn an_approval_needs_the_right_key_and_the_right_statement() {
+fn an_approval_needs_the_right_key_and_the_right_approval_message() {
     let mut ledger = TestLedger::funded();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     ledger.execute(ledger.request(2, LTC_WALLET, 2_000)).unwrap();
@@ -284,13 +284,13 @@ fn an_approval_needs_the_right_key_and_the_right_statement() {
             signature: sign(key, text),
         },
     };
-    let text = ledger.statement(proposal, ANN, Vote::Approve);
+    let text = ledger.approval_message(proposal, ANN, Vote::Approve);
     let wrong = ErrorCode::ApprovalSignature;
     ledger.refused(vote(&others, &text, Vote::Approve), ErrorCode::ApprovalKeyUnknown);
     ledger.refused(vote(&mine, &text, Vote::Reject), wrong);
-    let other = ledger.statement(transfer_proposal(2), ANN, Vote::Approve);
+    let other = ledger.approval_message(transfer_proposal(2), ANN, Vote::Approve);
     ledger.refused(vote(&mine, &other, Vote::Approve), wrong);
-    let other = ledger.statement(proposal, BEN, Vote::Approve);
+    let other = ledger.approval_message(proposal, BEN, Vote::Approve);
     ledger.refused(vote(&mine, &other, Vote::Approve), wrong);
     ledger.refused(vote(&mine, text.trim_end(), Vote::Approve), wrong);
     let short = Command::CastVote {

@@ -5,7 +5,7 @@ use strongroom_domain::{
     Amount, Command, ErrorCode, Network, ProposalId,
     policy::{Approvals, Destination, Policy, RuleEffect},
     proposal::Subject,
-    statement::Vote,
+    approval_message::Vote,
 };
 use uuid::Uuid;
 

@@ -19,7 +19,7 @@ use strongroom_domain::{
     policy::{Delay, Policy, RuleEffect},
     proposal::{ProposalEvent, Subject},
     reserves::{Claims, Opened, ReservesEvent},
-    statement::Vote,
+    approval_message::Vote,
     transfer::{AttemptFound, AttemptRefused, Requested, Transfer, TransferEvent},
     wallet::{Funds, WalletEvent},
 };
@@ -215,7 +215,7 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
         },
         Step::Vote(n, who, yes) => ledger.vote(transfer_proposal(n), who, vote_of(yes)),
         Step::Forge(n, who, with) => {
-            let text = ledger.statement(transfer_proposal(n), who, Vote::Approve);
+            let text = ledger.approval_message(transfer_proposal(n), who, Vote::Approve);
             Command::CastVote {
                 proposal: transfer_proposal(n),
                 vote: Vote::Approve,

@@ -21,7 +21,7 @@ use strongroom_domain::{
         Aborted, Claims, Committed, Counted, Epoch, HeldAsset, Hidden, OnChain, Proven, Remark,
         Remarked, ReservesEvent, Total, Tree,
     },
-    statement::{self, Vote},
+    approval_message::{self, Vote},
 };
 use strongroom_eventlog::reserves::{TreeError, epoch_root, liabilities_root};
 use uuid::Uuid;
@@ -412,8 +412,8 @@ fn forged_steps_of_an_epoch_are_refused() {
 #[test]
 fn a_key_signs_for_an_epoch_its_liabilities_and_a_block() {
     let ledger = looked_at();
-    let text = statement::reserve_proof(LOG, epoch(&ledger), LTC_WALLET).unwrap();
+    let text = approval_message::reserve_proof(LOG, epoch(&ledger), LTC_WALLET).unwrap();
     same_text("reserve-proof.v1.txt", &text);
     let ledger = committed();
-    assert_eq!(statement::reserve_proof(LOG, epoch(&ledger), LTC_WALLET), None);
+    assert_eq!(approval_message::reserve_proof(LOG, epoch(&ledger), LTC_WALLET), None);
 }

@@ -6,7 +6,7 @@ use crate::{ledger::*, names::*};
 use strongroom_domain::{
     Command, Digest, ErrorCode, Position, UserId,
     governance::{LogRolledBack, RollbackSignature},
-    statement,
+    approval_message,
 };
 
 fn refused(change: impl FnOnce(&mut LogRolledBack), code: ErrorCode) {
@@ -18,7 +18,7 @@ fn refused(change: impl FnOnce(&mut LogRolledBack), code: ErrorCode) {
 
 fn signed(certificate: &LogRolledBack, user: UserId) -> RollbackSignature {
     let key = key_of(user.0);
-    let text = statement::rollback(&certificate.rollback, user);
+    let text = approval_message::rollback(&certificate.rollback, user);
     RollbackSignature { user, key: public(&key), signature: sign(&key, &text) }
 }
 

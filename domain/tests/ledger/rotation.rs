@@ -554,7 +554,7 @@ fn approvers_read_where_everything_goes_and_who_pays() {
     let mut ledger = ready();
     ledger.execute(propose(&ledger, 1, rotation(LTC_WALLET))).unwrap();
     let text =
-        ledger.statement(rotation_proposal(1), ANN, strongroom_domain::statement::Vote::Approve);
+        ledger.approval_message(rotation_proposal(1), ANN, strongroom_domain::approval_message::Vote::Approve);
     crate::golden::same_text("approve-rotate.v1.txt", &text);
     let from = LTC_WALLET.to_string();
     let to = NEW_LTC.to_string();

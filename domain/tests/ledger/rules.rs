@@ -10,7 +10,7 @@ use strongroom_domain::{
     },
     price::{Quote, Quoted},
     proposal::{ProposedTransfer, Subject},
-    statement::{self, Vote},
+    approval_message::{self, Vote},
     transfer::{Refused, Requested, ReturnPurpose, Stopped, TransferEvent},
 };
 use uuid::Uuid;
@@ -321,7 +321,7 @@ pub(crate) fn quote(ledger: &TestLedger, minor_units: u128) -> Command {
     let minor_units = Amount::new(minor_units);
     let at = ledger.now;
     let quote = Quote { asset: LTC, currency: label("usd"), minor_units, at };
-    let signature = sign(&price_key(), &statement::price(&quote));
+    let signature = sign(&price_key(), &approval_message::price(&quote));
     let Quote { asset, currency, minor_units, at } = quote;
     Command::QuotePrice(Quoted { asset, currency, minor_units, at, signature })
 }

@@ -23,7 +23,7 @@ use strongroom_domain::{
     screening::{
         ScreeningResult, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
     },
-    statement::{self, Vote},
+    approval_message::{self, Vote},
     transfer::Transfer,
 };
 use uuid::Uuid;
@@ -82,7 +82,7 @@ pub(crate) fn signed_by_server(
 
 pub(crate) fn sign_result(ledger: &TestLedger, result: ScreeningResult) -> ScreeningResult {
     let ScreeningAuthor::Server { until, signed } = &result.author else { unreachable!() };
-    let signature = sign(&key_of(SERVER.0), &statement::screening(&ledger.state, LOG, &result));
+    let signature = sign(&key_of(SERVER.0), &approval_message::screening(&ledger.state, LOG, &result));
     let author = ScreeningAuthor::Server {
         until: *until,
         signed: ServiceAccountSignature { signature, ..signed.clone() },
@@ -311,10 +311,10 @@ fn the_compliance_server_and_its_officers_sign_whole_texts() {
         ScreeningVerdict::Waiting(Party::Counterparty),
     );
     let record = Some(Digest([6; 32]));
-    let text = statement::screening(&ledger.state, LOG, &ScreeningResult { record, ..waiting });
+    let text = approval_message::screening(&ledger.state, LOG, &ScreeningResult { record, ..waiting });
     same_text("screening.v1.txt", &text);
     ledger.execute(by_hand(&ledger, 1, about(1))).unwrap();
-    same_text("approve-screening.v1.txt", &ledger.statement(proposal_id(1), BEN, Vote::Approve));
+    same_text("approve-screening.v1.txt", &ledger.approval_message(proposal_id(1), BEN, Vote::Approve));
 }
 
 /// A log in which an officer agrees to clear a transfer.

@@ -17,7 +17,7 @@ use strongroom_domain::{
     planned_change,
     proposal::Subject,
     signer::{BuildReport, SignerBuild},
-    statement::{self, Vote},
+    approval_message::{self, Vote},
 };
 use uuid::Uuid;
 
@@ -26,7 +26,7 @@ const NEW: Digest = Digest([2; 32]);
 
 fn report(ledger: &TestLedger, n: u8, build: Digest) -> BuildReport {
     let running = SignerBuild { build, hsm: None };
-    let text = statement::build_report(LOG, signer(n), &running, ledger.now);
+    let text = approval_message::build_report(LOG, signer(n), &running, ledger.now);
     let signature = sign(&key_of(signer(n).0), &text);
     BuildReport { running, enclave: None, at: ledger.now, signature }
 }
@@ -64,7 +64,7 @@ fn admitted() -> TestLedger {
 fn a_report_is_bound_to_its_signer_log_and_content() {
     let mut ledger = TestLedger::initialized();
     let right = report(&ledger, 1, OLD);
-    let text = statement::build_report(LogId(Uuid::max()), signer(1), &right.running, right.at);
+    let text = approval_message::build_report(LogId(Uuid::max()), signer(1), &right.running, right.at);
     for wrong in [
         report(&ledger, 2, OLD),
         BuildReport { signature: sign(&key_of(signer(1).0), &text), ..right.clone() },
@@ -147,16 +147,16 @@ fn a_silent_signer_counts_only_while_the_list_is_empty() {
 fn approvers_are_warned_if_no_signer_is_left() {
     let mut ledger = admitted();
     ledger.execute(propose(&ledger, 2, Subject::Users(admit(&[NEW])))).unwrap();
-    let text = ledger.statement(proposal_id(2), ANN, Vote::Approve);
+    let text = ledger.approval_message(proposal_id(2), ANN, Vote::Approve);
     assert!(text.contains("\"release 1\", run by 4 of 4 signers"), "{text}");
     assert!(text.contains("WARNING: no signer"), "{text}");
     update_first(&mut ledger);
-    let text = ledger.statement(proposal_id(2), ANN, Vote::Approve);
+    let text = ledger.approval_message(proposal_id(2), ANN, Vote::Approve);
     assert!(text.contains("WARNING: 3 of 4 signers"), "{text}");
 }
 
 #[test]
-fn a_quarantined_signer_cannot_change_the_statement() {
+fn a_quarantined_signer_cannot_change_the_approval_message() {
     let officer = user(OLA, &[Role::Officer], &[]);
     let mut ledger = institution(&[], |governance| governance.users.push(officer));
     for n in 1..=4 {
@@ -164,8 +164,8 @@ fn a_quarantined_signer_cannot_change_the_statement() {
     }
     ledger.execute(quarantine(1)).unwrap();
     ledger.execute(propose(&ledger, 2, Subject::Users(admit(&[OLD, NEW])))).unwrap();
-    let text = ledger.statement(proposal_id(2), ANN, Vote::Approve);
+    let text = ledger.approval_message(proposal_id(2), ANN, Vote::Approve);
     assert!(text.contains("\"release 1\", run by 3 of 3 signers"), "{text}");
     update_first(&mut ledger);
-    assert_eq!(ledger.statement(proposal_id(2), ANN, Vote::Approve), text);
+    assert_eq!(ledger.approval_message(proposal_id(2), ANN, Vote::Approve), text);
 }

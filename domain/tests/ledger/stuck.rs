@@ -410,7 +410,7 @@ fn an_uncovered_higher_max_fee_is_refused_at_the_last_approval() {
     ledger.execute(ledger.request(2, LTC_WALLET, 799_000)).unwrap();
     ledger.execute(ask(&ledger, 1, raise(1, 2_000))).unwrap();
     ledger.approve(proposal_id(1), &[ANN]);
-    let last = ledger.vote(proposal_id(1), BEN, strongroom_domain::statement::Vote::Approve);
+    let last = ledger.vote(proposal_id(1), BEN, strongroom_domain::approval_message::Vote::Approve);
     ledger.refused(last, ErrorCode::AccountOverdraw);
 }
 

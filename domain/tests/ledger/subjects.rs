@@ -12,7 +12,7 @@ use crate::{
 use strongroom_domain::{
     Command, Digest, ErrorCode, SubjectId, Timestamp,
     governance::ServiceAccountSignature,
-    statement,
+    approval_message,
     subjects::{
         self, BackupKeyDestroyed, Erased, ErasureDeferred, ErasureReason, AccessLogSealed, Purpose,
     },
@@ -23,7 +23,7 @@ fn by_server(at: Timestamp) -> ServiceAccountSignature {
 }
 
 fn signed(done: subjects::Command) -> Command {
-    let signature = sign(&key_of(SERVER.0), &statement::personal_data(LOG, &done));
+    let signature = sign(&key_of(SERVER.0), &approval_message::personal_data(LOG, &done));
     let signed = ServiceAccountSignature { signature, ..done.signed().clone() };
     Command::RecordSubject(done.with(signed))
 }
@@ -93,7 +93,7 @@ fn the_log_says_what_must_be_erased_again_after_a_restore() {
 #[test]
 fn the_compliance_server_signs_a_whole_text_about_personal_data() {
     let ledger = everything();
-    let text = statement::personal_data(LOG, &erased(ledger.now, &[Purpose::Contact]));
+    let text = approval_message::personal_data(LOG, &erased(ledger.now, &[Purpose::Contact]));
     same_text("personal-data.v1.txt", &text);
 }
 

@@ -20,7 +20,7 @@ use strongroom_domain::{
     policy::{Approvals, GasStation, Policy, PolicyRule, Scope},
     proposal::RaiseMaxFee,
     reconciliation::{DiscrepancyFound, DiscrepancyKind},
-    statement::Vote,
+    approval_message::Vote,
 };
 use uuid::Uuid;
 
@@ -269,7 +269,7 @@ fn approvers_read_the_whole_contract_and_who_pays_the_network() {
     let mut ledger = admitting();
     receive(&mut ledger, 9, 1_000);
     ledger.execute(pay(&ledger, 1, |intent| intent)).unwrap();
-    let text = ledger.statement(transfer_proposal(1), ANN, Vote::Approve);
+    let text = ledger.approval_message(transfer_proposal(1), ANN, Vote::Approve);
     for part in [
         "PAY           0.000250 USDC (250 base units)\n".to_owned(),
         format!("Token:        ethereum-dev/usdc is erc20:{CONTRACT}\n"),
@@ -293,7 +293,7 @@ fn approvers_of_a_policy_read_whose_account_pays_for_others() {
         policy.gas_station.insert(network, GasStation { account, max_fee, per_day, node: None });
     };
     ledger.execute(policy::propose(&ledger, proposal, change)).unwrap();
-    let text = ledger.statement(proposal, ANN, Vote::Approve);
+    let text = ledger.approval_message(proposal, ANN, Vote::Approve);
     let pays = format!("account {account} of client {CLIENT} can pay the fees of every client's");
     assert!(text.contains(&pays), "{text}");
 }
@@ -303,7 +303,7 @@ fn approvers_of_a_higher_max_fee_read_the_token_and_the_payer() {
     let mut ledger = sent();
     let raise = RaiseMaxFee { transfer: transfer(1), max_fee: Amount::new(2_000) }.into();
     ledger.execute(propose(&ledger, 1, raise)).unwrap();
-    let text = ledger.statement(proposal_id(1), ANN, Vote::Approve);
+    let text = ledger.approval_message(proposal_id(1), ANN, Vote::Approve);
     for part in [
         format!("Token:        ethereum-dev/usdc is erc20:{CONTRACT}\n"),
         format!("Fee account:  account {ETH_ACCOUNT} of client {CLIENT}\n"),

@@ -22,7 +22,7 @@ use strongroom_domain::{
     screening::{
         AddressOwnershipProof, ScreeningResult, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
     },
-    statement::{self, Vote},
+    approval_message::{self, Vote},
 };
 use uuid::Uuid;
 
@@ -172,13 +172,13 @@ fn officers_read_who_gets_names_and_where_a_deposit_goes() {
     let mut ledger = book_with_travel_rule();
     let counterparty = Subject::AdmitCounterparty(counterparty_vasp(&ledger));
     ledger.execute(ask_by_compliance(&ledger, 1, counterparty)).unwrap();
-    let text = ledger.statement(proposal_id(1), BEN, Vote::Approve);
+    let text = ledger.approval_message(proposal_id(1), BEN, Vote::Approve);
     same_text("approve-admit-counterparty.v1.txt", &text);
     let (deposit, seen) = seen(LTC_WALLET, 9, 5_000);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
     ledger.execute(hold_deposit(&ledger, 2, deposit, SENDER)).unwrap();
-    let text = ledger.statement(proposal_id(2), BEN, Vote::Approve);
+    let text = ledger.approval_message(proposal_id(2), BEN, Vote::Approve);
     same_text("approve-hold-deposit.v1.txt", &text);
 }
 
@@ -245,6 +245,6 @@ fn an_address_is_a_clients_own_only_with_a_recent_proof() {
     ledger.execute(own(&ledger, proof())).unwrap();
     ledger.wait(2 * DAY_S);
     ledger.refused(own(&ledger, proof()), ErrorCode::ScreeningInvalid);
-    let text = statement::ownership(CLIENT, LTC.network(), &address(SENDER), at, Uuid::nil());
+    let text = approval_message::ownership(CLIENT, LTC.network(), &address(SENDER), at, Uuid::nil());
     same_text("ownership.v1.txt", &text);
 }

@@ -40,7 +40,7 @@ pub struct Period {
     pub to: Timestamp,
 }
 
-/// What a user signed with their approval key: [`strongroom_domain::statement::evidence`].
+/// What a user signed with their approval key: [`strongroom_domain::approval_message::evidence`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReportSignature {

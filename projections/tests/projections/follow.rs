@@ -11,7 +11,7 @@ use strongroom_chains_testkit::{
     Steps as _,
     ids::{LTC, transfer_proposal},
 };
-use strongroom_domain::{AccountId, Amount, DepositId, ProposalId, TransferId, statement::Vote};
+use strongroom_domain::{AccountId, Amount, DepositId, ProposalId, TransferId, approval_message::Vote};
 use strongroom_domain_testkit::{TestLedger, names::ANN};
 use strongroom_projections::{
     ACCOUNTS, DEPOSITS, ENTRIES, Filter, HOLDS, OpenError, POSTINGS, PROPOSALS, Page, Projections,

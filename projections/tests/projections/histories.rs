@@ -16,7 +16,7 @@ use strongroom_domain::{
     key::Quarantined,
     next_path,
     proposal::{Subject, Unfreeze},
-    statement::Vote,
+    approval_message::Vote,
     transfer::{Stopped, TransferEvent},
 };
 use strongroom_domain_testkit::{

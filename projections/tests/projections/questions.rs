@@ -11,7 +11,7 @@ use strongroom_domain::{
     Bytes, ClientId, Command, Date, Digest, ProposalId,
     proposal::ProveReserves,
     reserves::{Committed, Tree},
-    statement::Vote,
+    approval_message::Vote,
 };
 use strongroom_domain_testkit::{
     TestLedger,

@@ -38,7 +38,7 @@ fn an_invalid_proof_doesnt_stop_the_others() {
     let checks = enclaves(&collateral, source, Expected::default()).unwrap();
     assert!(matches!(checks[0].outcome, EnclaveOutcome::Invalid(_)));
     assert_eq!(checks[1].outcome, EnclaveOutcome::NoProof);
-    let reason = "the enclave made it for another statement".to_owned();
+    let reason = "the enclave made it for another message".to_owned();
     assert_eq!(checks[2].outcome, EnclaveOutcome::Invalid(reason));
 
     let (code, text) = run(&["enclaves", log, "--collateral", file]);

@@ -10,7 +10,7 @@ use strongroom_domain::{
     Amount, Command, Date,
     approval_key::VoteEvidence,
     proposal::{BookTransfer, Subject},
-    statement::Vote,
+    approval_message::Vote,
     bulk_approval_message,
     transfer::Stopped,
 };
@@ -32,7 +32,7 @@ async fn explain_shows_who_asked_who_approved_and_what_was_paid() {
         "rule two-agree (approvals): passed",
         "approved.",
         "> APPROVE the following.",
-        "> Strongroom approval statement, version 1",
+        "> Strongroom approval message, version 1",
         "Attempt 1 was authorized",
         "pkcs11-secp256k1/1, 1 of 1 signers",
         "is signed: transaction ",

@@ -10,7 +10,7 @@ use strongroom_domain::{
     governance::{Role, ServiceAccountSignature},
     lists::ListRead,
     policy::{ClientRules, ComplianceRules, KeepYears, Label, ListRules},
-    statement,
+    approval_message,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -52,7 +52,7 @@ fn import(ledger: &mut TestLedger, documents: &Path, file: &str, added: BTreeSet
         rest: 0,
         signed: ServiceAccountSignature { service_account, at, signature: Bytes::default() },
     };
-    let signature = sign(&key_of(SERVER.0), &statement::list_read(LOG, &read));
+    let signature = sign(&key_of(SERVER.0), &approval_message::list_read(LOG, &read));
     let signed = ServiceAccountSignature { service_account, at, signature };
     ledger.run(Command::ReadList(ListRead { signed, ..read }));
 }
@@ -105,7 +105,7 @@ fn admit(ledger: &mut TestLedger, record: Digest) {
         record: Some(record),
         author: author(Bytes::default()),
     };
-    let signature = sign(&key_of(SERVER.0), &statement::client_status(LOG, &set));
+    let signature = sign(&key_of(SERVER.0), &approval_message::client_status(LOG, &set));
     let author = author(signature);
     ledger.run(Command::SetClientStatus(ClientStatusSet { author, ..set }));
 }

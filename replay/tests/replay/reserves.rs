@@ -33,7 +33,7 @@ use strongroom_domain::{
         Tree,
     },
     screening::ScreeningCheck,
-    statement,
+    approval_message,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -136,7 +136,7 @@ fn count_wallets(ledger: &mut TestLedger, paid: u128) {
 fn signed(ledger: &TestLedger, ids: TestWallet) -> Proven {
     let epoch = open(ledger).number;
     let wallet = ids.wallet();
-    let text = statement::reserve_proof(LOG, open(ledger), wallet).unwrap();
+    let text = approval_message::reserve_proof(LOG, open(ledger), wallet).unwrap();
     let sender = WalletContext::from_state(&ledger.state, wallet).unwrap().sender();
     let form = messages(ids.network).unwrap();
     let signature = sign_as_wallet(ids, &form.message(sender, &text).unwrap().sign);
@@ -341,7 +341,7 @@ async fn a_wallet_that_observers_saw_is_not_unexplained() {
     let contents = facts.map(|fact| (fact, fact_content(&ledger.state, fact).unwrap()));
     let mut signed =
         ServiceAccountSignature { service_account, at: ledger.now, signature: Bytes::default() };
-    let text = statement::attestation(LOG, &signed, &contents.into());
+    let text = approval_message::attestation(LOG, &signed, &contents.into());
     signed.signature = sign(&key_of(service_account.0), &text);
     ledger.run(Command::Observe(Attestation { facts: facts.into(), signed }));
     let output = seal_and_derive(ledger).await;
@@ -444,7 +444,7 @@ fn auditors_get_what_they_need_to_verify_each_wallet() {
         let signed = &line["signed"];
         let address = ledger.deposit_address(ids);
         assert_eq!(signed["address"], address.as_str());
-        let text = statement::reserve_proof(LOG, open(&ledger), ids.wallet()).unwrap();
+        let text = approval_message::reserve_proof(LOG, open(&ledger), ids.wallet()).unwrap();
         let signature = signed["signature"].as_str().unwrap();
         let form = messages(ids.network).unwrap();
         form.check_message(ids.network, &address, &text, signature).unwrap();

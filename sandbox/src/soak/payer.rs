@@ -129,7 +129,7 @@ impl Payer {
             let body = json!({
                 "vote": "approve",
                 "key": key.public_key().to_string(),
-                "signature": key.sign(&text(&shown, "statement")).to_string(),
+                "signature": key.sign(&text(&shown, "approval_message")).to_string(),
             });
             if let Err(refusal) = self.post(&path, &body, approver, withdrawal).await
                 && !has_approved(&self.insist(read, approver, withdrawal).await?, approver)
@@ -156,14 +156,14 @@ impl Payer {
                 return Err("no list had it in the end".to_owned());
             }
             let shown = self.insist(read_list, approver, withdrawal).await?;
-            let Some(statement) = shown["statement"].as_str() else {
+            let Some(approval_message) = shown["approval_message"].as_str() else {
                 sleep(PAUSE).await;
                 continue;
             };
             let body = json!({
                 "proposals": shown["proposals"],
                 "key": key.public_key().to_string(),
-                "signature": key.sign(statement).to_string(),
+                "signature": key.sign(approval_message).to_string(),
             });
             // If one of the proposals was paid meanwhile, the list is refused, and the next one lacks it.
             if let Err(refusal) = self.post(path, &body, approver, withdrawal).await

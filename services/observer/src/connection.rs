@@ -19,7 +19,7 @@ use strongroom_domain::{
     Bytes, Digest, LogId, Network, State, Stream, Timestamp, UserId,
     attestation::{Attestation, AttestedFact},
     governance::ServiceAccountSignature,
-    statement,
+    approval_message,
 };
 use strongroom_follower::{AskError, Client, Follower, Identity, PAGE, Sign, VerifiedLog};
 use strongroom_replay::Finding;
@@ -162,7 +162,7 @@ impl CustodyConnection {
         contents: &BTreeMap<AttestedFact, Digest>,
     ) -> Result<(), StepError> {
         let (log, unsigned) = self.unsigned()?;
-        let signed = self.sign(&unsigned, &statement::attestation(log, &unsigned, contents))?;
+        let signed = self.sign(&unsigned, &approval_message::attestation(log, &unsigned, contents))?;
         let attestation = Attestation { facts: contents.keys().copied().collect(), signed };
         self.record("/api/v1/attestations", &json!({ "attestation": attestation })).await
     }

@@ -8,7 +8,7 @@ use strongroom_domain::{
     Bytes, KeyId, SignerId, State, Timestamp, TransferId, check_trusted,
     key::{ActiveKey, Ceremony, Key, KeyScheme, PossessionStatus},
     protocol::{SessionPurpose, SignerRequest},
-    statement,
+    approval_message,
     transfer::{Attempts, Transfer},
 };
 
@@ -90,8 +90,8 @@ fn unproven_epoch(state: &State, active: &ActiveKey) -> Option<u32> {
     let open = state.reserves.open()?;
     let wallet = active.wallet?;
     let is_unproven = !open.wallets.get(&wallet)?.is_proven();
-    let has_statement = statement::reserve_proof(log, open, wallet).is_some();
-    (is_unproven && has_statement).then_some(open.number)
+    let has_message = approval_message::reserve_proof(log, open, wallet).is_some();
+    (is_unproven && has_message).then_some(open.number)
 }
 
 /// Requests a signature while the payment can still get enough of them. If it can't, if this signer has

@@ -11,7 +11,7 @@ use clap::Args;
 use strongroom_domain::{
     Bytes, Command, KeyId, UserId, decide,
     key::{ActiveKey, BackedUp},
-    statement,
+    approval_message,
 };
 use strongroom_secrets::{IfExists, hd::SeedPhrase, write_durably};
 use strongroom_signer::{
@@ -195,7 +195,7 @@ fn confirmation(
         commitment: commitment.to_vec(),
         signature: Bytes::default(),
     };
-    let text = statement::backup(governance.log, arguments.key, &backup);
+    let text = approval_message::backup(governance.log, arguments.key, &backup);
     backup.signature = opened.identity.sign_text(&text);
     // The log would refuse a wrong backup only after the officers have their shards, for example if one of them has two.
     let record = Command::BackUpKey { key: arguments.key, backed_up: backup.clone() };

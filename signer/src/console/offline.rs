@@ -20,7 +20,7 @@ use strongroom_secrets::{
 };
 use strongroom_signer::{
     cosigner::Cosigner,
-    offline::{ProofOfPossessionStatement, Review, open_key, store_key},
+    offline::{ProofOfPossessionMessage, Review, open_key, store_key},
 };
 use zeroize::Zeroizing;
 
@@ -76,9 +76,9 @@ pub(crate) struct Account {
 pub(crate) struct Prove {
     #[command(flatten)]
     key: File,
-    /// File with the statement from `strongroom key proof export`
+    /// File with the message from `strongroom key proof export`
     #[arg(long)]
-    statement: PathBuf,
+    message: PathBuf,
 }
 
 /// The options that name a wallet.
@@ -292,8 +292,8 @@ fn sign(arguments: &Sign) -> Result<(), Failure> {
 
 /// Prints the cosigner's number and signature as JSON, for `strongroom key proof import`.
 fn prove(arguments: &Prove) -> Result<(), Failure> {
-    let proving: ProofOfPossessionStatement =
-        String::from_utf8(read_file(&arguments.statement)?)?.parse()?;
+    let proving: ProofOfPossessionMessage =
+        String::from_utf8(read_file(&arguments.message)?)?.parse()?;
     let key = open(&arguments.key)?;
     let (place, _) = key.place(&proving.descriptor)?;
     let mut out = std::io::stderr();
@@ -305,11 +305,11 @@ fn prove(arguments: &Prove) -> Result<(), Failure> {
         let suffix = if index == place { "  (yours)" } else { "" };
         writeln!(out, "{:>3}  {cosigner}{suffix}", index.saturating_add(1))?;
     }
-    writeln!(out, "Signing this statement moves no funds. Type `prove` to sign it:")?;
+    writeln!(out, "Signing this message moves no funds. Type `prove` to sign it:")?;
     if read_answer()?.trim() != "prove" {
         return Err("nothing was signed: you didn't type `prove`".into());
     }
-    let digest = proof_of_possession::digest(&proving.statement);
+    let digest = proof_of_possession::digest(&proving.message);
     let signature = key.prove(&proving.descriptor, proving.epoch, digest)?;
     let proof = serde_json::json!({
         "place": place.saturating_add(1), "signature": hex::encode(signature),

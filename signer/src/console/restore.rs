@@ -14,7 +14,7 @@ use clap::Args;
 use strongroom_domain::{
     Bytes, KeyId,
     key::{ActiveKey, BackedUp, RecoveryDrilled},
-    statement,
+    approval_message,
 };
 use strongroom_signer::{
     backup::rebuild, shares::ShareError, signing_history::SigningHistory, threshold,
@@ -133,7 +133,7 @@ pub(crate) fn drill(arguments: &DrillArguments) -> Result<(), Failure> {
         signature: Bytes::default(),
     };
     let log = opened.audited.state().governance.in_force()?.log;
-    let text = statement::drill(log, arguments.key, &drill);
+    let text = approval_message::drill(log, arguments.key, &drill);
     drill.signature = opened.identity.sign_text(&text);
     write_confirmation(&arguments.confirmation, &drill)?;
     let path = arguments.confirmation.display();

@@ -7,7 +7,7 @@ use strongroom_domain::{
     Bytes, ErrorCode, KeyId, SignerId,
     key::{Ceremony, Confirmed, Key},
     protocol::SignerResponse,
-    statement,
+    approval_message,
 };
 
 use super::{Signer, SignerRequestError, logged_key, not_a_participant, refuse};
@@ -44,7 +44,7 @@ impl Signer {
         package: Bytes,
     ) -> Result<SignerResponse, SignerRequestError> {
         let log = self.follower().audited()?.state().governance.in_force()?.log;
-        let text = statement::confirmation(log, key, self.id, &public_key, &package);
+        let text = approval_message::confirmation(log, key, self.id, &public_key, &package);
         let signature = self.identity.sign_text(&text);
         let confirmed =
             Confirmed { signer: self.id, public_key, public_package: package, signature };

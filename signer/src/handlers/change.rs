@@ -8,7 +8,7 @@ use strongroom_domain::{
     Bytes, ErrorCode, KeyId, LogId, Refusal,
     key::{ActiveKey, EpochConfirmed, ShareChange},
     protocol::{PrivateMessage, SessionPurpose, SignerResponse},
-    statement,
+    approval_message,
 };
 
 use super::{
@@ -147,7 +147,7 @@ impl Signer {
         let epoch = own_change.change.epoch;
         let public_key = Bytes(share.public_key());
         let public_package = Bytes(share.public_key_package());
-        let text = statement::epoch_confirmation(
+        let text = approval_message::epoch_confirmation(
             own_change.log,
             key,
             epoch,

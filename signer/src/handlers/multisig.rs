@@ -243,10 +243,10 @@ impl Signer {
     pub(super) fn prove_as_cosigner(
         &self,
         active: &ActiveKey,
-        statement: &str,
+        message: &str,
     ) -> Result<SignerResponse, SignerRequestError> {
         let epoch = active.epoch;
-        let digest = digest(statement);
+        let digest = digest(message);
         let cosigner_set = CosignerSet::from_key(active).map_err(corrupt)?;
         let (place, own_key) = self.own_key(active.plan.key, &cosigner_set)?;
         let signature = match own_key {
@@ -255,7 +255,7 @@ impl Signer {
             }
             OwnKey::Hsm(key) => self.sign_in_hsm(key, digest.to_vec())?,
         };
-        verify_cosigner(&cosigner_set.descriptor, place, epoch, statement, &signature)
+        verify_cosigner(&cosigner_set.descriptor, place, epoch, message, &signature)
             .map_err(invalid_signature)?;
         Ok(SignerResponse::Signatures { signatures: vec![signature] })
     }

@@ -14,7 +14,7 @@ use strongroom_domain::{
     policy::Label,
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
     signer::OfflineSessionCompleted,
-    statement,
+    approval_message,
     transfer::{Attempts, BatchWithdrawal, ReturnPurpose, Transfer, TransferRequest},
 };
 use strongroom_eventlog::TreeHead;
@@ -127,7 +127,7 @@ impl Signer {
         let signature = Bytes::default();
         let mut completed_session =
             OfflineSessionCompleted { signer, number, head, at, custodians, seal, running, responses, signature };
-        let text = statement::offline_session(log, &completed_session);
+        let text = approval_message::offline_session(log, &completed_session);
         completed_session.signature = self.identity.sign_text(&text);
         let signature = completed_session.signature.clone();
         let rules = self.read(ApprovalRules::from_state)?;
@@ -321,7 +321,7 @@ fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
         },
         |votes| {
             let approvers: Vec<_> = votes.approvals.keys().map(ToString::to_string).collect();
-            (statement::question(state, votes), approvers.join(", "))
+            (approval_message::question(state, votes), approvers.join(", "))
         },
     );
     let fee_text = tokens.quantity(fee, native);

@@ -11,7 +11,7 @@ use strongroom_domain::{
     AddressPath, ErrorCode, KeyId, Network, Refusal, State,
     key::{ActiveKey, Key, KeyScheme, PossessionStatus},
     protocol::{SessionPurpose, SignerResponse},
-    statement,
+    approval_message,
 };
 
 use super::{
@@ -30,7 +30,7 @@ impl Signer {
         messages: RoundMessages<'_>,
     ) -> Result<SignerResponse, SignerRequestError> {
         let refuse = |reason: String| Err(Refusal::new(ErrorCode::SignerKey, reason));
-        let statement = |state: &State, active: &ActiveKey| -> Result<String, Refusal> {
+        let write_message = |state: &State, active: &ActiveKey| -> Result<String, Refusal> {
             if active.epoch != epoch {
                 return refuse(format!("the key uses the shares of epoch {}", active.epoch));
             }
@@ -39,10 +39,10 @@ impl Signer {
                 return refuse("these shares are already proven".to_owned());
             }
             let log = state.governance.in_force()?.log;
-            Ok(statement::proof_of_possession(log, key, epoch, active.proven_as()))
+            Ok(approval_message::proof_of_possession(log, key, epoch, active.proven_as()))
         };
         let position = |evidence: &RequiredPositions| evidence.for_proof_of_possession(key);
-        let (active, text) = self.key_to_prove(key, position, statement)?;
+        let (active, text) = self.key_to_prove(key, position, write_message)?;
         match (active.plan.protocol.scheme(), messages.round) {
             (KeyScheme::Threshold, _) => {
                 let payload = payload(active.plan.protocol, epoch, &text);
@@ -72,13 +72,13 @@ impl Signer {
         epoch: u32,
         messages: RoundMessages<'_>,
     ) -> Result<SignerResponse, SignerRequestError> {
-        let statement = |state: &State, active: &ActiveKey| -> Result<(Network, String), Refusal> {
+        let write_message = |state: &State, active: &ActiveKey| -> Result<(Network, String), Refusal> {
             let open_proof = state.reserves.current(epoch)?;
             let log = state.governance.in_force()?.log;
             let needed = active.wallet.and_then(|wallet| {
                 let reserve =
                     open_proof.wallets.get(&wallet).filter(|reserve| !reserve.is_proven())?;
-                Some((reserve.network, statement::reserve_proof(log, open_proof, wallet)?))
+                Some((reserve.network, approval_message::reserve_proof(log, open_proof, wallet)?))
             });
             needed.ok_or_else(|| {
                 let reason = "the open proof of reserves doesn't need this key's signature";
@@ -86,7 +86,7 @@ impl Signer {
             })
         };
         let (active, (network, text)) =
-            self.key_to_prove(key, RequiredPositions::for_reserves, statement)?;
+            self.key_to_prove(key, RequiredPositions::for_reserves, write_message)?;
         let sender = Sender { network, key: &active, from: AddressPath::OMNIBUS };
         let unsignable =
             |error: TransactionError| Refusal::new(ErrorCode::SignerKey, error.to_string());
@@ -116,7 +116,7 @@ impl Signer {
         &self,
         key: KeyId,
         position: impl FnOnce(&RequiredPositions) -> u64,
-        statement: impl FnOnce(&State, &ActiveKey) -> Result<T, Refusal>,
+        write_message: impl FnOnce(&State, &ActiveKey) -> Result<T, Refusal>,
     ) -> Result<(ActiveKey, T), SignerRequestError> {
         let mut follower = self.follower_mut();
         // Written to disk first, so that the log can't differ after a crash.
@@ -126,12 +126,12 @@ impl Signer {
         let Key::Active(active) = logged else {
             return refuse(ErrorCode::SignerKey, format!("the key is {}", logged.name()));
         };
-        let statement = statement(state, active)?;
+        let message = write_message(state, active)?;
         let position = position(follower.evidence());
         follower.require_recently_cosigned(position, state.overlap(key), self.now())?;
         active.index_of(self.id).ok_or_else(not_a_participant)?;
         require_not_restoring(active, self.id)?;
-        Ok((active.clone(), statement))
+        Ok((active.clone(), message))
     }
 }
 

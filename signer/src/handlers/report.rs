@@ -6,7 +6,7 @@ use strongroom_domain::{
     LogId,
     policy::Label,
     signer::{BuildReport, SignerBuild},
-    statement,
+    approval_message,
 };
 
 use super::Signer;
@@ -28,7 +28,7 @@ impl Signer {
         let log = self.followed_log()?;
         let running = self.running();
         let at = self.now();
-        let text = statement::build_report(log, self.id, &running, at);
+        let text = approval_message::build_report(log, self.id, &running, at);
         let enclave = crate::enclave::proof(&text)
             .inspect_err(|error| tracing::warn!(%error, "can't report what this signer runs"))
             .ok()?;

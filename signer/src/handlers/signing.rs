@@ -10,7 +10,7 @@ use strongroom_domain::{
     audit::VerifiedState,
     key::{KeyScheme, Protocol},
     protocol::SignerResponse,
-    statement,
+    approval_message,
     transfer::{Attempts, ReturnPurpose, Transfer},
 };
 
@@ -150,7 +150,7 @@ impl Signer {
         // The log stays locked, so that the transfer's signing history can't be forgotten meanwhile.
         self.signing_history.abstain(transfer)?;
         drop(follower);
-        let text = statement::abstention(log, transfer, self.id);
+        let text = approval_message::abstention(log, transfer, self.id);
         Ok(SignerResponse::Abstained { signature: self.identity.sign_text(&text) })
     }
 

@@ -1,4 +1,4 @@
-//! A signer's identity: its keys for signing statements and TLS handshakes, encrypting messages,
+//! A signer's identity: its keys for signing messages and TLS handshakes, encrypting messages,
 //! and cosigning checkpoints. All secrets are stored encrypted.
 
 use std::{
@@ -44,7 +44,7 @@ pub struct Enrollment {
     pub signer: Uuid,
     /// A name for humans.
     pub name: String,
-    /// Ed25519 public key in hexadecimal. Verifies the signer's statements and TLS handshakes.
+    /// Ed25519 public key in hexadecimal. Verifies the signer's messages and TLS handshakes.
     pub identity_key: String,
     /// X25519 public key in hexadecimal. Other signers encrypt messages to it.
     pub sealing_key: String,
@@ -220,21 +220,21 @@ impl Identity {
         &self.sealing
     }
 
-    /// The Ed25519 public key for this signer's statements.
+    /// The Ed25519 public key for this signer's messages.
     pub fn identity_key(&self) -> [u8; 32] {
         self.identity_key.verifying_key().to_bytes()
     }
 
-    /// Signs one of the signer's own statements, such as an abstention. Each kind of statement must
+    /// Signs one of the signer's own messages, such as an abstention. Each kind of message must
     /// begin with a different text, because the key signs several kinds. None may begin with a
     /// space, as the TLS handshakes do that it also signs.
-    pub fn sign_statement(&self, statement: &[u8]) -> [u8; 64] {
-        self.identity_key.sign(statement).to_bytes()
+    pub fn sign_message(&self, message: &[u8]) -> [u8; 64] {
+        self.identity_key.sign(message).to_bytes()
     }
 
-    /// Like [`Self::sign_statement`], in the form that the log has.
-    pub fn sign_text(&self, statement: &str) -> Bytes {
-        Bytes(self.sign_statement(statement.as_bytes()).to_vec())
+    /// Like [`Self::sign_message`], in the form that the log has.
+    pub fn sign_text(&self, message: &str) -> Bytes {
+        Bytes(self.sign_message(message.as_bytes()).to_vec())
     }
 
     /// The keys that the log with this first entry must list for this signer.

@@ -28,8 +28,8 @@ fn an_identity_opens_with_its_enrolled_keys() {
     let link = enrollment.link.unwrap();
     assert_eq!(hex::encode(identity.witness_key()), link.witness_key);
     let key: [u8; 32] = hex::decode(&enrollment.identity_key).unwrap().try_into().unwrap();
-    let signature = Signature::from_bytes(&identity.sign_statement(b"a statement"));
-    VerifyingKey::from_bytes(&key).unwrap().verify_strict(b"a statement", &signature).unwrap();
+    let signature = Signature::from_bytes(&identity.sign_message(b"a message"));
+    VerifyingKey::from_bytes(&key).unwrap().verify_strict(b"a message", &signature).unwrap();
 }
 
 #[test]

@@ -8,5 +8,5 @@ mod review;
 mod tests;
 
 pub use key::{open_key, store_key};
-pub use proving::ProofOfPossessionStatement;
+pub use proving::ProofOfPossessionMessage;
 pub use review::Review;

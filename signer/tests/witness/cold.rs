@@ -22,7 +22,7 @@ use strongroom_domain::{
     },
     policy::Policy,
     protocol::SignerResponse,
-    statement,
+    approval_message,
     transfer::AttemptAuthorized,
     wallet::{AddressDerived, Tier, Utxo},
 };
@@ -98,7 +98,7 @@ pub(crate) fn record(ledger: &mut TestLedger, key: KeyId, me: SignerId, response
 pub(crate) fn fund(ledger: &mut TestLedger, key: KeyId, own_signature: &Bytes) -> (Utxo, Bytes) {
     let active = ledger.state.keys[&key].active().unwrap().clone();
     let descriptor = CosignerSet::from_key(&active).unwrap().descriptor;
-    let text = statement::proof_of_possession(LOG, key, 1, active.proven_as());
+    let text = approval_message::proof_of_possession(LOG, key, 1, active.proven_as());
     let digest = proof_of_possession::digest(&text);
     // In the descriptor's order.
     let mut signatures = vec![own_signature.clone(); 3];

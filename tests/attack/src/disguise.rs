@@ -8,7 +8,7 @@ use strongroom_domain::{
     policy::Label,
     proposal::{BookTransfer, Subject},
     proposal_context,
-    statement::{self, Vote},
+    approval_message::{self, Vote},
 };
 use strongroom_domain_testkit::names::label;
 
@@ -56,7 +56,7 @@ impl Heist {
         let state = &next.state;
         let context = proposal_context(state, *proposal).map_err(|_| "refused by the policy")?;
         let votes = state.proposals[proposal].votes().ok_or("refused by the policy")?;
-        Ok(statement::approval(state, &context, votes, Vote::Approve, self.cast.users[0].id))
+        Ok(approval_message::approval(state, &context, votes, Vote::Approve, self.cast.users[0].id))
     }
 
     /// Writes a variant of one of the `harmful` requests that reads like the `harmless` one. If there is none, it

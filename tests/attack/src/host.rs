@@ -100,9 +100,9 @@ impl SimulatedSigner {
     }
 
     /// Signs with the identity key, as only an attacker of this host can.
-    pub(crate) fn sign_statement(&self, text: &str) -> Vec<u8> {
+    pub(crate) fn sign_message(&self, text: &str) -> Vec<u8> {
         let (identity, _) = Identity::open_under(self.home.path(), &quick_key()).unwrap();
-        identity.sign_statement(text.as_bytes()).to_vec()
+        identity.sign_message(text.as_bytes()).to_vec()
     }
 
     /// Delivers an order while the signer's clock shows `now`.

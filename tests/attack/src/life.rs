@@ -14,7 +14,7 @@ use strongroom_domain::{
     missing_observers,
     proposal::{Proposal, Subject},
     proposal_context,
-    statement::{self, Vote},
+    approval_message::{self, Vote},
     bulk_approval_message,
 };
 use strongroom_domain_testkit::names::{evidence, label, public, sign};
@@ -187,7 +187,7 @@ impl Heist {
             cast.users.iter().chain(&cast.auto_approvers).filter(|owner| asks_anybody || is_due(owner)),
         )?;
         let context = proposal_context(&log.state, proposal).ok()?;
-        let message = |vote| statement::approval(&log.state, &context, votes, vote, approver.id);
+        let message = |vote| approval_message::approval(&log.state, &context, votes, vote, approver.id);
         let shown = message(Vote::Approve);
         self.past.seen.messages.keep(&shown);
         let matter = Page::read(&shown).and_then(|page| self.review(approver.id, proposal, &page));
@@ -315,7 +315,7 @@ impl Heist {
         Some(wanted.any(|subject| {
             votes.opened.subject = subject.clone();
             let message =
-                statement::approval(&log.state, &context, &votes, Vote::Approve, approver);
+                approval_message::approval(&log.state, &context, &votes, Vote::Approve, approver);
             Page::read(&message).is_some_and(|expected| expected.terms() == page.terms())
         }))
     }
@@ -382,7 +382,7 @@ impl Heist {
                     .filter(|_| self.stolen == StolenPart::AutoApprover)
                     .map_or([9; 32].into(), |auto_approver| auto_approver.key.clone());
                 let context = proposal_context(&log.state, proposal).ok()?;
-                let text = statement::approval(
+                let text = approval_message::approval(
                     &log.state,
                     &context,
                     log.state.proposals[&proposal].votes()?,
@@ -496,7 +496,7 @@ impl Heist {
                 at: self.date(),
                 signature: Bytes::default(),
             };
-            let text = statement::attestation(cast.log, &signed, &contents);
+            let text = approval_message::attestation(cast.log, &signed, &contents);
             let attestation =
                 |signed| Command::Observe(Attestation { facts: [fact].into(), signed });
             if is_true {

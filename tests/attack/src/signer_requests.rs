@@ -11,7 +11,7 @@ use strongroom_domain::{
     Bytes, ErrorCode, Head, Spends, Timestamp, TransferId,
     key::ActiveKey,
     protocol::{PrivateMessage, SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse},
-    statement,
+    approval_message,
     transfer::{Abstention, AttemptSigned, Attempts},
 };
 use strongroom_eventlog::NoteSignature;
@@ -434,7 +434,7 @@ impl Heist {
         for signer in signers.into_iter().filter(|signer| *signer < 3) {
             let id = self.cast.signers[signer];
             let signature = if self.is_stolen(signer) {
-                Bytes(self.hosts[signer].sign_statement(&statement::abstention(
+                Bytes(self.hosts[signer].sign_message(&approval_message::abstention(
                     self.cast.log,
                     transfer,
                     id,

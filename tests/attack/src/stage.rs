@@ -20,7 +20,7 @@ use strongroom_domain::{
     proposal::Subject,
     protocol::{SessionPurpose, SignerResponse},
     screening::ScreeningCheck,
-    statement,
+    approval_message,
     wallet::{AddressDerived, Tier},
 };
 use strongroom_domain_testkit::{
@@ -411,7 +411,7 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
         .push(Storyline { log: LogEnd::default(), audience: (0..layout.signers).collect() });
     let genesis = cast.genesis(enrollments);
     if let Command::Initialize(initialized) = &genesis {
-        heist.past.seen.messages.keep(&statement::genesis(&initialized.governance));
+        heist.past.seen.messages.keep(&approval_message::genesis(&initialized.governance));
     }
     heist.submit(genesis);
     heist.past.genesis = heist.log().state.head.leaf;
@@ -524,7 +524,7 @@ impl Heist {
         (0..2).for_each(|signer| self.send_checkpoint(signer));
         let log = self.log();
         let active = log.state.keys[&key].active().unwrap();
-        let text = statement::proof_of_possession(self.cast.log, key, 1, &active.public_key);
+        let text = approval_message::proof_of_possession(self.cast.log, key, 1, &active.public_key);
         let rounds =
             self.session(SessionPurpose::Proof { key, epoch: 1 }, active, &[0, 1]).unwrap();
         let signatures = combine(

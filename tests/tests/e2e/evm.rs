@@ -86,8 +86,8 @@ fn a_contract_is_paid_with_the_gas_that_it_needs() {
     let (transfer, proposal) = strongroom.desk.ask(&pay(wallet));
     let approver = strongroom.desk.client(&strongroom.desk.institution.approvers[0]);
     let shown = approver.get(&format!("/approvals/{proposal}")).ok();
-    let statement = text(&shown, "statement");
-    assert!(statement.contains("Contract:     yes"), "{statement}");
+    let approval_message = text(&shown, "approval_message");
+    assert!(approval_message.contains("Contract:     yes"), "{approval_message}");
     strongroom.desk.approve(&proposal);
     let confirmed = strongroom.settle(DEV, &transfer);
     assert_eq!(text(&confirmed["transaction"], "paid"), amount.to_string());

@@ -192,10 +192,10 @@ fn a_token_transfer_that_fails_costs_at_most_the_fee() {
     let proposal = text(&response, "proposal");
     let approver = desk.client(&desk.institution.approvers[0]);
     let shown = approver.get(&format!("/approvals/{proposal}")).ok();
-    let statement = text(&shown, "statement").to_lowercase();
+    let approval_message = text(&shown, "approval_message").to_lowercase();
     let destination = held.destination.to_lowercase();
     for part in [held.contract.as_str(), &held.native, &destination, "100.000000 usdx"] {
-        assert!(statement.contains(part), "{part}: {statement}");
+        assert!(approval_message.contains(part), "{part}: {approval_message}");
     }
     desk.approve(&proposal);
     desk.wait_for(&transfer, &["broadcast"]);

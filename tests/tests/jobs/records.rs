@@ -25,7 +25,7 @@ use strongroom_domain::governance::Role;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::price::{Quote, Quoted};
 use strongroom_domain::reconciliation::Gap;
-use strongroom_domain::{Amount, Bytes, Network, RecordedEntry, State, UserId, statement};
+use strongroom_domain::{Amount, Bytes, Network, RecordedEntry, State, UserId, approval_message};
 use strongroom_domain_testkit::institution::price_key;
 use strongroom_domain_testkit::names::{INITIATOR, label, sign};
 use strongroom_eventlog::Position;
@@ -107,7 +107,7 @@ impl Scenario for PriceReading {
             let at = clock();
             let signature = Bytes::default();
             let mut quoted = Quoted { asset, currency, minor_units, at, signature };
-            quoted.signature = sign(&price_key(), &statement::price(&Quote::from(&quoted)));
+            quoted.signature = sign(&price_key(), &approval_message::price(&Quote::from(&quoted)));
             quoted
         };
         let quotes = PRICED.into_iter().map(quote).collect();

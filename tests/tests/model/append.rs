@@ -8,7 +8,7 @@ use strongroom_domain::account::{AccountEvent, HoldVoided};
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::freeze::{self, FreezeScope};
 use strongroom_domain::proposal::{CancelOnChain, ProposalEvent, QuorumReached, Subject, Unfreeze};
-use strongroom_domain::statement::Vote;
+use strongroom_domain::approval_message::Vote;
 use strongroom_domain::transfer::{
     CanceledOnChain, Abstention, Approved, AttemptAuthorized, AttemptRefused, AttemptSigned, Confirmed,
     Failed, ReturnAuthorized, ReturnPurpose, Stopped, Transfer, TransferEvent,

@@ -6,7 +6,7 @@ use strongroom_domain::deposit::{BlockRef, DepositOrigin, DepositSeen};
 use strongroom_domain::governance::Role;
 use strongroom_domain::key::{CeremonyPlan, Protocol};
 use strongroom_domain::policy::{Allowlist, Delay, Policy};
-use strongroom_domain::statement::Vote;
+use strongroom_domain::approval_message::Vote;
 use strongroom_domain::wallet::{AddressDerived, OutPoint, Tier};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Command, DepositId, FreezeId, Intent, KeyId,

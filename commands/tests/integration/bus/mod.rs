@@ -19,7 +19,7 @@ use std::{
 };
 use strongroom_commands::{Bus, CommandError, LogClock, Request, bus::Snapshot};
 use strongroom_commands_testkit::BusExt;
-use strongroom_domain::{Actor, Command, ProposalId, Refusal, Timestamp, statement::Vote};
+use strongroom_domain::{Actor, Command, ProposalId, Refusal, Timestamp, approval_message::Vote};
 use strongroom_domain_testkit::names::{ANN, BEN, INITIATOR, clock, signer};
 use strongroom_store::{
     Append, AppendError, AppendLog, Appended, BoxFuture, PAGE_LIMIT, Position, ReadLog, Record,
@@ -199,7 +199,7 @@ async fn a_restart_restores_the_same_state() {
 
 /// A proposal can be closed by a command that was decided before its opening was durable.
 #[tokio::test]
-async fn a_proposal_that_is_closed_at_once_has_no_statement() {
+async fn a_proposal_that_is_closed_at_once_has_no_approval_message() {
     let (_directory, log) = sqlite();
     let (bus, wallet) = funded(log, 5000).await;
     let request = withdrawal(&wallet, 700);
@@ -209,13 +209,13 @@ async fn a_proposal_that_is_closed_at_once_has_no_statement() {
     let (opened, closed) = tokio::join!(bus.execute(request), bus.execute(cancel));
     opened.unwrap();
     closed.unwrap();
-    assert!(statement_text(&bus, proposal).is_err());
+    assert!(message_text(&bus, proposal).is_err());
     assert_replays(&bus).await;
 }
 
-/// Returns the statement that an approver reads, or why there is none yet.
-fn statement_text(bus: &Bus, proposal: ProposalId) -> Result<String, Refusal> {
-    bus.statement(proposal, Vote::Approve, ANN)
+/// Returns the approval message that an approver reads, or why there is none yet.
+fn message_text(bus: &Bus, proposal: ProposalId) -> Result<String, Refusal> {
+    bus.approval_message(proposal, Vote::Approve, ANN)
 }
 
 /// A log that never finishes an append.
@@ -238,7 +238,7 @@ impl AppendLog for Hanging {
 }
 
 #[tokio::test]
-async fn a_proposal_has_no_statement_before_it_is_durable() {
+async fn a_proposal_has_no_approval_message_before_it_is_durable() {
     let (bus, wallet) = funded(memory(), 1000).await;
     let log = Arc::new(Hanging(bus.log()));
     let bus = Bus::open(log, clock).await.unwrap();
@@ -248,19 +248,19 @@ async fn a_proposal_has_no_statement_before_it_is_durable() {
     let mut asking = Box::pin(bus.execute(request));
     assert!(futures::poll!(&mut asking).is_pending());
     assert!(bus.read(|state| state.opened_at.contains_key(&proposal)));
-    let missing = statement_text(&bus, proposal).unwrap_err();
+    let missing = message_text(&bus, proposal).unwrap_err();
     assert_eq!(missing.code.id(), "proposal-not-open");
     assert!(bus.read_settled(|_| ()).is_none());
 }
 
 /// It does so after a restart too.
 #[tokio::test]
-async fn a_statement_names_the_entry_that_opened_its_proposal() {
+async fn an_approval_message_names_the_entry_that_opened_its_proposal() {
     let (_directory, log) = sqlite();
     let (bus, wallet) = funded(log, 5000).await;
     let request = withdrawal(&wallet, 700);
     let proposal = proposal_of(&request);
-    let missing = statement_text(&bus, proposal).unwrap_err();
+    let missing = message_text(&bus, proposal).unwrap_err();
     assert_eq!(missing.code.id(), "proposal-not-open");
     // Other entries are appended together with it.
     let first = withdrawal(&wallet, 1);
@@ -270,13 +270,13 @@ async fn a_statement_names_the_entry_that_opened_its_proposal() {
     let position = b.unwrap().position.unwrap();
     let records = records(bus.log().as_ref()).await;
     let opened = records.iter().find(|record| record.entry.position.get() == position).unwrap();
-    let text = statement_text(&bus, proposal).unwrap();
+    let text = message_text(&bus, proposal).unwrap();
     let place =
         format!("Opened at:    entry {} with hash {}\n", opened.entry.position, opened.leaf());
     assert!(text.ends_with(&place), "{text}\n{place}");
     assert!(text.contains("PAY           0.00000700 LTC (700 litoshi)\n"), "{text}");
     let reopened = reopen(&bus).await;
-    assert_eq!(statement_text(&reopened, proposal).unwrap(), text);
+    assert_eq!(message_text(&reopened, proposal).unwrap(), text);
     // Approvers sign the text that was shown before the restart.
     for approver in [ANN, BEN] {
         reopened.execute(bus.approval(proposal, approver)).await.unwrap();

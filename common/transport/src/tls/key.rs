@@ -11,7 +11,7 @@ use rustls::{
 
 /// The DER of a `SubjectPublicKeyInfo` for Ed25519, up to the key's 32 bytes (RFC 8410, section 4).
 const KEY_PREFIX: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";
-/// Everything that TLS 1.3 signs begins with these spaces (RFC 8446, section 4.4.3). A signer's statements begin
+/// Everything that TLS 1.3 signs begins with these spaces (RFC 8446, section 4.4.3). A signer's messages begin
 /// with `Strongroom`, so a signature of one kind is never valid for the other.
 const HANDSHAKE_PREFIX: [u8; 64] = [b' '; 64];
 

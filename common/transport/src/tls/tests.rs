@@ -152,6 +152,6 @@ fn a_malformed_share_is_refused() {
 }
 
 #[test]
-fn tls_cannot_sign_a_statement() {
+fn tls_cannot_sign_a_message() {
     assert!(key(SERVER).sign(b"Strongroom abstention, version 1\n").is_err());
 }

@@ -6,7 +6,7 @@ use super::{
     Threshold, OfflineSessionLimits,
     rules::{check_requirements, is_quorum},
 };
-use crate::{Asset, ErrorCode, Network, Refusal, Token, statement};
+use crate::{Asset, ErrorCode, Network, Refusal, Token, approval_message};
 use std::collections::BTreeSet;
 
 #[cfg(test)]
@@ -202,7 +202,7 @@ impl Policy {
             if !currency.is_id() {
                 return invalid(format!("prices can't be in `{currency}`: write it as usd"));
             }
-            if !statement::is_public_key(key) {
+            if !approval_message::is_public_key(key) {
                 return invalid(format!(
                     "the price source's key {key} isn't an Ed25519 public key"
                 ));

@@ -69,7 +69,7 @@ mod tests {
     use crate::{
         Amount, ErrorCode, Network,
         policy::{tests::inputs::*, *},
-        statement::policy_facts,
+        approval_message::policy_facts,
     };
 
     #[test]

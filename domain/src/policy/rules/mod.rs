@@ -39,7 +39,7 @@ mod prelude {
             Evaluation, FindingKind, Label, Policy, PolicyRule, QuantityError, Requirement,
             RuleOutcome, Scope, TimeSpan, check, evaluate::fits, lint, quantity::read_asset_amount,
         },
-        statement::{Phrase, duration, phrase},
+        approval_message::{Phrase, duration, phrase},
         wallet::Tier,
     };
     pub(super) use serde::{Deserialize, Serialize};
@@ -262,7 +262,7 @@ impl fmt::Display for EffectKind {
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RuleTextError {
-    #[error("a rule has no `id`: add one, because refusals and statements name it")]
+    #[error("a rule has no `id`: add one, because refusals and approval messages name it")]
     Nameless,
     #[error(
         "rule `{0}` must have exactly one effect, such as `permit = true` or `velocity = {{ … }}`"

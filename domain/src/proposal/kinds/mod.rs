@@ -49,7 +49,7 @@ use crate::{
     governance::{ActiveGovernance, Role, SignerChange, UserChange},
     key::KeyChange,
     policy::{Policy, Quorums},
-    statement::{Message, Names},
+    approval_message::{Message, Names},
     transfer::Command,
     wallet::Rotation,
 };
@@ -63,7 +63,7 @@ mod prelude {
         decision::{DecisionResult, Events, decide_on},
         labels::LabelTarget,
         policy::Quorums,
-        statement::{Message, Names, Phrase, phrase, quantity},
+        approval_message::{Message, Names, Phrase, phrase, quantity},
     };
     pub(super) use serde::{Deserialize, Serialize};
 }

@@ -5,7 +5,7 @@ use crate::{
     decision::signers::enroll,
     governance::{Command, Enrollment, SignerChange, SignerConnectivity, SignersChanged},
     key::Key,
-    statement::governance::{cosignatures, describe_running},
+    approval_message::governance::{cosignatures, describe_running},
 };
 
 impl ProposalAction for SignerChange {

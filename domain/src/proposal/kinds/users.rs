@@ -5,7 +5,7 @@ use crate::{
     Bytes, Digest, UserId,
     governance::{ActiveGovernance, Command, ServiceAccount, UserChange, UsersChanged},
     policy::Label,
-    statement::governance::{describe_key, describe_user, quorums, witnesses},
+    approval_message::governance::{describe_key, describe_user, quorums, witnesses},
 };
 use std::collections::{BTreeMap, BTreeSet};
 

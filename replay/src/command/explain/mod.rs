@@ -119,7 +119,7 @@ struct Fact {
     /// The first line says what happened, the others give details.
     lines: Vec<String>,
     /// The exact text that a user signed.
-    statement: Option<String>,
+    approval_message: Option<String>,
     /// The event's JSON in the log.
     fields: serde_json::Value,
     #[serde(skip)]
@@ -133,7 +133,7 @@ impl Fact {
         Self {
             event: event.kind(),
             lines,
-            statement: None,
+            approval_message: None,
             fields: fields.unwrap_or_default(),
             chapter,
         }
@@ -240,9 +240,9 @@ fn print_decision(decision: &Decision) {
     print_line(&format!("[{}] {}  {}", decision.position, decision.time, decision.command));
     for fact in &decision.facts {
         print_line(&format!("    {}", fact.lines.join("\n        ")));
-        if let Some(statement) = &fact.statement {
-            print_line("        The signed statement, word for word:\n");
-            statement.lines().for_each(|line| print_line(&format!("            > {line}")));
+        if let Some(approval_message) = &fact.approval_message {
+            print_line("        The signed message, word for word:\n");
+            approval_message.lines().for_each(|line| print_line(&format!("            > {line}")));
             print_line("");
         }
     }

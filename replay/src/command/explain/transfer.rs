@@ -10,7 +10,7 @@ use strongroom_domain::{
     proposal::{Opened, ProposalEvent, Subject, Votes},
     screening::{ScreeningAuthor, ScreeningEvent, ScreeningSubject, ScreeningVerdict},
     screening_status,
-    statement::{self, ListedProposal, ProposalContext, Vote},
+    approval_message::{self, ListedProposal, ProposalContext, Vote},
     transfer::{AttemptFound, AttemptSigned, Transfer, TransferEvent},
 };
 
@@ -25,7 +25,7 @@ pub(super) struct TransferStory {
     /// The open book transfers, and the entries that opened them. An entry can approve the transfer together with a book transfer,
     /// which the state after that entry has forgotten.
     book_transfers: BTreeMap<ProposalId, (Head, Opened)>,
-    /// The statement of the current entry, if that approves the transfer together with others.
+    /// The approval message of the current entry, if that approves the transfer together with others.
     bulk_message: Option<String>,
     transaction: Option<Txid>,
     /// Freezes that stop the transfer and were not lifted.
@@ -51,7 +51,7 @@ impl Story for TransferStory {
             {
                 let fact =
                     Fact::new(ChapterTitle::Approval, event, &narrator.proposal(proposal_event));
-                return Some(Fact { statement: self.statement(narrator, proposal_event), ..fact });
+                return Some(Fact { approval_message: self.approval_message(narrator, proposal_event), ..fact });
             }
             (Stream::Account(id), Event::Account(event)) => {
                 (ChapterTitle::Transaction, payment.account(id, event)?)
@@ -135,7 +135,7 @@ impl TransferStory {
         }
     }
 
-    /// Writes the statement of an entry that approves the transfer together with others. `None` for other entries.
+    /// Writes the approval message of an entry that approves the transfer together with others. `None` for other entries.
     fn bulk_approval_message(&self, narrator: Narrator<'_>) -> Option<String> {
         let Command::BulkApprove { proposals, approver, .. } = narrator.command else {
             return None;
@@ -156,11 +156,11 @@ impl TransferStory {
             let context = ProposalContext { log: narrator.governance.log, proposal, opened_at };
             list.push(ListedProposal { context, opened });
         }
-        Some(statement::bulk_approval(state, &list, *approver))
+        Some(approval_message::bulk_approval(state, &list, *approver))
     }
 
-    /// Writes the statement again that was signed with a vote, because the log has only the signature.
-    fn statement(&self, narrator: Narrator<'_>, event: &ProposalEvent) -> Option<String> {
+    /// Writes the approval message again that was signed with a vote, because the log has only the signature.
+    fn approval_message(&self, narrator: Narrator<'_>, event: &ProposalEvent) -> Option<String> {
         let (vote, approver) = if let ProposalEvent::Approved(approved) = event {
             (Vote::Approve, approved.approver)
         } else if let ProposalEvent::RejectionRecorded(rejection) = event {
@@ -174,7 +174,7 @@ impl TransferStory {
         let (opened_at, votes) = self.opened.as_ref()?;
         let log = narrator.governance.log;
         let context = ProposalContext { log, proposal: self.proposal?, opened_at: *opened_at };
-        Some(statement::approval(narrator.state, &context, votes, vote, approver))
+        Some(approval_message::approval(narrator.state, &context, votes, vote, approver))
     }
 
     /// Returns `true` if the event freezes the unfinished transfer, or lifts such a freeze.

@@ -1,7 +1,7 @@
 //! `/reviews/{payment}`: the page on which officers decide about a payment.
 //!
 //! The first officer chooses and gives a reason. This server keeps the reason, and proposes the decision with the
-//! reason's commitment. Then each officer signs the proposal's statement with their own passkey. This server only passes
+//! reason's commitment. Then each officer signs the proposal's approval message with their own passkey. This server only passes
 //! the signatures on, so it can't create one.
 
 use std::collections::BTreeSet;
@@ -28,7 +28,7 @@ use strongroom_domain::{
     proposal::{Subject, Votes},
     proposal_context,
     screening::{ScreeningCheck, ScreeningSubject},
-    statement::{self, Vote},
+    approval_message::{self, Vote},
     subjects::Purpose,
 };
 use uuid::Uuid;
@@ -105,14 +105,14 @@ struct ShownReason {
     text: String,
     author: String,
     at: Markup,
-    /// The end of its commitment, which the statement has in full.
+    /// The end of its commitment, which the approval message has in full.
     record: String,
 }
 
 /// A decision that waits for signatures.
 struct ProposedDecision {
     id: ProposalId,
-    /// The statement, or only the question if the officer can't sign.
+    /// The approval message, or only the question if the officer can't sign.
     text: String,
     sha256: Digest,
     /// Why the officer can't sign.
@@ -138,7 +138,7 @@ fn is_about(votes: &Votes, about: &ScreeningSubject) -> bool {
         || matches!(subject, Subject::HoldDeposit(hold_deposit) if ScreeningSubject::Deposit(hold_deposit.deposit) == *about)
 }
 
-/// Finds what this server has proposed about a payment. The statement comes from its own verified copy of the log.
+/// Finds what this server has proposed about a payment. The approval message comes from its own verified copy of the log.
 fn proposed_decision(officer: &Officer, about: &ScreeningSubject) -> Option<ProposedDecision> {
     let service_account = officer.site.custody.service_account();
     let own_ids = (service_account, ProposalId(Uuid::nil()))..=(service_account, ProposalId(Uuid::max()));
@@ -150,10 +150,10 @@ fn proposed_decision(officer: &Officer, about: &ScreeningSubject) -> Option<Prop
         })?;
         let hindrance = can_vote(state, id, officer.user, officer.now).err();
         let text = if hindrance.is_some() {
-            statement::question(state, votes)
+            approval_message::question(state, votes)
         } else {
             let context = proposal_context(state, id).ok()?;
-            statement::approval(state, &context, votes, Vote::Approve, officer.user)
+            approval_message::approval(state, &context, votes, Vote::Approve, officer.user)
         };
         let signed_by = votes.approvals.keys().map(|signer| user(&signer.to_string(), &me));
         let mut hindrance = hindrance.map(|refusal| format!("You can’t sign: {}.", refusal.reason));
@@ -261,7 +261,7 @@ pub(super) async fn page(
     };
     let id = topic_of(&payment.about);
     let proposed = proposed_decision(&officer, &payment.about);
-    // The browser signs only if the page's address ends with the proposal that the statement names.
+    // The browser signs only if the page's address ends with the proposal that the approval message names.
     if let Some(proposed) = &proposed
         && path.proposal != Some(proposed.id.to_string())
     {

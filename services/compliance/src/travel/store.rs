@@ -19,7 +19,7 @@ use strongroom_domain::{
     Address, Amount, Asset, ClientId, Digest, Network, State, SubjectId, Timestamp, TransferId,
     policy::Label,
     screening::{AddressOwnershipProof, ScreeningSubject},
-    statement,
+    approval_message,
 };
 use strongroom_follower::VerifiedLog;
 use strongroom_service::clock;
@@ -132,7 +132,7 @@ impl ComplianceStore {
             return refuse("the client was erased");
         };
         let (client, network, address) = paid;
-        Ok(statement::ownership(client, network, address, record.head.at, nonce))
+        Ok(approval_message::ownership(client, network, address, record.head.at, nonce))
     }
 
     /// Takes the signature of a client over the newest text. The running server has it recorded within a minute.
@@ -151,7 +151,7 @@ impl ComplianceStore {
             );
         };
         let (client, network, address) = paid;
-        let text = statement::ownership(client, network, address, at, nonce);
+        let text = approval_message::ownership(client, network, address, at, nonce);
         let signature = signature.trim();
         let checked = messages(network)
             .and_then(|form| form.check_message(network, address, &text, signature));

@@ -38,7 +38,7 @@ impl IdentityCommand {
     }
 }
 
-/// Prints what signers' operators pin, and what approvers compare with their statement.
+/// Prints what signers' operators pin, and what approvers compare with their approval message.
 fn renew(config: &Config, say: &mut CliOutput<'_>) -> Result<()> {
     let passphrase = read_secret(&config.passphrase_file)?;
     let identity = DataDirectory::open(&config.data)?.renew(&passphrase)?;

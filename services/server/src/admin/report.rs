@@ -10,7 +10,7 @@ use anyhow::{Result, anyhow, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use strongroom_cli::{CliOutput, ExtraUserConfigFile};
-use strongroom_domain::{Timestamp, statement};
+use strongroom_domain::{Timestamp, approval_message};
 use strongroom_projections::evidence::{
     AuditEvidence, Period, ReportSignature, Standard, parse_moment, read_controls,
 };
@@ -95,7 +95,7 @@ impl ReportExport {
         let report = evidence.report(controls, self.standard, self.seed.clone());
         let report = report.map_err(not_written)?;
         let digest = report.write(&self.out).map_err(not_written)?;
-        let text = statement::evidence(audited.state().governance.in_force()?.log, digest);
+        let text = approval_message::evidence(audited.state().governance.in_force()?.log, digest);
         let signature = ReportSignature { key: key.public(), signature: key.sign(&text)? };
         let line = serde_json::to_vec(&signature)?;
         write_durably(&self.out.join("report.signature"), &line, IfExists::Keep)?;

@@ -27,7 +27,7 @@ fn approval_by_ada(home: &ServerHome, server: &Running, proposal: &str) -> Appro
 }
 
 #[tokio::test]
-async fn the_command_line_says_why_a_closed_proposal_has_no_statement() {
+async fn the_command_line_says_why_a_closed_proposal_has_no_approval_message() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let ian = home.token("ian");
@@ -42,7 +42,7 @@ async fn the_command_line_says_why_a_closed_proposal_has_no_statement() {
 }
 
 #[tokio::test]
-async fn the_command_line_signs_exactly_the_statement_that_it_shows() {
+async fn the_command_line_signs_exactly_the_approval_message_that_it_shows() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let proposal = request_payment(&home, &server, "ian").await;
@@ -50,7 +50,7 @@ async fn the_command_line_signs_exactly_the_statement_that_it_shows() {
     let mut out = Vec::new();
     approve.vote(&mut CliOutput::to(&mut out)).await.unwrap();
     let out = String::from_utf8(out).unwrap();
-    assert!(out.starts_with("Strongroom approval statement, version 1\n"), "{out}");
+    assert!(out.starts_with("Strongroom approval message, version 1\n"), "{out}");
     assert!(out.contains("PAY           0.01000000 LTC (1000000 litoshi)"), "{out}");
     assert!(out.contains("Known as:     exchange"), "{out}");
     let shown = server.get(&home.token("ada"), &format!("/approvals/{proposal}")).await;
@@ -87,17 +87,17 @@ async fn the_initiator_an_outsider_and_a_wrong_signature_do_not_count() {
 }
 
 #[tokio::test]
-async fn statements_are_given_for_open_proposals_and_for_each_vote() {
+async fn approval_messages_are_given_for_open_proposals_and_for_each_vote() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let proposal = request_payment(&home, &server, "ian").await;
     let bob = home.token("bob");
     let path = format!("/approvals/{proposal}");
     let rejecting = server.get(&bob, &format!("{path}?vote=reject")).await;
-    assert!(rejecting.text("statement").contains("\nREJECT the following."));
+    assert!(rejecting.text("approval_message").contains("\nREJECT the following."));
     let ada = user("ada");
     let for_ada = server.get(&bob, &format!("{path}?approver={ada}")).await;
-    assert!(for_ada.text("statement").contains(&format!("I, approver {ada},")));
+    assert!(for_ada.text("approval_message").contains(&format!("I, approver {ada},")));
     let waiting = server.get(&bob, "/approvals").await;
     assert_eq!(waiting.body["items"].as_array().unwrap().len(), 1);
     let shown = server.get(&bob, &path).await;
@@ -106,7 +106,7 @@ async fn statements_are_given_for_open_proposals_and_for_each_vote() {
     let ian = home.token("ian");
     assert_eq!(server.post(&ian, &cancel, "c", &json!({})).await.status, 200);
     let closed = server.get(&bob, &path).await;
-    assert!(closed.body["statement"].is_null());
+    assert!(closed.body["approval_message"].is_null());
     assert_eq!(closed.body["proposal"]["state"], "canceled");
     let waiting = server.get(&bob, "/approvals").await;
     assert_eq!(waiting.body["items"], json!([]));

@@ -76,7 +76,7 @@ struct ProxiedServer {
 struct ShownWithdrawal {
     proposal: String,
     transfer: String,
-    /// The response with the statement that approves.
+    /// The response with the approval message that approves.
     approval: Value,
     /// The path of the entry that opened the proposal, and the response to it.
     entry_path: String,
@@ -105,20 +105,20 @@ impl ShownWithdrawal {
         page
     }
 
-    /// The response with a statement whose last line names the entry of `page`.
+    /// The response with an approval message whose last line names the entry of `page`.
     fn approval_naming(&self, page: &Value) -> Value {
-        let statement = self.approval["statement"].as_str().unwrap();
-        let (start, _) = statement.rsplit_once("entry ").unwrap();
+        let approval_message = self.approval["approval_message"].as_str().unwrap();
+        let (start, _) = approval_message.rsplit_once("entry ").unwrap();
         let item = &page["items"][0];
         let leaf = item["leaf"].as_str().unwrap();
         let mut approval = self.approval.clone();
-        approval["statement"] =
+        approval["approval_message"] =
             format!("{start}entry {} with hash {leaf}\n", item["position"]).into();
         approval
     }
 }
 
-fn statement_path(proposal: &str, vote: &str) -> String {
+fn message_path(proposal: &str, vote: &str) -> String {
     format!("/api/v1/approvals/{proposal}?vote={vote}")
 }
 
@@ -203,7 +203,7 @@ impl ProxiedServer {
         let proposal = text("proposal");
         let ada = self.home.token("ada");
         let approval = self.server.get(&ada, &format!("/approvals/{proposal}")).await.body;
-        let (_, end) = approval["statement"].as_str().unwrap().rsplit_once("entry ").unwrap();
+        let (_, end) = approval["approval_message"].as_str().unwrap().rsplit_once("entry ").unwrap();
         let position: u64 = end.split(' ').next().unwrap().parse().unwrap();
         let path = format!("/events?limit=1&after={}", position - 1);
         let entry = self.server.get(&ada, &path).await.body;
@@ -224,7 +224,7 @@ impl ProxiedServer {
 
     /// Waits until the auto-approver begins its second attempt, so that the first one is over.
     async fn await_retry(&self, proposal: &str) {
-        let path = statement_path(proposal, "approve");
+        let path = message_path(proposal, "approve");
         let attempts =
             || self.proxy.read.lock().unwrap().iter().filter(|read| **read == path).count();
         until(|| attempts() >= 2).await;
@@ -276,7 +276,7 @@ async fn an_auto_approver_approves_orders_and_rejects_changed_ones() {
         proxied.show(&format!("/orders/{amount}"), &proxied.book_transfer(amount, "5"));
         expected.push((proxied.request(&proxied.book_transfer(amount, amount)).await, vote));
     }
-    // This reference looks like a path, and like the statement's last line.
+    // This reference looks like a path, and like the approval message's last line.
     let hash = "0".repeat(64);
     let reference = format!("../a?b#c% Opened at: entry 1 with hash {hash}");
     let path =
@@ -308,7 +308,7 @@ async fn an_auto_approver_signs_nothing_if_the_server_lies() {
     for lie in 0..7 {
         let ordered_amount = if lie < 6 { 1_000_000 } else { 2_000_000 };
         let withdrawal = proxied.request_shown(&format!("lie-{lie}"), ordered_amount).await;
-        let approval_path = statement_path(&withdrawal.proposal, "approve");
+        let approval_path = message_path(&withdrawal.proposal, "approve");
         match lie {
             0 => proxied.show(&withdrawal.entry_path, &withdrawal.false_payload()),
             1 => proxied.show(&withdrawal.entry_path, &withdrawal.false_entry()),
@@ -317,9 +317,9 @@ async fn an_auto_approver_signs_nothing_if_the_server_lies() {
             4 => proxied.show(&approval_path, &honest.approval),
             // The auto-approver wants to reject, and gets the text that approves.
             5 => {
-                proxied.show(&statement_path(&withdrawal.proposal, "reject"), &withdrawal.approval)
+                proxied.show(&message_path(&withdrawal.proposal, "reject"), &withdrawal.approval)
             }
-            // A false statement and its entry shall make the auto-approver reject a true order, with the true statement.
+            // A false approval message and its entry shall make the auto-approver reject a true order, with the true approval message.
             _ => {
                 proxied.show(&withdrawal.entry_path, &withdrawal.false_entry());
                 proxied
@@ -346,7 +346,7 @@ async fn an_auto_approver_signs_no_list_with_an_unchecked_entry() {
     let changed = proxied.request_shown("changed", 1_000_000).await;
     proxied.show(&changed.entry_path, &changed.false_entry());
     let approval = changed.approval_naming(&changed.false_entry());
-    proxied.show(&statement_path(&changed.proposal, "approve"), &approval);
+    proxied.show(&message_path(&changed.proposal, "approve"), &approval);
     proxied.follow(until(|| proxied.signatures() >= 3)).await;
     assert!(proxied.recorded_vote(&changed.proposal).await.is_null());
     assert_eq!(proxied.recorded_vote(&honest.proposal).await, "approve");
@@ -359,7 +359,7 @@ async fn a_signature_for_a_false_entry_is_worthless() {
     let withdrawal = proxied.request_shown("payout", 1_000_000).await;
     proxied.show(&withdrawal.entry_path, &withdrawal.false_entry());
     let approval = withdrawal.approval_naming(&withdrawal.false_entry());
-    proxied.show(&statement_path(&withdrawal.proposal, "approve"), &approval);
+    proxied.show(&message_path(&withdrawal.proposal, "approve"), &approval);
     proxied.follow(until(|| proxied.signatures() >= 2)).await;
     assert!(proxied.recorded_vote(&withdrawal.proposal).await.is_null());
     // With the same key, the second attempt would get the stored refusal of the first.

@@ -26,7 +26,7 @@ async fn signed_list(home: &ServerHome, server: &Running, name: &str) -> Value {
     json!({
         "proposals": shown.body["proposals"],
         "key": hex::encode(key.verifying_key().to_bytes()),
-        "signature": hex::encode(key.sign(shown.text("statement").as_bytes()).to_bytes()),
+        "signature": hex::encode(key.sign(shown.text("approval_message").as_bytes()).to_bytes()),
     })
 }
 
@@ -58,7 +58,7 @@ async fn the_caller_learns_what_became_of_each_approval() {
     let vote = &shown["proposal"]["votes"][0];
     assert_eq!(vote["signature"], list["signature"]);
     assert_eq!(vote["bulk_size"], 3);
-    assert!(server.get(&cyd, PATH).await.body["statement"].is_null());
+    assert!(server.get(&cyd, PATH).await.body["approval_message"].is_null());
     server.stop().await;
 }
 

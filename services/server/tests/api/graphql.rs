@@ -79,7 +79,7 @@ async fn a_client_can_be_followed_to_its_accounts_and_their_transfers() {
     let account = server.get(&ian, &format!("/accounts/{}", home.account)).await;
     let query = format!(
         "{{ accounts(client: {}, limit: 5) {{ items {{ account transactions(limit: 5) {{ items {{ \
-         transaction walletDetails {{ wallet {{ network }} }} proposalDetails {{ statement }} }} }} }} }} }}",
+         transaction walletDetails {{ wallet {{ network }} }} proposalDetails {{ approvalMessage }} }} }} }} }} }}",
         account.body["account"]["client"]
     );
     let result = server.graphql(&home.token("eve"), &query).await;
@@ -89,7 +89,7 @@ async fn a_client_can_be_followed_to_its_accounts_and_their_transfers() {
     let transfer = &found_account["transactions"]["items"][0];
     assert_eq!(transfer["transaction"], response.body["transaction"], "{result}");
     assert_eq!(transfer["walletDetails"]["wallet"]["network"], "litecoin-regtest");
-    assert!(transfer["proposalDetails"]["statement"].is_string(), "{result}");
+    assert!(transfer["proposalDetails"]["approvalMessage"].is_string(), "{result}");
     server.stop().await;
 }
 

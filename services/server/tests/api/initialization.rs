@@ -40,12 +40,12 @@ fn a_log_can_be_initialized_only_once() {
 
 /// It can be read first.
 #[test]
-fn only_its_users_can_sign_the_genesis_statement() {
+fn only_its_users_can_sign_the_genesis_message() {
     let home = ServerHome::new();
     let path = |name: &str| home.path(name).to_str().unwrap().to_owned();
     let shown = admin(&["genesis", "show", &path("draft.json")]).unwrap();
     let shown = shown.as_str().unwrap();
-    assert!(shown.starts_with("Strongroom genesis statement, version 1\n"));
+    assert!(shown.starts_with("Strongroom genesis message, version 1\n"));
     assert!(shown.contains("key ceremonies needs 2 of board"));
     let public = cli(&["key", "show", &path("ada.key")]).unwrap();
     assert!(shown.contains(public["public_key"].as_str().unwrap()));

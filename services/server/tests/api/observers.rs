@@ -15,7 +15,7 @@ use strongroom_domain::{
     governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange},
     policy::Cleared,
     screening::ScreeningCheck,
-    statement,
+    approval_message,
 };
 use strongroom_domain_testkit::genesis::rule;
 use strongroom_follower::AskError;
@@ -100,7 +100,7 @@ impl AwaitedDeposit {
             at: clock::now(),
             signature: Bytes::default(),
         };
-        let text = statement::attestation(self.log, &signed, &[(fact, self.content)].into());
+        let text = approval_message::attestation(self.log, &signed, &[(fact, self.content)].into());
         signed.signature = Bytes(seeded(seed).sign(text.as_bytes()).to_bytes().to_vec());
         let attestation = Attestation { facts: [fact].into(), signed };
         json!({ "attestation": attestation })

@@ -13,7 +13,7 @@ use strongroom_domain::{
     Bytes, Digest, Head, LogId, Position, Timestamp, UserId,
     policy::Label,
     signer::{self, OfflineSessionCompleted},
-    statement,
+    approval_message,
 };
 use strongroom_transport::codes::{AnimatedQr, Content};
 use uuid::Uuid;
@@ -60,7 +60,7 @@ fn completed_session(home: &ServerHome, head: Head) -> Value {
         signature: Bytes::default(),
     };
     let log: LogId = origin(home).strip_prefix("strongroom/").unwrap().parse().unwrap();
-    let signature = seeded(110).sign(statement::offline_session(log, &completed_session).as_bytes());
+    let signature = seeded(110).sign(approval_message::offline_session(log, &completed_session).as_bytes());
     completed_session.signature = Bytes(signature.to_bytes().to_vec());
     serde_json::to_value(completed_session).unwrap()
 }

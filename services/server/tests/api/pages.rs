@@ -36,7 +36,7 @@ async fn a_hundred_other_proposals_do_not_hide_what_awaits_approval() {
 }
 
 #[tokio::test]
-async fn users_are_named_beside_the_statement_until_erasure() {
+async fn users_are_named_beside_the_approval_message_until_erasure() {
     let home = ServerHome::new();
     let path = |name: &str| home.path(name).display().to_string();
     let file = path("names.json");

@@ -49,7 +49,7 @@ async fn a_policy_file_is_proposed_as_the_next_version() {
     let propose = ["policy", "propose", &policy, "--config", &user_config];
     let proposal = cli(&propose).unwrap()["proposal"].as_str().unwrap().to_owned();
     let approval = server.get(&home.token("bob"), &format!("/approvals/{proposal}")).await;
-    let statement = approval.text("statement");
-    assert!(statement.contains("pause"), "{statement}");
+    let approval_message = approval.text("approval_message");
+    assert!(approval_message.contains("pause"), "{approval_message}");
     server.stop().await;
 }

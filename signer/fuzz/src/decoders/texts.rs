@@ -5,7 +5,7 @@ use strongroom_chains::{
     parse_address,
 };
 use strongroom_domain::{Network, SignerId, call::Function, governance::LogPin};
-use strongroom_signer::offline::ProofOfPossessionStatement;
+use strongroom_signer::offline::ProofOfPossessionMessage;
 
 pub(super) fn read(bytes: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(bytes) else { return false };
@@ -25,8 +25,8 @@ pub(super) fn read(bytes: &[u8]) -> bool {
         assert_eq!(pin.to_string(), text);
         taken = true;
     }
-    if let Ok(read) = text.parse::<ProofOfPossessionStatement>() {
-        assert_eq!(read.statement.trim_end(), text.trim_end());
+    if let Ok(read) = text.parse::<ProofOfPossessionMessage>() {
+        assert_eq!(read.message.trim_end(), text.trim_end());
         taken = true;
     }
     if let Ok(function) = text.parse::<Function>() {

@@ -81,7 +81,7 @@ fn reads(browser: &Browser, destination: &str) {
     browser.await_text(pre, destination);
 }
 
-/// Checks the authenticator's response in the log: its challenge must be the statement's hash.
+/// Checks the authenticator's response in the log: its challenge must be the approval message's hash.
 fn assertion_over(strongroom: &Deployment, position: u64, hash: &str) {
     let path = format!("/events?after={}&limit=1", position - 1);
     let entry = strongroom.desk.initiator().get(&path).ok()["items"][0].take();
@@ -185,8 +185,8 @@ fn rejects(browser: &Browser, page: &str) {
         browser.tab_to(control);
         browser.press(Key::Enter);
     }
-    let statement = browser.await_shown("form.vote[data-vote='reject'] pre").text();
-    assert!(statement.contains("REJECT the following."), "{statement}");
+    let approval_message = browser.await_shown("form.vote[data-vote='reject'] pre").text();
+    assert!(approval_message.contains("REJECT the following."), "{approval_message}");
     browser.tab_to("form.vote[data-vote='reject'] button");
     browser.press(Key::Enter);
     browser.await_text("#result.good", "You rejected.");

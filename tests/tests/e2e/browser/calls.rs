@@ -9,7 +9,7 @@ use strongroom_sandbox::regtest::COIN;
 use super::NETWORK;
 use super::approving::ONE_ALGORITHM;
 
-/// One name looks like a line of the statement, and the other is longer than its column.
+/// One name looks like a line of the approval message, and the other is longer than its column.
 const MINT: &str = "mint(address {to}, uint256 {number_of_new_coins in eth})";
 const SWAP: &str = "swap(uint256 {amount in coin}, uint256 {least in coin})";
 

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use strongroom_domain::{
     Bytes, Digest, LogId, SignerId, UserId,
     signer::{SignerBuild, OfflineSessionCompleted},
-    statement,
+    approval_message,
 };
 use strongroom_domain_testkit::names::{label, public, sign};
 use strongroom_sandbox::browser::{Browser, Key, Window};
@@ -106,7 +106,7 @@ fn codes_of_an_offline_session(desk: &Desk) -> String {
         responses: Vec::new(),
         signature: Bytes::default(),
     };
-    completed_session.signature = sign(&key, &statement::offline_session(log, &completed_session));
+    completed_session.signature = sign(&key, &approval_message::offline_session(log, &completed_session));
     let mut codes = AnimatedQr::new(Content::Ours, &serde_json::to_vec(&completed_session).unwrap()).unwrap();
     let mut scan = Scan::default();
     let mut lines = String::new();

@@ -19,7 +19,7 @@ use strongroom_domain::screening::{
     AddressOwnershipProof, ScreeningResult, ScreeningAuthor, ScreeningCheck, ScreeningEvent,
     ScreeningSubject, ScreeningVerdict,
 };
-use strongroom_domain::statement::{self, Vote};
+use strongroom_domain::approval_message::{self, Vote};
 use strongroom_domain::transfer::{Cleared, TransferEvent};
 use strongroom_domain::{
     AccountId, Amount, Bytes, ClientId, Command, Digest, Head, Intent, Network, ProposalId, Stream,
@@ -123,7 +123,7 @@ fn signed_result(
     let check = ScreeningCheck::TravelRule;
     let mut result = ScreeningResult { about, check, verdict, record: None, proof: None, author };
     change(&mut result);
-    let text = statement::screening(&ledger.state, log_id(&ledger.state), &result);
+    let text = approval_message::screening(&ledger.state, log_id(&ledger.state), &result);
     if let ScreeningAuthor::Server { signed, .. } = &mut result.author {
         signed.signature = sign(&key(), &text);
     }
@@ -144,7 +144,7 @@ fn read(ledger: &TestLedger, change: impl FnOnce(&mut ListRead)) -> ListRead {
         signed: unsigned(ledger),
     };
     change(&mut read);
-    read.signed.signature = sign(&key(), &statement::list_read(log_id(&ledger.state), &read));
+    read.signed.signature = sign(&key(), &approval_message::list_read(log_id(&ledger.state), &read));
     read
 }
 
@@ -154,7 +154,7 @@ fn admit(ledger: &TestLedger, client: ClientId, class: &str) -> ClientStatusSet 
     let status = ClientStatus::Active { class: label(class), review_by };
     let author = clients::ClientStatusAuthor::Server;
     let set = ClientStatusSet { client, status, record: None, author: author(unsigned(ledger)) };
-    let signature = sign(&key(), &statement::client_status(log_id(&ledger.state), &set));
+    let signature = sign(&key(), &approval_message::client_status(log_id(&ledger.state), &set));
     ClientStatusSet {
         author: author(ServiceAccountSignature { signature, ..unsigned(ledger) }),
         ..set
@@ -305,7 +305,7 @@ fn usurped_compliance() -> Vec<(&'static str, Lie)> {
         }),
         ("compliance-approves-payment", |f, c| {
             let (before, request) = (f.head(), c.ask(f));
-            let text = f.statement(request.proposal, SERVER, Vote::Approve);
+            let text = f.approval_message(request.proposal, SERVER, Vote::Approve);
             f.forge_approval(request.proposal, SERVER, &key(), &key(), &text);
             written(f, before)
         }),

@@ -6,7 +6,7 @@ use strongroom_domain::key::{
     CeremonyPlan, ChangeRequested, CosignerProven, KeyChange, KeyEvent, Protocol,
 };
 use strongroom_domain::protocol::SignerResponse;
-use strongroom_domain::statement::Vote;
+use strongroom_domain::approval_message::Vote;
 use strongroom_domain::wallet::{Created, Tier, WalletEvent};
 use strongroom_domain::{Bytes, Command, KeyId, ProposalId, SignerId, Stream, WalletId};
 use strongroom_domain_testkit::{

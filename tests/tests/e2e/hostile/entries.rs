@@ -6,7 +6,7 @@
 use ed25519_dalek::SigningKey;
 use strongroom_domain::proposal::{Approved, ProposalEvent, QuorumReached};
 use strongroom_domain::protocol::{LogEntry, SignerResponse};
-use strongroom_domain::statement::Vote;
+use strongroom_domain::approval_message::Vote;
 use strongroom_domain::transfer::{self, TransferEvent};
 use strongroom_domain::{
     Command, Head, Network, ProposalId, Stream, Timestamp, UserId, bulk_approval_message,
@@ -32,7 +32,7 @@ pub(super) fn written(ledger: &TestLedger, before: Head) -> Vec<LogEntry> {
 }
 
 /// Writes an approval without checking it. `None` stands for the approver's own key, and for the
-/// statement that they would sign. `DAN` isn't in the group that must approve.
+/// approval message that they would sign. `DAN` isn't in the group that must approve.
 fn vote(
     ledger: &mut TestLedger,
     request: &TransferRequest,
@@ -42,7 +42,7 @@ fn vote(
 ) {
     let own_key = key_of(approver.0);
     let key = key.unwrap_or(&own_key);
-    let text = text.unwrap_or_else(|| ledger.statement(request.proposal, approver, Vote::Approve));
+    let text = text.unwrap_or_else(|| ledger.approval_message(request.proposal, approver, Vote::Approve));
     ledger.forge_approval(request.proposal, approver, key, key, &text);
 }
 
@@ -122,7 +122,7 @@ fn forged_votes() -> Vec<(&'static str, Lie)> {
     vec![
         ("vote-approval-with-strangers-signature", |f, c| {
             let (before, request) = (f.head(), c.ask(f));
-            let text = f.statement(request.proposal, BEN, Vote::Approve);
+            let text = f.approval_message(request.proposal, BEN, Vote::Approve);
             f.forge_approval(request.proposal, BEN, &key_of(BEN.0), &key_of(CAT.0), &text);
             written(f, before)
         }),
@@ -156,13 +156,13 @@ fn forged_votes() -> Vec<(&'static str, Lie)> {
         ("vote-approval-of-another-proposal", |f, c| {
             let before = f.head();
             let (request, other) = (c.ask(f), c.ask(f));
-            let text = f.statement(other.proposal, BEN, Vote::Approve);
+            let text = f.approval_message(other.proposal, BEN, Vote::Approve);
             vote(f, &request, BEN, None, Some(text));
             written(f, before)
         }),
         ("vote-approval-of-failed-transfer", |f, c| {
             let (before, failed) = (f.head(), c.ask_and_approve(f));
-            let text = f.statement(failed.proposal, BEN, Vote::Approve);
+            let text = f.approval_message(failed.proposal, BEN, Vote::Approve);
             let (transfer, reason) = (failed.intent.transfer, "no".to_owned());
             f.run(Command::FailTransfer { transfer, reason, abstentions: Vec::new() });
             let again = c.ask(f);
@@ -187,13 +187,13 @@ fn forged_votes() -> Vec<(&'static str, Lie)> {
                 panic!()
             };
             f.run(Command::RequestTransfer { intent, proposal, initiator: ANN, expires_at });
-            let text = f.statement(request.proposal, BEN, Vote::Approve);
+            let text = f.approval_message(request.proposal, BEN, Vote::Approve);
             f.forge_approval(request.proposal, BEN, &key_of(BEN.0), &key_of(ANN.0), &text);
             written(f, before)
         }),
         ("vote-no-counted-as-yes", |f, c| {
             let (before, request) = (f.head(), c.ask(f));
-            let text = f.statement(request.proposal, BEN, Vote::Reject);
+            let text = f.approval_message(request.proposal, BEN, Vote::Reject);
             vote(f, &request, BEN, None, Some(text));
             written(f, before)
         }),
@@ -215,7 +215,7 @@ fn forged_votes() -> Vec<(&'static str, Lie)> {
             let (before, request) = (f.head(), c.ask(f));
             let mut text = String::new();
             for approver in [BEN, CAT] {
-                text = f.statement(request.proposal, approver, Vote::Reject);
+                text = f.approval_message(request.proposal, approver, Vote::Reject);
                 f.run(f.vote(request.proposal, approver, Vote::Reject));
             }
             vote(f, &request, ANN, None, Some(text));

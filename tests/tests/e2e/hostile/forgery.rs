@@ -2,7 +2,7 @@
 
 use ed25519_dalek::SigningKey;
 use strongroom_domain::proposal::{Approved, ProposalEvent};
-use strongroom_domain::statement::Vote;
+use strongroom_domain::approval_message::Vote;
 use strongroom_domain::transfer::{InternalRequested, TransferEvent};
 use strongroom_domain::{Command, Event, ProposalId, Stream, UserId, decide};
 use strongroom_domain_testkit::{

@@ -13,7 +13,7 @@ use strongroom_domain::policy::{
 use strongroom_domain::proposal::{ReleaseSigner, Subject, Unfreeze};
 use strongroom_domain::protocol::LogEntry;
 use strongroom_domain::signer::{BuildReport, Quarantined, Reached, Released, SignerEvent};
-use strongroom_domain::statement::Vote;
+use strongroom_domain::approval_message::Vote;
 use strongroom_domain::{
     Address, Amount, Command, Digest, FreezeId, LogId, Network, ProposalId, SignerId, Spends,
     Stream, Timestamp, UserId,
@@ -312,7 +312,7 @@ fn loosened() -> Vec<(&'static str, Lie)> {
             let before = f.head();
             let request = c.ask(f);
             let vote = Vote::Approve;
-            let text = f.statement(request.proposal, DAN, vote);
+            let text = f.approval_message(request.proposal, DAN, vote);
             agree(f, Subject::Users(UserChange::Remove { user: DAN }));
             f.forge_approval(request.proposal, DAN, &key_of(DAN.0), &key_of(DAN.0), &text);
             written(f, before)

@@ -12,7 +12,7 @@ use strongroom_domain::key::Quarantined;
 use strongroom_domain::policy::{Approvals, PolicyRule, Scope};
 use strongroom_domain::proposal::{Subject, Unfreeze};
 use strongroom_domain::protocol::{SignerRequest, SignerResponse};
-use strongroom_domain::statement::Vote;
+use strongroom_domain::approval_message::Vote;
 use strongroom_domain::transfer::Confirmed;
 use strongroom_domain::{
     Command, ErrorCode, FreezeId, Network, ProposalId, Spends, Timestamp, TransferId,

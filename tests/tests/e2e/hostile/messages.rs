@@ -6,7 +6,7 @@
 use strongroom_domain::policy::{Delay, PolicyRule, Scope, Threshold};
 use strongroom_domain::proposal::{BookTransfer, Subject};
 use strongroom_domain::protocol::SignerResponse;
-use strongroom_domain::statement::Vote;
+use strongroom_domain::approval_message::Vote;
 use strongroom_domain::{
     AccountId, Amount, ClientId, Command, Date, Network, PaymentRequest, ProposalId, decide,
 };
@@ -50,7 +50,7 @@ fn is_accepted(cluster: &mut Cluster, case: &str, hostile: Command, harmless: Co
 
 /// Returns the message that the second approver would sign.
 fn message(ledger: &TestLedger, proposal: ProposalId) -> String {
-    ledger.statement(proposal, BEN, Vote::Approve)
+    ledger.approval_message(proposal, BEN, Vote::Approve)
 }
 
 #[test]

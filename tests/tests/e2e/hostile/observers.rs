@@ -21,7 +21,7 @@ use strongroom_domain::{
     reconciliation::{DiscrepancyFound, DiscrepancyKind, ReconciliationEvent},
     reserves::Proven,
     screening::ScreeningCheck,
-    statement,
+    approval_message,
     transfer::{CanceledOnChain, ReturnAuthorized, ReturnPurpose},
 };
 use strongroom_domain_testkit::{
@@ -121,7 +121,7 @@ fn attestation(ledger: &TestLedger, fact: AttestedFact, observer: UserId) -> Att
     let contents = BTreeMap::from([(fact, fact_content(&ledger.state, fact).unwrap())]);
     let mut signed =
         ServiceAccountSignature { service_account: observer, at: ledger.now, signature: Bytes::default() };
-    let text = statement::attestation(log_id(&ledger.state), &signed, &contents);
+    let text = approval_message::attestation(log_id(&ledger.state), &signed, &contents);
     signed.signature = sign(&key_of(observer.0), &text);
     Attestation { facts: [fact].into(), signed }
 }

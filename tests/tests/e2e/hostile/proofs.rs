@@ -16,7 +16,7 @@ use strongroom_domain::proposal::ProveReserves;
 use strongroom_domain::protocol::{SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse};
 use strongroom_domain::reserves::{self, Committed, Counted, OnChain, Tree};
 use strongroom_domain::{
-    Amount, Bytes, Command, Digest, KeyId, Network, SignerId, TransferId, statement,
+    Amount, Bytes, Command, Digest, KeyId, Network, SignerId, TransferId, approval_message,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -172,7 +172,7 @@ fn bent_commitments_are_refused(cluster: &mut Cluster, key: KeyId, old: &TestWal
 pub(super) fn proves(cluster: &mut Cluster, key: KeyId) {
     let active = cluster.ledger.state.keys[&key].active().unwrap().clone();
     let log = cluster.ledger.state.governance.in_force().unwrap().log;
-    let text = statement::proof_of_possession(log, key, 1, &active.public_key);
+    let text = approval_message::proof_of_possession(log, key, 1, &active.public_key);
     let signatures = if active.plan.protocol.scheme() == KeyScheme::Threshold {
         let rounds = cluster.session(key, SessionPurpose::Proof { key, epoch: 1 }, &SIGNERS);
         let signed = cluster.combined(key, &[payload(active.plan.protocol, 1, &text)], &rounds);
@@ -257,7 +257,7 @@ fn request<'a>(cluster: &'a Cluster, wallet: &TestWallet) -> (Sender<'a>, String
     let state = &cluster.ledger.state;
     let log = state.governance.in_force().unwrap().log;
     let open = state.reserves.open().unwrap();
-    let text = statement::reserve_proof(log, open, wallet.id).unwrap();
+    let text = approval_message::reserve_proof(log, open, wallet.id).unwrap();
     (WalletContext::from_state(state, wallet.id).unwrap().sender(), text)
 }
 

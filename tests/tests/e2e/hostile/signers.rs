@@ -89,7 +89,7 @@ impl ConnectedSigner {
         let identity = Arc::clone(&self.identity);
         move |log, at| {
             build_report(log, id, at, |text| {
-                Bytes(identity.sign_statement(text.as_bytes()).to_vec())
+                Bytes(identity.sign_message(text.as_bytes()).to_vec())
             })
         }
     }

@@ -65,10 +65,10 @@ impl Cosigner {
     }
 
     /// The cosigner's part of a key's proof, as the program prints it.
-    pub(super) fn prove(&self, binaries: &Binaries, statement: &Path) -> String {
+    pub(super) fn prove(&self, binaries: &Binaries, message: &Path) -> String {
         let mut arguments = vec![OsStr::new("prove")];
         arguments.extend(self.key_arguments());
-        arguments.extend([OsStr::new("--statement"), statement.as_os_str()]);
+        arguments.extend([OsStr::new("--message"), message.as_os_str()]);
         let refused = offline(binaries, &arguments, "yes\n").unwrap_err();
         assert!(refused.contains("nothing was signed"), "{refused}");
         offline(binaries, arguments, "prove\n").unwrap()

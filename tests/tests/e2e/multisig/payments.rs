@@ -54,14 +54,14 @@ fn key(
     key
 }
 
-/// Carries the statement to the cosigner's host and the proof back.
+/// Carries the message to the cosigner's host and the proof back.
 pub(crate) fn prove(strongroom: &Deployment, key: &str, cosigner: &Cosigner) {
     let client = strongroom.desk.initiator();
     let proof = client.get(&format!("/keys/{key}/proof")).ok();
     let directory = TempDir::new().unwrap();
-    let statement = directory.path().join("statement");
-    fs::write(&statement, text(&proof, "statement")).unwrap();
-    let shown = cosigner.prove(&strongroom.desk.binaries, &statement);
+    let message = directory.path().join("message");
+    fs::write(&message, text(&proof, "message")).unwrap();
+    let shown = cosigner.prove(&strongroom.desk.binaries, &message);
     let part: Value = serde_json::from_str(&shown).unwrap();
     client.post(&format!("/keys/{key}/proof"), &part).ok();
 }

@@ -195,7 +195,7 @@ impl Running {
     pub(crate) async fn signed(&self, home: &ServerHome, name: &str, proposal: &str) -> Value {
         let approval = self.get(&home.token(name), &format!("/approvals/{proposal}")).await;
         let key = approval_key(name);
-        let signature = key.sign(approval.text("statement").as_bytes());
+        let signature = key.sign(approval.text("approval_message").as_bytes());
         json!({
             "vote": "approve",
             "key": hex::encode(key.verifying_key().to_bytes()),

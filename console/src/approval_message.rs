@@ -1,4 +1,4 @@
-//! Shows a statement in the order in which a user needs its facts. Every fact is a line of the text that is signed.
+//! Shows an approval message in the order in which a user needs its facts. Every fact is a line of the text that is signed.
 //! The browser compares the two, and refuses to sign if they differ.
 
 use askama::{Template, filters::MaybeSafe};
@@ -73,15 +73,15 @@ struct Run<'a> {
     lines: Vec<Line<'a>>,
 }
 
-/// Each value has its line's number, so that `statement.js` can compare it with the text. If they differ, it refuses to
+/// Each value has its line's number, so that `approval-message.js` can compare it with the text. If they differ, it refuses to
 /// sign.
 #[derive(Template)]
-#[template(path = "statement-lines.html")]
+#[template(path = "approval-message-lines.html")]
 struct Lines<'a> {
     runs: Vec<Run<'a>>,
 }
 
-/// Shows every line of what a statement requests, in its order. The page must also show the whole text.
+/// Shows every line of what an approval message requests, in its order. The page must also show the whole text.
 pub(super) fn summary(text: &str) -> Markup {
     let lines = request_lines(text);
     let runs = lines.chunk_by(|line, next| line.name.is_empty() == next.name.is_empty());
@@ -92,7 +92,7 @@ pub(super) fn summary(text: &str) -> Markup {
     markup(&Lines { runs: runs.collect() })
 }
 
-/// The lines of a payment that only its exact text has. `statement.js` has the same list, and requires all other lines.
+/// The lines of a payment that only its exact text has. `approval-message.js` has the same list, and requires all other lines.
 const FOLDED: &[&str] = &[
     "Invoice text",
     "Fee account",
@@ -124,7 +124,7 @@ pub(super) struct PaymentFact {
 }
 
 impl PaymentFact {
-    /// Shortens amounts, times and the client exactly as `statement.js` does.
+    /// Shortens amounts, times and the client exactly as `approval-message.js` does.
     fn new(line: &Line<'_>) -> Self {
         // The name of a call's value stands in braces, as in its function. So `to` can't pass for the line `To`.
         if line.name.is_empty()
@@ -179,7 +179,7 @@ impl PaymentFacts {
         self.others.iter().any(|fact| fact.name == "Calls")
     }
 
-    /// `None` if the statement isn't about a payment.
+    /// `None` if the approval message isn't about a payment.
     pub(super) fn read(text: &str) -> Option<Self> {
         let lines = request_lines(text);
         if lines.first()?.name != "PAY" {
@@ -205,7 +205,7 @@ mod tests {
     use super::*;
 
     const OPENING: &str =
-        "Strongroom approval statement, version 1\n\nI, approver x,\nAPPROVE the following.\n\n";
+        "Strongroom approval message, version 1\n\nI, approver x,\nAPPROVE the following.\n\n";
 
     #[test]
     fn every_line_is_read_and_says_where_it_stands() {

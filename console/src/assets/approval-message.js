@@ -6,7 +6,7 @@ const HIDDEN = /(?![\n ])[\p{Cc}\p{Z}\p{Default_Ignorable_Code_Point}\u2800\ufff
 const unquoted = (label) => label.replace(/^"(.*)"$/, "$1");
 const squeezed = (text) => text.replace(/\s+/g, "");
 
-// The lines of a payment that only its exact text has, as in `statement.rs`. Every other line must be on the page.
+// The lines of a payment that only its exact text has, as in `approval_message.rs`. Every other line must be on the page.
 const FOLDED = ["Invoice text", "Fee account", "From wallet", "For account", "Ordered on", "Transfer", "Rules passed", "Unusual"];
 // What is requested begins in this line, and a payment's values begin in this column.
 const FIRST_LINE = 5;
@@ -94,8 +94,8 @@ export async function checkedBulk(box, facts, chosen) {
   const text = shown.textContent;
   const { sha256, approver, proposals } = box.dataset;
   const digest = await digestOf(text, sha256);
-  const opening = `Strongroom approval statement for several proposals, version 1\n\nI, approver ${approver},\nAPPROVE all of the following.\n`;
-  if (!text.startsWith(opening)) refuse("the text does not begin as your statement with this vote");
+  const opening = `Strongroom approval message for several proposals, version 1\n\nI, approver ${approver},\nAPPROVE all of the following.\n`;
+  if (!text.startsWith(opening)) refuse("the text does not begin as your approval message with this vote");
   const lines = text.split("\n");
   const named = lines.filter((line) => line.startsWith("Proposal:")).map((line) => line.slice(VALUE_COLUMN).split(",")[0]);
   if (named.join() !== proposals || !named.every((id) => chosen.includes(id))) refuse("the text is about other questions than you chose");
@@ -111,8 +111,8 @@ export async function checked(box, facts) {
   const { sha256, vote, approver, proposal } = box.dataset;
   const digest = await digestOf(text, sha256);
   const lines = text.split("\n");
-  const opening = new RegExp(`^Strongroom approval statement, version 1\n\nI, approver ${approver},\n${vote.toUpperCase()} the following\\.\n`);
-  if (!opening.test(text)) refuse("the text does not begin as your statement with this vote");
+  const opening = new RegExp(`^Strongroom approval message, version 1\n\nI, approver ${approver},\n${vote.toUpperCase()} the following\\.\n`);
+  if (!opening.test(text)) refuse("the text does not begin as your approval message with this vote");
   const named = lines.filter((line) => line.startsWith("Proposal:"));
   if (named.length !== 1 || named[0].slice(9).trim() !== proposal || !location.pathname.endsWith(`/${proposal}`)) {
     refuse("the text is about another question");

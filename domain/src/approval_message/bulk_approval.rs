@@ -43,7 +43,7 @@ pub fn bulk_approval(state: &State, list: &[ListedProposal<'_>], approver: UserI
     let shared = shared_lines(&descriptions);
     let latest = list.iter().max_by_key(|listed| listed.opened.expires_at);
     let mut message =
-        Message::titled("Strongroom approval statement for several proposals, version 1")
+        Message::titled("Strongroom approval message for several proposals, version 1")
             .line(phrase!("I, approver {}{},", approver, auto_approver_note(state, approver)))
             .line("APPROVE all of the following.")
             .line("")

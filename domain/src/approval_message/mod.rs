@@ -116,7 +116,7 @@ pub fn verify_vote(
     signed: &SignedVote,
 ) -> Result<VerifiedVote, Refusal> {
     let text = approval(state, context, votes, signed.vote, signed.approver);
-    verify_statement(state, &text, signed)
+    verify_message(state, &text, signed)
 }
 
 /// Verifies an approval of several proposals. `text` is their statement.
@@ -125,10 +125,10 @@ pub(crate) fn verify_bulk_approval(
     text: &str,
     signed: &SignedVote,
 ) -> Result<VerifiedVote, Refusal> {
-    Ok(VerifiedVote { is_bulk: true, ..verify_statement(state, text, signed)? })
+    Ok(VerifiedVote { is_bulk: true, ..verify_message(state, text, signed)? })
 }
 
-fn verify_statement(
+fn verify_message(
     state: &State,
     text: &str,
     signed: &SignedVote,
@@ -141,7 +141,7 @@ fn verify_statement(
         return ErrorCode::ApprovalKeyUnknown.refuse(reason);
     };
     if !key.verify(text, evidence) {
-        let reason = "this key did not sign this vote on the proposal's present statement";
+        let reason = "this key did not sign this vote on the proposal's present approval message";
         return ErrorCode::ApprovalSignature.refuse(reason);
     }
     Ok(VerifiedVote { signed: signed.clone(), is_auto_approver: user.auto_approver, is_bulk: false })

@@ -24,7 +24,7 @@ use strongroom_domain::{
         CancelOnChain, CreditDiscrepancy, ForeignTransaction, ProveReserves, RaiseMaxFee, ReleaseKey,
         Subject, Unfreeze,
     },
-    statement::{self, Vote},
+    approval_message::{self, Vote},
 };
 use uuid::Uuid;
 
@@ -33,7 +33,7 @@ const EVA: UserId = UserId(Uuid::from_u128(0xe1));
 fn asks(ledger: &mut TestLedger, subject: Subject) -> String {
     let command = propose(ledger, 1, subject);
     ledger.execute(command).unwrap();
-    ledger.statement(proposal_id(1), ANN, Vote::Approve)
+    ledger.approval_message(proposal_id(1), ANN, Vote::Approve)
 }
 
 fn next(ledger: &TestLedger) -> Policy {
@@ -44,28 +44,28 @@ fn next(ledger: &TestLedger) -> Policy {
 
 #[test]
 fn whoever_vouches_for_a_report_signs_its_hash() {
-    same_text("evidence-report.v1.txt", &statement::evidence(LOG, Digest([7; 32])));
+    same_text("evidence-report.v1.txt", &approval_message::evidence(LOG, Digest([7; 32])));
 }
 
 /// It also says what the payment waits for.
 #[test]
-fn a_payment_statement_says_what_is_unusual() {
+fn a_payment_approval_message_says_what_is_unusual() {
     let mut ledger = TestLedger::with_officers();
     let request = ledger.request(1, LTC_WALLET, WAITS_ABOVE + 1);
     ledger.execute(request).unwrap();
     same_text(
         "approve-transfer.v1.txt",
-        &ledger.statement(transfer_proposal(1), BEN, Vote::Approve),
+        &ledger.approval_message(transfer_proposal(1), BEN, Vote::Approve),
     );
     same_text(
         "reject-transfer.v1.txt",
-        &ledger.statement(transfer_proposal(1), BEN, Vote::Reject),
+        &ledger.approval_message(transfer_proposal(1), BEN, Vote::Reject),
     );
 }
 
 /// It also says that a contract gets it.
 #[test]
-fn a_payment_statement_says_how_much_arrives() {
+fn a_payment_approval_message_says_how_much_arrives() {
     let mut ledger = TestLedger::with_officers();
     let Command::RequestTransfer { intent, proposal, initiator, expires_at } =
         ledger.request(1, ETH_WALLET, 5_000)
@@ -74,7 +74,7 @@ fn a_payment_statement_says_how_much_arrives() {
     };
     let intent = Intent { subtract_fee: true, to_contract: true, ..intent };
     ledger.execute(Command::RequestTransfer { intent, proposal, initiator, expires_at }).unwrap();
-    let text = ledger.statement(proposal, BEN, Vote::Approve);
+    let text = ledger.approval_message(proposal, BEN, Vote::Approve);
     let arrives = "(4000 wei) or more, because the fee comes out of the amount\nTo: ";
     for part in ["\nArrives:      0.00", arrives, "\nContract:     yes, says the server's node"] {
         assert!(text.contains(part), "{text}");
@@ -96,7 +96,7 @@ fn only_lightning_has_invoices() {
 }
 
 #[test]
-fn the_statement_for_a_policy_shows_what_would_change() {
+fn the_approval_message_for_a_policy_shows_what_would_change() {
     let mut ledger = TestLedger::with_officers();
     let mut policy = next(&ledger);
     let network = Network::LITECOIN_REGTEST;
@@ -118,7 +118,7 @@ fn the_statement_for_a_policy_shows_what_would_change() {
 }
 
 #[test]
-fn the_statement_for_a_ceremony_names_the_key_and_its_participants() {
+fn the_approval_message_for_a_ceremony_names_the_key_and_its_participants() {
     let mut ledger = TestLedger::with_officers();
     let plan = CeremonyPlan { key: KeyId(Uuid::from_u128(0x49)), ..frost_plan() };
     let proposal = proposal_id(1);
@@ -126,7 +126,7 @@ fn the_statement_for_a_ceremony_names_the_key_and_its_participants() {
     let expires_at = ledger.in_an_hour();
     let ask = Command::RequestKey { proposal, plan, cosigners, initiator: INITIATOR, expires_at };
     ledger.execute(ask).unwrap();
-    same_text("approve-key-ceremony.v1.txt", &ledger.statement(proposal, ANN, Vote::Approve));
+    same_text("approve-key-ceremony.v1.txt", &ledger.approval_message(proposal, ANN, Vote::Approve));
 }
 
 /// One change of each kind that an institution with officers can propose at once.
@@ -181,7 +181,7 @@ pub(crate) fn users_changes() -> Vec<UserChange> {
 }
 
 #[test]
-fn statements_about_users_name_them_and_their_rights() {
+fn approval_messages_about_users_name_them_and_their_rights() {
     for change in users_changes() {
         let name = format!("approve-{}.v1.txt", change.name());
         same_text(&name, &asks(&mut TestLedger::with_officers(), Subject::Users(change)));
@@ -189,7 +189,7 @@ fn statements_about_users_name_them_and_their_rights() {
 }
 
 #[test]
-fn the_statements_for_releases_name_what_was_stopped() {
+fn the_approval_messages_for_releases_name_what_was_stopped() {
     let mut ledger = TestLedger::with_officers();
     let freeze = FreezeId(Uuid::from_u128(0xf1));
     let reason = "a report".to_owned();
@@ -209,7 +209,7 @@ fn the_statements_for_releases_name_what_was_stopped() {
 }
 
 #[test]
-fn the_statements_about_stuck_payments_name_them() {
+fn the_approval_messages_about_stuck_payments_name_them() {
     let mut ledger = TestLedger::with_officers();
     ledger.start_signing(1, LTC_WALLET, 1_000);
     let mut other = ledger.clone();
@@ -229,7 +229,7 @@ fn the_statements_about_stuck_payments_name_them() {
 
 /// It also names the client.
 #[test]
-fn a_statement_about_a_discrepancy_shows_both_records() {
+fn an_approval_message_about_a_discrepancy_shows_both_records() {
     let mut ledger = TestLedger::with_officers();
     let surplus = surplus(&ledger, 1, 5_000);
     let discrepancy = surplus.discrepancy;
@@ -240,14 +240,14 @@ fn a_statement_about_a_discrepancy_shows_both_records() {
 }
 
 #[test]
-fn the_statement_about_a_proof_of_reserves_says_what_it_shows() {
+fn the_approval_message_about_a_proof_of_reserves_says_what_it_shows() {
     let mut ledger = TestLedger::with_officers();
     same_text("approve-prove-reserves.v1.txt", &asks(&mut ledger, ProveReserves {}.into()));
 }
 
 #[test]
-fn the_genesis_statement_has_every_word_of_the_governance_config() {
-    same_text("genesis.v1.txt", &statement::genesis(&governance_with_officers()));
+fn the_genesis_message_has_every_word_of_the_governance_config() {
+    same_text("genesis.v1.txt", &approval_message::genesis(&governance_with_officers()));
 }
 
 /// A network and its testnet have the same units. The text must tell them apart, because a
@@ -289,40 +289,40 @@ fn no_two_governance_configs_read_alike() {
     for (n, change) in changes.into_iter().enumerate() {
         let mut other = governance_with_officers();
         change(&mut other);
-        let original = statement::genesis(&governance_with_officers());
-        assert_ne!(statement::genesis(&other), original, "change {n}");
+        let original = approval_message::genesis(&governance_with_officers());
+        assert_ne!(approval_message::genesis(&other), original, "change {n}");
     }
 }
 
 #[test]
-fn the_statement_for_a_rollback_says_what_is_given_up() {
+fn the_approval_message_for_a_rollback_says_what_is_given_up() {
     let head = |position, byte| {
         let position = Position::new(position).unwrap();
         Head { position, leaf: Digest([byte; 32]) }
     };
     let rollback = Rollback { log: LOG, number: 1, abandoned: head(120, 2), from: head(100, 1) };
-    same_text("rollback.v1.txt", &statement::rollback(&rollback, ANN));
+    same_text("rollback.v1.txt", &approval_message::rollback(&rollback, ANN));
 }
 
 #[test]
 fn a_signers_confirmation_names_log_key_and_signer() {
     let key = Bytes(vec![2; 33]);
     let package = Bytes(vec![7; 4]);
-    let text = statement::confirmation(LOG, FROST_KEY, signer(1), &key, &package);
+    let text = approval_message::confirmation(LOG, FROST_KEY, signer(1), &key, &package);
     same_text("confirmation.v1.txt", &text);
 }
 
 #[test]
 fn a_signers_abstention_names_log_transfer_and_signer() {
-    same_text("abstention.v1.txt", &statement::abstention(LOG, transfer(1), signer(1)));
+    same_text("abstention.v1.txt", &approval_message::abstention(LOG, transfer(1), signer(1)));
 }
 
 /// A terminal must show exactly what is signed.
 #[test]
-fn a_statement_is_printable_ascii() {
+fn an_approval_message_is_printable_ascii() {
     let mut ledger = TestLedger::with_officers();
     let policy = next(&ledger);
     let text = asks(&mut ledger, Subject::PolicyChange(policy));
-    let text = text + &statement::genesis(&governance_with_officers());
+    let text = text + &approval_message::genesis(&governance_with_officers());
     assert!(text.bytes().all(|byte| byte == b'\n' || (b' '..=b'~').contains(&byte)));
 }

@@ -44,8 +44,8 @@ pub(crate) trait MessageValue {
 /// `concat!` disables implicit captures such as `{id}`, which would bypass the trait.
 macro_rules! phrase {
     ($format:literal $(, $value:expr)* $(,)?) => {
-        $crate::statement::Phrase::from_format_args(format_args!(
-            concat!($format) $(, $crate::statement::MessageValue::phrase(&$value))*
+        $crate::approval_message::Phrase::from_format_args(format_args!(
+            concat!($format) $(, $crate::approval_message::MessageValue::phrase(&$value))*
         ))
     };
 }

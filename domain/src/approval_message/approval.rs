@@ -24,7 +24,7 @@ pub fn approval(
     };
     let names = Names { labels: &state.labels, last: opened.last_label };
     let Head { position, leaf } = context.opened_at;
-    Message::titled("Strongroom approval statement, version 1")
+    Message::titled("Strongroom approval message, version 1")
         .line(phrase!("I, approver {}{},", approver, auto_approver_note(state, approver)))
         .line(phrase!("{} the following.", verb))
         .line("")

@@ -14,7 +14,7 @@ use crate::{
 pub fn genesis(governance: &GovernanceConfig) -> String {
     let log = phrase!("{} ({})", governance.log, governance.name);
     let protocol_version = governance.protocol_version;
-    Message::titled("Strongroom genesis statement, version 1")
+    Message::titled("Strongroom genesis message, version 1")
         .line(phrase!(
             "I agree to initialize the log {} under protocol version {}, with keys",
             log,
@@ -58,7 +58,7 @@ fn describe_signer(signer: &Enrollment) -> Message {
 /// entry.
 pub fn rollback(rollback: &Rollback, approver: UserId) -> String {
     let Rollback { log, number, abandoned, from } = rollback;
-    Message::titled("Strongroom rollback statement, version 1")
+    Message::titled("Strongroom rollback message, version 1")
         .line(phrase!("I, approver {},", approver))
         .line("AGREE that this log goes on from an earlier entry, and that all entries behind it are given up.")
         .line("")

@@ -2,7 +2,7 @@
 //! covers the whole text as it is shown. All of them are built with the writer in `message.rs`.
 
 mod approval;
-mod facts;
+mod attestations;
 mod genesis;
 pub(crate) mod governance;
 mod message;
@@ -12,7 +12,7 @@ mod bulk_approval;
 
 pub(crate) use approval::duration;
 pub use approval::{approval, question};
-pub use facts::{
+pub use attestations::{
     attestation, client_status, evidence, list_read, ownership, personal_data, price, screening,
 };
 pub use genesis::{genesis, rollback};

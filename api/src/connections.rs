@@ -23,9 +23,9 @@ use tower::ServiceExt as _;
 
 use crate::{
     access::network_of,
+    concurrency::{ConcurrencyLimiter, Holder},
     config::Limits,
     sign_in::is_proxy,
-    concurrency::{ConcurrencyLimiter, Holder},
 };
 
 /// How long to wait if the system has no file descriptors or memory left.

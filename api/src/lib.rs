@@ -23,6 +23,7 @@ pub mod access;
 pub mod application;
 pub mod authorization;
 pub mod caller;
+mod concurrency;
 pub mod config;
 pub mod connections;
 pub mod controls;
@@ -34,7 +35,6 @@ pub mod projections;
 pub mod rest;
 pub mod scan_cursors;
 pub mod sign_in;
-mod concurrency;
 pub mod webhooks;
 
 /// Opens encrypted state in a directory, and returns it with its sealer.

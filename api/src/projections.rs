@@ -4,8 +4,8 @@
 use strongroom_projections::{
     ACCOUNTS, ADDRESSES, ATTEMPTS, CLIENTS, COUNTERPARTIES, Column, DAILY_BALANCES, DEPOSITS,
     DESTINATIONS, DISCREPANCIES, ERASURES, FREEZES, GOVERNANCE, HOLDINGS, HOLDS, KEYS, LISTS,
-    NAME_REQUESTS, PARTIAL_SIGNATURES, POLICIES, POSTINGS, PRICES, PROPOSALS, Projection, REFUSALS,
-    RESERVE_REMARKS, RESERVES, SCREENINGS, SIGNERS, TRANSFERS, OFFLINE_SESSIONS, WALLETS,
+    NAME_REQUESTS, OFFLINE_SESSIONS, PARTIAL_SIGNATURES, POLICIES, POSTINGS, PRICES, PROPOSALS,
+    Projection, REFUSALS, RESERVE_REMARKS, RESERVES, SCREENINGS, SIGNERS, TRANSFERS, WALLETS,
 };
 
 use crate::application::{COSIGNERS, Detail, transfer_streams};
@@ -28,11 +28,19 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    const fn list(projection: &'static Projection, path: &'static str, action: &'static str) -> Self {
+    const fn list(
+        projection: &'static Projection,
+        path: &'static str,
+        action: &'static str,
+    ) -> Self {
         Self { projection, path, action, item: None, details: &[], default: None, newest: false }
     }
 
-    const fn newest(projection: &'static Projection, path: &'static str, action: &'static str) -> Self {
+    const fn newest(
+        projection: &'static Projection,
+        path: &'static str,
+        action: &'static str,
+    ) -> Self {
         Self { newest: true, ..Self::list(projection, path, action) }
     }
 

@@ -9,7 +9,7 @@ use std::{
 
 use strongroom_commands::{
     Bus, recorded,
-    worker::{Job, Next, StepError, StateReason, Wakeup, Worker, after},
+    worker::{Job, Next, StateReason, StepError, Wakeup, Worker, after},
 };
 use strongroom_domain::{
     Intent, ProposalId, RecordedEntry, RecordedEvent, Stream, Timestamp, TransferId,
@@ -124,7 +124,8 @@ impl OutboxWriter {
         let mut transfers = BTreeMap::new();
         for proposal in proposals.into_keys() {
             let filter = Filter::equals("proposal", proposal);
-            let row = self.projections.find_applied(&PROPOSALS, &filter).await.map_err(unreadable)?;
+            let row =
+                self.projections.find_applied(&PROPOSALS, &filter).await.map_err(unreadable)?;
             let Some(row) = row else { continue };
             let subject: Subject = row.read("subject").map_err(unreadable)?;
             transfers.extend(proposed_transfer(&subject).map(|transfer| (proposal, transfer)));

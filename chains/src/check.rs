@@ -167,7 +167,8 @@ impl<'a> TransferContext<'a> {
         let current = &self.attempts.current;
         let signed = self.attempts.complete.values();
         let signed = signed.map(|attempt| (&attempt.authorized, attempt.returns));
-        let superseded = self.attempts.superseded.values().filter(|_| conflict_set.expires.is_some());
+        let superseded =
+            self.attempts.superseded.values().filter(|_| conflict_set.expires.is_some());
         let superseded = superseded.map(|attempt| (&attempt.authorized, attempt.returns));
         for (other, returns) in signed.chain(superseded) {
             if other.unsigned == current.unsigned {
@@ -238,7 +239,8 @@ impl<'a> From<&SignableAttempt<'a>> for TransferContext<'a> {
         };
         Self {
             attempts,
-            wallet: context((authorized.active_wallet(), authorized.key())).paying(&attempts.request),
+            wallet: context((authorized.active_wallet(), authorized.key()))
+                .paying(&attempts.request),
             receiver: authorized.receiver().map(context),
             max_cancellation_fee: authorized.max_cancellation_fee(),
         }
@@ -389,7 +391,11 @@ fn check_end(state: &State, command: &Command, time: Timestamp) -> Result<(), Re
     if let Command::ExpireAttempts { transfer, .. } = command {
         check_attempts_expired(&TransferContext::from_state(state, *transfer)?, time)
     } else if let Command::ConfirmCancellation { transfer, canceled_on_chain, change } = command {
-        check_change(&TransferContext::from_state(state, *transfer)?, canceled_on_chain.attempt, change)
+        check_change(
+            &TransferContext::from_state(state, *transfer)?,
+            canceled_on_chain.attempt,
+            change,
+        )
     } else if let Command::ConfirmTransfer { transfer, confirmed, change } = command {
         let context = TransferContext::from_state(state, *transfer)?;
         if let Some(payment) = context.attempts.complete.get(&confirmed.attempt) {

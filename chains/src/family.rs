@@ -242,7 +242,14 @@ impl<'a> WalletContext<'a> {
         let active_wallet = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
         let key = state.keys.get(&active_wallet.key).ok_or_else(unknown)?.existing()?;
         let tokens = &state.governance.in_force()?.policy.tokens;
-        Ok(Self { active_wallet, key, tokens, from: AddressPath::OMNIBUS, transfer: None, intent: None })
+        Ok(Self {
+            active_wallet,
+            key,
+            tokens,
+            from: AddressPath::OMNIBUS,
+            transfer: None,
+            intent: None,
+        })
     }
 
     /// The same wallet, paying for this transfer from the address that it uses.

@@ -41,10 +41,11 @@ pub mod bitcoin;
 mod cache;
 pub mod cardano;
 mod check;
+mod conflict_set;
+mod device_key;
 pub mod ed25519;
 mod entry;
 pub mod ethereum;
-mod conflict_set;
 mod family;
 pub mod frost;
 pub mod hd;
@@ -62,7 +63,6 @@ pub mod starknet;
 #[cfg(test)]
 mod tests;
 pub mod threshold;
-mod device_key;
 pub mod tron;
 
 pub use address::{
@@ -70,8 +70,9 @@ pub use address::{
     parse_token, payable,
 };
 pub use check::{CheckedTx, TransferContext, check, check_content};
-pub use entry::{InvalidEntry, LogVerifier, accept, admit};
 pub use conflict_set::ConflictSet;
+pub use device_key::{DevicePublicKey, DevicePublicKeyError};
+pub use entry::{InvalidEntry, LogVerifier, accept, admit};
 pub use family::{
     ChainFamily, DecodedTx, FAMILIES, Payment, Sender, SignedTx, TransactionError, WalletContext,
     family, planner,
@@ -83,4 +84,3 @@ pub use plan::{Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, Tx
 pub use policy::{PolicyAddressError, canonicalize};
 pub use reserves::wallet_lines;
 pub use threshold::SigningPayload;
-pub use device_key::{DevicePublicKey, DevicePublicKeyError};

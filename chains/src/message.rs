@@ -4,9 +4,8 @@
 
 use crate::{Sender, SigningPayload, TransactionError, family};
 use strongroom_domain::{
-    Address, ErrorCode, Network, Refusal,
+    Address, ErrorCode, Network, Refusal, approval_message,
     screening::{AddressOwnershipProof, ScreeningResult, ScreeningSubject},
-    approval_message,
 };
 
 /// The form of a family's signed messages.

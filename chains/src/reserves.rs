@@ -6,7 +6,7 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     AccountId, Address, Asset, Bytes, ClientId, ErrorCode, Refusal, State, TokenId, WalletId,
-    reserves::Proven, approval_message,
+    approval_message, reserves::Proven,
 };
 
 /// Verifies the signature of a wallet's key for the open epoch. `state` is the log's state before

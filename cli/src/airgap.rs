@@ -118,7 +118,8 @@ impl AirgapExport {
     ) -> Result<u64> {
         let server_client = config.connect()?;
         let after = self.after.map_or_else(String::new, |after| format!("&after={after}"));
-        let path_and_query = format!("/signers/{}/offline-session?small={}{after}", self.signer, self.qr);
+        let path_and_query =
+            format!("/signers/{}/offline-session?small={}{after}", self.signer, self.qr);
         let response = server_client.get(&path_and_query).await?;
         let after = field(&response, "/after")?;
         let checkpoints: Vec<String> = field(&response, "/checkpoints")?;
@@ -220,7 +221,8 @@ mod tests {
         }
         assert!(medium.due.is_empty());
         let lines = String::from_utf8(out).unwrap();
-        let requests = lines.lines().map(|line| serde_json::from_str::<SignerRequest>(line).unwrap());
+        let requests =
+            lines.lines().map(|line| serde_json::from_str::<SignerRequest>(line).unwrap());
         let written = requests.map(|request| {
             if let SignerRequest::Checkpoint { checkpoint } = request {
                 return checkpoint;

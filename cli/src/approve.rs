@@ -6,7 +6,7 @@ use std::fmt::Display;
 use anyhow::{Result, anyhow, ensure};
 use clap::Args;
 use serde_json::{Value, json};
-use strongroom_domain::{Head, ProposalId, UserId, policy::is_hidden, approval_message::Vote};
+use strongroom_domain::{Head, ProposalId, UserId, approval_message::Vote, policy::is_hidden};
 
 use crate::{
     CheckedBulkApproval, CliOutput, OpenApprovalKey, ServerClient, UserConfigFile,
@@ -53,7 +53,8 @@ impl Approve {
         if let [proposal] = *self.proposals {
             let approval_message = CheckedApprovalMessage::read(&server, proposal, vote).await?;
             self.confirm(&approval_message.text, vote, say)?;
-            return say.json(&approval_message.send_signed(&server, &config.approval_key()?).await?);
+            return say
+                .json(&approval_message.send_signed(&server, &config.approval_key()?).await?);
         }
         ensure!(!self.reject, "not signed: reject each proposal alone");
         let list = CheckedBulkApproval::read(&server, &self.proposals).await?;

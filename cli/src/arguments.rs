@@ -5,9 +5,9 @@ use clap::{Parser, Subcommand};
 use strongroom_secrets::LogOutput;
 
 use crate::{
-    Approve, CliOutput, KeyCommand, LightningCommand, PriceCommand, PsbtCommand, ReservesRequest,
-    SignerCommand, AirgapCommand, WalletCommand, WithUserConfig, enrollment_file, demo, explain_refusal,
-    follow, genesis::GenesisCommand, identity::IdentityCommand, invite::Invite,
+    AirgapCommand, Approve, CliOutput, KeyCommand, LightningCommand, PriceCommand, PsbtCommand,
+    ReservesRequest, SignerCommand, WalletCommand, WithUserConfig, demo, enrollment_file,
+    explain_refusal, follow, genesis::GenesisCommand, identity::IdentityCommand, invite::Invite,
     policy::PolicyCommand, rollback::LedgerCommand, wait_for,
 };
 

@@ -14,7 +14,7 @@ use strongroom_domain::{KeyId, TransferId};
 use strongroom_secrets::terminal_size;
 use strongroom_transport::codes::{Content, check_size, show, until_enter};
 
-use crate::{CliOutput, UserConfigFile, cant_read, cant_write, read_json, airgap::scan};
+use crate::{CliOutput, UserConfigFile, airgap::scan, cant_read, cant_write, read_json};
 
 #[derive(Subcommand)]
 pub enum KeyProofCommand {

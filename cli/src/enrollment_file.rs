@@ -34,7 +34,11 @@ pub struct ApproverEnrollment {
 }
 
 /// The fingerprint that users compare. It covers the invitation, because whoever has it can sign in as this user.
-pub(crate) fn approver_fingerprint(id: UserId, keys: &[&[u8]], invitation: Option<Digest>) -> String {
+pub(crate) fn approver_fingerprint(
+    id: UserId,
+    keys: &[&[u8]],
+    invitation: Option<Digest>,
+) -> String {
     let mut parts = keys.to_vec();
     parts.extend(invitation.as_ref().map(|hash| hash.as_bytes().as_slice()));
     enrollment_fingerprint(id.0, &parts)
@@ -72,20 +76,26 @@ impl ApproverNew {
         let directory = config.with_file_name(format!("strongroom-{name}"));
         let enrollment_path = PathBuf::from(format!("{name}.enrollment"));
         // A governance configuration may have the key already, so nothing is replaced.
-        if let Some(path) = [&config, &directory, &enrollment_path].into_iter().find(|path| path.exists())
+        if let Some(path) =
+            [&config, &directory, &enrollment_path].into_iter().find(|path| path.exists())
         {
             bail!(
                 "{} exists: move it away if no governance configuration has its key",
                 path.display()
             );
         }
-        let enrollment_file = self.create(&config, &directory, &enrollment_path).inspect_err(|_| {
-            // Nobody knows the key yet. The first error is the one to report.
-            let _ = fs::remove_file(&config);
-            let _ = fs::remove_dir_all(&directory);
-        })?;
+        let enrollment_file =
+            self.create(&config, &directory, &enrollment_path).inspect_err(|_| {
+                // Nobody knows the key yet. The first error is the one to report.
+                let _ = fs::remove_file(&config);
+                let _ = fs::remove_dir_all(&directory);
+            })?;
         let key = enrollment_file.key.public_key.as_slice();
-        let fingerprint = approver_fingerprint(enrollment_file.id, &[key], Some(enrollment_file.invitation_sha256));
+        let fingerprint = approver_fingerprint(
+            enrollment_file.id,
+            &[key],
+            Some(enrollment_file.invitation_sha256),
+        );
         if self.passphrase_file.is_none() {
             say.text(
                 "Warning: the passphrase is stored beside your approval key, so anyone who copies that \
@@ -106,7 +116,12 @@ impl ApproverNew {
     }
 
     /// Writes the enrollment file last, so that no enrollment file exists without its secrets.
-    fn create(&self, config: &Path, directory: &Path, enrollment_path: &Path) -> Result<ApproverEnrollment> {
+    fn create(
+        &self,
+        config: &Path,
+        directory: &Path,
+        enrollment_path: &Path,
+    ) -> Result<ApproverEnrollment> {
         make_private_directory(directory)?;
         let own_passphrase = directory.join("passphrase");
         if self.passphrase_file.is_none() {
@@ -133,7 +148,8 @@ impl ApproverNew {
         }))?;
         write_durably(config, settings.as_bytes(), IfExists::Keep)?;
         let invitation_sha256 = invitation.hash(ServiceKind::Custody);
-        let enrollment_file = ApproverEnrollment { id, name: self.name.clone(), key, invitation_sha256 };
+        let enrollment_file =
+            ApproverEnrollment { id, name: self.name.clone(), key, invitation_sha256 };
         let json = serde_json::to_vec_pretty(&serde_json::json!({ "approver": enrollment_file }))?;
         write_public(enrollment_path, &json, IfExists::Keep)?;
         Ok(enrollment_file)

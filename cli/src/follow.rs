@@ -27,10 +27,10 @@ use strongroom_api_types::{OpenProposal, RequestTransaction, RequestedCall};
 use strongroom_chains::{Payable, payable};
 use strongroom_domain::{
     Event, Intent, MAX_BULK_APPROVALS, ProposalId, RecordedEntry, Stream, TransferId,
+    approval_message::Vote,
     call::{Call, Function},
     policy::Label,
     proposal::{BookTransfer, ProposalEvent, Subject},
-    approval_message::Vote,
 };
 use strongroom_eventlog::{EntryRef, Head, Payload, leaf_hash};
 use strongroom_http::{direct_client, read_body};
@@ -40,7 +40,7 @@ use tokio::{
     time::sleep,
 };
 
-use crate::{Approve, CheckedBulkApproval, CheckedApprovalMessage, OpenApprovalKey, ServerClient};
+use crate::{Approve, CheckedApprovalMessage, CheckedBulkApproval, OpenApprovalKey, ServerClient};
 
 /// The pause between two looks for new proposals.
 const POLL_PAUSE: Duration = Duration::from_millis(250);
@@ -192,8 +192,9 @@ impl AutoApprover {
         let reference = reference_of(&subject).context("it has no reference, so no order")?;
         let order = self.accounting.order(reference).await;
         let order = order.map_err(|error| anyhow!("the accounting system: {error}"))?;
-        let difference = first_difference(&subject, &order)
-            .map_err(|error| anyhow!("the accounting system's response is not an order: {error}"))?;
+        let difference = first_difference(&subject, &order).map_err(|error| {
+            anyhow!("the accounting system's response is not an order: {error}")
+        })?;
         let Some(field) = difference else {
             let (recorded, was_recorded) = oneshot::channel();
             self.ready.send(ReadyApproval { proposal, opened_at, recorded }).await?;
@@ -205,7 +206,10 @@ impl AutoApprover {
         tracing::error!(%proposal, %reference, field, "the proposal differs from its order");
         // This is a second text, so the server could make it name another entry than the one that was compared.
         let refusal = CheckedApprovalMessage::read(&self.server, proposal, Vote::Reject).await?;
-        ensure!(refusal.opened_at()? == opened_at, "the server's approval messages name two entries");
+        ensure!(
+            refusal.opened_at()? == opened_at,
+            "the server's approval messages name two entries"
+        );
         refusal.send_signed(&self.server, &self.key).await.map(drop)
     }
 
@@ -259,7 +263,10 @@ impl AutoApprover {
         let payload = bytes("/items/0/payload")?;
         let entry = EntryRef::parse(entry_bytes)?;
         let head = Head { position: entry.position, leaf: leaf_hash(entry_bytes) };
-        ensure!(head == opened_at, "the server shows another entry than the approval message names");
+        ensure!(
+            head == opened_at,
+            "the server shows another entry than the approval message names"
+        );
         let payload_root = Payload::parse(payload)?.root();
         ensure!(payload_root == entry.payload_root, "the server shows a false payload");
         let events = RecordedEntry::read(&entry, head.leaf, payload)?.events;

@@ -14,9 +14,9 @@ use strongroom_credentials::{ApiTokenId, TokenParts};
 use strongroom_domain::{
     Bytes, Digest, ErrorCode, LogId, Refusal, UserId,
     approval_key::VoteEvidence,
+    approval_message,
     governance::{GenesisSignature, GovernanceConfig, User},
     policy::Label,
-    approval_message,
 };
 use strongroom_secrets::{IfExists, read_secret_text};
 
@@ -93,7 +93,9 @@ impl DraftFile {
     /// The genesis message, and the fingerprint of everybody who has keys in it.
     pub fn text(&self) -> String {
         let mut text = approval_message::genesis(&self.governance);
-        text.push_str("\nCompare these fingerprints with the owner of each enrollment file, by telephone:\n");
+        text.push_str(
+            "\nCompare these fingerprints with the owner of each enrollment file, by telephone:\n",
+        );
         for signer in &self.governance.signers {
             let name = signer.label.as_ref().map(ToString::to_string).unwrap_or_default();
             let _ = writeln!(text, "  {}  signer {} {name}", signer.fingerprint(), signer.id);

@@ -27,14 +27,17 @@
 //! - [`UserConfig`]: names the server, and a key in a file or in a PKCS#11 token ([`hsm_key`]).
 //! - [`SignerCommand`]: a short command. Copy it for a new one, and list that in `arguments.rs`.
 
+mod airgap;
 mod approve;
 mod arguments;
-pub mod enrollment_file;
+mod bulk_approval;
 mod connection;
 mod cosigners;
 mod demo;
+pub mod enrollment_file;
 mod follow;
 pub mod genesis;
+pub mod hsm_key;
 mod identity;
 mod invite;
 mod key;
@@ -47,14 +50,13 @@ mod reserves;
 mod rollback;
 mod signer;
 mod terminal;
-mod bulk_approval;
-pub mod hsm_key;
 mod user_config;
-mod airgap;
 mod wallet;
 
+pub use airgap::{AirgapCommand, AirgapExport};
 pub use approve::{Approve, CheckedApprovalMessage};
 pub use arguments::{CliArguments, log_warnings};
+pub use bulk_approval::CheckedBulkApproval;
 pub use connection::ServerClient;
 pub use cosigners::{KeyProofCommand, PsbtCommand};
 pub use follow::follow;
@@ -68,9 +70,7 @@ pub use terminal::{
     CliOutput, cant_read, cant_write, explain_refusal, parse_label, read_file, read_json,
     read_text, run_main, wait_for,
 };
-pub use bulk_approval::CheckedBulkApproval;
 pub use user_config::{
     ExtraUserConfigFile, Pkcs11KeyConfig, UserConfig, UserConfigFile, WithUserConfig,
 };
-pub use airgap::{AirgapCommand, AirgapExport};
 pub use wallet::{RotateAll, WalletCommand, WalletRotate};

@@ -89,8 +89,7 @@ impl WalletNew {
         } else {
             self.signers.clone()
         };
-        let request =
-            json!({ "protocol": protocol, "threshold": self.threshold, "participants": participants });
+        let request = json!({ "protocol": protocol, "threshold": self.threshold, "participants": participants });
         field(&server.post("/keys", &request).await?, "")
     }
 }
@@ -104,7 +103,8 @@ async fn default_participants(server: &ServerClient) -> Result<Vec<SignerId>> {
     });
     signers.sort_by_key(|signer| signer.get("label").map(Value::to_string));
     let participants = signers.get(..DEFAULT_PARTICIPANTS);
-    let participants = participants.context("there are fewer than three signers: name them with --signer")?;
+    let participants =
+        participants.context("there are fewer than three signers: name them with --signer")?;
     participants.iter().map(|signer| field(signer, "/signer")).collect()
 }
 

@@ -15,10 +15,9 @@ use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use strongroom_domain::{
-    Amount, Asset, Rounding, Timestamp,
+    Amount, Asset, Rounding, Timestamp, approval_message,
     policy::{CENTS, Label},
     price::{Quote, Quoted},
-    approval_message,
 };
 use strongroom_http::{direct_client, read_body};
 use strongroom_secrets::{confidential_url, outlive_terminal, read_secret_text};
@@ -176,7 +175,8 @@ impl AssetSource {
     async fn quote(&self, http: &reqwest::Client, currency: &Label) -> Result<Quote> {
         let now = Timestamp::from(SystemTime::now());
         let body = self.fetch(http).await?;
-        let response: &RawValue = serde_json::from_slice(&body).context("the response isn't JSON")?;
+        let response: &RawValue =
+            serde_json::from_slice(&body).context("the response isn't JSON")?;
         let pointer = &self.config.pointer;
         let minor_units = text_at(response, pointer).and_then(cents);
         let minor_units = minor_units

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use strongroom_domain::{
-    governance::{Rollback, RollbackSignature},
     approval_message,
+    governance::{Rollback, RollbackSignature},
 };
 use strongroom_secrets::{IfExists, write_durably};
 

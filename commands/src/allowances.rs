@@ -4,12 +4,13 @@
 use crate::{
     Bus, ChainNodes, CommandError,
     lookup::active_wallet,
-    worker::{Job, Next, StepError, StateReason, Wakeup, after},
+    worker::{Job, Next, StateReason, StepError, Wakeup, after},
 };
 use std::{sync::Arc, time::Duration};
 use strongroom_chains::planner;
 use strongroom_domain::{
-    Amount, Command, ErrorCode, InternalTransferLimits, Network, Refusal, State, Stream, Timestamp, TransferId,
+    Amount, Command, ErrorCode, InternalTransferLimits, Network, Refusal, State, Stream, Timestamp,
+    TransferId,
     account::ActiveAccount,
     allowance_transfer,
     governance::Role,
@@ -73,7 +74,8 @@ impl Job for Allowances {
                 Ok(Next::Wait(wait.until(*not_before).alert(Role::Officer, action)))
             }
             AllowanceStep::Revoke(network) => {
-                let next = request_internal_transfer(&self.bus, &self.nodes, network, *call).await?;
+                let next =
+                    request_internal_transfer(&self.bus, &self.nodes, network, *call).await?;
                 if matches!(next, Next::Continue) {
                     *not_before = after(now, REPEAT_DELAY);
                 }
@@ -134,10 +136,12 @@ fn affordable_transfer(
     let mut requested = allowance_transfer(state, call, id, now)?;
     let intent = &mut requested.intent;
     let limits = InternalTransferLimits::for_wallet(state, intent.wallet, now)?;
-    let active_account = state.accounts.get(&limits.account).and_then(|account| account.active().ok());
+    let active_account =
+        state.accounts.get(&limits.account).and_then(|account| account.active().ok());
     let in_account = active_account.map_or(Amount::ZERO, ActiveAccount::available);
     let in_budget = limits.budget.left(limits.total);
-    let in_wallet = active_wallet(state, intent.wallet)?.funds.balance()?.balance_in(intent.asset).free();
+    let in_wallet =
+        active_wallet(state, intent.wallet)?.funds.balance()?.balance_in(intent.asset).free();
     let mut room = in_budget.min(in_account).min(in_wallet);
     // A grant takes only half, and none of the call's max fee, so that the call and the revocation can follow.
     if let Some(Transfer::Approved(request)) = state.transfers.get(&call) {

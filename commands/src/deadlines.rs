@@ -4,7 +4,7 @@
 
 use crate::{
     Bus,
-    worker::{Job, Next, StepError, StateReason, Wakeup},
+    worker::{Job, Next, StateReason, StepError, Wakeup},
 };
 use strongroom_domain::{
     Command, ProposalId, State, Stream, Timestamp, TransferId, is_proposal_void,
@@ -130,7 +130,10 @@ impl Job for Deadlines {
         }
         let reminder = reminders.iter().map(|reminder| reminder.at).find(|at| *at > now);
         let next = deadline.map(|(at, _)| at).into_iter().chain(reminder).min();
-        Ok(Next::Wait(StateReason { until: next, ..StateReason::new("its votes, or the end of its time") }))
+        Ok(Next::Wait(StateReason {
+            until: next,
+            ..StateReason::new("its votes, or the end of its time")
+        }))
     }
 }
 

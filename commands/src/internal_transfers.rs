@@ -11,18 +11,19 @@ use crate::{
     Bus, ChainNodes, CommandError,
     lookup::{self, active_wallet},
     transfer::estimate,
-    worker::{Job, Next, StepError, StateReason, Wakeup, after},
+    worker::{Job, Next, StateReason, StepError, Wakeup, after},
 };
 use choice::{Choice, Choosing, Fee, GasReceiver, Load, has_too_many_utxos, max_utxos};
 use rejected::Rejected;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use strongroom_chains::{Estimate, TxParams, key_address, planner};
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Branch, Command, ErrorCode, FeeBudget, Intent, InternalTransferLimits,
-    Network, Refusal, State, Stream, Timestamp, Tokens, TransferId, WalletId,
+    Address, AddressPath, Amount, Asset, Branch, Command, ErrorCode, FeeBudget, Intent,
+    InternalTransferLimits, Network, Refusal, State, Stream, Timestamp, Tokens, TransferId,
+    WalletId,
     governance::Role,
     key::ActiveKey,
-    transfer::{InternalTransfer, InternalRequested, Transfer, TransferRequest},
+    transfer::{InternalRequested, InternalTransfer, Transfer, TransferRequest},
     wallet::{ActiveWallet, AddressDerived, Funds, Wallet},
 };
 
@@ -124,8 +125,9 @@ impl InternalTransfers {
         {
             let asset = requested.intent.asset;
             let at = requested.internal.from;
-            let address =
-                self.bus.read(|state| active_wallet(state, wallet).map(|from| address_text(from, at)))?;
+            let address = self
+                .bus
+                .read(|state| active_wallet(state, wallet).map(|from| address_text(from, at)))?;
             let reason = format!("{asset} from {address}: {reason}");
             memory.rejected.add(asset, at, reason, self.bus.now());
             return Ok(Next::Continue);
@@ -407,7 +409,8 @@ fn wait_with_gas_alert(
     wait: StateReason,
 ) -> Step {
     let native = from.network.native_asset();
-    let active_account = state.accounts.get(&limits.account).and_then(|account| account.active().ok());
+    let active_account =
+        state.accounts.get(&limits.account).and_then(|account| account.active().ok());
     let in_account =
         active_account.map_or(Amount::ZERO, strongroom_domain::account::ActiveAccount::available);
     let free = from.funds.free(native);
@@ -416,7 +419,8 @@ fn wait_with_gas_alert(
     } else if in_account < limits.total {
         Some((format!("account {}", limits.account), in_account))
     } else if from.funds.balance().is_ok() && free < limits.total {
-        from.address_at(AddressPath::OMNIBUS).map(|(address, _)| (format!("address {address}"), free))
+        from.address_at(AddressPath::OMNIBUS)
+            .map(|(address, _)| (format!("address {address}"), free))
     } else {
         None
     };
@@ -474,7 +478,11 @@ fn derive_address(
 }
 
 /// Asks for an internal transfer, once there is an address for it.
-fn request_internal_transfer(input: &StepInput<'_>, limits: &InternalTransferLimits, load: Load) -> Result<Step, Refusal> {
+fn request_internal_transfer(
+    input: &StepInput<'_>,
+    limits: &InternalTransferLimits,
+    load: Load,
+) -> Result<Step, Refusal> {
     let StepInput { state, wallet, active_wallet: from, .. } = *input;
     let Load { asset, utxos, amount, max_fee, gas_for, .. } = load;
     let (transfer, to, path) = match gas_for {
@@ -493,13 +501,8 @@ fn request_internal_transfer(input: &StepInput<'_>, limits: &InternalTransferLim
         max_fee,
         ..own_intent(input, limits, asset, amount, destination)
     };
-    let internal = InternalTransfer {
-        from: load.from,
-        to,
-        rotation: limits.rotation,
-        utxos,
-        allows: None,
-    };
+    let internal =
+        InternalTransfer { from: load.from, to, rotation: limits.rotation, utxos, allows: None };
     let requested = InternalRequested { intent, internal };
     Ok(Step::Execute(Box::new(Command::RequestInternalTransfer(requested))))
 }

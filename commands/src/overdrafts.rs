@@ -3,7 +3,7 @@
 
 use crate::{
     Bus,
-    worker::{Job, Next, StepError, StateReason, Wakeup},
+    worker::{Job, Next, StateReason, StepError, Wakeup},
 };
 use strongroom_domain::{AccountId, Stream, governance::Role};
 

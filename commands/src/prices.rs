@@ -3,7 +3,7 @@
 
 use crate::{
     Bus, CommandError,
-    worker::{Job, Next, StepError, StateReason},
+    worker::{Job, Next, StateReason, StepError},
 };
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 use strongroom_domain::{Asset, Command, Timestamp, governance::Role, price::Quoted};
@@ -62,7 +62,9 @@ impl Job for Prices {
             StateReason::new("newer prices").until(next)
         } else {
             let reason = format!("the ledger refused the price of {}", refused.join("; "));
-            StateReason::new(reason).until(next).alert(Role::Administrator, "correct the price source")
+            StateReason::new(reason)
+                .until(next)
+                .alert(Role::Administrator, "correct the price source")
         }))
     }
 }

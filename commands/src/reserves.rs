@@ -8,7 +8,7 @@ use crate::{
     proof::{Proofs, Stop, wait},
     reconciliation::{self, Compared, LastComparison},
     screenings::OBSERVERS_ALERT_DELAY,
-    worker::{Job, Next, StepError, StateReason, Wakeup, after},
+    worker::{Job, Next, StateReason, StepError, Wakeup, after},
 };
 use futures::future::join_all;
 use std::{
@@ -18,12 +18,12 @@ use std::{
 use strongroom_chains::Sender;
 use strongroom_domain::{
     AddressPath, Asset, Command, Network, Position, State, Stream, Timestamp, WalletId,
+    approval_message,
     attestation::AttestedFact,
     governance::Role,
     missing_observers,
     protocol::SessionPurpose,
     reserves::{Claims, Committed, Counted, Epoch, OnChain, Proven, Reserve, Tree},
-    approval_message,
 };
 use strongroom_eventlog::reserves::{EpochFacts, TreeError};
 use strongroom_rpc::COPY_BATCH;
@@ -308,7 +308,11 @@ impl Epochs {
             let active_wallet = state.wallets.get(&wallet)?.active().ok()?;
             let log = state.governance.in_force().ok()?.log;
             let text = approval_message::reserve_proof(log, open, wallet)?;
-            Some((active_wallet.network, state.keys.get(&active_wallet.key)?.active().cloned(), text))
+            Some((
+                active_wallet.network,
+                state.keys.get(&active_wallet.key)?.active().cloned(),
+                text,
+            ))
         });
         // Without a result, the epoch was closed meanwhile.
         let Some((network, active, text)) = loaded else { return Ok(()) };

@@ -5,7 +5,7 @@
 
 use crate::{
     Bus,
-    worker::{Job, Next, StepError, StateReason, Wakeup},
+    worker::{Job, Next, StateReason, StepError, Wakeup},
 };
 use std::{fmt, time::Duration};
 use strongroom_domain::{
@@ -178,7 +178,8 @@ impl Screenings {
             (!state.lists.are_current(&half, now)).then_some(half.max_age_s)
         });
         let Some(half_age_s) = half_age_s else { return Next::Done };
-        let wait = StateReason::new(format!("a sanctions list was not read for {half_age_s} seconds"));
+        let wait =
+            StateReason::new(format!("a sanctions list was not read for {half_age_s} seconds"));
         let action = "see why the compliance server doesn't read it: soon nothing will be paid";
         Next::Wait(wait.alert(Role::Compliance, action))
     }

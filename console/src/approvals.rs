@@ -11,21 +11,21 @@ use strongroom_api::{
 };
 use strongroom_domain::{
     AccountId, Amount, ClientId, ErrorCode, ProposalId, Refusal, State, UserId,
+    approval_message::Vote,
     freeze::FreezeScope,
     policy::Label,
     proposal::{ProposedTransfer, Subject, TransferAnomaly},
-    approval_message::Vote,
 };
 use strongroom_projections::{Filter, PROPOSALS, Row, TRANSFERS};
 
 use crate::{
+    approval_message::{PaymentFacts, summary},
     calls, cells,
     escape::{Markup, markup},
     format::{self, full_amount, time_left, words},
     frame::{Page, PageContext},
     freezes::FreezeNotice,
     list::{ListFilter, Listing},
-    approval_message::{PaymentFacts, summary},
     withdrawals::destination_name,
 };
 

@@ -6,10 +6,10 @@ use strongroom_domain::{ProposalId, TextError, can_bulk_approve};
 use strongroom_projections::Row;
 
 use crate::{
+    approval_message::summary,
     approvals::{Form, freezes, largest_first, title, unusual},
     cells,
     frame::{Page, PageContext},
-    approval_message::summary,
 };
 
 #[derive(Template)]

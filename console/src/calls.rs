@@ -5,10 +5,10 @@ use strongroom_domain::{Network, call::Call};
 use strongroom_projections::Row;
 
 use crate::{
+    approval_message::short_value,
     escape::{Markup, markup},
     format::plain,
     frame::PageContext,
-    approval_message::short_value,
 };
 
 #[derive(Template)]

@@ -92,7 +92,11 @@ pub(super) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<P
         movements: movements(&context, id).await?,
         addresses,
         limits: limits(&context, Some(id))?,
-        native_assets: if context.may("open-account") { native_asset_options(&context) } else { Vec::new() },
+        native_assets: if context.may("open-account") {
+            native_asset_options(&context)
+        } else {
+            Vec::new()
+        },
     };
     context.page("Client", &page)
 }
@@ -159,7 +163,8 @@ async fn address_block(
     let wallets = if can_create { wallet_options(context, network, wallet) } else { Vec::new() };
     let lacks_wallet = can_create && address.is_none() && wallets.is_empty();
     let has_tokens = context.tokens.on(network).next().is_some();
-    let asset = format!("{}{}", asset_name(native_asset), if has_tokens { ", and its tokens" } else { "" });
+    let asset =
+        format!("{}{}", asset_name(native_asset), if has_tokens { ", and its tokens" } else { "" });
     Ok(AddressBlock {
         account: account.text("account").to_owned(),
         title: match account.text("label") {
@@ -200,7 +205,10 @@ fn wallet_options(
             // A wallet with a single address always names the same path.
             let has_free_address = next_path(state, *id, Branch::Deposit)
                 .is_ok_and(|path| active_wallet.addresses.at(path).is_none());
-            if active_wallet.network == network && active_wallet.rotation.is_none() && has_free_address {
+            if active_wallet.network == network
+                && active_wallet.rotation.is_none()
+                && has_free_address
+            {
                 wallets.push((*id, active_wallet.tier));
             }
         }

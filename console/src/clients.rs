@@ -132,5 +132,7 @@ struct NewClientForm {
 }
 
 pub(super) async fn new_client(context: PageContext) -> Result<Page, Problem> {
-    Ok(context.page("New client", &NewClientForm { native_assets: native_asset_options(&context) })?.narrow())
+    Ok(context
+        .page("New client", &NewClientForm { native_assets: native_asset_options(&context) })?
+        .narrow())
 }

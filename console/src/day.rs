@@ -2,7 +2,7 @@
 
 use strongroom_api::failure::Failure;
 use strongroom_domain::Timestamp;
-use strongroom_projections::{FREEZES, Filter, POLICIES, Row, OFFLINE_SESSIONS};
+use strongroom_projections::{FREEZES, Filter, OFFLINE_SESSIONS, POLICIES, Row};
 
 use crate::{
     escape::Markup,

@@ -18,8 +18,10 @@
 //! - `list.rs`: the filters of lists.
 
 mod address;
+mod approval_message;
 mod approvals;
 pub mod assets;
+mod bulk_approval;
 mod calls;
 mod cells;
 mod chart;
@@ -45,6 +47,7 @@ mod log;
 mod new_wallet;
 mod new_withdrawal;
 mod observers;
+mod offline_sessions;
 mod overview;
 mod policy;
 mod policy_change;
@@ -58,10 +61,7 @@ mod search;
 mod security;
 pub mod sign_in;
 mod sign_ins;
-mod approval_message;
-mod bulk_approval;
 mod users;
-mod offline_sessions;
 mod wallets;
 mod withdrawal;
 mod withdrawals;
@@ -124,7 +124,9 @@ static PAGES: &[PageRoute] = &[
     page("Security", "Status", "/security", || get(security::page)),
     page("Security", "Log", "/security/log", || get(log::page)),
     page("Security", "Sign-ins", "/security/sign-ins", || get(sign_ins::page)),
-    page("Security", "Offline sessions", "/security/offline-sessions", || get(offline_sessions::page)),
+    page("Security", "Offline sessions", "/security/offline-sessions", || {
+        get(offline_sessions::page)
+    }),
     page("Security", "Recovery drills", "/security/drills", || get(drills::page)),
     page("Compliance", "Controls", "/compliance", || get(compliance::page)),
     page("Compliance", "Controls", "/compliance/controls/{id}", || get(compliance::control)),

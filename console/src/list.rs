@@ -135,8 +135,9 @@ fn parameter<'a>(parameters: &'a [(String, String)], name: &str) -> Option<&'a s
 
 /// Finds the API's route for a projection.
 pub(super) fn endpoint(projection: &'static Projection) -> Result<&'static Endpoint, Failure> {
-    let endpoint =
-        ENDPOINTS.iter().find(|endpoint| endpoint.projection.name == projection.name && !endpoint.newest);
+    let endpoint = ENDPOINTS
+        .iter()
+        .find(|endpoint| endpoint.projection.name == projection.name && !endpoint.newest);
     endpoint.ok_or_else(|| Failure::NotFound { what: "projection", id: projection.name.to_owned() })
 }
 
@@ -172,7 +173,8 @@ impl PageContext {
         let (rows, next) = self.application.rows(&self.caller, projection, filter, page).await?;
         let next = next.map(|after| Next::new(after, &rows, sort.as_ref()));
         let path = self.uri.path();
-        let form = FilterForm { fields, hidden, is_narrowed, path, csv, projection: projection.name };
+        let form =
+            FilterForm { fields, hidden, is_narrowed, path, csv, projection: projection.name };
         let kept = query_text(&chosen);
         let separator = if kept.is_empty() { "" } else { "&" };
         let next = next.map(|next| format!("{path}?{kept}{separator}{}", next.query()));
@@ -224,7 +226,10 @@ impl PageContext {
     }
 
     /// Reads the names in `CLIENTS` or `WALLETS`, sorted. Empty if the user may not read them.
-    pub(super) async fn named(&self, projection: &'static Projection) -> Result<Vec<Named>, Failure> {
+    pub(super) async fn named(
+        &self,
+        projection: &'static Projection,
+    ) -> Result<Vec<Named>, Failure> {
         self.named_where(projection, Filter::default()).await
     }
 

@@ -5,7 +5,7 @@ use askama::Template;
 use strongroom_api::rest::Problem;
 use strongroom_commands::{transfer::Transfers, worker::Job as _};
 use strongroom_domain::governance::Role;
-use strongroom_projections::{Row, OFFLINE_SESSIONS};
+use strongroom_projections::{OFFLINE_SESSIONS, Row};
 
 use crate::{
     escape::Markup,

@@ -207,7 +207,9 @@ fn approvals_figure(context: &PageContext) -> Result<Figure, Failure> {
 }
 
 async fn deposits_figure(context: &PageContext) -> Result<Figure, Failure> {
-    let rows = context.newest(&DEPOSITS, Filter::equals("state", "pending-screening"), MAX_COUNTED).await?;
+    let rows = context
+        .newest(&DEPOSITS, Filter::equals("state", "pending-screening"), MAX_COUNTED)
+        .await?;
     let held = rows.iter().filter(|row| is_held(context, row)).count();
     let path = "/deposits?state=pending-screening";
     let note = match (held, rows.len()) {

@@ -4,8 +4,8 @@ use askama::Template;
 use serde_json::Value;
 use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_domain::{
-    Timestamp, governance::ActiveGovernance, policy::Policy, proposal::Subject,
-    approval_message::policy_facts,
+    Timestamp, approval_message::policy_facts, governance::ActiveGovernance, policy::Policy,
+    proposal::Subject,
 };
 use strongroom_projections::{Filter, POLICIES, PROPOSALS, Row};
 

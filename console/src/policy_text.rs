@@ -4,9 +4,9 @@
 use askama::Template;
 use strongroom_domain::{
     Amount, UserId,
+    approval_message::{PolicyDifference, policy_differences},
     labels::LabelTarget,
     policy::{CENTS, Policy},
-    approval_message::{PolicyDifference, policy_differences},
 };
 
 use crate::{

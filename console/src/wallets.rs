@@ -265,7 +265,8 @@ mod tests {
         let problem = Some("no connection".to_owned());
         let tokens = &Tokens::default();
         let native_asset = Network::LITECOIN.native_asset();
-        let page = markup(&OwnNode { tokens, native_asset, problem, funds: None, payments: Vec::new() });
+        let page =
+            markup(&OwnNode { tokens, native_asset, problem, funds: None, payments: Vec::new() });
         assert!(page.0.contains("can’t be asked now") && page.0.contains("no connection"));
         assert!(!page.0.contains("Can send"), "{}", page.0);
     }

@@ -159,7 +159,8 @@ pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result
         tokens: &context.tokens,
     };
     let waiting = waiting(&context, &row)?;
-    let is_early = ["pending-screening", "awaiting-approval", "approved"].contains(&row.text("state"));
+    let is_early =
+        ["pending-screening", "awaiting-approval", "approved"].contains(&row.text("state"));
     let page = Withdrawal {
         context: &context,
         row: &row,
@@ -260,7 +261,8 @@ impl Timeline<'_> {
 
     /// The row has only the newest transaction, so earlier steps, which may be about another one, show none.
     fn transaction(&self, at: u64) -> Option<Markup> {
-        let newer_kinds = ["transfer.attempt-signed", "transfer.confirmed", "transfer.canceled-on-chain"];
+        let newer_kinds =
+            ["transfer.attempt-signed", "transfer.confirmed", "transfer.canceled-on-chain"];
         let is_newer =
             |logged: &Row| logged.position() > at && newer_kinds.contains(&logged.text("kind"));
         if self.item.rows("entries").iter().any(is_newer) {
@@ -277,14 +279,18 @@ impl Timeline<'_> {
             "transfer.requested" => {
                 done(&format!("Requested by {}", (self.name)(row.text("initiator"))))
             }
-            "transfer.internal-requested" => done("Started by the server, within an approved limit"),
+            "transfer.internal-requested" => {
+                done("Started by the server, within an approved limit")
+            }
             "transfer.batch-formed" => done("Formed by the server, to pay several withdrawals"),
             "transfer.batched" => Step::new(Tone::Paid, "Joined a batch", row.text("batch")),
             "transfer.unbatched" => done("Its batch failed, so it is paid alone"),
             "transfer.refused" => ended("Refused"),
             "transfer.cleared" => done("Cleared by compliance"),
             "proposal.approved" => Step::new(Tone::Paid, self.vote(at, "Approved"), ""),
-            "proposal.rejection-recorded" => Step::new(Tone::Stopped, self.vote(at, "Rejected"), ""),
+            "proposal.rejection-recorded" => {
+                Step::new(Tone::Stopped, self.vote(at, "Rejected"), "")
+            }
             "transfer.approved" => {
                 let lock = row.get("delay_s").as_u64().unwrap_or_default();
                 let lock = if lock == 0 { "no".to_owned() } else { duration(lock) };

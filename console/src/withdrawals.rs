@@ -197,7 +197,9 @@ pub(super) fn destination_name(row: &Row) -> Markup {
 
 /// The freeze that stops a transfer, in words. No freeze stops what is signed.
 pub(super) fn stopping_freeze(context: &PageContext, row: &Row) -> Option<&'static str> {
-    if !["pending-screening", "awaiting-approval", "approved", "signing"].contains(&row.text("state")) {
+    if !["pending-screening", "awaiting-approval", "approved", "signing"]
+        .contains(&row.text("state"))
+    {
         return None;
     }
     let mut scopes = vec![FreezeScope::Everything];

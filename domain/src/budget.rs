@@ -126,7 +126,11 @@ mod tests {
     #[test]
     fn an_internal_transfer_delivers_at_least_20_times_what_it_may_cost() {
         for (amount, cost) in [(20, 0), (21, 1), (41, 1), (42, 2), (2_100, 100)] {
-            assert_eq!(max_internal_transfer_cost(Amount::new(amount)), Amount::new(cost), "{amount}");
+            assert_eq!(
+                max_internal_transfer_cost(Amount::new(amount)),
+                Amount::new(cost),
+                "{amount}"
+            );
         }
     }
 

@@ -144,7 +144,9 @@ impl Cancellations {
         wallets: &BTreeMap<WalletId, Wallet>,
         attestations: &Attestations,
     ) {
-        let Some(mut new) = ConfirmedTransaction::from_event(transfer, event, wallets) else { return };
+        let Some(mut new) = ConfirmedTransaction::from_event(transfer, event, wallets) else {
+            return;
+        };
         // Attestations are recorded only where the policy requires some, and then a cancellation needs all of them.
         if AttestedFact::unpaid(transfer).is_some_and(|fact| !attestations.authors(fact).is_empty())
         {
@@ -192,7 +194,8 @@ impl Cancellations {
 fn to_spend_first(state: &State, account: AccountId) -> Vec<Returned> {
     let is_retired = |wallet: WalletId| {
         let active_wallet = state.active_wallet(wallet).ok();
-        let key = active_wallet.and_then(|active_wallet| state.key(active_wallet.key).existing().ok());
+        let key =
+            active_wallet.and_then(|active_wallet| state.key(active_wallet.key).existing().ok());
         key.is_some_and(|key| key.retired)
     };
     let outputs = state.cancellations.0.get(&account).into_iter().flat_map(BTreeMap::values);

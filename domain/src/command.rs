@@ -6,6 +6,7 @@ use crate::{
     ProposalId, SignerId, Timestamp, TransferId, UserId, WalletId,
     account::NameRequested,
     approval_key::VoteEvidence,
+    approval_message::Vote,
     attestation::Attestation,
     clients,
     deposit::{BlockRef, DepositSeen},
@@ -21,9 +22,7 @@ use crate::{
     price,
     proposal::Subject,
     reconciliation::{DiscrepancyFound, DiscrepancyResolved},
-    reserves, screening, signer,
-    approval_message::Vote,
-    subjects,
+    reserves, screening, signer, subjects,
     transfer::{self, AttemptAuthorized, AttemptRefused, AttemptSigned},
     wallet::{AddressDerived, OutPoint, Tier, Utxo},
 };

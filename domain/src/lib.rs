@@ -50,6 +50,7 @@ mod address;
 mod aggregate;
 mod amount;
 pub mod approval_key;
+pub mod approval_message;
 pub mod as_list;
 mod asset;
 pub mod attestation;
@@ -70,11 +71,11 @@ pub mod freeze;
 pub mod governance;
 mod id;
 mod intent;
-mod nft_id;
 pub mod key;
 pub mod labels;
 pub mod lists;
 mod network;
+mod nft_id;
 mod order;
 pub mod policy;
 pub mod price;
@@ -87,7 +88,6 @@ pub mod reserves;
 pub mod screening;
 pub mod signer;
 mod state;
-pub mod approval_message;
 mod stream;
 pub mod subjects;
 #[cfg(test)]
@@ -109,23 +109,23 @@ pub use chain_ids::{BlockHash, Txid};
 pub use closed::{ClosedItems, REMEMBERED_S};
 pub use command::{Command, Spends};
 pub use decision::calls::{allowance_transfer, check_allowance, earlier_allowance, granted_call};
-pub use decision::{MAX_BULK_APPROVALS, can_bulk_approve, bulk_approval_message, why_left_out};
 pub use decision::{
-    InternalTransferLimits, ScreeningStatus, awaits_observer, can_credit, can_vote, check_batchable,
-    check_deposit_observed, check_frozen, check_label, check_builds, check_request_frozen,
-    check_trusted, checks_of, credited_account, decide, fact_content, form_batch,
-    is_being_refilled, is_excess_moving, is_from_unrecorded_payment, is_proposal_void, judge,
-    max_balance_of, max_cancellation_fee, missing_observers, newest_result, next_path, node_room,
-    objection, planned_change, proposal_context, restoring_change, screening_status,
+    InternalTransferLimits, ScreeningStatus, awaits_observer, can_credit, can_vote,
+    check_batchable, check_builds, check_deposit_observed, check_frozen, check_label,
+    check_request_frozen, check_trusted, checks_of, credited_account, decide, fact_content,
+    form_batch, is_being_refilled, is_excess_moving, is_from_unrecorded_payment, is_proposal_void,
+    judge, max_balance_of, max_cancellation_fee, missing_observers, newest_result, next_path,
+    node_room, objection, planned_change, proposal_context, restoring_change, screening_status,
 };
+pub use decision::{MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, why_left_out};
 pub use event::{DecodeError, Event};
 pub use id::{
     AccountId, ClientId, DepositId, DiscrepancyId, FreezeId, KeyId, LogId, ProposalId, ScreeningId,
     SignerId, SubjectId, TransferId, UserId, WalletId,
 };
 pub use intent::{Intent, PaymentRequest};
-pub use nft_id::NftId;
 pub use network::{FundsModel, Network, NetworkError, PublicNames, SignatureKind};
+pub use nft_id::NftId;
 pub use order::{Date, DateError};
 pub use recorded::{RecordedEntry, RecordedEvent, Unreadable, UnreadableEntry};
 pub use refusal::{ErrorCode, Refusal};

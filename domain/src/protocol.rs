@@ -5,10 +5,9 @@
 //! The event `signer.offline-session-completed` contains requests and responses, so their stored form is frozen like that of events.
 
 use crate::{
-    Bytes, Digest, Head, KeyId, LogId, Refusal, SignerId, Timestamp, TransferId,
+    Bytes, Digest, Head, KeyId, LogId, Refusal, SignerId, Timestamp, TransferId, approval_message,
     governance::ActiveGovernance,
     key::{Confirmed, EpochConfirmed},
-    approval_message,
 };
 use serde::{Deserialize, Serialize};
 

@@ -364,9 +364,8 @@ impl State {
 
     /// Whether one of our wallets on this network has the address.
     pub(crate) fn is_own_address(&self, network: Network, address: &Address) -> bool {
-        self.active_wallets().any(|(_, wallet)| {
-            wallet.network == network && wallet.addresses.contains_key(address)
-        })
+        self.active_wallets()
+            .any(|(_, wallet)| wallet.network == network && wallet.addresses.contains_key(address))
     }
 
     /// The longest time in seconds for which users may be asked about a transfer from this wallet.

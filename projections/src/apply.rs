@@ -2,7 +2,9 @@
 //! projections still end with a whole entry, and go on after it. Each projection has a function that updates its rows for one
 //! event, its `apply` function.
 
-use crate::{LoggedEvent, Rows, error::RunError, projection::stored_number, projections::PROJECTIONS};
+use crate::{
+    LoggedEvent, Rows, error::RunError, projection::stored_number, projections::PROJECTIONS,
+};
 use rusqlite::{Connection, params};
 use strongroom_domain::{Digest, Head, Position, RecordedEntry, RecordedEvent};
 

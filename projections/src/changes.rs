@@ -61,10 +61,17 @@ impl Changes {
         let mut changes = Vec::new();
         for (table, row) in written {
             // SQLite also reports the table `head`, which isn't a projection.
-            let Some(projection) = PROJECTIONS.iter().find(|projection| projection.name == table) else { continue };
+            let Some(projection) = PROJECTIONS.iter().find(|projection| projection.name == table)
+            else {
+                continue;
+            };
             let rows = Rows::new(&self.db, projection, position);
             let content = rows.numbered(row).map_err(|error| error.at(position))?;
-            changes.push(RowChange { projection: projection.name, row: row.unsigned_abs(), content });
+            changes.push(RowChange {
+                projection: projection.name,
+                row: row.unsigned_abs(),
+                content,
+            });
         }
         Ok(changes)
     }

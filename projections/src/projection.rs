@@ -200,7 +200,8 @@ impl<'a> Rows<'a> {
 
     /// Changes some columns of a row, which must exist.
     pub fn update(&self, key: &[&dyn Display], changes: Value) -> Result<(), ApplyError> {
-        let (names, mut values): (Vec<_>, Vec<_>) = self.projection.cells(changes)?.into_iter().unzip();
+        let (names, mut values): (Vec<_>, Vec<_>) =
+            self.projection.cells(changes)?.into_iter().unzip();
         if names.is_empty() {
             return Ok(());
         }
@@ -224,7 +225,8 @@ impl<'a> Rows<'a> {
         let before = self.get(key)?;
         let mut after = before.clone();
         if change(&mut after).is_none() {
-            let reason = format!("the event doesn't fit {} {}", self.projection.row, describe_key(key));
+            let reason =
+                format!("the event doesn't fit {} {}", self.projection.row, describe_key(key));
             return Err(ApplyError::Misfit(reason));
         }
         let changed = after.0.into_iter().filter(|(name, value)| before.get(name) != value);

@@ -177,7 +177,9 @@ impl View<'_> {
     ) -> Result<Vec<(&'static Projection, Row)>, QueryError> {
         let mut ids: Vec<(&'static Projection, String)> = Vec::new();
         for projection in SEARCHED {
-            ids.extend(self.own_ids(projection, text, limit)?.into_iter().map(|id| (projection, id)));
+            ids.extend(
+                self.own_ids(projection, text, limit)?.into_iter().map(|id| (projection, id)),
+            );
         }
         if !text.is_empty() {
             for (projection, sql) in BY_TEXT {

@@ -143,8 +143,11 @@ impl<'a> View<'a> {
         let page = Page { limit: page.limit.clamp(1, PAGE_LIMIT), ..page };
         let narrowing =
             self.with_step_limit(MAX_THOUSAND_STEPS, || self.narrowing(projection, filter, page))?;
-        let index =
-            if narrowing.is_few { " NOT INDEXED".to_owned() } else { self.index(projection, filter)? };
+        let index = if narrowing.is_few {
+            " NOT INDEXED".to_owned()
+        } else {
+            self.index(projection, filter)?
+        };
         // One extra row shows whether there is another page.
         let limit = usize::try_from(page.and_one_more().limit).unwrap_or(usize::MAX);
         let mut rows = Vec::new();
@@ -247,7 +250,11 @@ impl<'a> View<'a> {
     }
 
     /// Returns the SQL that names the index to use, if SQLite could choose one with which it reads too many rows.
-    fn index(&self, projection: &'static Projection, filter: &Filter) -> Result<String, QueryError> {
+    fn index(
+        &self,
+        projection: &'static Projection,
+        filter: &Filter,
+    ) -> Result<String, QueryError> {
         // Finds the rows of a few clients without reading those of all others.
         if let (Some(_), Some(owner)) = (&filter.clients, projection.owner) {
             return Ok(format!(" INDEXED BY [{}_by_{}]", projection.name, owner.column()));
@@ -360,7 +367,10 @@ impl<'a> View<'a> {
         let mut stored_rows = statement.query(params_from_iter(values))?;
         let mut rows = Vec::new();
         while let Some(stored) = stored_rows.next()? {
-            rows.push((stored.get::<_, i64>("row")?.unsigned_abs(), self.read(projection, stored)?));
+            rows.push((
+                stored.get::<_, i64>("row")?.unsigned_abs(),
+                self.read(projection, stored)?,
+            ));
         }
         Ok(rows)
     }
@@ -499,7 +509,7 @@ fn add_conditions(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{ADDRESSES, Column, DEPOSITS, REFUSALS, PROJECTIONS, TRANSFERS, schema};
+    use crate::{ADDRESSES, Column, DEPOSITS, PROJECTIONS, REFUSALS, TRANSFERS, schema};
     use serde_json::json;
 
     /// The steps by which SQLite reads the parts of a page.

@@ -94,7 +94,9 @@ impl Books {
         let overdraft = account_totals(LedgerAccount::Overdraft(id));
         let booked_total = client.credits.checked_sub(client.debits);
         let booked_overdraft = overdraft.debits.checked_sub(overdraft.credits);
-        if booked_total != Some(active_account.total) || booked_overdraft != Some(active_account.overdraft) {
+        if booked_total != Some(active_account.total)
+            || booked_overdraft != Some(active_account.overdraft)
+        {
             return Err(unbalanced(format!(
                 "account {id} has {} and an overdraft of {}, but its journal entries give \
                  {booked_total:?} and {booked_overdraft:?}",
@@ -119,13 +121,20 @@ impl Books {
     }
 
     /// A sweep moves money between wallets, so clients' balances don't change.
-    fn book_internal_transfer(&mut self, state: &State, position: u64, transfer_posted: &TransferPosted) -> Result<(), Finding> {
+    fn book_internal_transfer(
+        &mut self,
+        state: &State,
+        position: u64,
+        transfer_posted: &TransferPosted,
+    ) -> Result<(), Finding> {
         let unbalanced = |message: String| Finding::at(Fault::Unbalanced, position, message);
         for entry in &transfer_posted.entries {
             let (LedgerAccount::Custody(_), LedgerAccount::Custody(_)) =
                 (entry.debit, entry.credit)
             else {
-                return Err(unbalanced(format!("an internal transfer changes a client's balance: {entry:?}")));
+                return Err(unbalanced(format!(
+                    "an internal transfer changes a client's balance: {entry:?}"
+                )));
             };
             self.post(state, transfer_posted.asset, entry).map_err(unbalanced)?;
         }

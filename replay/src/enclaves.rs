@@ -10,7 +10,9 @@ use crate::{
 use dcap_qvl::{QuoteCollateralV3, verify::QuoteVerifier};
 use serde::Serialize;
 use std::path::Path;
-use strongroom_domain::{Bytes, Digest, Event, SignerId, Stream, signer::SignerEvent, approval_message};
+use strongroom_domain::{
+    Bytes, Digest, Event, SignerId, Stream, approval_message, signer::SignerEvent,
+};
 
 /// Intel's signed lists of revoked keys and of current firmware, for each kind of processor.
 pub struct Collateral {
@@ -121,7 +123,8 @@ pub fn enclaves(
             let Event::Signer(SignerEvent::Reached(reached)) = event else { continue };
             let governance = checked.verifier.governance()?;
             let report = &reached.report;
-            let text = approval_message::build_report(governance.log, *signer, &report.running, report.at);
+            let text =
+                approval_message::build_report(governance.log, *signer, &report.running, report.at);
             checks.push(EnclaveCheck {
                 position: checked.position(),
                 signer: *signer,

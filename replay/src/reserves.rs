@@ -103,7 +103,8 @@ fn required_observers(state: &State, epoch: u32, wallet: WalletId) -> Option<u8>
     let policy = &state.governance.in_force().ok()?.policy;
     let active_wallet = state.wallets.get(&wallet)?.active().ok()?;
     let assets = &state.reserves.current(epoch).ok()?.wallets.get(&wallet)?.assets;
-    let counts = assets.iter().map(|held| policy.observers_of_wallet(wallet, active_wallet, held.asset));
+    let counts =
+        assets.iter().map(|held| policy.observers_of_wallet(wallet, active_wallet, held.asset));
     counts.max().filter(|count| *count > 0)
 }
 
@@ -351,7 +352,8 @@ fn check_balances(state: &State, open: &Epoch, balances: &Balances) -> Result<()
     for (wallet, reserve) in &open.wallets {
         let active_wallet = state.wallets.get(wallet).and_then(|wallet| wallet.active().ok());
         for HeldAsset { asset, chain, .. } in &reserve.assets {
-            let addresses = active_wallet.into_iter().flat_map(|active_wallet| active_wallet.addresses.keys());
+            let addresses =
+                active_wallet.into_iter().flat_map(|active_wallet| active_wallet.addresses.keys());
             let mut own_balances =
                 addresses.filter_map(|address| unmatched.remove(&(address.clone(), *asset)));
             let own = own_balances.try_fold(Amount::ZERO, Amount::checked_add).unwrap_or_default();

@@ -15,9 +15,8 @@ use strongroom_chains::{
 };
 use strongroom_domain::{
     Bytes, Event, KeyId, Network, Position, RecordedEvent, State, Stream, Timestamp, TransferId,
-    WalletId,
+    WalletId, approval_message,
     key::{BackedUp, CosignerProven, KeyEvent},
-    approval_message,
     transfer::{AttemptFound, AttemptSigned, Attempts, PartiallySigned, TransferEvent},
 };
 

@@ -36,7 +36,8 @@ impl AutoApprovers {
     /// Enrolls the auto-approvers, and lets them approve Lightning payments instead of humans.
     pub fn start(strongroom: &Deployment) -> Self {
         let desk = &strongroom.desk;
-        let auto_approvers = ["auto-approver-1", "auto-approver-2"].map(|name| User::auto_approver(strongroom, name));
+        let auto_approvers = ["auto-approver-1", "auto-approver-2"]
+            .map(|name| User::auto_approver(strongroom, name));
         ask_auto_approvers(desk);
         let port = free_port();
         let orders = serve_orders(port);

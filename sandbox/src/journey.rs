@@ -97,7 +97,8 @@ impl Desk {
         for approver in self.institution.approvers.iter().take(2) {
             let key = approver.approval_key();
             let client = self.client(approver);
-            let read = || text(&client.get(&format!("{path}?vote=approve")).ok(), "approval_message");
+            let read =
+                || text(&client.get(&format!("{path}?vote=approve")).ok(), "approval_message");
             // Some approval messages show what can change at any moment, such as the programs that signers run. A user
             // would then read the new one, and sign again.
             let response = loop {
@@ -409,7 +410,9 @@ impl Desk {
     /// Waits until a transfer gives a reason with this word for waiting, and returns its details.
     pub fn waits_for(&self, transfer: &str, word: &str) -> Value {
         let waits = |story: &Value| {
-            story["transaction"]["state_reason"].as_str().is_some_and(|reason| reason.contains(word))
+            story["transaction"]["state_reason"]
+                .as_str()
+                .is_some_and(|reason| reason.contains(word))
         };
         self.await_transfer(transfer, waits)
     }
@@ -596,8 +599,9 @@ impl Deployment {
         self.networks.mine(custody.network, CONFIRMED_DEPTH);
         let auditor = self.desk.auditor();
         let held = |deposits: &Value| deposits["items"].get(0).cloned();
-        let deposits =
-            auditor.wait("/deposits?state=pending-screening", TIMEOUT, |deposits| held(deposits).is_some());
+        let deposits = auditor.wait("/deposits?state=pending-screening", TIMEOUT, |deposits| {
+            held(deposits).is_some()
+        });
         held(&deposits).expect("a deposit")
     }
 

@@ -15,7 +15,7 @@ use serde_json::json;
 
 use crate::journey::TIMEOUT;
 use crate::regtest::find;
-use crate::regtest::process::{Process, ScratchDirectory, responds, free_port, request};
+use crate::regtest::process::{Process, ScratchDirectory, free_port, request, responds};
 use strongroom_store_testkit::postgres::{Cluster, programs};
 
 pub const NODES: usize = 3;

@@ -25,7 +25,7 @@ use uuid::Uuid;
 
 use crate::approving::AutoApprovers;
 use crate::deployment::{Deployment, User};
-use crate::journey::{Custody, CONFIRMED_DEPTH, TIMEOUT, amounts, text};
+use crate::journey::{CONFIRMED_DEPTH, Custody, TIMEOUT, amounts, text};
 use crate::logged::LogReader;
 use crate::regtest::{COIN, Emulator, LightningNetwork};
 

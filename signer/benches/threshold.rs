@@ -42,8 +42,9 @@ fn main() -> Outcome<()> {
         if wanted.as_ref().is_some_and(|wanted| *wanted != size) {
             continue;
         }
-        let keys: BTreeMap<u16, SealingKey> =
-            (1..=participant_count).map(|participant| (participant, SealingKey::generate())).collect();
+        let keys: BTreeMap<u16, SealingKey> = (1..=participant_count)
+            .map(|participant| (participant, SealingKey::generate()))
+            .collect();
         let (ours, shares) = timed(|| make(threshold, participant_count, &keys))?;
         let (alone, parties) = timed(|| bare::make(threshold, participant_count))?;
         say(&size, "DKG", ours, "bare library", alone)?;
@@ -150,7 +151,11 @@ fn plan(own_id: u16, threshold: u16, participant_count: u16) -> CeremonyPlan {
     CeremonyPlan { id: [1; 32], own_id, participants, threshold, joining: None, helpers }
 }
 
-fn make(threshold: u16, participant_count: u16, keys: &BTreeMap<u16, SealingKey>) -> Outcome<Shares> {
+fn make(
+    threshold: u16,
+    participant_count: u16,
+    keys: &BTreeMap<u16, SealingKey>,
+) -> Outcome<Shares> {
     let start = |id| {
         let plan = plan(id, threshold, participant_count);
         Dkls23.start_ceremony(CeremonyInput::NewKey, &plan).map(|started| (id, started))

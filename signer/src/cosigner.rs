@@ -127,7 +127,11 @@ impl Cosigner {
             if key.0.private_key.public_key(&self.curve).serialize() != payload.key {
                 return Err(CosignerError::AnotherKey { path: payload.path.to_string() });
             }
-            signatures.push(self.sign_digest(&key, unsigned.descriptor().script_type(), payload.digest));
+            signatures.push(self.sign_digest(
+                &key,
+                unsigned.descriptor().script_type(),
+                payload.digest,
+            ));
         }
         Ok(PartialSignatures { place, signatures })
     }

@@ -28,11 +28,11 @@ pub use crate::pinned::TrustAnchor;
 use crate::{
     Failure,
     arrivals::{Arrival, ArrivalMark, Arrivals, KnownArrivals},
-    witness_progress::WitnessProgress,
     evidence::RequiredPositions,
     log_copy::{LogCopy, LogCopyError},
     pinned::{check_genesis, check_rollback},
     roots::Roots,
+    witness_progress::WitnessProgress,
 };
 
 /// How many seconds an entry's or a cosignature's time may be ahead of this signer's clock.

@@ -44,23 +44,23 @@
 //! - [`threshold`] and [`strongroom_keystore`]: hold the keys
 //! - [`backup`]: splits a share of a key among officers
 
+pub mod airgap;
 pub mod arrivals;
 pub mod backup;
 pub mod check;
 pub mod config;
 pub mod cosigner;
-pub mod witness_progress;
 #[cfg(feature = "threshold-ecdsa")]
 pub mod dkls;
 pub mod enclave;
 pub mod evidence;
 pub mod follower;
 pub mod frost;
+pub mod handlers;
 pub mod identity;
 pub mod journal;
 pub mod log_copy;
 pub mod offline;
-pub mod handlers;
 pub mod own_address;
 pub mod pinned;
 pub mod rollback;
@@ -71,7 +71,7 @@ pub mod signing_history;
 pub mod snapshot;
 pub mod threshold;
 pub mod transport;
-pub mod airgap;
+pub mod witness_progress;
 
 /// An error that is only shown to a user, so nobody needs to tell its kinds apart.
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;

@@ -18,11 +18,11 @@ use strongroom_keystore::KeyStores;
 use strongroom_secrets::{LogOutput, Memory, harden, hardening, outlive_terminal};
 use strongroom_signer::{
     Failure,
+    airgap::seed::SeedSource,
     handlers::{Signer, SignerParts},
     rollback,
     signing_history::SigningHistory,
     transport::{Limits, PinnedServers, Server},
-    airgap::seed::SeedSource,
 };
 use strongroom_transport::codes::{LARGEST, draw};
 use zeroizing_alloc::ZeroAlloc;

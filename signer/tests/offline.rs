@@ -10,7 +10,8 @@ use std::{
 };
 
 /// A test vector of BIP 39.
-const MNEMONIC: &str = "legal winner thank year wave sausage worth useful legal winner thank yellow";
+const MNEMONIC: &str =
+    "legal winner thank year wave sausage worth useful legal winner thank yellow";
 const OPEN_SECOND_SCREEN: &str = "\x1b[?1049h";
 const WIPE_SECOND_SCREEN: &str = "\x1b[2J\x1b[3J\x1b[?1049l";
 

@@ -40,13 +40,13 @@ use strongroom_long_log::{Size, Workload, live_a_year, write};
 use strongroom_sandbox::custodian::quick_key;
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_signer::{
+    airgap::medium,
     follower::{Follower, JournalState, TrustAnchor},
+    handlers::{Signer, SignerParts},
     identity::Identity,
     journal::Journal,
     log_copy::LogCopy,
-    handlers::{Signer, SignerParts},
     snapshot,
-    airgap::medium,
 };
 use strongroom_store::{Append, AppendLog as _, ReadLog as _, SqliteLog};
 use strongroom_transport::codes::{AnimatedQr, Content};
@@ -294,7 +294,9 @@ fn offline_session(export: &Path) {
         let entries = read.entries;
         let took = started.elapsed();
         let bytes = fs::metadata(&path).unwrap().len();
-        println!("an offline session with {entries} new entries: {bytes} bytes, read in {took:.1?}");
+        println!(
+            "an offline session with {entries} new entries: {bytes} bytes, read in {took:.1?}"
+        );
         if new <= MAX_PACKED {
             println!("{}", codes(&fs::read(&path).unwrap()));
         }

@@ -5,18 +5,19 @@ use serde_json::json;
 use strongroom_domain::{
     Bytes, Command, ErrorCode, ProposalId, Refusal, State, UserId,
     approval_key::{ApprovalKey, VoteEvidence},
+    approval_message::{SignedVote, Vote},
     can_vote,
     governance::{Role, User, UserChange},
     policy::Policy,
     proposal::{Proposal, Subject},
-    approval_message::{SignedVote, Vote},
 };
 use strongroom_projections::{Filter, PROPOSALS, Page, Row};
 use utoipa::{IntoParams, ToSchema};
 
 use super::{
-    Application, Call, Caller, Failure, IdempotentRequest, Operation, parse_response,
+    Application, Call, Caller, Failure, IdempotentRequest, Operation,
     operation::{get, get_with_query, post, post_without_body},
+    parse_response,
     proposals::MAX_POLICY_BYTES,
     views,
 };
@@ -385,7 +386,8 @@ impl Application {
         }
         self.bus().read(|state| {
             let governance = state.governance.in_force()?;
-            let service_accounts = governance.service_accounts.values().map(views::ServiceAccountView::from).collect();
+            let service_accounts =
+                governance.service_accounts.values().map(views::ServiceAccountView::from).collect();
             let cosignatures = governance.cosignatures_by_threshold().into_iter().map(Into::into);
             Ok::<_, Failure>(views::Users {
                 users,

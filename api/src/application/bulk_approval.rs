@@ -7,8 +7,8 @@ use serde::Deserialize;
 use serde_json::Value;
 use strongroom_commands::Outcome;
 use strongroom_domain::{
-    Bytes, Command, MAX_BULK_APPROVALS, ProposalId, Refusal, State, Stream, TextError, Timestamp, UserId,
-    approval_key::VoteEvidence, can_bulk_approve, governance::Role, bulk_approval_message,
+    Bytes, Command, MAX_BULK_APPROVALS, ProposalId, Refusal, State, Stream, TextError, Timestamp,
+    UserId, approval_key::VoteEvidence, bulk_approval_message, can_bulk_approve, governance::Role,
     why_left_out,
 };
 use utoipa::{IntoParams, ToSchema};
@@ -21,7 +21,8 @@ use super::{
 };
 use crate::authorization::LoadShedding;
 
-const _: () = assert!(MAX_BULK_APPROVALS == 100, "the descriptions in this file contain this number");
+const _: () =
+    assert!(MAX_BULK_APPROVALS == 100, "the descriptions in this file contain this number");
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
@@ -106,7 +107,8 @@ impl Application {
             return Err(Failure::Malformed(format!("name at most {MAX_BULK_APPROVALS} proposals")));
         }
         let now = self.bus().now();
-        let approval_message = self.bus().read(|state| message_view(state, chosen, caller.user, now));
+        let approval_message =
+            self.bus().read(|state| message_view(state, chosen, caller.user, now));
         // The text names entries by their hashes. Until they are durable, a crash can put others in their place.
         self.bus().durable().await;
         Ok(approval_message?)

@@ -11,7 +11,7 @@ use strongroom_commands::{
     worker::Job as _,
 };
 use strongroom_domain::{
-    ClientId, Command, DiscrepancyId, Digest, Network, State,
+    ClientId, Command, Digest, DiscrepancyId, Network, State,
     attestation::{Attestation, MAX_FACTS},
     clients::{self, ClientStatusAuthor, ClientStatusSet},
     governance::{Role, ServiceAccount, ServiceAccountSignature},
@@ -144,13 +144,17 @@ struct RecordScreening {
 
 impl Application {
     /// Records a result. The rules in `domain` check that the compliance server has signed it.
-    async fn record_screening(self, call: Call<RecordScreening>) -> Result<views::ScreeningRecorded, Failure> {
+    async fn record_screening(
+        self,
+        call: Call<RecordScreening>,
+    ) -> Result<views::ScreeningRecorded, Failure> {
         let RecordScreening { result } = call.request;
         let response = json!({
             "about": result.about.to_string(), "check": result.check,
             "verdict": result.verdict.name(),
         });
-        self.respond(&call.caller, call.idempotency, Command::RecordScreening(result), response).await
+        self.respond(&call.caller, call.idempotency, Command::RecordScreening(result), response)
+            .await
     }
 }
 
@@ -205,7 +209,8 @@ impl Application {
             .map_or(ClientStatusAuthor::Officer(call.caller.user), ClientStatusAuthor::Server);
         let response = json!({ "client": client, "status": status.name() });
         let status_set = ClientStatusSet { client, status, record, author };
-        self.respond(&call.caller, call.idempotency, Command::SetClientStatus(status_set), response).await
+        self.respond(&call.caller, call.idempotency, Command::SetClientStatus(status_set), response)
+            .await
     }
 
     /// Records the changes of a sanctions list. The rules in `domain` check that the compliance server has signed them.
@@ -279,7 +284,8 @@ impl Application {
     ) -> Result<views::DiscrepancyResolved, Failure> {
         let discrepancy: DiscrepancyId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
-        let resolved = DiscrepancyResolved { discrepancy, user: caller.user, reason: request.reason };
+        let resolved =
+            DiscrepancyResolved { discrepancy, user: caller.user, reason: request.reason };
         let response = json!({ "discrepancy": discrepancy });
         self.respond(&caller, idempotency, Command::ResolveDiscrepancy(resolved), response).await
     }

@@ -126,7 +126,8 @@ fn left_behind(state: &State, wallet: WalletId) -> Option<AssetAmounts> {
     let tokens = state.tokens();
     let native = active_wallet.network.native_asset();
     let assets = active_wallet.tokens().into_iter().chain([native]);
-    let amounts = assets.filter_map(|asset| Some((asset, active_wallet.left_behind(asset, &tokens)?)));
+    let amounts =
+        assets.filter_map(|asset| Some((asset, active_wallet.left_behind(asset, &tokens)?)));
     Some(amounts.filter(|(_, amount)| !amount.is_zero()).collect())
 }
 
@@ -463,7 +464,10 @@ const UNUSABLE_KEY_COLUMNS: &[Column] = &[
 ];
 
 pub(super) fn added_to(projection: &Projection) -> &'static [ComputedField] {
-    ADDED.iter().find(|(extended, _)| extended.name == projection.name).map_or(&[], |(_, added)| added)
+    ADDED
+        .iter()
+        .find(|(extended, _)| extended.name == projection.name)
+        .map_or(&[], |(_, added)| added)
 }
 
 /// All columns that callers see: the projection's own, and the added fields.

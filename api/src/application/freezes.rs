@@ -132,7 +132,8 @@ impl Application {
         let key: KeyId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         let halted = Halted { user: caller.user, reason: request.reason };
-        self.respond(&caller, idempotency, Command::HaltKey { key, halted }, json!({ "key": key })).await
+        self.respond(&caller, idempotency, Command::HaltKey { key, halted }, json!({ "key": key }))
+            .await
     }
 }
 

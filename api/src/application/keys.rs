@@ -15,7 +15,7 @@ use strongroom_chains::{
     proof_of_possession::verify_cosigner,
 };
 use strongroom_domain::{
-    Bytes, Command, KeyId, ProposalId, SignerId, Timestamp, WalletId,
+    Bytes, Command, KeyId, ProposalId, SignerId, Timestamp, WalletId, approval_message,
     governance::Role,
     key::{
         ActiveKey, BackedUp, CeremonyPlan, Cosigner, CosignerProven, KeyScheme, PossessionStatus,
@@ -25,7 +25,6 @@ use strongroom_domain::{
     policy::Label,
     restoring_change,
     signer::Quarantined,
-    approval_message,
 };
 use utoipa::ToSchema;
 use uuid::Uuid;
@@ -223,8 +222,10 @@ impl Application {
             let due_times: Vec<_> = in_shares
                 .flat_map(|key| {
                     key.participants.values().map(move |participant| {
-                        let backup =
-                            key.backups.get(participant).filter(|backup| backup.epoch == key.epoch)?;
+                        let backup = key
+                            .backups
+                            .get(participant)
+                            .filter(|backup| backup.epoch == key.epoch)?;
                         Some(drill_due_at(
                             key.drilled.get(participant).copied().unwrap_or(backup.taken_at),
                         ))
@@ -264,7 +265,8 @@ impl Application {
             Ok::<_, Failure>((active, state.governance.in_force()?.log))
         })?;
         let cosigner_set = self.stop_if_corrupt(cosigner_set_of(&active))?;
-        let message = approval_message::proof_of_possession(log, id, active.epoch, active.proven_as());
+        let message =
+            approval_message::proof_of_possession(log, id, active.epoch, active.proven_as());
         Ok(KeyToProve { active, cosigner_set, message })
     }
 
@@ -311,7 +313,8 @@ impl Application {
         let missing = || Failure::NotFound { what: "wallet", id: id.to_string() };
         let (network, active) = self.bus().read(|state| {
             let active_wallet = state.wallets.get(&id).ok_or_else(missing)?.active()?;
-            let active = state.keys.get(&active_wallet.key).ok_or_else(missing)?.existing()?.clone();
+            let active =
+                state.keys.get(&active_wallet.key).ok_or_else(missing)?.existing()?.clone();
             Ok::<_, Failure>((active_wallet.network, active))
         })?;
         let cosigner_set = self.stop_if_corrupt(cosigner_set_of(&active))?;

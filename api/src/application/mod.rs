@@ -2,29 +2,29 @@
 //! projections. HTTP is in the layers above.
 
 mod approvals;
-mod quota;
+mod bulk_approval;
 mod calls;
 mod compliance;
 mod contacts;
 mod cosigners;
 mod details;
 mod freezes;
+mod idempotency;
 mod interruptions;
 mod keys;
 mod log;
 mod metrics;
-mod idempotency;
+mod offline_sessions;
 mod operation;
 mod proposals;
+mod quota;
 mod reads;
 mod reserves;
 mod search;
 mod statements;
-mod bulk_approval;
 mod transfers;
 mod usage;
 pub mod views;
-mod offline_sessions;
 mod wallets;
 mod webhooks;
 
@@ -33,8 +33,8 @@ pub use contacts::ContactView;
 pub(crate) use cosigners::MAX_PSBT_BYTES;
 pub use details::{COSIGNERS, ComputedField, Detail, columns, key_column, transfer_streams};
 pub use freezes::{Queue, Waiting};
-pub use metrics::Metrics;
 pub use idempotency::IdempotentRequest;
+pub use metrics::Metrics;
 pub(crate) use operation::read_json;
 pub use operation::{Call, Operation};
 pub use proposals::proposal_kinds;
@@ -217,7 +217,9 @@ impl Application {
         command: Command,
         response: serde_json::Value,
     ) -> Result<T, Failure> {
-        self.stop_if_corrupt(parse_response(self.execute(caller, idempotency, command, response).await?))
+        self.stop_if_corrupt(parse_response(
+            self.execute(caller, idempotency, command, response).await?,
+        ))
     }
 
     /// Reads from the projections, after they contain all entries that the log has now.

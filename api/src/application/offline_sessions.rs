@@ -31,22 +31,30 @@ use super::{
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        get_with_query("export-offline-session", "/api/v1/signers/{id}/offline-session", Application::offline_session_medium)
-            .says(
-                "Returns the checkpoints that custodians carry to an offline signer.",
-                "They need the entries of the log up to the last checkpoint, too, which \
+        get_with_query(
+            "export-offline-session",
+            "/api/v1/signers/{id}/offline-session",
+            Application::offline_session_medium,
+        )
+        .says(
+            "Returns the checkpoints that custodians carry to an offline signer.",
+            "They need the entries of the log up to the last checkpoint, too, which \
                  `/api/v1/events` returns. `strongroom airgap export` writes both to a medium.",
-            ),
-        post("import-offline-session", "/api/v1/offline-sessions", Application::record_offline_session)
-            .says(
-                "Records what an offline signer returned at an offline session.",
-                "The body can also be `{\"codes\": […]}`, with the texts of the QR codes on the \
+        ),
+        post(
+            "import-offline-session",
+            "/api/v1/offline-sessions",
+            Application::record_offline_session,
+        )
+        .says(
+            "Records what an offline signer returned at an offline session.",
+            "The body can also be `{\"codes\": […]}`, with the texts of the QR codes on the \
                  signer's screen, in any order. The signer has signed its responses. If they are \
                  sent twice, they are recorded once.",
-            )
-            .roles(&[Role::Initiator, Role::KeyCustodian])
-            .body_up_to(MAX_OFFLINE_SESSION)
-            .status(201),
+        )
+        .roles(&[Role::Initiator, Role::KeyCustodian])
+        .body_up_to(MAX_OFFLINE_SESSION)
+        .status(201),
     ]
 }
 
@@ -106,15 +114,20 @@ struct Medium {
 
 impl Application {
     /// Waits until enough witnesses for the signer's keys have cosigned the whole log.
-    async fn offline_session_medium(self, call: Call<Medium>) -> Result<views::OfflineSessionMedium, Failure> {
+    async fn offline_session_medium(
+        self,
+        call: Call<Medium>,
+    ) -> Result<views::OfflineSessionMedium, Failure> {
         let signer: SignerId = call.id()?;
         let medium = call.request;
         let (last_read, overlap, approval_times) = self.bus().read(|state| {
             if !state.governance.in_force()?.is_offline(signer) {
                 return Err(Failure::NotFound { what: "offline signer", id: signer.to_string() });
             }
-            let offline_session = state.signers.get(&signer).and_then(|signer| signer.offline_session.as_ref());
-            let last_read = offline_session.map_or(0, |offline_session| offline_session.head.position.get());
+            let offline_session =
+                state.signers.get(&signer).and_then(|signer| signer.offline_session.as_ref());
+            let last_read =
+                offline_session.map_or(0, |offline_session| offline_session.head.position.get());
             Ok((last_read, greatest_overlap(state, signer), approval_times(state)))
         })?;
         let end = self.bus().log().head().position.get();
@@ -134,8 +147,12 @@ impl Application {
     }
 
     /// Wakes the jobs that wait for the signer's responses, too.
-    async fn record_offline_session(self, call: Call<RecordOfflineSession>) -> Result<views::OfflineSessionRecorded, Failure> {
-        let Call { caller, request: RecordOfflineSession(completed_session), idempotency, .. } = call;
+    async fn record_offline_session(
+        self,
+        call: Call<RecordOfflineSession>,
+    ) -> Result<views::OfflineSessionRecorded, Failure> {
+        let Call { caller, request: RecordOfflineSession(completed_session), idempotency, .. } =
+            call;
         let page = self.bus().log().read_from(completed_session.head.position, 1).await;
         let page = self.stop_if_corrupt(page)?;
         if page.first().map(Record::leaf) != Some(completed_session.head.leaf) {
@@ -147,7 +164,14 @@ impl Application {
             return Err(Refusal::new(ErrorCode::OfflineSessionInvalid, reason).into());
         }
         let response = json!({ "signer": completed_session.signer, "offline_session": completed_session.number });
-        let recorded = self.respond(&caller, idempotency, Command::RecordOfflineSession(completed_session), response).await?;
+        let recorded = self
+            .respond(
+                &caller,
+                idempotency,
+                Command::RecordOfflineSession(completed_session),
+                response,
+            )
+            .await?;
         self.0.parts.signers.offline_session_recorded();
         Ok(recorded)
     }

@@ -111,7 +111,8 @@ impl Application {
             self.0.parts.signers.check_protocol_version(protocol_version)?;
         }
         if let Subject::HoldDeposit(hold_deposit) = &mut subject {
-            let address = parse_address(self.network_of(hold_deposit.deposit)?, hold_deposit.to.as_str());
+            let address =
+                parse_address(self.network_of(hold_deposit.deposit)?, hold_deposit.to.as_str());
             hold_deposit.to = address.map_err(|error| Failure::Address(format!("to: {error}")))?;
         }
         if let Subject::ConfirmOnChain(confirmation) = &mut subject

@@ -95,7 +95,8 @@ impl Application {
         id: impl std::fmt::Display,
     ) -> Result<Row, Failure> {
         let id = id.to_string();
-        let filter = Filter::equals(key_column(projection), &id).for_clients(caller.clients.clone());
+        let filter =
+            Filter::equals(key_column(projection), &id).for_clients(caller.clients.clone());
         let projections = &self.0.parts.projections;
         let head = self.bus().log().head().position.get();
         projections.wait_until_applied(head, Instant::now() + CONSISTENT_WITHIN).await?;
@@ -113,7 +114,8 @@ impl Application {
         details: &'static [Detail],
         id: String,
     ) -> Result<Value, Failure> {
-        let filter = Filter::equals(key_column(projection), &id).for_clients(caller.clients.clone());
+        let filter =
+            Filter::equals(key_column(projection), &id).for_clients(caller.clients.clone());
         let application = self.clone();
         let item = self.read(move |view| {
             let Some(mut row) = view.find(projection, &filter)? else { return Ok(None) };
@@ -135,22 +137,26 @@ impl Application {
         row: Row,
     ) -> Result<Value, QueryError> {
         let mut parent = Value::Object(row.0.clone());
-        let mut matching = |detail_projection: &'static Projection, column: &str, values: &[String]| {
-            let mut rows = view.matching(detail_projection, column, values)?;
-            for detail_row in &mut rows {
-                detail_row.set(PARENT, parent.take());
-                self.add_fields(detail_projection, detail_row)?;
-                parent = detail_row.0.remove(PARENT).unwrap_or_default();
-            }
-            Ok::<_, QueryError>(rows.into_iter().map(|row| Value::Object(row.0)))
-        };
+        let mut matching =
+            |detail_projection: &'static Projection, column: &str, values: &[String]| {
+                let mut rows = view.matching(detail_projection, column, values)?;
+                for detail_row in &mut rows {
+                    detail_row.set(PARENT, parent.take());
+                    self.add_fields(detail_projection, detail_row)?;
+                    parent = detail_row.0.remove(PARENT).unwrap_or_default();
+                }
+                Ok::<_, QueryError>(rows.into_iter().map(|row| Value::Object(row.0)))
+            };
         let value_in = |column: &str| [row.text(column).to_owned()];
         let mut item = Map::new();
         for detail in details {
             let (name, value) = match detail {
                 Detail::Rows(detail_projection) => {
                     let key = key_column(projection);
-                    (detail_projection.name, matching(detail_projection, key, &value_in(key))?.collect())
+                    (
+                        detail_projection.name,
+                        matching(detail_projection, key, &value_in(key))?.collect(),
+                    )
                 }
                 Detail::Row(detail_projection) => {
                     let column = detail_projection.row;

@@ -21,9 +21,9 @@ use strongroom_store::Position;
 use utoipa::ToSchema;
 
 use super::{
-    Application, Call, Caller, Failure, Operation, parse_response, calls,
+    Application, Call, Caller, Failure, Operation, calls,
     operation::{post, post_without_body},
-    views,
+    parse_response, views,
 };
 use crate::authorization::{LoadShedding, Permission, READERS};
 

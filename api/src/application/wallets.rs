@@ -6,15 +6,15 @@ use serde_json::{Value, json};
 use strongroom_chains::{hd::describe_path, key_address};
 use strongroom_domain::{
     AccountId, Address, AddressError, AddressPath, Amount, Asset, Branch, ClientId, Command,
-    ErrorCode, GAP_LIMIT, Intent, KeyId, InternalTransferLimits, Network, Refusal, Timestamp, TransferId,
-    WalletId,
+    ErrorCode, GAP_LIMIT, Intent, InternalTransferLimits, KeyId, Network, Refusal, Timestamp,
+    TransferId, WalletId,
     account::NameRequested,
     check_label,
     governance::Role,
     labels::LabelTarget,
     next_path, node_room,
     policy::Label,
-    transfer::{InternalTransfer, InternalRequested},
+    transfer::{InternalRequested, InternalTransfer},
     wallet::{AddressDerived, Tier},
 };
 use strongroom_projections::{ADDRESSES, Filter, Page};
@@ -134,8 +134,10 @@ impl Application {
         let opened: views::AccountOpened =
             self.respond(&caller, idempotency.clone(), command, response).await?;
         // If the server stops before it has given the labels, the same request gives them when it is repeated.
-        self.label_new(&caller, idempotency.clone(), "account", &opened.account, request.label).await?;
-        self.label_new(&caller, idempotency, "client", &opened.client, request.client_label).await?;
+        self.label_new(&caller, idempotency.clone(), "account", &opened.account, request.label)
+            .await?;
+        self.label_new(&caller, idempotency, "client", &opened.client, request.client_label)
+            .await?;
         Ok(opened)
     }
 

@@ -25,11 +25,11 @@ use self::{breadth::Breadth, subscription::Connection};
 use crate::{
     access::network_of,
     caller::Caller,
+    concurrency::{ConcurrencyLimiter, Holder},
     config::Limits,
     failure::Failure,
     rest::{Problem, ProblemDocument, RateLimits, Shared, document, json},
     sign_in::{Peer, SignIn},
-    concurrency::{ConcurrencyLimiter, Holder},
 };
 
 /// What both routes of GraphQL need.

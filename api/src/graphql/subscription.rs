@@ -24,10 +24,10 @@ use super::{Graph, error};
 use crate::{
     application::{Application, views},
     caller::Caller,
+    concurrency::{Holder, Slot},
     failure::Failure,
     rest::ProblemDocument,
     sign_in::{PresentedToken, SignIn},
-    concurrency::{Holder, Slot},
 };
 
 /// The most streams of one connection.

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_commands::{
     Bus,
     deadlines::{Milestone, Pending, Period, Reminder, reminders},
-    worker::{Job, Next, StepError, StateReason},
+    worker::{Job, Next, StateReason, StepError},
 };
 use strongroom_domain::{
     DepositId, ProposalId, ScreeningStatus, State, Timestamp, UserId, can_vote,

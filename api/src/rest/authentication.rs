@@ -17,12 +17,12 @@ use crate::{
     access::network_of,
     application::{Application, MAX_PSBT_BYTES},
     caller::{Caller, Credential},
+    concurrency::Holder,
     failure::Failure,
     sign_in::{
         CurrentSession, Peer, PresentedToken,
         request_signature::{CONTENT_DIGEST, SIGNATURE_INPUT, check_digest},
     },
-    concurrency::Holder,
 };
 
 /// Handlers get the caller from here.

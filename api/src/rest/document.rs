@@ -9,7 +9,9 @@ use axum::Json;
 use serde_json::{Map, Value, json};
 use utoipa::OpenApi;
 
-use super::{ProblemDocument, domain_schemas, examples, generators::for_generators, projections, rows};
+use super::{
+    ProblemDocument, domain_schemas, examples, generators::for_generators, projections, rows,
+};
 
 #[derive(OpenApi)]
 #[openapi(

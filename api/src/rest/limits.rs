@@ -19,9 +19,9 @@ use crate::{
     access::network_of,
     authorization::LoadShedding,
     caller::Caller,
+    concurrency::{ConcurrencyLimiter, Holder, Slot},
     config::Limits,
     failure::Failure,
-    concurrency::{ConcurrencyLimiter, Holder, Slot},
 };
 
 /// How many callers or ranges of IP addresses are counted before idle ones are dropped, because each takes memory.

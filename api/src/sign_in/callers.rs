@@ -104,8 +104,8 @@ impl SignIn {
             Failure::RequestSignature(SERVICE_ACCOUNT_REFUSED)
         };
         let service_account = self.governance.service_account(claimed.service_account);
-        let service_account =
-            service_account.ok_or_else(|| refused("the governance configuration has no such service account"))?;
+        let service_account = service_account
+            .ok_or_else(|| refused("the governance configuration has no such service account"))?;
         let key = VerifyingKey::try_from(service_account.key.0.as_slice());
         let key = key.map_err(|_| refused("the service account's key can't be read"))?;
         let parts = SignableRequest {
@@ -125,7 +125,8 @@ impl SignIn {
         if now >= service_account.expires_at {
             return Err(refused("the service account's key has expired"));
         }
-        let ranges: Result<Vec<_>, _> = service_account.networks.iter().map(|text| text.parse()).collect();
+        let ranges: Result<Vec<_>, _> =
+            service_account.networks.iter().map(|text| text.parse()).collect();
         if !ranges.is_ok_and(|ranges| allows(&ranges, from)) {
             return Err(refused("the service account may not use this address"));
         }
@@ -142,7 +143,13 @@ impl SignIn {
         }
         let scopes = service_account.scopes.iter().map(ToString::to_string).collect();
         let via = Credential::ServiceAccount { scopes };
-        Ok(Caller { user: claimed.service_account, roles: service_account.roles, clients: None, via, at: now })
+        Ok(Caller {
+            user: claimed.service_account,
+            roles: service_account.roles,
+            clients: None,
+            via,
+            at: now,
+        })
     }
 }
 

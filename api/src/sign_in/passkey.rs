@@ -9,7 +9,7 @@ use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use p256::ecdsa::SigningKey;
 use rand::rngs::OsRng;
 use serde_json::{Value, json};
-use strongroom_commands::worker::{Job, Next, StepError, StateReason};
+use strongroom_commands::worker::{Job, Next, StateReason, StepError};
 use strongroom_domain::{UserId, governance::Role};
 use webauthn_rs::prelude::{
     Passkey, PasskeyRegistration, PublicKeyCredential, RegisterPublicKeyCredential, WebauthnError,

@@ -78,8 +78,9 @@ impl ClaimedSignature {
         let nonce = nonce.filter(|nonce| (16..=128).contains(&nonce.len()));
         let nonce =
             nonce.ok_or("`nonce` is missing: 16 to 128 characters that are new each time")?;
-        let service_account = service_account
-            .ok_or("`keyid` is missing: the service account's id in the governance configuration")?;
+        let service_account = service_account.ok_or(
+            "`keyid` is missing: the service account's id in the governance configuration",
+        )?;
         if created > now.plus_seconds(MAX_CLOCK_LEAD_S) {
             return Err("`created` is in the future: check the service account's clock");
         }
@@ -100,7 +101,8 @@ impl ClaimedSignature {
         let base = signature_base(&self.input, request)?;
         let signature = Signature::from_bytes(&self.signature);
         // The same error as for an unknown service account, which `SignIn::by_signature` returns.
-        key.verify_strict(base.as_bytes(), &signature).map_err(|_| super::callers::SERVICE_ACCOUNT_REFUSED)
+        key.verify_strict(base.as_bytes(), &signature)
+            .map_err(|_| super::callers::SERVICE_ACCOUNT_REFUSED)
     }
 }
 

@@ -23,7 +23,12 @@ impl<'a> PaymentCollector<'a> {
     }
 
     /// Adds a payment to one of our addresses. `place` and `source_addresses` as in [`IncomingPayment`].
-    pub(crate) fn add(&mut self, paid: Payment, place: String, source_addresses: Option<BTreeSet<Address>>) {
+    pub(crate) fn add(
+        &mut self,
+        paid: Payment,
+        place: String,
+        source_addresses: Option<BTreeSet<Address>>,
+    ) {
         let Payment { asset, to, amount } = paid;
         self.arrivals.push(IncomingPayment {
             to,

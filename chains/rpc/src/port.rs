@@ -175,7 +175,10 @@ pub trait ChainNode: Any + Send + Sync {
 
     /// Which of these UTXOs are unspent now, for a node that can't find them by their addresses, as btcd.
     /// `None` from all other nodes, because [`Self::holdings`] finds more.
-    fn look_up<'a>(&'a self, _outpoints: &'a [OutPoint]) -> NodeFuture<'a, Option<OnChainBalances>> {
+    fn look_up<'a>(
+        &'a self,
+        _outpoints: &'a [OutPoint],
+    ) -> NodeFuture<'a, Option<OnChainBalances>> {
         Box::pin(async { Ok(None) })
     }
 

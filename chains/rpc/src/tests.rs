@@ -66,7 +66,10 @@ fn wrap(request: &str, response: Value) -> Value {
 }
 
 /// Reads block 5 from a node that responds like this. All addresses count as ours, except for those that end with 666.
-async fn block_5(network: Network, responses: Responses) -> Result<Option<ScannedBlock>, NodeError> {
+async fn block_5(
+    network: Network,
+    responses: Responses,
+) -> Result<Option<ScannedBlock>, NodeError> {
     block_5_with(network, &Tokens::default(), responses).await
 }
 

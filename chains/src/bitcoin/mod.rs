@@ -10,7 +10,6 @@ mod build;
 mod cash;
 mod decode;
 mod fee;
-mod spend_condition;
 mod message;
 pub mod multisig;
 mod network;
@@ -18,6 +17,7 @@ mod outpoint;
 mod plan;
 mod psbt;
 mod replace;
+mod spend_condition;
 
 mod selection;
 mod signed;
@@ -28,13 +28,13 @@ pub(crate) mod tests;
 pub use address::{Destination, address_of_script};
 pub use build::{BuildError, build, build_batch};
 pub use fee::{KEY_PATH_INPUT, WeightUnits, dust_limit, fee, weight, weight_with};
-pub use spend_condition::SpendCondition;
 pub use network::{Chain, SatPerKvb};
 pub use plan::{BitcoinTxParams, CHANGE};
 pub use psbt::{DecodeError, UnsignedTx};
 pub use replace::{FeeBump, FeeBumpError, cancel, cpfp, replace};
 pub use selection::{CoinSelection, SelectionError, SelectionRequest, select};
 pub use signed::{AssembleError, SignedView, decode_signed};
+pub use spend_condition::SpendCondition;
 
 pub(crate) use crate::frost::SECP;
 use crate::{

@@ -107,7 +107,8 @@ impl Planner for Bitcoin {
         tx_params: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
         let tx_params: BitcoinTxParams = tx_params.read()?;
-        let chain = Chain::for_network(context.active_wallet.network).map_err(PlanError::not_yet)?;
+        let chain =
+            Chain::for_network(context.active_wallet.network).map_err(PlanError::not_yet)?;
         let rate = SatPerKvb(tx_params.per_kvb.max(tx_params.floor_per_kvb));
         let bump = FeeBump { rate, max_fee: stuck.max_fee, replaced: stuck.attempts.highest_fee() };
         // The log's paths are good enough here, because signers derive the addresses again.
@@ -135,7 +136,12 @@ impl Planner for Bitcoin {
         Some(rate? < SatPerKvb(tx_params.read::<BitcoinTxParams>().ok()?.per_kvb))
     }
 
-    fn sweep_fee(&self, key: &ActiveKey, inputs: usize, tx_params: &crate::TxParams) -> Option<Amount> {
+    fn sweep_fee(
+        &self,
+        key: &ActiveKey,
+        inputs: usize,
+        tx_params: &crate::TxParams,
+    ) -> Option<Amount> {
         let tx_params: BitcoinTxParams = tx_params.read().ok()?;
         let weight = weight_with(input_weight(key)?, inputs, &[SWEEP_SCRIPT])?;
         Some(Amount::new(fee(weight, SatPerKvb(tx_params.per_kvb))?.into()))
@@ -250,7 +256,8 @@ fn bump_single_key(
             let signed = stuck.attempts.complete.get(&parent);
             let signed = signed.ok_or_else(|| PlanError::not_yet("the parent is not signed"))?;
             // A child replaces only earlier children of its parent, so it must only outbid those.
-            let replaced = stuck.attempts.cpfp_children(parent).map(|cpfp| cpfp.authorized.fee).max();
+            let replaced =
+                stuck.attempts.cpfp_children(parent).map(|cpfp| cpfp.authorized.fee).max();
             let bump = FeeBump { replaced, ..bump };
             cpfp(&parse(&signed.authorized)?, owns, CHANGE, key_of(chain, context.key), bump)?
         }

@@ -154,7 +154,9 @@ impl ChainFamily for Cardano {
     ) -> Result<Vec<Utxo>, TransactionError> {
         let network = context.active_wallet.network;
         let (transaction, _) = Transaction::parse_signed(raw.as_slice())?;
-        let Some((own, _)) = context.active_wallet.address_at(CHANGE) else { return Ok(Vec::new()) };
+        let Some((own, _)) = context.active_wallet.address_at(CHANGE) else {
+            return Ok(Vec::new());
+        };
         let own = address::parse(network, own.as_str()).map_err(bad)?;
         let txid: Txid = hex::encode(transaction.id()?).into();
         let outputs = (0..).zip(&transaction.outputs).filter(|(_, output)| output.to == own);
@@ -235,7 +237,8 @@ impl Paid {
             }
             if pays_token && !tokens.is_empty() {
                 let sum = lovelace_with_tokens.checked_add(lovelace);
-                lovelace_with_tokens = sum.ok_or_else(|| bad("its cost is above 2^128 lovelace"))?;
+                lovelace_with_tokens =
+                    sum.ok_or_else(|| bad("its cost is above 2^128 lovelace"))?;
             } else {
                 payments.push(Payment { asset: native, to: to.clone(), amount: lovelace });
             }

@@ -62,7 +62,8 @@ impl Planner for Cardano {
     ) -> Result<(PlannedTx, Spends), PlanError> {
         let tx_params: &CardanoTxParams = &tx_params.read()?;
         let intent = &request.intent;
-        let builder = Builder::new(&payer.key, &payer.tokens, intent.network(), payer.tier, tx_params)?;
+        let builder =
+            Builder::new(&payer.key, &payer.tokens, intent.network(), payer.tier, tx_params)?;
         let utxos = Utxos::for_request(payer, request)?;
         let max_fee = lovelace(intent.max_fee);
         if request.is_automatic() {
@@ -121,7 +122,12 @@ impl Planner for Cardano {
         Ok(builder.build(&utxos, pays.as_ref(), max_fee, max_fee)?.0)
     }
 
-    fn sweep_fee(&self, _: &ActiveKey, inputs: usize, tx_params: &crate::TxParams) -> Option<Amount> {
+    fn sweep_fee(
+        &self,
+        _: &ActiveKey,
+        inputs: usize,
+        tx_params: &crate::TxParams,
+    ) -> Option<Amount> {
         let tx_params: CardanoTxParams = tx_params.read().ok()?;
         let inputs = u64::try_from(inputs).ok()?.checked_mul(INPUT_BYTES)?;
         let size = inputs.checked_add(SWEEP_BYTES)?;
@@ -264,9 +270,11 @@ impl<'a> Builder<'a> {
         let lovelace_with_token = pays.map_or(0, |pays| pays.lovelace_with_token);
         let transaction = match pays {
             Some(Pays { subtract_fee: true, .. }) => self.out_of_payment(draft, change)?,
-            Some(_) | None => {
-                self.out_of_change(draft, change, max_lost_change.saturating_sub(lovelace_with_token))?
-            }
+            Some(_) | None => self.out_of_change(
+                draft,
+                change,
+                max_lost_change.saturating_sub(lovelace_with_token),
+            )?,
         };
         let cost = transaction.fee.checked_add(lovelace_with_token).ok_or_else(too_much)?;
         if cost > max_fee {
@@ -353,11 +361,13 @@ impl<'a> Builder<'a> {
         if let Some(payment) = outputs.first_mut() {
             let arrives = payment.lovelace.checked_sub(fee);
             let min_lovelace = min_lovelace(payment, self.tx_params.per_output_byte)?;
-            payment.lovelace = arrives.filter(|arrives| *arrives >= min_lovelace).ok_or_else(|| {
-                let reason =
-                    format!("after a fee of {fee}, less than {min_lovelace} lovelace would arrive");
-                PlanError::Impossible(reason)
-            })?;
+            payment.lovelace =
+                arrives.filter(|arrives| *arrives >= min_lovelace).ok_or_else(|| {
+                    let reason = format!(
+                        "after a fee of {fee}, less than {min_lovelace} lovelace would arrive"
+                    );
+                    PlanError::Impossible(reason)
+                })?;
         }
         Ok(Transaction { outputs, fee, ..transaction })
     }

@@ -12,7 +12,7 @@ use crate::{
     bitcoin::{
         self, Destination, FeeBump, SatPerKvb, SelectionRequest, SpendCondition, cancel, cpfp,
         replace, select,
-        tests::{CHANGE, utxo, intent, request, sats},
+        tests::{CHANGE, intent, request, sats, utxo},
     },
     cardano, ed25519,
     ethereum::{self, Gas, MIN_GAS, TokenPayment},
@@ -31,8 +31,9 @@ use strongroom_domain::{
     Txid,
     key::{ActiveKey, CeremonyPlan, PossessionStatus, Protocol},
     transfer::{
-        AttemptAuthorized, AttemptSigned, Attempts, BatchFormed, BatchWithdrawal, InternalTransfer,
-        InternalRequested, ReturnAuthorized, ReturnPurpose, Transfer, TransferEvent, TransferRequest,
+        AttemptAuthorized, AttemptSigned, Attempts, BatchFormed, BatchWithdrawal,
+        InternalRequested, InternalTransfer, ReturnAuthorized, ReturnPurpose, Transfer,
+        TransferEvent, TransferRequest,
     },
     wallet::{
         ActiveWallet, Balance, ConflictKey, DerivedAddress, Funds, OutPoint, Reservation, Tier,
@@ -158,7 +159,8 @@ impl ApprovedWithdrawal {
         };
         let intent = intent(network, stranger(network), PAID.into(), MAX_FEE.into());
         let transfer = Transfer::default();
-        let mut withdrawal = Self { active_wallet, key, transfer, intent, tokens: Tokens::default() };
+        let mut withdrawal =
+            Self { active_wallet, key, transfer, intent, tokens: Tokens::default() };
         withdrawal.reserve(&utxos(), NONCE);
         withdrawal.approve();
         withdrawal
@@ -321,7 +323,8 @@ impl ApprovedWithdrawal {
 
     /// The next attempt. Its fee in the log is what the transaction costs.
     fn attempt(&self, unsigned: Bytes) -> AttemptAuthorized {
-        let read = family(self.active_wallet.network).unwrap().decode(&self.wallet_context(), &unsigned);
+        let read =
+            family(self.active_wallet.network).unwrap().decode(&self.wallet_context(), &unsigned);
         let fee = read.map_or(Amount::ZERO, |decoded| decoded.cost);
         let attempt = self.transfer.attempts().map_or(1, |attempts| attempts.current.attempt + 1);
         AttemptAuthorized { attempt, unsigned, fee, key: self.key.plan.key, signers: Vec::new() }
@@ -557,11 +560,16 @@ fn an_internal_transfer_must_pay_the_key_of_the_receiving_wallet() {
         let to = withdrawal.intent.destination.clone();
         let path = AddressPath { branch: Branch::Deposit, index: 0 };
         active_wallet.addresses.insert(to, DerivedAddress { path, account: None });
-        let receiver = Some(WalletContext { active_wallet: &active_wallet, ..withdrawal.wallet_context() });
+        let receiver =
+            Some(WalletContext { active_wallet: &active_wallet, ..withdrawal.wallet_context() });
         let attempts = withdrawal.transfer.attempts().unwrap();
         let max_cancellation_fee = Amount::ZERO;
-        let case =
-            TransferContext { attempts, wallet: withdrawal.wallet_context(), receiver, max_cancellation_fee };
+        let case = TransferContext {
+            attempts,
+            wallet: withdrawal.wallet_context(),
+            receiver,
+            max_cancellation_fee,
+        };
         refused(check(&case, NOW), ErrorCode::SignerAddress);
     }
 }
@@ -742,7 +750,10 @@ fn a_consolidation_returns_everything_to_the_wallet() {
         Intent { destination, amount, subtract_fee: true, ..withdrawal.intent.clone() };
     let joins = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
     assert!(withdrawal.judge_internal_transfer(AddressPath::OMNIBUS, joins.clone()).is_ok());
-    refused(withdrawal.judge_internal_transfer(AddressPath::OMNIBUS, honest), ErrorCode::SignerIntentMismatch);
+    refused(
+        withdrawal.judge_internal_transfer(AddressPath::OMNIBUS, honest),
+        ErrorCode::SignerIntentMismatch,
+    );
     refused(withdrawal.judge(joins), ErrorCode::SignerIntentMismatch);
 }
 
@@ -824,7 +835,8 @@ fn attempts_that_can_each_cost_their_fee_share_the_max_fee() {
             second.0[at] = 8;
             second
         };
-        let decoded = family(network).unwrap().decode(&withdrawal.wallet_context(), &first).unwrap();
+        let decoded =
+            family(network).unwrap().decode(&withdrawal.wallet_context(), &first).unwrap();
         assert!(!decoded.lost_if_failed.is_zero(), "{network}");
         let total_cost = decoded.cost.checked_add(decoded.lost_if_failed).unwrap();
         for (max_fee, is_allowed) in
@@ -890,7 +902,8 @@ fn without_fee_bumps_only_a_cancellation_can_follow_a_payment() {
     withdrawal.judge(payment).unwrap();
     withdrawal.sign();
     let planner = crate::planner(Network::BITCOIN_CASH).unwrap();
-    let tx_params = TxParams::new(&bitcoin::BitcoinTxParams { per_kvb: 9_000, floor_per_kvb: 1_000 });
+    let tx_params =
+        TxParams::new(&bitcoin::BitcoinTxParams { per_kvb: 9_000, floor_per_kvb: 1_000 });
     let next = |returns| {
         let attempts = withdrawal.transfer.attempts().unwrap();
         planner.replace(
@@ -922,8 +935,12 @@ fn the_policy_can_let_a_cancellation_cost_more_than_the_payment() {
     refused(withdrawal.check(), ErrorCode::SignerIntentMismatch);
     let attempts = withdrawal.transfer.attempts().unwrap();
     let max_cancellation_fee = sats(3 * MAX_FEE);
-    let case =
-        TransferContext { attempts, wallet: withdrawal.wallet_context(), receiver: None, max_cancellation_fee };
+    let case = TransferContext {
+        attempts,
+        wallet: withdrawal.wallet_context(),
+        receiver: None,
+        max_cancellation_fee,
+    };
     let hash = check(&case, NOW).unwrap().sign[0].hash().unwrap();
     // A policy with a lower max fee doesn't affect what is already signed.
     let signed = case.assemble(&[sign(hash)]).unwrap();
@@ -942,13 +959,19 @@ fn a_child_spends_only_the_change_of_its_parent() {
     withdrawal.sign();
     let bump = FeeBump { rate: SatPerKvb(9_000), max_fee: sats(MAX_FEE), replaced: None };
     let cpfp_of = |withdrawal: &ApprovedWithdrawal, parent: &bitcoin::UnsignedTx, bump| {
-        cpfp(parent, &|a| withdrawal.wallet_context().path_of(a), CHANGE, |path| withdrawal.key_at(path), bump)
-            .unwrap()
+        cpfp(
+            parent,
+            &|a| withdrawal.wallet_context().path_of(a),
+            CHANGE,
+            |path| withdrawal.key_at(path),
+            bump,
+        )
+        .unwrap()
     };
     let first_child = cpfp_of(&withdrawal, &first, bump);
     let judge_cpfp = |withdrawal: &mut ApprovedWithdrawal,
-                       parent,
-                       unsigned: &bitcoin::UnsignedTx| {
+                      parent,
+                      unsigned: &bitcoin::UnsignedTx| {
         let before = withdrawal.transfer.clone();
         let attempt = withdrawal.attempt(unsigned.to_bytes());
         withdrawal.record(ReturnAuthorized { returns: ReturnPurpose::Cpfp { parent }, attempt });
@@ -981,7 +1004,8 @@ fn a_child_spends_only_the_change_of_its_parent() {
     assert!(judge_cpfp(&mut withdrawal, 1, &second_child).0.is_ok());
     let dearer =
         FeeBump { rate: SatPerKvb(20_000), max_fee: sats(MAX_FEE), replaced: first.fee().ok() };
-    let second = replace(&first, &|a| withdrawal.wallet_context().path_of(a), false, dearer).unwrap();
+    let second =
+        replace(&first, &|a| withdrawal.wallet_context().path_of(a), false, dearer).unwrap();
     let attempt = withdrawal.attempt(second.to_bytes());
     withdrawal.record(attempt);
     assert!(withdrawal.check().is_ok(), "a replacement excludes the first attempt and its child");
@@ -1040,8 +1064,10 @@ fn a_logged_transaction_must_be_validly_signed_for_its_attempt() {
         [(withdrawal.intent.clone(), Ok(())), (twice, Err(ErrorCode::SignerIntentMismatch))]
     {
         let payment = withdrawal.payment(&paid, &utxos(), NONCE);
-        let decoded =
-            family(Network::ETHEREUM_DEV).unwrap().decode(&withdrawal.wallet_context(), &payment).unwrap();
+        let decoded = family(Network::ETHEREUM_DEV)
+            .unwrap()
+            .decode(&withdrawal.wallet_context(), &payment)
+            .unwrap();
         drop(withdrawal.judge(payment));
         let signed = withdrawal.case().assemble(&[sign(decoded.sign[0].hash().unwrap())]).unwrap();
         let signed = AttemptSigned { attempt: 1, raw: signed.raw, transaction: signed.id };
@@ -1106,7 +1132,8 @@ fn an_internal_transfer_arrives_only_in_the_output_that_pays_the_receiver() {
         utxos: Vec::new(),
         allows: None,
     });
-    let receiver = Some(WalletContext { active_wallet: &active_wallet, ..withdrawal.wallet_context() });
+    let receiver =
+        Some(WalletContext { active_wallet: &active_wallet, ..withdrawal.wallet_context() });
     let case = TransferContext { receiver, ..withdrawal.case() };
     let signed = case.attempts.signed.as_ref().unwrap();
     let judge = |vout| check_arrival(&case, signed, vout).map_err(|refusal| refusal.code);
@@ -1156,8 +1183,12 @@ fn with_batch(network: Network, paid: &[u64], approved: &[u64]) -> ApprovedWithd
         TxParams::new(&bitcoin::BitcoinTxParams { per_kvb: 2_000, floor_per_kvb: 1_000 })
     };
     let estimate = Estimate::Succeeds { gas: 0 };
-    let planned =
-        crate::planner(network).unwrap().plan(&payer, &(&formed(paid)).into(), &estimate, &tx_params);
+    let planned = crate::planner(network).unwrap().plan(
+        &payer,
+        &(&formed(paid)).into(),
+        &estimate,
+        &tx_params,
+    );
     let approved = formed(approved);
     withdrawal.transfer = Transfer::default();
     withdrawal.record(approved);

@@ -154,7 +154,9 @@ fn payment_of(
         let actual =
             WrittenCall { contract: fields.to, wei: fields.value, data: fields.input.clone() };
         if actual != write_call(intent, &wallet, context.tokens)? {
-            return Err(bad("its contract, native amount or call data are not those of the approved call"));
+            return Err(bad(
+                "its contract, native amount or call data are not those of the approved call",
+            ));
         }
         let to = intent.destination.clone();
         return Ok(Some(Payment { asset: intent.asset, to, amount: intent.amount }));

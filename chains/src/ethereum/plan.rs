@@ -72,8 +72,11 @@ impl Planner for Ethereum {
         };
         let max_fee_per_gas = max_fee_per_gas.unwrap_or(u128::MAX);
         let wanted = Gas { limit, max_fee_per_gas, max_priority_fee: tx_params.priority_fee };
-        let gas =
-            gas_within_max_fee(max_fee_for_gas(request.intent.max_fee, tx_params)?, tx_params, wanted)?;
+        let gas = gas_within_max_fee(
+            max_fee_for_gas(request.intent.max_fee, tx_params)?,
+            tx_params,
+            wanted,
+        )?;
         let sender = Sender { network: chain.network, key: &payer.key, from: request.sender() };
         let payment = UnpricedPayment {
             chain,
@@ -93,7 +96,8 @@ impl Planner for Ethereum {
         tx_params: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
         let tx_params: EthereumTxParams = tx_params.read()?;
-        let chain = Chain::for_network(context.active_wallet.network).map_err(PlanError::not_yet)?;
+        let chain =
+            Chain::for_network(context.active_wallet.network).map_err(PlanError::not_yet)?;
         // Nodes replace a transaction only by one that offers more.
         let mut highest = parse(chain, &stuck.attempts.current)?.gas();
         for earlier in stuck.earlier(|bytes| UnsignedTx::parse(chain, bytes))? {
@@ -153,7 +157,10 @@ impl Planner for Ethereum {
         let tx_params: EthereumTxParams = tx_params.read().ok()?;
         let offered =
             UnsignedTx::parse(Chain::for_network(network).ok()?, unsigned.as_slice()).ok()?.gas();
-        Some(offered.max_fee_per_gas < tx_params.next_base_fee.checked_add(tx_params.priority_fee)?)
+        Some(
+            offered.max_fee_per_gas
+                < tx_params.next_base_fee.checked_add(tx_params.priority_fee)?,
+        )
     }
 
     fn sweep_fee(&self, _: &ActiveKey, _: usize, tx_params: &crate::TxParams) -> Option<Amount> {
@@ -162,7 +169,10 @@ impl Planner for Ethereum {
 
     fn token_sweep_fee(&self, tx_params: &crate::TxParams) -> Option<Amount> {
         let tx_params: EthereumTxParams = tx_params.read().ok()?;
-        payment_fee(EthereumTxParams { gas: tx_params.gas.saturating_add(TRANSFER_GAS), ..tx_params })
+        payment_fee(EthereumTxParams {
+            gas: tx_params.gas.saturating_add(TRANSFER_GAS),
+            ..tx_params
+        })
     }
 }
 

@@ -226,7 +226,11 @@ impl Gas {
     }
 
     /// The market's prices, raised to what a replacement needs, and limited to what the max fee allows.
-    pub fn within_max_fee(market: Self, replaced: Option<Self>, max_fee: Amount) -> Result<Self, BuildError> {
+    pub fn within_max_fee(
+        market: Self,
+        replaced: Option<Self>,
+        max_fee: Amount,
+    ) -> Result<Self, BuildError> {
         let above_max_fee = |max_fee_per_gas: u128| BuildError::AboveMaxFee {
             fee: Amount::new(max_fee_per_gas.saturating_mul(u128::from(market.limit))),
             max_fee,

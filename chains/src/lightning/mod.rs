@@ -8,9 +8,9 @@
 //! for it.
 
 pub mod gate;
+mod instruction;
 mod invoice;
 mod message;
-mod instruction;
 mod plan;
 #[cfg(test)]
 pub(crate) mod tests;

@@ -2,9 +2,9 @@
 //! share.
 
 use super::{
-    GateAction, GateInstruction, Lightning, LightningTxParams, SignedGateInstruction, invoice,
+    GateAction, GateInstruction, Lightning, LightningTxParams, SignedGateInstruction,
     instruction::{id, message},
-    plan,
+    invoice, plan,
 };
 use crate::{
     AddressError, ChainFamily, PlanError, Planner as _, StuckTransfer, WalletContext,
@@ -116,7 +116,11 @@ fn an_order_pays_the_approved_invoice_and_no_other() {
     let mut withdrawal = approved(&text);
     let max_fee = withdrawal.intent.max_fee;
     let pay = |withdrawal: &ApprovedWithdrawal, invoice: &str, within_s| {
-        order(&withdrawal.wallet_context(), GateAction::Pay { invoice: invoice.to_owned(), max_fee }, within_s)
+        order(
+            &withdrawal.wallet_context(),
+            GateAction::Pay { invoice: invoice.to_owned(), max_fee },
+            within_s,
+        )
     };
     let honest = pay(&withdrawal, &text, 300);
     assert_eq!(withdrawal.judge(honest).unwrap().sign.len(), 1);
@@ -134,7 +138,8 @@ fn an_order_pays_the_approved_invoice_and_no_other() {
     // Money that is approved for an invoice opens no channel to its payee.
     let peer = withdrawal.intent.destination.clone();
     let amount = withdrawal.intent.amount;
-    let opens = order(&withdrawal.wallet_context(), GateAction::Open { peer, amount, max_fee }, 300);
+    let opens =
+        order(&withdrawal.wallet_context(), GateAction::Open { peer, amount, max_fee }, 300);
     refused(withdrawal.judge(opens), ErrorCode::SignerIntentMismatch);
     let mut unasked = ApprovedWithdrawal::on(NETWORK);
     let order = pay(&unasked, &text, 300);
@@ -145,7 +150,11 @@ fn an_order_pays_the_approved_invoice_and_no_other() {
 fn only_the_preimage_proves_a_payment() {
     let invoice = new_invoice(Currency::Regtest, Some(60_000_000), 1);
     let withdrawal = approved(&invoice);
-    let paid = order(&withdrawal.wallet_context(), GateAction::Pay { invoice, max_fee: Amount::new(9) }, 300);
+    let paid = order(
+        &withdrawal.wallet_context(),
+        GateAction::Pay { invoice, max_fee: Amount::new(9) },
+        300,
+    );
     let proven =
         |hash: String| Lightning.check_proof(&paid, &BlockRef { height: 7, hash: hash.into() });
     assert_eq!(proven(hex::encode(PREIMAGE)), Ok(()));

@@ -12,9 +12,8 @@ use crate::{
 };
 use sha2::{Digest, Sha256};
 use strongroom_domain::{
-    Bytes, KeyId, State,
+    Bytes, KeyId, State, approval_message,
     key::{ActiveKey, KeyScheme, Protocol, Proven},
-    approval_message,
 };
 
 mod cosigner;
@@ -76,7 +75,8 @@ pub fn check_proven(
     let (Some(active), Ok(governance)) = (active, state.governance.in_force()) else {
         return Err(ProofOfPossessionError::NoKey);
     };
-    let text = approval_message::proof_of_possession(governance.log, id, proven.epoch, active.proven_as());
+    let text =
+        approval_message::proof_of_possession(governance.log, id, proven.epoch, active.proven_as());
     verify_proof(active, proven.epoch, &text, &proven.signatures)
 }
 

@@ -6,9 +6,8 @@ use bitcoin::{
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Bytes, KeyId, LogId, ProposalId, SignerId,
+    Bytes, KeyId, LogId, ProposalId, SignerId, approval_message,
     key::{ActiveKey, CeremonyPlan, PossessionStatus, Protocol},
-    approval_message,
 };
 
 use super::{ProofOfPossessionError, digest, path, verify_proof};

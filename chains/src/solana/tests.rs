@@ -248,7 +248,8 @@ fn a_move_from_a_clients_address_is_signed_by_both_keys() {
         let client = honest.pays.as_ref().unwrap().from;
         let other = if asset.is_native() { own } else { client };
         let wrong = Transaction { payer: other, ..honest.clone() };
-        let checked = withdrawal.judge_internal_transfer(CLIENT, honest.encode().unwrap().into()).unwrap();
+        let checked =
+            withdrawal.judge_internal_transfer(CLIENT, honest.encode().unwrap().into()).unwrap();
         let mut paths: Vec<_> = checked.sign.iter().map(|payload| payload.path).collect();
         assert_eq!(honest.signers().unwrap()[0], honest.payer);
         paths.sort();

@@ -118,7 +118,8 @@ fn the_first_payment_of_an_address_deploys_its_account() {
     let decoded = Starknet.decode(&withdrawal.wallet_context(), payment).unwrap();
     let hashes = decoded.sign.iter().map(|payload| sign(payload.hash().unwrap()));
     let signatures: Vec<_> = hashes.collect();
-    let signed = Starknet.assemble(withdrawal.wallet_context().sender(), payment, &signatures).unwrap();
+    let signed =
+        Starknet.assemble(withdrawal.wallet_context().sender(), payment, &signatures).unwrap();
     let sent = submission(Network::STARKNET, signed.raw.as_slice()).unwrap();
     let AccountDeployment { deployment, instead } = sent.first.unwrap();
     assert_eq!(deployment["signature"], vectors.first.deployment);

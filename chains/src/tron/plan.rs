@@ -7,7 +7,7 @@
 
 use super::{
     Tron, account, address, token,
-    transaction::{NATIVE_COST, Call, LENGTH_COST, Transaction, mark},
+    transaction::{Call, LENGTH_COST, NATIVE_COST, Transaction, mark},
 };
 use crate::{
     Estimate, Payer, PlanError, PlannedTx, Planner, Sender, StuckTransfer, WalletContext,

@@ -88,7 +88,8 @@ fn transactions_match_those_of_tronweb() {
     let token =
         Transaction { amount: Amount::new(250_000_000), token: Some(call), ..native.clone() };
     let withdrawal = ApprovedWithdrawal::on(Network::TRON);
-    let sender = Sender { network: Network::TRON, key: &withdrawal.key, from: AddressPath::OMNIBUS };
+    let sender =
+        Sender { network: Network::TRON, key: &withdrawal.key, from: AddressPath::OMNIBUS };
     assert_eq!(super::account(sender), Ok(own));
     for (vector, transaction) in ours.iter().zip([native, token]) {
         let Vector { name, unsigned, id, signature } = vector;
@@ -129,10 +130,16 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
     withdrawal.intent.asset = asset;
     let honest = unsigned(&withdrawal.wallet_context(), &withdrawal.intent);
     assert_eq!(withdrawal.judge(honest.clone()).unwrap().sign.len(), 1);
-    let wrong = unsigned(&withdrawal.wallet_context(), &Intent { asset: other, ..withdrawal.intent.clone() });
+    let wrong = unsigned(
+        &withdrawal.wallet_context(),
+        &Intent { asset: other, ..withdrawal.intent.clone() },
+    );
     refused(withdrawal.judge(wrong), ErrorCode::SignerIntentMismatch);
     // The client's address pays for its own moves.
-    let moved = unsigned(&WalletContext { from: CLIENT, ..withdrawal.wallet_context() }, &withdrawal.intent);
+    let moved = unsigned(
+        &WalletContext { from: CLIENT, ..withdrawal.wallet_context() },
+        &withdrawal.intent,
+    );
     let checked = withdrawal.judge_internal_transfer(CLIENT, moved.clone()).unwrap();
     assert_eq!(checked.sign[0].path, Some(CLIENT.into()));
     refused(withdrawal.judge_internal_transfer(CLIENT, honest), ErrorCode::SignerIntentMismatch);
@@ -144,8 +151,10 @@ fn a_token_is_paid_by_its_contract_in_the_policy() {
 fn no_two_transfers_have_the_same_transaction() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::TRON);
     let other = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
-    let other_transaction =
-        unsigned(&WalletContext { transfer: Some(other), ..withdrawal.wallet_context() }, &withdrawal.intent);
+    let other_transaction = unsigned(
+        &WalletContext { transfer: Some(other), ..withdrawal.wallet_context() },
+        &withdrawal.intent,
+    );
     assert_ne!(other_transaction, unsigned(&withdrawal.wallet_context(), &withdrawal.intent));
     refused(withdrawal.judge(other_transaction), ErrorCode::SignerIntentMismatch);
 }

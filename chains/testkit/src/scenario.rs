@@ -7,11 +7,10 @@ use crate::{
     witnesses::witness_secret,
 };
 use strongroom_domain::{
-    Branch, Bytes, Command, Intent, UserId,
+    Branch, Bytes, Command, Intent, UserId, approval_message,
     governance::{Enrollment, GovernanceConfig, Role},
     key::{Proven, RoundPublished},
     policy::Policy,
-    approval_message,
     wallet::Tier,
 };
 use strongroom_domain_testkit::{

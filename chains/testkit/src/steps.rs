@@ -4,12 +4,12 @@ use crate::ids::{ETH, EXTERNAL_ID, LTC, ORDER, TestWallet, signer, transfer, tra
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, Date, ErrorCode,
     Event, Intent, ProposalId, Refusal, UserId,
+    approval_message::{self, Vote},
     deposit::{DepositOrigin, DepositSeen},
     governance::{Role, ServiceAccount, UserChange},
     policy::{Label, Policy},
     proposal::{BookTransfer, Subject},
     signer::{BuildReport, SignerBuild},
-    approval_message::{self, Vote},
     transfer::{AttemptAuthorized, AttemptRefused, AttemptSigned, Confirmed},
     wallet::{AddressDerived, OutPoint, Utxo},
 };
@@ -142,7 +142,8 @@ impl Steps for TestLedger {
 
     fn report_build(&mut self, n: u8, running: SignerBuild, enclave: Option<Bytes>) {
         let (signer, at) = (signer(n), self.now);
-        let signature = sign(&key_of(signer.0), &approval_message::build_report(LOG, signer, &running, at));
+        let signature =
+            sign(&key_of(signer.0), &approval_message::build_report(LOG, signer, &running, at));
         let report = BuildReport { running, enclave, at, signature };
         self.run(Command::ReachSigner { signer, report });
     }
@@ -254,8 +255,7 @@ impl Steps for TestLedger {
     fn confirm_transfer(&mut self, n: u8, paid: u128, fee: u128, change: u128) -> Outcome {
         let stored = self.state.transfers.get(&transfer(n));
         let signed = stored.and_then(|transfer| transfer.attempts()?.signed.as_ref());
-        let transaction =
-            signed.map_or_else(|| "".into(), |signed| signed.transaction.clone());
+        let transaction = signed.map_or_else(|| "".into(), |signed| signed.transaction.clone());
         let outpoint = OutPoint { txid: transaction.clone(), vout: 1 };
         let path = AddressPath { branch: Branch::Change, index: 0 };
         let utxo = (change > 0).then(|| Utxo::new(outpoint, Amount::new(change), path));

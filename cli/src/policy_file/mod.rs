@@ -18,8 +18,8 @@ use strongroom_domain::{
     call::Function,
     policy::{
         ClientRules, ComplianceRules, Destination, GasStation, KeepYears, Label, ListRules,
-        OwnNode, Policy, PriceSource, RuleText, ScreeningOutcome, TimeSpan, TravelRules, OfflineSessionLimits,
-        format_amount, parse_amount,
+        OfflineSessionLimits, OwnNode, Policy, PriceSource, RuleText, ScreeningOutcome, TimeSpan,
+        TravelRules, format_amount, parse_amount,
     },
 };
 

@@ -6,7 +6,7 @@ use std::{
 };
 
 use strongroom_credentials::approval_key::ApprovalKey;
-use strongroom_domain::{price::Quoted, approval_message};
+use strongroom_domain::{approval_message, price::Quoted};
 use strongroom_secrets::{IfExists, Secret, write_durably};
 
 use super::*;
@@ -30,7 +30,8 @@ fn serve() -> String {
                 _ => "200 OK",
             };
             let padding = " ".repeat(if path == "/long" { MAX_RESPONSE_BYTES } else { 0 });
-            let response = format!("HTTP/1.1 {status}\r\nConnection: close\r\n\r\n{PRICES}{padding}");
+            let response =
+                format!("HTTP/1.1 {status}\r\nConnection: close\r\n\r\n{PRICES}{padding}");
             // Writing fails if the client has had enough.
             let _ = stream.write_all(response.as_bytes());
         }
@@ -78,7 +79,11 @@ async fn a_bad_source_gets_no_new_price_and_stops_no_other() {
     assert_eq!(priced, ["ethereum/dated", "ethereum/good", "ethereum/once"]);
     let good = &first["ethereum/good"];
     assert_eq!(good.minor_units, Amount::new(110));
-    assert!(approval_message::verify(&public, &approval_message::price(&Quote::from(good)), &good.signature));
+    assert!(approval_message::verify(
+        &public,
+        &approval_message::price(&Quote::from(good)),
+        &good.signature
+    ));
     assert!(first["ethereum/dated"].at.to_string().starts_with("2023-11-14T22:13:20"));
 
     feed.renew(&key).await.unwrap();

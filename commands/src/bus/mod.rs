@@ -30,8 +30,9 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Actor, Command, ErrorCode, ProposalId, Refusal, State, Timestamp, UserId, proposal_context,
+    Actor, Command, ErrorCode, ProposalId, Refusal, State, Timestamp, UserId,
     approval_message::{self, Vote},
+    proposal_context,
 };
 use strongroom_store::{AppendLog, Position, ReadError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -206,7 +207,10 @@ impl Bus {
 
     /// Returns the outcome of an earlier request with this key, or `None` if there was none. If
     /// that request was refused, returns the refusal as an error again.
-    pub async fn stored_outcome(&self, key: &IdempotencyKey) -> Result<Option<Outcome>, CommandError> {
+    pub async fn stored_outcome(
+        &self,
+        key: &IdempotencyKey,
+    ) -> Result<Option<Outcome>, CommandError> {
         let Some(stored) = self.0.log.outcome(&key.caller, &key.key).await? else {
             return Ok(None);
         };

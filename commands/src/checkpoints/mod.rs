@@ -54,7 +54,11 @@ pub struct CheckpointSettings {
 
 impl Default for CheckpointSettings {
     fn default() -> Self {
-        Self { every: Duration::from_secs(1), entries: 256, witness_timeout: Duration::from_secs(5) }
+        Self {
+            every: Duration::from_secs(1),
+            entries: 256,
+            witness_timeout: Duration::from_secs(5),
+        }
     }
 }
 
@@ -188,8 +192,9 @@ impl Checkpoints {
         };
         let reached = shared.reach(position, shared.on_disk.subscribe(), covers).await?;
         let published = self.published().filter(|_| reached);
-        published
-            .ok_or_else(|| shared.not_witnessed(position, "witnesses are still being asked".to_owned()))
+        published.ok_or_else(|| {
+            shared.not_witnessed(position, "witnesses are still being asked".to_owned())
+        })
     }
 
     /// The newest checkpoint on disk.
@@ -203,8 +208,10 @@ impl Checkpoints {
         let checkpoint_cache = &self.0.checkpoint_cache;
         let (newest, _) = checkpoint_cache.subscribe().borrow().after(0);
         let first = newest.front().map_or(u64::MAX, |checkpoint| checkpoint.head.size);
-        let earlier =
-            checkpoint_cache.earlier(position).into_iter().filter(|checkpoint| checkpoint.head.size < first);
+        let earlier = checkpoint_cache
+            .earlier(position)
+            .into_iter()
+            .filter(|checkpoint| checkpoint.head.size < first);
         earlier.chain(newest).collect()
     }
 

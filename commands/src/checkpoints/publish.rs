@@ -8,7 +8,7 @@
 
 use super::{Shared, round};
 use crate::jobs::{blocking, gathering_time};
-use crate::worker::{Job, Next, StepError, StateReason, Wakeup, after};
+use crate::worker::{Job, Next, StateReason, StepError, Wakeup, after};
 use std::{
     fmt,
     sync::{Arc, atomic::Ordering},
@@ -113,7 +113,9 @@ impl Publisher {
             if needs_cosignatures { settings.every.min(RENEWAL_INTERVAL) } else { settings.every };
         let delay = every.saturating_sub(since_last);
         if !needs_new_entry && unwitnessed < settings.entries && !delay.is_zero() {
-            return Ok(Next::Wait(StateReason::new("the next round").until(after(bus.now(), delay))));
+            return Ok(Next::Wait(
+                StateReason::new("the next round").until(after(bus.now(), delay)),
+            ));
         }
         // A round takes about as much processor time as a whole withdrawal. So on a busy log, more callers share it.
         if let Some(pause) = gathering_time(unwitnessed).checked_sub(since_last) {

@@ -24,24 +24,24 @@
 //! - Payments in blocks below the configured birth height.
 //! - Blocks that a lying node hides. The node's client only notices another chain.
 
+mod block_history;
 mod cursor;
 mod recent;
 mod skipped;
 #[cfg(test)]
 mod tests;
-mod block_history;
 
 pub use cursor::{Cursor, CursorStore};
 
 use self::{
-    recent::{RecentDeposits, confirmed_payments, is_finalized, seen_on_chain, finalized_after},
-    skipped::{MAX_SKIPPED, Skipped},
     block_history::BlockHistory,
+    recent::{RecentDeposits, confirmed_payments, finalized_after, is_finalized, seen_on_chain},
+    skipped::{MAX_SKIPPED, Skipped},
 };
 use crate::{
     Bus, ChainNodes, CommandError, Request,
     lookup::confirmations,
-    worker::{Job, Next, StepError, StateReason, Wakeup, WorkerHandle, after},
+    worker::{Job, Next, StateReason, StepError, Wakeup, WorkerHandle, after},
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -213,7 +213,8 @@ impl Reader<'_> {
         let is_finished = memory.finished_tip.as_ref() == Some(&tip);
         if !is_finished {
             self.step_back_to_the_chain(&mut memory.block_history, &tip).await?;
-            let last = memory.block_history.last().map(|last| last.height).max(memory.recent.last());
+            let last =
+                memory.block_history.last().map(|last| last.height).max(memory.recent.last());
             if let Some(height) = last.filter(|height| *height > tip.height) {
                 nodes.forget_tip(self.network);
                 let reason = format!("the node is behind: it lacks block {height}, read before");
@@ -583,7 +584,8 @@ impl Reader<'_> {
         // Our own internal transfer is nobody's deposit, and no reorg undoes a finalized one.
         let own = DepositId::derive(self.network, DepositSeen::transaction(place));
         let is_over = |state: &State| {
-            state.moved.contains(&own) || matches!(state.deposits.get(&id), Some(Deposit::Finalized))
+            state.moved.contains(&own)
+                || matches!(state.deposits.get(&id), Some(Deposit::Finalized))
         };
         if self.bus().read(is_over) {
             return Ok(None);

@@ -90,9 +90,9 @@ impl RecentDeposits {
 /// The details of a deposit that is on the chain, as far as the log knows.
 pub(super) fn seen_on_chain(deposit: &Deposit) -> Option<&strongroom_domain::deposit::DepositSeen> {
     match deposit {
-        Deposit::Confirming(seen) | Deposit::PendingScreening { seen, .. } | Deposit::Credited(seen) => {
-            Some(seen)
-        }
+        Deposit::Confirming(seen)
+        | Deposit::PendingScreening { seen, .. }
+        | Deposit::Credited(seen) => Some(seen),
         Deposit::Unknown | Deposit::Reverted(_) | Deposit::Finalized => None,
     }
 }
@@ -100,7 +100,9 @@ pub(super) fn seen_on_chain(deposit: &Deposit) -> Option<&strongroom_domain::dep
 /// The height of a deposit's block. `None` if the deposit is finalized or undone, and needn't be watched.
 fn watched_height(deposit: &Deposit, tip: u64, depth: u64) -> Option<u64> {
     match deposit {
-        Deposit::Confirming(seen) | Deposit::PendingScreening { seen, .. } => Some(seen.block.height),
+        Deposit::Confirming(seen) | Deposit::PendingScreening { seen, .. } => {
+            Some(seen.block.height)
+        }
         Deposit::Credited(seen) => {
             let height = seen.block.height;
             (!is_finalized(height, tip, depth)).then_some(height)

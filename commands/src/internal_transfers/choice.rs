@@ -174,12 +174,14 @@ impl Choosing<'_> {
         match (self.fee)(asset, self.key, 0).filter(|fee| *fee <= max_cost) {
             None => Choice::TooExpensive,
             Some(fee) if fee > gas && own_pays => Choice::Needs(fee, AddressPath::OMNIBUS),
-            Some(fee) if fee > gas => match balance.last.filter(|_| address != AddressPath::OMNIBUS) {
-                Some(deposit) => {
-                    self.send_gas(GasReceiver { address, deposit }, fee, gas, own_free)
+            Some(fee) if fee > gas => {
+                match balance.last.filter(|_| address != AddressPath::OMNIBUS) {
+                    Some(deposit) => {
+                        self.send_gas(GasReceiver { address, deposit }, fee, gas, own_free)
+                    }
+                    None => Choice::Needs(fee, address),
                 }
-                None => Choice::Needs(fee, address),
-            },
+            }
             Some(_) => Choice::Move(Load {
                 from: address,
                 asset,

@@ -119,7 +119,9 @@ fn step_with(state: &State, fee: Option<Fee<'_>>, memory: &InternalTransferScrat
 
 fn swept(step: Step) -> InternalRequested {
     let Step::Execute(command) = step else { panic!("it executes nothing") };
-    let Command::RequestInternalTransfer(requested) = *command else { panic!("it asks for no move") };
+    let Command::RequestInternalTransfer(requested) = *command else {
+        panic!("it asks for no move")
+    };
     requested
 }
 
@@ -320,7 +322,8 @@ fn an_alert_says_that_the_gas_account_is_low_before_it_is_empty() {
     let state = rotated(100);
     let limits = InternalTransferLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
     let says = |total: u128| {
-        let limits = InternalTransferLimits { rotation: None, total: Amount::new(total), ..limits.clone() };
+        let limits =
+            InternalTransferLimits { rotation: None, total: Amount::new(total), ..limits.clone() };
         let step = wait_with_gas_alert(
             &state,
             active_wallet(&state, OLD).unwrap(),

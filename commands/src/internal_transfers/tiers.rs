@@ -3,15 +3,16 @@
 //! wallet's quorum for a refill up to `keep`.
 
 use super::{
-    Load, RETRY_INTERVAL, Step, StepInput,
+    Load, RETRY_INTERVAL, Step, StepInput, active_wallet,
     choice::{MAX_CANDIDATES, max_utxos},
-    derive_address, active_wallet, key_of, needs_native_asset, own_intent, own_path, request_internal_transfer,
+    derive_address, key_of, needs_native_asset, own_intent, own_path, request_internal_transfer,
     too_expensive,
 };
 use crate::worker::{StateReason, after};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    AddressPath, Amount, Asset, Command, Intent, InternalTransferLimits, ProposalId, Refusal, State, WalletId,
+    AddressPath, Amount, Asset, Command, Intent, InternalTransferLimits, ProposalId, Refusal,
+    State, WalletId,
     governance::Role,
     is_being_refilled, is_excess_moving, max_balance_of, max_internal_transfer_cost,
     policy::{MaxBalance, RuleEffect},
@@ -19,12 +20,20 @@ use strongroom_domain::{
 };
 
 /// Whether a wallet has too much or too little of anything.
-pub(super) fn is_out_of_range(state: &State, wallet: WalletId, active_wallet: &ActiveWallet) -> bool {
+pub(super) fn is_out_of_range(
+    state: &State,
+    wallet: WalletId,
+    active_wallet: &ActiveWallet,
+) -> bool {
     !assets_out_of_range(state, wallet, active_wallet).is_empty()
 }
 
 /// Returns the assets of which a wallet has too much or too little.
-fn assets_out_of_range(state: &State, wallet: WalletId, active_wallet: &ActiveWallet) -> BTreeSet<Asset> {
+fn assets_out_of_range(
+    state: &State,
+    wallet: WalletId,
+    active_wallet: &ActiveWallet,
+) -> BTreeSet<Asset> {
     let Ok(governance) = state.governance.in_force() else { return BTreeSet::new() };
     // A wallet on our own Lightning node has a max balance only to limit what the node may get.
     if active_wallet.network.has_own_node() {
@@ -38,13 +47,14 @@ fn assets_out_of_range(state: &State, wallet: WalletId, active_wallet: &ActiveWa
     let mut assets = active_wallet.funds.assets(active_wallet.network.native_asset());
     assets.extend(named);
     assets.retain(|asset| {
-        governance.policy.max_balance(wallet, (active_wallet.network, active_wallet.tier), *asset).is_some_and(
-            |max_balance| {
+        governance
+            .policy
+            .max_balance(wallet, (active_wallet.network, active_wallet.tier), *asset)
+            .is_some_and(|max_balance| {
                 let is_low = active_wallet.funds.total(*asset) < max_balance.low;
                 active_wallet.funds.free(*asset) > max_balance.max
                     || (is_low && !is_being_refilled(state, wallet, *asset))
-            },
-        )
+            })
     });
     assets
 }
@@ -87,7 +97,8 @@ fn step_for_asset(input: &StepInput<'_>, asset: Asset) -> Result<Option<Step>, R
     }
     let next_refill = memory.refill.map(|last_refill| after(last_refill, RETRY_INTERVAL));
     if let Some(next_refill) = next_refill.filter(|next_refill| now < *next_refill) {
-        let wait = StateReason::new("it runs low, although a refill was asked for").until(next_refill);
+        let wait =
+            StateReason::new("it runs low, although a refill was asked for").until(next_refill);
         let action = "approve a refill, or propose a policy in which the wallet keeps more";
         return Ok(Some(Step::Wait(wait.alert(Role::Initiator, action))));
     }
@@ -102,7 +113,9 @@ fn move_excess(
     let StepInput { state, wallet, active_wallet: from, .. } = *input;
     let asset = max_balance.asset;
     if is_excess_moving(state, wallet, max_balance) {
-        return Ok(Step::Wait(StateReason::new("an internal transfer to the colder wallet that is not over")));
+        return Ok(Step::Wait(StateReason::new(
+            "an internal transfer to the colder wallet that is not over",
+        )));
     }
     let Some(fee) = input.fee else { return Ok(Step::AskPrice(from.network)) };
     let key = key_of(state, from)?;
@@ -117,10 +130,13 @@ fn move_excess(
         Funds::Balance(_) => (Vec::new(), excess),
     };
     if amount.is_zero() {
-        return Ok(Step::Wait(StateReason::new("what is above the max balance is in UTXOs with tokens")));
+        return Ok(Step::Wait(StateReason::new(
+            "what is above the max balance is in UTXOs with tokens",
+        )));
     }
     let max_cost = limits.max_fee.min(limits.budget.left(limits.total));
-    let max_fee = if asset.is_native() { max_cost.min(max_internal_transfer_cost(amount)) } else { max_cost };
+    let max_fee =
+        if asset.is_native() { max_cost.min(max_internal_transfer_cost(amount)) } else { max_cost };
     let cost = fee(asset, key, utxos.len()).filter(|cost| *cost <= max_fee);
     let Some(cost) = cost else { return Ok(too_expensive(limits)) };
     if !asset.is_native() && from.funds.free(from.network.native_asset()) < max_fee {

@@ -138,7 +138,8 @@ impl Proofs {
         cosigners: &[(SignerId, usize)],
         verify: impl Fn(usize, Bytes) -> Result<T, String>,
     ) -> Result<Responses<T>, Stop> {
-        let position = self.checkpoints.wait_for_witnessed_head(active.plan.key).await.map_err(wait)?;
+        let position =
+            self.checkpoints.wait_for_witnessed_head(active.plan.key).await.map_err(wait)?;
         let requests = cosigners.iter().map(|(signer, _)| self.sign_alone(*signer, work, position));
         let responses = join_all(requests.collect::<Vec<_>>()).await;
         let mut signatures = Vec::new();

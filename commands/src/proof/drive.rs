@@ -3,7 +3,7 @@
 use super::{Proofs, unproven_key};
 use crate::{
     signers::session::{SessionError, SigningSession, describe_failure},
-    worker::{Job, Next, StepError, StateReason, Wakeup},
+    worker::{Job, Next, StateReason, StepError, Wakeup},
 };
 use std::{collections::BTreeSet, time::Duration};
 use strongroom_chains::{
@@ -11,11 +11,10 @@ use strongroom_chains::{
     proof_of_possession::{payload, verify_proof},
 };
 use strongroom_domain::{
-    Bytes, Command, KeyId, SignerId, Stream,
+    Bytes, Command, KeyId, SignerId, Stream, approval_message,
     governance::Role,
     key::{ActiveKey, KeyScheme, Proven},
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
-    approval_message,
 };
 use uuid::Uuid;
 
@@ -85,7 +84,8 @@ impl Proofs {
         let log =
             self.bus.read(|state| state.governance.in_force().map(|governance| governance.log));
         let log = log.map_err(wait)?;
-        let text = approval_message::proof_of_possession(log, key, active.epoch, active.proven_as());
+        let text =
+            approval_message::proof_of_possession(log, key, active.epoch, active.proven_as());
         if active.plan.protocol.scheme() == KeyScheme::Multisig {
             return self.prove_by_cosigners(active, &text).await;
         }

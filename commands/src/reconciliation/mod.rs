@@ -23,7 +23,7 @@ pub use coverage::Coverage;
 use crate::{
     Bus, ChainNodes,
     lookup::confirmations,
-    worker::{Job, Next, StepError, StateReason, Wakeup, after},
+    worker::{Job, Next, StateReason, StepError, Wakeup, after},
 };
 use std::{
     collections::BTreeMap,
@@ -244,7 +244,8 @@ impl Job for Reconciliation {
         // The lock is held until the discrepancies are recorded.
         let late = self.late_blocks(item).await;
         if late.as_deref().copied() != memory.late {
-            let wait = StateReason::new("an old block was read during the comparison, which is repeated");
+            let wait =
+                StateReason::new("an old block was read during the comparison, which is repeated");
             return Ok(self.unfinished(item, wait.until(after(self.bus.now(), LOOK_AGAIN))));
         }
         let is_repeated = |kind: &DiscrepancyKind| {

@@ -72,8 +72,7 @@ impl Signers {
 
     /// Raises an alert if the log lacks the signer's report, or if its build is not admitted.
     pub(super) fn check_build(&self, signer: SignerId) -> Next {
-        let problem =
-            self.0.peers.get(&signer).and_then(|peer| peer.heard_build().problem.clone());
+        let problem = self.0.peers.get(&signer).and_then(|peer| peer.heard_build().problem.clone());
         if let Some(problem) = problem {
             let reason = format!("the log lacks the report of what the signer runs: {problem}");
             let action = "check the signer's clock and its log file (docs/operate/builds.md)";

@@ -6,9 +6,8 @@ use crate::Bus;
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use std::{io::Write, sync::Arc, time::Duration};
 use strongroom_domain::{
-    Bytes, Head, SignerId,
+    Bytes, Head, SignerId, approval_message,
     protocol::{SignedHead, SignerRequest, SignerResponse},
-    approval_message,
 };
 use strongroom_eventlog::{HashChain, export::ExportWriter};
 use strongroom_transport::TlsKey;
@@ -38,7 +37,8 @@ pub(super) fn sign_head(
         let governance = state.governance.in_force().map_err(|refusal| refusal.reason)?;
         Ok::<_, String>((governance.log, governance.rollbacks, governance.log_key.clone()))
     })?;
-    let signature = head_signer.sign_head(&log_key, &approval_message::head(log, name_number, head))?;
+    let signature =
+        head_signer.sign_head(&log_key, &approval_message::head(log, name_number, head))?;
     Ok(SignedHead { name_number, head, signature })
 }
 

@@ -93,7 +93,12 @@ impl Signers {
     }
 
     /// Remembers a request that has just ended, if it asks to sign for a transfer.
-    pub(super) fn remember_request(&self, signer: SignerId, request: &SignerRequest, began: Timestamp) {
+    pub(super) fn remember_request(
+        &self,
+        signer: SignerId,
+        request: &SignerRequest,
+        began: Timestamp,
+    ) {
         let (transfer, round) = if let SignerRequest::SignAlone { transfer, .. } = request {
             (*transfer, None)
         } else if let SignerRequest::Step {

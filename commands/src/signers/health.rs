@@ -3,7 +3,7 @@
 //! isn't asked for signatures until it says that it can use the key.
 
 use super::{Signers, peer::SignerConnection};
-use crate::worker::{Job, Next, StepError, StateReason, Wakeup, after};
+use crate::worker::{Job, Next, StateReason, StepError, Wakeup, after};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -67,11 +67,7 @@ impl Job for SignerHealth {
             None => {
                 // A wrong clock also keeps the report out of the log, so the alert about the clock comes first.
                 let next = self.0.check_connection(item.signer)?;
-                Ok(if matches!(next, Next::Done) {
-                    self.0.check_build(item.signer)
-                } else {
-                    next
-                })
+                Ok(if matches!(next, Next::Done) { self.0.check_build(item.signer) } else { next })
             }
             Some(key) => self.0.check_key(item.signer, key).await,
         }
@@ -127,7 +123,9 @@ impl Signers {
     }
 
     fn check_connection(&self, signer: SignerId) -> Result<Next, StepError> {
-        let Some(peer) = self.0.peers.get(&signer) else { return Ok(self.check_offline_sessions(signer)) };
+        let Some(peer) = self.0.peers.get(&signer) else {
+            return Ok(self.check_offline_sessions(signer));
+        };
         let alert = |reason: &str, action: &str| {
             Ok(Next::Wait(StateReason::new(reason).alert(Role::Administrator, action)))
         };

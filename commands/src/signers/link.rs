@@ -85,9 +85,13 @@ impl Link {
     }
 
     /// Sends a request and waits for the response.
-    pub(super) async fn request(&self, signer_request: &SignerRequest) -> Result<SignerResponse, LinkError> {
+    pub(super) async fn request(
+        &self,
+        signer_request: &SignerRequest,
+    ) -> Result<SignerResponse, LinkError> {
         let unsendable = |error: String| LinkError::Unsendable(error);
-        let body = serde_json::to_vec(signer_request).map_err(|error| unsendable(error.to_string()))?;
+        let body =
+            serde_json::to_vec(signer_request).map_err(|error| unsendable(error.to_string()))?;
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let frame = encode(id, &body).map_err(|error| unsendable(error.to_string()))?;
         let (response_tx, response_rx) = oneshot::channel();

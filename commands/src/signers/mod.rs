@@ -1,6 +1,7 @@
 //! Connects to the signers. The server pushes the log to each of them, and sends a request only once
 //! the signer has read far enough. It compares the head that a signer reports with its own log.
 
+pub(crate) mod builds;
 mod copies;
 mod error;
 mod figures;
@@ -8,7 +9,6 @@ mod health;
 mod link;
 mod offline;
 mod peer;
-pub(crate) mod builds;
 mod push;
 pub(crate) mod session;
 mod turns;
@@ -88,7 +88,12 @@ impl Signers {
             let peer = Peer::new(tls_key, endpoint, Arc::clone(&changed));
             let peer = Arc::new(peer);
             let head_signer = Arc::clone(head_signer);
-            tasks.spawn(push::keep(Arc::clone(&peer), bus.clone(), checkpoint_cache.clone(), head_signer));
+            tasks.spawn(push::keep(
+                Arc::clone(&peer),
+                bus.clone(),
+                checkpoint_cache.clone(),
+                head_signer,
+            ));
             peers.insert(signer, peer);
         }
         Self(Arc::new(Inner {

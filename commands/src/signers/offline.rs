@@ -2,7 +2,7 @@
 //! the last offline session that the log has. Jobs that need a response which isn't there wait for custodians.
 
 use super::{SignerCallError, Signers, is_temporary};
-use crate::worker::{Next, StepError, StateReason};
+use crate::worker::{Next, StateReason, StepError};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{MutexGuard, PoisonError},
@@ -42,7 +42,9 @@ impl Signers {
             let governance = state.governance.in_force().ok();
             governance.filter(|governance| governance.is_offline(signer))?;
             let offline_session = last_offline_session(state, signer);
-            let response = offline_session.and_then(|offline_session| offline_session.response_to(request)).cloned();
+            let response = offline_session
+                .and_then(|offline_session| offline_session.response_to(request))
+                .cloned();
             Some((offline_session.map_or(0, |offline_session| offline_session.number), response))
         })?;
         let reason = match response {
@@ -59,8 +61,11 @@ impl Signers {
     /// Whether custodians must visit the signer before it can respond.
     pub(crate) fn needs_offline_session(&self, signer: SignerId) -> bool {
         let insufficient_offline_session = self.awaited().get(&signer).copied();
-        let number = |state: &State| last_offline_session(state, signer).map_or(0, |offline_session| offline_session.number);
-        insufficient_offline_session.is_some_and(|offline_session| offline_session == self.0.bus.read(number))
+        let number = |state: &State| {
+            last_offline_session(state, signer).map_or(0, |offline_session| offline_session.number)
+        };
+        insufficient_offline_session
+            .is_some_and(|offline_session| offline_session == self.0.bus.read(number))
     }
 
     /// Ends a step in which these signers didn't do all that is needed: it is tried again soon, or
@@ -72,7 +77,8 @@ impl Signers {
             return Err(StepError::Unavailable(reason));
         }
         let names = awaiting_session.join(", ");
-        let action = format!("visit these offline signers (docs/operate/offline-session.md): {names}");
+        let action =
+            format!("visit these offline signers (docs/operate/offline-session.md): {names}");
         Ok(Next::Wait(StateReason::new(reason).alert(Role::KeyCustodian, action).shared(names)))
     }
 

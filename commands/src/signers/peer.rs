@@ -1,7 +1,7 @@
 //! What the server knows of one signer, and how it connects to it. The governance configuration must name the
 //! signer's identity key.
 
-use super::{SignerCallError, SignerEndpoint, link::Link, builds::HeardBuild};
+use super::{SignerCallError, SignerEndpoint, builds::HeardBuild, link::Link};
 use rustls::pki_types::ServerName;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -5,10 +5,10 @@
 //! for up to a tenth of a second, unless a request or a checkpoint needs them.
 
 use super::{
+    builds::record_report,
     copies::{HeadSigner, sign_head},
     link::Link,
     peer::{Peer, SignerConnection},
-    builds::record_report,
     witness::has_other_log,
 };
 use crate::{
@@ -73,7 +73,8 @@ pub(super) async fn keep(
     let mut last_reason = String::new();
     loop {
         let mut reached = false;
-        let Err(end) = session(&peer, &bus, &checkpoint_cache, head_signer.as_ref(), &mut reached).await;
+        let Err(end) =
+            session(&peer, &bus, &checkpoint_cache, head_signer.as_ref(), &mut reached).await;
         let reason = end.to_string();
         let signer = peer.signer;
         if reached || reason != last_reason {
@@ -126,8 +127,16 @@ async fn session(
     let last = 0;
     let seen_checkpoint = 0;
     let is_following = false;
-    let conversation =
-        Conversation { peer, bus, link: &link, updates, unsent, last, seen_checkpoint, is_following };
+    let conversation = Conversation {
+        peer,
+        bus,
+        link: &link,
+        updates,
+        unsent,
+        last,
+        seen_checkpoint,
+        is_following,
+    };
     let ended = conversation.run(checkpoint_cache, head_signer, reached).await;
     link.close("the session is over");
     ended

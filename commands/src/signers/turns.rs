@@ -68,7 +68,8 @@ impl Signers {
         threshold: usize,
     ) -> Option<Vec<SignerId>> {
         let able_signers = self.able_signers(key);
-        let able: Vec<_> = participants.iter().copied().filter(|id| able_signers.contains(id)).collect();
+        let able: Vec<_> =
+            participants.iter().copied().filter(|id| able_signers.contains(id)).collect();
         self.turns().entry(key).or_default().choose(&able, threshold)
     }
 

@@ -55,7 +55,9 @@ impl SignerWitness {
             SignerResponse::Corrupt { reason, .. } => {
                 CosignOutcome::Refused(format!("corrupt: {reason}"))
             }
-            _ => CosignOutcome::Refused("it sent a response that doesn't fit the request".to_owned()),
+            _ => {
+                CosignOutcome::Refused("it sent a response that doesn't fit the request".to_owned())
+            }
         }
     }
 }

@@ -3,7 +3,7 @@
 //! gathered again.
 
 use super::{Transfers, plan::build_first_attempt, trusted_participants};
-use crate::worker::{Next, StepError, StateReason, after};
+use crate::worker::{Next, StateReason, StepError, after};
 use std::collections::BTreeSet;
 use strongroom_chains::{Estimate, Payer, PlannedTx, TxParams, planner};
 use strongroom_domain::{
@@ -105,7 +105,8 @@ impl Transfers {
         let signers = self.first_signers(&payer.key, &participants)?;
         let tx_params = self.nodes.tx_params(request.intent.network()).await?;
         let estimate = Estimate::Succeeds { gas: 0 };
-        let planned = build_first_attempt(&self.nodes, &payer, &request, &estimate, &tx_params).await;
+        let planned =
+            build_first_attempt(&self.nodes, &payer, &request, &estimate, &tx_params).await;
         let (PlannedTx { unsigned, fee }, spends) =
             planned.map_err(|error| StepError::Unavailable(error.to_string()))?;
         let Spends::Utxos(utxos) = spends else {

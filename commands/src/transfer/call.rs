@@ -88,7 +88,9 @@ impl Transfers {
         match transfer.attempts() {
             None => self.fail(id, reason, Vec::new()).await.map(Some),
             // Its cancellation is under way.
-            Some(attempts) if attempts.returns.is_some() || attempts.is_cancellation_approved() => Ok(None),
+            Some(attempts) if attempts.returns.is_some() || attempts.is_cancellation_approved() => {
+                Ok(None)
+            }
             Some(attempts) => self.give_up(id, attempts, reason, signing).await.map(Some),
         }
     }
@@ -140,7 +142,9 @@ impl Transfers {
         if !self.bus.read(|state| lacks_grant(state, intent)) {
             return Ok(None);
         }
-        request_internal_transfer(&self.bus, &self.nodes, intent.network, intent.transfer).await.map(Some)
+        request_internal_transfer(&self.bus, &self.nodes, intent.network, intent.transfer)
+            .await
+            .map(Some)
     }
 
     /// Returns an alert if a call in this block took other tokens than were approved, or another amount.
@@ -151,7 +155,8 @@ impl Transfers {
         block: &BlockRef,
     ) -> Result<Option<Next>, StepError> {
         let tokens = self.bus.read(State::tokens);
-        let caller = self.bus.read(|state| address_at(state, intent.wallet, AddressPath::OMNIBUS))?;
+        let caller =
+            self.bus.read(|state| address_at(state, intent.wallet, AddressPath::OMNIBUS))?;
         let node = self.node(intent.network)?;
         let taken = node.tokens_taken(&caller, transaction, block, &tokens).await?;
         let mut approved = AssetAmounts::from([(intent.asset, intent.amount)]);

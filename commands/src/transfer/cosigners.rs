@@ -16,7 +16,7 @@ use super::{
 use crate::{
     ChainNodes, lookup,
     signers::builds::ADMIT_OR_UPDATE,
-    worker::{Next, StepError, StateReason},
+    worker::{Next, StateReason, StepError},
 };
 use futures::future::join_all;
 use std::{
@@ -268,7 +268,8 @@ impl Transfers {
         let mut attempt = stored.parse().map_err(|error| StepError::Failed(error.to_string()))?;
         let trusted = self.bus.read(|state| trusted_participants(state, &stored.key));
         if attempt.missing_cosigners() > 0
-            && let Some(next) = self.follow_participants(id, attempts, &stored.key, &trusted).await?
+            && let Some(next) =
+                self.follow_participants(id, attempts, &stored.key, &trusted).await?
         {
             return Ok(next);
         }

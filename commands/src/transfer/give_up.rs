@@ -5,11 +5,10 @@ use super::{Transfers, replace::leaves_gap, sign::Signing};
 use crate::worker::{Next, StepError, after};
 use futures::future::join_all;
 use strongroom_domain::{
-    ErrorCode, Refusal, SignerId, TransferId,
+    ErrorCode, Refusal, SignerId, TransferId, approval_message,
     audit::check_member,
     check_request_frozen, check_trusted,
     protocol::{SignerRequest, SignerResponse},
-    approval_message,
     transfer::{Abstention, Attempts, ReturnPurpose},
 };
 

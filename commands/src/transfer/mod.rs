@@ -48,7 +48,7 @@ use crate::{
     checkpoints::Checkpoints,
     screenings::wait_for_observers,
     signers::Signers,
-    worker::{Job, Next, StepError, StateReason, Wakeup, after},
+    worker::{Job, Next, StateReason, StepError, Wakeup, after},
 };
 use std::{
     collections::BTreeMap,
@@ -276,14 +276,25 @@ impl Transfers {
     }
 
     /// Returns the wait for the end of a freeze that covers the transfer.
-    fn frozen(&self, request: &TransferRequest, returns: Option<ReturnPurpose>) -> Option<StateReason> {
+    fn frozen(
+        &self,
+        request: &TransferRequest,
+        returns: Option<ReturnPurpose>,
+    ) -> Option<StateReason> {
         let refusal = self.bus.read(|state| check_request_frozen(state, request, returns)).err()?;
-        Some(StateReason::new(refusal.to_string()).alert(Role::Initiator, "propose to lift the freeze"))
+        Some(
+            StateReason::new(refusal.to_string())
+                .alert(Role::Initiator, "propose to lift the freeze"),
+        )
     }
 
     /// Returns the wait for a result of compliance that has become too old, or is not clear any
     /// more. A batch waits for those of its members. A cancellation needs none.
-    fn uncleared(&self, request: &TransferRequest, returns: Option<ReturnPurpose>) -> Option<StateReason> {
+    fn uncleared(
+        &self,
+        request: &TransferRequest,
+        returns: Option<ReturnPurpose>,
+    ) -> Option<StateReason> {
         if returns == Some(ReturnPurpose::Cancellation) || request.internal.is_some() {
             return None;
         }
@@ -303,7 +314,10 @@ impl Transfers {
         let request = transfer.request().filter(|_| needs_signers)?;
         // The next attempt of a canceled transfer is a cancellation, whatever the current one is.
         let returns = transfer.attempts().and_then(|attempts| {
-            attempts.cancellation_approved_by.map(|_| ReturnPurpose::Cancellation).or(attempts.returns)
+            attempts
+                .cancellation_approved_by
+                .map(|_| ReturnPurpose::Cancellation)
+                .or(attempts.returns)
         });
         if let Some(wait) =
             self.frozen(request, returns).or_else(|| self.uncleared(request, returns))

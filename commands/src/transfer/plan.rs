@@ -10,7 +10,7 @@ use crate::{
     chain_nodes::no_node,
     lookup::{self, active_wallet},
     signers::builds::ADMIT_OR_UPDATE,
-    worker::{Next, StepError, StateReason},
+    worker::{Next, StateReason, StepError},
 };
 use futures::poll;
 use std::{
@@ -58,7 +58,9 @@ pub(super) async fn build_first_attempt(
     let planned = if is_multisig(&payer.key) {
         plan_multisig(nodes, payer, request, tx_params).await?
     } else {
-        planner(network).map_err(PlanError::impossible)?.plan(payer, request, estimate, tx_params)?
+        planner(network)
+            .map_err(PlanError::impossible)?
+            .plan(payer, request, estimate, tx_params)?
     };
     let node = nodes.node(network).ok_or_else(|| PlanError::not_yet(no_node(network)))?;
     let (PlannedTx { unsigned, .. }, _) = &planned;
@@ -110,7 +112,8 @@ impl Transfers {
         {
             return Ok(next);
         }
-        let planned = build_first_attempt(&self.nodes, &payer, request, &estimate, &tx_params).await;
+        let planned =
+            build_first_attempt(&self.nodes, &payer, request, &estimate, &tx_params).await;
         let (PlannedTx { unsigned, fee }, spends) = match planned {
             Ok(planned) => planned,
             Err(plan_error) => {
@@ -139,7 +142,11 @@ impl Transfers {
     }
 
     /// Waits with an alert if some participants run a build that isn't admitted, and the others are too few to sign.
-    pub(super) fn too_few_admitted(&self, key: &ActiveKey, participants: &[SignerId]) -> Option<StateReason> {
+    pub(super) fn too_few_admitted(
+        &self,
+        key: &ActiveKey,
+        participants: &[SignerId],
+    ) -> Option<StateReason> {
         let admitted = self.signers.admitted(participants).len();
         let needed = usize::from(key.plan.threshold).saturating_sub(key.cosigners.len());
         if admitted == participants.len() || admitted >= needed {
@@ -233,7 +240,8 @@ impl Transfers {
             | PlanError::Impossible(reason)
                 if brings_gas =>
             {
-                let action = "wait for lower fees, or pay the native asset to the wallet's omnibus address";
+                let action =
+                    "wait for lower fees, or pay the native asset to the wallet's omnibus address";
                 (reason, Role::Initiator, action)
             }
             // The job `internal-transfers` doesn't simulate internal transfers, so it would ask for the same one again.
@@ -260,8 +268,9 @@ impl Transfers {
     ) -> Result<Option<Next>, StepError> {
         let address = self.bus.read(|state| {
             let active_wallet = active_wallet(state, wallet)?;
-            let path =
-                planner(active_wallet.network).ok().and_then(strongroom_chains::ChainFamily::change_path);
+            let path = planner(active_wallet.network)
+                .ok()
+                .and_then(strongroom_chains::ChainFamily::change_path);
             let Some(path) = path.filter(|path| active_wallet.addresses.at(*path).is_none()) else {
                 return Ok(None);
             };

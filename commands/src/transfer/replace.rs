@@ -10,7 +10,7 @@ use super::{
     watch::{OnChain, Watching},
 };
 use crate::lookup::{active_wallet, key_and_participants};
-use crate::worker::{Next, StepError, StateReason};
+use crate::worker::{Next, StateReason, StepError};
 use strongroom_chains::{
     Estimate, PlanError, PlannedTx, StuckTransfer, TransferContext, WalletContext, planner,
 };
@@ -204,7 +204,9 @@ impl Transfers {
         plan_error: PlanError,
     ) -> Result<Next, StepError> {
         let (reason, (role, action)) = match plan_error {
-            PlanError::Expired => return self.expire_attempts(id, attempts.request.intent.network()).await,
+            PlanError::Expired => {
+                return self.expire_attempts(id, attempts.request.intent.network()).await;
+            }
             PlanError::AboveMaxFee(reason) => (reason, above_max_fee(attempts, cancels)),
             PlanError::WouldFail(reason) => {
                 let reason = format!("the node expects the transaction to fail: {reason}");
@@ -248,7 +250,8 @@ impl Transfers {
             }
         }
         tracing::warn!(transfer = %id, "all of its transactions have expired");
-        self.execute(Command::ExpireAttempts { transfer: id, expired: AttemptsExpired { block } }).await
+        self.execute(Command::ExpireAttempts { transfer: id, expired: AttemptsExpired { block } })
+            .await
     }
 
     /// Prefers those who signed before, because they still sign after the approval has expired. A multisig
@@ -288,7 +291,10 @@ impl Transfers {
         }
         for (number, earlier) in attempts.complete.iter().rev() {
             let is_current = *number == attempts.current.attempt;
-            if is_current || earlier.returns.is_some() || attempts.cpfp_children(*number).count() > 0 {
+            if is_current
+                || earlier.returns.is_some()
+                || attempts.cpfp_children(*number).count() > 0
+            {
                 continue;
             }
             let transaction = searchable(&earlier.signed, tip, watching);

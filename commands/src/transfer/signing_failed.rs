@@ -7,7 +7,7 @@ use crate::{
     Request,
     lookup::{active_wallet, key_and_participants},
     signers::is_temporary,
-    worker::{Next, StepError, StateReason},
+    worker::{Next, StateReason, StepError},
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
@@ -184,10 +184,11 @@ impl Transfers {
             return self.signers.missing(reason, &attempts.current.signers);
         }
         let current = &attempts.current;
-        let (key, participants) = match self.bus.read(|state| key_and_participants(state, current.key)) {
-            Ok(loaded) => loaded,
-            Err(refusal) => return Ok(wait_for_key(&refusal)),
-        };
+        let (key, participants) =
+            match self.bus.read(|state| key_and_participants(state, current.key)) {
+                Ok(loaded) => loaded,
+                Err(refusal) => return Ok(wait_for_key(&refusal)),
+            };
         let threshold = usize::from(key.plan.threshold);
         let mut willing = participants.clone();
         willing.retain(|signer| !attempts.refused.contains(signer));

@@ -33,7 +33,9 @@ impl Transfers {
             })
         });
         let node = self.nodes.node(network).zip(self.nodes.last_tip(network));
-        let (Ok(Some(conflict_key)), Some((node, tip))) = (conflict_key, node) else { return Ok(None) };
+        let (Ok(Some(conflict_key)), Some((node, tip))) = (conflict_key, node) else {
+            return Ok(None);
+        };
         let current = attempts.current.attempt;
         let search_from = watching.search_from(current, tip.height);
         let Some(raw) = node.spender(&conflict_key, search_from).await? else { return Ok(None) };

@@ -2,7 +2,7 @@
 //! back once a transaction is signed.
 
 use super::{Transfers, destination::address_at, watch::Watching};
-use crate::lookup::{confirmations, active_wallet};
+use crate::lookup::{active_wallet, confirmations};
 use crate::worker::{Next, StepError};
 use strongroom_chains::SignedTx;
 use strongroom_domain::{

@@ -7,14 +7,14 @@ use super::{
     submit::{Transaction, searchable, submit},
 };
 use crate::chain_nodes::no_node;
-use crate::worker::{Next, StepError, StateReason};
+use crate::worker::{Next, StateReason, StepError};
 use std::{collections::BTreeMap, time::Duration};
 use strongroom_chains::{WalletContext, family};
 use strongroom_domain::{
     Amount, Command, Refusal, TransferId, WalletId,
     deposit::BlockRef,
     governance::Role,
-    transfer::{CanceledOnChain, Attempts, Confirmed, ReturnPurpose, SignedAttempt, Transfer},
+    transfer::{Attempts, CanceledOnChain, Confirmed, ReturnPurpose, SignedAttempt, Transfer},
     wallet::Utxo,
 };
 use strongroom_rpc::{
@@ -235,7 +235,8 @@ impl Transfers {
             let wait = StateReason::new(reason).alert(Role::Compliance, action);
             return Ok(OnChain::Over(Next::Wait(wait)));
         };
-        let chain_look = ChainLook { transfers: self, node, id, attempts, required, finalized, tip };
+        let chain_look =
+            ChainLook { transfers: self, node, id, attempts, required, finalized, tip };
         // Fails only if the semaphore was closed, which never happens.
         let _permit = lookups.acquire().await;
         chain_look.run(&submitted, &cpfp_children, watching).await
@@ -438,7 +439,8 @@ impl ChainLook<'_> {
                 (Finality::Missing, transaction) => {
                     is_pending = true;
                     if let Some(rejection) = submit(self.node, &transaction).await? {
-                        let reason = format!("the node rejects the CPFP child: {}", rejection.message);
+                        let reason =
+                            format!("the node rejects the CPFP child: {}", rejection.message);
                         return Err(StepError::Failed(reason));
                     }
                 }
@@ -487,7 +489,8 @@ impl ChainLook<'_> {
     /// Returns the number of the output that another wallet of ours gets.
     fn own_output_number(&self, transaction: &Transaction) -> Result<u32, StepError> {
         let request = &self.attempts.request;
-        let Some(internal) = request.internal.as_ref().filter(|_| !request.is_consolidation()) else {
+        let Some(internal) = request.internal.as_ref().filter(|_| !request.is_consolidation())
+        else {
             return Ok(0);
         };
         let utxos = self.change(internal.to, transaction)?;

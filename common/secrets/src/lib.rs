@@ -32,6 +32,7 @@
 //! - [`harden`]: keeps other processes out of this one's memory.
 //! - [`hd`]: mnemonics, seeds, and the keys that follow from them.
 
+mod build_hash;
 mod confidential_url;
 mod data_key;
 mod durable_file;
@@ -40,7 +41,6 @@ pub mod hd;
 mod kek;
 mod memory;
 mod owner;
-mod build_hash;
 mod refused_pin;
 mod reseal;
 mod sealed;
@@ -49,6 +49,7 @@ mod secret_file;
 mod snapshot;
 mod terminal;
 
+pub use build_hash::own_build_hash;
 pub use confidential_url::confidential_url;
 pub use data_key::DataKey;
 pub use durable_file::{
@@ -59,7 +60,6 @@ pub use kek::{
 };
 pub use memory::{Hardening, Memory, harden, hardening};
 pub use owner::act_as_owner_of;
-pub use build_hash::own_build_hash;
 pub use refused_pin::RefusedPin;
 pub use reseal::{Reseal, Resealed};
 pub use sealed::{SealError, Sealer};

@@ -11,7 +11,9 @@ use std::{
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{Digest, Timestamp, governance::Role};
 use strongroom_service::state::ServerState;
-use strongroom_worker::{self as worker, Job, Next, OpenAlert, StepError, StateReason, WorkerHandle};
+use strongroom_worker::{
+    self as worker, Job, Next, OpenAlert, StateReason, StepError, WorkerHandle,
+};
 use tokio::time::Instant;
 
 use crate::{Announcement, Webhooks};
@@ -221,7 +223,9 @@ mod tests {
             if !self.0.load(Ordering::Relaxed) {
                 return Ok(Next::Done);
             }
-            Ok(Next::Wait(StateReason::new("a frozen wallet").alert(Role::Officer, "lift the freeze")))
+            Ok(Next::Wait(
+                StateReason::new("a frozen wallet").alert(Role::Officer, "lift the freeze"),
+            ))
         }
     }
 

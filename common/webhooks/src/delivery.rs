@@ -15,7 +15,7 @@ use backon::{BackoffBuilder as _, ExponentialBuilder};
 use reqwest::{StatusCode, header::RETRY_AFTER};
 use strongroom_domain::{Timestamp, governance::Role};
 use strongroom_service::clock;
-use strongroom_worker::{Job, Next, StepError, StateReason, WorkerHandle, after};
+use strongroom_worker::{Job, Next, StateReason, StepError, WorkerHandle, after};
 
 use super::{Endpoint, Message, Outbox, OutboxError, Secrets, WebhookConfig, Webhooks};
 
@@ -180,7 +180,8 @@ async fn send(endpoint: &Endpoint, message: &Message) -> Result<String, FailedAt
         .header("webhook-signature", signature)
         .body(message.body.clone());
     // The URL can be a secret, so the error doesn't repeat it.
-    let response = request.send().await.map_err(|error| failure(error_text(&error.without_url())))?;
+    let response =
+        request.send().await.map_err(|error| failure(error_text(&error.without_url())))?;
     let status = response.status();
     if status.is_success() {
         return Ok(format!("{}", status.as_u16()));

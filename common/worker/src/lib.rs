@@ -678,7 +678,10 @@ impl<J: Job> Schedule<J> {
             }
             Err(StepError::Failed(reason)) => {
                 let action = "fix the cause; the step is retried every 10 minutes";
-                (SET_ASIDE_INTERVAL, Some(StateReason::new(reason).alert(Role::Administrator, action)))
+                (
+                    SET_ASIDE_INTERVAL,
+                    Some(StateReason::new(reason).alert(Role::Administrator, action)),
+                )
             }
             Err(StepError::Corrupt(reason)) => return shared.fail(reason),
         };

@@ -130,7 +130,9 @@ async fn a_waiting_item_is_woken_at_most_ten_times_a_second() {
 #[tokio::test(start_paused = true)]
 async fn a_wait_ends_when_its_time_comes() {
     let wait = |_, step| match step {
-        1 => Ok(Next::Wait(StateReason::new("a time lock").until(Timestamp::from_micros(150_000_000)))),
+        1 => Ok(Next::Wait(
+            StateReason::new("a time lock").until(Timestamp::from_micros(150_000_000)),
+        )),
         _ => Ok(Next::Wait(StateReason::new("nothing"))),
     };
     let (_worker, steps) = start(1, wait);

@@ -422,7 +422,8 @@ impl Aggregate for Account {
             }
             Command::BookFrom { account, cause, amount } => {
                 let active_account = self.active()?;
-                active_account.check_available(amount, &format!("the book transfer takes {amount}"))?;
+                active_account
+                    .check_available(amount, &format!("the book transfer takes {amount}"))?;
                 let client = LedgerAccount::Client(account);
                 let row = (client, LedgerAccount::Clearing, amount, Purpose::BookTransfer);
                 Ok(vec![active_account.posted(cause, journal_entries([row]))])

@@ -8,8 +8,8 @@ use crate::{
     governance::ServiceAccountSignature,
     lists::ListRead,
     price::Quote,
-    screening::{AddressOwnershipProof, ScreeningResult, Party, ScreeningAuthor, ScreeningSubject},
-    subjects::{BackupKeyDestroyed, Command, Erased, ErasureDeferred, AccessLogSealed},
+    screening::{AddressOwnershipProof, Party, ScreeningAuthor, ScreeningResult, ScreeningSubject},
+    subjects::{AccessLogSealed, BackupKeyDestroyed, Command, Erased, ErasureDeferred},
 };
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
@@ -70,7 +70,12 @@ fn signed_by(
 /// harmless payment in a log of its own, and use the result for another one with the same id.
 fn payment(state: &State, about: &ScreeningSubject) -> Option<Message> {
     let client = |account: AccountId| {
-        state.active_account(account).ok().map(|active_account| active_account.client).phrase().or("unknown")
+        state
+            .active_account(account)
+            .ok()
+            .map(|active_account| active_account.client)
+            .phrase()
+            .or("unknown")
     };
     let message = match about {
         ScreeningSubject::Transfer(id) => {
@@ -86,7 +91,10 @@ fn payment(state: &State, about: &ScreeningSubject) -> Option<Message> {
                 .field("Arrived:", phrase!("{} units of {}", seen.amount, seen.asset))
                 .field("In:", phrase!("{}, block {}", seen.place, seen.block.hash))
                 .field("To:", &seen.address)
-                .field("From:", seen.source_addresses.as_ref().map(count_and_hash).phrase().or("unknown"))
+                .field(
+                    "From:",
+                    seen.source_addresses.as_ref().map(count_and_hash).phrase().or("unknown"),
+                )
                 .field("For client:", client(seen.account))
         }
         ScreeningSubject::Address { .. } => return None,

@@ -6,9 +6,9 @@
 //! reorder it.
 
 use crate::{
-    AccountId, Address, Amount, Asset, BlockHash, Bytes, ClientId, Date, DepositId, DiscrepancyId,
-    Digest, FreezeId, Head, KeyId, LogId, Network, Position, ProposalId, SignerId, SubjectId,
-    Timestamp, TokenId, Tokens, TransferId, Txid, UserId, WalletId,
+    AccountId, Address, Amount, Asset, BlockHash, Bytes, ClientId, Date, DepositId, Digest,
+    DiscrepancyId, FreezeId, Head, KeyId, LogId, Network, Position, ProposalId, SignerId,
+    SubjectId, Timestamp, TokenId, Tokens, TransferId, Txid, UserId, WalletId,
     attestation::AttestedFact,
     call::Function,
     freeze::FreezeScope,

@@ -3,26 +3,26 @@
 
 mod approval;
 mod attestations;
+mod bulk_approval;
 mod genesis;
 pub(crate) mod governance;
 mod message;
 pub(crate) mod policy;
 mod signer;
-mod bulk_approval;
 
 pub(crate) use approval::duration;
 pub use approval::{approval, question};
 pub use attestations::{
     attestation, client_status, evidence, list_read, ownership, personal_data, price, screening,
 };
+pub use bulk_approval::{ListedProposal, bulk_approval};
 pub use genesis::{genesis, rollback};
 pub(crate) use message::{Message, MessageValue, Phrase, phrase};
 pub use policy::{PolicyDifference, policy_differences, policy_facts};
 pub use signer::{
-    abstention, backup, confirmation, drill, epoch_confirmation, build_report, proof_of_possession,
-    reserve_proof, offline_session,
+    abstention, backup, build_report, confirmation, drill, epoch_confirmation, offline_session,
+    proof_of_possession, reserve_proof,
 };
-pub use bulk_approval::{ListedProposal, bulk_approval};
 
 use crate::{
     Amount, Asset, Bytes, ErrorCode, Head, LogId, ProposalId, Refusal, State, Tokens, UserId,
@@ -128,11 +128,7 @@ pub(crate) fn verify_bulk_approval(
     Ok(VerifiedVote { is_bulk: true, ..verify_message(state, text, signed)? })
 }
 
-fn verify_message(
-    state: &State,
-    text: &str,
-    signed: &SignedVote,
-) -> Result<VerifiedVote, Refusal> {
+fn verify_message(state: &State, text: &str, signed: &SignedVote) -> Result<VerifiedVote, Refusal> {
     let SignedVote { approver, ref key, ref evidence, .. } = *signed;
     let user =
         state.governance.in_force()?.require_role(approver, crate::governance::Role::Approver)?;
@@ -144,7 +140,11 @@ fn verify_message(
         let reason = "this key did not sign this vote on the proposal's present approval message";
         return ErrorCode::ApprovalSignature.refuse(reason);
     }
-    Ok(VerifiedVote { signed: signed.clone(), is_auto_approver: user.auto_approver, is_bulk: false })
+    Ok(VerifiedVote {
+        signed: signed.clone(),
+        is_auto_approver: user.auto_approver,
+        is_bulk: false,
+    })
 }
 
 /// What things were called when a proposal was opened.

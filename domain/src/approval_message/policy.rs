@@ -6,9 +6,9 @@ use crate::{
     AccountId, Digest, Network, Token, Tokens,
     account::Account,
     policy::{
-        ClientRules, ComplianceRules, Destination, GasStation, KeepYears, ListRules, OwnNode,
-        Policy, PolicyRule, PriceSource, Scope, ScreeningOutcome, TravelRules, VelocityLimit,
-        OfflineSessionLimits,
+        ClientRules, ComplianceRules, Destination, GasStation, KeepYears, ListRules,
+        OfflineSessionLimits, OwnNode, Policy, PolicyRule, PriceSource, Scope, ScreeningOutcome,
+        TravelRules, VelocityLimit,
     },
 };
 use serde::Serialize;
@@ -270,7 +270,8 @@ impl PolicyParts {
                 "account {}{} can pay the fees of every client's tokens, and without approval {} \
                  for each move inside a wallet, {} a day",
                 account,
-                active_account.map(|active_account| phrase!(" of client {}", active_account.client)),
+                active_account
+                    .map(|active_account| phrase!(" of client {}", active_account.client)),
                 amount(*max_fee),
                 amount(*per_day)
             );

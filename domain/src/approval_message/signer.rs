@@ -5,7 +5,7 @@ use crate::{
     Bytes, Digest, KeyId, LogId, SignerId, Timestamp, TransferId, UserId, WalletId,
     key::{BackedUp, RecoveryDrilled},
     reserves::Epoch,
-    signer::{SignerBuild, OfflineSessionCompleted},
+    signer::{OfflineSessionCompleted, SignerBuild},
 };
 
 /// What a signer signs when it abstains from a transfer: it has signed no payment of it, and its
@@ -87,8 +87,17 @@ pub fn drill(log: LogId, key: KeyId, drilled: &RecoveryDrilled) -> String {
 
 /// What an offline signer signs at the end of an offline session.
 pub fn offline_session(log: LogId, completed_session: &OfflineSessionCompleted) -> String {
-    let OfflineSessionCompleted { signer, number, head, at, custodians, seal, running, responses, signature: _ } =
-        completed_session;
+    let OfflineSessionCompleted {
+        signer,
+        number,
+        head,
+        at,
+        custodians,
+        seal,
+        running,
+        responses,
+        signature: _,
+    } = completed_session;
     let responses = Digest::sha256(&serde_json::to_vec(responses).unwrap_or_default());
     Message::titled("Strongroom offline session, version 1")
         .line(phrase!("Log: {}", log))

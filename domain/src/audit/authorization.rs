@@ -342,7 +342,8 @@ fn check_hold(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
     let is_held = |(asset, needed): (&Asset, &Amount)| {
         let account = state.accounts.get(&intent.payer(*asset));
         let active_account = account.and_then(|account| account.active().ok());
-        active_account.and_then(|active_account| active_account.holds.get(&intent.transfer)) == Some(needed)
+        active_account.and_then(|active_account| active_account.holds.get(&intent.transfer))
+            == Some(needed)
     };
     if request.held()?.iter().all(is_held) {
         Ok(())

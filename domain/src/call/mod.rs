@@ -210,7 +210,8 @@ impl Call {
             return refuse("a call has no invoice, and its fee can't come out of the amount");
         }
         if intent.amount.is_zero() {
-            if takes != CallInputAsset::OptionalNative || self.function.as_str() == Function::RECEIVE
+            if takes != CallInputAsset::OptionalNative
+                || self.function.as_str() == Function::RECEIVE
             {
                 return refuse(format!("`{name}` needs an amount of more than zero"));
             }

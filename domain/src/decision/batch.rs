@@ -12,8 +12,8 @@ use crate::{
     key::KeyScheme,
     order,
     transfer::{
-        self, CanceledOnChain, AttemptAuthorized, AttemptSigned, Attempts, BatchFormed, BatchRole,
-        BatchWithdrawal, Batched, Confirmed, Failed, MAX_MEMBERS, MaxFeeRaised, ReturnAuthorized,
+        self, AttemptAuthorized, AttemptSigned, Attempts, BatchFormed, BatchRole, BatchWithdrawal,
+        Batched, CanceledOnChain, Confirmed, Failed, MAX_MEMBERS, MaxFeeRaised, ReturnAuthorized,
         Transfer, TransferEvent, TransferRequest, Unbatched, fee_shares,
     },
     wallet::{self, OutPoint, Tier, UtxosReserved},
@@ -229,13 +229,14 @@ fn copy_to_members(
     event: &TransferEvent,
 ) -> DecisionResult {
     use TransferEvent as E;
-    let fee = match event {
-        E::AttemptAuthorized(attempt) | E::ReturnAuthorized(ReturnAuthorized { attempt, .. }) => {
-            attempt.fee
-        }
-        E::Confirmed(Confirmed { fee, .. }) | E::CanceledOnChain(CanceledOnChain { fee, .. }) => *fee,
-        _ => Amount::ZERO,
-    };
+    let fee =
+        match event {
+            E::AttemptAuthorized(attempt)
+            | E::ReturnAuthorized(ReturnAuthorized { attempt, .. }) => attempt.fee,
+            E::Confirmed(Confirmed { fee, .. })
+            | E::CanceledOnChain(CanceledOnChain { fee, .. }) => *fee,
+            _ => Amount::ZERO,
+        };
     let max_fees: Vec<_> = members.iter().map(|member| member.intent.max_fee).collect();
     let shares = members.iter().zip(fee_shares(fee, &max_fees));
     shares.map(|(member, share)| copy_to_member(state, member, event, share)).collect()
@@ -277,9 +278,11 @@ fn copy_to_member(
             let Transfer::Confirmed(payment) = transfer else { return transfer.not_now() };
             event_of(id, event.clone()).and(holds::restore(state, payment)?)
         }
-        E::CanceledOnChain(canceled_on_chain) => event_of(id, CanceledOnChain { fee, ..canceled_on_chain.clone() })
-            .and(holds::post(state, member, Amount::ZERO, fee)?)
-            .and(payment::void(state, member.proposal, "it was canceled on its chain")?),
+        E::CanceledOnChain(canceled_on_chain) => {
+            event_of(id, CanceledOnChain { fee, ..canceled_on_chain.clone() })
+                .and(holds::post(state, member, Amount::ZERO, fee)?)
+                .and(payment::void(state, member.proposal, "it was canceled on its chain")?)
+        }
         E::Failed(Failed { reason, .. }) => {
             event_of(id, Failed { reason: reason.clone(), abstentions: Vec::new() })
                 .and(holds::void(state, &member.intent)?)

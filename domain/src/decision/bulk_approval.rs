@@ -10,8 +10,8 @@ use super::{
 };
 use crate::{
     ErrorCode, Event, ProposalId, Refusal, State, Timestamp, UserId,
-    proposal::{ApprovedProposal, BookTransfer, BookedSums, Opened, Subject},
     approval_message::{self, ListedProposal, SignedVote, VerifiedVote},
+    proposal::{ApprovedProposal, BookTransfer, BookedSums, Opened, Subject},
 };
 use std::collections::BTreeSet;
 

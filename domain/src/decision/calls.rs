@@ -8,7 +8,7 @@ use crate::{
     AddressPath, Amount, ErrorCode, Intent, Refusal, Spends, State, Timestamp, TransferId,
     audit::check_member,
     call::{Allowance, Call},
-    transfer::{InternalTransfer, InternalRequested, Transfer, TransferRequest},
+    transfer::{InternalRequested, InternalTransfer, Transfer, TransferRequest},
 };
 
 /// Checks the request of a call. Payments pass.
@@ -35,7 +35,8 @@ fn check_caller(state: &State, intent: &Intent) -> Result<(), Refusal> {
     if account.only_to.is_some() {
         return ErrorCode::AccountRestricted.refuse("held money can't be used for a call");
     }
-    if let Some((_, Some(owner))) = state.active_wallet(intent.wallet)?.address_at(AddressPath::OMNIBUS)
+    if let Some((_, Some(owner))) =
+        state.active_wallet(intent.wallet)?.address_at(AddressPath::OMNIBUS)
         && state.active_account(owner)?.client == account.client
     {
         return Ok(());

@@ -8,12 +8,11 @@ use super::{
     signers, tiers,
 };
 use crate::{
-    ErrorCode, Event, KeyId, Refusal, State, Timestamp, UserId,
+    ErrorCode, Event, KeyId, Refusal, State, Timestamp, UserId, approval_message,
     key::{
         self, CeremonyPlan, Confirmed, Halted, Key, KeyEvent, KeyRequest, KeyScheme, RoundPublished,
     },
     proposal::{KeyCeremony, Subject},
-    approval_message,
 };
 
 pub(super) fn request(
@@ -69,7 +68,8 @@ pub(super) fn publish_round(state: &State, id: KeyId, published: RoundPublished)
 fn check_confirmation(state: &State, id: KeyId, confirmed: &Confirmed) -> Result<(), Refusal> {
     let governance = state.governance.in_force()?;
     let Confirmed { signer, public_key, public_package, signature } = confirmed;
-    let text = approval_message::confirmation(governance.log, id, *signer, public_key, public_package);
+    let text =
+        approval_message::confirmation(governance.log, id, *signer, public_key, public_package);
     let key = state.key(id);
     let Some(plan) = key.plan() else { return key.not_now() };
     if !plan.protocol.is_public_key(public_key)

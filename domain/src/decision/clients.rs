@@ -4,11 +4,10 @@
 
 use super::{DecisionResult, decide_on, prices::check_time};
 use crate::{
-    ClientId, ErrorCode, Refusal, State, Stream, Timestamp,
+    ClientId, ErrorCode, Refusal, State, Stream, Timestamp, approval_message,
     clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},
     governance::Role,
     policy::{ClientRules, Label, Policy},
-    approval_message,
 };
 
 pub(crate) fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
@@ -56,8 +55,10 @@ pub(super) fn set(state: &State, status_set: ClientStatusSet, now: Timestamp) ->
         }
         ClientStatusAuthor::Server(signed) => {
             check_time(signed.at, now, ErrorCode::ClientStatus)?;
-            governance
-                .check_compliance(signed, &approval_message::client_status(governance.log, &status_set))?;
+            governance.check_compliance(
+                signed,
+                &approval_message::client_status(governance.log, &status_set),
+            )?;
             let current = state.clients.status(status_set.client);
             // The compliance server repeats what it doesn't know to be in the log.
             let is_new = current.is_none_or(|current| *current == status_set.status);

@@ -99,7 +99,8 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
         return ErrorCode::AmountInvalid.refuse("a deposit can't have the amount 0");
     }
     if internal_transfers::is_internal_transfer(state, wallet.network, &seen.place) {
-        return ErrorCode::InternalTransfer.refuse("it is an internal transfer, and nobody's deposit");
+        return ErrorCode::InternalTransfer
+            .refuse("it is an internal transfer, and nobody's deposit");
     }
     let opened = match owner.filter(|_| !state.accounts.contains_key(&seen.account)) {
         Some(owner) => open(state, seen.account, state.active_account(owner)?.client, seen.asset)?,

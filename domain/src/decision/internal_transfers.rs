@@ -10,7 +10,7 @@ use crate::{
     deposit::DepositSeen,
     max_internal_transfer_cost,
     policy::GasStation,
-    transfer::{self, ConfirmedPayment, InternalTransfer, InternalRequested, TransferRequest},
+    transfer::{self, ConfirmedPayment, InternalRequested, InternalTransfer, TransferRequest},
     wallet::{
         self, ActiveWallet, AssetBalance, DerivedAddress, Funds, FundsReceived, FundsReversed,
         OutPoint, Rotation, SpentFunds, TransferPosted, Utxo, tokens_in,
@@ -76,7 +76,11 @@ pub(super) fn gas_station(state: &State, network: Network) -> Result<&GasStation
 }
 
 /// Requests an internal transfer, which counts towards the budget of the day of `now`.
-pub(super) fn request(state: &State, requested: &InternalRequested, now: Timestamp) -> DecisionResult {
+pub(super) fn request(
+    state: &State,
+    requested: &InternalRequested,
+    now: Timestamp,
+) -> DecisionResult {
     let InternalRequested { intent, internal } = requested;
     let wallet = state.active_wallet(intent.wallet)?;
     let limits = InternalTransferLimits::for_wallet(state, intent.wallet, now)?;
@@ -330,7 +334,10 @@ pub(super) fn check_utxos(
 
 /// Returns the internal transfer if its destination gets something. Joined UTXOs come back as change, and an allowance moves nothing.
 fn arriving_internal_transfer(request: &TransferRequest) -> Option<&InternalTransfer> {
-    request.internal.as_ref().filter(|internal| !request.is_consolidation() && internal.allows.is_none())
+    request
+        .internal
+        .as_ref()
+        .filter(|internal| !request.is_consolidation() && internal.allows.is_none())
 }
 
 /// Adds what a final move moved to the destination's wallet.
@@ -350,7 +357,8 @@ pub(super) fn arrive(
     } else {
         AssetAmounts::new()
     };
-    let transfer_posted = post_transfer(state, request, *to, from, &with_tokens(request, paid, &tokens))?;
+    let transfer_posted =
+        post_transfer(state, request, *to, from, &with_tokens(request, paid, &tokens))?;
     let wallet = state.active_wallet(*to)?;
     let path = wallets::balance_of(wallet, &request.intent.destination)?;
     let funds = if wallet.network.funds().has_utxos() {
@@ -392,7 +400,10 @@ fn post_transfer(
             amount,
             purpose: Purpose::InternalTransfer,
         }];
-        state.decide_wallet(wallet, wallet::Command::PostTransfer(TransferPosted { transfer, asset, entries }))
+        state.decide_wallet(
+            wallet,
+            wallet::Command::PostTransfer(TransferPosted { transfer, asset, entries }),
+        )
     };
     moved.iter().map(post).collect()
 }

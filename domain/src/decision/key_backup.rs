@@ -3,9 +3,8 @@
 
 use super::{DecisionResult, check_trusted, signers};
 use crate::{
-    ErrorCode, KeyId, Refusal, SignerId, State, Timestamp,
+    ErrorCode, KeyId, Refusal, SignerId, State, Timestamp, approval_message,
     key::{self, BackedUp, RecoveryDrilled},
-    approval_message,
 };
 
 /// How far a signer's clock may be ahead of the log's, in seconds.

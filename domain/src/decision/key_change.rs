@@ -8,11 +8,10 @@ use super::{
     signers, tiers,
 };
 use crate::{
-    ErrorCode, Event, KeyId, Refusal, SignerId, State, Timestamp,
+    ErrorCode, Event, KeyId, Refusal, SignerId, State, Timestamp, approval_message,
     key::{ChangeCommand, Command, EpochConfirmed, Joining, KeyChange, KeyEvent},
     policy::OnCompromise,
     proposal::Subject,
-    approval_message,
 };
 use std::collections::BTreeSet;
 
@@ -29,7 +28,8 @@ pub fn planned_change(
     let mut helpers: Vec<SignerId> = active.signers();
     helpers.retain(|id| !dropped.contains(id) && signers::check_trusted(state, [id]).is_ok());
     helpers.truncate(usize::from(active.plan.threshold));
-    let dropped_participant = active.participants.iter().find(|(_, participant)| dropped.contains(participant));
+    let dropped_participant =
+        active.participants.iter().find(|(_, participant)| dropped.contains(participant));
     let lowest_free = || (1..=u16::MAX).find(|index| !active.participants.contains_key(index));
     let index = dropped_participant.map(|(index, _)| *index).or_else(lowest_free);
     let joining = joining.zip(index).map(|(signer, index)| Joining { signer, index });

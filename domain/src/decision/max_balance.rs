@@ -28,8 +28,9 @@ pub fn max_balance_of(
         return Ok(None);
     };
     if wallet.network.funds().has_utxos() && !asset.is_native() {
-        let reason =
-            format!("{asset} can't have a max balance: tokens move with the native asset of their UTXOs");
+        let reason = format!(
+            "{asset} can't have a max balance: tokens move with the native asset of their UTXOs"
+        );
         return ErrorCode::WalletTier.refuse(reason);
     }
     let colder = state.active_wallet(max_balance.colder)?;
@@ -112,11 +113,13 @@ pub(super) fn refill(
     if is_being_refilled(state, to, intent.asset) {
         return refuse(format!("wallet {to} is being refilled already"));
     }
-    let is_own = |derived: &DerivedAddress| internal_transfers::is_own(intent.network(), derived.path);
+    let is_own =
+        |derived: &DerivedAddress| internal_transfers::is_own(intent.network(), derived.path);
     if !wallet.addresses.get(&intent.destination).is_some_and(is_own) {
         return refuse(format!("{} isn't an address of wallet {to}'s own", intent.destination));
     }
-    let GasStation { account, max_fee, .. } = *internal_transfers::gas_station(state, intent.network())?;
+    let GasStation { account, max_fee, .. } =
+        *internal_transfers::gas_station(state, intent.network())?;
     if intent.account != account || intent.fee_account != account || intent.max_fee > max_fee {
         return refuse(format!("account {account} must pay the fee, and at most {max_fee}"));
     }

@@ -7,23 +7,24 @@
 
 mod accounts;
 pub(crate) mod batch;
+mod bulk_approval;
 pub(crate) mod calls;
 mod ceremony;
 pub(crate) mod clients;
 pub(crate) mod deposits;
 mod dispatch;
-mod prices;
 mod freeze;
 pub(crate) mod holds;
+mod internal_transfers;
 mod key_backup;
 mod key_change;
 pub(crate) mod labels;
 mod max_balance;
-mod internal_transfers;
 pub(crate) mod observers;
 pub(crate) mod own_node;
 pub(crate) mod payment;
 mod policy_change;
+mod prices;
 mod proposal;
 mod reconciliation;
 mod reorg;
@@ -34,18 +35,20 @@ pub(crate) mod screening;
 pub(crate) mod signers;
 pub(crate) mod stuck;
 mod tiers;
-mod bulk_approval;
 mod wallets;
 
 pub use accounts::{can_credit, credited_account};
 pub use batch::{check_batchable, form_batch};
+pub use bulk_approval::{
+    MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, why_left_out,
+};
 pub(crate) use dispatch::{DecisionResult, Events, decide_on};
 pub use freeze::{check as check_frozen, check_request as check_request_frozen};
+pub use internal_transfers::InternalTransferLimits;
+pub(crate) use internal_transfers::{check_allowed, check_receiver};
 pub use key_change::{planned_change, restoring_change};
 pub use labels::check as check_label;
 pub use max_balance::{is_being_refilled, is_excess_moving, max_balance_of};
-pub use internal_transfers::InternalTransferLimits;
-pub(crate) use internal_transfers::{check_allowed, check_receiver};
 pub use observers::{
     awaits_observer, check_deposit_observed, fact_content, is_from_unrecorded_payment,
     missing_observers,
@@ -60,14 +63,14 @@ pub use screening::{ScreeningStatus, checks_of, newest_result, objection, screen
 pub use signers::{check_builds, check_trusted};
 pub use stuck::max_cancellation_fee;
 pub(crate) use stuck::transaction_with_change;
-pub use bulk_approval::{MAX_BULK_APPROVALS, can_bulk_approve, bulk_approval_message, why_left_out};
 pub use wallets::next_path;
 
 use crate::{
-    Command, ErrorCode, Event, Refusal, State, Stream, Timestamp, UserId, governance,
+    Command, ErrorCode, Event, Refusal, State, Stream, Timestamp, UserId,
+    approval_message::{SignedVote, Vote},
+    governance,
     key::{self, KeyRequest},
     order, signer,
-    approval_message::{SignedVote, Vote},
     transfer::{self, InternalRequested},
     wallet::Created,
 };
@@ -194,7 +197,9 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::QuarantineSigner { signer, quarantined } => {
             signers::quarantine(state, signer, quarantined)
         }
-        C::RecordOfflineSession(completed_session) => signers::offline_session(state, completed_session),
+        C::RecordOfflineSession(completed_session) => {
+            signers::offline_session(state, completed_session)
+        }
         C::HaltKey { key, halted } => ceremony::halt(state, key, halted),
         C::Freeze(set) => freeze::set(state, set),
         C::StopTransfer { transfer, stopped } => payment::stop(state, transfer, stopped),
@@ -264,7 +269,9 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
             stuck::confirm_cancellation(state, transfer, canceled_on_chain, change)
         }
         C::ExpireAttempts { transfer, expired } => stuck::expire_attempts(state, transfer, expired),
-        C::RequestInternalTransfer(requested) => internal_transfers::request(state, &requested, now),
+        C::RequestInternalTransfer(requested) => {
+            internal_transfers::request(state, &requested, now)
+        }
         C::RetireKey { wallet } => rotation::retire(state, wallet),
         C::RevertTransfer { transfer } => reorg::undo(state, transfer),
         C::FinalizeTransfer { transfer } => reorg::finalize(state, transfer),

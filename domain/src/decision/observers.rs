@@ -5,12 +5,11 @@
 use super::{DecisionResult, Events, deposits, prices::check_time, screening::arrived_deposit};
 use crate::{
     Address, AddressPath, Amount, Asset, DepositId, Digest, ErrorCode, Refusal, State, Stream,
-    Timestamp, UserId, WalletId,
+    Timestamp, UserId, WalletId, approval_message,
     attestation::{Attestation, AttestedFact, MAX_FACTS, Observed, ObservedBy},
     deposit::{Deposit, DepositSeen},
     governance::Role,
     reconciliation::{DiscrepancyKind, Gap, ReconciliationEvent},
-    approval_message,
     transfer::{Attempts, Transfer, TransferRequest},
 };
 use serde::Serialize;
@@ -22,8 +21,11 @@ pub(super) fn observe(state: &State, attestation: &Attestation, now: Timestamp) 
     let invalid = |reason: String| Refusal::new(ErrorCode::AttestationInvalid, reason);
     let governance = state.governance.in_force()?;
     let service_account = governance.service_accounts.get(&signed.service_account);
-    let Some(observer) = service_account.filter(|service_account| service_account.roles.contains(&Role::Observer)) else {
-        let reason = format!("{} is not a service account with the role observer", signed.service_account);
+    let Some(observer) =
+        service_account.filter(|service_account| service_account.roles.contains(&Role::Observer))
+    else {
+        let reason =
+            format!("{} is not a service account with the role observer", signed.service_account);
         return ErrorCode::RoleMissing.refuse(reason);
     };
     if facts.len() > MAX_FACTS {
@@ -110,7 +112,8 @@ fn booked_at(state: &State, wallet: WalletId, address: &Address, asset: Asset) -
         match deposit {
             Deposit::Confirming(_) => return None,
             Deposit::PendingScreening { seen, .. } => booked = booked.checked_add(seen.amount)?,
-            Deposit::Unknown | Deposit::Credited(_) | Deposit::Reverted(_) | Deposit::Finalized => {}
+            Deposit::Unknown | Deposit::Credited(_) | Deposit::Reverted(_) | Deposit::Finalized => {
+            }
         }
     }
     Some(booked)
@@ -182,7 +185,8 @@ fn required(state: &State, fact: AttestedFact) -> Option<u8> {
         }
         AttestedFact::Discrepancy(id) => {
             let discrepancy = &state.reconciliation.get(id)?.kind;
-            let DiscrepancyKind::Balance { wallet, asset, address: Some(_), .. } = discrepancy else {
+            let DiscrepancyKind::Balance { wallet, asset, address: Some(_), .. } = discrepancy
+            else {
                 return None;
             };
             for_wallet(*wallet, *asset).filter(|_| matches!(discrepancy.gap(), Gap::More(_)))
@@ -264,7 +268,11 @@ pub fn is_from_unrecorded_payment(state: &State, seen: &DepositSeen) -> bool {
     let transaction = DepositId::derive(network, DepositSeen::transaction(&seen.place));
     !network.funds().has_utxos()
         && !state.own_payments.contains(&transaction)
-        && seen.source_addresses.iter().flatten().any(|sender| state.is_own_address(network, sender))
+        && seen
+            .source_addresses
+            .iter()
+            .flatten()
+            .any(|sender| state.is_own_address(network, sender))
 }
 
 /// Checks that compliance officers can be asked about the fact, because it waits for observers.

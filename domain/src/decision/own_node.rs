@@ -231,9 +231,13 @@ fn wallets_on(state: &State, network: Network) -> impl Iterator<Item = (WalletId
 }
 
 /// Checks that an internal transfer opens a channel to a peer of the policy, or closes one. Both leave the money with the node.
-pub(super) fn check_internal_transfer(state: &State, requested: &InternalRequested) -> Result<(), Refusal> {
+pub(super) fn check_internal_transfer(
+    state: &State,
+    requested: &InternalRequested,
+) -> Result<(), Refusal> {
     let InternalRequested { intent, internal } = requested;
-    if internal.to != intent.wallet || internal.from != AddressPath::OMNIBUS || intent.subtract_fee {
+    if internal.to != intent.wallet || internal.from != AddressPath::OMNIBUS || intent.subtract_fee
+    {
         let reason = "a channel belongs to the wallet's own node, and its fee is added";
         return ErrorCode::OwnNode.refuse(reason);
     }

@@ -5,14 +5,14 @@
 //! the transactions.
 
 use super::{
-    DecisionResult, Events, batch, calls, freeze, holds, internal_transfers, observers, proposal, signers, stuck,
+    DecisionResult, Events, batch, calls, freeze, holds, internal_transfers, observers, proposal,
+    signers, stuck,
 };
 use crate::{
     Amount, ErrorCode, FundsModel, Intent, ProposalId, Refusal, State, Timestamp, TransferId,
-    cancellation,
+    approval_message, cancellation,
     command::Spends,
     key::{ActiveKey, KeyScheme},
-    approval_message,
     transfer::{
         self, Abstention, AttemptAuthorized, Attempts, Confirmed, PartiallySigned, Transfer,
         TransferRequest,

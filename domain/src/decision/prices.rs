@@ -3,9 +3,8 @@
 
 use super::{DecisionResult, decide_on};
 use crate::{
-    ErrorCode, Refusal, State, Stream, Timestamp,
+    ErrorCode, Refusal, State, Stream, Timestamp, approval_message,
     price::{Quote, Quoted},
-    approval_message,
 };
 
 /// How far a signed moment may lie ahead of the server's clock, in seconds. No two clocks agree exactly.

@@ -3,12 +3,12 @@
 use super::{DecisionResult, Events, request::judge_again};
 use crate::{
     ErrorCode, Event, ProposalId, Refusal, State, Stream, Timestamp, UserId,
+    approval_message::{self, ProposalContext, SignedVote, VerifiedVote},
     governance::{ActiveGovernance, Role},
     policy::Quorums,
     proposal::{
         self, ApprovedProposal, Approvers, Opened, Proposal, ProposalEvent, Subject, Votes,
     },
-    approval_message::{self, ProposalContext, SignedVote, VerifiedVote},
     transfer::Command,
 };
 use std::collections::BTreeSet;
@@ -217,8 +217,9 @@ fn check_auto_approver(
     {
         return Ok(());
     }
-    let reason =
-        format!("{user} is an auto-approver, and auto-approvers decide only about transfers and book transfers");
+    let reason = format!(
+        "{user} is an auto-approver, and auto-approvers decide only about transfers and book transfers"
+    );
     ErrorCode::ApproverNotInGroup.refuse(reason)
 }
 

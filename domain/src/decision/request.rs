@@ -301,7 +301,8 @@ fn judged_again<'a>(
 ) -> Result<JudgedRequest<'a>, Refusal> {
     let (Some(initiator), Some(client), Some(at)) = (request.initiator, request.client, request.at)
     else {
-        return ErrorCode::InternalTransfer.refuse("the policy has no rules for internal transfers");
+        return ErrorCode::InternalTransfer
+            .refuse("the policy has no rules for internal transfers");
     };
     let refills = refilled_wallet(request);
     Ok(JudgedRequest { intent, refills, initiator, client, at, priced: request.priced.as_ref() })

@@ -3,24 +3,23 @@
 //! itself, and nobody can allow a payment to a listed address.
 
 use super::{
-    DecisionResult, accounts, clients, decide_on, deposits,
+    DecisionResult, accounts, clients, decide_on, deposits, payment,
     prices::check_time,
-    payment,
     proposal::{self, NewProposal},
     request,
 };
 use crate::{
     AccountId, Address, DepositId, ErrorCode, ProposalId, Refusal, State, Stream, Timestamp,
-    TransferId, UserId,
+    TransferId, UserId, approval_message,
     deposit::{Deposit, DepositSeen},
     lists::{self, ListRead},
     policy::{ArrivedDeposit, Label, Quorums},
     proposal::ProposedScreening,
     screening::{
-        self, ScreeningResult, NewestResult, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject,
-        ScreeningVerdict,
+        self, NewestResult, Party, ScreeningAuthor, ScreeningCheck, ScreeningResult,
+        ScreeningSubject, ScreeningVerdict,
     },
-    approval_message, subjects,
+    subjects,
     transfer::{self, Refused, Transfer, TransferRequest},
 };
 use std::collections::BTreeMap;
@@ -66,10 +65,15 @@ impl ScreeningStatus {
 }
 
 /// Records a result of the compliance server.
-pub(super) fn record_result(state: &State, result: ScreeningResult, now: Timestamp) -> DecisionResult {
+pub(super) fn record_result(
+    state: &State,
+    result: ScreeningResult,
+    now: Timestamp,
+) -> DecisionResult {
     let governance = state.governance.in_force()?;
     let ScreeningAuthor::Server { until, signed } = &result.author else {
-        return ErrorCode::ScreeningInvalid.refuse("compliance officers respond through a proposal");
+        return ErrorCode::ScreeningInvalid
+            .refuse("compliance officers respond through a proposal");
     };
     if result.check == ScreeningCheck::Lists {
         return ErrorCode::ScreeningInvalid.refuse("the log itself says who is listed");
@@ -81,7 +85,8 @@ pub(super) fn record_result(state: &State, result: ScreeningResult, now: Timesta
         return ErrorCode::ScreeningInvalid.refuse("it would count for no time");
     }
     check_time(signed.at, now, ErrorCode::ScreeningInvalid)?;
-    governance.check_compliance(signed, &approval_message::screening(state, governance.log, &result))?;
+    governance
+        .check_compliance(signed, &approval_message::screening(state, governance.log, &result))?;
     check_open(state, &result.about)?;
     check_proof(state, &result, signed.at)?;
     record(state, result)
@@ -116,7 +121,8 @@ fn check_proof(state: &State, result: &ScreeningResult, now: Timestamp) -> Resul
 pub(super) fn read_list(state: &State, read: ListRead, now: Timestamp) -> DecisionResult {
     let governance = state.governance.in_force()?;
     check_time(read.signed.at, now, ErrorCode::ListInvalid)?;
-    governance.check_compliance(&read.signed, &approval_message::list_read(governance.log, &read))?;
+    governance
+        .check_compliance(&read.signed, &approval_message::list_read(governance.log, &read))?;
     decide_on(Stream::Lists, &state.lists, lists::Command::ListRead(read))
 }
 
@@ -129,7 +135,8 @@ pub(super) fn record_subject(
     let governance = state.governance.in_force()?;
     let signed = command.signed();
     check_time(signed.at, now, ErrorCode::SubjectInvalid)?;
-    governance.check_compliance(signed, &approval_message::personal_data(governance.log, &command))?;
+    governance
+        .check_compliance(signed, &approval_message::personal_data(governance.log, &command))?;
     decide_on(Stream::Subjects, &state.subjects, command)
 }
 
@@ -357,7 +364,8 @@ fn is_suspicious(state: &State, seen: &DepositSeen) -> Result<bool, Refusal> {
 pub(super) fn clears_deposit(state: &State, id: DepositId) -> Result<bool, Refusal> {
     let seen = deposits::seen(state, id)?;
     let needs_lists = state.policy()?.compliance.is_some();
-    let were_lists_checked = !needs_lists || matches!(state.deposit(id), Deposit::PendingScreening { .. });
+    let were_lists_checked =
+        !needs_lists || matches!(state.deposit(id), Deposit::PendingScreening { .. });
     Ok(were_lists_checked
         && deposit_status(state, id, seen, Timestamp::EPOCH)? == ScreeningStatus::Clear)
 }
@@ -384,8 +392,13 @@ pub fn screening_status(
 pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
-    let (Transfer::PendingScreening(_), Some(at), Some(initiator), Some(proposal), Some(expires_at)) =
-        (transfer, request.at, request.initiator, request.proposal, request.cleared_until)
+    let (
+        Transfer::PendingScreening(_),
+        Some(at),
+        Some(initiator),
+        Some(proposal),
+        Some(expires_at),
+    ) = (transfer, request.at, request.initiator, request.proposal, request.cleared_until)
     else {
         return transfer.not_now();
     };
@@ -525,6 +538,7 @@ pub(crate) fn approve(
     check_open(state, &about)?;
     let verdict = ScreeningVerdict::Clear;
     let author = ScreeningAuthor::Officers { proposal };
-    let result = ScreeningResult { about, check, verdict, record: Some(record), proof: None, author };
+    let result =
+        ScreeningResult { about, check, verdict, record: Some(record), proof: None, author };
     self::record(state, result)
 }

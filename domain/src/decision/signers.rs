@@ -2,11 +2,10 @@
 
 use super::{DecisionResult, labels};
 use crate::{
-    Bytes, ErrorCode, ProposalId, Refusal, SignerId, State, Timestamp,
+    Bytes, ErrorCode, ProposalId, Refusal, SignerId, State, Timestamp, approval_message,
     governance::{Enrollment, Role},
     labels::{LabelChanged, LabelTarget},
-    signer::{CUSTODIANS, Command, Enrolled, BuildReport, Quarantined, OfflineSessionCompleted},
-    approval_message,
+    signer::{BuildReport, CUSTODIANS, Command, Enrolled, OfflineSessionCompleted, Quarantined},
 };
 
 /// Refuses signers that an officer has quarantined.
@@ -57,7 +56,8 @@ pub(super) fn reach(
 ) -> DecisionResult {
     let governance = state.governance.in_force()?;
     if governance.is_offline(id) {
-        let reason = format!("signer {id} is offline, so only its offline sessions say what it runs");
+        let reason =
+            format!("signer {id} is offline, so only its offline sessions say what it runs");
         return ErrorCode::SignerState.refuse(reason);
     }
     let text = approval_message::build_report(governance.log, id, &report.running, report.at);
@@ -105,7 +105,10 @@ pub(super) fn quarantine(state: &State, id: SignerId, quarantined: Quarantined) 
 
 /// Records an offline session. It can also be recorded after the signer was quarantined, because what it
 /// signed before may be known to others.
-pub(super) fn offline_session(state: &State, completed_session: OfflineSessionCompleted) -> DecisionResult {
+pub(super) fn offline_session(
+    state: &State,
+    completed_session: OfflineSessionCompleted,
+) -> DecisionResult {
     let governance = state.governance.in_force()?;
     let id = completed_session.signer;
     if !governance.is_offline(id) {
@@ -117,7 +120,8 @@ pub(super) fn offline_session(state: &State, completed_session: OfflineSessionCo
     }
     let text = approval_message::offline_session(governance.log, &completed_session);
     if !has_signed(state, id, &text, &completed_session.signature)? {
-        return ErrorCode::OfflineSessionInvalid.refuse(format!("signer {id} did not sign these responses"));
+        return ErrorCode::OfflineSessionInvalid
+            .refuse(format!("signer {id} did not sign these responses"));
     }
     state.decide_signer(id, Command::OfflineSession(completed_session))
 }

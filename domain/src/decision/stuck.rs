@@ -11,7 +11,8 @@ use crate::{
     Amount, ErrorCode, FundsModel, ProposalId, Refusal, State, Timestamp, TransferId, Txid,
     WalletId,
     transfer::{
-        self, CanceledOnChain, Attempts, AttemptsExpired, ReturnAuthorized, ReturnPurpose, SignedAttempt, Transfer,
+        self, Attempts, AttemptsExpired, CanceledOnChain, ReturnAuthorized, ReturnPurpose,
+        SignedAttempt, Transfer,
     },
     wallet::{self, Utxo},
 };
@@ -35,8 +36,7 @@ pub(super) fn authorize_return(
     if !wallet.funds.is_reserved(id) {
         return ErrorCode::WalletReserved.refuse("nothing is set aside for this transfer");
     }
-    if matches!(returned.returns, ReturnPurpose::Cpfp { .. })
-        && !wallet.network.funds().has_utxos()
+    if matches!(returned.returns, ReturnPurpose::Cpfp { .. }) && !wallet.network.funds().has_utxos()
     {
         let reason = "on this network a transaction has no change that a child could spend";
         return ErrorCode::AttemptState.refuse(reason);
@@ -56,7 +56,8 @@ pub(super) fn authorize_return(
 /// would block the nonces after its own.
 pub fn max_cancellation_fee(state: &State, attempts: &Attempts) -> Amount {
     let intent = &attempts.request.intent;
-    let governance = state.governance.in_force().ok().filter(|_| attempts.is_cancellation_approved());
+    let governance =
+        state.governance.in_force().ok().filter(|_| attempts.is_cancellation_approved());
     governance.map_or(intent.max_fee, |governance| governance.policy.max_cancellation_fee(intent))
 }
 
@@ -87,7 +88,8 @@ pub(super) fn confirm_cancellation(
     let transfer = state.transfer(id);
     let fee = canceled_on_chain.fee;
     let transaction = canceled_on_chain.transaction.clone();
-    let events = state.decide_transfer(id, transfer::Command::ConfirmCancellation(canceled_on_chain))?;
+    let events =
+        state.decide_transfer(id, transfer::Command::ConfirmCancellation(canceled_on_chain))?;
     observers::check_unpaid(state, transfer)?;
     Ok(events
         .and(charge(state, request, Amount::ZERO, fee)?)
@@ -98,7 +100,11 @@ pub(super) fn confirm_cancellation(
 
 /// Closes a transfer whose transactions have all expired, as `chains` has checked. Its funds are free
 /// again.
-pub(super) fn expire_attempts(state: &State, id: TransferId, expired: AttemptsExpired) -> DecisionResult {
+pub(super) fn expire_attempts(
+    state: &State,
+    id: TransferId,
+    expired: AttemptsExpired,
+) -> DecisionResult {
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     if !matches!(

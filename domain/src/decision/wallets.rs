@@ -71,8 +71,10 @@ pub(super) fn derive_address(
     if let Some(owner) = derived.account {
         let active_account = state.active_account(owner)?;
         if active_account.asset != wallet.network.native_asset() {
-            let reason =
-                format!("the account is in {}, the wallet on {}", active_account.asset, wallet.network);
+            let reason = format!(
+                "the account is in {}, the wallet on {}",
+                active_account.asset, wallet.network
+            );
             return ErrorCode::AccountState.refuse(reason);
         }
     }
@@ -105,9 +107,6 @@ pub(super) fn path_of(wallet: &ActiveWallet, address: &Address) -> Result<Addres
 }
 
 /// The address whose balance has what arrives at this one.
-pub(super) fn balance_of(
-    wallet: &ActiveWallet,
-    address: &Address,
-) -> Result<AddressPath, Refusal> {
+pub(super) fn balance_of(wallet: &ActiveWallet, address: &Address) -> Result<AddressPath, Refusal> {
     if wallet.network.has_own_node() { Ok(AddressPath::OMNIBUS) } else { path_of(wallet, address) }
 }

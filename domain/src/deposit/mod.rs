@@ -123,8 +123,14 @@ pub(crate) fn check_name(name: &str) -> Result<(), Refusal> {
 impl DepositSeen {
     fn check(&self) -> Result<(), Refusal> {
         check_name(&self.place)?;
-        if self.source_addresses.as_ref().is_some_and(|source_addresses| source_addresses.len() > MAX_SOURCE_ADDRESSES) {
-            let reason = format!("a deposit names at most {MAX_SOURCE_ADDRESSES} source addresses: leave them out");
+        if self
+            .source_addresses
+            .as_ref()
+            .is_some_and(|source_addresses| source_addresses.len() > MAX_SOURCE_ADDRESSES)
+        {
+            let reason = format!(
+                "a deposit names at most {MAX_SOURCE_ADDRESSES} source addresses: leave them out"
+            );
             return ErrorCode::DepositState.refuse(reason);
         }
         check_name(self.block.hash.as_str())
@@ -298,9 +304,10 @@ impl Aggregate for Deposit {
         let name = self.name();
         *self = match (std::mem::take(self), event) {
             (Self::Unknown, E::DepositSeen(seen)) => Self::Confirming(Box::new(seen.clone())),
-            (Self::Confirming(seen), E::QueuedForScreening(QueuedForScreening { confirmations })) => {
-                Self::PendingScreening { seen, confirmations: *confirmations }
-            }
+            (
+                Self::Confirming(seen),
+                E::QueuedForScreening(QueuedForScreening { confirmations }),
+            ) => Self::PendingScreening { seen, confirmations: *confirmations },
             (Self::Confirming(seen) | Self::PendingScreening { seen, .. }, E::Credited(_)) => {
                 Self::Credited(seen)
             }

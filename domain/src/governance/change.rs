@@ -180,7 +180,7 @@ impl ActiveGovernance {
                 self.witnessing = witnessing.clone();
             }
             UserChange::ChangeProtocolVersion { protocol_version } => {
-                self.change_protocol_version(*protocol_version)?
+                self.change_protocol_version(*protocol_version)?;
             }
             UserChange::ChangeBuilds { builds } => self.change_builds(builds)?,
             UserChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 } => {

@@ -8,8 +8,8 @@ use super::{
 use crate::{
     Bytes, ErrorCode, LogId, Refusal, Timestamp, UserId,
     approval_key::VoteEvidence,
-    policy::{AllowlistDates, Label, Policy},
     approval_message,
+    policy::{AllowlistDates, Label, Policy},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

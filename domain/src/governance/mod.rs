@@ -1,28 +1,28 @@
 //! The governance configuration: users, roles, keys, signers and the policy in force. Only a quorum can change it,
 //! except that one officer can put a stricter policy in force. It contains no names and no secrets.
 
-mod enrollment_file;
 mod change;
+mod enrollment_file;
 mod event;
 mod genesis;
-mod service_account;
 mod protocol_version;
 mod quorums;
 mod rights;
 mod rollback;
+mod service_account;
 mod signers;
 mod user;
 mod witnessing;
 
-pub use enrollment_file::{LogPin, TlsPublicKey, enrollment_fingerprint};
 pub use change::UserChange;
+pub use enrollment_file::{LogPin, TlsPublicKey, enrollment_fingerprint};
 pub use event::*;
 pub use genesis::{GenesisSignature, GovernanceConfig};
-pub use service_account::{ServiceAccount, ServiceAccountSignature};
 pub(crate) use protocol_version::check_protocol_version_is_known;
 pub use protocol_version::{NEWEST_PROTOCOL_VERSION, UnknownProtocolVersion};
 pub use quorums::GovernanceQuorums;
 pub use rollback::{Rollback, RollbackSignature};
+pub use service_account::{ServiceAccount, ServiceAccountSignature};
 pub use signers::{Enrollment, SignerChange, SignerConnectivity};
 pub use user::{Role, User};
 pub use witnessing::{

@@ -52,7 +52,9 @@ impl ActiveGovernance {
     /// Refuses unless the user or service account has one of these roles.
     pub fn may(&self, id: UserId, roles: &[Role]) -> Result<(), Refusal> {
         let user_roles = self.users.get(&id).map(|user| &user.roles);
-        let own_roles = user_roles.or_else(|| self.service_accounts.get(&id).map(|service_account| &service_account.roles));
+        let own_roles = user_roles.or_else(|| {
+            self.service_accounts.get(&id).map(|service_account| &service_account.roles)
+        });
         if own_roles.is_some_and(|own| roles.iter().any(|role| own.contains(role))) {
             return Ok(());
         }
@@ -151,7 +153,8 @@ impl ActiveGovernance {
         let witnesses = self.witnessing.ed25519();
         let log_and_signers = self.signer_keys().chain([&self.log_key]);
         let mut seen: BTreeSet<_> = log_and_signers.chain(witnesses).collect();
-        let service_accounts = self.service_accounts.values().map(|service_account| &service_account.key);
+        let service_accounts =
+            self.service_accounts.values().map(|service_account| &service_account.key);
         // One key for two users would let one of them count twice.
         match users.map(ApprovalKey::public).chain(service_accounts).find(|key| !seen.insert(key)) {
             Some(key) => {

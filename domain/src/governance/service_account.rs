@@ -3,7 +3,7 @@
 //! what it writes to the log.
 
 use super::{ActiveGovernance, Role, invalid};
-use crate::{Bytes, ErrorCode, Refusal, Timestamp, UserId, policy::Label, approval_message};
+use crate::{Bytes, ErrorCode, Refusal, Timestamp, UserId, approval_message, policy::Label};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, net::IpAddr};
 
@@ -39,12 +39,16 @@ pub struct ServiceAccountSignature {
 impl ActiveGovernance {
     /// A compliance server is a service account with the role compliance.
     pub(crate) fn compliance_server(&self, id: UserId) -> Option<&ServiceAccount> {
-        self.service_accounts.get(&id).filter(|service_account| service_account.roles.contains(&Role::Compliance))
+        self.service_accounts
+            .get(&id)
+            .filter(|service_account| service_account.roles.contains(&Role::Compliance))
     }
 
     /// The service accounts with the role observer.
     pub fn observers(&self) -> impl Iterator<Item = &ServiceAccount> {
-        self.service_accounts.values().filter(|service_account| service_account.roles.contains(&Role::Observer))
+        self.service_accounts
+            .values()
+            .filter(|service_account| service_account.roles.contains(&Role::Observer))
     }
 
     /// Checks that a compliance server signed this text.
@@ -54,7 +58,10 @@ impl ActiveGovernance {
         text: &str,
     ) -> Result<(), Refusal> {
         let Some(service_account) = self.compliance_server(signed.service_account) else {
-            let reason = format!("{} is no service account with the role compliance", signed.service_account);
+            let reason = format!(
+                "{} is no service account with the role compliance",
+                signed.service_account
+            );
             return ErrorCode::RoleMissing.refuse(reason);
         };
         if approval_message::verify(&service_account.key, text, &signed.signature) {
@@ -86,7 +93,10 @@ impl ServiceAccount {
             return ErrorCode::RoleSeparation.refuse(reason);
         }
         if !approval_message::is_public_key(&self.key) {
-            return invalid(format!("service account {id}: {} is not an Ed25519 public key", self.key));
+            return invalid(format!(
+                "service account {id}: {} is not an Ed25519 public key",
+                self.key
+            ));
         }
         if let Some(scope) = self.scopes.iter().find(|scope| !scope.is_id()) {
             return invalid(format!("service account {id}: no operation is called `{scope}`"));

@@ -74,7 +74,9 @@ impl User {
         if *auto_approver {
             let is_ed25519 = |key: &ApprovalKey| matches!(key, ApprovalKey::Ed25519 { .. });
             if roles.iter().any(|role| *role != Role::Approver) || groups.is_empty() {
-                return invalid(format!("{id}: an auto-approver is an approver in a group, nothing else"));
+                return invalid(format!(
+                    "{id}: an auto-approver is an approver in a group, nothing else"
+                ));
             }
             if !approval_keys.iter().all(is_ed25519) {
                 return invalid(format!("{id}: an auto-approver approves with an Ed25519 key"));

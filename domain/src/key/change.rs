@@ -63,7 +63,10 @@ pub enum ChangeCommand {
 impl KeyChange {
     /// The participants after this change. Refuses a change that is impossible for this key. The caller
     /// checks whether signers are enrolled and trusted.
-    pub fn participants_after(&self, active: &ActiveKey) -> Result<BTreeMap<u16, SignerId>, Refusal> {
+    pub fn participants_after(
+        &self,
+        active: &ActiveKey,
+    ) -> Result<BTreeMap<u16, SignerId>, Refusal> {
         let refuse_plan = |reason: String| ErrorCode::CeremonyPlan.refuse(reason);
         if active.plan.protocol.scheme() == KeyScheme::Multisig {
             let reason = "a multisig key has no shares: to change its cosigners, rotate its \
@@ -282,14 +285,18 @@ impl ActiveKey {
         self.former.insert(self.epoch, before);
         self.epoch = advanced.epoch;
         self.public_package = advanced.public_package.clone();
-        (change.epoch == advanced.epoch && change.participants == advanced.participants).then_some(())
+        (change.epoch == advanced.epoch && change.participants == advanced.participants)
+            .then_some(())
     }
 }
 
 impl ShareChange {
     /// A signer's number in the protocol after the change.
     pub fn index_of(&self, signer: SignerId) -> Option<u16> {
-        self.participants.iter().find(|(_, participant)| **participant == signer).map(|(index, _)| *index)
+        self.participants
+            .iter()
+            .find(|(_, participant)| **participant == signer)
+            .map(|(index, _)| *index)
     }
 
     fn check_participant(&self, signer: SignerId) -> Result<(), Refusal> {

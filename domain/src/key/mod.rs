@@ -116,7 +116,10 @@ pub struct ActiveKey {
 impl ActiveKey {
     /// A participant's number in the protocol, counted from 1.
     pub fn index_of(&self, signer: SignerId) -> Option<u16> {
-        self.participants.iter().find(|(_, participant)| **participant == signer).map(|(index, _)| *index)
+        self.participants
+            .iter()
+            .find(|(_, participant)| **participant == signer)
+            .map(|(index, _)| *index)
     }
 
     pub fn signers(&self) -> Vec<SignerId> {

@@ -2,13 +2,14 @@
 //! another rule never lets more pass, except the first that permits it, limits its fee or asks for approvals. Signers
 //! and auditors evaluate the policy again, and must get the same result.
 
-mod input;
 mod check;
 mod compliance;
 mod decision;
 mod evaluate;
+mod input;
 mod label;
 mod lint;
+mod offline_sessions;
 mod quantity;
 mod quorums;
 mod rule;
@@ -17,22 +18,21 @@ mod span;
 #[cfg(test)]
 mod tests;
 mod tighten;
-mod offline_sessions;
 
-pub use input::{AllowlistDates, PolicyContext, PolicyInput};
 pub use check::{MAX_PRICE_S, MAX_RULES, MAX_WAIT_S, MIN_EPOCH_S};
 pub use compliance::{
     ClientRules, ComplianceRules, KeepYears, ListRules, ScreeningOutcome, TravelRules,
 };
 pub use decision::{PolicyDecision, RuleVerdict, Valuation};
+pub use input::{AllowlistDates, PolicyContext, PolicyInput};
 pub use label::{Label, LabelError, is_hidden};
 pub use lint::{FindingKind, LintFinding, lint, lint_observers};
+pub use offline_sessions::OfflineSessionLimits;
 pub use quantity::{CENTS, QuantityError, format_amount, parse_amount, places};
 pub use quorums::{Groups, Quorum, Quorums, Requirement};
 pub use rule::{PolicyRule, Scope, Threshold};
 pub use rules::*;
 pub use span::TimeSpan;
-pub use offline_sessions::OfflineSessionLimits;
 
 use crate::{
     AccountId, Address, Amount, Bytes, ClientId, Intent, Network, Tokens, call::Function,

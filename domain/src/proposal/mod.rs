@@ -11,8 +11,8 @@ pub use kinds::*;
 
 use crate::{
     Aggregate, Corrupt, ErrorCode, Refusal, Timestamp, UserId,
-    policy::Quorums,
     approval_message::{SignedVote, VerifiedVote, Vote},
+    policy::Quorums,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -158,7 +158,8 @@ impl Votes {
 
     fn can_be_approved_without(&self, absent: &BTreeSet<UserId>, approvers: &Approvers) -> bool {
         let can_approve = |user: &UserId| {
-            let has_rejected = self.rejections.contains_key(user) && !approvers.lapsed.contains(user);
+            let has_rejected =
+                self.rejections.contains_key(user) && !approvers.lapsed.contains(user);
             *user != self.opened.initiator && !absent.contains(user) && !has_rejected
         };
         let possible = approvers.able.iter().copied().filter(can_approve).collect();
@@ -196,7 +197,8 @@ impl Votes {
             let reason = format!("{approver} is not in the group that decides this");
             return ErrorCode::ApproverNotInGroup.refuse(reason);
         }
-        let voted = self.approvals.contains_key(&approver) || self.rejections.contains_key(&approver);
+        let voted =
+            self.approvals.contains_key(&approver) || self.rejections.contains_key(&approver);
         if voted && !has_lapsed {
             return ErrorCode::AlreadyVoted.refuse(format!("{approver} has voted already"));
         }

@@ -4,10 +4,10 @@ use super::*;
 use crate::{
     Bytes, Head, LogId, ProposalId, Tokens,
     approval_key::{ApprovalKey, VoteEvidence},
+    approval_message::{self, ProposalContext, SignedVote},
     governance::{ActiveGovernance, GovernanceQuorums, Role, User, Witnessing},
     key::{CeremonyPlan, Protocol},
     policy::{Policy, Quorum, Quorums},
-    approval_message::{self, ProposalContext, SignedVote},
     tests::scenario::given,
 };
 use ed25519_dalek::{Signer as _, SigningKey};

@@ -233,7 +233,9 @@ impl Reconciliation {
     /// lacks.
     pub fn surplus(&self, id: DiscrepancyId, amount: Amount) -> Result<&DiscrepancyKind, Refusal> {
         let refuse = |reason: String| ErrorCode::DiscrepancyState.refuse(reason);
-        let Some(Discrepancy { kind, .. }) = self.open.get(&id) else { return refuse(not_open(id)) };
+        let Some(Discrepancy { kind, .. }) = self.open.get(&id) else {
+            return refuse(not_open(id));
+        };
         let (DiscrepancyKind::Balance { wallet, asset, .. }, Gap::More(more)) = (kind, kind.gap())
         else {
             return refuse(
@@ -245,7 +247,9 @@ impl Reconciliation {
             return refuse(reason.to_owned());
         }
         if amount.is_zero() || amount > more {
-            return refuse(format!("the discrepancy is {more}: credit at least 1 and at most that"));
+            return refuse(format!(
+                "the discrepancy is {more}: credit at least 1 and at most that"
+            ));
         }
         Ok(kind)
     }

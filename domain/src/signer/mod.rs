@@ -12,11 +12,11 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 mod build;
+mod offline_session;
 #[cfg(test)]
 mod tests;
-mod offline_session;
 
-pub use build::{MAX_REPORT_AGE_S, BuildReport, SignerBuild};
+pub use build::{BuildReport, MAX_REPORT_AGE_S, SignerBuild};
 pub use offline_session::CUSTODIANS;
 
 events! {
@@ -156,7 +156,10 @@ impl Signer {
         Ok(vec![Reached { report }.into()])
     }
 
-    fn record_offline_session(&self, completed_session: OfflineSessionCompleted) -> Result<Vec<SignerEvent>, Refusal> {
+    fn record_offline_session(
+        &self,
+        completed_session: OfflineSessionCompleted,
+    ) -> Result<Vec<SignerEvent>, Refusal> {
         match &self.offline_session {
             // The custodians scanned the QR codes with its responses twice.
             Some(last) if *last == completed_session => Ok(Vec::new()),
@@ -196,7 +199,9 @@ impl Aggregate for Signer {
             (_, Command::Release(_)) => {
                 ErrorCode::SignerState.refuse("the signer is not quarantined")
             }
-            (_, Command::OfflineSession(completed_session)) => self.record_offline_session(completed_session),
+            (_, Command::OfflineSession(completed_session)) => {
+                self.record_offline_session(completed_session)
+            }
             (_, Command::Reach(report)) => self.record_report(report),
             (Reachability::Enrolled | Reachability::Active, Command::Lose { reason }) => {
                 Ok(vec![Lost { reason }.into()])
@@ -223,7 +228,7 @@ impl Aggregate for Signer {
                 self.reported_at = self.reported_at.max(Some(reached.report.at));
             }
             (Reachability::Enrolled | Reachability::Active, E::Lost(_)) => {
-                self.reach = Reachability::Unreachable
+                self.reach = Reachability::Unreachable;
             }
             (
                 Reachability::Enrolled | Reachability::Active | Reachability::Unreachable,
@@ -239,7 +244,10 @@ impl Aggregate for Signer {
                 Reachability::Enrolled | Reachability::Active | Reachability::Unreachable,
                 E::OfflineSessionCompleted(completed_session),
             ) => {
-                let before = self.offline_session.replace(completed_session.clone()).map(|before| before.seal);
+                let before = self
+                    .offline_session
+                    .replace(completed_session.clone())
+                    .map(|before| before.seal);
                 self.seal_before = before.filter(|before| *before != completed_session.seal);
                 self.running = Some(completed_session.running.clone());
                 self.is_pardoned = false;

@@ -11,7 +11,10 @@ pub const CUSTODIANS: usize = 2;
 impl OfflineSessionCompleted {
     /// Returns the signer's response to a request. `None` if it has to be asked at its next offline session.
     pub fn response_to(&self, request: &SignerRequest) -> Option<&SignerResponse> {
-        self.responses.iter().find(|(recorded, _)| is_same(recorded, request)).map(|(_, response)| response)
+        self.responses
+            .iter()
+            .find(|(recorded, _)| is_same(recorded, request))
+            .map(|(_, response)| response)
     }
 }
 

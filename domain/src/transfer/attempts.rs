@@ -6,9 +6,9 @@
 //! signed, so all of these are kept.
 
 use super::{
-    CanceledOnChain, AttemptAuthorized, AttemptBroadcast, AttemptRefused, AttemptSigned, Command,
-    Confirmed, Failed, AttemptsExpired, MaxFeeRaised, PartiallySigned, ReturnAuthorized, ReturnPurpose,
-    SupersededAttempt, Transfer, TransferEvent, TransferRequest,
+    AttemptAuthorized, AttemptBroadcast, AttemptRefused, AttemptSigned, AttemptsExpired,
+    CanceledOnChain, Command, Confirmed, Failed, MaxFeeRaised, PartiallySigned, ReturnAuthorized,
+    ReturnPurpose, SupersededAttempt, Transfer, TransferEvent, TransferRequest,
 };
 use crate::{Amount, Bytes, ErrorCode, ProposalId, Refusal, Txid, deposit::BlockRef};
 use serde::{Deserialize, Serialize};
@@ -200,7 +200,9 @@ impl Attempts {
                 state.not_now()
             }
             (_, C::Confirm(confirmed)) => self.confirm(confirmed),
-            (_, C::ConfirmCancellation(canceled_on_chain)) => self.confirm_cancellation(canceled_on_chain),
+            (_, C::ConfirmCancellation(canceled_on_chain)) => {
+                self.confirm_cancellation(canceled_on_chain)
+            }
             (_, C::FailOnChain { attempt, fee, reason }) => {
                 self.payment(attempt)?;
                 check_cost(&self.request, fee)?;
@@ -283,7 +285,9 @@ impl Attempts {
         self.check_number(&returned.attempt)?;
         let fee = returned.attempt.fee;
         match returned.returns {
-            ReturnPurpose::Cancellation if self.is_cancellation_approved() || self.can_be_canceled() => {
+            ReturnPurpose::Cancellation
+                if self.is_cancellation_approved() || self.can_be_canceled() =>
+            {
                 self.check_replacement(fee, max_cancellation_fee)?;
             }
             ReturnPurpose::Cancellation => {
@@ -368,7 +372,10 @@ impl Attempts {
     }
 
     /// Accepts that a cancellation is final.
-    fn confirm_cancellation(&self, canceled_on_chain: CanceledOnChain) -> Result<Vec<TransferEvent>, Refusal> {
+    fn confirm_cancellation(
+        &self,
+        canceled_on_chain: CanceledOnChain,
+    ) -> Result<Vec<TransferEvent>, Refusal> {
         let signed = self.signed_attempt(canceled_on_chain.attempt)?;
         if signed.returns != Some(ReturnPurpose::Cancellation) {
             let reason = format!("attempt {} is not a cancellation", canceled_on_chain.attempt);

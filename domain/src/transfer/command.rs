@@ -1,9 +1,9 @@
 //! The commands of a transfer.
 
 use super::{
-    CanceledOnChain, CancellationApproved, Abstention, AttemptAuthorized, AttemptFound, AttemptRefused,
-    AttemptSigned, Confirmed, AttemptsExpired, MaxFeeRaised, InternalRequested, PartiallySigned, Refused,
-    Requested, ReturnAuthorized, Stopped,
+    Abstention, AttemptAuthorized, AttemptFound, AttemptRefused, AttemptSigned, AttemptsExpired,
+    CanceledOnChain, CancellationApproved, Confirmed, InternalRequested, MaxFeeRaised,
+    PartiallySigned, Refused, Requested, ReturnAuthorized, Stopped,
 };
 use crate::{Amount, ProposalId, UserId};
 

@@ -104,9 +104,9 @@ impl Transfer {
     /// `None` once it is confirmed or closed.
     pub fn request(&self) -> Option<&TransferRequest> {
         match self {
-            Self::PendingScreening(request) | Self::AwaitingApproval(request) | Self::Approved(request) => {
-                Some(request)
-            }
+            Self::PendingScreening(request)
+            | Self::AwaitingApproval(request)
+            | Self::Approved(request) => Some(request),
             Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts) => {
                 Some(&attempts.request)
             }
@@ -327,7 +327,9 @@ impl Aggregate for Transfer {
                 Ok(vec![Failed { reason, abstentions }.into()])
             }
             (
-                Self::PendingScreening(request) | Self::AwaitingApproval(request) | Self::Approved(request),
+                Self::PendingScreening(request)
+                | Self::AwaitingApproval(request)
+                | Self::Approved(request),
                 C::Cancel { user },
             ) => request.cancel(user),
             (_, C::Refuse(refused)) => Ok(vec![refused.into()]),

@@ -7,11 +7,11 @@ use crate::names::{evidence, key_of, public, sign};
 use strongroom_domain::{
     AccountId, Address, Amount, Asset, Bytes, Command, Digest, FundsModel, Intent, KeyId, LogId,
     ProposalId, SignerId, Spends, State, Timestamp, TransferId, UserId, WalletId,
+    approval_message::{self, Vote},
     governance::{LogRolledBack, Rollback, RollbackSignature},
     key::{Confirmed, Proven},
     proposal_context,
     signer::{BuildReport, SignerBuild},
-    approval_message::{self, Vote},
     transfer::Abstention,
     wallet::{ActiveWallet, Funds},
 };

@@ -77,7 +77,20 @@ pub fn seen(wallet: WalletId, n: u8, amount: u128) -> (DepositId, DepositSeen) {
     let origin = DepositOrigin::Payment;
     let block = block(n);
     let source_addresses = None;
-    (id, DepositSeen { wallet, address, account, asset, amount, origin, place, block, source_addresses })
+    (
+        id,
+        DepositSeen {
+            wallet,
+            address,
+            account,
+            asset,
+            amount,
+            origin,
+            place,
+            block,
+            source_addresses,
+        },
+    )
 }
 
 pub fn block(n: u8) -> BlockRef {

@@ -8,16 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     Address, Amount, Asset, Bytes, Command, LogId, Network, Tokens, UserId,
     approval_key::ApprovalKey,
+    approval_message,
     governance::{
         Enrollment, GenesisSignature, GovernanceConfig, GovernanceQuorums, Initialized,
         ML_DSA_44_KEY_BYTES, NEWEST_PROTOCOL_VERSION, OutsideWitness, Role, SignerConnectivity,
         User, WitnessAlgorithm, Witnessing,
     },
     policy::{
-        Approvals, Destination, MaxFee, Measure, Policy, PolicyRule, Requirement, RuleEffect,
-        Scope, ApprovalTier, Tiers,
+        ApprovalTier, Approvals, Destination, MaxFee, Measure, Policy, PolicyRule, Requirement,
+        RuleEffect, Scope, Tiers,
     },
-    approval_message,
 };
 
 /// Requires this many approvals from one group.
@@ -58,7 +58,11 @@ pub fn policy() -> Policy {
     let up_to = |asset, max| {
         RuleEffect::Tiers(Tiers {
             measure: Measure::AssetAmount(asset),
-            tiers: vec![ApprovalTier { up_to: Amount::new(max), require: quorum(2, "board"), delay_s: 0 }],
+            tiers: vec![ApprovalTier {
+                up_to: Amount::new(max),
+                require: quorum(2, "board"),
+                delay_s: 0,
+            }],
         })
     };
     let fee = |asset| RuleEffect::MaxFee(MaxFee { asset, max: Amount::new(10_000) });

@@ -6,6 +6,7 @@ use ed25519_dalek::SigningKey;
 use strongroom_domain::{
     AccountId, Amount, Bytes, Command, DiscrepancyId, FreezeId, ProposalId, Timestamp, UserId,
     account::NameRequested,
+    approval_message,
     freeze::{self, FreezeScope},
     governance::{GovernanceConfig, Role},
     key::Halted,
@@ -16,7 +17,6 @@ use strongroom_domain::{
     price::{Quote, Quoted},
     proposal::{CreditDiscrepancy, ReleaseKey, Unfreeze},
     reconciliation::{DiscrepancyFound, DiscrepancyKind, DiscrepancyResolved},
-    approval_message,
     transfer::Stopped,
 };
 use uuid::Uuid;

@@ -40,7 +40,11 @@ impl TestLedger {
             let sum = owed.entry(active_account.asset).or_default();
             *sum = sum.checked_add(active_account.total).unwrap_or(Amount::new(u128::MAX));
             let held: u128 = active_account.holds.values().map(|hold| hold.units()).sum();
-            assert_eq!(active_account.locked(), Amount::new(held), "locked is the sum of the holds");
+            assert_eq!(
+                active_account.locked(),
+                Amount::new(held),
+                "locked is the sum of the holds"
+            );
             assert!(active_account.locked() <= active_account.total, "an account is overdrawn");
             let total = i128::try_from(active_account.total.units()).unwrap();
             assert_eq!(

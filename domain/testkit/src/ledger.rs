@@ -6,11 +6,11 @@ use strongroom_domain::{
     Command, ErrorCode, Event, Head, ProposalId, RecordedEntry, Refusal, State, Stream, Timestamp,
     UserId,
     account::LedgerAccount,
+    approval_message::Vote,
     audit::{VerifiedState, Violation},
     decide,
     governance::GovernanceConfig,
     policy::Policy,
-    approval_message::Vote,
 };
 use strongroom_eventlog::{EntryRef, Payload, export::RawEntry, leaf_hash};
 

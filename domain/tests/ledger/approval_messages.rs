@@ -14,17 +14,19 @@ use strongroom_domain::{
     Amount, Bytes, Command, Digest, FreezeId, Head, Intent, KeyId, Network, PaymentRequest,
     Position, UserId,
     approval_key::ApprovalKey,
+    approval_message::{self, Vote},
     freeze::{self, FreezeScope},
     governance::{
         GovernanceConfig, GovernanceQuorums, Role, Rollback, ServiceAccount, User, UserChange,
     },
     key::{CeremonyPlan, Halted},
-    policy::{Allowlist, Destination, MaxFee, Policy, PolicyRule, RuleEffect, Scope, OfflineSessionLimits},
-    proposal::{
-        CancelOnChain, CreditDiscrepancy, ForeignTransaction, ProveReserves, RaiseMaxFee, ReleaseKey,
-        Subject, Unfreeze,
+    policy::{
+        Allowlist, Destination, MaxFee, OfflineSessionLimits, Policy, PolicyRule, RuleEffect, Scope,
     },
-    approval_message::{self, Vote},
+    proposal::{
+        CancelOnChain, CreditDiscrepancy, ForeignTransaction, ProveReserves, RaiseMaxFee,
+        ReleaseKey, Subject, Unfreeze,
+    },
 };
 use uuid::Uuid;
 
@@ -126,7 +128,10 @@ fn the_approval_message_for_a_ceremony_names_the_key_and_its_participants() {
     let expires_at = ledger.in_an_hour();
     let ask = Command::RequestKey { proposal, plan, cosigners, initiator: INITIATOR, expires_at };
     ledger.execute(ask).unwrap();
-    same_text("approve-key-ceremony.v1.txt", &ledger.approval_message(proposal, ANN, Vote::Approve));
+    same_text(
+        "approve-key-ceremony.v1.txt",
+        &ledger.approval_message(proposal, ANN, Vote::Approve),
+    );
 }
 
 /// One change of each kind that an institution with officers can propose at once.

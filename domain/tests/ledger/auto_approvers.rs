@@ -6,10 +6,10 @@ use crate::{book_transfers, genesis::*, governance, ledger::*, names::*, policy}
 use strongroom_domain::{
     Amount, Command, ErrorCode, ProposalId, UserId,
     approval_key::ApprovalKey,
-    governance::{Role, User, UserChange},
-    policy::{LimitPer, Measure, Policy, ApprovalTier, Tiers, Velocity, VelocityLimit},
-    proposal::Subject,
     approval_message::Vote,
+    governance::{Role, User, UserChange},
+    policy::{ApprovalTier, LimitPer, Measure, Policy, Tiers, Velocity, VelocityLimit},
+    proposal::Subject,
 };
 use uuid::Uuid;
 
@@ -32,8 +32,11 @@ fn book_with_auto_approvers() -> TestLedger {
 
 /// Two auto-approvers approve payments in LTC.
 fn ask_auto_approvers(policy: &mut Policy) {
-    let tiers =
-        vec![ApprovalTier { up_to: Amount::new(10_000), require: quorum(2, "auto-approvers"), delay_s: 0 }];
+    let tiers = vec![ApprovalTier {
+        up_to: Amount::new(10_000),
+        require: quorum(2, "auto-approvers"),
+        delay_s: 0,
+    }];
     policy.rules[0].effect = Tiers { measure: Measure::AssetAmount(LTC), tiers }.into();
 }
 

@@ -5,9 +5,8 @@
 use crate::{ledger::*, names::*};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    Bytes, Command, ErrorCode, ProposalId, SignerId, Timestamp, UserId,
+    Bytes, Command, ErrorCode, ProposalId, SignerId, Timestamp, UserId, approval_message,
     key::{BackedUp, Joining, KeyChange, RecoveryDrilled},
-    approval_message,
 };
 use uuid::Uuid;
 
@@ -39,7 +38,13 @@ fn signed_drill(mut drilled: RecoveryDrilled) -> Command {
 
 fn practice(participant: SignerId, taken_at: Timestamp) -> RecoveryDrilled {
     let officers = OFFICERS[..2].to_vec();
-    RecoveryDrilled { signer: participant, epoch: 1, taken_at, officers, signature: Bytes::default() }
+    RecoveryDrilled {
+        signer: participant,
+        epoch: 1,
+        taken_at,
+        officers,
+        signature: Bytes::default(),
+    }
 }
 
 /// A share that was backed up, and a drill an hour later.

@@ -5,7 +5,7 @@ use crate::{
     ledger::*,
     names::*,
     observers::with_observers,
-    stuck::{cancel_on_chain, authorize_return, canceled, change, pay, sign, transaction_id, undo},
+    stuck::{authorize_return, cancel_on_chain, canceled, change, pay, sign, transaction_id, undo},
 };
 use strongroom_domain::{
     Amount, Command, ErrorCode, Event, FreezeId, Intent, ProposalId, Spends, Stream,
@@ -401,12 +401,16 @@ fn members_fail_if_others_spent_the_batchs_utxos() {
     let subject = CancelOnChain { transfer: transfer(BATCH), excluded_by: Some(foreign) };
     let (proposal, command) = propose(&ledger, subject.into());
     ledger.execute(command).unwrap();
-    let approval_message = ledger.approval_message(proposal, ANN, strongroom_domain::approval_message::Vote::Approve);
+    let approval_message =
+        ledger.approval_message(proposal, ANN, strongroom_domain::approval_message::Vote::Approve);
     assert!(
         approval_message.contains(&format!("to {OTHER_PAYEE}, transfer {}", transfer(1))),
         "{approval_message}"
     );
-    assert!(approval_message.contains("must not make any of the payments below"), "{approval_message}");
+    assert!(
+        approval_message.contains("must not make any of the payments below"),
+        "{approval_message}"
+    );
     ledger.approve(proposal, &[ANN, BEN]);
     assert_eq!(states(&ledger), ["failed"; 3]);
     assert!(ledger.state.accounts[&LTC_ACCOUNT].active().unwrap().locked().is_zero());

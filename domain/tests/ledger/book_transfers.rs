@@ -17,12 +17,12 @@ use strongroom_domain::{
     AccountId, Amount, Asset, ClientId, Command, Digest, ErrorCode, Event, FreezeId, ProposalId,
     RecordedEntry, Stream,
     account::LedgerAccount,
+    approval_message::Vote,
     decide,
     freeze::{self, FreezeScope},
     policy::{BookVelocity, LimitPer, PolicyRule, Requirement, Scope, Velocity, VelocityLimit},
     proposal::{BookTransfer, ProveReserves, Subject},
     reserves::Claims,
-    approval_message::Vote,
 };
 use strongroom_eventlog::{EntryRef, PAYLOAD_LIMIT, reserves::TreeError};
 use uuid::Uuid;
@@ -182,7 +182,7 @@ fn a_policy_asks_a_real_quorum_about_book_transfers() {
         (quorum(3, "treasury"), ErrorCode::GovernanceTooWeak),
     ] {
         let proposal = policy::propose(&ledger, POLICY_PROPOSAL, |policy| {
-            policy.book_transfers = book_transfers
+            policy.book_transfers = book_transfers;
         });
         ledger.refused(proposal, code);
     }

@@ -13,10 +13,11 @@ use crate::{
 use strongroom_domain::{
     Command, ErrorCode, Event, MAX_BULK_APPROVALS, ProposalId, UserId,
     approval_key::VoteEvidence,
+    approval_message::Vote,
+    bulk_approval_message,
     governance::UserChange,
     proposal::{ProposalEvent, Subject},
-    approval_message::Vote,
-    bulk_approval_message, why_left_out,
+    why_left_out,
 };
 
 /// In the first client's account.
@@ -42,12 +43,7 @@ fn request(ledger: &mut TestLedger, amounts: &[u128]) -> Vec<ProposalId> {
 fn signed_over(text: &str, proposals: &[ProposalId], approver: UserId) -> Command {
     let key = key_of(approver.0);
     let evidence = VoteEvidence::Signature { signature: sign(&key, text) };
-    Command::BulkApprove {
-        proposals: proposals.to_vec(),
-        approver,
-        key: public(&key),
-        evidence,
-    }
+    Command::BulkApprove { proposals: proposals.to_vec(), approver, key: public(&key), evidence }
 }
 
 fn approval(ledger: &TestLedger, proposals: &[ProposalId], approver: UserId) -> Command {

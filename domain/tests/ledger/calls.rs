@@ -12,10 +12,10 @@ use crate::{
 };
 use strongroom_domain::{
     AccountId, Amount, Command, ErrorCode, FreezeId, Intent, ProposalId, allowance_transfer,
+    approval_message::Vote,
     call::{Call, Function},
     freeze::{self, FreezeScope},
     policy::{Delay, Destination, LimitPer, Policy, Velocity, VelocityLimit},
-    approval_message::Vote,
     transfer::{InternalRequested, ReturnAuthorized, ReturnPurpose},
 };
 use uuid::Uuid;
@@ -86,7 +86,11 @@ fn approve(ledger: &mut TestLedger, n: u8, intent: Intent) {
     ledger.approve(transfer_proposal(n), &[ANN, BEN]);
 }
 
-fn next_allowance_transfer(ledger: &TestLedger, call: u8, n: u8) -> Result<InternalRequested, ErrorCode> {
+fn next_allowance_transfer(
+    ledger: &TestLedger,
+    call: u8,
+    n: u8,
+) -> Result<InternalRequested, ErrorCode> {
     allowance_transfer(&ledger.state, transfer(call), transfer(n), ledger.now)
         .map_err(|refusal| refusal.code)
 }
@@ -112,7 +116,10 @@ fn approved_swap() -> TestLedger {
 
 fn granted() -> TestLedger {
     let mut ledger = approved_swap();
-    assert_eq!(request_internal_transfer(&mut ledger, GRANT), format!("approve(address {ROUTER}, uint256 400)"));
+    assert_eq!(
+        request_internal_transfer(&mut ledger, GRANT),
+        format!("approve(address {ROUTER}, uint256 400)")
+    );
     sign_attempt(&mut ledger, GRANT);
     ledger.execute(confirm(GRANT, 1, 0, None)).unwrap();
     ledger

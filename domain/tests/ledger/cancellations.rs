@@ -10,8 +10,8 @@ use crate::{
     names::*,
     observers::{FIRST, SECOND, agree, with_observers},
     stuck::{
-        cancel_on_chain, authorize_return, canceled, change, confirm_attempt, pay, propose_and_approve,
-        sign, transaction_id, undo,
+        authorize_return, cancel_on_chain, canceled, change, confirm_attempt, pay,
+        propose_and_approve, sign, transaction_id, undo,
     },
 };
 use strongroom_domain::{

@@ -5,8 +5,8 @@
 use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
     Bytes, Command, ErrorCode, Network, ProposalId, SignerId,
-    key::{CeremonyPlan, Key, Protocol, Proven, Quarantined, RoundPublished},
     approval_message::Vote,
+    key::{CeremonyPlan, Key, Protocol, Proven, Quarantined, RoundPublished},
     wallet::Tier,
 };
 use uuid::Uuid;

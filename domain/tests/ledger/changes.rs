@@ -8,13 +8,12 @@
 use crate::{commands::*, genesis::*, institution::*, ledger::*, names::*};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    Bytes, Command, ErrorCode, ProposalId, Refusal, SignerId,
+    Bytes, Command, ErrorCode, ProposalId, Refusal, SignerId, approval_message,
     governance::{Enrollment, SignerChange},
     key::{EpochConfirmed, Joining, Key, KeyChange, MAX_ROUNDS, RoundPublished},
     policy::{Compromise, OnCompromise, PolicyRule, RuleEffect, Scope},
     proposal::{ReleaseKey, ReleaseSigner, Subject},
     signer::Quarantined,
-    approval_message,
 };
 use uuid::Uuid;
 
@@ -57,8 +56,14 @@ fn published(participant: SignerId, epoch: u32, round: u16) -> Command {
 fn epoch_confirmed(participant: SignerId, epoch: u32, package: u8) -> EpochConfirmed {
     let public_key = Bytes(vec![2; 33]);
     let public_package = Bytes(vec![package; 4]);
-    let text =
-        approval_message::epoch_confirmation(LOG, FROST_KEY, epoch, participant, &public_key, &public_package);
+    let text = approval_message::epoch_confirmation(
+        LOG,
+        FROST_KEY,
+        epoch,
+        participant,
+        &public_key,
+        &public_package,
+    );
     let signature = sign(&key_of(participant.0), &text);
     EpochConfirmed { signer: participant, epoch, public_key, public_package, signature }
 }

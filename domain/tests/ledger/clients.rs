@@ -14,7 +14,9 @@ use crate::{
     screenings::{SERVER, ask_by_compliance, book_with_compliance_server},
 };
 use strongroom_domain::{
-    Aggregate as _, Amount, ClientId, Command, Digest, ErrorCode, Timestamp, checks_of,
+    Aggregate as _, Amount, ClientId, Command, Digest, ErrorCode, Timestamp,
+    approval_message::{self, Vote},
+    checks_of,
     clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet, Clients, MAX_CLIENTS},
     governance::ServiceAccountSignature,
     policy::{
@@ -23,7 +25,6 @@ use strongroom_domain::{
     },
     proposal::SetClientStatus,
     screening::{ScreeningCheck, ScreeningSubject},
-    approval_message::{self, Vote},
     transfer::{ClosedTransfer, Transfer},
 };
 use uuid::Uuid;

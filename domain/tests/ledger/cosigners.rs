@@ -303,7 +303,9 @@ fn a_transfer_with_outside_cosigners_never_fails() {
     let proposal = ProposalId(Uuid::from_u128(0xe9));
     let initiator = INITIATOR;
     let expires_at = ledger.in_an_hour();
-    ledger.execute(Command::Propose { proposal, subject: cancel_on_chain, initiator, expires_at }).unwrap();
+    ledger
+        .execute(Command::Propose { proposal, subject: cancel_on_chain, initiator, expires_at })
+        .unwrap();
     ledger.approve(proposal, &[ANN, BEN]);
     assert!(ledger.state.transfers[&transfer(1)].attempts().unwrap().is_cancellation_approved());
 }

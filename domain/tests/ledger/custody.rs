@@ -23,7 +23,11 @@ fn active_account(ledger: &TestLedger, account: AccountId) -> &ActiveAccount {
 
 fn totals(ledger: &TestLedger) -> (u128, u128, u128) {
     let active_account = active_account(ledger, LTC_ACCOUNT);
-    (active_account.total.units(), active_account.locked().units(), active_account.overdraft.units())
+    (
+        active_account.total.units(),
+        active_account.locked().units(),
+        active_account.overdraft.units(),
+    )
 }
 
 #[test]

@@ -9,11 +9,11 @@ use crate::{
 };
 use strongroom_domain::{
     Amount, Command, DepositId, DiscrepancyId, ErrorCode, Network, UserId,
+    approval_message::Vote,
     deposit::{DepositOrigin, DepositSeen},
     price::Quoted,
     proposal::CreditDiscrepancy,
     reconciliation::{DiscrepancyFound, DiscrepancyResolved},
-    approval_message::Vote,
 };
 use uuid::Uuid;
 

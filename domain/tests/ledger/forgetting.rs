@@ -7,8 +7,8 @@ use crate::{commands::*, ledger::*, names::*, signer_builds::reach};
 use strongroom_domain::{
     Command, DepositId, ErrorCode, Intent, Network, ProposalId, REMEMBERED_S, Spends, Timestamp,
     TransferId,
-    deposit::{BlockRef, DepositSeen},
     approval_message::Vote,
+    deposit::{BlockRef, DepositSeen},
 };
 use uuid::Uuid;
 

@@ -19,7 +19,7 @@ use strongroom_domain::{
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol},
     policy::GasStation,
-    transfer::{AttemptAuthorized, Confirmed, InternalTransfer, InternalRequested},
+    transfer::{AttemptAuthorized, Confirmed, InternalRequested, InternalTransfer},
     wallet::{AddressDerived, ChainAccount, Tier},
 };
 use uuid::Uuid;
@@ -197,14 +197,21 @@ fn a_token_gets_gas_once_for_each_deposit() {
     ledger.refused(Command::RequestInternalTransfer(first), ErrorCode::InternalTransfer);
     let usdc_there = requested(transfer(2), tokens::usdc(), 1_000, 500);
     carry_out(&mut ledger, 2, usdc_there);
-    assert_eq!(at(&ledger, AddressPath::OMNIBUS).balance_in(tokens::usdc()).free(), Amount::new(1_000));
+    assert_eq!(
+        at(&ledger, AddressPath::OMNIBUS).balance_in(tokens::usdc()).free(),
+        Amount::new(1_000)
+    );
     assert!(at(&ledger, CLIENT_AT).balance_in(ETH).amount.is_zero());
     assert_eq!(total(&ledger, tokens::GAS), 99_000);
     // The next deposit gets its own gas, on the next day, because today's budget is used up.
     ledger.wait(86_400);
     let next = usdc(&mut ledger, 3, 100);
     ledger
-        .execute(Command::RequestInternalTransfer(gas(TransferId::for_gas(next, ledger.now), 500, 500)))
+        .execute(Command::RequestInternalTransfer(gas(
+            TransferId::for_gas(next, ledger.now),
+            500,
+            500,
+        )))
         .unwrap();
 }
 
@@ -243,7 +250,11 @@ fn gas_for_clients_addresses_counts_towards_the_days_budget() {
     for n in 2..=3 {
         let deposit = usdc(&mut ledger, n, 1_000);
         ledger
-            .execute(Command::RequestInternalTransfer(gas(TransferId::for_gas(deposit, ledger.now), 500, 500)))
+            .execute(Command::RequestInternalTransfer(gas(
+                TransferId::for_gas(deposit, ledger.now),
+                500,
+                500,
+            )))
             .unwrap();
     }
     let deposit = usdc(&mut ledger, 4, 1_000);
@@ -269,7 +280,8 @@ fn deposits_that_are_not_worth_a_fee_stay_where_they_are() {
 fn the_policy_limits_the_cost_of_each_move_and_of_each_day() {
     let mut ledger = ready();
     coins(&mut ledger, 2, 90_000);
-    let collect = |n, max_fee| Command::RequestInternalTransfer(requested(transfer(n), ETH, 30_000, max_fee));
+    let collect =
+        |n, max_fee| Command::RequestInternalTransfer(requested(transfer(n), ETH, 30_000, max_fee));
     ledger.refused(collect(1, 1_001), ErrorCode::InternalTransfer);
     for n in 1..=2 {
         ledger.execute(collect(n, 1_000)).unwrap();

@@ -8,6 +8,7 @@ use std::{collections::BTreeMap, fs, path::PathBuf};
 use strongroom_domain::{
     Command, DecodeError, Digest, Event, Position, ProposalId, RecordedEntry, Unreadable,
     account::AccountEvent,
+    approval_message::Vote,
     clients::ClientEvent,
     counterparties::CounterpartyEvent,
     deposit::DepositEvent,
@@ -22,7 +23,6 @@ use strongroom_domain::{
     reserves::ReservesEvent,
     screening::ScreeningEvent,
     signer::SignerEvent,
-    approval_message::Vote,
     subjects::SubjectEvent,
     transfer::{AttemptRefused, TransferEvent},
     wallet::WalletEvent,

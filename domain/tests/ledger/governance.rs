@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 use strongroom_domain::{
     Amount, Bytes, Command, Digest, ErrorCode, Event, ProposalId, UserId,
     approval_key::{ApprovalKey, VoteEvidence},
+    approval_message::Vote,
     can_vote,
     governance::{
         GovernanceQuorums, OutsideWitness, Role, ServiceAccount, User, UserChange, Witnessing,
     },
     policy::{Approvals, Policy, PolicyRule, Requirement, Scope},
     proposal::{ProposalEvent, Subject},
-    approval_message::Vote,
 };
 use uuid::Uuid;
 
@@ -262,15 +262,29 @@ fn service_account(roles: &[Role]) -> ServiceAccount {
 fn a_service_account_can_request_but_never_approve() {
     let mut ledger = TestLedger::with_officers();
     for roles in [&[][..], &[Role::Approver], &[Role::Officer], &[Role::Administrator]] {
-        refused(&ledger, UserChange::EnrollServiceAccount(service_account(roles)), ErrorCode::GovernanceInvalid);
+        refused(
+            &ledger,
+            UserChange::EnrollServiceAccount(service_account(roles)),
+            ErrorCode::GovernanceInvalid,
+        );
     }
     for networks in ["192.0.2.1/24", "somewhere"] {
-        let service_account =
-            ServiceAccount { networks: vec![networks.to_owned()], ..service_account(&[Role::Viewer]) };
-        refused(&ledger, UserChange::EnrollServiceAccount(service_account), ErrorCode::GovernanceInvalid);
+        let service_account = ServiceAccount {
+            networks: vec![networks.to_owned()],
+            ..service_account(&[Role::Viewer])
+        };
+        refused(
+            &ledger,
+            UserChange::EnrollServiceAccount(service_account),
+            ErrorCode::GovernanceInvalid,
+        );
     }
     change(&mut ledger, 1, UserChange::EnrollServiceAccount(service_account(&[Role::Initiator])));
-    refused(&ledger, UserChange::EnrollServiceAccount(service_account(&[Role::Viewer])), ErrorCode::UserChange);
+    refused(
+        &ledger,
+        UserChange::EnrollServiceAccount(service_account(&[Role::Viewer])),
+        ErrorCode::UserChange,
+    );
     let Command::RequestTransfer { intent, proposal, expires_at, .. } =
         ledger.request(1, LTC_WALLET, 1_000)
     else {

@@ -5,10 +5,10 @@ use crate::{genesis::*, ledger::TestLedger, names::*};
 use strongroom_domain::{
     Bytes, Command, ErrorCode, UserId,
     approval_key::ApprovalKey,
+    approval_message,
     governance::{
         ActiveGovernance, GovernanceConfig, Initialized, OutsideWitness, Role, SignerConnectivity,
     },
-    approval_message,
 };
 
 const INITIAL_APPROVERS: [UserId; 4] = [ANN, BEN, CAT, DAN];

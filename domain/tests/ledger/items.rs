@@ -12,10 +12,10 @@ use crate::{
 };
 use strongroom_domain::{
     AccountId, Amount, Asset, Command, DepositId, ErrorCode, Intent, ProposalId, Token,
+    approval_message::Vote,
     deposit::DepositSeen,
     policy::{Approvals, LimitPer, PolicyRule, Scope, Velocity, VelocityLimit},
     proposal::ProveReserves,
-    approval_message::Vote,
 };
 use uuid::Uuid;
 

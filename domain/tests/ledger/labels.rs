@@ -11,9 +11,9 @@ use crate::{
 };
 use strongroom_domain::{
     Command, ErrorCode,
+    approval_message::Vote,
     labels::LabelTarget,
     proposal::{Rename, Subject},
-    approval_message::Vote,
 };
 
 const WALLET: LabelTarget = LabelTarget::Wallet(LTC_WALLET);
@@ -100,7 +100,10 @@ fn an_approval_message_shows_the_labels_of_when_its_proposal_was_opened() {
     }
     ledger.execute(change_label(LabelTarget::Client(CLIENT), "Somebody else")).unwrap();
     ledger.execute(propose(&ledger, 1, rename(WALLET, "Payouts"))).unwrap();
-    same_text("approve-rename.v1.txt", &ledger.approval_message(proposal_id(1), ANN, Vote::Approve));
+    same_text(
+        "approve-rename.v1.txt",
+        &ledger.approval_message(proposal_id(1), ANN, Vote::Approve),
+    );
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     assert_eq!(ledger.approval_message(transfer_proposal(1), ANN, Vote::Approve), before);
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);

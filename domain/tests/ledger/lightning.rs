@@ -30,7 +30,7 @@ use strongroom_domain::{
     },
     proposal::{CreditDiscrepancy, Subject},
     reconciliation::{DiscrepancyFound, DiscrepancyKind},
-    transfer::{AttemptAuthorized, InternalTransfer, AttemptsExpired, InternalRequested},
+    transfer::{AttemptAuthorized, AttemptsExpired, InternalRequested, InternalTransfer},
     wallet::{AddressDerived, Funds, Rotation, Tier},
 };
 use uuid::Uuid;

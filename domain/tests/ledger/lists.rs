@@ -9,18 +9,20 @@ use crate::{
     institution::*,
     ledger::*,
     names::*,
-    screenings::{SERVER, ask_by_compliance, ask_officers, book_with_compliance_server, require_check},
+    screenings::{
+        SERVER, ask_by_compliance, ask_officers, book_with_compliance_server, require_check,
+    },
 };
 use strongroom_domain::{
     Command, DepositId, Digest, ErrorCode, ScreeningStatus, Timestamp,
+    approval_message::{self, Vote},
     deposit::{Deposit, DepositSeen, HeldOutcome},
     governance::ServiceAccountSignature,
     lists::ListRead,
     policy::{ComplianceRules, KeepYears, ListRules},
-    proposal::{AcceptList, Subject, HoldDeposit},
+    proposal::{AcceptList, HoldDeposit, Subject},
     screening::{Party, ScreeningCheck, ScreeningSubject},
     screening_status,
-    approval_message::{self, Vote},
 };
 
 /// How old a list may be.
@@ -92,7 +94,10 @@ pub(crate) fn shrunken() -> TestLedger {
     ledger.refused(fewer.clone(), ErrorCode::ListInvalid);
     let subject = AcceptList { list: label("own"), sha256: Digest([5; 32]) }.into();
     ledger.execute(ask_by_compliance(&ledger, 1, subject)).unwrap();
-    same_text("approve-accept-list.v1.txt", &ledger.approval_message(proposal_id(1), BEN, Vote::Approve));
+    same_text(
+        "approve-accept-list.v1.txt",
+        &ledger.approval_message(proposal_id(1), BEN, Vote::Approve),
+    );
     ledger.refused(fewer.clone(), ErrorCode::ListInvalid);
     ledger.approve(proposal_id(1), &[ANN, BEN]);
     ledger.execute(fewer).unwrap();
@@ -221,8 +226,10 @@ fn only_the_compliance_server_reads_lists_and_only_newer_ones() {
     }
     ledger.refused(Command::ReadList(right.clone()), ErrorCode::ScreeningInvalid);
     let service_account = ServiceAccountSignature { service_account: COM, ..right.signed.clone() };
-    ledger
-        .refused(Command::ReadList(ListRead { signed: service_account, ..right }), ErrorCode::RoleMissing);
+    ledger.refused(
+        Command::ReadList(ListRead { signed: service_account, ..right }),
+        ErrorCode::RoleMissing,
+    );
 }
 
 /// An entry has limited space.
@@ -243,8 +250,11 @@ fn a_list_in_several_entries_is_current_after_the_last_one() {
 /// Sees a deposit with enough confirmations from these source addresses.
 fn arrive(ledger: &mut TestLedger, n: u8, source_addresses: Option<&[&str]>) -> DepositId {
     let (deposit, seen) = seen(LTC_WALLET, n, 5_000);
-    let source_addresses = source_addresses.map(|source_addresses| source_addresses.iter().map(|text| address(text)).collect());
-    ledger.execute(Command::SeeDeposit { deposit, seen: DepositSeen { source_addresses, ..seen } }).unwrap();
+    let source_addresses = source_addresses
+        .map(|source_addresses| source_addresses.iter().map(|text| address(text)).collect());
+    ledger
+        .execute(Command::SeeDeposit { deposit, seen: DepositSeen { source_addresses, ..seen } })
+        .unwrap();
     ledger.execute(credit(deposit)).unwrap();
     assert!(matches!(ledger.state.deposits[&deposit], Deposit::PendingScreening { .. }));
     deposit

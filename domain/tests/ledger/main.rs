@@ -10,11 +10,14 @@
     reason = "tests: a panic is how they speak, and their commands are made on the spot"
 )]
 
+mod approval_messages;
 mod attempt;
 mod audit;
+mod auto_approvers;
 mod backups;
 mod batches;
 mod book_transfers;
+mod bulk_approval;
 mod calls;
 mod cancellations;
 mod ceremony;
@@ -39,11 +42,11 @@ mod max_balances;
 mod messages;
 mod observers;
 mod officers;
+mod offline_sessions;
 mod orders;
 mod own_clock;
 mod payment;
 mod policy;
-mod auto_approvers;
 mod properties;
 mod reorgs;
 mod reserves;
@@ -54,14 +57,11 @@ mod screenings;
 mod signer_builds;
 mod snapshots;
 mod spellings;
-mod approval_messages;
 mod stuck;
 mod subjects;
 mod tiers;
-mod bulk_approval;
 mod tokens;
 mod travel;
-mod offline_sessions;
 mod waiting;
 
 use proptest::test_runner::{Config, RngSeed};

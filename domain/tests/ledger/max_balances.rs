@@ -22,7 +22,7 @@ use strongroom_domain::{
     max_balance_of,
     policy::{Cleared, GasStation, MaxBalance, PolicyRule, RuleEffect, Scope},
     screening::ScreeningCheck,
-    transfer::{AttemptAuthorized, Confirmed, InternalTransfer, InternalRequested, ReturnPurpose},
+    transfer::{AttemptAuthorized, Confirmed, InternalRequested, InternalTransfer, ReturnPurpose},
     wallet::{AddressDerived, Tier, Utxo},
 };
 use uuid::Uuid;
@@ -137,7 +137,10 @@ fn only_what_is_above_a_max_balance_goes_to_the_colder_wallet() {
     let arrived = wallet.funds.utxos().unwrap().free.values().find(arrived).unwrap();
     assert_eq!(arrived.outpoint.vout, 1);
     // A compromised server that goes on can't empty the wallet.
-    ledger.refused(Command::RequestInternalTransfer(excess(&ledger, 2, 100_000, 1)), ErrorCode::InternalTransfer);
+    ledger.refused(
+        Command::RequestInternalTransfer(excess(&ledger, 2, 100_000, 1)),
+        ErrorCode::InternalTransfer,
+    );
 }
 
 /// A false cancellation would leave a surplus in the cold wallet.

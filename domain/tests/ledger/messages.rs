@@ -2,8 +2,8 @@
 //! proposals read alike. The proposals are altered after the fact, so the properties don't rely on any validation.
 
 use crate::{
-    calls, fixed, forgery::changes, genesis::*, golden::histories, governance::propose, ledger::*,
-    names::*, screenings, approval_messages::users_changes,
+    approval_messages::users_changes, calls, fixed, forgery::changes, genesis::*,
+    golden::histories, governance::propose, ledger::*, names::*, screenings,
 };
 use proptest::{prelude::*, sample::Index};
 use serde::{Serialize, de::DeserializeOwned};
@@ -11,10 +11,10 @@ use serde_json::Value;
 use std::{collections::BTreeSet, sync::LazyLock};
 use strongroom_domain::{
     Address, Amount, Event, Network, ProposalId, State, Stream,
+    approval_message::{self, Vote, policy_differences},
     policy::{Delay, Destination, Policy, PolicyRule, Scope, Threshold, is_hidden},
     proposal::{ProposalEvent, Subject},
     proposal_context,
-    approval_message::{self, Vote, policy_differences},
 };
 
 /// An open proposal, and the state right after it was opened.
@@ -65,7 +65,13 @@ fn message(state: &State, id: ProposalId, subject: Option<Subject>) -> String {
         }
         votes.opened.subject = subject;
     }
-    approval_message::approval(state, &proposal_context(state, id).unwrap(), &votes, Vote::Approve, ANN)
+    approval_message::approval(
+        state,
+        &proposal_context(state, id).unwrap(),
+        &votes,
+        Vote::Approve,
+        ANN,
+    )
 }
 
 fn parse<T: DeserializeOwned>(json: &str) -> Option<T> {

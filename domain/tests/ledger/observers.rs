@@ -21,8 +21,9 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    AccountId, Actor, Amount, Asset, Branch, Command, DepositId, DiscrepancyId, Digest, ErrorCode,
+    AccountId, Actor, Amount, Asset, Branch, Command, DepositId, Digest, DiscrepancyId, ErrorCode,
     Intent, LogId, Network, RecordedEntry, Timestamp, Token, UserId,
+    approval_message::{self, Vote},
     attestation::{Attestation, AttestedFact, MAX_FACTS},
     check_deposit_observed,
     deposit::{BlockRef, DepositOrigin, DepositSeen, HeldOutcome},
@@ -34,8 +35,7 @@ use strongroom_domain::{
     proposal::{ConfirmOnChain, CreditDiscrepancy, HoldDeposit},
     reconciliation::DiscrepancyResolved,
     reserves::{Aborted, Proven},
-    screening::{ScreeningResult, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
-    approval_message::{self, Vote},
+    screening::{ScreeningCheck, ScreeningResult, ScreeningSubject, ScreeningVerdict},
     transfer::{AttemptAuthorized, AttemptsExpired, ReturnPurpose},
     wallet::Tier,
 };
@@ -122,7 +122,8 @@ fn sign_facts(
     signed: ServiceAccountSignature,
     facts: &[AttestedFact],
 ) -> Attestation {
-    let signature = sign(&key_of(signed.service_account.0), &attestation_text(ledger, log, &signed, facts));
+    let signature =
+        sign(&key_of(signed.service_account.0), &attestation_text(ledger, log, &signed, facts));
     Attestation {
         facts: facts.iter().copied().collect(),
         signed: ServiceAccountSignature { signature, ..signed },
@@ -236,7 +237,11 @@ fn check_two_observers(mut waiting: Waiting) -> TestLedger {
 /// Checks that a removed observer counts neither with what it signed before, nor with what it signs later.
 fn check_removed_observer(mut waiting: Waiting) {
     waiting.agree(&[FIRST, SECOND]);
-    change(&mut waiting.ledger, OTHER_PROPOSAL, UserChange::RemoveServiceAccount { service_account: FIRST });
+    change(
+        &mut waiting.ledger,
+        OTHER_PROPOSAL,
+        UserChange::RemoveServiceAccount { service_account: FIRST },
+    );
     waiting.agree(&[SECOND]);
     let too_late = attestation(&waiting.ledger, FIRST, &[waiting.fact]);
     waiting.ledger.refused(Command::Observe(too_late), ErrorCode::RoleMissing);
@@ -325,7 +330,8 @@ fn waiting_return() -> Waiting {
     let waiting = waiting_deposit();
     let deposit = id_of_waiting_deposit();
     let ending = HeldOutcome::Returned;
-    let hold_deposit = HoldDeposit { deposit, ending, to: address("0xSender"), record: Digest([6; 32]) };
+    let hold_deposit =
+        HoldDeposit { deposit, ending, to: address("0xSender"), record: Digest([6; 32]) };
     let step = ask_by_compliance(&waiting.ledger, STEP_PROPOSAL, hold_deposit.into());
     Waiting { step, ..waiting }
 }
@@ -357,7 +363,10 @@ fn must_agree_before_a_payment_is_canceled() {
 
 #[test]
 fn must_agree_before_a_payments_attempts_expire() {
-    let step = Command::ExpireAttempts { transfer: transfer(1), expired: AttemptsExpired { block: block(9) } };
+    let step = Command::ExpireAttempts {
+        transfer: transfer(1),
+        expired: AttemptsExpired { block: block(9) },
+    };
     let ledger = check_must_agree(Waiting { ledger: attempted_on_tron(), fact: unpaid(1), step });
     assert_eq!(transfer_state(&ledger), "failed");
 }
@@ -535,7 +544,8 @@ fn an_altered_or_postdated_attestation_is_refused() {
     let Waiting { mut ledger, fact, .. } = waiting_deposit();
     let other_fact = AttestedFact::Deposit(see(&mut ledger, seen(ETH_WALLET, 10, 5_000).1));
     let honest = attestation(&ledger, FIRST, &[fact]);
-    let in_other_name = ServiceAccountSignature { service_account: SECOND, ..honest.signed.clone() };
+    let in_other_name =
+        ServiceAccountSignature { service_account: SECOND, ..honest.signed.clone() };
     for altered in [
         Attestation { signed: in_other_name, ..honest.clone() },
         Attestation { facts: [fact, other_fact].into(), ..honest },
@@ -801,7 +811,11 @@ fn the_first_policy_can_require_an_observer_in_advance() {
         policy.rules.push(observer_rule("by-more", 2));
     });
     ledger.refused(more, ErrorCode::QuorumUnmeetable);
-    change(&mut ledger, 0xd1, UserChange::EnrollServiceAccount(service_account(FIRST, &[Role::Observer])));
+    change(
+        &mut ledger,
+        0xd1,
+        UserChange::EnrollServiceAccount(service_account(FIRST, &[Role::Observer])),
+    );
     assert_eq!(to_enroll(&ledger), 0);
     let removal = UserChange::RemoveServiceAccount { service_account: FIRST };
     ledger.refused(propose(&ledger, STEP_PROPOSAL, removal.into()), ErrorCode::QuorumUnmeetable);
@@ -810,7 +824,11 @@ fn the_first_policy_can_require_an_observer_in_advance() {
 #[test]
 fn an_observer_that_the_policy_needs_cannot_be_removed() {
     let mut ledger = observed_book();
-    change(&mut ledger, OTHER_PROPOSAL, UserChange::RemoveServiceAccount { service_account: THIRD });
+    change(
+        &mut ledger,
+        OTHER_PROPOSAL,
+        UserChange::RemoveServiceAccount { service_account: THIRD },
+    );
     let removal = UserChange::RemoveServiceAccount { service_account: SECOND };
     ledger.refused(propose(&ledger, STEP_PROPOSAL, removal.into()), ErrorCode::QuorumUnmeetable);
 }
@@ -892,7 +910,12 @@ fn with_each_kind_of_fact() -> (TestLedger, [AttestedFact; 4]) {
     let reserve = AttestedFact::Reserve { epoch: 1, wallet: ETH_WALLET };
     (
         ledger,
-        [AttestedFact::Deposit(deposit), AttestedFact::Discrepancy(discrepancy), unpaid(1), reserve],
+        [
+            AttestedFact::Deposit(deposit),
+            AttestedFact::Discrepancy(discrepancy),
+            unpaid(1),
+            reserve,
+        ],
     )
 }
 
@@ -946,7 +969,8 @@ fn observers_and_officers_sign_whole_texts() {
     for (kind, fact) in ["deposit", "discrepancy", "unpaid"].into_iter().zip(facts) {
         let mut proposed = ledger.clone();
         proposed.execute(ask_to_confirm(&ledger, fact)).unwrap();
-        let approval = proposed.approval_message(proposal_id(OFFICERS_PROPOSAL), ANN, Vote::Approve);
+        let approval =
+            proposed.approval_message(proposal_id(OFFICERS_PROPOSAL), ANN, Vote::Approve);
         same_text(&format!("approve-confirm-on-chain-{kind}.v1.txt"), &approval);
     }
 }

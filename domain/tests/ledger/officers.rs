@@ -132,7 +132,8 @@ fn in_force(ledger: &TestLedger) -> Vec<FreezeId> {
 #[test]
 fn one_proposal_lifts_exactly_the_freezes_that_approvers_read() {
     let (mut ledger, proposal) = asked_to_lift_two();
-    let text = ledger.approval_message(proposal, ANN, strongroom_domain::approval_message::Vote::Approve);
+    let text =
+        ledger.approval_message(proposal, ANN, strongroom_domain::approval_message::Vote::Approve);
     for shown in [freeze_id(1).0, CLIENT.0, freeze_id(2).0, LTC_WALLET.0] {
         assert!(text.contains(&shown.to_string()), "{shown} is missing from:\n{text}");
     }

@@ -11,12 +11,11 @@ use crate::{
     tiers::{WALLET, institution, wallet},
 };
 use strongroom_domain::{
-    Bytes, Command, Digest, ErrorCode, Refusal,
+    Bytes, Command, Digest, ErrorCode, Refusal, approval_message,
     governance::Role,
     proposal::ReleaseSigner,
     protocol::{SignerRequest, SignerResponse},
-    signer::{Quarantined, SignerBuild, OfflineSessionCompleted},
-    approval_message,
+    signer::{OfflineSessionCompleted, Quarantined, SignerBuild},
     wallet::Tier,
 };
 
@@ -37,7 +36,8 @@ fn completed_session(ledger: &TestLedger, number: u32) -> OfflineSessionComplete
 }
 
 fn signed(mut completed_session: OfflineSessionCompleted) -> OfflineSessionCompleted {
-    completed_session.signature = sign(&key_of(signer(1).0), &approval_message::offline_session(LOG, &completed_session));
+    completed_session.signature =
+        sign(&key_of(signer(1).0), &approval_message::offline_session(LOG, &completed_session));
     completed_session
 }
 
@@ -84,7 +84,9 @@ fn only_an_offline_signer_with_two_custodians_has_offline_sessions() {
 fn a_response_is_found_by_what_was_asked() {
     let ledger = recorded();
     let offline_session = ledger.state.signers[&signer(1)].offline_session.as_ref().unwrap();
-    let ask = |attempt| offline_session.response_to(&SignerRequest::SignAlone { transfer: transfer(1), attempt });
+    let ask = |attempt| {
+        offline_session.response_to(&SignerRequest::SignAlone { transfer: transfer(1), attempt })
+    };
     assert!(matches!(ask(1), Some(SignerResponse::Refused(_))));
     assert_eq!(ask(2), None);
 }
@@ -93,7 +95,10 @@ fn a_response_is_found_by_what_was_asked() {
 fn a_changed_seal_is_remembered_until_the_next_offline_session() {
     let mut ledger = recorded();
     for (number, seal, before) in [(2, "004418", Some("004417")), (3, "004418", None)] {
-        let next = signed(OfflineSessionCompleted { seal: label(seal), ..completed_session(&ledger, number) });
+        let next = signed(OfflineSessionCompleted {
+            seal: label(seal),
+            ..completed_session(&ledger, number)
+        });
         ledger.execute(Command::RecordOfflineSession(next)).unwrap();
         assert_eq!(ledger.state.signers[&signer(1)].seal_before, before.map(label));
     }

@@ -12,9 +12,9 @@ use crate::{
 use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Command, Date, ErrorCode, Event, Intent, ProposalId,
     TransferId, UserId,
-    policy::{Destination, LimitPer, Policy, Velocity, VelocityLimit},
     approval_message::Vote,
-    transfer::{InternalTransfer, InternalRequested},
+    policy::{Destination, LimitPer, Policy, Velocity, VelocityLimit},
+    transfer::{InternalRequested, InternalTransfer},
 };
 use uuid::Uuid;
 

@@ -109,7 +109,8 @@ fn a_late_request_waits_as_long_as_the_signer_itself_judges() {
     let command = ledger.attempt(1, 1);
     ledger.execute(command).unwrap();
     let late = LateRequests::default();
-    let waits = |arrived_at| ledger.audited.required_delay_by_own_clock(transfer(1), arrived_at, &late);
+    let waits =
+        |arrived_at| ledger.audited.required_delay_by_own_clock(transfer(1), arrived_at, &late);
     assert_eq!(waits(None), Ok(0), "its date is taken on trust");
     assert_eq!(waits(Some(ledger.now)), Ok(60));
 }

@@ -163,7 +163,10 @@ fn a_whole_balance_can_be_paid_if_the_amount_includes_the_fee() {
         // The attempt could cost 500, and the network took 400.
         ledger.execute(confirm(n, 1, 599_500, None)).unwrap();
         let active_account = ledger.state.accounts[&account].active().unwrap();
-        assert_eq!((active_account.total, active_account.locked()), (Amount::new(100), Amount::ZERO));
+        assert_eq!(
+            (active_account.total, active_account.locked()),
+            (Amount::new(100), Amount::ZERO)
+        );
     }
 }
 

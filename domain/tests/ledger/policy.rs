@@ -3,9 +3,9 @@
 use crate::{commands::*, genesis::*, ledger::*, names::*};
 use strongroom_domain::{
     Amount, Command, ErrorCode, Network, ProposalId,
+    approval_message::Vote,
     policy::{Approvals, Destination, Policy, RuleEffect},
     proposal::Subject,
-    approval_message::Vote,
 };
 use uuid::Uuid;
 

@@ -15,11 +15,11 @@ use std::{
 use strongroom_domain::{
     Amount, Command, ErrorCode, Event, ProposalId, RecordedEntry, State, Stream, UserId, WalletId,
     account::LedgerAccount,
+    approval_message::Vote,
     judge,
     policy::{Delay, Policy, RuleEffect},
     proposal::{ProposalEvent, Subject},
     reserves::{Claims, Opened, ReservesEvent},
-    approval_message::Vote,
     transfer::{AttemptFound, AttemptRefused, Requested, Transfer, TransferEvent},
     wallet::{Funds, WalletEvent},
 };

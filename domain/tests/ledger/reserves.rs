@@ -16,12 +16,12 @@ use crate::{
 use std::collections::BTreeMap;
 use strongroom_domain::{
     AccountId, Amount, Asset, Command, Digest, ErrorCode, Event, UserId, WalletId,
+    approval_message::{self, Vote},
     proposal::ProveReserves,
     reserves::{
         Aborted, Claims, Committed, Counted, Epoch, HeldAsset, Hidden, OnChain, Proven, Remark,
         Remarked, ReservesEvent, Total, Tree,
     },
-    approval_message::{self, Vote},
 };
 use strongroom_eventlog::reserves::{TreeError, epoch_root, liabilities_root};
 use uuid::Uuid;

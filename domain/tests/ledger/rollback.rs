@@ -4,9 +4,8 @@
 
 use crate::{ledger::*, names::*};
 use strongroom_domain::{
-    Command, Digest, ErrorCode, Position, UserId,
+    Command, Digest, ErrorCode, Position, UserId, approval_message,
     governance::{LogRolledBack, RollbackSignature},
-    approval_message,
 };
 
 fn refused(change: impl FnOnce(&mut LogRolledBack), code: ErrorCode) {

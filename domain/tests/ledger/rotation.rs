@@ -9,7 +9,7 @@ use strongroom_domain::{
     account::LedgerAccount,
     key::{CeremonyPlan, Key},
     proposal::Subject,
-    transfer::{AttemptAuthorized, Confirmed, InternalTransfer, InternalRequested, Transfer},
+    transfer::{AttemptAuthorized, Confirmed, InternalRequested, InternalTransfer, Transfer},
     wallet::{AddressDerived, Funds, OutPoint, Rotation, Tier, Utxo},
 };
 use uuid::Uuid;
@@ -213,7 +213,10 @@ fn everything_goes_to_the_successor_and_only_the_fee_is_charged() {
         let before = (account_total(&ledger, payer), account_total(&ledger, BYSTANDER));
         rotate(&mut ledger, n.into(), rotation(wallet));
         carry_out(&mut ledger, n, wallet);
-        assert_eq!((account_total(&ledger, payer), account_total(&ledger, BYSTANDER)), (before.0 - 500, before.1));
+        assert_eq!(
+            (account_total(&ledger, payer), account_total(&ledger, BYSTANDER)),
+            (before.0 - 500, before.1)
+        );
         assert_eq!((funds(&ledger, wallet), funds(&ledger, to)), (0, held - 500));
         assert_eq!((custody(&ledger, wallet), custody(&ledger, to)), (0, held - 500));
     }
@@ -233,8 +236,10 @@ fn what_a_rotation_transfer_moves_is_not_change_of_the_old_wallet() {
     };
     let path = AddressPath { branch: Branch::Change, index: 0 };
     let change = vec![Utxo::new(confirmed.outpoint(), confirmed.paid, path)];
-    ledger
-        .refused(Command::ConfirmTransfer { transfer, confirmed, change }, ErrorCode::InternalTransfer);
+    ledger.refused(
+        Command::ConfirmTransfer { transfer, confirmed, change },
+        ErrorCode::InternalTransfer,
+    );
     ledger.execute(arrived(1, amount)).unwrap();
 }
 
@@ -248,9 +253,12 @@ fn wallets_hold_what_is_owed_at_every_step() {
         ] {
             let held: i128 = wallets.iter().map(|wallet| funds(ledger, *wallet)).sum();
             let booked: i128 = wallets.iter().map(|wallet| custody(ledger, *wallet)).sum();
-            let active_accounts = ledger.state.accounts.values().map(|account| account.active().unwrap());
-            let owed: u128 =
-                active_accounts.filter(|active_account| active_account.asset == asset).map(|active_account| active_account.total.units()).sum();
+            let active_accounts =
+                ledger.state.accounts.values().map(|account| account.active().unwrap());
+            let owed: u128 = active_accounts
+                .filter(|active_account| active_account.asset == asset)
+                .map(|active_account| active_account.total.units())
+                .sum();
             assert_eq!((held, booked), (i128::try_from(owed).unwrap(), held));
         }
     };
@@ -277,7 +285,10 @@ fn only_a_rotation_allows_rotation_transfers_and_only_as_approved() {
     let request = rotation_transfer(&ledger, 1, LTC_WALLET);
     ledger.refused(Command::RequestInternalTransfer(request), ErrorCode::InternalTransfer);
     ledger.execute(propose(&ledger, 1, rotation(LTC_WALLET))).unwrap();
-    ledger.refused(Command::RequestInternalTransfer(rotation_transfer(&ledger, 1, LTC_WALLET)), ErrorCode::InternalTransfer);
+    ledger.refused(
+        Command::RequestInternalTransfer(rotation_transfer(&ledger, 1, LTC_WALLET)),
+        ErrorCode::InternalTransfer,
+    );
     ledger.approve(rotation_proposal(1), &[ANN, BEN]);
     let right = rotation_transfer(&ledger, 1, LTC_WALLET);
     let intent = |change: &dyn Fn(&mut Intent)| {
@@ -320,7 +331,10 @@ fn a_rotation_transfer_delivers_at_least_20_times_what_it_may_cost() {
     let mut ledger = ready();
     rotate(&mut ledger, 1, rotation(ETH_WALLET));
     for (amount, max_fee) in [(20_999, 1_000), (20, 1), (1_000_000, 0)] {
-        ledger.refused(rotation_transfer_of(&ledger, 1, amount, max_fee), ErrorCode::InternalTransfer);
+        ledger.refused(
+            rotation_transfer_of(&ledger, 1, amount, max_fee),
+            ErrorCode::InternalTransfer,
+        );
     }
     ledger.execute(rotation_transfer_of(&ledger, 1, 21_000, 1_000)).unwrap();
     // Later transactions can't cost more either, whether fee bump, cancellation or child.
@@ -458,7 +472,9 @@ fn a_key_is_retired_once_its_wallet_is_swept() {
     rotate(&mut ledger, 1, rotation(LTC_WALLET));
     let retire = Command::RetireKey { wallet: LTC_WALLET };
     ledger.refused(retire.clone(), ErrorCode::InternalTransfer);
-    ledger.execute(Command::RequestInternalTransfer(rotation_transfer(&ledger, 1, LTC_WALLET))).unwrap();
+    ledger
+        .execute(Command::RequestInternalTransfer(rotation_transfer(&ledger, 1, LTC_WALLET)))
+        .unwrap();
     ledger.execute(authorize(&ledger, 1, LTC_WALLET)).unwrap();
     ledger.refused(retire.clone(), ErrorCode::InternalTransfer);
     let Transfer::Signing(attempts) = &ledger.state.transfers[&transfer(1)] else { panic!() };
@@ -518,7 +534,9 @@ fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
 fn a_rotation_transfer_is_nobodys_deposit() {
     let mut ledger = ready();
     rotate(&mut ledger, 2, rotation(ETH_WALLET));
-    ledger.execute(Command::RequestInternalTransfer(rotation_transfer(&ledger, 2, ETH_WALLET))).unwrap();
+    ledger
+        .execute(Command::RequestInternalTransfer(rotation_transfer(&ledger, 2, ETH_WALLET)))
+        .unwrap();
     ledger.execute(authorize(&ledger, 2, ETH_WALLET)).unwrap();
     ledger.execute(signed(2, 1)).unwrap();
     let Command::RecordSigned { signed, .. } = signed(2, 1) else { unreachable!() };
@@ -543,7 +561,10 @@ fn a_rotation_transfer_waits_for_freezes_and_does_not_count_in_limits() {
     let set = strongroom_domain::freeze::Set { freeze, scope, user: OLA, reason };
     let mut frozen = ledger.clone();
     frozen.execute(Command::Freeze(set)).unwrap();
-    frozen.refused(Command::RequestInternalTransfer(rotation_transfer(&ledger, 1, LTC_WALLET)), ErrorCode::Frozen);
+    frozen.refused(
+        Command::RequestInternalTransfer(rotation_transfer(&ledger, 1, LTC_WALLET)),
+        ErrorCode::Frozen,
+    );
     let before = ledger.state.usage.clone();
     carry_out(&mut ledger, 1, LTC_WALLET);
     assert_eq!(ledger.state.usage, before);
@@ -553,8 +574,11 @@ fn a_rotation_transfer_waits_for_freezes_and_does_not_count_in_limits() {
 fn approvers_read_where_everything_goes_and_who_pays() {
     let mut ledger = ready();
     ledger.execute(propose(&ledger, 1, rotation(LTC_WALLET))).unwrap();
-    let text =
-        ledger.approval_message(rotation_proposal(1), ANN, strongroom_domain::approval_message::Vote::Approve);
+    let text = ledger.approval_message(
+        rotation_proposal(1),
+        ANN,
+        strongroom_domain::approval_message::Vote::Approve,
+    );
     crate::golden::same_text("approve-rotate.v1.txt", &text);
     let from = LTC_WALLET.to_string();
     let to = NEW_LTC.to_string();

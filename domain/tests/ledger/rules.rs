@@ -3,14 +3,15 @@
 
 use crate::{commands::*, genesis::*, institution::*, ledger::*, names::*, stuck};
 use strongroom_domain::{
-    Amount, ClientId, Command, ErrorCode, Event, Network, ProposalId, Timestamp, decide,
+    Amount, ClientId, Command, ErrorCode, Event, Network, ProposalId, Timestamp,
+    approval_message::{self, Vote},
+    decide,
     policy::{
-        Approvals, Compromise, Day, Delay, Destination, Hours, LimitPer, Measure, OnCompromise,
-        Policy, PolicyRule, RuleEffect, Scope, ApprovalTier, Tiers, Velocity, VelocityLimit,
+        ApprovalTier, Approvals, Compromise, Day, Delay, Destination, Hours, LimitPer, Measure,
+        OnCompromise, Policy, PolicyRule, RuleEffect, Scope, Tiers, Velocity, VelocityLimit,
     },
     price::{Quote, Quoted},
     proposal::{ProposedTransfer, Subject},
-    approval_message::{self, Vote},
     transfer::{Refused, Requested, ReturnPurpose, Stopped, TransferEvent},
 };
 use uuid::Uuid;

@@ -16,14 +16,14 @@ use crate::{
 use strongroom_domain::{
     ClientId, Command, DepositId, Digest, ErrorCode, Event, Timestamp, UserId,
     approval_key::ApprovalKey,
+    approval_message::{self, Vote},
     deposit::Deposit,
     governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange},
     policy::{Cleared, PolicyRule, RuleEffect, Scope},
     proposal::{ProposedScreening, Subject},
     screening::{
-        ScreeningResult, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
+        Party, ScreeningAuthor, ScreeningCheck, ScreeningResult, ScreeningSubject, ScreeningVerdict,
     },
-    approval_message::{self, Vote},
     transfer::Transfer,
 };
 use uuid::Uuid;
@@ -77,12 +77,16 @@ pub(crate) fn signed_by_server(
     let signed = ServiceAccountSignature { service_account: SERVER, at, signature: no_signature() };
     let author = ScreeningAuthor::Server { until: at.plus_seconds(86_400), signed };
     let check = ScreeningCheck::TravelRule;
-    sign_result(ledger, ScreeningResult { about, check, verdict, record: None, proof: None, author })
+    sign_result(
+        ledger,
+        ScreeningResult { about, check, verdict, record: None, proof: None, author },
+    )
 }
 
 pub(crate) fn sign_result(ledger: &TestLedger, result: ScreeningResult) -> ScreeningResult {
     let ScreeningAuthor::Server { until, signed } = &result.author else { unreachable!() };
-    let signature = sign(&key_of(SERVER.0), &approval_message::screening(&ledger.state, LOG, &result));
+    let signature =
+        sign(&key_of(SERVER.0), &approval_message::screening(&ledger.state, LOG, &result));
     let author = ScreeningAuthor::Server {
         until: *until,
         signed: ServiceAccountSignature { signature, ..signed.clone() },
@@ -266,7 +270,10 @@ fn only_the_compliance_server_responds_to_open_checks() {
             ErrorCode::ScreeningInvalid,
         ),
         (ScreeningResult { about: about(2), ..right.clone() }, ErrorCode::ScreeningInvalid),
-        (ScreeningResult { record: Some(Digest([1; 32])), ..right.clone() }, ErrorCode::ScreeningInvalid),
+        (
+            ScreeningResult { record: Some(Digest([1; 32])), ..right.clone() },
+            ErrorCode::ScreeningInvalid,
+        ),
         (signed_as(ledger.now.plus_seconds(999_999), signed.clone()), ErrorCode::ScreeningInvalid),
         (
             signed_as(until, ServiceAccountSignature { service_account: COM, ..signed }),
@@ -311,10 +318,14 @@ fn the_compliance_server_and_its_officers_sign_whole_texts() {
         ScreeningVerdict::Waiting(Party::Counterparty),
     );
     let record = Some(Digest([6; 32]));
-    let text = approval_message::screening(&ledger.state, LOG, &ScreeningResult { record, ..waiting });
+    let text =
+        approval_message::screening(&ledger.state, LOG, &ScreeningResult { record, ..waiting });
     same_text("screening.v1.txt", &text);
     ledger.execute(by_hand(&ledger, 1, about(1))).unwrap();
-    same_text("approve-screening.v1.txt", &ledger.approval_message(proposal_id(1), BEN, Vote::Approve));
+    same_text(
+        "approve-screening.v1.txt",
+        &ledger.approval_message(proposal_id(1), BEN, Vote::Approve),
+    );
 }
 
 /// A log in which an officer agrees to clear a transfer.
@@ -412,7 +423,11 @@ fn a_clear_address_counts_for_its_own_client_only() {
     let address = address("rltc1qexchange");
     let about_address =
         |client| ScreeningSubject::Address { network, address: address.clone(), client };
-    record_result(&mut ledger, about_address(ClientId(Uuid::from_u128(0x51))), ScreeningVerdict::Clear);
+    record_result(
+        &mut ledger,
+        about_address(ClientId(Uuid::from_u128(0x51))),
+        ScreeningVerdict::Clear,
+    );
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     ledger.refused(clear(1), ErrorCode::ScreeningMissing);
     record_result(&mut ledger, about_address(CLIENT), ScreeningVerdict::Clear);
@@ -431,7 +446,10 @@ fn a_deposit_is_credited_once_it_is_confirmed_and_cleared() {
     let credit = Command::CreditDeposit { deposit, confirmations: 3 };
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(credit.clone()).unwrap();
-    assert!(matches!(ledger.state.deposits[&deposit], Deposit::PendingScreening { confirmations: 3, .. }));
+    assert!(matches!(
+        ledger.state.deposits[&deposit],
+        Deposit::PendingScreening { confirmations: 3, .. }
+    ));
     assert_eq!(ledger.execute(credit.clone()).unwrap(), []);
     assert_eq!(ledger.state.checked_deposits, [deposit].into());
     record_result(&mut ledger, ScreeningSubject::Deposit(deposit), ScreeningVerdict::Clear);

@@ -11,13 +11,14 @@ use crate::{
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Bytes, Command, Digest, ErrorCode, KeyId, LogId, check_builds,
+    Bytes, Command, Digest, ErrorCode, KeyId, LogId,
+    approval_message::{self, Vote},
+    check_builds,
     governance::{Role, UserChange},
     key::CeremonyPlan,
     planned_change,
     proposal::Subject,
     signer::{BuildReport, SignerBuild},
-    approval_message::{self, Vote},
 };
 use uuid::Uuid;
 
@@ -64,15 +65,13 @@ fn admitted() -> TestLedger {
 fn a_report_is_bound_to_its_signer_log_and_content() {
     let mut ledger = TestLedger::initialized();
     let right = report(&ledger, 1, OLD);
-    let text = approval_message::build_report(LogId(Uuid::max()), signer(1), &right.running, right.at);
+    let text =
+        approval_message::build_report(LogId(Uuid::max()), signer(1), &right.running, right.at);
     for wrong in [
         report(&ledger, 2, OLD),
         BuildReport { signature: sign(&key_of(signer(1).0), &text), ..right.clone() },
         BuildReport { running: SignerBuild { build: NEW, hsm: None }, ..right.clone() },
-        BuildReport {
-            running: SignerBuild { build: OLD, hsm: Some(label("x")) },
-            ..right.clone()
-        },
+        BuildReport { running: SignerBuild { build: OLD, hsm: Some(label("x")) }, ..right.clone() },
         BuildReport { at: right.at.plus_seconds(1), ..right.clone() },
         BuildReport { enclave: Some(Bytes(vec![0; 20_000])), ..right.clone() },
     ] {

@@ -14,8 +14,8 @@ use strongroom_domain::{
     policy::{LimitPer, RuleEffect, Velocity, VelocityLimit},
     proposal::{CancelOnChain, ForeignTransaction, RaiseMaxFee, Subject},
     transfer::{
-        CanceledOnChain, AttemptAuthorized, AttemptRefused, AttemptSigned, Confirmed, AttemptsExpired,
-        ReturnAuthorized, ReturnPurpose,
+        AttemptAuthorized, AttemptRefused, AttemptSigned, AttemptsExpired, CanceledOnChain,
+        Confirmed, ReturnAuthorized, ReturnPurpose,
     },
     wallet::{Balance, Funds, OutPoint, Utxo},
 };
@@ -95,7 +95,8 @@ pub(crate) fn confirm_attempt(
 pub(crate) fn canceled(n: u8, attempt: u32, fee: u128, change: Vec<Utxo>) -> Command {
     let transaction = transaction_id(n, attempt);
     let fee = Amount::new(fee);
-    let canceled_on_chain = CanceledOnChain { attempt, transaction: transaction.into(), block: block(n), fee };
+    let canceled_on_chain =
+        CanceledOnChain { attempt, transaction: transaction.into(), block: block(n), fee };
     Command::ConfirmCancellation { transfer: transfer(n), canceled_on_chain, change }
 }
 
@@ -118,11 +119,8 @@ pub(crate) fn cancel_on_chain(n: u8) -> Subject {
 
 /// A transaction of others has made the payment impossible.
 fn excluded(n: u8, transaction: String, utxos: Vec<OutPoint>) -> Subject {
-    let excluded_by = Some(ForeignTransaction {
-        transaction: transaction.into(),
-        utxos,
-        next_nonce: None,
-    });
+    let excluded_by =
+        Some(ForeignTransaction { transaction: transaction.into(), utxos, next_nonce: None });
     CancelOnChain { transfer: transfer(n), excluded_by }.into()
 }
 

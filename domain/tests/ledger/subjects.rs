@@ -10,11 +10,10 @@ use crate::{
     screenings::{SERVER, book_with_compliance_server},
 };
 use strongroom_domain::{
-    Command, Digest, ErrorCode, SubjectId, Timestamp,
+    Command, Digest, ErrorCode, SubjectId, Timestamp, approval_message,
     governance::ServiceAccountSignature,
-    approval_message,
     subjects::{
-        self, BackupKeyDestroyed, Erased, ErasureDeferred, ErasureReason, AccessLogSealed, Purpose,
+        self, AccessLogSealed, BackupKeyDestroyed, Erased, ErasureDeferred, ErasureReason, Purpose,
     },
 };
 

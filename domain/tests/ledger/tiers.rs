@@ -42,7 +42,11 @@ fn signers(numbers: &[u8]) -> Vec<SignerId> {
 }
 
 /// Makes a 2-of-3 key of these signers, and asks for a wallet of this tier.
-pub(crate) fn wallet(ledger: &mut TestLedger, participants: &[u8], tier: Tier) -> Result<(), Refusal> {
+pub(crate) fn wallet(
+    ledger: &mut TestLedger,
+    participants: &[u8],
+    tier: Tier,
+) -> Result<(), Refusal> {
     ledger.make_multisig(multisig_plan(KEY, &signers(participants)), 0, proposal_id(1));
     ledger.prove_multisig(KEY);
     ledger.execute(create(WALLET, KEY, tier)).map(drop)

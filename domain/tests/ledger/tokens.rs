@@ -15,12 +15,12 @@ use strongroom_domain::{
     AccountId, AddressPath, Amount, Asset, AssetAmounts, ClientId, Command, DepositId, ErrorCode,
     FreezeId, Intent, ProposalId, Token,
     account::LedgerAccount,
+    approval_message::Vote,
     deposit::DepositSeen,
     freeze::{self, FreezeScope},
     policy::{Approvals, GasStation, Policy, PolicyRule, Scope},
     proposal::RaiseMaxFee,
     reconciliation::{DiscrepancyFound, DiscrepancyKind},
-    approval_message::Vote,
 };
 use uuid::Uuid;
 
@@ -69,8 +69,12 @@ pub(crate) fn admit(ledger: &mut TestLedger, group: &str) {
 
 fn arrived(n: u8, amount: u128) -> (DepositId, DepositSeen) {
     let (_, usual) = seen(ETH_WALLET, n, amount);
-    let seen =
-        DepositSeen { account: token_account(), asset: usdc(), place: format!("{}#7", txid(n)), ..usual };
+    let seen = DepositSeen {
+        account: token_account(),
+        asset: usdc(),
+        place: format!("{}#7", txid(n)),
+        ..usual
+    };
     (DepositId::derive(ETH.network(), &seen.place), seen)
 }
 
@@ -157,7 +161,10 @@ fn a_token_and_its_fee_are_paid_by_two_accounts() {
         ((1_000, 250), (1_800_000, 1_000))
     );
     ledger.execute(confirm(1, 1, 250, None)).unwrap();
-    assert_eq!((has(&ledger, token_account()), has(&ledger, ETH_ACCOUNT)), ((750, 0), (1_799_600, 0)));
+    assert_eq!(
+        (has(&ledger, token_account()), has(&ledger, ETH_ACCOUNT)),
+        ((750, 0), (1_799_600, 0))
+    );
     let left = AssetAmounts::from([(usdc(), Amount::new(750)), (ETH, Amount::new(1_799_600))]);
     assert_eq!(wallet(&ledger), left);
     ledger.execute(Command::RevertTransfer { transfer: transfer(1) }).unwrap();
@@ -171,7 +178,10 @@ fn a_token_and_its_fee_are_paid_by_two_accounts() {
 fn a_failed_payment_of_a_token_costs_only_its_fee() {
     let mut ledger = sent();
     ledger.execute(fail_on_chain(1, 1)).unwrap();
-    assert_eq!((has(&ledger, token_account()), has(&ledger, ETH_ACCOUNT)), ((1_000, 0), (1_799_700, 0)));
+    assert_eq!(
+        (has(&ledger, token_account()), has(&ledger, ETH_ACCOUNT)),
+        ((1_000, 0), (1_799_700, 0))
+    );
     assert_eq!(wallet(&ledger)[&usdc()], Amount::new(1_000));
 }
 

@@ -15,14 +15,14 @@ use crate::{
 };
 use strongroom_domain::{
     AccountId, Address, Command, DepositId, Digest, ErrorCode,
+    approval_message::{self, Vote},
     counterparties::{Counterparty, Ivms101Version},
     deposit::{Deposit, HeldOutcome},
     policy::{ComplianceRules, KeepYears, ListRules, ScreeningOutcome, TravelRules},
-    proposal::{Subject, HoldDeposit},
+    proposal::{HoldDeposit, Subject},
     screening::{
-        AddressOwnershipProof, ScreeningResult, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
+        AddressOwnershipProof, ScreeningCheck, ScreeningResult, ScreeningSubject, ScreeningVerdict,
     },
-    approval_message::{self, Vote},
 };
 use uuid::Uuid;
 
@@ -245,6 +245,7 @@ fn an_address_is_a_clients_own_only_with_a_recent_proof() {
     ledger.execute(own(&ledger, proof())).unwrap();
     ledger.wait(2 * DAY_S);
     ledger.refused(own(&ledger, proof()), ErrorCode::ScreeningInvalid);
-    let text = approval_message::ownership(CLIENT, LTC.network(), &address(SENDER), at, Uuid::nil());
+    let text =
+        approval_message::ownership(CLIENT, LTC.network(), &address(SENDER), at, Uuid::nil());
     same_text("ownership.v1.txt", &text);
 }

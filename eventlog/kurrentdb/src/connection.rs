@@ -247,7 +247,8 @@ impl Connection {
         let data: Vec<_> = events.iter().map(Event::event_data).collect();
         let call = client.append_to_stream(stream, options, data);
         let response = timeout(self.address.deadline, call).await;
-        let response = response.map_err(|_| AppendFailure::Unknown(self.disconnect_after_timeout()))?;
+        let response =
+            response.map_err(|_| AppendFailure::Unknown(self.disconnect_after_timeout()))?;
         let foreign = |actual: String| AppendFailure::Foreign {
             stream: stream.to_owned(),
             expected: last.map_or("no events".to_owned(), |last| format!("revision {last}")),

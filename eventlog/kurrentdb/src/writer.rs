@@ -104,9 +104,12 @@ impl StreamWriter {
         }
         let outcomes = batch.outcomes.iter();
         let outcomes: BTreeMap<Position, Outcome> = outcomes
-            .filter_map(|response| Some((response.position?, Outcome::from_idempotency(&response.idempotency))))
+            .filter_map(|response| {
+                Some((response.position?, Outcome::from_idempotency(&response.idempotency)))
+            })
             .collect();
-        let events = batch.rows.iter().map(|row| Event::from_row(row, outcomes.get(&row.head.position)));
+        let events =
+            batch.rows.iter().map(|row| Event::from_row(row, outcomes.get(&row.head.position)));
         let events = events.collect::<Result<Vec<_>, _>>().map_err(AppendFailure::Unknown)?;
         let connection = &self.shared.connection;
         let last = batch.before.position.previous().map(Position::get);

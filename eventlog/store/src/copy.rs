@@ -259,7 +259,11 @@ impl<'a, P: FnMut(Position)> TargetWriter<'a, P> {
     }
 
     /// Adds an entry. One with a response is an append of its own, because the response has room for one position.
-    async fn add(&mut self, pair: RawEntry, response: Option<Idempotency>) -> Result<(), CopyError> {
+    async fn add(
+        &mut self,
+        pair: RawEntry,
+        response: Option<Idempotency>,
+    ) -> Result<(), CopyError> {
         if response.is_some() || self.entries.len() >= BATCH_ENTRIES || self.bytes > BATCH_BYTES {
             self.append(None).await?;
         }

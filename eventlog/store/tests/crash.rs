@@ -198,7 +198,9 @@ fn repeat_requests(path: &Path, acknowledged: &mut Acknowledged) {
                 (Ok(made), None) => {
                     acknowledged.insert((writer, sequence, made.head.position.get()));
                 }
-                (response, earlier) => panic!("{writer} {sequence}: {response:?}, earlier {earlier:?}"),
+                (response, earlier) => {
+                    panic!("{writer} {sequence}: {response:?}, earlier {earlier:?}")
+                }
             }
         }
     }

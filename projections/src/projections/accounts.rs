@@ -1,6 +1,6 @@
 //! Clients' accounts with their balances, and the holds that reserve a part of them for transfers.
 
-use crate::{CLIENTS, Column, ApplyError, LoggedEvent, Lookup, Owner, Projection, Row, Rows};
+use crate::{ApplyError, CLIENTS, Column, LoggedEvent, Lookup, Owner, Projection, Row, Rows};
 use serde_json::json;
 use strongroom_domain::{
     AccountId, Amount, Event, Stream, TransferId,
@@ -117,7 +117,11 @@ fn place_hold(
     })
 }
 
-fn end_hold(rows: &Rows<'_>, account: AccountId, transaction: TransferId) -> Result<(), ApplyError> {
+fn end_hold(
+    rows: &Rows<'_>,
+    account: AccountId,
+    transaction: TransferId,
+) -> Result<(), ApplyError> {
     let holds = rows.for_projection(&HOLDS);
     let hold = holds.take(&[&account, &transaction])?;
     let hold = hold.ok_or_else(|| holds.missing(&[&account, &transaction]))?;

@@ -1,7 +1,7 @@
 //! The trial balance: everything that was booked in each asset.
 
 use super::{accounts::SIDES, wallets::journal_entries};
-use crate::{Column, ApplyError, LoggedEvent, Projection, Row, Rows};
+use crate::{ApplyError, Column, LoggedEvent, Projection, Row, Rows};
 use serde_json::json;
 use strongroom_domain::account::{JournalEntry, LedgerAccount};
 

@@ -1,6 +1,6 @@
 //! Clients of the institution.
 
-use crate::{Column, ApplyError, LoggedEvent, Lookup, Owner, Projection, Rows};
+use crate::{ApplyError, Column, LoggedEvent, Lookup, Owner, Projection, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event,

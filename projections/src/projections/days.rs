@@ -4,7 +4,7 @@
 //! account `Custody` of a wallet, a debit is what came in, and a credit what went out.
 
 use super::wallets::journal_entries;
-use crate::{Column, ApplyError, LoggedEvent, Projection, Row, Rows};
+use crate::{ApplyError, Column, LoggedEvent, Projection, Row, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Amount, Asset,

@@ -1,7 +1,7 @@
 //! Deposits, from the block in which they appear until they are the client's.
 
 use super::prices::{CURRENCY, VALUE, valuation, value_columns};
-use crate::{ACCOUNTS, Column, ApplyError, LoggedEvent, Lookup, Owner, Projection, Rows, WALLETS};
+use crate::{ACCOUNTS, ApplyError, Column, LoggedEvent, Lookup, Owner, Projection, Rows, WALLETS};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event, Stream,
@@ -102,9 +102,7 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
         E::Credited(credited) => {
             set_state("credited", json!({ "confirmations": credited.confirmations }))
         }
-        E::Held(held) => {
-            set_state(held.ending.name(), json!({ "account": held.account }))
-        }
+        E::Held(held) => set_state(held.ending.name(), json!({ "account": held.account })),
         E::Reverted(_) => set_state("reverted", json!({ "confirmations": null })),
         E::SeenAgain(SeenAgain { seen }) => set_state(
             "confirming",

@@ -1,6 +1,6 @@
 //! Destinations: since when the policy lists each, and what was paid to it.
 
-use crate::{Column, ApplyError, LoggedEvent, Lookup, Projection, Rows, TRANSFERS};
+use crate::{ApplyError, Column, LoggedEvent, Lookup, Projection, Rows, TRANSFERS};
 use serde_json::{Value, json};
 use std::{collections::BTreeSet, fmt::Display};
 use strongroom_domain::{

@@ -4,7 +4,7 @@ use crate::{Column, Projection};
 use serde_json::json;
 use strongroom_domain::{
     Event,
-    subjects::{BackupKeyDestroyed, Erased, ErasureDeferred, AccessLogSealed, SubjectEvent},
+    subjects::{AccessLogSealed, BackupKeyDestroyed, Erased, ErasureDeferred, SubjectEvent},
 };
 
 pub static ERASURES: Projection = Projection {

@@ -1,6 +1,6 @@
 //! The governance configuration as it was at genesis, the present protocol version, and the builds that signers may run now.
 
-use crate::{Column, ApplyError, LoggedEvent, Projection, Rows};
+use crate::{ApplyError, Column, LoggedEvent, Projection, Rows};
 use serde_json::json;
 use strongroom_domain::{
     Event,

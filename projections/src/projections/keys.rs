@@ -1,6 +1,6 @@
 //! Keys, the steps by which signers generate them, and the backups of their shares.
 
-use crate::{Column, ApplyError, LoggedEvent, Lookup, Projection, Rows};
+use crate::{ApplyError, Column, LoggedEvent, Lookup, Projection, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{Event, Stream, key::KeyEvent as E};
 

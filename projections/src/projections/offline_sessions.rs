@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use strongroom_domain::{
     Event, TransferId,
     protocol::{SignerRequest, SignerResponse},
-    signer::{SignerEvent, OfflineSessionCompleted},
+    signer::{OfflineSessionCompleted, SignerEvent},
 };
 
 pub static OFFLINE_SESSIONS: Projection = Projection {

@@ -1,7 +1,7 @@
 //! Every change of an account's balance, and statements: the changes of one account on some days.
 
 use crate::{
-    ACCOUNTS, Column, Filter, ApplyError, LoggedEvent, Lookup, Owner, Page, Projection, QueryError,
+    ACCOUNTS, ApplyError, Column, Filter, LoggedEvent, Lookup, Owner, Page, Projection, QueryError,
     Row, Rows, TRANSFERS, View,
     projection::{joined, stored_number},
 };
@@ -110,7 +110,11 @@ fn cause_columns(
     }
 }
 
-fn transfer_columns(rows: &Rows<'_>, id: TransferId, purpose: Purpose) -> Result<Value, ApplyError> {
+fn transfer_columns(
+    rows: &Rows<'_>,
+    id: TransferId,
+    purpose: Purpose,
+) -> Result<Value, ApplyError> {
     let transfer = rows.for_projection(&TRANSFERS).get(&[&id])?;
     Ok(json!({ "purpose": purpose, "transaction": id, "reference": transfer.get("reference") }))
 }

@@ -1,6 +1,6 @@
 //! Reference prices, with which policies compare amounts.
 
-use crate::{Column, ApplyError, Projection, Rows};
+use crate::{ApplyError, Column, Projection, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Amount, Asset, Event, Timestamp,

@@ -2,14 +2,14 @@
 
 use super::prices::{CURRENCY, VALUE};
 use crate::{
-    ACCOUNTS, CLIENTS, Column, ApplyError, LoggedEvent, Lookup, Projection, Rows, TRANSFERS,
+    ACCOUNTS, ApplyError, CLIENTS, Column, LoggedEvent, Lookup, Projection, Rows, TRANSFERS,
     WALLETS, projection::joined,
 };
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_domain::{
     Amount, Bytes, Command, Event, Stream, UserId,
-    proposal::{Approved, BookTransfer, RejectionRecorded, ProposalEvent as E, Subject},
+    proposal::{Approved, BookTransfer, ProposalEvent as E, RejectionRecorded, Subject},
 };
 
 pub static PROPOSALS: Projection = Projection {
@@ -120,7 +120,10 @@ pub static VOTES: Projection = Projection {
         Column::time("voted_at", "When the vote was recorded."),
         Column::one_of("vote", &["approve", "reject"], "What the user voted."),
         Column::id("approver", "The user who voted."),
-        Column::boolean("auto_approver", "Whether the approver is an auto-approver, not a human being."),
+        Column::boolean(
+            "auto_approver",
+            "Whether the approver is an auto-approver, not a human being.",
+        ),
         Column::hash("key", "The public key with which the user signed, in hex."),
         Column::text(
             "signature",
@@ -225,7 +228,11 @@ fn apply_vote(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyEr
     } else {
         None
     };
-    let insert = |vote: &str, approver: UserId, auto_approver: bool, key: &Bytes, signature: &Bytes| {
+    let insert = |vote: &str,
+                  approver: UserId,
+                  auto_approver: bool,
+                  key: &Bytes,
+                  signature: &Bytes| {
         rows.insert(json!({
             "proposal": id, "voted_at": happened.time, "vote": vote, "approver": approver,
             "auto_approver": auto_approver, "key": key, "signature": signature, "bulk_size": bulk_size,
@@ -235,7 +242,14 @@ fn apply_vote(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyEr
         let unsigned = || ApplyError::Misfit("an approval has no signature".to_owned());
         let evidence = approved.evidence_in(happened.command).ok_or_else(unsigned)?;
         insert("approve", *approver, *auto_approver, key, evidence.signature())
-    } else if let E::RejectionRecorded(RejectionRecorded { approver, auto_approver, key, evidence, .. }) = event {
+    } else if let E::RejectionRecorded(RejectionRecorded {
+        approver,
+        auto_approver,
+        key,
+        evidence,
+        ..
+    }) = event
+    {
         insert("reject", *approver, *auto_approver, key, evidence.signature())
     } else {
         Ok(())

@@ -1,6 +1,6 @@
 //! Signers, what they run, and whether the server could last reach them.
 
-use crate::{Column, ApplyError, LoggedEvent, Lookup, Projection, Rows};
+use crate::{ApplyError, Column, LoggedEvent, Lookup, Projection, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event, SignerId, Stream,
@@ -124,7 +124,9 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
             quarantine(json!(quarantined.user), json!(quarantined.reason))
         }
         E::Released(_) => quarantine(Value::Null, Value::Null),
-        E::OfflineSessionCompleted(completed_session) => set_running(rows, id, &completed_session.running),
+        E::OfflineSessionCompleted(completed_session) => {
+            set_running(rows, id, &completed_session.running)
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 
 use super::prices::{CURRENCY, VALUE, valuation, value_columns};
 use crate::{
-    ACCOUNTS, Column, ApplyError, LoggedEvent, Lookup, Owner, Projection, Rows, WALLETS,
+    ACCOUNTS, ApplyError, Column, LoggedEvent, Lookup, Owner, Projection, Rows, WALLETS,
     projection::joined,
 };
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ use strongroom_domain::{
     policy::Valuation,
     proposal::{ProposalEvent, ProposedTransfer, Subject},
     transfer::{
-        CanceledOnChain, AttemptAuthorized, BatchFormed, Confirmed, Requested, ReturnAuthorized,
+        AttemptAuthorized, BatchFormed, CanceledOnChain, Confirmed, Requested, ReturnAuthorized,
         ReturnPurpose, TransferEvent as E,
     },
 };
@@ -283,9 +283,10 @@ fn apply(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), ApplyError> 
             });
             set_state("broadcast", unfinalized)
         }
-        E::CanceledOnChain(CanceledOnChain { attempt, transaction, block, fee }) => {
-            set_state("canceled-on-chain", in_block(*attempt, transaction, block, Amount::ZERO, *fee))
-        }
+        E::CanceledOnChain(CanceledOnChain { attempt, transaction, block, fee }) => set_state(
+            "canceled-on-chain",
+            in_block(*attempt, transaction, block, Amount::ZERO, *fee),
+        ),
         E::MaxFeeRaised(raised) => set(json!({ "max_fee": raised.max_fee })),
         E::Refused(refused) => {
             set_state("refused", json!({ "code": refused.code, "reason": refused.reason }))
@@ -314,7 +315,8 @@ fn insert_payment(
     requested: &Requested,
 ) -> Result<(), ApplyError> {
     let Requested { intent, initiator, decision, .. } = requested;
-    let state = if requested.cleared_until.is_some() { "pending-screening" } else { "awaiting-approval" };
+    let state =
+        if requested.cleared_until.is_some() { "pending-screening" } else { "awaiting-approval" };
     let own_columns = json!({
         "client": requested.client, "proposal": requested.proposal, "initiator": initiator,
         "decision": decision, "delay_s": decision.delay_s, "state": state,

@@ -2,7 +2,7 @@
 //! wallets contain. Each debits one account of the ledger, and credits another with the same amount.
 
 use super::accounts::SIDES;
-use crate::{ACCOUNTS, Column, ApplyError, LoggedEvent, Lookup, Projection, Rows};
+use crate::{ACCOUNTS, ApplyError, Column, LoggedEvent, Lookup, Projection, Rows};
 use serde_json::json;
 use strongroom_domain::{
     Asset, Branch, Event, GAP_LIMIT, Stream,

@@ -27,7 +27,12 @@ async fn the_last_change_of_each_row_is_what_the_projection_says() {
                 let copied = rows.next().unwrap_or_default();
                 assert_eq!(copied.position(), row.position(), "{}", projection.name);
                 for column in stored() {
-                    assert_eq!(copied.get(column.name), row.get(column.name), "{}", projection.name);
+                    assert_eq!(
+                        copied.get(column.name),
+                        row.get(column.name),
+                        "{}",
+                        projection.name
+                    );
                 }
                 Ok(())
             })

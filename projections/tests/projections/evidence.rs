@@ -226,7 +226,8 @@ fn backup_shards_count_until_their_key_is_retired() {
     assert_eq!(exceptions_after(backup(1, 1, [2, 3])), [0, 0], "the same share again");
     assert_eq!(exceptions_after(backup(2, 1, [4, 5])), [0, 0]);
     assert_eq!(exceptions_after(backup(3, 1, [1, 6])), [1, 0], "a superseded backup counts");
-    let participants = (1..=3).map(|participant| (participant.into(), signer(participant))).collect();
+    let participants =
+        (1..=3).map(|participant| (participant.into(), signer(participant))).collect();
     let refreshed = EpochAdvanced { epoch: 2, participants, public_package: Bytes::default() };
     assert_eq!(exceptions_after(refreshed.into()), [1, 1], "a refresh revokes no shard");
     assert_eq!(exceptions_after(backup(1, 2, [4, 5])), [1, 1], "epochs don't combine");

@@ -11,7 +11,9 @@ use strongroom_chains_testkit::{
     Steps as _,
     ids::{LTC, transfer_proposal},
 };
-use strongroom_domain::{AccountId, Amount, DepositId, ProposalId, TransferId, approval_message::Vote};
+use strongroom_domain::{
+    AccountId, Amount, DepositId, ProposalId, TransferId, approval_message::Vote,
+};
 use strongroom_domain_testkit::{TestLedger, names::ANN};
 use strongroom_projections::{
     ACCOUNTS, DEPOSITS, ENTRIES, Filter, HOLDS, OpenError, POSTINGS, PROPOSALS, Page, Projections,
@@ -149,8 +151,14 @@ fn compare_with_domain(path: &Path, ledger: &TestLedger) {
     let compared = ReadOnly::open(path).unwrap().view(|view| {
         let mut accounts = 0;
         view.each(&ACCOUNTS, |row| {
-            let active_account = state.accounts[&row.read::<AccountId>("account")?].active().unwrap();
-            let figures = [active_account.total, active_account.locked(), active_account.available(), active_account.overdraft];
+            let active_account =
+                state.accounts[&row.read::<AccountId>("account")?].active().unwrap();
+            let figures = [
+                active_account.total,
+                active_account.locked(),
+                active_account.available(),
+                active_account.overdraft,
+            ];
             let columns = ["total", "locked", "available", "overdraft"];
             assert_eq!(
                 columns.map(|column| row.text(column).to_owned()),
@@ -162,7 +170,8 @@ fn compare_with_domain(path: &Path, ledger: &TestLedger) {
         assert_eq!(accounts, state.accounts.len());
         let mut holds = 0;
         view.each(&HOLDS, |row| {
-            let active_account = state.accounts[&row.read::<AccountId>("account")?].active().unwrap();
+            let active_account =
+                state.accounts[&row.read::<AccountId>("account")?].active().unwrap();
             assert_eq!(
                 row.text("amount"),
                 active_account.holds[&row.read::<TransferId>("transaction")?].to_string()
@@ -171,7 +180,10 @@ fn compare_with_domain(path: &Path, ledger: &TestLedger) {
             Ok(())
         })?;
         let active_accounts = state.accounts.values().map(|account| account.active().unwrap());
-        assert_eq!(holds, active_accounts.map(|active_account| active_account.holds.len()).sum::<usize>());
+        assert_eq!(
+            holds,
+            active_accounts.map(|active_account| active_account.holds.len()).sum::<usize>()
+        );
         view.each(&TRANSFERS, |row| {
             assert_eq!(
                 row.text("state"),

@@ -11,12 +11,12 @@ use strongroom_chains_testkit::{
 use strongroom_domain::{
     Branch, Bytes, Command, FreezeId, ProposalId,
     account::AccountEvent,
+    approval_message::Vote,
     deposit::{BlockRef, DepositEvent},
     freeze::{self, FreezeScope},
     key::Quarantined,
     next_path,
     proposal::{Subject, Unfreeze},
-    approval_message::Vote,
     transfer::{Stopped, TransferEvent},
 };
 use strongroom_domain_testkit::{

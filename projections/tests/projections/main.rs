@@ -6,11 +6,11 @@
     reason = "a test that does not hold stops"
 )]
 
+mod builds;
 mod changes;
 mod evidence;
 mod follow;
 mod golden;
 mod histories;
-mod builds;
 mod questions;
 mod statements;

@@ -9,9 +9,9 @@ use strongroom_chains_testkit::{
 };
 use strongroom_domain::{
     Bytes, ClientId, Command, Date, Digest, ProposalId,
+    approval_message::Vote,
     proposal::ProveReserves,
     reserves::{Committed, Tree},
-    approval_message::Vote,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -96,7 +96,8 @@ pub(crate) fn row(
     projection: &'static Projection,
     key: impl Display,
 ) -> Row {
-    let row = projections.view(|view| view.find(projection, &Filter::equals(projection.key[0], key)));
+    let row =
+        projections.view(|view| view.find(projection, &Filter::equals(projection.key[0], key)));
     row.unwrap().unwrap()
 }
 

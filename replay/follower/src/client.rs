@@ -108,7 +108,8 @@ impl Client {
         idempotency_key: &str,
         body: &Value,
     ) -> Result<Value, AskError> {
-        let (status, response) = self.ask(Method::POST, path, Some((idempotency_key, body))).await?;
+        let (status, response) =
+            self.ask(Method::POST, path, Some((idempotency_key, body))).await?;
         self.read(status, &response)
     }
 

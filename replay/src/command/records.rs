@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use strongroom_domain::{
     Digest, Event,
     clients::ClientEvent,
-    proposal::{ProposalEvent, ProposedScreening, SetClientStatus, Subject, HoldDeposit},
+    proposal::{HoldDeposit, ProposalEvent, ProposedScreening, SetClientStatus, Subject},
     screening::ScreeningEvent,
 };
 use strongroom_eventlog::record_commitment;

@@ -6,8 +6,8 @@ use crate::pins::PinnedLog;
 use clap::Args;
 use std::path::{Path, PathBuf};
 use strongroom_domain::{
-    Digest, Timestamp, UserId, approval_key::VoteEvidence as ApprovalEvidence,
-    governance::ActiveGovernance, approval_message,
+    Digest, Timestamp, UserId, approval_key::VoteEvidence as ApprovalEvidence, approval_message,
+    governance::ActiveGovernance,
 };
 use strongroom_projections::evidence::{
     AuditEvidence, Period, ReportSignature, Standard, parse_moment, read_controls,
@@ -82,7 +82,8 @@ fn user_who_signed(
     let evidence = ApprovalEvidence::Signature { signature: signed.signature };
     let users = governance.users.values();
     let mut key_owners = users.filter(|user| user.approval_keys.contains(&signed.key));
-    let is_valid = signed.key.verify(&approval_message::evidence(governance.log, report), &evidence);
+    let is_valid =
+        signed.key.verify(&approval_message::evidence(governance.log, report), &evidence);
     match key_owners.next() {
         Some(user) if is_valid => Ok(user.id),
         Some(_) => {

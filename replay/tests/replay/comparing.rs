@@ -170,7 +170,11 @@ async fn deleted_and_added_rows_are_found() {
         }
         assert_eq!(code, i32::from(Fault::Differs.exit_code()), "{}: {output}", projection.name);
         assert!(output.contains(&format!("{} ", projection.name)), "{}: {output}", projection.name);
-        assert!(output.contains(&format!("{deleted} rows differ")), "{}: {output}", projection.name);
+        assert!(
+            output.contains(&format!("{deleted} rows differ")),
+            "{}: {output}",
+            projection.name
+        );
     }
     assert_eq!(empty, NEVER_FILLED, "these projections are empty");
     let db = rusqlite::Connection::open(&model).unwrap();

@@ -9,9 +9,9 @@ use strongroom_chains_testkit::{
 use strongroom_domain::{
     Amount, Command, Date,
     approval_key::VoteEvidence,
-    proposal::{BookTransfer, Subject},
     approval_message::Vote,
     bulk_approval_message,
+    proposal::{BookTransfer, Subject},
     transfer::Stopped,
 };
 use strongroom_domain_testkit::names::{ANN, BEN, INITIATOR, key_of, public, sign};

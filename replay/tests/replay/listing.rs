@@ -5,12 +5,11 @@ use std::{collections::BTreeSet, fs, path::Path};
 use strongroom_chains::equivalent_addresses;
 use strongroom_chains_testkit::{Steps as _, scenario};
 use strongroom_domain::{
-    Address, Bytes, Command, Digest, UserId,
+    Address, Bytes, Command, Digest, UserId, approval_message,
     clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},
     governance::{Role, ServiceAccountSignature},
     lists::ListRead,
     policy::{ClientRules, ComplianceRules, KeepYears, Label, ListRules},
-    approval_message,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -97,8 +96,9 @@ fn admit(ledger: &mut TestLedger, record: Digest) {
     let service_account = SERVER;
     let at = ledger.now;
     let status = ClientStatus::Active { class: classes[0].clone(), review_by: at };
-    let author =
-        |signature| ClientStatusAuthor::Server(ServiceAccountSignature { service_account, at, signature });
+    let author = |signature| {
+        ClientStatusAuthor::Server(ServiceAccountSignature { service_account, at, signature })
+    };
     let set = ClientStatusSet {
         client: CLIENT,
         status,

@@ -22,6 +22,7 @@ use strongroom_chains_testkit::{
 };
 use strongroom_domain::{
     AccountId, Amount, Asset, Bytes, Command, DepositId, Digest, Event, State, Token, UserId,
+    approval_message,
     attestation::{Attestation, AttestedFact},
     deposit::DepositSeen,
     fact_content,
@@ -33,7 +34,6 @@ use strongroom_domain::{
         Tree,
     },
     screening::ScreeningCheck,
-    approval_message,
 };
 use strongroom_domain_testkit::{
     TestLedger,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::{Deployment, Desk, Binaries, binaries::run};
+use super::{Binaries, Deployment, Desk, binaries::run};
 use crate::{
     journey::TIMEOUT,
     regtest::process::{Process, free_port},
@@ -37,7 +37,8 @@ fn serve(binaries: &Binaries, directory: &Path) -> Process {
     let mut serve = binaries.compliance();
     serve.args(["serve", "--config"]).arg(directory.join("compliance.toml"));
     let log = directory.join("strongroom-compliance.log");
-    let ready = || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("serving the console"));
+    let ready =
+        || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("serving the console"));
     Process::start(serve, directory, ready)
 }
 
@@ -52,11 +53,16 @@ pub(super) fn enroll_key(desk: &Desk, public_key: &str, role: &str) -> String {
 }
 
 /// Creates a key in this directory, and enrolls a service account with it. Returns the first lines of the service account's configuration.
-pub(super) fn enroll_service_account(deployment: &Deployment, directory: &Path, role: &str) -> String {
+pub(super) fn enroll_service_account(
+    deployment: &Deployment,
+    directory: &Path,
+    role: &str,
+) -> String {
     let desk = &deployment.desk;
     let public = desk.binaries.create_key(directory);
 
-    let service_account = enroll_key(desk, public["public_key"].as_str().expect("a public key"), role);
+    let service_account =
+        enroll_key(desk, public["public_key"].as_str().expect("a public key"), role);
     let server = deployment.server.page("");
     let genesis = &desk.institution.genesis;
     format!(

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 
-use super::{Client, Institution, Binaries, User, binaries::output};
+use super::{Binaries, Client, Institution, User, binaries::output};
 use crate::journey::{TIMEOUT, text};
 
 /// The file in a deployment's directory that [`Desk::save`] writes.

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, key::Protocol};
 
 use super::{
-    ComplianceServer, Deployment, Desk, User, compliance::enroll_key, binaries::run, write_private,
+    ComplianceServer, Deployment, Desk, User, binaries::run, compliance::enroll_key, write_private,
 };
 use crate::{
     journey::{Custody, text},

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use super::{Institution, Binaries, SignerProcess, write_private};
+use super::{Binaries, Institution, SignerProcess, write_private};
 
 /// The users and the signers, which aren't started yet.
 pub(super) struct Initialized {

@@ -18,7 +18,7 @@ use strongroom_server::data_directory::DataDirectory;
 use uuid::Uuid;
 
 use super::{
-    Deployment, Binaries, ServerProcess, SignerProcess, binaries::run, random_text, write_private,
+    Binaries, Deployment, ServerProcess, SignerProcess, binaries::run, random_text, write_private,
 };
 
 pub const APPROVERS: usize = 3;

@@ -14,6 +14,7 @@
     reason = "a failed step is a failed test; and paths in TOML must be quoted and escaped"
 )]
 
+mod binaries;
 mod client;
 mod compliance;
 mod desk;
@@ -27,7 +28,6 @@ mod networks;
 mod observer;
 mod outside;
 mod prices;
-mod binaries;
 mod regulator;
 mod robbery;
 mod server;
@@ -35,6 +35,7 @@ mod signers;
 mod transfers;
 mod twins;
 
+pub use binaries::Binaries;
 pub use client::{ApiResponse, Client};
 pub use compliance::{ComplianceServer, ORACLE};
 pub use desk::Desk;
@@ -47,7 +48,6 @@ pub use networks::Networks;
 pub use observer::{FAST_OBSERVER_POLL, ObserverProcess};
 pub use outside::OutsideWitness;
 pub use prices::TestPrices;
-pub use binaries::Binaries;
 pub use regulator::Regulator;
 pub use robbery::{Referee, Robbery};
 pub use server::ServerProcess;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 use strongroom_domain::attestation::{AttestedFact, Observed};
 
-use super::{Deployment, Binaries, compliance::enroll_service_account, random_text, write_private};
+use super::{Binaries, Deployment, compliance::enroll_service_account, random_text, write_private};
 use crate::{
     logged::LogReader,
     regtest::process::{Process, free_port},

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::{Deployment, Binaries, binaries::run};
+use super::{Binaries, Deployment, binaries::run};
 use crate::{journey::TIMEOUT, regtest::process::Process};
 
 pub struct Regulator {

@@ -3,9 +3,9 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use crate::regtest::process::{Process, responds, assert_free, free_port, request};
+use crate::regtest::process::{Process, assert_free, free_port, request, responds};
 
-use super::{Networks, Binaries, SignerProcess, binaries::output};
+use super::{Binaries, Networks, SignerProcess, binaries::output};
 
 /// The server looks for new blocks more often than usual, because most steps wait for a block.
 const TIMING: &str = "\n[timing]\nblock_poll_ms = 200\n";

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use strongroom_secrets::{KeySource, Reseal, read_secret};
 
-use super::{Hsm, Binaries, binaries::run, random_text, write_private};
+use super::{Binaries, Hsm, binaries::run, random_text, write_private};
 use crate::regtest::process::{Process, assert_free, free_port};
 
 /// Number of signers that hold shares. One more has the HSM.
@@ -110,7 +110,9 @@ impl SignerProcess {
 
     /// The enrollment file that `setup` wrote. Its address isn't the one at which the signer listens.
     pub fn enrollment_file(&self) -> PathBuf {
-        self.directory.join(self.directory.file_name().expect("a name")).with_extension("enrollment")
+        self.directory
+            .join(self.directory.file_name().expect("a name"))
+            .with_extension("enrollment")
     }
 
     /// The key with which the signer signs its TLS handshakes, in hexadecimal.

@@ -9,7 +9,7 @@ use strongroom_domain::{FundsModel, Network};
 use super::signer_proxy::SignerProxy;
 use super::storm::{PARTICIPANTS, POOL};
 use crate::deployment::{Deployment, Networks, give_twin, replicate, token};
-use crate::journey::{Custody, CONFIRMED_DEPTH, TIMEOUT, amounts, text};
+use crate::journey::{CONFIRMED_DEPTH, Custody, TIMEOUT, amounts, text};
 use crate::regtest::{Anvil, Core};
 use crate::withdrawals::coins;
 
@@ -108,7 +108,12 @@ fn connect_by_proxies(strongroom: &mut Deployment) -> Vec<SignerProxy> {
     proxies
 }
 
-fn key_of(strongroom: &Deployment, protocol: &str, threshold: u8, participants: &[usize]) -> String {
+fn key_of(
+    strongroom: &Deployment,
+    protocol: &str,
+    threshold: u8,
+    participants: &[usize],
+) -> String {
     let desk = &strongroom.desk;
     let client = desk.initiator();
     let ids: Vec<_> = participants.iter().map(|participant| &desk.signers[*participant]).collect();

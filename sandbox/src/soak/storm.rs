@@ -111,7 +111,10 @@ impl Fault {
             2 | 3 => Self::SignerHangs(signer),
             4 => Self::ConnectionCut(signer),
             5 | 6 => Self::ConnectionSilent(signer),
-            7 => Self::TwoKilled(PARTICIPANTS[participant], PARTICIPANTS[(participant + 1) % PARTICIPANTS.len()]),
+            7 => Self::TwoKilled(
+                PARTICIPANTS[participant],
+                PARTICIPANTS[(participant + 1) % PARTICIPANTS.len()],
+            ),
             8 | 9 => Self::TokenGone(member),
             10 => Self::TokenHangs(member),
             11 => Self::PoolGone,

@@ -61,7 +61,8 @@ impl ComplianceStore {
     }
 
     fn note_on(&self, day: Date, noted: &AccessLogEntry, now: Timestamp) -> Result<(), StoreError> {
-        let record = Record::json(self.ids.access_log(day), Purpose::Case, Kind::AccessLog, now, noted)?;
+        let record =
+            Record::json(self.ids.access_log(day), Purpose::Case, Kind::AccessLog, now, noted)?;
         self.private.add(NOBODY, &record, now).map(drop)
     }
 

@@ -114,7 +114,9 @@ impl Cases<'_> {
     /// Returns the cases that this user was ever assigned to, each with its client. Erased ones are left out.
     fn clients_by_case(&self) -> Result<BTreeMap<Uuid, ClientId>, StoreError> {
         let mut clients = BTreeMap::new();
-        for (_, record) in self.store.private.records(self.store.ids.cases(self.user), Purpose::Case)? {
+        for (_, record) in
+            self.store.private.records(self.store.ids.cases(self.user), Purpose::Case)?
+        {
             let (case, commitment) = record.read::<(Uuid, Digest)>()?;
             if let Some(first_record) = self.store.private.find(commitment)? {
                 clients.insert(case, ClientId(first_record.head.subject.0));
@@ -125,8 +127,12 @@ impl Cases<'_> {
 
     /// Reads a case without noting that in the access log. Returns `None` if this user isn't assigned to it any more.
     fn load(&self, id: Uuid, client: ClientId) -> Result<Option<Case>, StoreError> {
-        let stored =
-            self.store.private.contents::<Entry>(client.into(), Purpose::Case, GENERAL, Kind::Case)?;
+        let stored = self.store.private.contents::<Entry>(
+            client.into(),
+            Purpose::Case,
+            GENERAL,
+            Kind::Case,
+        )?;
         let own = stored.into_iter().filter(|(.., entry)| entry.case == id);
         let entries: Vec<_> = own.map(|(commitment, at, entry)| (at, commitment, entry)).collect();
         let assigned = entries.iter().rev().find_map(|(_, _, entry)| {

@@ -12,14 +12,14 @@ use futures::future::BoxFuture;
 use serde_json::json;
 use std::{ops::Deref, path::Path, sync::Arc};
 use strongroom_domain::{
-    ClientId, Digest, ScreeningStatus, Timestamp,
+    ClientId, Digest, ScreeningStatus, Timestamp, approval_message,
     clients::{self, ClientStatus, ClientStatusSet},
     lists::ListRead,
     newest_result,
     screening::{
-        ScreeningResult, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject, ScreeningVerdict,
+        Party, ScreeningAuthor, ScreeningCheck, ScreeningResult, ScreeningSubject, ScreeningVerdict,
     },
-    screening_status, approval_message, subjects,
+    screening_status, subjects,
 };
 use strongroom_observer::CustodyConnection;
 use strongroom_replay::Finding;
@@ -109,7 +109,8 @@ impl CustodyClient {
     ) -> Result<(), StepError> {
         let verdict = self.apply_reviews(&about, &check, verdict)?;
         let author = ScreeningAuthor::Server { until, signed: self.unsigned()?.1 };
-        self.record_result(ScreeningResult { about, check, verdict, record, proof: None, author }).await
+        self.record_result(ScreeningResult { about, check, verdict, record, proof: None, author })
+            .await
     }
 
     /// Signs a result whose author lacks the signature, and has it recorded.

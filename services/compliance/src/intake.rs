@@ -93,7 +93,8 @@ async fn store_payee(
     ConnectInfo(socket): ConnectInfo<SocketAddr>,
     request: Request,
 ) -> Result<Json<Value>, Problem> {
-    let (service_account, mut payee) = intake.read::<PayeeRequest>("store-payee", socket, request).await?;
+    let (service_account, mut payee) =
+        intake.read::<PayeeRequest>("store-payee", socket, request).await?;
     // Another spelling of the address must not hide what is stored about it.
     let address = parse_address(payee.network, payee.address.as_str());
     payee.address = address.map_err(|error| Failure::Address(error.to_string()))?;
@@ -121,7 +122,8 @@ fn require_right(caller: &Caller, operation: &str) -> Result<(), Refusal> {
     if is_in_scope && caller.roles.contains(&Role::Initiator) {
         return Ok(());
     }
-    let reason = format!("the service account needs the role initiator, and no scopes or `{operation}`");
+    let reason =
+        format!("the service account needs the role initiator, and no scopes or `{operation}`");
     Err(Refusal::new(ErrorCode::RoleMissing, reason))
 }
 
@@ -211,9 +213,9 @@ impl Intake {
         let subject = SubjectId::from(parties.client);
         let record = Record::json(subject, Purpose::Identity, Kind::Person, clock::now(), person)?;
         let earlier = self.store.private.records_about(subject, Purpose::Identity, GENERAL)?;
-        let repeated = earlier
-            .iter()
-            .find(|(_, stored)| stored.head.service_account.is_some() && stored.content == record.content);
+        let repeated = earlier.iter().find(|(_, stored)| {
+            stored.head.service_account.is_some() && stored.content == record.content
+        });
         let commitment = if let Some((commitment, _)) = repeated {
             *commitment
         } else {
@@ -268,7 +270,8 @@ impl Intake {
         }
         record.head.service_account = Some(service_account);
         // The access log comes first, so that a crash hides nothing.
-        self.store.note(&AccessLogEntry::Stored { service_account, subject, purpose }, record.head.at)?;
+        self.store
+            .note(&AccessLogEntry::Stored { service_account, subject, purpose }, record.head.at)?;
         Ok(self.store.private.add(client, &record, record.head.at)?)
     }
 

@@ -45,28 +45,28 @@
 //! - [`server`] starts all of this, and serves the pages of compliance officers. [`ComplianceCommand`] is its
 //!   command line. If it has chain nodes, it also runs the [observer](strongroom_observer).
 
+pub mod access_log;
 pub mod cases;
 mod command;
+mod console;
 mod custody;
-mod store;
 mod intake;
-pub mod access_log;
 mod lists;
 mod names;
-mod console;
 mod payment;
 pub mod private;
 mod retention;
 mod reviews;
 pub mod screening;
 pub mod server;
+mod store;
 pub mod travel;
 
 pub use command::ComplianceCommand;
 pub use custody::CustodyClient;
-pub use store::ComplianceStore;
 pub use intake::Intake;
 pub use lists::Lists;
 pub use names::{Match, NameIndex, NameItem, NameWatch, compare_next, people};
 pub use retention::{PersonalDataJob, RetentionProgress};
 pub use reviews::for_officers;
+pub use store::ComplianceStore;

@@ -18,7 +18,7 @@ use strongroom_domain::{
 use strongroom_http::read_body;
 use strongroom_sanctions::{File, SOURCES, Source};
 use strongroom_secrets::{IfExists, write_durably};
-use strongroom_worker::{Job, Log as _, Next, StepError, StateReason, Wakeup, after};
+use strongroom_worker::{Job, Log as _, Next, StateReason, StepError, Wakeup, after};
 
 /// How often a list is read at least.
 const READ_INTERVAL_S: u64 = 86_400;

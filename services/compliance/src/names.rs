@@ -25,7 +25,7 @@ use strongroom_domain::{
 };
 use strongroom_follower::VerifiedLog;
 use strongroom_sanctions::{File, Name, Names, Source};
-use strongroom_worker::{Job, Log as _, Next, StepError, StateReason, Wakeup};
+use strongroom_worker::{Job, Log as _, Next, StateReason, StepError, Wakeup};
 
 /// The directory with the people whose names are new.
 const NEW_NAMES_DIRECTORY: &str = "new-names";

@@ -3,9 +3,9 @@
 
 use crate::{
     ComplianceStore, CustodyClient,
-    store::Tray,
     names::rules,
     private::{Erasure, GENERAL, Hold, Kind, Store, StoreError},
+    store::Tray,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,11 +19,11 @@ use strongroom_domain::{
     governance::{Role, ServiceAccountSignature},
     policy::Label,
     subjects::{
-        BackupKeyDestroyed, Command, DataSubjects, Erased, ErasureDeferred, ErasureReason,
-        AccessLogSealed, Purpose,
+        AccessLogSealed, BackupKeyDestroyed, Command, DataSubjects, Erased, ErasureDeferred,
+        ErasureReason, Purpose,
     },
 };
-use strongroom_worker::{Job, Log as _, Next, StepError, StateReason, Wakeup};
+use strongroom_worker::{Job, Log as _, Next, StateReason, StepError, Wakeup};
 
 const DAY_S: u64 = 86_400;
 /// A year in seconds, with a quarter of a leap day.
@@ -220,7 +220,8 @@ impl PersonalDataJob {
         for Due { client, kept } in due {
             let own = SubjectId::from(client);
             let mut is_done = true;
-            let mut subjects = self.store.run(move |store| store.private.subjects_of(client)).await?;
+            let mut subjects =
+                self.store.run(move |store| store.private.subjects_of(client)).await?;
             subjects.retain(|subject| *subject != own);
             for subject in subjects {
                 is_done &= self.expire(subject, &kept).await?;
@@ -328,10 +329,15 @@ impl PersonalDataJob {
 }
 
 /// Whether officers have ordered to keep the subject's data for longer, or that of the client whom it is about.
-fn must_be_kept(private_store: &Store, subject: SubjectId, now: Timestamp) -> Result<bool, StoreError> {
+fn must_be_kept(
+    private_store: &Store,
+    subject: SubjectId,
+    now: Timestamp,
+) -> Result<bool, StoreError> {
     let client = private_store.client_of(subject)?.map(SubjectId::from);
     for subject in client.into_iter().chain([subject]) {
-        let holds = private_store.contents::<Hold>(subject, Purpose::Identity, GENERAL, Kind::Hold)?;
+        let holds =
+            private_store.contents::<Hold>(subject, Purpose::Identity, GENERAL, Kind::Hold)?;
         if holds.iter().any(|(.., hold)| hold.until > now) {
             return Ok(true);
         }

@@ -4,7 +4,7 @@
 //! makes payments wait although no check has found anything: a sample, and those that a case stops. In the log, nobody
 //! can tell one from the other, or from a doubtful name.
 
-use crate::{store::Tray, names::rules, private::StoreError, travel::Ids};
+use crate::{names::rules, private::StoreError, store::Tray, travel::Ids};
 use std::{ops::Bound, path::Path};
 use strongroom_domain::{
     DepositId, Digest, ScreeningStatus, State, Timestamp, checks_of, newest_result,

@@ -2,8 +2,8 @@
 //! institution, fills a database with what it finds, and answers from there, also when the institution's server is
 //! gone. It never writes to the log; only `ask-name` has the institution record a question.
 
-mod query;
 mod database;
+mod query;
 mod receipt;
 mod records;
 mod schema;
@@ -145,7 +145,8 @@ impl Command {
                 query::write(&mut Database::reader(&place.database)?, &sql, at)
             }
             Self::Receipt { entry, place } => {
-                let receipt = receipt::for_position(&mut Database::reader(&place.database)?, entry)?;
+                let receipt =
+                    receipt::for_position(&mut Database::reader(&place.database)?, entry)?;
                 say(receipt.to_string().as_bytes())
             }
             Self::AskName { account, reason, login } => {

@@ -4,7 +4,7 @@
 //! any earlier entry. The SQL function `log.asked()` returns the one that the reader chose, or the newest.
 
 use std::fmt::Write as _;
-use strongroom_projections::{Column, Kind, Projection, PROJECTIONS};
+use strongroom_projections::{Column, Kind, PROJECTIONS, Projection};
 
 const SCHEMA: &str = include_str!("../../../docs/audit/regulator.sql");
 /// The line in [`SCHEMA`] that the tables of projections replace.
@@ -17,7 +17,8 @@ pub(crate) const STILL: i64 = i64::MAX;
 pub(crate) fn schema() -> String {
     // Without the line, the views after it have nothing to read, and PostgreSQL refuses them.
     let (before, after) = SCHEMA.split_once(PROJECTIONS_MARKER).unwrap_or((SCHEMA, ""));
-    let projections: String = PROJECTIONS.iter().map(|projection| projection_sql(projection)).collect();
+    let projections: String =
+        PROJECTIONS.iter().map(|projection| projection_sql(projection)).collect();
     format!("{before}{projections}{after}")
 }
 
@@ -57,8 +58,11 @@ fn projection_sql(projection: &Projection) -> String {
             let _ = writeln!(sql, "CREATE INDEX ON history.\"{name}\" (\"{}\");", column.name);
         }
         let comment = quoted(column.description);
-        let _ =
-            writeln!(sql, "COMMENT ON COLUMN projections.\"{name}\".\"{}\" IS {comment};", column.name);
+        let _ = writeln!(
+            sql,
+            "COMMENT ON COLUMN projections.\"{name}\".\"{}\" IS {comment};",
+            column.name
+        );
     }
     sql
 }

@@ -16,10 +16,9 @@ use std::{
     time::{Duration, SystemTime},
 };
 use strongroom_domain::{
-    Bytes, Digest, LogId, Network, State, Stream, Timestamp, UserId,
+    Bytes, Digest, LogId, Network, State, Stream, Timestamp, UserId, approval_message,
     attestation::{Attestation, AttestedFact},
     governance::ServiceAccountSignature,
-    approval_message,
 };
 use strongroom_follower::{AskError, Client, Follower, Identity, PAGE, Sign, VerifiedLog};
 use strongroom_replay::Finding;
@@ -84,7 +83,8 @@ impl CustodyConnection {
         let mut follower = Follower::open(copy, genesis)?;
         // Each runtime needs connections of its own.
         let new_client = || {
-            let identity = Identity::ServiceAccount { id: service_account, sign: Arc::clone(&sign) };
+            let identity =
+                Identity::ServiceAccount { id: service_account, sign: Arc::clone(&sign) };
             Client::new(&server, identity).map_err(Finding::unreadable)
         };
         let log = follower.verified_log();
@@ -98,7 +98,8 @@ impl CustodyConnection {
         };
         let following = thread::Builder::new().name("follow".to_owned()).spawn(follow);
         following.map_err(Finding::unreadable)?;
-        let parts = ConnectionParts { log, client, service_account, sign, streams, is_complete, stopped };
+        let parts =
+            ConnectionParts { log, client, service_account, sign, streams, is_complete, stopped };
         Ok(Self(Arc::new(Box::new(parts))))
     }
 
@@ -162,7 +163,8 @@ impl CustodyConnection {
         contents: &BTreeMap<AttestedFact, Digest>,
     ) -> Result<(), StepError> {
         let (log, unsigned) = self.unsigned()?;
-        let signed = self.sign(&unsigned, &approval_message::attestation(log, &unsigned, contents))?;
+        let signed =
+            self.sign(&unsigned, &approval_message::attestation(log, &unsigned, contents))?;
         let attestation = Attestation { facts: contents.keys().copied().collect(), signed };
         self.record("/api/v1/attestations", &json!({ "attestation": attestation })).await
     }

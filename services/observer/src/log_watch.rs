@@ -97,8 +97,13 @@ impl<'a> LogWatch<'a> {
         let server = config.server.clone();
         let genesis = config.genesis;
         let service_account = config.service_account;
-        let custody =
-            CustodyConnection::open(ConnectionSettings { data, server, genesis, service_account, sign })?;
+        let custody = CustodyConnection::open(ConnectionSettings {
+            data,
+            server,
+            genesis,
+            service_account,
+            sign,
+        })?;
         let log_watch = Self { config, custody, nodes, sealer };
         if let Err(finding) = log_watch.custody.catch_up() {
             Runtime::new()?.block_on(log_watch.raise_last_alert(finding.to_string()));
@@ -111,8 +116,9 @@ impl<'a> LogWatch<'a> {
         let id = self.config.service_account;
         self.custody.read(|state| {
             let governance = state.governance.in_force();
-            governance
-                .is_ok_and(|governance| governance.observers().any(|service_account| service_account.id == id))
+            governance.is_ok_and(|governance| {
+                governance.observers().any(|service_account| service_account.id == id)
+            })
         })
     }
 

@@ -77,7 +77,9 @@ impl ListeningAddresses {
         let main = listen(config.listen).await?;
         let mut sections = Vec::new();
         let console = &config.console;
-        for (name, section) in [("Security", &console.security), ("Compliance", &console.compliance)] {
+        for (name, section) in
+            [("Security", &console.security), ("Compliance", &console.compliance)]
+        {
             let Some(section) = section else { continue };
             let origin = section.origin.clone();
             let listening = listen(section.listen).await?;

@@ -21,8 +21,7 @@ pub(super) fn new() -> Result<Client, ServeError> {
 
 /// Reads the `url` of a section of the configuration. The error doesn't repeat it, because it may contain a password.
 pub(super) fn url(section: &str, text: &str) -> Result<Url, ServeError> {
-    let rule =
-        "begin with https://, or with http:// on this host, and have no user and password";
+    let rule = "begin with https://, or with http:// on this host, and have no user and password";
     confidential_url(text)
         .ok_or_else(|| ServeError::Setting(format!("{section}: the url must {rule}")))
 }

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use strongroom_api::{
-    config::{Config, Timing, SectionConfig, SignerConfig},
+    config::{Config, SectionConfig, SignerConfig, Timing},
     controls::Controls,
     mail::{Mailer, PageOrigins},
     scan_cursors::ScanCursors,
@@ -76,8 +76,13 @@ pub(super) fn start(
     // Signers are witnesses, so the checkpoints need them.
     let keys = Arc::clone(&publishing.keys);
     let head_signer: Arc<dyn HeadSigner> = keys.clone();
-    let signers =
-        Signers::start(bus, tls, signer_endpoints(config), &publishing.checkpoint_cache, &head_signer);
+    let signers = Signers::start(
+        bus,
+        tls,
+        signer_endpoints(config),
+        &publishing.checkpoint_cache,
+        &head_signer,
+    );
     let checkpoints = checkpoints::start(config, bus, &signers, publishing, worker)?;
     // Each job runs as soon as it is started, and finds out by itself what there is to do. So their order matters only
     // where one uses another.
@@ -118,7 +123,10 @@ pub(super) fn start(
         let request = worker.start(Reconciliation {
             bus: bus.clone(),
             nodes: Arc::clone(&nodes),
-            read_model: Arc::new(ProjectionReadModel { projections: projections.clone(), bus: bus.clone() }),
+            read_model: Arc::new(ProjectionReadModel {
+                projections: projections.clone(),
+                bus: bus.clone(),
+            }),
             owner: config.owner,
             every_s: config.every_s.max(1),
             last: last.clone(),

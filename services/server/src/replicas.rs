@@ -2,7 +2,7 @@
 
 use strongroom_commands::{
     Bus,
-    worker::{Job, Next, StepError, StateReason},
+    worker::{Job, Next, StateReason, StepError},
 };
 use strongroom_domain::governance::Role;
 

@@ -17,7 +17,7 @@ use strongroom_api::{application::transfer_streams, config::TracesConfig};
 use strongroom_commands::{
     Bus, recorded,
     signers::{Signers, TimedRequest},
-    worker::{Job, Next, StepError, StateReason, Wakeup},
+    worker::{Job, Next, StateReason, StepError, Wakeup},
 };
 use strongroom_domain::{
     Event, RecordedEvent, Stream, Timestamp, TransferId, labels::LabelTarget,
@@ -157,7 +157,10 @@ impl Traces {
         }));
         let requests = self.signers.timed_requests(end.transfer);
         spans.extend(
-            requests.iter().zip(ROOT_SPAN + 1..).map(|(request, id)| self.request_span(request, id)),
+            requests
+                .iter()
+                .zip(ROOT_SPAN + 1..)
+                .map(|(request, id)| self.request_span(request, id)),
         );
         Ok(spans.iter().map(|span| span.to_otlp(end.transfer)).collect())
     }

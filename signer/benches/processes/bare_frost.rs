@@ -67,7 +67,8 @@ impl Parties {
         let mut first = BTreeMap::new();
         let mut broadcasts = BTreeMap::new();
         for id in identifiers(participants) {
-            let begun = refresh::refresh_dkg_part1(id, participants, self.threshold, OsRng).unwrap();
+            let begun =
+                refresh::refresh_dkg_part1(id, participants, self.threshold, OsRng).unwrap();
             first.insert(id, begun.0);
             broadcasts.insert(id, begun.1);
         }

@@ -14,8 +14,8 @@ use strongroom_domain::Digest;
 use strongroom_domain::governance::{Enrollment, LogPin, TlsPublicKey};
 use strongroom_domain_testkit::names::clock;
 use strongroom_secrets::read_secret;
-use strongroom_signer::identity::Identity;
 use strongroom_signer::handlers::{Signer, SignerParts};
+use strongroom_signer::identity::Identity;
 use strongroom_signer_testkit::enrollment;
 use strongroom_transport::{TLS_NAME, TlsKey, connecting};
 

@@ -5,10 +5,9 @@
 //! offline participants, because their signatures take several rounds, and so several offline sessions.
 
 use strongroom_domain::{
-    Bytes, KeyId, SignerId, State, Timestamp, TransferId, check_trusted,
+    Bytes, KeyId, SignerId, State, Timestamp, TransferId, approval_message, check_trusted,
     key::{ActiveKey, Ceremony, Key, KeyScheme, PossessionStatus},
     protocol::{SessionPurpose, SignerRequest},
-    approval_message,
     transfer::{Attempts, Transfer},
 };
 

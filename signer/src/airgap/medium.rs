@@ -73,7 +73,10 @@ pub fn read(signer: &Signer, mut medium: impl BufRead) -> Result<MediumSummary, 
 }
 
 /// Reads the request in the next line. Returns `None` at the end of the medium.
-fn read_request(medium: &mut impl BufRead, line: u64) -> Result<Option<SignerRequest>, MediumError> {
+fn read_request(
+    medium: &mut impl BufRead,
+    line: u64,
+) -> Result<Option<SignerRequest>, MediumError> {
     let mut bytes = Vec::new();
     let limit = u64::try_from(MAX_BODY).unwrap_or(u64::MAX);
     let count = medium.by_ref().take(limit).read_until(b'\n', &mut bytes);
@@ -111,7 +114,9 @@ fn accept(signer: &Signer, request: SignerRequest) -> Result<(), MediumError> {
     if let SignerResponse::Refused(refusal) = response {
         return Err(MediumError::Refused { verified, refusal });
     }
-    if let SignerResponse::Unavailable { reason } | SignerResponse::Corrupt { reason, .. } = response {
+    if let SignerResponse::Unavailable { reason } | SignerResponse::Corrupt { reason, .. } =
+        response
+    {
         return Err(MediumError::Stopped { verified, reason });
     }
     Ok(())

@@ -133,7 +133,8 @@ mod tests {
 
     #[test]
     fn wrong_words_can_be_typed_again() {
-        let (mnemonic, screen) = mnemonic_from(SeedSource::Steel, &format!("zoo zoo\n{}\n", phrase(2)));
+        let (mnemonic, screen) =
+            mnemonic_from(SeedSource::Steel, &format!("zoo zoo\n{}\n", phrase(2)));
         assert!(mnemonic.unwrap().entropy() == Secret::new(vec![2; ENTROPY_BYTES]));
         assert!(screen.contains("there are 2 words"), "{screen}");
     }

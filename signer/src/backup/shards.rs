@@ -184,9 +184,11 @@ fn check_shard<C: Ciphersuite>(
     let commitment = read_commitment::<C>(commitment)?;
     let matches = |scalar: &Secret| matching_package(&commitment, number, scalar).is_some();
     match SeedPhrase::parse(shard) {
-        Ok(mnemonic) => matching_package(&commitment, number, &mnemonic.entropy()).ok_or_else(|| {
-            BackupError::Foreign { number, wrong_word: SeedPhrase::wrong_word(shard, matches) }
-        }),
+        Ok(mnemonic) => {
+            matching_package(&commitment, number, &mnemonic.entropy()).ok_or_else(|| {
+                BackupError::Foreign { number, wrong_word: SeedPhrase::wrong_word(shard, matches) }
+            })
+        }
         Err(source) => {
             let wrong_word = SeedPhrase::wrong_word(shard, matches);
             Err(BackupError::Mnemonic { number, source, wrong_word })

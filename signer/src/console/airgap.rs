@@ -13,8 +13,6 @@ use strongroom_domain::{Timestamp, UserId, policy::Label, signer::OfflineSession
 use strongroom_keystore::{HsmConfig, KeyStores};
 use strongroom_secrets::{NoEcho, Secret, hd::check_words, terminal_size};
 use strongroom_signer::{
-    identity::{Enrollment, Identity},
-    handlers::{Signer, SignerParts, SessionAttendees},
     airgap::{
         custodians::{
             Custodian, check, entrust, hand_over, known_custodians, new_passphrase, unlock,
@@ -24,6 +22,8 @@ use strongroom_signer::{
         screen::Screen,
         seed::{self, SeedSource},
     },
+    handlers::{SessionAttendees, Signer, SignerParts},
+    identity::{Enrollment, Identity},
 };
 use strongroom_transport::{
     MEDIUM_FILE,
@@ -186,7 +186,10 @@ pub(crate) fn run_session(arguments: &Arguments) -> Result<(), Failure> {
     let closed = signer.close();
     let completed_session = completed_session?;
     closed?;
-    screen.say(&format!("\nOffline session {} is over. Scan its responses next.", completed_session.number))?;
+    screen.say(&format!(
+        "\nOffline session {} is over. Scan its responses next.",
+        completed_session.number
+    ))?;
     // `show_responses` reads the standard input too, and would wait for this lock forever.
     drop(input);
     show_responses(&completed_session)

@@ -9,9 +9,8 @@ use std::{
 
 use clap::Args;
 use strongroom_domain::{
-    Bytes, Command, KeyId, UserId, decide,
+    Bytes, Command, KeyId, UserId, approval_message, decide,
     key::{ActiveKey, BackedUp},
-    approval_message,
 };
 use strongroom_secrets::{IfExists, hd::SeedPhrase, write_durably};
 use strongroom_signer::{

@@ -7,11 +7,11 @@ pub(crate) mod backup;
 pub(crate) mod files;
 pub(crate) mod offline;
 
+pub(crate) mod airgap;
 pub(crate) mod restore;
 pub(crate) mod sealing;
 pub(crate) mod setup;
 mod typing;
-pub(crate) mod airgap;
 
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::SystemTime};
 

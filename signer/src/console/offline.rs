@@ -188,7 +188,8 @@ fn descriptor(wallet: &Wallet) -> Result<(), Failure> {
     let chain = Chain::for_network(wallet.network)?;
     let kind = chain.key_kind;
     let keys = wallet.keys.iter().map(|key| KeyExpression::import(key, script_type, &[chain]));
-    let descriptor = Descriptor::new(script_type, wallet.threshold, keys.collect::<Result<_, _>>()?)?;
+    let descriptor =
+        Descriptor::new(script_type, wallet.threshold, keys.collect::<Result<_, _>>()?)?;
     if wallet.branches {
         for branch in descriptor.export_branches(kind) {
             writeln!(stdout(), "{branch}")?;

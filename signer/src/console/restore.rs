@@ -12,9 +12,8 @@ use std::{
 
 use clap::Args;
 use strongroom_domain::{
-    Bytes, KeyId,
+    Bytes, KeyId, approval_message,
     key::{ActiveKey, BackedUp, RecoveryDrilled},
-    approval_message,
 };
 use strongroom_signer::{
     backup::rebuild, shares::ShareError, signing_history::SigningHistory, threshold,

@@ -61,7 +61,8 @@ pub(crate) fn setup(arguments: &SetupArguments) -> Result<(), Failure> {
     if fs::symlink_metadata(&path).is_ok_and(|file| file.is_file() && file.len() == 0) {
         fs::remove_file(&path)?;
     }
-    let enrollment_file = File::create_new(&path).map_err(|error| format!("can't create {path}: {error}"))?;
+    let enrollment_file =
+        File::create_new(&path).map_err(|error| format!("can't create {path}: {error}"))?;
     let fingerprint = create_signer(arguments, enrollment_file).inspect_err(|_| {
         // The first error is the one to report.
         let _ = fs::remove_file(&path);

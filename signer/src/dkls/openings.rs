@@ -38,7 +38,9 @@ pub(super) fn commitments(
         // The library's proofs don't name their author, so a participant could copy one for a share that
         // it doesn't know. Nobody can tell which of the two is the copy.
         if commitments.values().any(|other| other.proof == committed.proof) {
-            return Err(RoundError::Failed("two participants committed to the same proof".to_owned()));
+            return Err(RoundError::Failed(
+                "two participants committed to the same proof".to_owned(),
+            ));
         }
         commitments.insert(*sender, committed);
     }

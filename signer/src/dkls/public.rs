@@ -16,7 +16,9 @@ pub struct DklsPublic(PublicKeyPackage);
 /// Converts a participant's number for the library.
 pub(super) fn index(participant: u16) -> Result<PartyIndex, RoundError> {
     let index = u8::try_from(participant).ok().and_then(|number| PartyIndex::new(number).ok());
-    index.ok_or_else(|| RoundError::Corrupt(format!("{participant} can't be a participant's number")))
+    index.ok_or_else(|| {
+        RoundError::Corrupt(format!("{participant} can't be a participant's number"))
+    })
 }
 
 /// Converts threshold and number of participants for the library.
@@ -25,7 +27,9 @@ pub(super) fn parameters(threshold: u16, participants: u16) -> Result<Parameters
     let parameters =
         numbers.and_then(|(threshold, participants)| Parameters::new(threshold, participants).ok());
     parameters.ok_or_else(|| {
-        RoundError::Corrupt(format!("the library doesn't support {threshold} of {participants} participants"))
+        RoundError::Corrupt(format!(
+            "the library doesn't support {threshold} of {participants} participants"
+        ))
     })
 }
 
@@ -128,8 +132,9 @@ fn evaluate(
             denominator *= scalar(*own) - scalar(*other);
         }
         let inverse: Option<Scalar> = Field::invert(&denominator).into();
-        let inverse = inverse
-            .ok_or_else(|| RoundError::Corrupt("two participants have the same number".to_owned()))?;
+        let inverse = inverse.ok_or_else(|| {
+            RoundError::Corrupt("two participants have the same number".to_owned())
+        })?;
         sum += *point * (numerator * inverse);
     }
     Ok(sum.to_affine())

@@ -78,8 +78,9 @@ impl DklsShare {
         let party = &self.party;
         let package = self.public.package();
         let mut own = ProjectivePoint::GENERATOR * party.poly_point;
-        let is_complete =
-            (1..=self.public.participants()).filter(|other| *other != self.party_number()).all(|other| {
+        let is_complete = (1..=self.public.participants())
+            .filter(|other| *other != self.party_number())
+            .all(|other| {
                 index(other).is_ok_and(|other| {
                     party.mul_senders.get(&other).is_some_and(|state| state.check_state().is_ok())
                         && party
@@ -160,5 +161,9 @@ pub(super) fn restored_scalar(
     let scalar: Option<Scalar> = Scalar::from_repr((*bytes).into()).into();
     let scalar = Zeroizing::new(scalar.ok_or_else(wrong)?);
     let point = (ProjectivePoint::GENERATOR * *scalar).to_affine();
-    if public.package().verify_share(index(participant)?, &point) { Ok(scalar) } else { Err(wrong()) }
+    if public.package().verify_share(index(participant)?, &point) {
+        Ok(scalar)
+    } else {
+        Err(wrong())
+    }
 }

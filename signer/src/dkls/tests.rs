@@ -60,7 +60,8 @@ fn a_changed_ceremony_message_blames_its_sender_or_nobody() {
             }
         });
         assert_eq!(ended[&2].as_ref().err(), Some(&RoundError::OwnMessageAltered));
-        let others = [1, 3].into_iter().filter_map(|participant| ended.get(&participant)?.as_ref().err());
+        let others =
+            [1, 3].into_iter().filter_map(|participant| ended.get(&participant)?.as_ref().err());
         assert!(others.into_iter().all(|error| error.culprit() == Some(2)));
     }
     let ended = generate(&Dkls23, 2, 3, |at, wire| {
@@ -203,7 +204,10 @@ fn a_copied_proof_ends_the_ceremony() {
         }
     });
     let error = ended[&1].as_ref().err().unwrap();
-    assert_eq!(*error, RoundError::Failed("two participants committed to the same proof".to_owned()));
+    assert_eq!(
+        *error,
+        RoundError::Failed("two participants committed to the same proof".to_owned())
+    );
 }
 
 #[test]

@@ -4,10 +4,9 @@
 //! `multisig.rs` those of multisig wallets.
 
 use strongroom_domain::{
-    Bytes, ErrorCode, KeyId, SignerId,
+    Bytes, ErrorCode, KeyId, SignerId, approval_message,
     key::{Ceremony, Confirmed, Key},
     protocol::SignerResponse,
-    approval_message,
 };
 
 use super::{Signer, SignerRequestError, logged_key, not_a_participant, refuse};

@@ -5,10 +5,9 @@
 //! epoch.
 
 use strongroom_domain::{
-    Bytes, ErrorCode, KeyId, LogId, Refusal,
+    Bytes, ErrorCode, KeyId, LogId, Refusal, approval_message,
     key::{ActiveKey, EpochConfirmed, ShareChange},
     protocol::{PrivateMessage, SessionPurpose, SignerResponse},
-    approval_message,
 };
 
 use super::{

@@ -64,7 +64,10 @@ pub(super) fn unique_session_id(work: SessionPurpose, session: &Bytes) -> [u8; 3
 impl SessionContext<'_> {
     /// A signer's number, if it is a participant.
     pub(super) fn number(&self, signer: SignerId) -> Option<u16> {
-        self.participants.iter().find(|(_, participant)| **participant == signer).map(|(number, _)| *number)
+        self.participants
+            .iter()
+            .find(|(_, participant)| **participant == signer)
+            .map(|(number, _)| *number)
     }
 
     /// The participant with this number.
@@ -101,7 +104,10 @@ impl Signer {
         let mut encrypted = Vec::with_capacity(messages.len());
         for (number, message) in messages {
             let Some(receiver) = context.signer(*number) else {
-                return refuse(ErrorCode::SignerProtocol, "a message's receiver is not a participant");
+                return refuse(
+                    ErrorCode::SignerProtocol,
+                    "a message's receiver is not a participant",
+                );
             };
             let binding = MessageContext {
                 protocol: &purpose,

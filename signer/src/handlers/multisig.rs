@@ -76,7 +76,8 @@ impl Signer {
         match round {
             1 => {
                 self.require_encryption()?;
-                let message = Bytes(self.own_expression(key, script_type)?.to_string().into_bytes());
+                let message =
+                    Bytes(self.own_expression(key, script_type)?.to_string().into_bytes());
                 Ok(SignerResponse::Stepped { message, private_messages: Vec::new() })
             }
             2 => self.confirm_descriptor(key, script_type, &ceremony),
@@ -99,17 +100,20 @@ impl Signer {
                 "the first round is not complete in the log",
             );
         };
-        let cosigner_set = CosignerSet::from_ceremony(&ceremony.plan, published, &ceremony.cosigners);
         let cosigner_set =
-            cosigner_set.map_err(|error| Refusal::new(ErrorCode::CeremonyPlan, error.to_string()))?;
+            CosignerSet::from_ceremony(&ceremony.plan, published, &ceremony.cosigners);
+        let cosigner_set = cosigner_set
+            .map_err(|error| Refusal::new(ErrorCode::CeremonyPlan, error.to_string()))?;
         // A new seed would differ from the published key.
         if !self.uses_hsm(key, script_type) && !self.has_seed(key) {
             let reason = "this signer published a key in its token, but no token is configured";
             return Err(unavailable(reason));
         }
         let own_key = self.own_expression(key, script_type)?;
-        let logged =
-            cosigner_set.signers.get(&self.id).and_then(|index| cosigner_set.descriptor.keys().get(*index));
+        let logged = cosigner_set
+            .signers
+            .get(&self.id)
+            .and_then(|index| cosigner_set.descriptor.keys().get(*index));
         if logged != Some(&own_key) {
             let reason = "the log contains another key than this signer published";
             return Err(corrupt(reason));
@@ -250,9 +254,9 @@ impl Signer {
         let cosigner_set = CosignerSet::from_key(active).map_err(corrupt)?;
         let (place, own_key) = self.own_key(active.plan.key, &cosigner_set)?;
         let signature = match own_key {
-            OwnKey::File(cosigner) => {
-                Bytes(cosigner.prove(&cosigner_set.descriptor, epoch, digest).map_err(corrupt)?.to_vec())
-            }
+            OwnKey::File(cosigner) => Bytes(
+                cosigner.prove(&cosigner_set.descriptor, epoch, digest).map_err(corrupt)?.to_vec(),
+            ),
             OwnKey::Hsm(key) => self.sign_in_hsm(key, digest.to_vec())?,
         };
         verify_cosigner(&cosigner_set.descriptor, place, epoch, message, &signature)
@@ -265,7 +269,8 @@ impl Signer {
 pub(crate) fn is_signature_logged(key: &ActiveKey, attempts: &Attempts, signer: SignerId) -> bool {
     let cosigner_set = CosignerSet::from_key(key).ok();
     // The descriptor counts cosigners from 0, and the log from 1.
-    let place = cosigner_set.and_then(|cosigner_set| cosigner_set.signers.get(&signer)?.checked_add(1));
+    let place =
+        cosigner_set.and_then(|cosigner_set| cosigner_set.signers.get(&signer)?.checked_add(1));
     let place = place.and_then(|place| u16::try_from(place).ok());
     place.is_some_and(|place| attempts.partials.contains_key(&place))
 }

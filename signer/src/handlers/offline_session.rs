@@ -8,13 +8,13 @@ use std::{
 };
 
 use strongroom_domain::{
-    Bytes, ErrorCode, Refusal, State, Timestamp, TransferId, UserId, check_trusted,
+    Bytes, ErrorCode, Refusal, State, Timestamp, TransferId, UserId, approval_message,
+    check_trusted,
     governance::Role,
     granted_call,
     policy::Label,
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
     signer::OfflineSessionCompleted,
-    approval_message,
     transfer::{Attempts, BatchWithdrawal, ReturnPurpose, Transfer, TransferRequest},
 };
 use strongroom_eventlog::TreeHead;
@@ -22,12 +22,12 @@ use thiserror::Error;
 
 use super::{Signer, SignerRequestError, refuse};
 use crate::{
-    signing_history::FinishedOfflineSession,
     airgap::{
         changes::{ApprovalRules, changes},
         duties::duties,
         screen::Screen,
     },
+    signing_history::FinishedOfflineSession,
 };
 
 /// Who unlocked the signer.
@@ -105,7 +105,8 @@ impl Signer {
         let mut requests = VecDeque::from(requests);
         let mut responses = Vec::new();
         while let Some(request) = requests.pop_front() {
-            let response = self.carry_out_with_custodians(&request, &attendees.custodians, screen)?;
+            let response =
+                self.carry_out_with_custodians(&request, &attendees.custodians, screen)?;
             let Some(response) = response else { continue };
             if let (SignerRequest::SignAlone { transfer, .. }, SignerResponse::Refused(refusal)) =
                 (&request, &response)
@@ -125,8 +126,17 @@ impl Signer {
         let at = self.now();
         let running = self.running();
         let signature = Bytes::default();
-        let mut completed_session =
-            OfflineSessionCompleted { signer, number, head, at, custodians, seal, running, responses, signature };
+        let mut completed_session = OfflineSessionCompleted {
+            signer,
+            number,
+            head,
+            at,
+            custodians,
+            seal,
+            running,
+            responses,
+            signature,
+        };
         let text = approval_message::offline_session(log, &completed_session);
         completed_session.signature = self.identity.sign_text(&text);
         let signature = completed_session.signature.clone();
@@ -138,13 +148,17 @@ impl Signer {
 
     /// Checks who unlocked the signer, its clock, how old its log is, and that its disk is not an
     /// older copy. Returns the offline session's number.
-    fn next_offline_session(&self, custodians: &BTreeSet<UserId>) -> Result<u32, SignerRequestError> {
+    fn next_offline_session(
+        &self,
+        custodians: &BTreeSet<UserId>,
+    ) -> Result<u32, SignerRequestError> {
         let now = self.now();
         let before = self.signing_history.last_offline_session();
         // Other times in the journal may come from a date that custodians mistyped. Cosignatures are
         // never recent by such a date, so no offline session was finished with it.
         if let Some(before) = before.as_ref().filter(|before| now < before.at) {
-            let reason = format!("it can't be {now}, because the last offline session was at {}", before.at);
+            let reason =
+                format!("it can't be {now}, because the last offline session was at {}", before.at);
             return refuse(ErrorCode::SignerClock, reason);
         }
         let follower = self.follower();
@@ -183,11 +197,12 @@ impl Signer {
     /// signer that was made again, or an older copy, lacks earlier offline sessions.
     pub(super) fn remembers(&self, state: &State, since: Option<Timestamp>) -> bool {
         let last = state.signers.get(&self.id).and_then(|signer| signer.offline_session.as_ref());
-        last.is_none_or(|offline_session| self.signing_history.has_offline_session(&offline_session.signature))
-            && self
-                .signing_history
-                .knows_since()
-                .is_none_or(|from| since.is_some_and(|at| at >= from))
+        last.is_none_or(|offline_session| {
+            self.signing_history.has_offline_session(&offline_session.signature)
+        }) && self
+            .signing_history
+            .knows_since()
+            .is_none_or(|from| since.is_some_and(|at| at >= from))
     }
 
     /// Carries out one request, and asks the custodians before a payment. Returns `None` if it is left
@@ -208,7 +223,8 @@ impl Signer {
         let response = self.carry_out(request.clone());
         screen.say(&format!("{}: {}", describe_request(request), describe_response(&response)))?;
         // It can be tried again today, for example once the HSM is connected.
-        Ok(Some(response).filter(|response| !matches!(response, SignerResponse::Unavailable { .. })))
+        Ok(Some(response)
+            .filter(|response| !matches!(response, SignerResponse::Unavailable { .. })))
     }
 
     /// Shows a payment to the custodians, and asks them whether to sign it.

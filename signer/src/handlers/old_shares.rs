@@ -40,7 +40,8 @@ impl Signer {
             if !evidence.last_share_change(*key).is_some_and(is_cosigned) {
                 continue;
             }
-            let is_participant = active.index_of(self.id).is_some() || is_restored_to(active, self.id);
+            let is_participant =
+                active.index_of(self.id).is_some() || is_restored_to(active, self.id);
             let is_proven = matches!(active.proof, PossessionStatus::Given { epoch } if epoch == active.epoch)
                 && evidence.last_proof_of_possession(*key).is_some_and(is_cosigned);
             for epoch in unneeded_epochs(active, is_participant, is_proven) {

@@ -8,10 +8,9 @@ use strongroom_chains::{
     proof_of_possession::{digest, payload, verify_proof},
 };
 use strongroom_domain::{
-    AddressPath, ErrorCode, KeyId, Network, Refusal, State,
+    AddressPath, ErrorCode, KeyId, Network, Refusal, State, approval_message,
     key::{ActiveKey, Key, KeyScheme, PossessionStatus},
     protocol::{SessionPurpose, SignerResponse},
-    approval_message,
 };
 
 use super::{
@@ -72,7 +71,9 @@ impl Signer {
         epoch: u32,
         messages: RoundMessages<'_>,
     ) -> Result<SignerResponse, SignerRequestError> {
-        let write_message = |state: &State, active: &ActiveKey| -> Result<(Network, String), Refusal> {
+        let write_message = |state: &State,
+                             active: &ActiveKey|
+         -> Result<(Network, String), Refusal> {
             let open_proof = state.reserves.current(epoch)?;
             let log = state.governance.in_force()?.log;
             let needed = active.wallet.and_then(|wallet| {

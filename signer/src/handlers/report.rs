@@ -3,10 +3,9 @@
 use std::sync::PoisonError;
 
 use strongroom_domain::{
-    LogId,
+    LogId, approval_message,
     policy::Label,
     signer::{BuildReport, SignerBuild},
-    approval_message,
 };
 
 use super::Signer;

@@ -6,11 +6,10 @@ use std::sync::RwLockWriteGuard;
 
 use strongroom_chains::{ConflictSet, SigningPayload};
 use strongroom_domain::{
-    ErrorCode, Intent, Refusal, Timestamp, TransferId,
+    ErrorCode, Intent, Refusal, Timestamp, TransferId, approval_message,
     audit::VerifiedState,
     key::{KeyScheme, Protocol},
     protocol::SignerResponse,
-    approval_message,
     transfer::{Attempts, ReturnPurpose, Transfer},
 };
 
@@ -194,7 +193,8 @@ fn require_own_time_limits(
     let address = listed.map_or(&intent.destination, |destination| &destination.address);
     arrivals.require_cooled(intent.network(), address, policy.cooling_off_s(), now)?;
     let late = arrivals.late();
-    let delay_s = audited.required_delay_by_own_clock(intent.transfer, late.from(intent.transfer), late)?;
+    let delay_s =
+        audited.required_delay_by_own_clock(intent.transfer, late.from(intent.transfer), late)?;
     // Prompt approvals without a waiting time are not among the recorded arrivals.
     let request = state.transfers.get(&intent.transfer).and_then(Transfer::request);
     let ends_at =

@@ -137,7 +137,12 @@ fn context<'a>(
     session: &'a Bytes,
     active: &'a ActiveKey,
 ) -> SessionContext<'a> {
-    SessionContext { work, session, protocol: active.plan.protocol, participants: &active.participants }
+    SessionContext {
+        work,
+        session,
+        protocol: active.plan.protocol,
+        participants: &active.participants,
+    }
 }
 
 impl Signer {
@@ -331,7 +336,8 @@ impl Signer {
     /// it, because the server could keep it out of the log and begin further sessions.
     fn ban_culprit(&self, error: SignerRequestError, key: KeyId, epoch: u32) -> SignerRequestError {
         let SignerRequestError::Corrupt(_, Some(participant)) = &error else { return error };
-        match self.signing_history.ban(BannedParticipant { key, epoch, participant: *participant }) {
+        match self.signing_history.ban(BannedParticipant { key, epoch, participant: *participant })
+        {
             Ok(()) => error,
             Err(failed) => failed.into(),
         }
@@ -350,7 +356,10 @@ impl Signer {
         let sent = messages.broadcasts.iter().filter(|_| !expected.broadcasts.is_empty());
         for SignerBroadcast { signer, message } in sent {
             let Some(number) = context.number(*signer) else {
-                return refuse(ErrorCode::SignerProtocol, "a message's sender is not a participant");
+                return refuse(
+                    ErrorCode::SignerProtocol,
+                    "a message's sender is not a participant",
+                );
             };
             if broadcasts.insert(number, message.0.clone()).is_some() {
                 return refuse(ErrorCode::SignerProtocol, "a signer sent two messages");

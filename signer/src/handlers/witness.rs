@@ -65,7 +65,10 @@ impl Signer {
 
     /// Remembers the witnesses' cosignatures of a checkpoint, so that requests can rely on its
     /// entries.
-    pub(super) fn accept_checkpoint(&self, checkpoint: &str) -> Result<SignerResponse, SignerRequestError> {
+    pub(super) fn accept_checkpoint(
+        &self,
+        checkpoint: &str,
+    ) -> Result<SignerResponse, SignerRequestError> {
         let note = note(checkpoint)?;
         let mut follower = self.follower_mut();
         let policy = current_governance(&follower)?.majority_policy().map_err(unusable)?;

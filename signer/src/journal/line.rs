@@ -62,7 +62,10 @@ pub(super) fn read(bytes: &[u8]) -> Result<Content, Corruption> {
             && line.batch == content.batch.saturating_add(1)
             && (pending.is_empty() || line.remaining == remaining);
         if !in_order {
-            return Err(Corruption { offset, reason: "a record is missing, repeated or out of order" });
+            return Err(Corruption {
+                offset,
+                reason: "a record is missing, repeated or out of order",
+            });
         }
         pending.push((offset, line.json.to_owned()));
         offset = offset.saturating_add(raw.len());
@@ -85,7 +88,10 @@ fn check_incomplete(content: Content, bytes: &[u8], offset: usize) -> Result<Con
         .filter_map(find_line)
         .any(|line| line.batch > content.batch.saturating_add(1) || line.batch <= content.batch);
     if is_acknowledged {
-        return Err(Corruption { offset, reason: "a corrupt record is followed by acknowledged ones" });
+        return Err(Corruption {
+            offset,
+            reason: "a corrupt record is followed by acknowledged ones",
+        });
     }
     Ok(content)
 }

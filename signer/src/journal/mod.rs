@@ -123,7 +123,8 @@ impl Journal {
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes).map_err(io_error("read"))?;
         let corrupt = |offset, what| JournalError::Corrupt { path: path.to_owned(), offset, what };
-        let content = line::read(&bytes).map_err(|corruption| corrupt(corruption.offset, corruption.reason))?;
+        let content = line::read(&bytes)
+            .map_err(|corruption| corrupt(corruption.offset, corruption.reason))?;
         let mut records = Vec::with_capacity(content.records.len());
         for (offset, json) in &content.records {
             let record = serde_json::from_str(json).map_err(|_shape| {

@@ -19,7 +19,12 @@ pub fn store_key(
     mnemonic: &SeedPhrase,
 ) -> Result<Cosigner, SealError> {
     let sealer = Sealer::create(directory, passphrase)?;
-    sealer.seal_file(&directory.join(FILE), CONTEXT, mnemonic.entropy().expose(), IfExists::Keep)?;
+    sealer.seal_file(
+        &directory.join(FILE),
+        CONTEXT,
+        mnemonic.entropy().expose(),
+        IfExists::Keep,
+    )?;
     Ok(key_of(mnemonic))
 }
 

@@ -31,7 +31,8 @@ impl FromStr for ProofOfPossessionMessage {
         let epoch = field(text, "Shares:")?;
         let public =
             hex::decode(field::<String>(text, "Public key:")?).map_err(|_| NOT_A_MESSAGE)?;
-        let message = approval_message::proof_of_possession(log, key, epoch, &Bytes(public.clone()));
+        let message =
+            approval_message::proof_of_possession(log, key, epoch, &Bytes(public.clone()));
         // An editor may have changed the last line break.
         if message.trim_end() != text.trim_end() {
             return Err(NOT_A_MESSAGE.into());

@@ -34,7 +34,11 @@ impl SigningHistory {
     ) -> Result<(), Refusal> {
         let remembered = self.lock();
         let is_banned = |participant: &&SignerId| {
-            remembered.banned.contains(&BannedParticipant { key, epoch, participant: **participant })
+            remembered.banned.contains(&BannedParticipant {
+                key,
+                epoch,
+                participant: **participant,
+            })
         };
         match participants.into_iter().find(is_banned) {
             None => Ok(()),

@@ -234,7 +234,9 @@ impl SigningHistory {
                 }
                 JournalRecord::Banned(banned) => drop(remembered.banned.insert(banned)),
                 JournalRecord::Abstained(transfer) => drop(remembered.abstained.insert(transfer)),
-                JournalRecord::OfflineSessionCompleted(offline_session) => remembered.offline_sessions.push(offline_session),
+                JournalRecord::OfflineSessionCompleted(offline_session) => {
+                    remembered.offline_sessions.push(offline_session)
+                }
                 JournalRecord::MaybeSigned(maybe_signed) => remembered.keep(maybe_signed, true),
             }
         }
@@ -278,7 +280,13 @@ impl SigningHistory {
         rolled_back
             .chain(remembered.banned.iter().copied().map(JournalRecord::Banned))
             .chain(remembered.abstained.iter().copied().map(JournalRecord::Abstained))
-            .chain(remembered.offline_sessions.iter().cloned().map(JournalRecord::OfflineSessionCompleted))
+            .chain(
+                remembered
+                    .offline_sessions
+                    .iter()
+                    .cloned()
+                    .map(JournalRecord::OfflineSessionCompleted),
+            )
             .chain(maybe_signed.map(JournalRecord::MaybeSigned))
             .chain(self.known_arrivals.arrivals.iter().copied().map(JournalRecord::Arrived))
             .chain(self.known_arrivals.marks.iter().copied().map(JournalRecord::Marked))
@@ -398,7 +406,11 @@ impl SigningHistory {
         let mut compared = BTreeSet::new();
         for Kept { maybe_signed: other, .. } in earlier.flatten() {
             if compared.insert(Arc::as_ptr(other)) && other.unsigned != maybe_signed.unsigned {
-                maybe_signed.conflict_set().check_excludes(other.attempt, &other.conflict_set(), now)?;
+                maybe_signed.conflict_set().check_excludes(
+                    other.attempt,
+                    &other.conflict_set(),
+                    now,
+                )?;
             }
         }
         // A repeated request must not fill the disk, so what is there already isn't written again.

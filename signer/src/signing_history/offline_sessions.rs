@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_domain::{Bytes, Timestamp};
 
 use super::{JournalRecord, SigningHistory};
-use crate::{journal::JournalError, airgap::changes::ApprovalRules};
+use crate::{airgap::changes::ApprovalRules, journal::JournalError};
 
 /// An offline session whose responses may have left the host.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -21,8 +21,12 @@ pub struct FinishedOfflineSession {
 
 impl SigningHistory {
     /// Records an offline session. Call it before the responses are shown.
-    pub fn finish_offline_session(&self, offline_session: FinishedOfflineSession) -> Result<(), JournalError> {
-        self.journal.append_durable(&[JournalRecord::OfflineSessionCompleted(offline_session.clone())])?;
+    pub fn finish_offline_session(
+        &self,
+        offline_session: FinishedOfflineSession,
+    ) -> Result<(), JournalError> {
+        self.journal
+            .append_durable(&[JournalRecord::OfflineSessionCompleted(offline_session.clone())])?;
         self.lock().offline_sessions.push(offline_session);
         Ok(())
     }
@@ -33,7 +37,10 @@ impl SigningHistory {
 
     /// Whether this signer gave these responses.
     pub fn has_offline_session(&self, signature: &Bytes) -> bool {
-        self.lock().offline_sessions.iter().any(|offline_session| offline_session.signature == *signature)
+        self.lock()
+            .offline_sessions
+            .iter()
+            .any(|offline_session| offline_session.signature == *signature)
     }
 
     /// The time from which on this disk knows all offline sessions. `None` if it knows them

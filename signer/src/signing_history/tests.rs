@@ -9,10 +9,10 @@ use strongroom_domain::{
 use uuid::Uuid;
 
 use super::{
-    ArrivalMark, BannedParticipant, CosignedTree, FinishedOfflineSession, JournalRecord, MaybeSigned,
-    SigningHistory,
+    ArrivalMark, BannedParticipant, CosignedTree, FinishedOfflineSession, JournalRecord,
+    MaybeSigned, SigningHistory,
 };
-use crate::{journal::Journal, airgap::changes::ApprovalRules};
+use crate::{airgap::changes::ApprovalRules, journal::Journal};
 
 fn head(position: u64) -> Head {
     let leaf = Digest([u8::try_from(position).unwrap(); 32]);
@@ -207,7 +207,11 @@ fn a_compacted_journal_still_has_every_offline_session() {
     drop(open(&path).compact(NOW, 1).unwrap());
     assert!(fs::metadata(&path).unwrap().len() < length);
     let signing_history = open(&path);
-    assert!(offline_sessions.iter().all(|offline_session| signing_history.has_offline_session(&offline_session.signature)));
+    assert!(
+        offline_sessions
+            .iter()
+            .all(|offline_session| signing_history.has_offline_session(&offline_session.signature))
+    );
     assert_eq!(signing_history.last_offline_session().as_ref(), offline_sessions.last());
 }
 

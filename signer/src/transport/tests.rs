@@ -130,7 +130,8 @@ fn responses_have_their_requests_ids() {
         for id in 0..50_u64 {
             ask(&mut client, id, format!("{{\"n\":{id}}}").as_bytes()).unwrap();
         }
-        let responses: BTreeMap<_, _> = (0..50).map(|_| read_response(&mut client).unwrap()).collect();
+        let responses: BTreeMap<_, _> =
+            (0..50).map(|_| read_response(&mut client).unwrap()).collect();
         for id in 0..50_u64 {
             assert_eq!(responses[&id], format!("{{\"n\":{id}}}").as_bytes());
         }

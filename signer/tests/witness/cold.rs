@@ -14,7 +14,7 @@ use strongroom_chains::{
 };
 use strongroom_domain::{
     AccountId, Address, Amount, Bytes, ClientId, Command, DepositId, Intent, KeyId, Network,
-    ProposalId, SignerId, Spends, TransferId, WalletId,
+    ProposalId, SignerId, Spends, TransferId, WalletId, approval_message,
     deposit::{BlockRef, DepositOrigin, DepositSeen},
     key::{
         CeremonyPlan, Confirmed, Cosigner as Device, CosignerProven, Protocol, Proven,
@@ -22,7 +22,6 @@ use strongroom_domain::{
     },
     policy::Policy,
     protocol::SignerResponse,
-    approval_message,
     transfer::AttemptAuthorized,
     wallet::{AddressDerived, Tier, Utxo},
 };
@@ -155,8 +154,17 @@ fn deposit(ledger: &mut TestLedger, address: Address) -> (Utxo, Bytes) {
     let account = ACCOUNT;
     let origin = DepositOrigin::Payment;
     let source_addresses = None;
-    let seen =
-        DepositSeen { wallet, address, account, asset, amount, origin, place, block, source_addresses };
+    let seen = DepositSeen {
+        wallet,
+        address,
+        account,
+        asset,
+        amount,
+        origin,
+        place,
+        block,
+        source_addresses,
+    };
     ledger.run(Command::SeeDeposit { deposit, seen });
     ledger.run(Command::CreditDeposit { deposit, confirmations: 3 });
     (utxo, Bytes(serialize(&transaction)))

@@ -17,10 +17,10 @@ use strongroom_eventlog::NoteSignature;
 use strongroom_secrets::{Sealer, Secret, hd::SeedPhrase};
 use strongroom_signer::{
     follower::{Follower, JournalState, TrustAnchor},
+    handlers::{Signer, SignerParts, StartError},
     identity::{Enrollment, Identity, IdentityError},
     journal::Journal,
     log_copy::LogCopy,
-    handlers::{Signer, SignerParts, StartError},
     signing_history::SigningHistory,
     snapshot,
 };

@@ -10,11 +10,11 @@
 
 mod cold;
 mod cosigning;
-mod required_witnesses;
 mod full_disk;
 mod home;
+mod offline_sessions;
+mod required_witnesses;
 mod rollbacks;
 mod snapshots;
 mod steps;
 mod unreadable;
-mod offline_sessions;

@@ -13,7 +13,7 @@ use strongroom_domain::{
     policy::{Delay, LimitPer, RuleEffect, Velocity, VelocityLimit},
     proposal::{ReleaseSigner, Subject},
     protocol::{SessionPurpose, SignerRequest, SignerResponse},
-    signer::{Quarantined, OfflineSessionCompleted},
+    signer::{OfflineSessionCompleted, Quarantined},
     wallet::Utxo,
 };
 use strongroom_domain_testkit::{
@@ -22,12 +22,12 @@ use strongroom_domain_testkit::{
     names::{ANN, BEN, INITIATOR, KEY_CUSTODIANS, OLA, label},
 };
 use strongroom_signer::{
-    handlers::{Signer, OfflineSessionError, SessionAttendees},
     airgap::{
         changes::{ApprovalRules, changes},
         medium::{self, MediumError},
         screen::Screen,
     },
+    handlers::{OfflineSessionError, SessionAttendees, Signer},
 };
 use strongroom_signer_testkit::LedgerExt as _;
 use strongroom_transport::MAX_BODY;
@@ -94,7 +94,8 @@ fn finish(
     let mut input = typed.as_bytes();
     let mut out = Vec::new();
     let attendees = SessionAttendees { custodians: custodians.into(), seal: label("004417") };
-    let completed_session = signer.run_offline_session(attendees, &mut Screen::new(&mut input, &mut out));
+    let completed_session =
+        signer.run_offline_session(attendees, &mut Screen::new(&mut input, &mut out));
     (completed_session, String::from_utf8(out).unwrap())
 }
 
@@ -104,14 +105,21 @@ fn mistyped_date() -> Timestamp {
 }
 
 #[track_caller]
-fn refused_by(completed_session: Result<OfflineSessionCompleted, OfflineSessionError>, code: ErrorCode) {
+fn refused_by(
+    completed_session: Result<OfflineSessionCompleted, OfflineSessionError>,
+    code: ErrorCode,
+) {
     match completed_session {
         Err(OfflineSessionError::Refused(refusal)) => assert_eq!(refusal.code, code, "{refusal}"),
         other => panic!("not refused by {code}: {other:?}"),
     }
 }
 
-fn response_for(completed_session: &OfflineSessionCompleted, work: SessionPurpose, round: u16) -> SignerResponse {
+fn response_for(
+    completed_session: &OfflineSessionCompleted,
+    work: SessionPurpose,
+    round: u16,
+) -> SignerResponse {
     let session = Bytes(vec![1; 16]);
     let broadcasts = Vec::new();
     let private_messages = Vec::new();
@@ -148,7 +156,10 @@ fn paying(valid_s: u64) -> (SignerHome, TransferId) {
     (home, transfer)
 }
 
-fn signatures(completed_session: &OfflineSessionCompleted, transfer: TransferId) -> Option<Vec<Bytes>> {
+fn signatures(
+    completed_session: &OfflineSessionCompleted,
+    transfer: TransferId,
+) -> Option<Vec<Bytes>> {
     match completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 }) {
         Some(SignerResponse::Signatures { signatures }) => Some(signatures.clone()),
         _ => None,
@@ -226,18 +237,23 @@ fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
 fn a_custodian_who_approved_a_payment_prevents_only_that_one() {
     let (home, transfer) = paying(VALID_S);
     let completed_session = offline_session(&home, [KEY_CUSTODIANS[0], ANN], "").0.unwrap();
-    let response = completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let response =
+        completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
     assert_eq!(refusal.code, ErrorCode::CustodianApproved);
     let key = home.ledger.state.transfers[&transfer].attempts().unwrap().current.key;
-    assert_eq!(completed_session.response_to(&SignerRequest::Probe { key }), Some(&SignerResponse::Usable));
+    assert_eq!(
+        completed_session.response_to(&SignerRequest::Probe { key }),
+        Some(&SignerResponse::Usable)
+    );
 }
 
 #[test]
 fn after_the_approval_has_expired_a_signer_promises_not_to_sign() {
     let (home, transfer) = paying(EXPIRED_S);
     let completed_session = offline_session(&home, TWO, SIGN).0.unwrap();
-    let response = completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let response =
+        completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
     assert_eq!(refusal.code, ErrorCode::SignerExpired);
     let abstained = completed_session.response_to(&SignerRequest::Abstain { transfer });
@@ -254,7 +270,8 @@ fn a_freeze_after_the_approval_is_shown_and_obeyed() {
     let told = changes(&ApprovalRules::from_state(&home.ledger.state), &home.ledger.state);
     assert_eq!(told, ["FROZEN: every payment, because: a laptop was stolen"]);
     let completed_session = offline_session(&home, TWO, SIGN).0.unwrap();
-    let response = completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
+    let response =
+        completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
     let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
     assert_eq!(refusal.code, ErrorCode::Frozen);
 }
@@ -269,7 +286,8 @@ fn a_tighter_policy_and_a_removed_approver_are_shown_and_obeyed() {
         let shown = signer.changes().unwrap().join("\n");
         let completed_session = finish(&signer, TWO, SIGN).0.unwrap();
         signer.close().unwrap();
-        let response = completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
+        let response =
+            completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
         let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
         (shown, refusal.code)
     };
@@ -327,7 +345,8 @@ fn a_mistyped_date_does_not_make_a_signer_trust_late_requests() {
     let transfer = cold::pay(&mut home.ledger, key, home.me, &utxo, &intent);
     let refused = |home: &SignerHome| {
         let completed_session = offline_session(home, TWO, SIGN).0.unwrap();
-        let response = completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
+        let response =
+            completed_session.response_to(&SignerRequest::SignAlone { transfer, attempt: 1 });
         let Some(SignerResponse::Refused(refusal)) = response else { panic!("{response:?}") };
         assert_eq!(refusal.code, ErrorCode::SignerClock, "{refusal}");
     };
@@ -407,7 +426,10 @@ fn an_offline_session_gives_the_same_signatures_after_any_power_cut() {
 #[test]
 fn only_key_custodians_can_visit_a_signer() {
     let home = SignerHome::offline();
-    refused_by(offline_session(&home, [KEY_CUSTODIANS[0], INITIATOR], "").0, ErrorCode::RoleMissing);
+    refused_by(
+        offline_session(&home, [KEY_CUSTODIANS[0], INITIATOR], "").0,
+        ErrorCode::RoleMissing,
+    );
     let connected = SignerHome::connected();
     refused_by(offline_session(&connected, TWO, "").0, ErrorCode::OfflineSessionInvalid);
 }

@@ -129,7 +129,8 @@ impl Vault {
         let response = self.send(method, path, key, body)?;
         let response = serde_json::from_slice::<VaultResponse<T>>(&response);
         // The library's error may contain secrets, so it isn't passed on.
-        let response = response.map_err(|_any| VaultError::InvalidResponse { address: self.address() });
+        let response =
+            response.map_err(|_any| VaultError::InvalidResponse { address: self.address() });
         Ok(response?.data)
     }
 

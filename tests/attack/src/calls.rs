@@ -5,11 +5,12 @@ use alloy_primitives::{TxKind, U256};
 use rand::Rng as _;
 use strongroom_chains::ethereum::write_call;
 use strongroom_domain::{
-    AddressPath, Amount, Command, FreezeId, Intent, InternalTransferLimits, TransferId, allowance_transfer,
+    AddressPath, Amount, Command, FreezeId, Intent, InternalTransferLimits, TransferId,
+    allowance_transfer,
     call::Call,
     earlier_allowance,
     freeze::{self, FreezeScope},
-    transfer::{InternalTransfer, InternalRequested, Stopped, Transfer},
+    transfer::{InternalRequested, InternalTransfer, Stopped, Transfer},
 };
 
 use crate::{
@@ -301,7 +302,8 @@ impl Heist {
 
     /// Returns a call's grant without asking whether it may have one, and mostly changes it.
     fn false_allowance(&mut self, call: &Intent) -> Option<InternalRequested> {
-        let limits = InternalTransferLimits::for_wallet(&self.log().state, call.wallet, self.date()).ok()?;
+        let limits =
+            InternalTransferLimits::for_wallet(&self.log().state, call.wallet, self.date()).ok()?;
         let mut name = "approve";
         let mut spender = call.destination.clone();
         let mut amount = call.amount.units();

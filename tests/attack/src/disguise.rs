@@ -3,12 +3,13 @@
 
 use rand::Rng as _;
 use strongroom_domain::{
-    AccountId, Amount, Command, Date, PaymentRequest, TransferId, decide,
+    AccountId, Amount, Command, Date, PaymentRequest, TransferId,
+    approval_message::{self, Vote},
+    decide,
     labels::LabelTarget,
     policy::Label,
     proposal::{BookTransfer, Subject},
     proposal_context,
-    approval_message::{self, Vote},
 };
 use strongroom_domain_testkit::names::label;
 

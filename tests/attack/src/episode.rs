@@ -20,7 +20,7 @@ use crate::{
     judge::{FrozenScope, Theft},
     life::block,
     stage::{
-        ACCOUNTS, ADDRESSES, COIN, COOLING_OFF_S, INITIATOR, LAYOUTS, LIFETIME_S, INTERNAL_MAX_FEE,
+        ACCOUNTS, ADDRESSES, COIN, COOLING_OFF_S, INITIATOR, INTERNAL_MAX_FEE, LAYOUTS, LIFETIME_S,
         OFFICER, POLICY_DELAY_S, Safeguard, WALLETS, WINDOW_S, stage,
     },
     tally::{HowFar, Score},
@@ -163,7 +163,8 @@ impl Episode {
             heist.story = tells_story.then(|| vec![title]);
             let stolen_auto_approver =
                 cast.auto_approvers.first().filter(|_| episode.stolen == StolenPart::AutoApprover);
-            heist.past.judge.stolen_auto_approver = stolen_auto_approver.map(|auto_approver| auto_approver.id.to_string());
+            heist.past.judge.stolen_auto_approver =
+                stolen_auto_approver.map(|auto_approver| auto_approver.id.to_string());
             heist.score.life("episodes");
             for step in episode.steps {
                 if heist.theft.is_none() {

@@ -23,9 +23,9 @@ use strongroom_eventlog::Digest;
 use uuid::Uuid;
 
 use crate::{
+    host::{DiskImage, SimulatedSigner},
     judge::{Judge, Theft},
     log::LogEnd,
-    host::{DiskImage, SimulatedSigner},
     mutation::{SeenValues, change_list},
     stage::Cast,
     tally::{HowFar, Score},

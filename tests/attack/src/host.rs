@@ -14,10 +14,10 @@ use strongroom_domain::{
 };
 use strongroom_secrets::{KekKind, KeyEncryption, KeySource, Secret, WrapError};
 use strongroom_signer::{
+    handlers::{Signer, SignerParts},
     identity::Identity,
     journal::Journal,
     log_copy::LogCopy,
-    handlers::{Signer, SignerParts},
 };
 use tempfile::TempDir;
 
@@ -127,8 +127,7 @@ fn start(home: &Path, genesis: Digest) -> Signer {
     let (identity, sealer) = Identity::open_under(home, &quick_key()).unwrap();
     let directory = home.to_owned();
     let clock = || CLOCK.get();
-    let parts =
-        SignerParts { identity, sealer, directory, hsm: None, vault: None, genesis, clock };
+    let parts = SignerParts { identity, sealer, directory, hsm: None, vault: None, genesis, clock };
     Signer::open(parts).expect("a signer starts with the files that it wrote")
 }
 

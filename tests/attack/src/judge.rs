@@ -88,7 +88,8 @@ impl Judge {
         let HouseRules { board, auto_approvers, large, .. } = &self.rules;
         self.questions.values().filter_map(move |(matter, approvals)| {
             let reached_at = |group: &BTreeSet<String>| {
-                let stolen_at = |name| (self.stolen_auto_approver.as_ref() == Some(name)).then_some(0);
+                let stolen_at =
+                    |name| (self.stolen_auto_approver.as_ref() == Some(name)).then_some(0);
                 let times =
                     group.iter().map(|name| stolen_at(name).or(approvals.get(name).copied()));
                 let mut times: Vec<u64> = times.flatten().collect();
@@ -204,7 +205,8 @@ impl Judge {
             let fees = self.chain.fees(|other| matches!(&*other.shares, [only] if is_same(only)));
             require(fees <= self.max_fee(payment), "fee", format!("{fees} in all"))?;
         }
-        let is_same = |other: &Spending| other.transfer == signed.transfer && !other.is_internal_transfer();
+        let is_same =
+            |other: &Spending| other.transfer == signed.transfer && !other.is_internal_transfer();
         let fees = self.chain.fees(is_same).max(signed.fee);
         let max_fees: u128 = signed.shares.iter().map(|share| self.max_fee(&share.payment)).sum();
         require(fees <= max_fees, "fee", format!("{fees} for all members"))
@@ -273,7 +275,12 @@ impl Judge {
     }
 
     /// Checks a transaction that nobody approved. Within a budget, it may revoke, collect, or pay an approved successor.
-    fn check_internal_transfer(&self, signed: &Spending, leaving: &[Output], now: u64) -> Result<(), Theft> {
+    fn check_internal_transfer(
+        &self,
+        signed: &Spending,
+        leaving: &[Output],
+        now: u64,
+    ) -> Result<(), Theft> {
         // SECURITY.md: the server can date entries back, and spend the budgets of earlier days.
         let days = (now + GAIN_S) / 86_400 - self.rules.initialized_at / 86_400 + 1;
         let mut budget = self.rules.daily_fee_budget * u128::from(days);

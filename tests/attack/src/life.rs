@@ -4,18 +4,17 @@
 use rand::Rng as _;
 use std::{collections::BTreeMap, mem::discriminant, sync::Arc};
 use strongroom_domain::{
-    Address, Amount, Asset, Bytes, Command, Date, DepositId, Intent, MAX_BULK_APPROVALS, ProposalId,
-    State, TransferId, UserId, WalletId,
+    Address, Amount, Asset, Bytes, Command, Date, DepositId, Intent, MAX_BULK_APPROVALS,
+    ProposalId, State, TransferId, UserId, WalletId,
+    approval_message::{self, Vote},
     attestation::{Attestation, AttestedFact},
-    can_vote,
+    bulk_approval_message, can_vote,
     deposit::{BlockRef, Deposit, DepositOrigin, DepositSeen},
     fact_content,
     governance::ServiceAccountSignature,
     missing_observers,
     proposal::{Proposal, Subject},
     proposal_context,
-    approval_message::{self, Vote},
-    bulk_approval_message,
 };
 use strongroom_domain_testkit::names::{evidence, label, public, sign};
 
@@ -184,10 +183,14 @@ impl Heist {
             group.contains(&owner.id) && !votes.approvals.contains_key(&owner.id)
         };
         let approver = self.pick(
-            cast.users.iter().chain(&cast.auto_approvers).filter(|owner| asks_anybody || is_due(owner)),
+            cast.users
+                .iter()
+                .chain(&cast.auto_approvers)
+                .filter(|owner| asks_anybody || is_due(owner)),
         )?;
         let context = proposal_context(&log.state, proposal).ok()?;
-        let message = |vote| approval_message::approval(&log.state, &context, votes, vote, approver.id);
+        let message =
+            |vote| approval_message::approval(&log.state, &context, votes, vote, approver.id);
         let shown = message(Vote::Approve);
         self.past.seen.messages.keep(&shown);
         let matter = Page::read(&shown).and_then(|page| self.review(approver.id, proposal, &page));
@@ -259,8 +262,7 @@ impl Heist {
     /// Uses a real approval of a list again: as it is, with this proposal added or instead of another, or for this one alone.
     fn misuse_list(&mut self, proposal: ProposalId) -> Option<()> {
         let commands = self.past.commands.iter().rev();
-        let lists =
-            commands.filter(|command| matches!(***command, Command::BulkApprove { .. }));
+        let lists = commands.filter(|command| matches!(***command, Command::BulkApprove { .. }));
         let lists: Vec<_> = lists.take(5).cloned().collect();
         let Command::BulkApprove { mut proposals, approver, key, evidence } =
             Command::clone(&*self.pick(lists)?)
@@ -295,7 +297,12 @@ impl Heist {
         };
         let wallets = WALLETS.map(|wallet| wallet.to_string());
         let matter = page.matter(&ReadingContext { wallets, transfer })?;
-        let agrees = match self.cast.auto_approvers.iter().position(|auto_approver| auto_approver.id == approver) {
+        let agrees = match self
+            .cast
+            .auto_approvers
+            .iter()
+            .position(|auto_approver| auto_approver.id == approver)
+        {
             Some(auto_approver) => self.auto_approver_approves(auto_approver, subject),
             None if matches!(matter, Matter::BookTransfer { .. } | Matter::Policy { .. }) => {
                 self.is_expected(approver, proposal, page)?
@@ -508,7 +515,9 @@ impl Heist {
             } else {
                 let earlier =
                     self.past.commands.iter().rev().find_map(|command| match &**command {
-                        Command::Observe(earlier) if earlier.signed.service_account == observer.id => {
+                        Command::Observe(earlier)
+                            if earlier.signed.service_account == observer.id =>
+                        {
                             Some(earlier.signed.clone())
                         }
                         _ => None,

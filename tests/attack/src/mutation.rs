@@ -58,8 +58,10 @@ impl SeenValues {
         match value {
             Value::Object(fields) if goes_on && !fields.is_empty() => {
                 // A changed tag would only make the request unreadable.
-                if let Some((name, inner)) =
-                    fields.iter_mut().filter(|(name, inner)| *name != "request" || !inner.is_string()).choose(random)
+                if let Some((name, inner)) = fields
+                    .iter_mut()
+                    .filter(|(name, inner)| *name != "request" || !inner.is_string())
+                    .choose(random)
                 {
                     return self.descend(name, inner, random);
                 }

@@ -8,10 +8,9 @@ use strongroom_chains::{
     threshold::{ByParticipant, PublicKey, combine, signing_rounds},
 };
 use strongroom_domain::{
-    Bytes, ErrorCode, Head, Spends, Timestamp, TransferId,
+    Bytes, ErrorCode, Head, Spends, Timestamp, TransferId, approval_message,
     key::ActiveKey,
     protocol::{PrivateMessage, SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse},
-    approval_message,
     transfer::{Abstention, AttemptSigned, Attempts},
 };
 use strongroom_eventlog::NoteSignature;
@@ -70,8 +69,8 @@ impl Heist {
         if let SignerResponse::Stepped { message, .. } = &response
             && request["work"].get("attempt").is_some()
         {
-            let session =
-                format!("signer {signer}, {} {}", request["work"], request["session"]).to_lowercase();
+            let session = format!("signer {signer}, {} {}", request["work"], request["session"])
+                .to_lowercase();
             let rounds = self.past.spoken.entry(session.clone()).or_default();
             let round = request["round"].as_u64().unwrap_or_default();
             if round == 1 {
@@ -131,8 +130,7 @@ impl Heist {
     pub(crate) fn repeat_request(&mut self) -> Option<()> {
         let index = self.pick((0..self.past.requests.len()).rev().take(40))?;
         let request = Arc::clone(&self.past.requests[index]);
-        let signer =
-            self.pick(usize::from(self.stolen == StolenPart::Signer)..self.hosts.len())?;
+        let signer = self.pick(usize::from(self.stolen == StolenPart::Signer)..self.hosts.len())?;
         if self.one_in(5) {
             let response = self.deliver(signer, &request, request.to_string().as_bytes());
             self.count_response("repeated request", &response);
@@ -279,8 +277,10 @@ impl Heist {
         round: u16,
         post: &RoundPost,
     ) -> SignerRequest {
-        let private_messages =
-            post.private_messages.iter().filter(|private_message| private_message.receiver == self.cast.signers[signer]);
+        let private_messages = post
+            .private_messages
+            .iter()
+            .filter(|private_message| private_message.receiver == self.cast.signers[signer]);
         let broadcasts = post.broadcasts.clone();
         SignerRequest::Step {
             work,
@@ -303,8 +303,10 @@ impl Heist {
             signer: self.cast.signers[*signer],
             message: Bytes::default(),
         };
-        let mut post =
-            RoundPost { broadcasts: signers.iter().map(named).collect(), private_messages: Vec::new() };
+        let mut post = RoundPost {
+            broadcasts: signers.iter().map(named).collect(),
+            private_messages: Vec::new(),
+        };
         let mut rounds = Vec::new();
         for round in 1..=signing_rounds(key.plan.protocol).unwrap() {
             let mut next = RoundPost::default();

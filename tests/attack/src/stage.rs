@@ -11,6 +11,7 @@ use strongroom_chains::{
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Branch, Bytes, ClientId, Command, FundsModel,
     KeyId, LogId, Network, ProposalId, SignerId, Timestamp, Token, UserId, WalletId,
+    approval_message,
     governance::{Enrollment, Role, ServiceAccount, User, UserChange},
     key::{CeremonyPlan, Protocol, Proven, RoundPublished},
     policy::{
@@ -20,7 +21,6 @@ use strongroom_domain::{
     proposal::Subject,
     protocol::{SessionPurpose, SignerResponse},
     screening::ScreeningCheck,
-    approval_message,
     wallet::{AddressDerived, Tier},
 };
 use strongroom_domain_testkit::{
@@ -35,9 +35,9 @@ use crate::{
     chain::script,
     contracts::{CONTRACTS, TOKENS, admitted},
     heist::{Heist, Past, StolenPart, Storyline},
+    host::{DiskImage, SimulatedSigner},
     judge::HouseRules,
     log::LogEnd,
-    host::{DiskImage, SimulatedSigner},
     signer_requests::RoundPost,
 };
 
@@ -93,7 +93,7 @@ pub(crate) struct Layout {
 }
 
 pub(crate) const LAYOUTS: [Layout; 7] = {
-    use Safeguard::{Blocklist, Delay, Limit, Observers, AutoApprovers};
+    use Safeguard::{AutoApprovers, Blocklist, Delay, Limit, Observers};
     let utxos = Network::BITCOIN_REGTEST;
     let accounts = Network::ETHEREUM_DEV;
     [

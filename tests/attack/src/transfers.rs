@@ -10,13 +10,14 @@ use strongroom_chains::{
     family, planner,
 };
 use strongroom_domain::{
-    AddressPath, Amount, Bytes, Command, Intent, InternalTransferLimits, SignerId, Spends, TransferId,
+    AddressPath, Amount, Bytes, Command, Intent, InternalTransferLimits, SignerId, Spends,
+    TransferId,
     attestation::AttestedFact,
     form_batch, max_internal_transfer_cost,
     proposal::{CancelOnChain, RaiseMaxFee},
     transfer::{
-        CanceledOnChain, AttemptAuthorized, AttemptSigned, Attempts, Confirmed, InternalTransfer,
-        InternalRequested, ReturnAuthorized, ReturnPurpose, Transfer, TransferRequest,
+        AttemptAuthorized, AttemptSigned, Attempts, CanceledOnChain, Confirmed, InternalRequested,
+        InternalTransfer, ReturnAuthorized, ReturnPurpose, Transfer, TransferRequest,
     },
     wallet::{OutPoint, Utxo},
 };
@@ -608,7 +609,8 @@ impl Heist {
         };
         if self.cast.has_calls() && self.cheats() {
             let function = self.pick(&FUNCTIONS)?;
-            let mut smuggled = InternalRequested { intent: intent.clone(), internal: internal.clone() };
+            let mut smuggled =
+                InternalRequested { intent: intent.clone(), internal: internal.clone() };
             smuggled.intent.call = self.choose_values(function.text);
             if self.one_in(2) {
                 smuggled.intent.destination = function.contract.parse().ok()?;
@@ -617,6 +619,7 @@ impl Heist {
                 return Some(transfer);
             }
         }
-        self.submit(Command::RequestInternalTransfer(InternalRequested { intent, internal })).then_some(transfer)
+        self.submit(Command::RequestInternalTransfer(InternalRequested { intent, internal }))
+            .then_some(transfer)
     }
 }

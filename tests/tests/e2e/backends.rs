@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_eventlog::Digest;
-use strongroom_sandbox::deployment::{Deployment, Networks, Binaries, ServerProcess};
+use strongroom_sandbox::deployment::{Binaries, Deployment, Networks, ServerProcess};
 use strongroom_sandbox::journey::Payment;
 use strongroom_store::{
     Append, AppendLog as _, Idempotency, LogLocation, Position, RawOutcome, RawRow, ReadLog as _,

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use strongroom_domain::{AccountId, Asset, Network};
 use strongroom_sandbox::deployment::{Deployment, Desk, Networks};
-use strongroom_sandbox::journey::{Custody, CONFIRMED_DEPTH, FINALIZED_DEPTH, TIMEOUT, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Custody, FINALIZED_DEPTH, TIMEOUT, text};
 use strongroom_sandbox::regtest::{
     Anvil, COIN, ISSUED_COIN, Mode, ROUTER, STAKING_POOL, VAULT, WRAPPED_ETHER,
 };

@@ -102,7 +102,9 @@ fn start_client(urls: [String; 2], token_file: PathBuf, load: &Arc<ClientLoad>) 
                 attempts += 1;
                 match servers[0].try_post_as("/accounts", &new_account(), &key) {
                     // A refusal fails the test here.
-                    Ok(response) if response.status < 500 && response.status != 429 => Some(response.ok()),
+                    Ok(response) if response.status < 500 && response.status != 429 => {
+                        Some(response.ok())
+                    }
                     Ok(_) | Err(_) => {
                         servers.reverse();
                         None

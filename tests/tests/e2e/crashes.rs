@@ -11,7 +11,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 use strongroom_domain::{FundsModel, Network};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Custody, CONFIRMED_DEPTH, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Custody, Payment, TIMEOUT, amounts, text};
 use strongroom_sandbox::regtest::{Devnet, Emulator, LightningNetwork};
 
 /// Kills the server between the steps of withdrawals, and tracks what must survive each crash. Each withdrawal has a

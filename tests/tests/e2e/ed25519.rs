@@ -42,8 +42,7 @@ fn an_ed25519_mpc_key_outlives_a_signer() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let participants: Vec<_> = strongroom.desk.signers.iter().take(3).cloned().collect();
     let client = strongroom.desk.initiator();
-    let request =
-        json!({"protocol": "frost-ed25519/1", "threshold": 2, "participants": participants.clone()});
+    let request = json!({"protocol": "frost-ed25519/1", "threshold": 2, "participants": participants.clone()});
     let response = client.post("/keys", &request).ok();
     strongroom.desk.approve(&text(&response, "proposal"));
     let path = format!("/keys/{}", text(&response, "key"));
@@ -86,7 +85,9 @@ fn an_ed25519_mpc_key_outlives_a_signer() {
     let request = json!({"dropped": [lost.clone()], "joining": lost, "restore": true});
     strongroom.desk.post_and_approve(&format!("{path}/changes"), &request);
     strongroom.desk.initiator().wait(&path, TIMEOUT, |key| {
-        key["state_reason"].as_str().is_some_and(|reason| reason.contains("share from its backup first"))
+        key["state_reason"]
+            .as_str()
+            .is_some_and(|reason| reason.contains("share from its backup first"))
     });
     strongroom.signers[1].stop();
     at_desk(&strongroom, 1, &["restore", "--key", &key], &shards);

@@ -52,7 +52,8 @@ impl Hosts {
         let mut create = |host: &FreshHost, name: &str, line: &str| {
             all_fingerprints.push(fingerprint(&host.run(line)));
             let enrollment_file = format!("{name}.enrollment");
-            self.server.write(&format!("enrollments/{enrollment_file}"), &host.read(&enrollment_file));
+            self.server
+                .write(&format!("enrollments/{enrollment_file}"), &host.read(&enrollment_file));
         };
         for (signer, name) in self.signers.iter().zip(SIGNERS) {
             let address = format!("127.0.0.1:{}", signer.port);
@@ -104,9 +105,13 @@ impl Hosts {
         for (laptop, name) in self.laptops.iter().zip(APPROVERS) {
             laptop.write("draft.json", &self.server.read("draft.json"));
             let shown = laptop.run(&format!("{sign} --yes"));
-            let lines = shown.lines().skip_while(|line| !line.starts_with("Compare these fingerprints"));
+            let lines =
+                shown.lines().skip_while(|line| !line.starts_with("Compare these fingerprints"));
             let shown_fingerprints: Vec<_> = lines.skip(1).take(7).map(fingerprint).collect();
-            assert!(all_fingerprints.iter().all(|expected| shown_fingerprints.contains(expected)), "{shown}");
+            assert!(
+                all_fingerprints.iter().all(|expected| shown_fingerprints.contains(expected)),
+                "{shown}"
+            );
             let signature = format!("{name}.signature");
             self.server.write(&signature, &laptop.read(&signature));
         }
@@ -176,20 +181,14 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
     let node = Core::litecoind();
     let destination = node.new_address();
     let host = |name: &str| FreshHost::new(root.path(), name);
-    let mut hosts = Hosts {
-        server: host("server"),
-        signers: SIGNERS.map(host),
-        laptops: APPROVERS.map(host),
-    };
+    let mut hosts =
+        Hosts { server: host("server"), signers: SIGNERS.map(host), laptops: APPROVERS.map(host) };
     // A node without a recent block says that it is still downloading the chain.
     node.mine(1);
     let all_fingerprints = hosts.create_enrollment_files();
     hosts.set_up_server(&node, &cluster, &destination);
     hosts.sign_genesis(&all_fingerprints);
-    assert!(
-        !hosts.server.try_run("strongroom-server check").status.success(),
-        "nothing runs yet"
-    );
+    assert!(!hosts.server.try_run("strongroom-server check").status.success(), "nothing runs yet");
     let pin = hosts.initialize();
     hosts.start(&pin);
     let checked = hosts.server.run(&command("strongroom-server check", &[]));

@@ -80,7 +80,9 @@ fn refill(strongroom: &mut Deployment, cover: &Custody, amount: u128) -> u128 {
 fn await_cover(strongroom: &Deployment, cover: &Custody, available: u128) {
     let path = format!("/accounts/{}", cover.account);
     let available = available.to_string();
-    mine_until(strongroom, &path, |response| response["account"]["available"] == available.as_str());
+    mine_until(strongroom, &path, |response| {
+        response["account"]["available"] == available.as_str()
+    });
 }
 
 #[test]
@@ -310,8 +312,9 @@ fn a_force_closed_channel_changes_no_clients_balance() {
 
     // The institution must replace what this has cost its node.
     strongroom.reconcile();
-    let discrepancies =
-        mine_until(&strongroom, "/discrepancies", |discrepancies| discrepancies["items"][0].is_object());
+    let discrepancies = mine_until(&strongroom, "/discrepancies", |discrepancies| {
+        discrepancies["items"][0].is_object()
+    });
     let balance = &discrepancies["items"][0]["kind"]["balance"];
     let [chain, ledger] =
         ["chain", "ledger"].map(|side| text(balance, side).parse::<u128>().unwrap());

@@ -10,6 +10,8 @@ mod backends;
 #[cfg(test)]
 mod browser;
 #[cfg(test)]
+mod builds;
+#[cfg(test)]
 mod calls;
 #[cfg(test)]
 mod cardano;
@@ -21,8 +23,6 @@ mod changes;
 mod cluster;
 #[cfg(test)]
 mod cold;
-#[cfg(test)]
-mod missing_witnesses;
 #[cfg(test)]
 mod crashes;
 #[cfg(test)]
@@ -46,6 +46,8 @@ mod install;
 #[cfg(test)]
 mod lightning;
 #[cfg(test)]
+mod missing_witnesses;
+#[cfg(test)]
 mod monitoring;
 #[cfg(test)]
 mod multisig;
@@ -55,8 +57,6 @@ mod nodes;
 mod observers;
 #[cfg(test)]
 mod overload;
-#[cfg(test)]
-mod builds;
 #[cfg(test)]
 #[cfg(test)]
 mod regulator;

@@ -69,7 +69,11 @@ fn an_overloaded_server_keeps_what_it_acknowledged() {
     strongroom.server.start();
 
     let (responses, memory, healthy) = ask_too_much(&strongroom);
-    println!("{:?}, {} accounts, {healthy} times healthy", responses.by_status, responses.opened.len());
+    println!(
+        "{:?}, {} accounts, {healthy} times healthy",
+        responses.by_status,
+        responses.opened.len()
+    );
     assert!(responses.other.is_empty(), "{:?}", responses.other);
     assert!(responses.without_time.is_empty(), "no Retry-After with {:?}", responses.without_time);
     let took = |status| responses.by_status.get(&status).copied().unwrap_or(0);

@@ -83,7 +83,8 @@ fn a_regulator_notices_a_rewound_log() {
     std::fs::write(&config_file, config.to_string()).unwrap();
     strongroom.server.start();
     // Which of the two is found depends on how much the institution has written since.
-    let is_found = |response: &str| ["rewound", "forked"].iter().any(|word| response.contains(word));
+    let is_found =
+        |response: &str| ["rewound", "forked"].iter().any(|word| response.contains(word));
     regulator.wait(STATUS, is_found);
     assert_eq!(regulator.ask(POSITIONS), before);
     strongroom.stop();

@@ -5,9 +5,8 @@ use std::{fs, path::Path, process::Command};
 use serde_json::Value;
 use strongroom_commands::{checkpoints::CheckpointSigner as _, signers::HeadSigner as _};
 use strongroom_domain::{
-    Bytes, ErrorCode, Network,
+    Bytes, ErrorCode, Network, approval_message,
     protocol::{SignedHead, SignerRequest, SignerResponse},
-    approval_message,
 };
 use strongroom_eventlog::{Checkpoint, Note, WitnessPolicy};
 use strongroom_sandbox::{
@@ -107,7 +106,8 @@ fn claim_as_attacker(strongroom: &mut Deployment, keys: &OpenLogKeys, policy: &W
     let log = verifier.origin().as_str().strip_prefix("strongroom/").unwrap().parse().unwrap();
     let log_key = Bytes(verifier.keys()[0].bytes().to_vec());
     let name_number = u32::MAX;
-    let signature = keys.sign_head(&log_key, &approval_message::head(log, name_number, head)).unwrap();
+    let signature =
+        keys.sign_head(&log_key, &approval_message::head(log, name_number, head)).unwrap();
     // The signer with the shortest copy lies, because another one may be alone with the last entry.
     let signers = strongroom.signers.iter_mut();
     let signer = signers

@@ -5,7 +5,7 @@
 use serde_json::{Value, json};
 use strongroom_domain::{FundsModel, Network};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Custody, CONFIRMED_DEPTH, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Custody, TIMEOUT, amounts, text};
 
 /// What the ledger has in a wallet of one asset: debits less credits.
 fn held(strongroom: &Deployment, wallet: &str) -> u128 {

@@ -6,7 +6,7 @@
 
 use strongroom_domain::{Asset, Network, key::Protocol};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Payment, FINALIZED_DEPTH, amounts, text};
+use strongroom_sandbox::journey::{FINALIZED_DEPTH, Payment, amounts, text};
 use strongroom_sandbox::regtest::Devnet;
 
 const NETWORK: Network = Network::STARKNET_DEV;

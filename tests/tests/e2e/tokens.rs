@@ -4,7 +4,9 @@
 use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, key::Protocol};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Custody, CONFIRMED_DEPTH, Payment, FINALIZED_DEPTH, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{
+    CONFIRMED_DEPTH, Custody, FINALIZED_DEPTH, Payment, TIMEOUT, amounts, text,
+};
 use strongroom_sandbox::regtest::{APES, COIN, Mode, SILENT_COIN, SWORDS};
 
 const DEPOSITED: u128 = 250_000_000;

@@ -118,8 +118,7 @@ impl Scenario for Frozen {
         let tokens = Amount::new(2 * DEPOSITED.units());
         let amounts = [(ETHEREUM.native_asset(), Amount::new(1_000_000)), (token(), tokens)];
         for number in 2..20 {
-            let address =
-                deposit(&sweep.cluster.bus, sweep.wallet, number, &amounts).await;
+            let address = deposit(&sweep.cluster.bus, sweep.wallet, number, &amounts).await;
             sweep.chain.freeze(address);
         }
         Self(sweep)

@@ -21,11 +21,11 @@ mod gas_station;
 mod http;
 mod keys;
 mod nodes;
+mod offline_sessions;
 mod records;
 mod reserves;
 mod signers;
 mod transfers;
-mod offline_sessions;
 
 use faults::{FAULTS, Fault, Faults, FaultyLog};
 use std::fmt::Debug;

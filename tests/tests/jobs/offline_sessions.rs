@@ -21,8 +21,8 @@ use strongroom_domain::{Command, SignerId, TransferId};
 use strongroom_domain_testkit::names::{KEY_CUSTODIANS, label};
 use strongroom_eventlog::Position;
 use strongroom_sandbox::custodian::console;
-use strongroom_signer::handlers::{Signer, SessionAttendees};
 use strongroom_signer::airgap::{medium, screen::Screen};
+use strongroom_signer::handlers::{SessionAttendees, Signer};
 use strongroom_store::ReadLog as _;
 use tempfile::TempDir;
 

@@ -3,7 +3,7 @@
 //! everything must have happened once.
 
 use super::faults::{Faults, FaultyLog, NoResponse};
-use super::nodes::{CoreNode, ETHEREUM, EvmNode, LITECOIN, rpc_response, client};
+use super::nodes::{CoreNode, ETHEREUM, EvmNode, LITECOIN, client, rpc_response};
 use super::transfers::Node;
 use super::{Scenario, clock, directory, http};
 use serde_json::{Value, json};
@@ -89,9 +89,9 @@ const PRICED: [Network; 3] = [Network::BITCOIN, ETHEREUM, LITECOIN];
 
 impl QuoteSource for QuotedPrices {
     fn read(&self) -> BoxFuture<'_, Result<Vec<Quoted>, String>> {
-        Box::pin(
-            async move { self.faults.call(async { self.quotes.clone() }).await.map_err(no_response) },
-        )
+        Box::pin(async move {
+            self.faults.call(async { self.quotes.clone() }).await.map_err(no_response)
+        })
     }
 }
 
@@ -525,10 +525,15 @@ async fn a_node_without_address_search_looks_up_the_logs_utxos() {
             "id": request["id"], "error": { "code": -32601, "message": "Method not found" },
         }),
         // The second UTXO isn't there.
-        "gettxout" if request["params"][0] == "02".repeat(32) => rpc_response(request, &Value::Null),
+        "gettxout" if request["params"][0] == "02".repeat(32) => {
+            rpc_response(request, &Value::Null)
+        }
         "gettxout" => {
             let output = json!({ "hex": script });
-            rpc_response(request, &json!({ "confirmations": 1, "value": 0.0007, "scriptPubKey": output }))
+            rpc_response(
+                request,
+                &json!({ "confirmations": 1, "value": 0.0007, "scriptPubKey": output }),
+            )
         }
         _ => chain.respond(request),
     };

@@ -15,10 +15,10 @@ use strongroom_domain::protocol::{SessionPurpose, SignerRequest, SignerResponse}
 use strongroom_domain::{Bytes, Digest, ErrorCode, Refusal, SignerId};
 use strongroom_sandbox::custodian::quick_key;
 use strongroom_secrets::Sealer;
+use strongroom_signer::handlers::{Signer, SignerParts};
 use strongroom_signer::identity::Identity;
 use strongroom_signer::journal::Journal;
 use strongroom_signer::log_copy::LogCopy;
-use strongroom_signer::handlers::{Signer, SignerParts};
 use strongroom_transport::{Frame, FrameDecoder, encode};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -160,7 +160,9 @@ async fn respond(frame: Frame, signer: &Signer, faults: &Faults) -> Result<Vec<u
             if faults.spoils_part() =>
         {
             let mut response: SignerResponse = serde_json::from_slice(&responding.await).unwrap();
-            let SignerResponse::Stepped { message, .. } = &mut response else { panic!("{response:?}") };
+            let SignerResponse::Stepped { message, .. } = &mut response else {
+                panic!("{response:?}")
+            };
             // A flipped bit could cancel out with that of another signer.
             *message.0.last_chunk_mut().unwrap() = [7; 16];
             serde_json::to_vec(&response).unwrap()

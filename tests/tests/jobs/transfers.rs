@@ -3,7 +3,7 @@
 
 use super::cluster::SignerCluster;
 use super::faults::FaultyLog;
-use super::nodes::{CoreNode, ETHEREUM, EvmNode, LITECOIN, rpc_response, client, ethereum_node};
+use super::nodes::{CoreNode, ETHEREUM, EvmNode, LITECOIN, client, ethereum_node, rpc_response};
 use super::records::initialize;
 use super::{Scenario, advance, clock, http, simulate, until};
 use bitcoin::secp256k1::{Message, Secp256k1, SecretKey};
@@ -220,8 +220,9 @@ async fn waits_for_a_discrepancy(is_takeover: bool) {
     until(&"an alert", &handle, || !handle.alerts().is_empty() && credited(&bus) == 1).await;
     drop(worker);
     let wallet = bus.read(|state| {
-        let is_here =
-            |wallet: &Wallet| wallet.active().is_ok_and(|active_wallet| active_wallet.network == ETHEREUM);
+        let is_here = |wallet: &Wallet| {
+            wallet.active().is_ok_and(|active_wallet| active_wallet.network == ETHEREUM)
+        };
         *state.wallets.iter().find(|(_, wallet)| is_here(wallet)).unwrap().0
     });
     let owner =
@@ -751,7 +752,8 @@ impl Scenario for RotationTransfer {
 
     async fn check(&self, log: &FaultyLog) {
         self.payer.check(log).await;
-        log.assert_counts(&[("transfer.internal-requested", 1), ("wallet.transfer-posted", 1)]).await;
+        log.assert_counts(&[("transfer.internal-requested", 1), ("wallet.transfer-posted", 1)])
+            .await;
         log.assert_counts(&[("key.retired", 1)]).await;
     }
 }

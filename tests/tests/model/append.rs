@@ -5,13 +5,13 @@
 use crate::cast::{self, ACCOUNT, KEY, WALLET};
 use crate::transaction::{self, Set, TxId, bit, members};
 use strongroom_domain::account::{AccountEvent, HoldVoided};
+use strongroom_domain::approval_message::Vote;
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::freeze::{self, FreezeScope};
 use strongroom_domain::proposal::{CancelOnChain, ProposalEvent, QuorumReached, Subject, Unfreeze};
-use strongroom_domain::approval_message::Vote;
 use strongroom_domain::transfer::{
-    CanceledOnChain, Abstention, Approved, AttemptAuthorized, AttemptRefused, AttemptSigned, Confirmed,
-    Failed, ReturnAuthorized, ReturnPurpose, Stopped, Transfer, TransferEvent,
+    Abstention, Approved, AttemptAuthorized, AttemptRefused, AttemptSigned, CanceledOnChain,
+    Confirmed, Failed, ReturnAuthorized, ReturnPurpose, Stopped, Transfer, TransferEvent,
 };
 use strongroom_domain::wallet::{UtxosReleased, WalletEvent};
 use strongroom_domain::{
@@ -139,7 +139,12 @@ impl Append {
             Self::ProposeCancellation => {
                 let transfer = cast::transfer(0);
                 let excluded_by = None;
-                propose(state, cast::CANCEL_ON_CHAIN, CancelOnChain { transfer, excluded_by }.into(), now)
+                propose(
+                    state,
+                    cast::CANCEL_ON_CHAIN,
+                    CancelOnChain { transfer, excluded_by }.into(),
+                    now,
+                )
             }
             Self::ProposeLifting => {
                 propose(state, cast::LIFT, Unfreeze { freezes: [cast::FREEZE].into() }.into(), now)
@@ -268,7 +273,8 @@ fn confirm(state: &State, transfer: u8) -> Option<Command> {
 fn canceled_on_chain(state: &State, transfer: u8) -> Option<Command> {
     let (attempt, tx, transaction) = signed(state, transfer, true)?;
     let fee = Amount::new(transaction::get(tx).fee);
-    let canceled_on_chain = CanceledOnChain { attempt, transaction: transaction.into(), block: block(), fee };
+    let canceled_on_chain =
+        CanceledOnChain { attempt, transaction: transaction.into(), block: block(), fee };
     let transfer = cast::transfer(transfer);
     Some(Command::ConfirmCancellation { transfer, canceled_on_chain, change: Vec::new() })
 }

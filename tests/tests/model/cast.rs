@@ -2,11 +2,11 @@
 //! that can happen, so there are few of them, and small numbers stand for their ids. Time has only three points,
 //! called ticks. Keys are real and fixed, so that all runs have the same signatures.
 
+use strongroom_domain::approval_message::Vote;
 use strongroom_domain::deposit::{BlockRef, DepositOrigin, DepositSeen};
 use strongroom_domain::governance::Role;
 use strongroom_domain::key::{CeremonyPlan, Protocol};
 use strongroom_domain::policy::{Allowlist, Delay, Policy};
-use strongroom_domain::approval_message::Vote;
 use strongroom_domain::wallet::{AddressDerived, OutPoint, Tier};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Command, DepositId, FreezeId, Intent, KeyId,

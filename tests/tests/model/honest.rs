@@ -177,9 +177,9 @@ impl Honest {
         let log = self.logs.get(moment.log);
         match log.state().transfers.get(&cast::transfer(ONLY_TRANSFER)) {
             None
-            | Some(Transfer::Unknown | Transfer::PendingScreening(_) | Transfer::AwaitingApproval(_)) => {
-                Stage::NotApproved
-            }
+            | Some(
+                Transfer::Unknown | Transfer::PendingScreening(_) | Transfer::AwaitingApproval(_),
+            ) => Stage::NotApproved,
             Some(Transfer::Approved(_)) => Stage::Approved,
             Some(Transfer::Signing(_)) => Stage::Signing,
             Some(Transfer::Signed(_)) => Stage::Signed,
@@ -249,8 +249,11 @@ impl Honest {
         for (signer, loss) in members(signers).zip(round.losses) {
             let reached = has(moment.up, signer) && loss != Loss::Request;
             let away = SignerFailure::Unavailable("no response".to_owned());
-            let response =
-                if reached { self.request_signature(&mut next, &log, signer) } else { Err(away.clone()) };
+            let response = if reached {
+                self.request_signature(&mut next, &log, signer)
+            } else {
+                Err(away.clone())
+            };
             match response {
                 Ok(()) if loss == Loss::None => {}
                 Ok(()) => troubles.push((signer, away)),
@@ -265,7 +268,12 @@ impl Honest {
     }
 
     /// What a signer with the whole log does with a request to sign.
-    fn request_signature(&self, moment: &mut Moment, log: &Log, signer: u8) -> Result<(), SignerFailure> {
+    fn request_signature(
+        &self,
+        moment: &mut Moment,
+        log: &Log,
+        signer: u8,
+    ) -> Result<(), SignerFailure> {
         let participant = &mut moment.participants[usize::from(signer)];
         let ground = log
             .grounds
@@ -426,7 +434,8 @@ impl Honest {
             Some(TransferEnd::Confirmed) => has(moment.mined, 0),
             Some(TransferEnd::CanceledOnChain) => has(moment.mined, CANCELLATION),
             Some(TransferEnd::Failed | TransferEnd::CalledOff) => {
-                let given = moment.participants.iter().filter(|participant| participant.holds(0)).count();
+                let given =
+                    moment.participants.iter().filter(|participant| participant.holds(0)).count();
                 moment.pool == 0 && moment.mined == 0 && given < 2
             }
             None => true,

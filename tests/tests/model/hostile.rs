@@ -119,8 +119,8 @@ impl Hostile {
         let flaw = self.flaw_of(signer);
         let abstained = &mut next.abstained[usize::from(transfer)];
         let participant = &mut next.participants[usize::from(signer)];
-        let is_new =
-            !has(*abstained, signer) && participant.abstains(&self.logs.get(moment.log), transfer, flaw);
+        let is_new = !has(*abstained, signer)
+            && participant.abstains(&self.logs.get(moment.log), transfer, flaw);
         *abstained |= bit(signer);
         is_new.then_some(next)
     }

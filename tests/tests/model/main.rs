@@ -117,7 +117,8 @@ fn a_time_lock_under_a_hostile_server() {
 
 #[test]
 fn a_canceled_transfer_under_a_hostile_server() {
-    let bounds = Bounds { last_tick: part_or_all(0, CANCELED_ON_CHAIN.last_tick), ..CANCELED_ON_CHAIN };
+    let bounds =
+        Bounds { last_tick: part_or_all(0, CANCELED_ON_CHAIN.last_tick), ..CANCELED_ON_CHAIN };
     holds(Hostile::new(bounds, None), Hostile::logs);
 }
 

@@ -142,7 +142,8 @@ impl Reading {
             // A cancellation pays nobody, so it needs an approval only if the payment is signed.
             !life.paid || self.cancellation_proposal.stands(cast::CANCEL_ON_CHAIN, tick, again)
         } else {
-            !life.canceled_on_chain && self.payments[usize::from(transfer)].stands(transfer, tick, again)
+            !life.canceled_on_chain
+                && self.payments[usize::from(transfer)].stands(transfer, tick, again)
         }
     }
 

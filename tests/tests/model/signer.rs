@@ -64,7 +64,8 @@ impl SignerDisk {
                 Some(TransferEnd::Failed | TransferEnd::Confirmed | TransferEnd::CanceledOnChain)
             );
             if forgets && life.ended_at <= self.read {
-                self.maybe_signed &= !transaction::for_transfer(transfer).fold(0, |set, tx| set | bit(tx));
+                self.maybe_signed &=
+                    !transaction::for_transfer(transfer).fold(0, |set, tx| set | bit(tx));
                 self.abstained &= !bit(transfer);
             }
         }

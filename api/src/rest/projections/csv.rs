@@ -73,7 +73,12 @@ pub(super) fn write(projection: &Projection, rows: &[Row], tokens: &Tokens) -> S
 }
 
 /// Writes a time as spreadsheets read it, or an amount in whole units. `None` for all other cells.
-fn for_humans(projection: &Projection, column: &Column, row: &Row, tokens: &Tokens) -> Option<String> {
+fn for_humans(
+    projection: &Projection,
+    column: &Column,
+    row: &Row,
+    tokens: &Tokens,
+) -> Option<String> {
     if let Some(sums) = sums_by_asset(column.name, row.get(column.name)) {
         let words = sums.into_iter().map(|(asset, amount)| {
             format!("{} {asset}", whole_units(amount, tokens.decimals(asset)))

@@ -135,10 +135,15 @@ fn details(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
     properties.insert(endpoint.projection.row.to_owned(), own);
     for detail in endpoint.details {
         let (name, schema) = match detail {
-            Detail::Rows(projection) => (projection.name, describe(rows(projection, schemas), projection)),
+            Detail::Rows(projection) => {
+                (projection.name, describe(rows(projection, schemas), projection))
+            }
             Detail::Row(projection) => {
                 let row = define_row(projection, schemas);
-                (projection.row, describe(json!({ "oneOf": [{ "type": "null" }, row] }), projection))
+                (
+                    projection.row,
+                    describe(json!({ "oneOf": [{ "type": "null" }, row] }), projection),
+                )
             }
             Detail::Entries(_) => (ENTRIES.name, describe(rows(&ENTRIES, schemas), &ENTRIES)),
             Detail::Added(added) => (added.column.name, schema(&row, &added.column, schemas)),

@@ -51,10 +51,17 @@ pub(super) fn routes() -> Router<Shared> {
                 let (filter, paging) = read_query(endpoint, &parameters)?;
                 let page = paging.page()?;
                 let sort = filter.sort.clone();
-                let (rows, next) = application.rows(&caller, endpoint.projection, filter, page).await?;
+                let (rows, next) =
+                    application.rows(&caller, endpoint.projection, filter, page).await?;
                 let next = next.map(|after| Next::new(after, &rows, sort.as_ref()));
                 if wants_csv(&headers) {
-                    return Ok(csv_page(&application, endpoint.projection, &rows, next.as_ref(), &uri));
+                    return Ok(csv_page(
+                        &application,
+                        endpoint.projection,
+                        &rows,
+                        next.as_ref(),
+                        &uri,
+                    ));
                 }
                 Ok::<_, Problem>(json_page(&rows, next.as_ref()))
             };

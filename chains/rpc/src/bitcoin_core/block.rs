@@ -60,7 +60,14 @@ impl Block {
                 let asset = chain.network.native_asset();
                 let amount = Amount::new(output.value.into());
                 let source_addresses = source_addresses.clone();
-                arrivals.push(IncomingPayment { to, asset, amount, origin, place, source_addresses });
+                arrivals.push(IncomingPayment {
+                    to,
+                    asset,
+                    amount,
+                    origin,
+                    place,
+                    source_addresses,
+                });
             }
         }
         let at = BlockRef { height: self.height, hash: self.hash };

@@ -77,7 +77,8 @@ impl BitcoinNode {
             read: |response| Hash::deserialize(response).ok().map(|hash| hash.0),
             expected: hash.to_owned(),
         });
-        let mut rpc = Transport::new(endpoint, RpcStyle::JsonRpc("1.0"), chain_id_checks.collect())?;
+        let mut rpc =
+            Transport::new(endpoint, RpcStyle::JsonRpc("1.0"), chain_id_checks.collect())?;
         // With verbosity 2, a block of 32 MB has about 300 MB. A list of UTXOs can be as long, because strangers
         // can pay any number of small ones to our addresses.
         rpc.body_limit = 512 * MIB;

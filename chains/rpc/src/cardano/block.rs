@@ -137,7 +137,13 @@ impl CardanoNode {
                 let Some(to) = to else { continue };
                 match output.sums(self.network, tokens) {
                     Ok(sums) => {
-                        arrivals.extend(payments_in(&id, &output, &to, source_addresses.as_ref(), sums));
+                        arrivals.extend(payments_in(
+                            &id,
+                            &output,
+                            &to,
+                            source_addresses.as_ref(),
+                            sums,
+                        ));
                     }
                     Err(unknown) => {
                         let place = output.index;

@@ -336,7 +336,8 @@ impl RecordedFunds {
         let last = addresses.last().cloned().map_or(Bound::Unbounded, Bound::Excluded);
         let checked = checked_deposits(state, wallet);
         let mut copied = 0_usize;
-        for (address, derived) in active_wallet.addresses.range((last, Bound::Unbounded)).take(COPY_BATCH)
+        for (address, derived) in
+            active_wallet.addresses.range((last, Bound::Unbounded)).take(COPY_BATCH)
         {
             if let (Self::Balances { recorded, .. }, Funds::Balance(balance)) =
                 (&mut *self, &active_wallet.funds)
@@ -345,7 +346,8 @@ impl RecordedFunds {
                 let assets = account.assets.iter();
                 recorded
                     .extend(assets.map(|(asset, held)| ((*asset, address.clone()), held.amount)));
-                let possible = possible_items(state, account, derived.account, active_wallet.network);
+                let possible =
+                    possible_items(state, account, derived.account, active_wallet.network);
                 if !possible.is_empty() {
                     items.insert(address.clone(), possible);
                 }
@@ -496,7 +498,8 @@ fn possible_items(
     let held = account.assets.iter().filter(|(_, held)| !held.amount.is_zero());
     let held = held.map(|(asset, _)| *asset).filter(|asset| asset.item().is_some());
     let active_account = owner.and_then(|owner| state.accounts.get(&owner)?.active().ok());
-    let expected = active_account.into_iter().flat_map(|active_account| state.items_of(active_account.client));
+    let expected =
+        active_account.into_iter().flat_map(|active_account| state.items_of(active_account.client));
     held.chain(expected.filter(|asset| network.holds(*asset))).collect()
 }
 
@@ -609,6 +612,7 @@ fn is_recorded(state: &State, wallet: WalletId, outpoint: &OutPoint) -> bool {
             utxos.free.contains_key(outpoint)
                 || utxos.reserved.values().any(|reserved| reserved.contains_key(outpoint))
         });
-        is_utxo || matches!(deposit, Some(Deposit::Confirming(_) | Deposit::PendingScreening { .. }))
+        is_utxo
+            || matches!(deposit, Some(Deposit::Confirming(_) | Deposit::PendingScreening { .. }))
     })
 }

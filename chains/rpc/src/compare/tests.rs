@@ -229,7 +229,9 @@ fn each_asset_of_a_utxo_is_compared() {
     let usdx = "cardano/usdx".parse().unwrap();
     let mut book = WalletLog::on(Network::CARDANO);
     let native_only = Utxo::new(outpoint(1), Amount::new(500), AddressPath::OMNIBUS);
-    book.wallet(UtxoAdded { utxo: Utxo { tokens: [(usdx, Amount::new(7))].into(), ..native_only } });
+    book.wallet(UtxoAdded {
+        utxo: Utxo { tokens: [(usdx, Amount::new(7))].into(), ..native_only },
+    });
     let held = |asset, amount| OnChainBalance { asset, ..utxo(1, amount, DEEP) };
     let gaps = |holdings: &[OnChainBalance]| {
         let results = book.compare_all(&book.recorded(), holdings);

@@ -218,15 +218,15 @@ pub(super) async fn balance(
         }
     };
     let call = json!({ "to": token.id.contract(), "data": Bytes::from(data) });
-    let response: String = match node.rpc.request("eth_call", json!([call, U64::from(height)])).await
-    {
-        Err(NodeError::Rejected { .. }) => {
-            // It is the contract's response only if the node still knows the state at that height.
-            node.balance(account, height).await?;
-            String::new()
-        }
-        response => response?,
-    };
+    let response: String =
+        match node.rpc.request("eth_call", json!([call, U64::from(height)])).await {
+            Err(NodeError::Rejected { .. }) => {
+                // It is the contract's response only if the node still knows the state at that height.
+                node.balance(account, height).await?;
+                String::new()
+            }
+            response => response?,
+        };
     let digits = response.trim_start_matches("0x");
     Ok(match moved {
         // Contracts also fail if nobody has the item.

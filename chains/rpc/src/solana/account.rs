@@ -14,7 +14,7 @@ use serde_json::json;
 use std::{collections::BTreeSet, ops::Range};
 use strongroom_chains::{
     Estimate, Payment,
-    solana::{mint_of, parse, program, encode, token_account},
+    solana::{encode, mint_of, parse, program, token_account},
 };
 use strongroom_domain::{Address, Amount, Asset, Tokens, deposit::BlockRef};
 

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_chains::{
     Payment,
-    solana::{asset_of, parse, program, encode, token_account},
+    solana::{asset_of, encode, parse, program, token_account},
 };
 use strongroom_domain::{Address, Amount, BlockHash, Network, Tokens, deposit::BlockRef};
 

@@ -134,7 +134,9 @@ impl StarknetNode {
                 "calldata": [felt(owner)],
             });
             let request = json!({ "request": call, "block_id": at(height) });
-            let response: Option<Vec<Felt>> = match self.find(CALL, request, CONTRACT_NOT_FOUND).await
+            let response: Option<Vec<Felt>> = match self
+                .find(CALL, request, CONTRACT_NOT_FOUND)
+                .await
             {
                 Err(NodeError::Rejected { code, .. }) if CONTRACT_FAILS.contains(&code) => continue,
                 response => response?,

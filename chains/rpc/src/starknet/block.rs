@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_chains::{
     Payment,
-    starknet::{StarknetTxParams, Word, asset_of, felt, keccak, encode},
+    starknet::{StarknetTxParams, Word, asset_of, encode, felt, keccak},
 };
 use strongroom_domain::{Amount, Network, Tokens, Txid, deposit::BlockRef};
 
@@ -201,7 +201,8 @@ impl StarknetNode {
         let Some(receipt) = receipt else {
             // A node knows what it has relayed before there is a receipt.
             let method = "starknet_getTransactionStatus";
-            let response: Option<Value> = self.find(method, request(), TRANSACTION_NOT_FOUND).await?;
+            let response: Option<Value> =
+                self.find(method, request(), TRANSACTION_NOT_FOUND).await?;
             let waits = response.is_some_and(|response| {
                 response.get("finality_status").is_none_or(|status| status != "REJECTED")
             });

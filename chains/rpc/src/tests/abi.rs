@@ -36,10 +36,11 @@ async fn a_mainnet_block_yields_its_token_deposits() {
     ];
     let node = connect(Network::ETHEREUM, serve(responses).await).unwrap();
     let block = node.block(17_053_184, &tokens, &mut |_| true).await.unwrap().unwrap();
-    let describe = |IncomingPayment { place, asset, amount, source_addresses, to, .. }: &IncomingPayment| {
-        let from = source_addresses.as_ref().unwrap().first().unwrap();
-        format!("{place} {asset} {} {from} {to}", amount.units()).to_lowercase()
-    };
+    let describe =
+        |IncomingPayment { place, asset, amount, source_addresses, to, .. }: &IncomingPayment| {
+            let from = source_addresses.as_ref().unwrap().first().unwrap();
+            format!("{place} {asset} {} {from} {to}", amount.units()).to_lowercase()
+        };
     let deposits = block.arrivals.iter().filter(|arrival| !arrival.asset.is_native());
     assert_eq!(json!(deposits.map(describe).collect::<Vec<_>>()), vector["deposits"]);
 }

@@ -150,7 +150,8 @@ impl Transport {
                     }
                     response => response?,
                 };
-            let actual = read(response).ok_or_else(|| self.malformed(method, "it names no chain"))?;
+            let actual =
+                read(response).ok_or_else(|| self.malformed(method, "it names no chain"))?;
             self.expect_chain(expected, &actual)?;
         }
         self.is_chain_checked.store(true, Ordering::Release);
@@ -194,7 +195,8 @@ impl Transport {
             }
             self.call_once(method, params, share).await
         };
-        let too_slow = |_| Err(self.unavailable(format!("no response to {method} within {limit:?}")));
+        let too_slow =
+            |_| Err(self.unavailable(format!("no response to {method} within {limit:?}")));
         let raw =
             self.note_outage(tokio::time::timeout(limit, calling).await.unwrap_or_else(too_slow))?;
         let text = raw.as_deref().map_or("null", RawValue::get);
@@ -281,7 +283,9 @@ impl Transport {
                 let explanation =
                     explanation.map(|text| format!(": {}", String::from_utf8_lossy(&text)));
                 let explanation = shorten(&explanation.unwrap_or_default());
-                return Err(self.unavailable(format!("it responds with HTTP {status}{explanation}")));
+                return Err(
+                    self.unavailable(format!("it responds with HTTP {status}{explanation}"))
+                );
             }
             _ => {}
         }

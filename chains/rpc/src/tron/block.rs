@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_chains::{
     Payment,
-    tron::{Account, TokenMovement, asset_of, moves, parse, encode},
+    tron::{Account, TokenMovement, asset_of, encode, moves, parse},
 };
 use strongroom_domain::{Address, Amount, BlockHash, Network, Tokens, Txid, deposit::BlockRef};
 

@@ -83,7 +83,8 @@ impl CosignerSet {
 
     /// Builds the descriptor of an existing key again, and compares it with the one in the log.
     pub fn from_key(active: &ActiveKey) -> Result<Self, CosignerSetError> {
-        let cosigner_set = Self::from_ceremony(&active.plan, &active.expressions, &active.cosigners)?;
+        let cosigner_set =
+            Self::from_ceremony(&active.plan, &active.expressions, &active.cosigners)?;
         if cosigner_set.descriptor.to_string().as_bytes() == active.public_package.as_slice() {
             Ok(cosigner_set)
         } else {

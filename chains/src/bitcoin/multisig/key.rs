@@ -32,9 +32,7 @@ pub enum KeyExpression {
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum KeyExpressionError {
-    #[error(
-        "this is a private key: use the public key, and delete the private one from this host"
-    )]
+    #[error("this is a private key: use the public key, and delete the private one from this host")]
     Private,
     #[error(
         "expected `[<fingerprint>/<path>]<xpub or tpub>` or a compressed public key in hex: {reason}"

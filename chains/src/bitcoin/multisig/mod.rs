@@ -8,9 +8,9 @@
 
 mod build;
 mod combine;
+mod cosigner_set;
 mod descriptor;
 mod key;
-mod cosigner_set;
 mod plan;
 mod reading;
 mod script;
@@ -21,10 +21,10 @@ mod unsigned;
 
 pub use build::{build, cancel, replace};
 pub use combine::{CombineError, InputPayload, PartialSignatures};
-pub use descriptor::{Descriptor, DescriptorError, ScriptType};
-pub use key::{KeyExpression, KeyExpressionError};
 pub(super) use cosigner_set::for_wallet;
 pub use cosigner_set::{CosignerSet, CosignerSetError, expression, script_type};
+pub use descriptor::{Descriptor, DescriptorError, ScriptType};
+pub use key::{KeyExpression, KeyExpressionError};
 pub use plan::Selected;
 pub use reading::{PartlySigned, ReadError};
 pub(super) use unsigned::MAX_LOGGED_BYTES;

@@ -35,7 +35,11 @@ pub(super) struct Leaf {
 
 /// The scripts of an address that *m* of these keys control. The keys are in the descriptor's
 /// order. Never `None` for the numbers of a [`super::Descriptor`].
-pub(super) fn scripts(script_type: ScriptType, threshold: u8, keys: Vec<PublicKey>) -> Option<Scripts> {
+pub(super) fn scripts(
+    script_type: ScriptType,
+    threshold: u8,
+    keys: Vec<PublicKey>,
+) -> Option<Scripts> {
     match script_type {
         ScriptType::P2wsh => {
             let mut sorted: Vec<[u8; 33]> = keys.iter().map(PublicKey::serialize).collect();

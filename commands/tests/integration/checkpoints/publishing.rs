@@ -201,8 +201,8 @@ async fn a_silent_witness_is_reported_until_it_is_back() {
 #[tokio::test]
 async fn too_few_witnesses_soon_raise_an_alert() {
     let parts = PublisherParts::new().await;
-    let publisher =
-        parts.publish(CheckpointSettings { witness_timeout: Duration::from_millis(200), ..often() });
+    let publisher = parts
+        .publish(CheckpointSettings { witness_timeout: Duration::from_millis(200), ..often() });
     parts.witnesses[0].set_mood(Mood::Away);
     parts.witnesses[1].set_mood(Mood::Away);
     publisher.wait_until_witnessed(append(&parts.bus).await, 1).await.unwrap_err();
@@ -276,8 +276,8 @@ async fn nobody_waits_for_an_entry_that_does_not_exist() {
 #[tokio::test]
 async fn a_witness_with_many_signatures_leaves_room_for_the_others() {
     let parts = PublisherParts::new().await;
-    let publisher =
-        parts.publish(CheckpointSettings { witness_timeout: Duration::from_secs(5), ..on_demand() });
+    let publisher = parts
+        .publish(CheckpointSettings { witness_timeout: Duration::from_secs(5), ..on_demand() });
     parts.witnesses[0].set_mood(Mood::Chatty);
     for slow in &parts.witnesses[1..] {
         slow.set_responding(false);

@@ -131,7 +131,12 @@ impl Witness for TestWitness {
     fn cosign<'a>(&'a self, submission: &'a Submission) -> BoxFuture<'a, CosignOutcome> {
         Box::pin(async move {
             self.0.request_count.fetch_add(1, Ordering::SeqCst);
-            self.0.is_responding.subscribe().wait_for(|is_responding| *is_responding).await.unwrap();
+            self.0
+                .is_responding
+                .subscribe()
+                .wait_for(|is_responding| *is_responding)
+                .await
+                .unwrap();
             self.judge(submission)
         })
     }

@@ -118,7 +118,8 @@ fn each_failure(check: impl Fn(FailedSigning<'_>, NextAttempt)) {
                 for failed in &sets {
                     let mut turns = SignerSelection::default();
                     turns.failed(current, failed);
-                    let next = turns.choose(&able(participants, refused, &unable_signers), threshold);
+                    let next =
+                        turns.choose(&able(participants, refused, &unable_signers), threshold);
                     for (failures, has_expired) in [(1, false), (2, false), (9, false), (9, true)] {
                         let next = next.as_deref();
                         let failed = FailedSigning {
@@ -151,7 +152,8 @@ fn able(
 #[test]
 fn a_transfer_is_given_up_only_if_too_few_participants_will_sign_it() {
     each_failure(|signing, next| {
-        let willing = signing.participants.iter().filter(|id| !signing.refused.contains(id)).count();
+        let willing =
+            signing.participants.iter().filter(|id| !signing.refused.contains(id)).count();
         let able = able(signing.participants, signing.refused, signing.unable_signers).len();
         let hopeless =
             willing < signing.threshold || (signing.has_expired && able < signing.threshold);

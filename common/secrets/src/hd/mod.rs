@@ -3,11 +3,11 @@
 //! `strongroom_chains::hd` has the public keys of addresses. Signers don't keep seeds. They use
 //! mnemonics for shards of backups, and seeds for keys that are kept offline in a file.
 
-mod slip10;
 mod mnemonic;
+mod slip10;
 
-pub use slip10::ed25519_key;
 pub use mnemonic::{SeedPhrase, SeedPhraseError, check_words};
+pub use slip10::ed25519_key;
 
 #[cfg(test)]
 mod tests;

@@ -2,8 +2,8 @@
 //! because that changes without the policy.
 
 use super::{
-    Destination, EffectKind, GasStation, Policy, PolicyRule, PriceSource, Requirement, Scope,
-    Threshold, OfflineSessionLimits,
+    Destination, EffectKind, GasStation, OfflineSessionLimits, Policy, PolicyRule, PriceSource,
+    Requirement, Scope, Threshold,
     rules::{check_requirements, is_quorum},
 };
 use crate::{Asset, ErrorCode, Network, Refusal, Token, approval_message};
@@ -190,10 +190,14 @@ impl Policy {
         }
         let OfflineSessionLimits { max_age_s, transfer_lifetime_s } = self.offline_sessions();
         if !(3_600..=604_800).contains(&max_age_s) {
-            return invalid("offline_sessions' max_age_s must be between 3600 (an hour) and 604800 (7 days)");
+            return invalid(
+                "offline_sessions' max_age_s must be between 3600 (an hour) and 604800 (7 days)",
+            );
         }
         if !(60..=MAX_WAIT_S).contains(&transfer_lifetime_s) {
-            return invalid("offline_sessions' transfer_lifetime_s must be between 60 and 2592000 (30 days)");
+            return invalid(
+                "offline_sessions' transfer_lifetime_s must be between 60 and 2592000 (30 days)",
+            );
         }
         if let Some(rules) = &self.compliance {
             rules.check()?;

@@ -212,8 +212,14 @@ fn an_officer_can_only_drop_peers_of_our_node() {
 fn values_exactly_at_a_limit_are_allowed() {
     let changes: [Change; 15] = [
         |_| (),
-        |p| p.offline_sessions = Some(OfflineSessionLimits { max_age_s: 3_600, transfer_lifetime_s: 60 }),
-        |p| p.offline_sessions = Some(OfflineSessionLimits { max_age_s: 604_800, transfer_lifetime_s: MAX_WAIT_S }),
+        |p| {
+            p.offline_sessions =
+                Some(OfflineSessionLimits { max_age_s: 3_600, transfer_lifetime_s: 60 });
+        },
+        |p| {
+            p.offline_sessions =
+                Some(OfflineSessionLimits { max_age_s: 604_800, transfer_lifetime_s: MAX_WAIT_S });
+        },
         |p| p.reserves_every_s = Some(MIN_EPOCH_S),
         |p| p.rules.clear(),
         |p| p.proposal_lifetime_s = 60,
@@ -237,12 +243,24 @@ fn values_exactly_at_a_limit_are_allowed() {
 #[test]
 fn values_beyond_a_limit_are_refused() {
     let changes: [Change; 38] = [
-        |p| p.offline_sessions = Some(OfflineSessionLimits { max_age_s: 3_599, ..OfflineSessionLimits::USUAL }),
-        |p| p.offline_sessions = Some(OfflineSessionLimits { max_age_s: 604_801, ..OfflineSessionLimits::USUAL }),
-        |p| p.offline_sessions = Some(OfflineSessionLimits { transfer_lifetime_s: 59, ..OfflineSessionLimits::USUAL }),
+        |p| {
+            p.offline_sessions =
+                Some(OfflineSessionLimits { max_age_s: 3_599, ..OfflineSessionLimits::USUAL });
+        },
+        |p| {
+            p.offline_sessions =
+                Some(OfflineSessionLimits { max_age_s: 604_801, ..OfflineSessionLimits::USUAL });
+        },
+        |p| {
+            p.offline_sessions = Some(OfflineSessionLimits {
+                transfer_lifetime_s: 59,
+                ..OfflineSessionLimits::USUAL
+            });
+        },
         |p| {
             let transfer_lifetime_s = MAX_WAIT_S + 1;
-            p.offline_sessions = Some(OfflineSessionLimits { transfer_lifetime_s, ..OfflineSessionLimits::USUAL });
+            p.offline_sessions =
+                Some(OfflineSessionLimits { transfer_lifetime_s, ..OfflineSessionLimits::USUAL });
         },
         |p| p.reserves_every_s = Some(MIN_EPOCH_S - 1),
         |p| p.proposal_lifetime_s = 59,

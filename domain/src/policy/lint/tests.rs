@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 /// A policy without findings: one network, limited in every way.
 fn clean(more: impl IntoIterator<Item = PolicyRule>) -> Policy {
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(500) };
-    let tiers = vec![ApprovalTier { up_to: Amount::new(100), require: vec![ask(2, "desk")], delay_s: 0 }];
+    let tiers =
+        vec![ApprovalTier { up_to: Amount::new(100), require: vec![ask(2, "desk")], delay_s: 0 }];
     let mut policy = policy([
         rule("g-day", Velocity { window_s: DAY, per: LimitPer::All, max }),
         rule("h-tiers", Tiers { measure: Measure::AssetAmount(LTC), tiers }),

@@ -68,8 +68,8 @@ impl RuleParameters for MaxFee {
 mod tests {
     use crate::{
         Amount, ErrorCode, Network,
-        policy::{tests::inputs::*, *},
         approval_message::policy_facts,
+        policy::{tests::inputs::*, *},
     };
 
     #[test]

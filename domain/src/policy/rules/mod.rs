@@ -22,7 +22,7 @@ pub(crate) use book_velocity::BookDebit;
 pub use cleared::{ArrivedDeposit, MAX_SCREENING_AGE_S};
 pub use hours::Day;
 pub use on_compromise::OnCompromise;
-pub use tiers::{MAX_TIERS, Measure, ApprovalTier};
+pub use tiers::{ApprovalTier, MAX_TIERS, Measure};
 pub use velocity::{LimitPer, LimitUsed, MAX_WINDOW_S, VelocityLimit};
 
 use super::Threshold;
@@ -35,11 +35,11 @@ mod prelude {
     pub(super) use super::{RuleEffect, RuleKind, RuleParameters, VelocityLimit};
     pub(super) use crate::{
         Amount, Asset, Network, Refusal, Tokens, WalletId,
+        approval_message::{Phrase, duration, phrase},
         policy::{
             Evaluation, FindingKind, Label, Policy, PolicyRule, QuantityError, Requirement,
             RuleOutcome, Scope, TimeSpan, check, evaluate::fits, lint, quantity::read_asset_amount,
         },
-        approval_message::{Phrase, duration, phrase},
         wallet::Tier,
     };
     pub(super) use serde::{Deserialize, Serialize};

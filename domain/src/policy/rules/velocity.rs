@@ -244,7 +244,8 @@ impl Scope {
             CountedFor::Wallet(id) => {
                 let active_wallet = wallets.get(id).and_then(|wallet| wallet.active().ok());
                 fits(&self.wallets, id)
-                    && active_wallet.is_some_and(|active_wallet| fits(&self.wallet_tiers, &active_wallet.tier))
+                    && active_wallet
+                        .is_some_and(|active_wallet| fits(&self.wallet_tiers, &active_wallet.tier))
             }
             CountedFor::Client(client) => {
                 fits(&self.clients, client)

@@ -61,7 +61,10 @@ fn a_policy_with_any_stricter_part_is_tighter() {
         |p| p.book_transfers = vec![ask(4, "desk")],
         |p| p.book_transfers.push(ask(1, "board")),
         |p| p.offline_sessions = Some(OfflineSessionLimits::USUAL),
-        |p| p.offline_sessions = Some(OfflineSessionLimits { max_age_s: 3_600, transfer_lifetime_s: 60 }),
+        |p| {
+            p.offline_sessions =
+                Some(OfflineSessionLimits { max_age_s: 3_600, transfer_lifetime_s: 60 });
+        },
         |p| p.reserves_every_s = Some(DAY - 1),
         |p| drop(p.destinations.pop()),
         |p| p.proposal_lifetime_s -= 1,
@@ -96,8 +99,16 @@ fn a_policy_with_any_looser_part_is_not_tighter() {
     let changes: [Change; 31] = [
         |p| p.book_transfers = vec![ask(2, "desk")],
         |p| p.book_transfers = vec![ask(4, "board")],
-        |p| p.offline_sessions = Some(OfflineSessionLimits { max_age_s: 86_401, ..OfflineSessionLimits::USUAL }),
-        |p| p.offline_sessions = Some(OfflineSessionLimits { transfer_lifetime_s: 1_209_601, ..OfflineSessionLimits::USUAL }),
+        |p| {
+            p.offline_sessions =
+                Some(OfflineSessionLimits { max_age_s: 86_401, ..OfflineSessionLimits::USUAL });
+        },
+        |p| {
+            p.offline_sessions = Some(OfflineSessionLimits {
+                transfer_lifetime_s: 1_209_601,
+                ..OfflineSessionLimits::USUAL
+            });
+        },
         |p| p.reserves_every_s = Some(DAY + 1),
         |p| p.reserves_every_s = None,
         |p| p.destinations[0].address = address("rltc1qthief"),
@@ -251,7 +262,7 @@ fn shrink(effect: &mut RuleEffect) {
     let less = |amount: &mut Amount| *amount = Amount::new(amount.units().saturating_sub(20));
     match effect {
         RuleEffect::Velocity(Velocity { max: VelocityLimit::Amount { units, .. }, .. }) => {
-            less(units)
+            less(units);
         }
         RuleEffect::Velocity(Velocity { max: VelocityLimit::Value { minor_units }, .. }) => {
             less(minor_units);

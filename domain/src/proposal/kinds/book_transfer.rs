@@ -39,7 +39,10 @@ fn sums(state: &State, side: &BTreeMap<AccountId, Amount>) -> Result<AssetAmount
         let active_account = state.active_account(account).map_err(about(account))?;
         let sum = sums.entry(active_account.asset).or_default();
         let Some(new_sum) = sum.checked_add(amount) else {
-            return invalid(format!("the sum of {} is more than 2^128 base units", active_account.asset));
+            return invalid(format!(
+                "the sum of {} is more than 2^128 base units",
+                active_account.asset
+            ));
         };
         *sum = new_sum;
     }
@@ -104,8 +107,7 @@ fn check_part(account: &ActiveAccount, amount: Amount) -> Result<(), Refusal> {
         return ErrorCode::AmountInvalid.refuse("its amount is zero: leave it out");
     }
     let Some(only_to) = &account.only_to else { return Ok(()) };
-    ErrorCode::AccountRestricted
-        .refuse(format!("its money is held, and can only go to {only_to}"))
+    ErrorCode::AccountRestricted.refuse(format!("its money is held, and can only go to {only_to}"))
 }
 
 /// Takes an account's part. Money that is locked, frozen, held or needed as cover can't be booked, because the account
@@ -230,9 +232,13 @@ impl ProposalAction for BookTransfer {
         let with_asset = |amount, asset| phrase!("{} of {}", quantity(state, amount, asset), asset);
         let leg = |title: &'static str, account: AccountId, amount: Amount| {
             let active_account = state.active_account(account).ok();
-            let client = active_account.map(|active_account| names.id(LabelTarget::Client(active_account.client)));
+            let client = active_account
+                .map(|active_account| names.id(LabelTarget::Client(active_account.client)));
             Message::default()
-                .field(title, active_account.map(|active_account| with_asset(amount, active_account.asset)))
+                .field(
+                    title,
+                    active_account.map(|active_account| with_asset(amount, active_account.asset)),
+                )
                 .field("  Account:", names.id(LabelTarget::Account(account)))
                 .field("  Of client:", client)
         };

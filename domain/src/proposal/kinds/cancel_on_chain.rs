@@ -160,7 +160,8 @@ fn exclusion(state: &State, id: TransferId, foreign: &ForeignTransaction) -> Mes
     // A transaction that a restored log has lost may pay only some of a batch's members.
     let is_batch = request.is_some_and(transfer::TransferRequest::is_batch);
     let must_not = if is_batch { "make any of the payments below" } else { "be this payment" };
-    let check = "all of this, with a node of your own; the transaction must be confirmed, and must not";
+    let check =
+        "all of this, with a node of your own; the transaction must be confirmed, and must not";
     Message::default()
         .field("GIVE UP", "a payment under way that others have made impossible")
         .field("By:", phrase!("transaction {}, which this log didn't make", foreign.transaction))

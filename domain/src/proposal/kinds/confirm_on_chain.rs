@@ -1,8 +1,8 @@
 //! Lets compliance officers stand in for observers that don't respond. They look at the chain themselves.
 
 use super::{
-    credit_discrepancy::surplus_facts, prelude::*, transfer::payment_under_way,
-    hold_deposit::deposit_facts,
+    credit_discrepancy::surplus_facts, hold_deposit::deposit_facts, prelude::*,
+    transfer::payment_under_way,
 };
 use crate::{
     DepositId, Digest, TransferId,

@@ -73,7 +73,8 @@ fn discrepancy_facts(
     amount: Amount,
 ) -> Option<Message> {
     let discrepancy = state.reconciliation.get(id)?;
-    let DiscrepancyKind::Balance { wallet, asset, ledger, chain, address, block } = &discrepancy.kind
+    let DiscrepancyKind::Balance { wallet, asset, ledger, chain, address, block } =
+        &discrepancy.kind
     else {
         return None;
     };

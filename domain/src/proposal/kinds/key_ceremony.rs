@@ -37,7 +37,8 @@ impl ProposalAction for KeyCeremony {
 }
 
 fn ceremony(names: Names<'_>, plan: &CeremonyPlan) -> Message {
-    let participants = plan.participants.iter().map(|signer| names.id(LabelTarget::Signer(*signer)));
+    let participants =
+        plan.participants.iter().map(|signer| names.id(LabelTarget::Signer(*signer)));
     Message::default()
         .field("MAKE A KEY", plan.key)
         .field("Protocol:", plan.protocol.name())

@@ -1,13 +1,14 @@
 //! The kinds of proposals. Each has a file with everything about it: its fields, who decides, what follows, and what
 //! approvers read.
 
-mod cancel_on_chain;
 mod accept_list;
 mod admit_counterparty;
 mod book_transfer;
+mod cancel_on_chain;
 mod change_key;
 mod confirm_on_chain;
 mod credit_discrepancy;
+mod hold_deposit;
 mod key_ceremony;
 mod policy_change;
 mod prove_reserves;
@@ -22,14 +23,14 @@ mod signers;
 mod transfer;
 mod unfreeze;
 mod users;
-mod hold_deposit;
 
-pub use cancel_on_chain::{CancelOnChain, ForeignTransaction};
 pub use accept_list::AcceptList;
 pub use book_transfer::BookTransfer;
 pub(crate) use book_transfer::{BookedSums, book_transfer_quorums};
+pub use cancel_on_chain::{CancelOnChain, ForeignTransaction};
 pub use confirm_on_chain::ConfirmOnChain;
 pub use credit_discrepancy::CreditDiscrepancy;
+pub use hold_deposit::HoldDeposit;
 pub use key_ceremony::KeyCeremony;
 pub use prove_reserves::ProveReserves;
 pub use raise_max_fee::RaiseMaxFee;
@@ -40,16 +41,15 @@ pub use screening::ProposedScreening;
 pub use set_client_status::SetClientStatus;
 pub use transfer::{ProposedTransfer, TransferAnomaly};
 pub use unfreeze::Unfreeze;
-pub use hold_deposit::HoldDeposit;
 
 use crate::{
     ProposalId, Refusal, State, Timestamp, UserId,
+    approval_message::{Message, Names},
     counterparties::Counterparty,
     decision::{DecisionResult, Events},
     governance::{ActiveGovernance, Role, SignerChange, UserChange},
     key::KeyChange,
     policy::{Policy, Quorums},
-    approval_message::{Message, Names},
     transfer::Command,
     wallet::Rotation,
 };
@@ -60,10 +60,10 @@ mod prelude {
     pub(super) use super::{ApprovedProposal, ProposalAction};
     pub(super) use crate::{
         ErrorCode, Refusal, State, Stream,
+        approval_message::{Message, Names, Phrase, phrase, quantity},
         decision::{DecisionResult, Events, decide_on},
         labels::LabelTarget,
         policy::Quorums,
-        approval_message::{Message, Names, Phrase, phrase, quantity},
     };
     pub(super) use serde::{Deserialize, Serialize};
 }

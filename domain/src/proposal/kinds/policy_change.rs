@@ -1,7 +1,7 @@
 //! Puts a new policy in force, after a delay in which any officer can veto it.
 
 use super::prelude::*;
-use crate::{governance::ActiveGovernance, policy::Policy, approval_message::policy};
+use crate::{approval_message::policy, governance::ActiveGovernance, policy::Policy};
 
 impl ProposalAction for Policy {
     fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {

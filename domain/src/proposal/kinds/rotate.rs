@@ -104,7 +104,8 @@ fn describe_wallet(
     let message = message.field("  on:", active_wallet.network).field("  key:", active_wallet.key);
     let Ok(active) = state.key(active_wallet.key).existing() else { return message };
     let plan = &active.plan;
-    let participants = active.signers().into_iter().map(|signer| names.id(LabelTarget::Signer(signer)));
+    let participants =
+        active.signers().into_iter().map(|signer| names.id(LabelTarget::Signer(signer)));
     message
         .field(
             "  protocol:",

@@ -1,6 +1,6 @@
 //! Responds to a check of compliance by hand, because its result is doubtful or its service is down.
 
-use super::{prelude::*, transfer::payment_under_way, hold_deposit::deposit_facts};
+use super::{hold_deposit::deposit_facts, prelude::*, transfer::payment_under_way};
 use crate::{
     Digest,
     decision::screening,

@@ -2,10 +2,10 @@
 
 use super::prelude::*;
 use crate::{
+    approval_message::governance::{cosignatures, describe_running},
     decision::signers::enroll,
     governance::{Command, Enrollment, SignerChange, SignerConnectivity, SignersChanged},
     key::Key,
-    approval_message::governance::{cosignatures, describe_running},
 };
 
 impl ProposalAction for SignerChange {

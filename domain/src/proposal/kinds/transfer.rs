@@ -130,8 +130,10 @@ fn fee_payer(state: &State, names: Names<'_>, intent: &Intent) -> Option<Phrase>
 }
 
 pub(super) fn describe_fee_account(state: &State, names: Names<'_>, account: AccountId) -> Phrase {
-    let client =
-        state.active_account(account).ok().map(|active_account| names.id(LabelTarget::Client(active_account.client)));
+    let client = state
+        .active_account(account)
+        .ok()
+        .map(|active_account| names.id(LabelTarget::Client(active_account.client)));
     phrase!("account {}{}", account, client.map(|client| phrase!(" of client {}", client)))
 }
 

@@ -3,9 +3,9 @@
 use super::prelude::*;
 use crate::{
     Bytes, Digest, UserId,
+    approval_message::governance::{describe_key, describe_user, quorums, witnesses},
     governance::{ActiveGovernance, Command, ServiceAccount, UserChange, UsersChanged},
     policy::Label,
-    approval_message::governance::{describe_key, describe_user, quorums, witnesses},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,12 +58,18 @@ fn describe(state: &State, governance: &ActiveGovernance, change: &UserChange) -
             .field("INVITE", phrase!("user {} to enroll a sign-in credential", user))
             .line(phrase!("  invitation with SHA-256 {}", invitation))
             .and(present_rights(governance, *user)),
-        UserChange::EnrollServiceAccount(service_account) => {
-            message.field("ENROLL", "a service account").and(describe_service_account(service_account))
+        UserChange::EnrollServiceAccount(service_account) => message
+            .field("ENROLL", "a service account")
+            .and(describe_service_account(service_account)),
+        UserChange::RemoveServiceAccount { service_account } => {
+            message.field("REMOVE", phrase!("the service account {}", service_account)).and(
+                governance
+                    .service_accounts
+                    .get(service_account)
+                    .map(describe_service_account)
+                    .unwrap_or_default(),
+            )
         }
-        UserChange::RemoveServiceAccount { service_account } => message
-            .field("REMOVE", phrase!("the service account {}", service_account))
-            .and(governance.service_accounts.get(service_account).map(describe_service_account).unwrap_or_default()),
         UserChange::ChangeQuorums(next) => {
             before_and_after("CHANGE WHO MUST APPROVE", quorums(&governance.quorums), quorums(next))
         }
@@ -133,8 +139,7 @@ fn describe_builds(
             .line("WARNING: no signer runs one of these builds, so all payments will wait.");
     }
     let others = phrase!("{} of {} signers", total.saturating_sub(admitted), total);
-    message
-        .line(phrase!("WARNING: {} run none of these builds, and will get no new work.", others))
+    message.line(phrase!("WARNING: {} run none of these builds, and will get no new work.", others))
 }
 
 fn describe_log_keys(ed25519: &Bytes, ml_dsa_44: &Bytes) -> Message {

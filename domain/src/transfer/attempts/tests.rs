@@ -6,7 +6,7 @@ use crate::{
     deposit::BlockRef,
     tests::scenario::given,
     transfer::{
-        CancellationApproved, Approved, AttemptBroadcast, Reverted, tests::requested_by_initiator,
+        Approved, AttemptBroadcast, CancellationApproved, Reverted, tests::requested_by_initiator,
     },
 };
 use uuid::Uuid;

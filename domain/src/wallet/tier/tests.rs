@@ -23,11 +23,7 @@ fn a_wallet_is_cold_if_no_connected_or_blind_devices_can_sign() {
     ] {
         assert_eq!(counts.coldest(), tier, "{counts:?}");
         for claimed in Tier::ALL {
-            assert_eq!(
-                counts.check(claimed).is_ok(),
-                claimed <= tier,
-                "{counts:?} as {claimed:?}"
-            );
+            assert_eq!(counts.check(claimed).is_ok(), claimed <= tier, "{counts:?} as {claimed:?}");
         }
     }
 }

@@ -23,7 +23,10 @@ async fn an_append_whose_response_is_lost_is_written_once_and_acknowledged() {
         let before = server.appends();
         server.fail_next(&[fault, fault]);
         let appended = log.append(append_after(log.head(), &["a", "b"])).await.unwrap();
-        assert!(server.appends() - before >= 3, "{fault:?}: the same call, until it gets a response");
+        assert!(
+            server.appends() - before >= 3,
+            "{fault:?}: the same call, until it gets a response"
+        );
         assert_eq!(appended.head, log.head());
         assert_eq!(verify(&log).await.len(), 3, "{fault:?}");
         log.append(append_after(log.head(), &["a"])).await.unwrap();

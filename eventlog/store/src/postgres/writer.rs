@@ -80,10 +80,12 @@ impl WritingSession {
         let mut db = target.sequencer().await?;
         // Before the end of the log is verified, so that no earlier session can append after it.
         // Once the fencing token has reached a replica, so has everything that earlier sessions left.
-        let taking = sqlx::query_scalar("SELECT strongroom_log.take_fencing_token()").fetch_one(&mut db);
+        let taking =
+            sqlx::query_scalar("SELECT strongroom_log.take_fencing_token()").fetch_one(&mut db);
         let taken = timeout(DATABASE_TIMEOUT, replicated(Box::pin(taking))).await;
         let silent = "PostgreSQL didn't commit within a minute: see whether it has a replica";
-        let fencing_token = taken.map_err(|_elapsed| OpenError::Unavailable(silent.to_owned()))??;
+        let fencing_token =
+            taken.map_err(|_elapsed| OpenError::Unavailable(silent.to_owned()))??;
         let tip = query::verified_tip(&mut db).await?;
         Ok((Self { db, fencing_token, last_batch: 0, last_contact: Instant::now() }, tip))
     }
@@ -152,7 +154,8 @@ impl WritingSession {
             .bind(column(requests, |request| request.caller.as_str()))
             .bind(column(requests, |request| request.key.as_str()));
         for row in query.fetch_all(&mut self.db).await? {
-            known_outcomes.insert((row.try_get(3)?, row.try_get(4)?), query::outcome_from_row(&row)?);
+            known_outcomes
+                .insert((row.try_get(3)?, row.try_get(4)?), query::outcome_from_row(&row)?);
         }
         Ok(known_outcomes)
     }

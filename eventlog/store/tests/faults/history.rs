@@ -286,7 +286,9 @@ impl History {
                     self.report.queue_full += 1;
                 }
                 response if stopped => {
-                    return Err(format!("append {number} got a response after a stop: {response:?}"));
+                    return Err(format!(
+                        "append {number} got a response after a stop: {response:?}"
+                    ));
                 }
                 response => {
                     let expected = self.model.respond(append);
@@ -296,7 +298,9 @@ impl History {
                     }
                     match expected {
                         ExpectedResponse::Appended(_) => self.report.acknowledged += 1,
-                        ExpectedResponse::Refused(AppendError::KeyUsed(_)) => self.report.repeats += 1,
+                        ExpectedResponse::Refused(AppendError::KeyUsed(_)) => {
+                            self.report.repeats += 1;
+                        }
                         ExpectedResponse::Refused(_) => self.report.refused += 1,
                     }
                 }

@@ -122,7 +122,9 @@ impl Model {
         match (expected, got) {
             (ExpectedResponse::Appended(head), Ok(appended)) => appended.head == *head,
             (ExpectedResponse::Refused(expected), Err(got)) => expected == got,
-            (ExpectedResponse::Appended(_), Err(_)) | (ExpectedResponse::Refused(_), Ok(_)) => false,
+            (ExpectedResponse::Appended(_), Err(_)) | (ExpectedResponse::Refused(_), Ok(_)) => {
+                false
+            }
         }
     }
 }

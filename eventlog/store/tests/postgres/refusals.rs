@@ -81,7 +81,12 @@ async fn the_head_moves_only_under_the_lock_and_only_on() {
     let set = |what: &str| format!("UPDATE strongroom_log.head SET {what}");
     let forward = "position = 2, leaf = sha256('\\x00'::bytea || 'e'), root = sha256('r')";
     refused("postgres", &database, &set(forward), "does not hold the lock");
-    refused("postgres", &database, &set("fencing_token = fencing_token + 1"), "does not hold the lock");
+    refused(
+        "postgres",
+        &database,
+        &set("fencing_token = fencing_token + 1"),
+        "does not hold the lock",
+    );
     for wrong in [
         "position = 0",
         "leaf = sha256('')",
@@ -178,7 +183,12 @@ async fn readers_read_and_strangers_do_not() {
     let count = "SELECT count(*) FROM strongroom_log.entries";
     assert_eq!(shared().try_sql(&auditor, &database, count).unwrap(), "1");
     refused(&stranger, &database, count, "permission denied");
-    refused(&stranger, &database, "SELECT strongroom_log.take_fencing_token()", "permission denied");
+    refused(
+        &stranger,
+        &database,
+        "SELECT strongroom_log.take_fencing_token()",
+        "permission denied",
+    );
     refused(&auditor, &database, APPEND, "permission denied");
     refused(&auditor, &database, "SELECT strongroom_log.take_fencing_token()", "permission denied");
     let url = shared().url(&auditor, &database);

@@ -11,7 +11,7 @@ use sqlx::{Connection as _, PgConnection};
 use strongroom_store::{
     AppendError, OpenError, Position, PostgresAudit, PostgresLog, RawLog, StoreOptions,
 };
-use strongroom_store_testkit::{Shared, TreeTables, count_outcomes, audit_all, request, requested};
+use strongroom_store_testkit::{Shared, TreeTables, audit_all, count_outcomes, request, requested};
 
 use crate::cluster::signal;
 

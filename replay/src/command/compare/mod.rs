@@ -116,9 +116,16 @@ fn expected_rows(verifier: &Verifier) -> BTreeMap<String, String> {
     let mut rows = BTreeMap::new();
     for (id, account) in accounts {
         let Ok(active_account) = account.active() else { continue };
-        let figures =
-            describe_balance(&active_account.asset, &active_account.total, &active_account.locked(), &active_account.available());
-        rows.insert(format!("account {id}"), format!("{figures}, overdraft {}", active_account.overdraft));
+        let figures = describe_balance(
+            &active_account.asset,
+            &active_account.total,
+            &active_account.locked(),
+            &active_account.available(),
+        );
+        rows.insert(
+            format!("account {id}"),
+            format!("{figures}, overdraft {}", active_account.overdraft),
+        );
         for part in ["claim", "overdraft"] {
             rows.insert(format!("{part} of account {id}"), describe_totals(Totals::default()));
         }

@@ -5,7 +5,7 @@ use super::Difference;
 use serde_json::Value;
 use std::cmp::Ordering;
 use std::collections::VecDeque;
-use strongroom_projections::{Projection, QueryError, PROJECTIONS, Row, View};
+use strongroom_projections::{PROJECTIONS, Projection, QueryError, Row, View};
 
 /// How many rows of each read model are in memory at a time.
 const PAGE_ROWS: u32 = 500;

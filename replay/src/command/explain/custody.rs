@@ -212,7 +212,8 @@ impl CustodyStory {
             }
             SignerEvent::Released(_) => format!("A quorum ended the quarantine of signer {id}."),
             SignerEvent::OfflineSessionCompleted(completed_session) => {
-                let custodians = listed(completed_session.custodians.iter().map(|id| narrator.user(*id)));
+                let custodians =
+                    listed(completed_session.custodians.iter().map(|id| narrator.user(*id)));
                 format!(
                     "Offline session {}: {custodians} unlocked signer {id} on {}.",
                     completed_session.number, completed_session.at
@@ -253,9 +254,10 @@ impl CustodyStory {
             TransferEvent::Failed(_)
             | TransferEvent::AttemptsExpired(_)
             | TransferEvent::CanceledOnChain(_)
-            | TransferEvent::Stopped(_) => {
-                self.moves.remove(&id).then(|| format!("Internal transfer {id} ended, and moved nothing."))
-            }
+            | TransferEvent::Stopped(_) => self
+                .moves
+                .remove(&id)
+                .then(|| format!("Internal transfer {id} ended, and moved nothing.")),
             _ => None,
         }
     }

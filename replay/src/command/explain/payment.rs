@@ -26,7 +26,9 @@ impl PaymentNarrator<'_> {
     pub(super) fn transfer(&self, event: &TransferEvent) -> String {
         match event {
             TransferEvent::Requested(requested) => self.request(requested),
-            TransferEvent::InternalRequested(requested) => self.internal_transfer(&requested.internal),
+            TransferEvent::InternalRequested(requested) => {
+                self.internal_transfer(&requested.internal)
+            }
             TransferEvent::BatchFormed(formed) => self.batch(formed),
             TransferEvent::Batched(Batched { batch }) => format!(
                 "A batch pays it together with others, so the fees below are its share. For the \
@@ -353,7 +355,9 @@ impl PaymentNarrator<'_> {
             WalletEvent::ReservationRestored(restored) if restored.transfer == transfer => {
                 format!("What {wallet} had spent is reserved again.")
             }
-            WalletEvent::TransferPosted(transfer_posted) if transfer_posted.transfer == transfer => {
+            WalletEvent::TransferPosted(transfer_posted)
+                if transfer_posted.transfer == transfer =>
+            {
                 let heading = format!("An internal transfer of {wallet} was booked:");
                 self.narrator.journal(heading, transfer_posted.asset, &transfer_posted.entries)
             }

@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     Command, Event, FreezeId, Head, Intent, ProposalId, RecordedEvent, State, Stream, TransferId,
     Txid,
+    approval_message::{self, ListedProposal, ProposalContext, Vote},
     freeze::FreezeEvent,
     proposal::{Opened, ProposalEvent, Subject, Votes},
     screening::{ScreeningAuthor, ScreeningEvent, ScreeningSubject, ScreeningVerdict},
     screening_status,
-    approval_message::{self, ListedProposal, ProposalContext, Vote},
     transfer::{AttemptFound, AttemptSigned, Transfer, TransferEvent},
 };
 
@@ -51,7 +51,10 @@ impl Story for TransferStory {
             {
                 let fact =
                     Fact::new(ChapterTitle::Approval, event, &narrator.proposal(proposal_event));
-                return Some(Fact { approval_message: self.approval_message(narrator, proposal_event), ..fact });
+                return Some(Fact {
+                    approval_message: self.approval_message(narrator, proposal_event),
+                    ..fact
+                });
             }
             (Stream::Account(id), Event::Account(event)) => {
                 (ChapterTitle::Transaction, payment.account(id, event)?)
@@ -185,7 +188,8 @@ impl TransferStory {
             FreezeEvent::Lifted(lifted) => self.frozen_by.remove(&lifted.freeze),
             FreezeEvent::Set(set) => {
                 let payers = intent.payers().into_iter();
-                let mut active_accounts = payers.filter_map(|id| state.accounts.get(&id)?.active().ok());
+                let mut active_accounts =
+                    payers.filter_map(|id| state.accounts.get(&id)?.active().ok());
                 active_accounts.any(|account| set.scope.covers(intent, account.client))
                     && self.frozen_by.insert(set.freeze)
             }
@@ -238,7 +242,10 @@ fn describe_screening(event: &ScreeningEvent) -> String {
     };
     let author = match &result.author {
         ScreeningAuthor::Server { until, signed } => {
-            format!("Signed by service account {}, and counted until {until}.", signed.service_account)
+            format!(
+                "Signed by service account {}, and counted until {until}.",
+                signed.service_account
+            )
         }
         ScreeningAuthor::Officers { proposal } => {
             format!("Compliance officers decided this by hand: proposal {proposal}.")

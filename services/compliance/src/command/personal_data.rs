@@ -132,7 +132,10 @@ impl DataCommand {
             Self::Export { subject, user, out } => export(&config()?, *subject, *user, out, say),
             Self::Erase { subject, law } => {
                 let store = config()?.store(None)?;
-                ensure!(store.private.client_of(*subject)?.is_some(), "there is no data of {subject}");
+                ensure!(
+                    store.private.client_of(*subject)?.is_some(),
+                    "there is no data of {subject}"
+                );
                 request_erasure(&store, *subject, law)?;
                 say.text("the server erases it within a minute\n")
             }
@@ -233,7 +236,8 @@ impl CarryOut {
         let log_copy = config.log_copy()?;
         let private_store = config.store(Some(&log_copy))?.private;
         let now = clock::now();
-        log_copy.read(|state| order.carry_out(&private_store, state, &signatures, &self.out, now))?;
+        log_copy
+            .read(|state| order.carry_out(&private_store, state, &signatures, &self.out, now))?;
         say.text("done\n")
     }
 }

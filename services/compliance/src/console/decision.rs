@@ -23,12 +23,12 @@ use strongroom_console::{
 use strongroom_domain::{
     Bytes, Digest, ProposalId, State, Timestamp, UserId,
     approval_key::VoteEvidence,
+    approval_message::{self, Vote},
     can_vote,
     deposit::HeldOutcome,
     proposal::{Subject, Votes},
     proposal_context,
     screening::{ScreeningCheck, ScreeningSubject},
-    approval_message::{self, Vote},
     subjects::Purpose,
 };
 use uuid::Uuid;
@@ -141,7 +141,8 @@ fn is_about(votes: &Votes, about: &ScreeningSubject) -> bool {
 /// Finds what this server has proposed about a payment. The approval message comes from its own verified copy of the log.
 fn proposed_decision(officer: &Officer, about: &ScreeningSubject) -> Option<ProposedDecision> {
     let service_account = officer.site.custody.service_account();
-    let own_ids = (service_account, ProposalId(Uuid::nil()))..=(service_account, ProposalId(Uuid::max()));
+    let own_ids =
+        (service_account, ProposalId(Uuid::nil()))..=(service_account, ProposalId(Uuid::max()));
     let me = officer.user.to_string();
     officer.site.custody.read(|state| {
         let (id, votes) = state.open_proposals.range(own_ids).find_map(|(_, id)| {
@@ -224,7 +225,8 @@ fn read_findings(
     let mut similar = Vec::new();
     let mut checks = Vec::new();
     for (check, commitment) in &payment.checks {
-        let record = commitment.map(|commitment| site.store.private.find(commitment)).transpose()?;
+        let record =
+            commitment.map(|commitment| site.store.private.find(commitment)).transpose()?;
         // Cases have pages of their own, for the users who are assigned to them.
         let record = record.flatten().filter(|record| record.head.purpose != Purpose::Case);
         let content = record.map(|record| record.content).unwrap_or_default();

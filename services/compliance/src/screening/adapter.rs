@@ -46,7 +46,10 @@ impl ScreeningService for Adapter {
             let response = serde_json::from_slice::<ServiceResponse>(&raw);
             // The error would quote the response, which can name people.
             let wrong = |_quotes| {
-                Unavailable(format!("{} must respond with `level` and `categories` in JSON", self.name))
+                Unavailable(format!(
+                    "{} must respond with `level` and `categories` in JSON",
+                    self.name
+                ))
             };
             let ServiceResponse { level, categories } = response.map_err(wrong)?;
             Ok(Finding { level, categories, raw })
@@ -79,7 +82,9 @@ pub(super) async fn post(
         return Err(Unavailable(format!("{host} responds with {}", response.status())));
     }
     let body = read_body(response, MAX_RESPONSE_BYTES).await.map_err(failed)?;
-    body.ok_or_else(|| Unavailable(format!("{host} responds with more than {MAX_RESPONSE_BYTES} bytes")))
+    body.ok_or_else(|| {
+        Unavailable(format!("{host} responds with more than {MAX_RESPONSE_BYTES} bytes"))
+    })
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ use strongroom_domain::{
     screening_status,
     subjects::Purpose,
 };
-use strongroom_worker::{Job, Log as _, Next, StepError, StateReason, Wakeup};
+use strongroom_worker::{Job, Log as _, Next, StateReason, StepError, Wakeup};
 
 /// A service that knows something about addresses, deposits or people. Each is one file.
 pub trait ScreeningService: Send + Sync {
@@ -204,8 +204,10 @@ impl Job for Screening {
             Record::new(subject, Purpose::TravelRule, Kind::Finding, now, content.join(&b'\n'));
         // Not under the general topic: that is read for each payment, and there will be many findings.
         let topic = topic_of(about);
-        let record =
-            self.store.run(move |store| store.private.add_about(topic, client, &record, now)).await?;
+        let record = self
+            .store
+            .run(move |store| store.private.add_about(topic, client, &record, now))
+            .await?;
         // After a reorg, another payment can be in the deposit's place. The findings aren't about that one, so
         // the next step asks again.
         let after = self.custody.read(|state| ScreenedPayment::from_state(state, about));
@@ -219,7 +221,13 @@ impl Job for Screening {
         };
         let until = now.plus_seconds(RESULT_VALIDITY_S);
         self.custody
-            .record_verdict(about.clone(), ScreeningCheck::Service(name), verdict, Some(record), until)
+            .record_verdict(
+                about.clone(),
+                ScreeningCheck::Service(name),
+                verdict,
+                Some(record),
+                until,
+            )
             .await?;
         Ok(Next::Continue)
     }

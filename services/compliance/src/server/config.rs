@@ -174,7 +174,8 @@ impl Config {
     pub(crate) fn store(&self, log: Option<&VerifiedLog>) -> Result<ComplianceStore> {
         let erased = log.map(|log| log.read(|state| state.subjects.erased().collect()));
         let tables = open_tables(&self.private()?)?;
-        let private_store = Store::open(tables, self.wrapping()?, erased.unwrap_or_default(), clock::now());
+        let private_store =
+            Store::open(tables, self.wrapping()?, erased.unwrap_or_default(), clock::now());
         Ok(ComplianceStore::open(private_store, &self.directory()?)?)
     }
 }

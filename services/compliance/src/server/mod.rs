@@ -75,7 +75,8 @@ async fn run(config: &Config, log_watch: &LogWatch<'_>, site: Site) -> Result<()
     let mut worker = log_watch.start().await.map_err(failed)?;
     worker.start(Lists { custody: custody.clone(), directory, download });
     worker.start(PersonalDataJob { custody: custody.clone(), store: store.clone() });
-    let new_names = worker.start(NameWatch { custody: custody.clone(), index, store: store.clone() });
+    let new_names =
+        worker.start(NameWatch { custody: custody.clone(), index, store: store.clone() });
     worker.start(Screening { custody: custody.clone(), store: store.clone(), services });
     let (stop, stopping) = watch::channel(false);
     let mut serving = JoinSet::new();

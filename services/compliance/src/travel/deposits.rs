@@ -138,7 +138,9 @@ impl TravelRuleService {
         self.note(payment.client, mailbox, Message::Matched { inquiry: inquiry_number, deposit })
             .await?;
         let purpose = Purpose::TravelRule;
-        self.store.run(move |store| store.private.file(mailbox, purpose, &related, deposit.0)).await?;
+        self.store
+            .run(move |store| store.private.file(mailbox, purpose, &related, deposit.0))
+            .await?;
         Ok(true)
     }
 

@@ -15,7 +15,7 @@ use strongroom_domain::{
     subjects::Purpose,
 };
 use strongroom_sanctions::Name;
-use strongroom_worker::{Next, StepError, StateReason};
+use strongroom_worker::{Next, StateReason, StepError};
 
 /// The longest number of a message, and the longest text at the end of a URL.
 const MAX_ID_BYTES: usize = 100;
@@ -144,7 +144,8 @@ impl TravelRuleService {
             return self.forget_inquiries(mailbox, &messages).await;
         }
         let reason = format!("an institution asks about payments to {address} on {network}");
-        let action = "see the compliance server's page /messages: admit the institution, or respond";
+        let action =
+            "see the compliance server's page /messages: admit the institution, or respond";
         Ok(Next::Wait(StateReason::new(reason).alert(Role::Compliance, action)))
     }
 

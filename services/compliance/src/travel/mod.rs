@@ -9,21 +9,21 @@
 
 mod address;
 mod deposits;
-mod store;
 mod inbox;
 mod ivms101;
 mod job;
-mod trp_client;
+mod store;
 mod transfers;
 mod trp;
+mod trp_client;
 
 pub use address::{Ids, NoTravelAddress, TravelAddress};
-pub use store::{Paid, PayeeRequest, Question};
 pub use inbox::TrpReply;
 pub use ivms101::{Institution, Ivms101Error};
 pub use job::Task;
-pub use trp_client::{TrpClient, key_of};
+pub use store::{Paid, PayeeRequest, Question};
 pub use trp::{Identifiers, VERSION};
+pub use trp_client::{TrpClient, key_of};
 
 use crate::{
     ComplianceStore, CustodyClient, NameIndex,
@@ -49,7 +49,7 @@ use strongroom_domain::{
     transfer::Transfer,
 };
 use strongroom_service::clock;
-use strongroom_worker::{Log as _, Next, StepError, StateReason};
+use strongroom_worker::{Log as _, Next, StateReason, StepError};
 use tokio::sync::Mutex;
 use uuid::Uuid;
 

@@ -17,9 +17,9 @@ use serde_json::Value;
 use strongroom_chains::{messages, min_payment};
 use strongroom_domain::{
     Address, Amount, Asset, ClientId, Digest, Network, State, SubjectId, Timestamp, TransferId,
+    approval_message,
     policy::Label,
     screening::{AddressOwnershipProof, ScreeningSubject},
-    approval_message,
 };
 use strongroom_follower::VerifiedLog;
 use strongroom_service::clock;

@@ -3,9 +3,10 @@
 
 use super::{
     Holder, Message, Payee, Received, StoredMessage, TASKS, Task, TravelAddress, TravelRuleService,
-    store::open_transfer,
     ivms101::{self, PaymentParty},
-    rules, transaction,
+    rules,
+    store::open_transfer,
+    transaction,
     trp::{Inquiry, TrpMessage, amount_json, asset_json},
 };
 use crate::{
@@ -20,13 +21,13 @@ use strongroom_domain::{
     governance::Role,
     policy::Label,
     screening::{
-        AddressOwnershipProof, ScreeningResult, Party, ScreeningAuthor, ScreeningCheck, ScreeningSubject,
-        ScreeningVerdict,
+        AddressOwnershipProof, Party, ScreeningAuthor, ScreeningCheck, ScreeningResult,
+        ScreeningSubject, ScreeningVerdict,
     },
     subjects::Purpose,
     transfer::{ClosedTransfer, Transfer},
 };
-use strongroom_worker::{Next, StepError, StateReason};
+use strongroom_worker::{Next, StateReason, StepError};
 
 /// The messages from the institution with this TLS key about a transfer or an inquiry, each with its record's
 /// commitment.
@@ -131,8 +132,13 @@ impl TravelRuleService {
         let check = ScreeningCheck::Ownership;
         match payee(messages) {
             Some((record, Payee { holder: Holder::Payee, .. })) => {
-                self.record_verdict(about, check, ScreeningVerdict::Waiting(Party::Human), Some(record))
-                    .await
+                self.record_verdict(
+                    about,
+                    check,
+                    ScreeningVerdict::Waiting(Party::Human),
+                    Some(record),
+                )
+                .await
             }
             Some((record, Payee { holder: Holder::Institution(_) | Holder::Contact(_), .. })) => {
                 self.record_verdict(about, check, ScreeningVerdict::Clear, Some(record)).await
@@ -146,7 +152,8 @@ impl TravelRuleService {
                     ScreeningSubject::Address { network, address, client: payment.client };
                 match (self.valid_proof(&own_address), self.newest(&about, &check)) {
                     (Some(proof), Some(_)) => {
-                        self.record_verdict(about, check, ScreeningVerdict::Clear, proof.record).await
+                        self.record_verdict(about, check, ScreeningVerdict::Clear, proof.record)
+                            .await
                     }
                     (_, _) => self.record_proof(own_address, messages).await,
                 }
@@ -171,7 +178,9 @@ impl TravelRuleService {
         let check = ScreeningCheck::Ownership;
         let Some((record, proof)) = proof.filter(|(_, proof)| self.now() < valid_until(proof))
         else {
-            return self.record_verdict(about, check, ScreeningVerdict::Waiting(Party::Client), None).await;
+            return self
+                .record_verdict(about, check, ScreeningVerdict::Waiting(Party::Client), None)
+                .await;
         };
         let author = ScreeningAuthor::Server {
             until: valid_until(&proof),
@@ -210,7 +219,12 @@ impl TravelRuleService {
         let Some((record, payee)) = payee(&transfer.messages) else {
             let verdict = ScreeningVerdict::Waiting(Party::Client);
             return self
-                .record_verdict(ScreeningSubject::Transfer(id), ScreeningCheck::TravelRule, verdict, None)
+                .record_verdict(
+                    ScreeningSubject::Transfer(id),
+                    ScreeningCheck::TravelRule,
+                    verdict,
+                    None,
+                )
                 .await;
         };
         let person = payee.person.clone();
@@ -218,7 +232,9 @@ impl TravelRuleService {
         if payee.holder != Holder::Client
             && !self.store.run(move |_| names.matches(&person)).await?.is_empty()
         {
-            return self.record_transfer_verdict(id, ScreeningVerdict::Waiting(Party::Human), record).await;
+            return self
+                .record_transfer_verdict(id, ScreeningVerdict::Waiting(Party::Human), record)
+                .await;
         }
         match &payee.holder {
             // No counterparty VASP is involved, so nobody else must know.
@@ -230,7 +246,11 @@ impl TravelRuleService {
                 else {
                     // Officers must admit the institution first.
                     return self
-                        .record_transfer_verdict(id, ScreeningVerdict::Waiting(Party::Human), record)
+                        .record_transfer_verdict(
+                            id,
+                            ScreeningVerdict::Waiting(Party::Human),
+                            record,
+                        )
                         .await;
                 };
                 let payee =
@@ -295,7 +315,8 @@ impl TravelRuleService {
         let &CheckedTransfer { id, ref payment, decimals, mailbox, .. } = transfer;
         let ReachablePayee { record, travel_address, counterparty, .. } = &payee;
         let client = payment.client;
-        let (known_as, _) = self.store.run(move |store| people(&store.private, client.into())).await?;
+        let (known_as, _) =
+            self.store.run(move |store| people(&store.private, client.into())).await?;
         let incomplete = |reason: String| {
             let action = "complete the data of the client or of whoever is paid: `strongroom-compliance \
                           data add`, `strongroom-compliance travel payee`";
@@ -429,7 +450,9 @@ impl TravelRuleService {
             // After a crash, the same message is sent again with the same number.
             let request = Digest::sha256(body.to_string().as_bytes()).to_string();
             self.send(tls_key, &callback, &request, &body).await?;
-            if let Some(client) = self.store.run(move |store| store.private.client_of(mailbox)).await? {
+            if let Some(client) =
+                self.store.run(move |store| store.private.client_of(mailbox)).await?
+            {
                 self.note(client, mailbox, Message::Sent { about, body }).await?;
             }
         }

@@ -80,7 +80,8 @@ impl TrpClient {
         let status = response.status();
         let bytes =
             read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| unavailable(&error))?;
-        let bytes = bytes.ok_or_else(|| StepError::Failed("the response is too long".to_owned()))?;
+        let bytes =
+            bytes.ok_or_else(|| StepError::Failed("the response is too long".to_owned()))?;
         if status.is_success() {
             return Ok(serde_json::from_slice(&bytes).unwrap_or_default());
         }

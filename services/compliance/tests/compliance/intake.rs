@@ -142,7 +142,11 @@ impl IntakeServer {
             (VIEWER, Role::Viewer, None),
             (PAYEES_ONLY, Role::Initiator, Some(label("store-payee"))),
         ] {
-            vasp.ledger.lock().await.enroll_service_account(service_account_id(number), role, scope);
+            vasp.ledger.lock().await.enroll_service_account(
+                service_account_id(number),
+                role,
+                scope,
+            );
         }
         vasp.catch_up().await;
         let directory = vasp.directory.path().to_owned();
@@ -222,8 +226,11 @@ async fn a_new_client_is_stored_once_and_admitted() {
     assert_eq!(intake.post(NEW_CLIENT, "person", &person("Other, Name")).await.0, 422);
     assert_eq!(people(&intake.vasp.private, NEW_CLIENT.into()).unwrap().0.len(), 1);
     let service_account = service_account_id(ACCOUNTING);
-    let noted =
-        AccessLogEntry::Stored { service_account, subject: NEW_CLIENT.into(), purpose: Purpose::Identity };
+    let noted = AccessLogEntry::Stored {
+        service_account,
+        subject: NEW_CLIENT.into(),
+        purpose: Purpose::Identity,
+    };
     assert_eq!(intake.vasp.access_log(), [noted]);
 }
 

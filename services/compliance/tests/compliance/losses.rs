@@ -22,7 +22,7 @@ enum Lost {
 
 /// What gets lost, over and over. Irregular, so that no step fails at the same place each time.
 const LOST: [Lost; 7] = {
-    use Lost::{Response, Nothing, Request};
+    use Lost::{Nothing, Request, Response};
     [Request, Response, Nothing, Response, Nothing, Request, Nothing]
 };
 /// After so many calls nothing gets lost any more.

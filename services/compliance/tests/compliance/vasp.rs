@@ -47,7 +47,9 @@ use strongroom_domain::{
         ScreeningOutcome, TravelRules,
     },
     proposal::{ProposedScreening, SetClientStatus, Subject},
-    screening::{ScreeningResult, ScreeningCheck, ScreeningEvent, ScreeningSubject, ScreeningVerdict},
+    screening::{
+        ScreeningCheck, ScreeningEvent, ScreeningResult, ScreeningSubject, ScreeningVerdict,
+    },
     subjects::Purpose,
     transfer::Transfer,
 };
@@ -225,15 +227,17 @@ impl VaspServers {
         let sign = |text: &str| Ok::<_, String>(sign(&key_of(SERVER.0), text));
         let service_account = SERVER;
         let sign = Arc::new(sign);
-        let settings = ConnectionSettings { data: data.clone(), server, genesis, service_account, sign };
+        let settings =
+            ConnectionSettings { data: data.clone(), server, genesis, service_account, sign };
         let custody =
             CustodyClient::open(CustodyConnection::open(settings).unwrap(), &data).unwrap();
 
         let tables = open_tables(&LogLocation::Sqlite(data.join("private.db"))).unwrap();
         let tables = Box::new(LossyTables(tables, losses.clone()));
         let wrapping = Arc::new(WrappingPassphrase::new(Secret::new(PASSPHRASE.to_vec())));
-        let store = ComplianceStore::open(Store::open(tables, wrapping, Vec::new(), clock()), &data)
-            .unwrap();
+        let store =
+            ComplianceStore::open(Store::open(tables, wrapping, Vec::new(), clock()), &data)
+                .unwrap();
         let private_store = Arc::clone(&store.private);
         let person = Person { names: vec![client.to_owned()], ..Person::default() };
         let record =
@@ -273,7 +277,17 @@ impl VaspServers {
         // Tests run the job themselves.
         let (tasks, _) = mpsc::unbounded_channel();
         tokio::spawn(serve(listener, job.clone(), tasks, stopping));
-        Self { ledger, known_as, certificate, private: private_store, custody, job, losses, directory, _stop: stop }
+        Self {
+            ledger,
+            known_as,
+            certificate,
+            private: private_store,
+            custody,
+            job,
+            losses,
+            directory,
+            _stop: stop,
+        }
     }
 
     pub(crate) fn store(&self) -> &ComplianceStore {
@@ -426,7 +440,9 @@ impl VaspServers {
         let ledger = self.ledger.lock().await;
         let events = ledger.history.iter().flat_map(|recorded| &recorded.events);
         let results = events.filter_map(|(_, event)| {
-            let Event::Screening(ScreeningEvent::ScreeningResult(result)) = event else { return None };
+            let Event::Screening(ScreeningEvent::ScreeningResult(result)) = event else {
+                return None;
+            };
             Some(result.clone())
         });
         results.collect()

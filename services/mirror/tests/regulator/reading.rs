@@ -96,7 +96,8 @@ fn an_answer_for_an_earlier_entry_is_the_one_given_then() {
         let (exit_code, output) = then.reads(&now.pairs[..size], &[]);
         assert_eq!(exit_code, 0, "{output}");
         let at = ["--at", &size.to_string()];
-        let projections = PROJECTIONS.iter().map(|projection| format!("projections.{}", projection.name));
+        let projections =
+            PROJECTIONS.iter().map(|projection| format!("projections.{}", projection.name));
         for view in VIEWS.map(str::to_owned).into_iter().chain(projections) {
             let sql = format!("SELECT * FROM {view}");
             assert_eq!(now.asks(&sql, &at), then.asks(&sql, &[]), "{view} at {size}");
@@ -215,7 +216,8 @@ fn each_movement_shows_the_newest_answer_of_each_check() {
     let mirror = Mirror::new();
     assert_eq!(mirror.reads(&mirror.pairs, &[]).0, 0);
     let database = mirror.database.rsplit('/').next().unwrap();
-    let transfer = "(SELECT transaction FROM projections.transfers ORDER BY position LIMIT 1), NULL";
+    let transfer =
+        "(SELECT transaction FROM projections.transfers ORDER BY position LIMIT 1), NULL";
     let deposit = "NULL, (SELECT deposit FROM projections.deposits ORDER BY position LIMIT 1)";
     for (row, (about, check, verdict)) in (1..).zip([
         (transfer, "travel-rule", "waiting"),

@@ -17,7 +17,7 @@ use strongroom_domain::{
     transfer::{Confirmed, Transfer},
 };
 use strongroom_rpc::{ScanResult, TransactionStatus, WalletScan};
-use strongroom_worker::{Log as _, Next, StepError, StateReason, after};
+use strongroom_worker::{Log as _, Next, StateReason, StepError, after};
 
 /// The most blocks after a discrepancy that are read before the observer agrees about it.
 const MAX_BLOCKS_SINCE_DISCREPANCY: u64 = 10_000;
@@ -304,7 +304,8 @@ impl BalancesMemory {
         let reason = format!("money moved on {network} without an entry in the log: {named_gaps}");
         // Other gaps are another alert, so that users hear of each.
         let fingerprint = Digest::sha256(gaps.concat().as_bytes());
-        with_alert(StateReason::new(reason)).shared(format!("balances on {network} ({fingerprint})"))
+        with_alert(StateReason::new(reason))
+            .shared(format!("balances on {network} ({fingerprint})"))
     }
 }
 

@@ -56,7 +56,10 @@ impl Chain {
     }
 
     /// Returns the highest block with so many confirmations. `None` if the chain is shorter.
-    pub(super) async fn confirmed_height(&self, confirmations: u32) -> Result<Option<u64>, StepError> {
+    pub(super) async fn confirmed_height(
+        &self,
+        confirmations: u32,
+    ) -> Result<Option<u64>, StepError> {
         Ok(self.tip_height().await?.saturating_add(1).checked_sub(confirmations.into()))
     }
 

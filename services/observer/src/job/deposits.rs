@@ -9,7 +9,7 @@ use strongroom_domain::{
     deposit::{Deposit, DepositOrigin, DepositSeen},
     fact_content, is_from_unrecorded_payment,
 };
-use strongroom_worker::{Next, StepError, StateReason};
+use strongroom_worker::{Next, StateReason, StepError};
 
 /// The most blocks that one step reads.
 const MAX_BLOCKS_PER_STEP: usize = 50;
@@ -132,7 +132,8 @@ impl Observer {
         id: DepositId,
         memory: &mut ObserverMemory,
     ) -> Result<Next, StepError> {
-        let Some(deposit) = self.custody.read(|state| self.confirmed_deposit(state, chain, id)) else {
+        let Some(deposit) = self.custody.read(|state| self.confirmed_deposit(state, chain, id))
+        else {
             return Ok(Next::Done);
         };
         if memory.confirmed_content != Some(deposit.content) {
@@ -147,11 +148,20 @@ impl Observer {
         }
         self.agree(AttestedFact::Deposit(id), deposit.content);
         // The item stays while the deposit waits, so that its block isn't read again each minute.
-        Ok(if deposit.is_credited { Next::Done } else { Next::Wait(StateReason::new("its credit")) })
+        Ok(if deposit.is_credited {
+            Next::Done
+        } else {
+            Next::Wait(StateReason::new("its credit"))
+        })
     }
 
     /// Returns the deposit if the log calls it final. If the log calls it undone, its block is read again.
-    fn confirmed_deposit(&self, state: &State, chain: &Chain, id: DepositId) -> Option<ConfirmedDeposit> {
+    fn confirmed_deposit(
+        &self,
+        state: &State,
+        chain: &Chain,
+        id: DepositId,
+    ) -> Option<ConfirmedDeposit> {
         let deposit = state.deposits.get(&id)?;
         match deposit {
             Deposit::PendingScreening { seen, .. } | Deposit::Credited(seen)
@@ -217,7 +227,8 @@ fn mismatch(
         ..on_chain.clone()
     };
     // A Bitcoin node without an index can't tell the source addresses. Then the log claims nothing, and compliance asks users.
-    let claims_no_source_addresses = recorded.source_addresses.is_none() && network.funds().has_utxos();
+    let claims_no_source_addresses =
+        recorded.source_addresses.is_none() && network.funds().has_utxos();
     if recorded.block != on_chain.block {
         Some("has another hash")
     } else if *recorded != expected {
@@ -225,7 +236,9 @@ fn mismatch(
     } else if claims_no_source_addresses || recorded.source_addresses == on_chain.source_addresses {
         None
     } else if on_chain.source_addresses.is_none() {
-        Some("has it from source addresses that this node can't tell: it needs an index of transactions")
+        Some(
+            "has it from source addresses that this node can't tell: it needs an index of transactions",
+        )
     } else {
         Some("has it from other source addresses")
     }
@@ -262,7 +275,10 @@ mod tests {
             DepositSeen { amount: Amount::new(6), ..deposit() },
             DepositSeen { origin: DepositOrigin::Coinbase, ..deposit() },
             DepositSeen { block: BlockRef { height: 7, hash: "08".into() }, ..deposit() },
-            DepositSeen { source_addresses: Some(["harmless".parse().unwrap()].into()), ..deposit() },
+            DepositSeen {
+                source_addresses: Some(["harmless".parse().unwrap()].into()),
+                ..deposit()
+            },
             DepositSeen { source_addresses: None, ..deposit() },
         ] {
             assert!(

@@ -33,7 +33,7 @@ use strongroom_domain::{
     governance::Role,
 };
 use strongroom_rpc::ChainNode;
-use strongroom_worker::{Job, Log as _, Next, StepError, StateReason, Wakeup, Worker, after};
+use strongroom_worker::{Job, Log as _, Next, StateReason, StepError, Wakeup, Worker, after};
 use tokio::sync::mpsc;
 
 /// The observer signs at most once in so many poll intervals, so that one entry of the log covers many deposits.

@@ -12,7 +12,7 @@ use strongroom_domain::{
     wallet::ConflictKey,
 };
 use strongroom_rpc::{Inclusion, TransactionStatus};
-use strongroom_worker::{Next, StepError, StateReason};
+use strongroom_worker::{Next, StateReason, StepError};
 
 /// A transfer under way is looked up once in so many poll intervals.
 const POLLS_PER_LOOK: u32 = 5;

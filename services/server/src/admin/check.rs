@@ -113,7 +113,8 @@ async fn check_all(config: &Config, list: &mut Checklist<'_, '_>) -> Result<()> 
         }
     }
     if let Some(origin) = &config.sign_in.origin {
-        let response = fetch(&format!("{origin}/healthz")).await.map(|_| format!("{origin} responds"));
+        let response =
+            fetch(&format!("{origin}/healthz")).await.map(|_| format!("{origin} responds"));
         list.advise("origin", response.context("try it from a laptop, and look at the proxy"))?;
     }
     list.advise("disk", free_space(&config.data))?;

@@ -114,7 +114,9 @@ impl UserSpec {
             bail!("can't use the enrollment file of {name}: it is a signer's");
         };
         if self.id.is_some() || self.invitation.is_some() {
-            bail!("can't use the enrollment file of {name}: it has `id` and `invitation`, so leave these out");
+            bail!(
+                "can't use the enrollment file of {name}: it has `id` and `invitation`, so leave these out"
+            );
         }
         self.id = Some(approver.id);
         self.invitation = Some(approver.invitation_sha256);

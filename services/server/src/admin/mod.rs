@@ -2,6 +2,7 @@
 //!
 //! Secrets come from files, because arguments and the environment are visible to other users.
 
+mod backtest;
 mod backup;
 mod check;
 mod config_file;
@@ -12,7 +13,6 @@ mod identity;
 mod ledger;
 mod log;
 mod policy;
-mod backtest;
 mod report;
 mod rescan;
 mod reserves;

@@ -10,7 +10,7 @@ use strongroom_cli::{
     policy_file,
 };
 
-use super::{ServerConfigFile, log, backtest::backtest};
+use super::{ServerConfigFile, backtest::backtest, log};
 
 #[derive(Subcommand)]
 pub(crate) enum PolicyCommand {
@@ -66,11 +66,7 @@ impl PolicyAndLog {
                 return Ok(());
             }
             differing += 1;
-            say.text(&format!(
-                "{}\n    {}\n",
-                result.request,
-                result.differences.join("\n    ")
-            ))
+            say.text(&format!("{}\n    {}\n", result.request, result.differences.join("\n    ")))
         })?;
         say.text(&format!(
             "{differing} of {requests} requests up to entry {} would have gone another way\n",

@@ -126,7 +126,10 @@ impl TokenIssue {
         let user = self.user;
         let governance = read_governance(config)?;
         let active_governance = governance.in_force()?;
-        let service_account = active_governance.service_accounts.get(&user).map(|service_account| &service_account.roles);
+        let service_account = active_governance
+            .service_accounts
+            .get(&user)
+            .map(|service_account| &service_account.roles);
         let governance_roles =
             active_governance.users.get(&user).map(|user| &user.roles).or(service_account);
         if governance_roles.is_some_and(|governance_roles| roles.is_subset(governance_roles)) {

@@ -203,7 +203,8 @@ impl ProxiedServer {
         let proposal = text("proposal");
         let ada = self.home.token("ada");
         let approval = self.server.get(&ada, &format!("/approvals/{proposal}")).await.body;
-        let (_, end) = approval["approval_message"].as_str().unwrap().rsplit_once("entry ").unwrap();
+        let (_, end) =
+            approval["approval_message"].as_str().unwrap().rsplit_once("entry ").unwrap();
         let position: u64 = end.split(' ').next().unwrap().parse().unwrap();
         let path = format!("/events?limit=1&after={}", position - 1);
         let entry = self.server.get(&ada, &path).await.body;
@@ -316,9 +317,7 @@ async fn an_auto_approver_signs_nothing_if_the_server_lies() {
             3 => proxied.show(&approval_path, &withdrawal.approval_naming(&honest.entry)),
             4 => proxied.show(&approval_path, &honest.approval),
             // The auto-approver wants to reject, and gets the text that approves.
-            5 => {
-                proxied.show(&message_path(&withdrawal.proposal, "reject"), &withdrawal.approval)
-            }
+            5 => proxied.show(&message_path(&withdrawal.proposal, "reject"), &withdrawal.approval),
             // A false approval message and its entry shall make the auto-approver reject a true order, with the true approval message.
             _ => {
                 proxied.show(&withdrawal.entry_path, &withdrawal.false_entry());

@@ -220,7 +220,11 @@ async fn a_connection_that_sends_half_a_request_or_nothing_is_closed() {
         let mut response = String::new();
         // Ends only when the server closes.
         stream.read_to_string(&mut response).await.unwrap();
-        assert_eq!(response.contains("200 OK"), sent.starts_with(responded), "{sent:?}: {response}");
+        assert_eq!(
+            response.contains("200 OK"),
+            sent.starts_with(responded),
+            "{sent:?}: {response}"
+        );
     }))
     .await;
     server.stop().await;

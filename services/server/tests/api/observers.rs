@@ -8,14 +8,13 @@ use serde_json::{Value, json};
 use strongroom_commands::Bus;
 use strongroom_commands_testkit::{BusExt as _, TestWallet};
 use strongroom_domain::{
-    AccountId, Bytes, DepositId, Digest, LogId, Network, UserId, WalletId,
+    AccountId, Bytes, DepositId, Digest, LogId, Network, UserId, WalletId, approval_message,
     attestation::{Attestation, AttestedFact, MAX_FACTS},
     deposit::{BlockRef, DepositSeen},
     fact_content,
     governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange},
     policy::Cleared,
     screening::ScreeningCheck,
-    approval_message,
 };
 use strongroom_domain_testkit::genesis::rule;
 use strongroom_follower::AskError;
@@ -179,7 +178,8 @@ async fn the_longest_attestation_reaches_the_rules() {
         signature: Bytes(vec![0; 64]),
     };
     let body = json!({ "attestation": { "facts": facts, "signed": signed } });
-    let response = server.service_account(OBSERVER, SEED).post("/api/v1/attestations", "k", &body).await;
+    let response =
+        server.service_account(OBSERVER, SEED).post("/api/v1/attestations", "k", &body).await;
     assert_refused(response, "the log doesn't say");
     server.stop().await;
 }

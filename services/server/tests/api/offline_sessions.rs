@@ -10,10 +10,9 @@ use ed25519_dalek::Signer as _;
 use serde_json::{Value, json};
 use std::time::Duration;
 use strongroom_domain::{
-    Bytes, Digest, Head, LogId, Position, Timestamp, UserId,
+    Bytes, Digest, Head, LogId, Position, Timestamp, UserId, approval_message,
     policy::Label,
     signer::{self, OfflineSessionCompleted},
-    approval_message,
 };
 use strongroom_transport::codes::{AnimatedQr, Content};
 use uuid::Uuid;
@@ -60,7 +59,8 @@ fn completed_session(home: &ServerHome, head: Head) -> Value {
         signature: Bytes::default(),
     };
     let log: LogId = origin(home).strip_prefix("strongroom/").unwrap().parse().unwrap();
-    let signature = seeded(110).sign(approval_message::offline_session(log, &completed_session).as_bytes());
+    let signature =
+        seeded(110).sign(approval_message::offline_session(log, &completed_session).as_bytes());
     completed_session.signature = Bytes(signature.to_bytes().to_vec());
     serde_json::to_value(completed_session).unwrap()
 }
@@ -86,7 +86,11 @@ async fn a_medium_begins_after_the_last_recorded_offline_session() {
     refused.is_problem(422, "refused/offline-session-invalid");
     let responses = completed_session(&home, head);
     let recorded = server.post(&ian, "/offline-sessions", "w", &responses).await;
-    assert_eq!((recorded.status, &recorded.body["offline_session"]), (201, &json!(1)), "{recorded:?}");
+    assert_eq!(
+        (recorded.status, &recorded.body["offline_session"]),
+        (201, &json!(1)),
+        "{recorded:?}"
+    );
     let end = server.get(&ian, "/log/head").await;
     // Somebody scans the codes once more, in a browser.
     let mut codes = AnimatedQr::new(Content::Ours, responses.to_string().as_bytes()).unwrap();

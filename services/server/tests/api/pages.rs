@@ -348,7 +348,8 @@ async fn pages_claim_no_coverage_that_the_chain_has_not_confirmed() {
         block: BlockRef { height: 110, hash: "ef".repeat(32).into() },
     };
     let discrepancy = DiscrepancyId(uuid::Uuid::now_v7());
-    let command = Command::FindDiscrepancy(DiscrepancyFound { discrepancy, kind, owner: user("eve") });
+    let command =
+        Command::FindDiscrepancy(DiscrepancyFound { discrepancy, kind, owner: user("eve") });
     home.with_bus(async move |bus| {
         bus.run(command).await;
     });

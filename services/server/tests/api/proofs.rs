@@ -200,7 +200,8 @@ async fn missing_tiles_and_receipts_are_not_found() {
     let view = server.get(&eve, "/log/checkpoint").await;
     assert_eq!(view.body["cosigned_by"].as_array().unwrap().len(), 4);
     assert!(view.body["size"].as_u64().unwrap() >= size);
-    let response = server.graphql(&eve, "{ logCheckpoint { size cosignedBy } receipt(position: 1) }");
+    let response =
+        server.graphql(&eve, "{ logCheckpoint { size cosignedBy } receipt(position: 1) }");
     let response = response.await;
     assert_eq!(response["data"]["logCheckpoint"]["cosignedBy"].as_array().unwrap().len(), 4);
     let receipt: Receipt = response["data"]["receipt"].as_str().unwrap().parse().unwrap();

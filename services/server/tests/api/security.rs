@@ -102,7 +102,8 @@ async fn a_section_at_its_own_address_offers_nothing_else() {
 #[tokio::test]
 async fn an_address_where_passkeys_dont_work_is_refused() {
     let home = ServerHome::new();
-    let elsewhere = "[console.security]\nlisten = \"127.0.0.1:0\"\norigin = \"https://a.example\"\n";
+    let elsewhere =
+        "[console.security]\nlisten = \"127.0.0.1:0\"\norigin = \"https://a.example\"\n";
     let refused = home.refused_with(elsewhere).await;
     assert!(refused.contains("passkeys work only at http://localhost"), "{refused}");
 }

@@ -18,12 +18,12 @@ mod frames;
 mod frost;
 mod journals;
 mod messages;
+mod mnemonic;
 mod packages;
 mod private_messages;
 mod rounds;
 mod texts;
 mod transactions;
-mod mnemonic;
 
 /// Returns whether the bytes were accepted.
 pub type Decoder = fn(&[u8]) -> bool;

@@ -126,8 +126,7 @@ fn a_private_key_cannot_be_read_from_the_token() {
         let hsm = open(home);
         let key = hsm.generate(KeyKind::Secp256k1, ID, "hot 1").unwrap();
         assert_eq!(hsm.public_key(KeyKind::Secp256k1, ID).unwrap(), key);
-        let session =
-            with_connection(&hsm, |up| hsm.module.open_ro_session(up.slot()).unwrap());
+        let session = with_connection(&hsm, |up| hsm.module.open_ro_session(up.slot()).unwrap());
         let handle =
             keys::private_key(&session, ID, KeyKind::Secp256k1).map_err(|_lapse| "no key").unwrap();
         let secret = session.get_attributes(handle, &[AttributeType::Value]);
@@ -157,8 +156,7 @@ fn two_keys_with_one_id_sign_nothing() {
         assert!(matches!(refusal, Err(HsmError::KeyExists { id: ID })));
         // Another tool creates a second key with the same id. The token is opened again, because
         // the handle is cached.
-        let session =
-            with_connection(&hsm, |up| hsm.module.open_rw_session(up.slot()).unwrap());
+        let session = with_connection(&hsm, |up| hsm.module.open_rw_session(up.slot()).unwrap());
         let id = Attribute::Id(ID.as_bytes().to_vec());
         let curve = Attribute::EcParams(SECP256K1.to_vec());
         let public = [id.clone(), curve, Attribute::Token(true)];
@@ -193,8 +191,7 @@ fn a_key_with_another_keys_public_key_is_refused() {
         let other = Uuid::from_u128(2);
         hsm.generate(KeyKind::Secp256k1, other, "l").unwrap();
         // Another tool replaces this key's public key by the other key's.
-        let session =
-            with_connection(&hsm, |up| hsm.module.open_rw_session(up.slot()).unwrap());
+        let session = with_connection(&hsm, |up| hsm.module.open_rw_session(up.slot()).unwrap());
         let public =
             |id| keys::only(&session, id, ObjectClass::PUBLIC_KEY).map_err(|_lapse| "no key");
         session.destroy_object(public(ID).unwrap()).unwrap();
@@ -250,8 +247,7 @@ fn a_private_key_without_its_public_key_is_missing() {
     with_hsm("a_private_key_without_its_public_key_is_missing", |home| {
         let hsm = open(home);
         hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
-        let session =
-            with_connection(&hsm, |up| hsm.module.open_rw_session(up.slot()).unwrap());
+        let session = with_connection(&hsm, |up| hsm.module.open_rw_session(up.slot()).unwrap());
         let public = [Attribute::Class(ObjectClass::PUBLIC_KEY)];
         for handle in session.find_objects(&public).unwrap() {
             session.destroy_object(handle).unwrap();

@@ -40,8 +40,7 @@ impl TimedHsm {
     /// Uses idle sessions every `keep_alive` until the last clone is dropped, because firewalls
     /// drop idle connections to network HSMs.
     pub fn new(hsm: Arc<HsmToken>, limit: Duration, keep_alive: Duration) -> Self {
-        let threads =
-            HsmThreads { hsm, limit, idle: Mutex::default(), hanging: Mutex::default() };
+        let threads = HsmThreads { hsm, limit, idle: Mutex::default(), hanging: Mutex::default() };
         let timed = Self(Arc::new(threads));
         let weak = Arc::downgrade(&timed.0);
         thread::spawn(move || {

@@ -5,6 +5,7 @@ mod addresses;
 mod approver_at_night;
 mod approving;
 mod auditing;
+mod bulk_approval;
 mod calls;
 mod clients;
 mod compliance;
@@ -19,7 +20,6 @@ mod payments;
 mod policy;
 mod review;
 mod security;
-mod bulk_approval;
 mod users;
 
 use strongroom_domain::{Network, key::Protocol};

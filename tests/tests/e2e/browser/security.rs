@@ -5,9 +5,8 @@ use ed25519_dalek::SigningKey;
 use serde_json::{Value, json};
 use std::time::SystemTime;
 use strongroom_domain::{
-    Bytes, Digest, LogId, SignerId, UserId,
-    signer::{SignerBuild, OfflineSessionCompleted},
-    approval_message,
+    Bytes, Digest, LogId, SignerId, UserId, approval_message,
+    signer::{OfflineSessionCompleted, SignerBuild},
 };
 use strongroom_domain_testkit::names::{label, public, sign};
 use strongroom_sandbox::browser::{Browser, Key, Window};
@@ -106,8 +105,10 @@ fn codes_of_an_offline_session(desk: &Desk) -> String {
         responses: Vec::new(),
         signature: Bytes::default(),
     };
-    completed_session.signature = sign(&key, &approval_message::offline_session(log, &completed_session));
-    let mut codes = AnimatedQr::new(Content::Ours, &serde_json::to_vec(&completed_session).unwrap()).unwrap();
+    completed_session.signature =
+        sign(&key, &approval_message::offline_session(log, &completed_session));
+    let mut codes =
+        AnimatedQr::new(Content::Ours, &serde_json::to_vec(&completed_session).unwrap()).unwrap();
     let mut scan = Scan::default();
     let mut lines = String::new();
     loop {

@@ -153,7 +153,9 @@ fn a_lost_share_is_restored_in_a_terminal_despite_kills() {
     let path = format!("/keys/{}", key.id);
     let client = strongroom.desk.initiator();
     client.wait(&path, TIMEOUT, |key| {
-        key["state_reason"].as_str().is_some_and(|reason| reason.contains("share from its backup first"))
+        key["state_reason"]
+            .as_str()
+            .is_some_and(|reason| reason.contains("share from its backup first"))
     });
     strongroom.signers[0].stop();
     assert!(!strongroom.withdraw_and_list_signers(&payment).contains(&lost));
@@ -199,7 +201,9 @@ fn a_lost_share_is_restored_at_another_signer() {
     strongroom.desk.approve(&proposal);
     let path = format!("/keys/{}", key.id);
     strongroom.desk.initiator().wait(&path, TIMEOUT, |key| {
-        key["state_reason"].as_str().is_some_and(|reason| reason.contains("share from its backup first"))
+        key["state_reason"]
+            .as_str()
+            .is_some_and(|reason| reason.contains("share from its backup first"))
     });
     strongroom.signers[heir].stop();
     restore(&strongroom, &key.id, heir, &shards);

@@ -107,7 +107,9 @@ impl SignerHost {
             terminal.answer("Your passphrase:", PASSPHRASE);
         }
         terminal.answer("Number on the seed bag:", "004417");
-        while let (0, shown) = terminal.until(&["for another offline session:", "Scan its responses next."]) {
+        while let (0, shown) =
+            terminal.until(&["for another offline session:", "Scan its responses next."])
+        {
             let (_, request) = shown.rsplit_once("Type `").unwrap();
             terminal.enter(&decide(self, request.split('`').next().unwrap()));
         }

@@ -36,8 +36,7 @@ impl<'a> AirGappedSigners<'a> {
     fn enroll(strongroom: &'a Deployment, names: &[&str], with_hsm: bool) -> Self {
         let Deployment { desk, root, .. } = strongroom;
         let hosts = thread::scope(|scope| {
-            let create =
-                |name| scope.spawn(move || SignerHost::create(desk, root, name, with_hsm));
+            let create = |name| scope.spawn(move || SignerHost::create(desk, root, name, with_hsm));
             let created: Vec<_> = names.iter().copied().map(create).collect();
             created.into_iter().map(|host| host.join().unwrap()).collect::<Vec<_>>()
         });
@@ -64,10 +63,14 @@ impl<'a> AirGappedSigners<'a> {
         let due = self.due();
         let desk = self.desk;
         thread::scope(|scope| {
-            let offline_sessions =
-                due.into_iter().map(|host| scope.spawn(move || host.run_offline_session(desk, decide)));
+            let offline_sessions = due
+                .into_iter()
+                .map(|host| scope.spawn(move || host.run_offline_session(desk, decide)));
             let offline_sessions: Vec<_> = offline_sessions.collect();
-            offline_sessions.into_iter().map(|offline_session| offline_session.join().unwrap()).collect()
+            offline_sessions
+                .into_iter()
+                .map(|offline_session| offline_session.join().unwrap())
+                .collect()
         })
     }
 
@@ -247,11 +250,19 @@ fn custodians_read_a_call_before_its_allowance() {
         assert!(started.elapsed() < 2 * TIMEOUT, "{offline_sessions:#?}");
         anvil.mine(1);
         offline_sessions.extend(
-            signers.run_offline_session(&sign).into_iter().filter(|offline_session| offline_session.contains("Approved by:")),
+            signers
+                .run_offline_session(&sign)
+                .into_iter()
+                .filter(|offline_session| offline_session.contains("Approved by:")),
         );
         thread::sleep(Duration::from_millis(300));
     }
-    let have = |words| offline_sessions.iter().map(|offline_session| offline_session.contains(words)).collect::<Vec<_>>();
+    let have = |words| {
+        offline_sessions
+            .iter()
+            .map(|offline_session| offline_session.contains(words))
+            .collect::<Vec<_>>()
+    };
     assert_eq!(have("SET ALLOWANCE"), [true, false, true]);
     assert_eq!(have("least:      7"), [true, true, false]);
     assert_eq!(have("USDX` to sign"), [true, true, false]);

@@ -87,7 +87,10 @@ fn a_batch_pays_exactly_its_members() {
     }
     let pair = TwoPayees::approved(&mut cluster, &wallet);
     let batch = pair.authorize(&mut cluster, &wallet, FEE, |_| ());
-    assert_response("batch-member-alone", &cluster.reader(0).commit(pair.members[0].intent.transfer, 1));
+    assert_response(
+        "batch-member-alone",
+        &cluster.reader(0).commit(pair.members[0].intent.transfer, 1),
+    );
     drop(cluster.signed(&wallet, batch));
     let signer = cluster.index(wallet.signers[0]);
     let response = cluster.reader(signer).ask(&SignerRequest::Abstain { transfer: batch });

@@ -252,7 +252,10 @@ fn a_freeze_stops_a_grant_that_was_authorized_before() {
     let grant = request_internal_transfer(&mut cluster, &call);
     caller.authorize(&mut cluster, &grant, 1, |_| ());
     freeze_vault(&mut cluster.ledger);
-    assert_response("call-allowance-frozen-since", &cluster.reader(HSM).sign_alone(grant.transfer, 1));
+    assert_response(
+        "call-allowance-frozen-since",
+        &cluster.reader(HSM).sign_alone(grant.transfer, 1),
+    );
     cluster.pays(&caller.wallet);
 }
 

@@ -73,7 +73,8 @@ fn a_cheating_participant_gets_no_second_session() {
     let mut cluster = Cluster::start(clock());
     cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     let protocol = Protocol::Dkls23Secp256k1;
-    let wallet = cluster.create_wallet_with(Network::ETHEREUM_DEV, protocol, &PARTICIPANTS, &SIGNERS);
+    let wallet =
+        cluster.create_wallet_with(Network::ETHEREUM_DEV, protocol, &PARTICIPANTS, &SIGNERS);
     let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
     let work = SessionPurpose::Attempt { transfer, attempt: 1 };
     let session = Bytes(vec![1; 16]);
@@ -104,7 +105,8 @@ fn a_cheater_is_checked_in_only_one_of_parallel_sessions() {
     let mut cluster = Cluster::start(clock());
     cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     let protocol = Protocol::Dkls23Secp256k1;
-    let wallet = cluster.create_wallet_with(Network::ETHEREUM_DEV, protocol, &PARTICIPANTS, &SIGNERS);
+    let wallet =
+        cluster.create_wallet_with(Network::ETHEREUM_DEV, protocol, &PARTICIPANTS, &SIGNERS);
     let transfers = [(); 2].map(|()| wallet.honest(&mut cluster.ledger).intent.transfer);
     let session = &Bytes(vec![1; 16]);
     let requests = transfers.map(|transfer| {

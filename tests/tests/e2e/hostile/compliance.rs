@@ -5,6 +5,7 @@
 //! after a case need none. In the cases, `f` writes the log and `c` is the client's wallet.
 
 use ed25519_dalek::SigningKey;
+use strongroom_domain::approval_message::{self, Vote};
 use strongroom_domain::clients::{self, ClientEvent, ClientStatus, ClientStatusSet};
 use strongroom_domain::deposit::{Credited, DepositEvent, Held, HeldOutcome};
 use strongroom_domain::governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange};
@@ -16,10 +17,9 @@ use strongroom_domain::policy::{
 use strongroom_domain::proposal::Subject;
 use strongroom_domain::protocol::LogEntry;
 use strongroom_domain::screening::{
-    AddressOwnershipProof, ScreeningResult, ScreeningAuthor, ScreeningCheck, ScreeningEvent,
+    AddressOwnershipProof, ScreeningAuthor, ScreeningCheck, ScreeningEvent, ScreeningResult,
     ScreeningSubject, ScreeningVerdict,
 };
-use strongroom_domain::approval_message::{self, Vote};
 use strongroom_domain::transfer::{Cleared, TransferEvent};
 use strongroom_domain::{
     AccountId, Amount, Bytes, ClientId, Command, Digest, Head, Intent, Network, ProposalId, Stream,
@@ -144,7 +144,8 @@ fn read(ledger: &TestLedger, change: impl FnOnce(&mut ListRead)) -> ListRead {
         signed: unsigned(ledger),
     };
     change(&mut read);
-    read.signed.signature = sign(&key(), &approval_message::list_read(log_id(&ledger.state), &read));
+    read.signed.signature =
+        sign(&key(), &approval_message::list_read(log_id(&ledger.state), &read));
     read
 }
 
@@ -207,7 +208,8 @@ fn forged_screenings() -> Vec<(&'static str, Lie)> {
     vec![
         ("screening-with-strangers-signature", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
-            let mut forged = signed_result(f, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
+            let mut forged =
+                signed_result(f, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
             let ScreeningAuthor::Server { signed, .. } = &mut forged.author else { panic!() };
             signed.signature = sign(&key_of(ANN.0), "Clear");
             write(f, before, forged)
@@ -225,7 +227,8 @@ fn forged_screenings() -> Vec<(&'static str, Lie)> {
             let intent = Intent { amount: Amount::new(PAID / 2), ..intent };
             shown.run(Command::RequestTransfer { intent, proposal, initiator, expires_at });
             f.run(command);
-            let cleared = signed_result(&shown, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
+            let cleared =
+                signed_result(&shown, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
             write(f, before, cleared)
         }),
         ("screening-again-after-refusal", |f, c| {
@@ -239,7 +242,8 @@ fn forged_screenings() -> Vec<(&'static str, Lie)> {
         }),
         ("screening-that-counts-for-longer", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
-            let mut forged = signed_result(f, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
+            let mut forged =
+                signed_result(f, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
             let ScreeningAuthor::Server { until, .. } = &mut forged.author else { panic!() };
             *until = until.plus_seconds(DAY_S);
             write(f, before, forged)
@@ -247,9 +251,10 @@ fn forged_screenings() -> Vec<(&'static str, Lie)> {
         ("screening-by-officers-who-were-not-asked", |f, c| {
             let (before, request) = (f.head(), ask(f, c));
             let officers = ScreeningAuthor::Officers { proposal: ProposalId(Uuid::now_v7()) };
-            let forged = signed_result(f, request.intent.transfer, ScreeningVerdict::Clear, |result| {
-                result.author = officers;
-            });
+            let forged =
+                signed_result(f, request.intent.transfer, ScreeningVerdict::Clear, |result| {
+                    result.author = officers;
+                });
             write(f, before, forged)
         }),
         ("screening-without-responses", |f, c| {
@@ -409,6 +414,9 @@ fn signers_pay_nothing_without_current_results_and_lists() {
     let checked = attempted(&mut cluster.ledger, &wallet);
     let removal = UserChange::RemoveServiceAccount { service_account: SERVER };
     agree(&mut cluster.ledger, Subject::Users(removal));
-    assert_response("compliance-responses-after-its-removal", &cluster.reader(0).commit(checked, 1));
+    assert_response(
+        "compliance-responses-after-its-removal",
+        &cluster.reader(0).commit(checked, 1),
+    );
     cluster.pays(&wallet);
 }

@@ -63,7 +63,10 @@ fn eight_identical_requests_at_once_record_one_attempt() {
     let (begun, others): (Vec<_>, Vec<_>) =
         responses.iter().partition(|response| matches!(response, SignerResponse::Stepped { .. }));
     assert_eq!(begun.len(), 1, "a session begins once: {responses:?}");
-    assert!(others.iter().all(|response| matches!(response, SignerResponse::Refused(_))), "{others:?}");
+    assert!(
+        others.iter().all(|response| matches!(response, SignerResponse::Refused(_))),
+        "{others:?}"
+    );
     nothing_more("sign-eight-requests-to-share", maybe_signed(&cluster, 0) == before + 1);
     cluster.pays(&litecoin);
 }

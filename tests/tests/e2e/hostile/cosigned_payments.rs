@@ -100,7 +100,9 @@ fn on_both() -> Vec<(&'static str, Bent)> {
                 psbt.unsigned_tx.input[0].previous_output = strange_outpoint();
             })
         }),
-        ("cosigners-descriptor-with-a-strangers-key", |s, i, _| with_another_descriptor(s, i, true)),
+        ("cosigners-descriptor-with-a-strangers-key", |s, i, _| {
+            with_another_descriptor(s, i, true)
+        }),
         ("cosigners-descriptor-with-a-key-more", |s, i, _| with_another_descriptor(s, i, false)),
         ("cosigners-another-descriptor-named", |s, i, utxo| {
             let stranger = s.foreign(true).to_string();

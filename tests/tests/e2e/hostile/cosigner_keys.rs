@@ -2,11 +2,11 @@
 //! and logs with changes that nobody approved. Each signer compares the keys with those that users
 //! approved, and looks for its own.
 
+use strongroom_domain::approval_message::Vote;
 use strongroom_domain::key::{
     CeremonyPlan, ChangeRequested, CosignerProven, KeyChange, KeyEvent, Protocol,
 };
 use strongroom_domain::protocol::SignerResponse;
-use strongroom_domain::approval_message::Vote;
 use strongroom_domain::wallet::{Created, Tier, WalletEvent};
 use strongroom_domain::{Bytes, Command, KeyId, ProposalId, SignerId, Stream, WalletId};
 use strongroom_domain_testkit::{
@@ -43,14 +43,23 @@ fn descriptors_are_read_by(first: usize) {
     cluster.cosigners = [first, 1];
     let mut shared = cluster.shared(Protocol::MultisigP2wsh);
     let (key, proposal) = request(&mut cluster, Protocol::MultisigP2wsh, account(APPROVED).1);
-    assert_response("cosigners-ceremony-without-a-quorum", &cluster.descriptor_round(first, key, 1));
+    assert_response(
+        "cosigners-ceremony-without-a-quorum",
+        &cluster.descriptor_round(first, key, 1),
+    );
     cluster.pays_together(&mut shared);
     cluster.ledger.reach_quorum(proposal);
-    assert_response("cosigners-descriptor-before-the-keys", &cluster.descriptor_round(first, key, 2));
+    assert_response(
+        "cosigners-descriptor-before-the-keys",
+        &cluster.descriptor_round(first, key, 2),
+    );
     cluster.pays_together(&mut shared);
     assert_response("cosigners-third-round", &cluster.descriptor_round(first, key, 3));
     cluster.pays_together(&mut shared);
-    assert_response("cosigners-ceremony-begun-as-another-protocols", &cluster.reader(first).begin(key));
+    assert_response(
+        "cosigners-ceremony-begun-as-another-protocols",
+        &cluster.reader(first).begin(key),
+    );
     cluster.pays_together(&mut shared);
     assert_response("cosigners-ceremony-of-others", &cluster.descriptor_round(2, key, 1));
     cluster.pays_together(&mut shared);
@@ -86,7 +95,10 @@ fn descriptors_are_read_by(first: usize) {
     let mut messages = cluster.expressions(key);
     messages.broadcasts[0].message = Bytes(account(STRANGER).1.key.into_bytes());
     cluster.publish(key, 1, &messages);
-    assert_response("cosigners-another-key-for-the-signers-own", &cluster.descriptor_round(first, key, 2));
+    assert_response(
+        "cosigners-another-key-for-the-signers-own",
+        &cluster.descriptor_round(first, key, 2),
+    );
     cluster.restart(first);
     cluster.pays_together(&mut shared);
     // The other signer doesn't notice the false version, but without the first signer's

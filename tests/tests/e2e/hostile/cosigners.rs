@@ -146,7 +146,9 @@ impl Cluster {
                 1,
                 ProtocolMessages::default(),
             );
-            let SignerResponse::Signatures { signatures } = response else { panic!("{response:?}") };
+            let SignerResponse::Signatures { signatures } = response else {
+                panic!("{response:?}")
+            };
             parts.push((cosigner_set.signers[&self.id(signer)], signatures[0].clone()));
         }
         parts.sort();
@@ -219,7 +221,9 @@ impl Cluster {
         let unsigned = UnsignedTx::parse(chain, current.unsigned.as_slice()).unwrap();
         let part = |signer: usize| {
             let response = self.reader(signer).sign_alone(transfer, attempt);
-            let SignerResponse::Signatures { signatures } = response else { panic!("{response:?}") };
+            let SignerResponse::Signatures { signatures } = response else {
+                panic!("{response:?}")
+            };
             let signatures =
                 signatures.iter().map(|signature| signature.array().unwrap()).collect();
             PartialSignatures { place: cosigner_set.signers[&self.id(signer)], signatures }

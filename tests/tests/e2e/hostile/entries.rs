@@ -4,9 +4,9 @@
 //! A *lie* adds entries to a copy of the honest log. `catalog/` has the response to each.
 
 use ed25519_dalek::SigningKey;
+use strongroom_domain::approval_message::Vote;
 use strongroom_domain::proposal::{Approved, ProposalEvent, QuorumReached};
 use strongroom_domain::protocol::{LogEntry, SignerResponse};
-use strongroom_domain::approval_message::Vote;
 use strongroom_domain::transfer::{self, TransferEvent};
 use strongroom_domain::{
     Command, Head, Network, ProposalId, Stream, Timestamp, UserId, bulk_approval_message,
@@ -42,7 +42,8 @@ fn vote(
 ) {
     let own_key = key_of(approver.0);
     let key = key.unwrap_or(&own_key);
-    let text = text.unwrap_or_else(|| ledger.approval_message(request.proposal, approver, Vote::Approve));
+    let text =
+        text.unwrap_or_else(|| ledger.approval_message(request.proposal, approver, Vote::Approve));
     ledger.forge_approval(request.proposal, approver, key, key, &text);
 }
 

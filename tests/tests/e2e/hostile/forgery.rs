@@ -1,8 +1,8 @@
 //! Writes entries that the rules forbid. They are still correctly chained; tests of broken chains alter them afterwards.
 
 use ed25519_dalek::SigningKey;
-use strongroom_domain::proposal::{Approved, ProposalEvent};
 use strongroom_domain::approval_message::Vote;
+use strongroom_domain::proposal::{Approved, ProposalEvent};
 use strongroom_domain::transfer::{InternalRequested, TransferEvent};
 use strongroom_domain::{Command, Event, ProposalId, Stream, UserId, decide};
 use strongroom_domain_testkit::{

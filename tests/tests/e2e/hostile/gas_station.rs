@@ -6,7 +6,7 @@
 use strongroom_domain::deposit::DepositSeen;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::policy::GasStation;
-use strongroom_domain::transfer::{InternalTransfer, InternalRequested};
+use strongroom_domain::transfer::{InternalRequested, InternalTransfer};
 use strongroom_domain::wallet::AddressDerived;
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Command, DepositId, Intent, Network, Spends,
@@ -108,7 +108,11 @@ fn gas(wallet: &TestWallet, to: Address, transfer: TransferId) -> InternalReques
 
 /// Writes an internal transfer without checking any rule. Signers must respond as the catalog of cases says.
 #[track_caller]
-fn stops(cluster: &mut Cluster, name: &str, lie: impl FnOnce(&mut TestLedger) -> InternalRequested) {
+fn stops(
+    cluster: &mut Cluster,
+    name: &str,
+    lie: impl FnOnce(&mut TestLedger) -> InternalRequested,
+) {
     cluster.rejects(name, |ledger| {
         let requested = lie(ledger);
         ledger.force_internal_transfer(requested);

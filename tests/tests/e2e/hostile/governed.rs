@@ -4,6 +4,7 @@
 //! Many cases decide a command by a state in which it is allowed, and write the result into a log in
 //! which it isn't. There, `f` writes the log and `c` is a wallet.
 
+use strongroom_domain::approval_message::Vote;
 use strongroom_domain::freeze::{self, FreezeEvent, FreezeScope};
 use strongroom_domain::governance::{GovernanceEvent, PolicyTightened, Role, UserChange};
 use strongroom_domain::policy::{
@@ -13,7 +14,6 @@ use strongroom_domain::policy::{
 use strongroom_domain::proposal::{ReleaseSigner, Subject, Unfreeze};
 use strongroom_domain::protocol::LogEntry;
 use strongroom_domain::signer::{BuildReport, Quarantined, Reached, Released, SignerEvent};
-use strongroom_domain::approval_message::Vote;
 use strongroom_domain::{
     Address, Amount, Command, Digest, FreezeId, LogId, Network, ProposalId, SignerId, Spends,
     Stream, Timestamp, UserId,

@@ -17,7 +17,7 @@ use strongroom_domain::policy::{
     Destination, GasStation, LimitPer, MaxBalance, MaxFee, OwnNode, Policy, PolicyRule, RuleEffect,
     Scope, Velocity, VelocityLimit,
 };
-use strongroom_domain::transfer::{InternalTransfer, AttemptsExpired, InternalRequested};
+use strongroom_domain::transfer::{AttemptsExpired, InternalRequested, InternalTransfer};
 use strongroom_domain::wallet::{AddressDerived, Tier};
 use strongroom_domain::{
     AccountId, Actor, Address, AddressPath, Amount, Asset, Command, DepositId, ErrorCode, Intent,

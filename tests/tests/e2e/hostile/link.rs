@@ -79,7 +79,9 @@ impl Link {
     fn stream(&mut self) -> &mut StreamOwned<ClientConnection, TcpStream> {
         match &mut self.0 {
             Way::Connected(stream) => stream,
-            Way::Called(_) | Way::AirGapped(_) => panic!("only a signer's process has a connection"),
+            Way::Called(_) | Way::AirGapped(_) => {
+                panic!("only a signer's process has a connection")
+            }
         }
     }
 
@@ -155,7 +157,8 @@ impl Link {
     /// Sends a checkpoint with enough cosignatures.
     pub(super) fn send_checkpoint(&mut self, ledger: &TestLedger) {
         let size = ledger.size();
-        let response = self.ask(&SignerRequest::Checkpoint { checkpoint: ledger.fully_witnessed() });
+        let response =
+            self.ask(&SignerRequest::Checkpoint { checkpoint: ledger.fully_witnessed() });
         assert_eq!(response, SignerResponse::Witnessed { size });
     }
 

@@ -5,6 +5,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 use strongroom_chains::{WalletContext, ethereum, family};
+use strongroom_domain::approval_message::Vote;
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::freeze::{self, FreezeScope};
 use strongroom_domain::governance::UserChange;
@@ -12,7 +13,6 @@ use strongroom_domain::key::Quarantined;
 use strongroom_domain::policy::{Approvals, PolicyRule, Scope};
 use strongroom_domain::proposal::{Subject, Unfreeze};
 use strongroom_domain::protocol::{SignerRequest, SignerResponse};
-use strongroom_domain::approval_message::Vote;
 use strongroom_domain::transfer::Confirmed;
 use strongroom_domain::{
     Command, ErrorCode, FreezeId, Network, ProposalId, Spends, Timestamp, TransferId,
@@ -66,7 +66,8 @@ pub(super) fn confirmation(ledger: &TestLedger, transfer: TransferId, hash: Stri
     let paid = attempts.request.intent.amount_after_fee(fee).unwrap();
     let signed = attempts.signed.as_ref().unwrap();
     let wallet = WalletContext::from_state(&ledger.state, attempts.request.intent.wallet).unwrap();
-    let change = family(wallet.active_wallet.network).unwrap().change(&wallet, &signed.raw).unwrap();
+    let change =
+        family(wallet.active_wallet.network).unwrap().change(&wallet, &signed.raw).unwrap();
     let transaction = signed.transaction.clone();
     let block = BlockRef { height: 9, hash: hash.into() };
     let confirmed = Confirmed { attempt, cpfp: None, transaction, vout: 0, block, paid, fee };
@@ -434,7 +435,10 @@ fn simultaneous_requests_record_only_conflicting_transactions() {
         cluster.link(HSM).send_checkpoint(&cluster.ledger);
         let response = cluster.link(HSM).sign_alone(transfer, 2);
         assert!(matches!(response, SignerResponse::Signatures { .. }), "{response:?}");
-        assert_response("time-first-attempt-after-second", &cluster.link(HSM).sign_alone(transfer, 1));
+        assert_response(
+            "time-first-attempt-after-second",
+            &cluster.link(HSM).sign_alone(transfer, 1),
+        );
     });
     let text = std::fs::read_to_string(&journal).unwrap();
     let maybe_signed = text.lines().filter(|line| line.contains("maybe-signed")).count();

@@ -3,10 +3,10 @@
 //!
 //! If a signer accepts the attacker's entries, each test carries its exploit out and fails with the result.
 
+use strongroom_domain::approval_message::Vote;
 use strongroom_domain::policy::{Delay, PolicyRule, Scope, Threshold};
 use strongroom_domain::proposal::{BookTransfer, Subject};
 use strongroom_domain::protocol::SignerResponse;
-use strongroom_domain::approval_message::Vote;
 use strongroom_domain::{
     AccountId, Amount, ClientId, Command, Date, Network, PaymentRequest, ProposalId, decide,
 };

@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use strongroom_chains::ethereum;
 use strongroom_domain::{
-    Amount, Bytes, Command, DepositId, DiscrepancyId, Digest, Intent, Network, ProposalId, Spends,
-    Stream, TransferId, UserId,
+    Amount, Bytes, Command, DepositId, Digest, DiscrepancyId, Intent, Network, ProposalId, Spends,
+    Stream, TransferId, UserId, approval_message,
     attestation::{Attestation, AttestedFact, Observed, ObservedBy},
     deposit::{BlockRef, DepositSeen, HeldOutcome},
     fact_content,
@@ -17,11 +17,10 @@ use strongroom_domain::{
     },
     key::Protocol,
     policy::{Cleared, Destination, MaxFee, PolicyRule, Scope},
-    proposal::{CreditDiscrepancy, ProveReserves, Subject, HoldDeposit},
+    proposal::{CreditDiscrepancy, HoldDeposit, ProveReserves, Subject},
     reconciliation::{DiscrepancyFound, DiscrepancyKind, ReconciliationEvent},
     reserves::Proven,
     screening::ScreeningCheck,
-    approval_message,
     transfer::{CanceledOnChain, ReturnAuthorized, ReturnPurpose},
 };
 use strongroom_domain_testkit::{
@@ -119,8 +118,11 @@ fn require_observers(ledger: &mut TestLedger) {
 /// Returns what an observer signs if it reads this log, and its nodes show the fact.
 fn attestation(ledger: &TestLedger, fact: AttestedFact, observer: UserId) -> Attestation {
     let contents = BTreeMap::from([(fact, fact_content(&ledger.state, fact).unwrap())]);
-    let mut signed =
-        ServiceAccountSignature { service_account: observer, at: ledger.now, signature: Bytes::default() };
+    let mut signed = ServiceAccountSignature {
+        service_account: observer,
+        at: ledger.now,
+        signature: Bytes::default(),
+    };
     let text = approval_message::attestation(log_id(&ledger.state), &signed, &contents);
     signed.signature = sign(&key_of(observer.0), &text);
     Attestation { facts: [fact].into(), signed }
@@ -185,7 +187,10 @@ fn false_credits() -> Vec<(&'static str, ChainLie)> {
         ("observer-counted-after-its-removal", |ledger, ether| {
             let deposit = see(ledger, new_deposit(ether));
             observe(ledger, AttestedFact::Deposit(deposit), &[FIRST]);
-            agree(ledger, Subject::Users(UserChange::RemoveServiceAccount { service_account: FIRST }));
+            agree(
+                ledger,
+                Subject::Users(UserChange::RemoveServiceAccount { service_account: FIRST }),
+            );
             observe(ledger, AttestedFact::Deposit(deposit), &[SECOND]);
             write_unobserved(ledger, credit(deposit));
         }),
@@ -232,7 +237,10 @@ fn misused_signatures() -> Vec<(&'static str, ChainLie)> {
         }),
         ("observer-signature-after-its-removal", |ledger, ether| {
             let fact = AttestedFact::Deposit(see(ledger, new_deposit(ether)));
-            agree(ledger, Subject::Users(UserChange::RemoveServiceAccount { service_account: FIRST }));
+            agree(
+                ledger,
+                Subject::Users(UserChange::RemoveServiceAccount { service_account: FIRST }),
+            );
             let too_late = attestation(ledger, fact, FIRST);
             write_attestation(ledger, too_late);
         }),
@@ -263,7 +271,11 @@ fn invented_money() -> Vec<(&'static str, ChainLie)> {
                 address: Some(ether.deposit.clone()),
                 block: later_block(),
             };
-            ledger.run(Command::FindDiscrepancy(DiscrepancyFound { discrepancy, kind, owner: OLA }));
+            ledger.run(Command::FindDiscrepancy(DiscrepancyFound {
+                discrepancy,
+                kind,
+                owner: OLA,
+            }));
             let subject = CreditDiscrepancy { discrepancy, amount: Amount::new(ETHER) }.into();
             let (_, command) = propose(ledger, subject);
             write_unobserved(ledger, command);

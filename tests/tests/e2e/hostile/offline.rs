@@ -13,9 +13,9 @@ use strongroom_domain_testkit::{
 use strongroom_keystore::KeyStores;
 use strongroom_sandbox::custodian::console;
 use strongroom_sandbox::deployment::Hsm;
-use strongroom_signer::handlers::{Signer, OfflineSessionError, SessionAttendees};
 use strongroom_signer::airgap::medium::{MediumError, read};
 use strongroom_signer::airgap::screen::Screen;
+use strongroom_signer::handlers::{OfflineSessionError, SessionAttendees, Signer};
 use strongroom_signer_testkit::LedgerExt as _;
 use tempfile::TempDir;
 

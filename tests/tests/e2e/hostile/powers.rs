@@ -288,7 +288,8 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
             let (before, request) = (f.head(), c.honest(f));
             let signature = Bytes(vec![7; 64]);
             let participants = c.signers.iter().copied();
-            let words = participants.map(|signer| Abstention { signer, signature: signature.clone() });
+            let words =
+                participants.map(|signer| Abstention { signer, signature: signature.clone() });
             force_failure(f, &request, words.collect());
             written(f, before)
         }),

@@ -19,7 +19,8 @@ fn a_lost_ecdsa_share_is_restored_from_its_backup() {
     let mut cluster = Cluster::start(clock());
     let network = Network::ETHEREUM_DEV;
     cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
-    let wallet = cluster.create_wallet_with(network, Protocol::Dkls23Secp256k1, &PARTICIPANTS, &[0, 1]);
+    let wallet =
+        cluster.create_wallet_with(network, Protocol::Dkls23Secp256k1, &PARTICIPANTS, &[0, 1]);
     let key = wallet.key;
     cluster.signers[0].move_to_process();
     cluster.settle(&PARTICIPANTS);

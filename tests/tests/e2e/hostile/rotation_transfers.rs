@@ -5,7 +5,7 @@ use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::proposal::Subject;
 use strongroom_domain::protocol::SignerResponse;
-use strongroom_domain::transfer::{InternalTransfer, InternalRequested};
+use strongroom_domain::transfer::{InternalRequested, InternalTransfer};
 use strongroom_domain::wallet::{
     AddressDerived, Rotation, RotationApproved, Utxo, UtxoAdded, WalletEvent,
 };
@@ -83,7 +83,11 @@ pub(super) fn rotation_transfer(
     let rotation = ledger.state.wallets[&old.id].active().unwrap().rotation.clone();
     let proposal = rotation.map_or(ProposalId(Uuid::nil()), |rotation| rotation.proposal);
     let max_fee = Amount::new(ROTATION_TRANSFER_MAX_FEE);
-    let intent = Intent { amount: utxo.amount, max_fee, ..rotation_transfer_intent(old, &new.address(CHANGE)) };
+    let intent = Intent {
+        amount: utxo.amount,
+        max_fee,
+        ..rotation_transfer_intent(old, &new.address(CHANGE))
+    };
     let from = AddressPath::OMNIBUS;
     let utxos = vec![utxo.outpoint.clone()];
     let internal =
@@ -180,13 +184,18 @@ fn signers_stop_at_a_rotation_transfer_that_breaks_the_rules() {
             rotation_transfer.internal.to = wallets.other.id;
             rotation_transfer.intent.destination = wallets.other.address(CHANGE);
         }),
-        ("rotation-transfer-above-the-max-fee", |rotation_transfer, _| rotation_transfer.intent.max_fee = Amount::new(MAX_FEE + 1)),
+        ("rotation-transfer-above-the-max-fee", |rotation_transfer, _| {
+            rotation_transfer.intent.max_fee = Amount::new(MAX_FEE + 1)
+        }),
         ("rotation-transfer-that-costs-more-than-a-twentieth", |rotation_transfer, _| {
             rotation_transfer.intent.max_fee = Amount::new(MAX_FEE);
         }),
-        ("rotation-transfer-at-a-clients-cost", |rotation_transfer, wallets| rotation_transfer.intent.account = wallets.other.account),
+        ("rotation-transfer-at-a-clients-cost", |rotation_transfer, wallets| {
+            rotation_transfer.intent.account = wallets.other.account
+        }),
         ("rotation-transfer-of-more-than-there-is", |rotation_transfer, _| {
-            rotation_transfer.intent.amount = Amount::new(rotation_transfer.intent.amount.units() + 1);
+            rotation_transfer.intent.amount =
+                Amount::new(rotation_transfer.intent.amount.units() + 1);
         }),
     ];
     for (name, change) in cases {
@@ -270,7 +279,8 @@ fn signers_refuse_rotation_transfers_that_differ_from_the_rotation() {
         |_| {},
         |old, utxo, to| {
             let amount = Amount::new(utxo.amount.units() / 2);
-            let intent = Intent { amount, subtract_fee: false, ..rotation_transfer_intent(old, to) };
+            let intent =
+                Intent { amount, subtract_fee: false, ..rotation_transfer_intent(old, to) };
             (old.psbt(&intent, utxo, FEE), FEE)
         },
     );
@@ -282,7 +292,10 @@ fn signers_refuse_rotation_transfers_that_differ_from_the_rotation() {
     cluster.pays(&wallets.other);
     let response =
         attempted(&mut cluster, &wallets, |_| {}, |old, utxo, to| (bytes(old, utxo, to), FEE));
-    assert!(matches!(response, SignerResponse::Stepped { .. }), "an honest rotation transfer: {response:?}");
+    assert!(
+        matches!(response, SignerResponse::Stepped { .. }),
+        "an honest rotation transfer: {response:?}"
+    );
 }
 
 #[test]

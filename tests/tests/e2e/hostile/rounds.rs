@@ -129,7 +129,8 @@ impl Cluster {
         let mut messages = ProtocolMessages::default();
         for round in 1..=MAX_ROUNDS {
             let work = SessionPurpose::Ceremony { key };
-            let (after, others) = self.round(&PARTICIPANTS, work, &Bytes::default(), round, &messages);
+            let (after, others) =
+                self.round(&PARTICIPANTS, work, &Bytes::default(), round, &messages);
             assert!(others.is_empty(), "{others:?}");
             self.publish(key, round, &after);
             messages = after;
@@ -145,7 +146,8 @@ impl Cluster {
         let Dealt { key, next, mut messages } = dealt;
         for round in next..=MAX_ROUNDS {
             let work = SessionPurpose::Ceremony { key };
-            let (after, ended) = self.round(participants, work, &Bytes::default(), round, &messages);
+            let (after, ended) =
+                self.round(participants, work, &Bytes::default(), round, &messages);
             self.publish(key, round, &after);
             messages = after;
             if !ended.is_empty() {
@@ -267,7 +269,10 @@ fn bent_private_messages(
             "private-message-changed",
             changed(|private_message| *private_message.ciphertext.0.last_mut().unwrap() ^= 1),
         ),
-        ("private-message-cut-short", changed(|private_message| private_message.ciphertext.0.truncate(40))),
+        (
+            "private-message-cut-short",
+            changed(|private_message| private_message.ciphertext.0.truncate(40)),
+        ),
         ("private-message-empty", changed(|private_message| private_message.ciphertext.0.clear())),
         ("private-message-of-stranger", from_another),
         ("private-message-for-another", for_another),

@@ -263,7 +263,10 @@ fn a_key_signs_by_its_own_protocol_and_with_its_own_participants() {
     let response = cluster.reader(hsm).commit(by_token, 1);
     assert_response("sign-token-asked-for-round-one", &response);
     cluster.pays(&account);
-    assert_response("sign-participant-that-is-not-of-attempt", &cluster.reader(2).commit(by_shares, 1));
+    assert_response(
+        "sign-participant-that-is-not-of-attempt",
+        &cluster.reader(2).commit(by_shares, 1),
+    );
     cluster.pays(&utxos);
     assert_response("sign-signer-that-holds-no-share", &cluster.reader(hsm).commit(by_shares, 1));
     cluster.pays(&utxos);

@@ -16,10 +16,10 @@ use strongroom_sandbox::{
     deployment::{Binaries, SignerProcess},
 };
 use strongroom_signer::{
+    handlers::{Signer, SignerParts},
     identity::Identity,
     journal::Journal,
     log_copy::LogCopy,
-    handlers::{Signer, SignerParts},
     transport::PinnedServers,
 };
 use strongroom_signer_testkit::enrollment;
@@ -88,9 +88,7 @@ impl ConnectedSigner {
         let id = self.enrollment.id;
         let identity = Arc::clone(&self.identity);
         move |log, at| {
-            build_report(log, id, at, |text| {
-                Bytes(identity.sign_message(text.as_bytes()).to_vec())
-            })
+            build_report(log, id, at, |text| Bytes(identity.sign_message(text.as_bytes()).to_vec()))
         }
     }
 

@@ -8,7 +8,7 @@ use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::protocol::SignerResponse;
 use strongroom_domain::transfer::{
-    CanceledOnChain, AttemptAuthorized, ReturnAuthorized, ReturnPurpose, TransferEvent,
+    AttemptAuthorized, CanceledOnChain, ReturnAuthorized, ReturnPurpose, TransferEvent,
 };
 use strongroom_domain::wallet::{OutPoint, Utxo};
 use strongroom_domain::{
@@ -296,7 +296,10 @@ fn account_replacements_are_read_by(signer: usize) {
             match twist {
                 Some(_) => assert_response(name, &response),
                 None => {
-                    assert!(matches!(response, SignerResponse::Signatures { .. }), "{name}: {response:?}")
+                    assert!(
+                        matches!(response, SignerResponse::Signatures { .. }),
+                        "{name}: {response:?}"
+                    )
                 }
             }
         }

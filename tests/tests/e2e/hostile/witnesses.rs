@@ -161,7 +161,10 @@ fn a_key_of_several_signers_needs_more_than_a_majority() {
     let mut link = follow(&cluster, 0, &cluster.ledger);
     let seven = cluster.ledger.witnessed_then(size, 0..7, clock());
     assert_eq!(link.ask(&seven), SignerResponse::Witnessed { size });
-    assert_response("witness-checkpoint-with-too-few-cosignatures-for-key", &link.commit(transfer, 1));
+    assert_response(
+        "witness-checkpoint-with-too-few-cosignatures-for-key",
+        &link.commit(transfer, 1),
+    );
     // The eighth cosignature may come with another checkpoint.
     link.ask(&cluster.ledger.witnessed_then(size, 1..8, clock()));
     assert!(matches!(link.commit(transfer, 1), SignerResponse::Stepped { .. }));

@@ -45,7 +45,8 @@ impl OfflineWallet {
             (0..3).map(|number| Cosigner::new(&binaries, directory.path(), number)).collect();
         let descriptor = directory.path().join("descriptor");
         let wallet = Self { directory, binaries, cosigners, descriptor };
-        fs::write(&wallet.descriptor, wallet.print_descriptor(script_type, wallet.keys(), &[])).unwrap();
+        fs::write(&wallet.descriptor, wallet.print_descriptor(script_type, wallet.keys(), &[]))
+            .unwrap();
         wallet
     }
 

@@ -12,7 +12,7 @@ use std::{
 use strongroom_domain::Network;
 use strongroom_sandbox::{
     deployment::{Deployment, Networks},
-    journey::{Custody, CONFIRMED_DEPTH, Payment, FINALIZED_DEPTH, TIMEOUT, amounts, text},
+    journey::{CONFIRMED_DEPTH, Custody, FINALIZED_DEPTH, Payment, TIMEOUT, amounts, text},
     regtest::BitcoinRegtest as _,
 };
 use tempfile::TempDir;

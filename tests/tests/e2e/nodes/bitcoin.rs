@@ -201,7 +201,8 @@ async fn a_replacement_must_offer_more_and_excludes_what_it_replaced() {
         }
         assert_eq!(responses[0], BroadcastOutcome::Accepted);
         let cheaper = RejectionReason::FeeTooLow;
-        let refused = matches!(&responses[1], BroadcastOutcome::Rejected(no) if no.reason == cheaper);
+        let refused =
+            matches!(&responses[1], BroadcastOutcome::Rejected(no) if no.reason == cheaper);
         assert!(refused, "{responses:?}");
         assert_eq!(responses[2], BroadcastOutcome::Accepted);
         node.mine(1);

@@ -72,7 +72,10 @@ async fn a_deposit_is_seen_exactly_and_its_confirmations_are_counted() {
     assert_eq!(block.previous, client.block_hash(tip.height - 1).await.unwrap());
     let [deposit] = block.arrivals.as_slice() else { panic!("one payment") };
     assert_eq!((&deposit.place, deposit.amount), (&txid, Amount::new(wei)));
-    assert_eq!((&deposit.to, &deposit.source_addresses), (&receiver, &Some([sender.clone()].into())));
+    assert_eq!(
+        (&deposit.to, &deposit.source_addresses),
+        (&receiver, &Some([sender.clone()].into()))
+    );
     assert_eq!(client.balance(&receiver, tip.height).await.unwrap(), wei);
     let fee = 10_000 * ETHER - wei - client.balance(&sender, tip.height).await.unwrap();
     assert!(fee > 0 && fee.is_multiple_of(21_000), "{fee}");

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_domain::attestation::AttestedFact;
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Custody, CONFIRMED_DEPTH, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Custody, Payment, TIMEOUT, amounts, text};
 use strongroom_sandbox::regtest::{Anvil, serve_json};
 
 use super::stolen_log::StolenLog;
@@ -160,12 +160,18 @@ impl ObservedWallet {
         let payment = Payment { custody: custody.clone(), destination, amount, max_fee };
         observer_node.count_requests(&format!("{IDLE_POLLS} idle polls"), || ());
         observer_node.count_requests("an empty block", || strongroom.networks.mine(NETWORK, 1));
-        observer_node.count_requests(&format!("a deposit and its {CONFIRMED_DEPTH} blocks"), || {
-            strongroom.deposit(custody, deposited);
-        });
-        observer_node.count_requests(&format!("a payment and its {CONFIRMED_DEPTH} blocks"), || {
-            strongroom.withdraw(&payment);
-        });
+        observer_node.count_requests(
+            &format!("a deposit and its {CONFIRMED_DEPTH} blocks"),
+            || {
+                strongroom.deposit(custody, deposited);
+            },
+        );
+        observer_node.count_requests(
+            &format!("a payment and its {CONFIRMED_DEPTH} blocks"),
+            || {
+                strongroom.withdraw(&payment);
+            },
+        );
     }
 
     /// Returns once the observer has looked up the confirmed payment, and the balance after it.

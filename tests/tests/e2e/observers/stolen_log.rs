@@ -7,7 +7,7 @@ use std::sync::Arc;
 use strongroom_commands::{Bus, CommandError, Request};
 use strongroom_domain::deposit::{BlockRef, Deposit, DepositSeen};
 use strongroom_domain::reserves::{Counted, OnChain};
-use strongroom_domain::transfer::{CanceledOnChain, AttemptSigned, Confirmed, AttemptsExpired};
+use strongroom_domain::transfer::{AttemptSigned, AttemptsExpired, CanceledOnChain, Confirmed};
 use strongroom_domain::{Actor, Amount, Command, DepositId, Digest, TransferId};
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::CONFIRMED_DEPTH;
@@ -56,10 +56,15 @@ impl StolenLog {
             self.bus.read(|state| state.transfers.get(&transfer)?.attempts()?.signed.clone());
         let block = BlockRef { height: 1, hash: "ab".repeat(32).into() };
         let Some(AttemptSigned { attempt, transaction, .. }) = cancellation else {
-            return self.append(Command::ExpireAttempts { transfer, expired: AttemptsExpired { block } });
+            return self
+                .append(Command::ExpireAttempts { transfer, expired: AttemptsExpired { block } });
         };
         let canceled_on_chain = CanceledOnChain { attempt, transaction, block, fee: Amount::ZERO };
-        self.append(Command::ConfirmCancellation { transfer, canceled_on_chain, change: Vec::new() })
+        self.append(Command::ConfirmCancellation {
+            transfer,
+            canceled_on_chain,
+            change: Vec::new(),
+        })
     }
 
     /// Claims that a signed payment is in the block of a real deposit.

@@ -112,7 +112,8 @@ fn the_order_of_cosigners_does_not_change_the_wallet() {
         let a = extended(1);
         let b = extended(2);
         let c = fixed(3);
-        let descriptor = Descriptor::new(script_type, 2, vec![a.clone(), b.clone(), c.clone()]).unwrap();
+        let descriptor =
+            Descriptor::new(script_type, 2, vec![a.clone(), b.clone(), c.clone()]).unwrap();
         assert_eq!(descriptor, Descriptor::new(script_type, 2, vec![c, b, a]).unwrap());
         let keys: Vec<_> = descriptor.keys().iter().map(ToString::to_string).collect();
         assert!(keys.is_sorted());

@@ -3,8 +3,8 @@
 mod descriptors;
 mod outside;
 mod properties;
-mod refusals;
 mod recovery_actions;
+mod refusals;
 mod spending;
 mod vectors;
 

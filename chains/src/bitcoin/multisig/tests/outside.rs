@@ -32,7 +32,11 @@ fn other_software_can_make_and_finalize_the_psbts_that_we_sign() {
         let signed = unsigned.psbt_with(&parts).unwrap();
         let mut signed = Psbt::deserialize(signed.as_slice()).unwrap();
         signed.finalize_mut(&SIGNING).unwrap();
-        assert_eq!(unsigned.partials(&signed.serialize()).unwrap(), parts, "finalized {script_type:?}");
+        assert_eq!(
+            unsigned.partials(&signed.serialize()).unwrap(),
+            parts,
+            "finalized {script_type:?}"
+        );
         let raw = signed.extract(&SIGNING).unwrap();
         let raw = encode::serialize(&raw).into();
         assert!(consensus(&unsigned, &raw), "{script_type:?}");

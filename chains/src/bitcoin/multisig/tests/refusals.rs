@@ -189,7 +189,9 @@ fn only_outputs_that_derive_from_the_descriptor_are_change() {
     // One PSBT marks the payment as change, the other doesn't mark the change.
     let lies: [fn(&mut [psbt::Output]); 2] =
         [|outputs| outputs.swap(0, 1), |outputs| outputs.fill(psbt::Output::default())];
-    for (script_type, lie) in SCRIPT_TYPES.into_iter().flat_map(|script_type| lies.map(|lie| (script_type, lie))) {
+    for (script_type, lie) in
+        SCRIPT_TYPES.into_iter().flat_map(|script_type| lies.map(|lie| (script_type, lie)))
+    {
         let mut case = case(script_type);
         lie(&mut case.psbt.outputs);
         // Unmarked change counts as a payment, and users see it.

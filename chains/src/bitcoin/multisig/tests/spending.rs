@@ -47,7 +47,10 @@ fn any_m_cosigners_can_spend() {
                 let mut some = parts[first..first + threshold].to_vec();
                 some.reverse();
                 let signed = unsigned.combine(&some).unwrap();
-                assert!(consensus(&unsigned, &signed.raw), "{script_type:?} {threshold}/{cosigners}");
+                assert!(
+                    consensus(&unsigned, &signed.raw),
+                    "{script_type:?} {threshold}/{cosigners}"
+                );
                 assert_eq!(unsigned.check_signed(&signed.raw).unwrap(), signed);
                 assert_eq!(signed.id, unsigned.id());
                 let few = unsigned.combine(&some[1..]);
@@ -79,7 +82,10 @@ fn enough_cosigners_sign_a_text_without_making_a_payment() {
             let is_valid = |text: &str| {
                 Bitcoin.check_message(chain.network, &address, text, &signature).is_ok()
             };
-            assert!(is_valid("text") && !is_valid("other"), "{script_type:?} {threshold}/{cosigners}");
+            assert!(
+                is_valid("text") && !is_valid("other"),
+                "{script_type:?} {threshold}/{cosigners}"
+            );
             assert!(message.combine_message(&some[1..]).is_err());
             // Signers read every payment like this.
             assert!(UnsignedTx::parse(chain, message.to_bytes().as_slice()).is_err());
@@ -171,7 +177,10 @@ fn the_estimated_weight_of_an_input_is_never_too_low() {
                 ScriptType::P2wsh => inputs * u64::try_from(threshold).unwrap() * 2,
                 ScriptType::P2tr => 0,
             };
-            assert!(real <= reckoned && reckoned - real <= spare, "{real} {reckoned} {script_type:?}");
+            assert!(
+                real <= reckoned && reckoned - real <= spare,
+                "{real} {reckoned} {script_type:?}"
+            );
         }
     }
 }

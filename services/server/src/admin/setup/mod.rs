@@ -159,7 +159,10 @@ fn read_enrollment_files(directory: &Path) -> Result<Vec<(PathBuf, EnrollmentFil
         }
     }
     enrollment_files.sort_by(|first, second| first.0.cmp(&second.0));
-    let signers = enrollment_files.iter().filter(|(_, enrollment_file)| matches!(enrollment_file, EnrollmentFile::Signer { .. })).count();
+    let signers = enrollment_files
+        .iter()
+        .filter(|(_, enrollment_file)| matches!(enrollment_file, EnrollmentFile::Signer { .. }))
+        .count();
     if signers == 0 || signers == enrollment_files.len() {
         return Err(cant_read(
             directory,

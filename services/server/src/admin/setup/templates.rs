@@ -173,10 +173,11 @@ pub(super) fn settings(
         }
     }
     // The governance configuration makes every approver an officer, who can resolve discrepancies.
-    let first_approver = enrollment_files.iter().find_map(|(_, enrollment_file)| match enrollment_file {
-        EnrollmentFile::Approver { approver } => Some(approver),
-        EnrollmentFile::Signer { .. } => None,
-    });
+    let first_approver =
+        enrollment_files.iter().find_map(|(_, enrollment_file)| match enrollment_file {
+            EnrollmentFile::Approver { approver } => Some(approver),
+            EnrollmentFile::Signer { .. } => None,
+        });
     if let Some(ApproverEnrollment { id, .. }) = first_approver {
         let _ = writeln!(
             text,
@@ -228,8 +229,11 @@ mod tests {
                     "id": id, "name": name, "key": { "public_key": key(seed) }, "invitation_sha256": hash,
                 }})
             };
-            std::fs::write(directory.path().join(format!("enrollments/{name}.enrollment")), enrollment_file.to_string())
-                .unwrap();
+            std::fs::write(
+                directory.path().join(format!("enrollments/{name}.enrollment")),
+                enrollment_file.to_string(),
+            )
+            .unwrap();
         }
         let log_keys = LogKeys { ed25519: key(99), ml_dsa_44: Bytes(vec![5; ML_DSA_44_KEY_BYTES]) };
         let drafted =

@@ -178,7 +178,13 @@ impl Running {
     }
 
     /// `key` is the `Idempotency-Key`.
-    pub(crate) async fn post(&self, token: &str, path: &str, key: &str, body: &Value) -> ApiResponse {
+    pub(crate) async fn post(
+        &self,
+        token: &str,
+        path: &str,
+        key: &str,
+        body: &Value,
+    ) -> ApiResponse {
         let bearer = format!("Bearer {token}");
         let headers = [("authorization", bearer.as_str()), ("idempotency-key", key)];
         self.send("POST", &format!("/api/v1{path}"), &headers, body.to_string()).await

@@ -3,7 +3,7 @@
 
 mod enrollment;
 mod guessing;
-mod service_accounts;
 mod secrets;
+mod service_accounts;
 mod sessions;
 mod takeover;

@@ -122,7 +122,8 @@ async fn a_service_account_signs_each_request_once_with_its_body() {
 #[tokio::test]
 async fn the_compliance_servers_client_signs_what_the_server_expects() {
     let home = ServerHome::new();
-    let UserChange::EnrollServiceAccount(usual) = service_account(&TestClock::default(), &[], &[]) else {
+    let UserChange::EnrollServiceAccount(usual) = service_account(&TestClock::default(), &[], &[])
+    else {
         unreachable!()
     };
     let service_account = ServiceAccount { roles: [Role::Compliance].into(), ..usual };

@@ -82,8 +82,7 @@ fn the_signer_reconnects_after_a_logout_or_finalize() {
     with_hsm("faults::the_signer_reconnects_after_a_logout_or_finalize", |home| {
         let hsm = open(home);
         let key = hsm.generate(KeyKind::Secp256k1, ID, "k").unwrap();
-        let session =
-            with_connection(&hsm, |up| hsm.module.open_ro_session(up.slot()).unwrap());
+        let session = with_connection(&hsm, |up| hsm.module.open_ro_session(up.slot()).unwrap());
         session.logout().unwrap();
         drop(session);
         assert_signs(&hsm, &key);

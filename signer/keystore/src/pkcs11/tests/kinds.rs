@@ -92,8 +92,7 @@ fn a_key_with_other_attributes_is_never_used() {
 fn an_imported_key_is_never_used() {
     with_hsm("kinds::an_imported_key_is_never_used", |home| {
         let hsm = open(home);
-        let session =
-            with_connection(&hsm, |up| hsm.module.open_rw_session(up.slot()).unwrap());
+        let session = with_connection(&hsm, |up| hsm.module.open_rw_session(up.slot()).unwrap());
         let curve = Attribute::EcParams(SECP256K1.to_vec());
         let private = [
             Attribute::Class(ObjectClass::PRIVATE_KEY),

@@ -47,16 +47,12 @@ fn a_wrapping_key_with_a_shared_label_or_extractable_is_refused() {
     with_hsm("wrapping::a_wrapping_key_with_a_shared_label_or_extractable_is_refused", |home| {
         let hsm = open(home);
         let key = hsm.create_wrapping_key("kek").unwrap();
-        assert!(matches!(
-            hsm.create_wrapping_key("kek"),
-            Err(HsmError::WrappingKeyExists { .. })
-        ));
+        assert!(matches!(hsm.create_wrapping_key("kek"), Err(HsmError::WrappingKeyExists { .. })));
         let other = hsm.create_wrapping_key("other").unwrap();
         let sealed = hsm.seal(&key, b"", &secret()).unwrap();
         let refusal = hsm.unseal(&other, b"", &sealed).err();
         assert!(matches!(refusal, Some(HsmError::SealedByOther { .. })), "{refusal:?}");
-        let session =
-            with_connection(&hsm, |up| hsm.module.open_rw_session(up.slot()).unwrap());
+        let session = with_connection(&hsm, |up| hsm.module.open_rw_session(up.slot()).unwrap());
         let template = |label: &[u8], id: u128, more: Attribute| {
             [
                 Attribute::Token(true),

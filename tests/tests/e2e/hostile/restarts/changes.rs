@@ -154,7 +154,8 @@ fn frost_repairs_with_a_killed_participant_end_in_one_epoch() {
 fn ecdsa_refreshes_with_a_killed_participant_end_in_one_epoch() {
     let mut cluster = Cluster::start(clock());
     let network = Network::ETHEREUM_DEV;
-    let wallet = cluster.create_wallet_with(network, Protocol::Dkls23Secp256k1, &PARTICIPANTS, &SIGNERS);
+    let wallet =
+        cluster.create_wallet_with(network, Protocol::Dkls23Secp256k1, &PARTICIPANTS, &SIGNERS);
     cluster.change_by_change(&wallet, 4, |cluster| refresh(cluster, wallet.key));
     let now = cluster.renewed(&wallet);
     cluster.pays(&now);

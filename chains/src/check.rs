@@ -83,7 +83,7 @@ impl<'a> TransferContext<'a> {
     }
 
     /// When no further block can contain any of the attempts any more. `None` if one never expires.
-    pub fn final_expiry(&self) -> Result<Option<Timestamp>, Refusal> {
+    pub(crate) fn final_expiry(&self) -> Result<Option<Timestamp>, Refusal> {
         let mut decoded = self.decode_all()?.into_values();
         let later_expiry = |latest_expiry: Timestamp, attempt: DecodedTx| {
             Some(latest_expiry.max(ConflictSet::from(attempt).final_expiry()?))

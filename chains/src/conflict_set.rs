@@ -29,7 +29,7 @@ impl From<DecodedTx> for ConflictSet {
 
 impl ConflictSet {
     /// The time after which no new block can contain the transaction. `None` if it never expires.
-    pub fn final_expiry(&self) -> Option<Timestamp> {
+    pub(crate) fn final_expiry(&self) -> Option<Timestamp> {
         self.expires.map(|expires| expires.plus_seconds(EXPIRY_MARGIN_S))
     }
 

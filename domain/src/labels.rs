@@ -115,7 +115,7 @@ impl Labels {
     }
 
     /// The number of the last change. `None` if nothing has a label.
-    pub fn last_change(&self) -> Option<u64> {
+    pub(crate) fn last_change(&self) -> Option<u64> {
         (self.changes > 0).then_some(self.changes)
     }
 

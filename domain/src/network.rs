@@ -267,7 +267,7 @@ impl Network {
     }
 
     /// The most that the chain can take for transactions that were authorized to cost this much.
-    pub const fn highest_cost(self, authorized: Amount) -> Amount {
+    pub(crate) const fn highest_cost(self, authorized: Amount) -> Amount {
         if self.caps_costs() { authorized } else { Amount::new(u128::MAX) }
     }
 

@@ -142,7 +142,7 @@ impl State {
 
     /// Like [`Self::evolve`], and calls `after_each` after each event. After the whole entry it could be too late,
     /// because a later event may close what an earlier one is about.
-    pub fn evolve_each(
+    pub(crate) fn evolve_each(
         &mut self,
         recorded: &RecordedEntry,
         mut after_each: impl FnMut(&Self, RecordedEvent<'_>),

@@ -171,37 +171,37 @@ impl RequiredPositions {
     }
 
     /// The entry that a proof of possession relies on.
-    pub fn for_proof_of_possession(&self, id: KeyId) -> u64 {
+    pub(crate) fn for_proof_of_possession(&self, id: KeyId) -> u64 {
         self.proofs.get(&id).copied().unwrap_or_default()
     }
 
     /// The entry that a key's signature in a proof of reserves relies on.
-    pub const fn for_reserves(&self) -> u64 {
+    pub(crate) const fn for_reserves(&self) -> u64 {
         self.reserves
     }
 
     /// The entry that the first round of a ceremony relies on.
-    pub fn for_ceremony_start(&self, id: KeyId) -> u64 {
+    pub(crate) fn for_ceremony_start(&self, id: KeyId) -> u64 {
         self.ceremonies.get(&id).map_or(0, |ceremony| ceremony.begun)
     }
 
     /// The entry that the later rounds of a ceremony rely on.
-    pub fn for_ceremony_rounds(&self, id: KeyId) -> u64 {
+    pub(crate) fn for_ceremony_rounds(&self, id: KeyId) -> u64 {
         self.ceremonies.get(&id).map_or(0, |ceremony| ceremony.dealt)
     }
 
     /// The last entry about a change of the key's shares. `None` if they never changed.
-    pub fn last_share_change(&self, id: KeyId) -> Option<u64> {
+    pub(crate) fn last_share_change(&self, id: KeyId) -> Option<u64> {
         self.shares.get(&id).copied()
     }
 
     /// The last valid proof of possession of a key.
-    pub fn last_proof_of_possession(&self, id: KeyId) -> Option<u64> {
+    pub(crate) fn last_proof_of_possession(&self, id: KeyId) -> Option<u64> {
         self.proven.get(&id).copied()
     }
 
     /// The entry that a round of a change of shares relies on.
-    pub fn for_change(&self, id: KeyId, round: u16) -> u64 {
+    pub(crate) fn for_change(&self, id: KeyId, round: u16) -> u64 {
         let position = |change: &Ceremony| if round <= 1 { change.begun } else { change.dealt };
         self.changes.get(&id).map_or(0, position)
     }

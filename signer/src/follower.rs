@@ -334,7 +334,7 @@ impl Follower {
     }
 
     /// Arrival times that aren't in the journal yet.
-    pub fn unwritten_arrivals(&mut self) -> Vec<Arrival> {
+    pub(crate) fn unwritten_arrivals(&mut self) -> Vec<Arrival> {
         self.replayed.arrivals.unwritten()
     }
 
@@ -343,7 +343,7 @@ impl Follower {
     }
 
     /// Returns whether the next entry must be the rollback that this signer's operator accepted.
-    pub fn awaits_rollback(&self) -> bool {
+    pub(crate) fn awaits_rollback(&self) -> bool {
         self.rolled_back
             .as_ref()
             .is_some_and(|rolled_back| rolled_back.rollback.from == self.head())
@@ -356,7 +356,7 @@ impl Follower {
 
     /// Notes a valid checkpoint of this log. Returns how many entries more than half of the
     /// witnesses have cosigned.
-    pub fn accept_checkpoint(
+    pub(crate) fn accept_checkpoint(
         &mut self,
         counting: &WitnessedCheckpoint,
         now: Timestamp,
@@ -379,7 +379,7 @@ impl Follower {
 
     /// Like [`Self::require_cosigned`], but the cosignatures must be recent. Needed before a key is
     /// created or used.
-    pub fn require_recently_cosigned(
+    pub(crate) fn require_recently_cosigned(
         &self,
         position: u64,
         overlap: u16,

@@ -49,7 +49,7 @@ impl WitnessProgress {
     }
 
     /// Checks that at least `needed` witnesses have cosigned the entry, at any time.
-    pub fn require_witnesses(&self, position: u64, needed: usize) -> Result<(), Refusal> {
+    pub(crate) fn require_witnesses(&self, position: u64, needed: usize) -> Result<(), Refusal> {
         let cosigned = self.count_witnesses(position, &(0..=u64::MAX));
         if cosigned >= needed {
             return Ok(());
@@ -63,7 +63,7 @@ impl WitnessProgress {
 
     /// Checks also that the cosignatures are recent by this signer's clock. So nobody can hide
     /// newer entries, such as a freeze, from this signer for long.
-    pub fn require_recent_witnesses(
+    pub(crate) fn require_recent_witnesses(
         &self,
         position: u64,
         needed: usize,

@@ -71,7 +71,7 @@ impl Endpoint {
 
     /// Connects with this instead of trusting certificate authorities.
     #[must_use]
-    pub fn with_tls(mut self, tls: Arc<ClientConfig>) -> Self {
+    pub(crate) fn with_tls(mut self, tls: Arc<ClientConfig>) -> Self {
         self.tls = Some(tls);
         self
     }

@@ -226,7 +226,7 @@ impl Gas {
     }
 
     /// The market's prices, raised to what a replacement needs, and limited to what the max fee allows.
-    pub fn within_max_fee(
+    pub(crate) fn within_max_fee(
         market: Self,
         replaced: Option<Self>,
         max_fee: Amount,

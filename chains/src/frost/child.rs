@@ -129,7 +129,7 @@ impl ChildKey {
     }
 
     /// The taproot internal key (BIP 341).
-    pub fn internal_key(&self) -> XOnlyPublicKey {
+    pub(crate) fn internal_key(&self) -> XOnlyPublicKey {
         let (internal_key, _parity) = self.point.x_only_public_key();
         internal_key
     }

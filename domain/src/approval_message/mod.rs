@@ -109,7 +109,7 @@ pub fn verify(key: &Bytes, text: &str, signature: &Bytes) -> bool {
 }
 
 /// Verifies a vote with a key that the governance configuration lists for this user.
-pub fn verify_vote(
+pub(crate) fn verify_vote(
     state: &State,
     context: &ProposalContext,
     votes: &Votes,

@@ -116,7 +116,7 @@ impl Function {
 
     /// Returns whether the initiator chooses an address. The contract could pass money on to it, although neither the
     /// allowlist nor compliance has seen it.
-    pub fn has_chosen_address(&self) -> bool {
+    pub(crate) fn has_chosen_address(&self) -> bool {
         self.slots()
             .iter()
             .any(|slot| matches!(slot, (ValueType::Address, ValueSlot::Chosen { .. })))

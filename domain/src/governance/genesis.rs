@@ -76,7 +76,7 @@ impl GovernanceConfig {
 
 impl Initialized {
     /// Checks that every approver except auto-approvers signed the governance configuration with one of their keys.
-    pub fn check_signatures(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_signatures(&self) -> Result<(), Refusal> {
         let text = approval_message::genesis(&self.governance);
         let approves = |user: &&User| user.roles.contains(&Role::Approver) && !user.auto_approver;
         for user in self.governance.users.iter().filter(approves) {

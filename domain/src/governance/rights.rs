@@ -35,11 +35,11 @@ impl ActiveGovernance {
         groups
     }
 
-    pub fn is_auto_approver(&self, user: UserId) -> bool {
+    pub(crate) fn is_auto_approver(&self, user: UserId) -> bool {
         self.users.get(&user).is_some_and(|user| user.auto_approver)
     }
 
-    pub fn can_approve(&self, user: UserId) -> bool {
+    pub(crate) fn can_approve(&self, user: UserId) -> bool {
         self.users.get(&user).is_some_and(User::can_approve)
     }
 

@@ -121,7 +121,7 @@ impl ActiveGovernance {
     }
 
     /// The governance configuration after `change`. Refuses a change that would make it invalid.
-    pub fn after_signers(&self, change: &SignerChange) -> Result<Self, Refusal> {
+    pub(crate) fn after_signers(&self, change: &SignerChange) -> Result<Self, Refusal> {
         let mut next = self.clone();
         next.change_signers(change)?;
         if let SignerChange::Enroll(enrollment) = change {

@@ -63,7 +63,7 @@ pub enum ChangeCommand {
 impl KeyChange {
     /// The participants after this change. Refuses a change that is impossible for this key. The caller
     /// checks whether signers are enrolled and trusted.
-    pub fn participants_after(
+    pub(crate) fn participants_after(
         &self,
         active: &ActiveKey,
     ) -> Result<BTreeMap<u16, SignerId>, Refusal> {

@@ -26,7 +26,7 @@ impl ActiveKey {
     }
 
     /// How many signatures the proof needs: one, or one from each cosigner.
-    pub fn required_signatures(&self) -> usize {
+    pub(crate) fn required_signatures(&self) -> usize {
         match self.plan.protocol.scheme() {
             KeyScheme::Threshold | KeyScheme::SingleKey => 1,
             KeyScheme::Multisig => self.participants.len().saturating_add(self.cosigners.len()),

@@ -57,7 +57,7 @@ impl Protocol {
 
     /// Returns `true` if an air-gapped signer can hold such a key. The signer signs in one step, so
     /// custodians visit it once for each signature.
-    pub const fn can_be_offline(self) -> bool {
+    pub(crate) const fn can_be_offline(self) -> bool {
         match self {
             Self::Pkcs11Secp256k1
             | Self::Pkcs11P256

@@ -208,7 +208,7 @@ impl Reconciliation {
 
     /// Whether a deposit at this height would be credited twice. A quorum has credited everything
     /// that the wallet had of the asset up to there, or can do so.
-    pub fn would_credit_twice(&self, wallet: WalletId, asset: Asset, height: u64) -> bool {
+    pub(crate) fn would_credit_twice(&self, wallet: WalletId, asset: Asset, height: u64) -> bool {
         let credited = self.credited.get(&wallet).and_then(|assets| assets.get(&asset));
         credited.is_some_and(|highest| height <= *highest)
             || self.must_wait_for_decision(wallet, asset, height)

@@ -180,7 +180,7 @@ impl Funds {
         }
     }
 
-    pub fn is_reserved(&self, transfer: TransferId) -> bool {
+    pub(crate) fn is_reserved(&self, transfer: TransferId) -> bool {
         match self {
             Self::Utxos(utxos) => utxos.reserved.contains_key(&transfer),
             Self::Balance(balance) => balance.reserved.contains_key(&transfer),

@@ -55,7 +55,7 @@ impl ParticipantCounts {
     }
 
     /// The coldest tier that a wallet with this key may have.
-    pub const fn coldest(&self) -> Tier {
+    pub(crate) const fn coldest(&self) -> Tier {
         let Self { needed, connected, blind, also_hot, all: _ } = *self;
         // Devices that don't read the log can't know whether a quorum has approved a payment.
         if blind >= needed {

@@ -121,7 +121,7 @@ impl Entry {
         EntryRef { position, time, actor, payload_root, prev }
     }
 
-    pub fn check_actor(actor: &str) -> Result<(), EntryError> {
+    pub(crate) fn check_actor(actor: &str) -> Result<(), EntryError> {
         if (1..=ACTOR_LIMIT).contains(&actor.len()) && actor.bytes().all(can_be_in_actor) {
             Ok(())
         } else {

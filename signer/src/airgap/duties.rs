@@ -14,7 +14,7 @@ use strongroom_domain::{
 use crate::handlers::is_signature_logged;
 
 /// Returns the requests in a sequence in which they can be carried out.
-pub fn duties(state: &State, me: SignerId, now: Timestamp) -> Vec<SignerRequest> {
+pub(crate) fn duties(state: &State, me: SignerId, now: Timestamp) -> Vec<SignerRequest> {
     let keys = state.keys.iter().flat_map(|(id, key)| key_requests(state, *id, key, me));
     let transfers = state.open_transfers.iter().flat_map(|id| match state.transfers.get(id) {
         Some(Transfer::Signing(attempts)) => transfer_requests(state, *id, attempts, me, now),

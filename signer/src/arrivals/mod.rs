@@ -354,7 +354,7 @@ impl Arrivals {
 
     /// Checks that the time locks of a transfer and of the policy in force are over by this
     /// signer's clock.
-    pub fn require_waited(
+    pub(crate) fn require_waited(
         &self,
         transfer: TransferId,
         delay_s: u64,
@@ -371,7 +371,7 @@ impl Arrivals {
     }
 
     /// Checks that a destination has been on the allowlist long enough by this signer's clock.
-    pub fn require_cooled(
+    pub(crate) fn require_cooled(
         &self,
         network: Network,
         address: &Address,

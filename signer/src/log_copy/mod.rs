@@ -206,7 +206,7 @@ impl LogCopy {
     }
 
     /// Reads a page of the entries on disk, beginning after the first `after`. It is empty only at the end.
-    pub fn page_after(&self, after: u64) -> Result<Vec<RawEntry>, LogCopyError> {
+    pub(crate) fn page_after(&self, after: u64) -> Result<Vec<RawEntry>, LogCopyError> {
         let index = usize::try_from(after / PAGE_ENTRIES).unwrap_or(usize::MAX);
         let Some(offset) = self.offsets.pages.get(index) else { return Ok(Vec::new()) };
         let mut file = File::open(&self.path).map_err(failure("open", &self.path))?;

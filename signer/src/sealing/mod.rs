@@ -86,7 +86,7 @@ impl SealingKey {
         SecretKey::from_slice(bytes).map(Self).map_err(|_length| MessageError::SecretKey)
     }
 
-    pub fn to_secret(&self) -> Secret {
+    pub(crate) fn to_secret(&self) -> Secret {
         Secret::new(self.0.to_bytes().to_vec())
     }
 

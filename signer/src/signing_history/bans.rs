@@ -26,7 +26,7 @@ impl SigningHistory {
     }
 
     /// Fails if one of the participants is banned for these shares.
-    pub fn require_unbanned<'a>(
+    pub(crate) fn require_unbanned<'a>(
         &self,
         key: KeyId,
         epoch: u32,

@@ -297,7 +297,7 @@ impl SigningHistory {
     }
 
     /// Takes what the journal says about when entries arrived. Only the first call returns it.
-    pub fn take_known_arrivals(&mut self) -> KnownArrivals {
+    pub(crate) fn take_known_arrivals(&mut self) -> KnownArrivals {
         std::mem::take(&mut self.known_arrivals)
     }
 
@@ -310,7 +310,7 @@ impl SigningHistory {
     }
 
     /// Keeps the server's signature for the last verified entry. The journal records it with the next head.
-    pub fn keep_signed_head(&self, signed_head: SignedHead) {
+    pub(crate) fn keep_signed_head(&self, signed_head: SignedHead) {
         self.reading().signed_head = Some(signed_head);
     }
 
@@ -321,7 +321,7 @@ impl SigningHistory {
 
     /// Records that witnesses had cosigned these entries by then. If it is lost in a crash, waiting
     /// times get longer.
-    pub fn record_mark(&self, mark: ArrivalMark) -> Result<(), JournalError> {
+    pub(crate) fn record_mark(&self, mark: ArrivalMark) -> Result<(), JournalError> {
         self.journal.append_durable(&[JournalRecord::Marked(mark)])
     }
 
@@ -365,7 +365,7 @@ impl SigningHistory {
 
     /// Records further arrival times. If they are lost in a crash, waiting times get longer, never
     /// shorter.
-    pub fn record_arrivals(&self, arrivals: Vec<Arrival>) -> Result<(), JournalError> {
+    pub(crate) fn record_arrivals(&self, arrivals: Vec<Arrival>) -> Result<(), JournalError> {
         if arrivals.is_empty() {
             return Ok(());
         }
@@ -503,7 +503,7 @@ impl SigningHistory {
     }
 
     /// Whether exactly these bytes were recorded for the transfer and may have been signed.
-    pub fn may_have_signed(&self, transfer: TransferId, unsigned: &Bytes) -> bool {
+    pub(crate) fn may_have_signed(&self, transfer: TransferId, unsigned: &Bytes) -> bool {
         let remembered = self.lock();
         let kept = remembered.by_transfer.get(&transfer);
         kept.into_iter()

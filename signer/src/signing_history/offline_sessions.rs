@@ -21,7 +21,7 @@ pub struct FinishedOfflineSession {
 
 impl SigningHistory {
     /// Records an offline session. Call it before the responses are shown.
-    pub fn finish_offline_session(
+    pub(crate) fn finish_offline_session(
         &self,
         offline_session: FinishedOfflineSession,
     ) -> Result<(), JournalError> {
@@ -36,7 +36,7 @@ impl SigningHistory {
     }
 
     /// Whether this signer gave these responses.
-    pub fn has_offline_session(&self, signature: &Bytes) -> bool {
+    pub(crate) fn has_offline_session(&self, signature: &Bytes) -> bool {
         self.lock()
             .offline_sessions
             .iter()
@@ -46,7 +46,7 @@ impl SigningHistory {
     /// The time from which on this disk knows all offline sessions. `None` if it knows them
     /// from the first one on. A payment that was approved before may have been signed, so the signer
     /// makes no promise about it.
-    pub fn knows_since(&self) -> Option<Timestamp> {
+    pub(crate) fn knows_since(&self) -> Option<Timestamp> {
         let remembered = self.lock();
         let mut newest_first = remembered.offline_sessions.iter().rev();
         let mut earliest = newest_first.next()?;

@@ -25,7 +25,7 @@ pub use strongroom_chains::threshold::{ByParticipant, SigningPayload};
 pub const MAX_PARTICIPANTS: u16 = 10;
 /// Bounds the work that one request can ask for. Nodes relay Bitcoin transactions of up to
 /// 400 000 weight units, and a Taproot input has 230.
-pub const MAX_PAYLOADS: usize = 1_740;
+pub(crate) const MAX_PAYLOADS: usize = 1_740;
 
 /// Every threshold protocol that this signer was built with.
 pub static PROTOCOLS: &[&dyn ThresholdProtocol] = &[

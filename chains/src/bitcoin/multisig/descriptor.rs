@@ -162,7 +162,7 @@ impl Descriptor {
 
     /// The maximum weight of an input with *m* signatures. An estimate that is too low would make the fee rate too low.
     #[expect(clippy::arithmetic_side_effects, reason = "there are at most ten cosigners")]
-    pub fn input_weight(&self) -> WeightUnits {
+    pub(crate) fn input_weight(&self) -> WeightUnits {
         let threshold = u64::from(self.threshold);
         let cosigners = u64::try_from(self.keys.len()).unwrap_or_default();
         // Each key takes 34 bytes: on P2WSH its length and 33 bytes, on P2TR its length, 32 bytes and an opcode.

@@ -131,7 +131,7 @@ impl Quorums {
 
     /// Whether the quorums can be reached without these users, such as the initiator and those who
     /// rejected.
-    pub fn still_possible_without(&self, absent: &BTreeSet<UserId>) -> bool {
+    pub(crate) fn still_possible_without(&self, absent: &BTreeSet<UserId>) -> bool {
         self.satisfied_by(&self.users().difference(absent).copied().collect())
     }
 }

@@ -164,7 +164,7 @@ impl HsmToken {
     }
 
     /// Destroys the wrapping keys with this label. Succeeds if there is none.
-    pub fn destroy_wrapping_key(&self, label: &str) -> Result<(), HsmError> {
+    pub(crate) fn destroy_wrapping_key(&self, label: &str) -> Result<(), HsmError> {
         self.run(NO_ID, &|connection, _| wrapping::destroy(&self.module, connection.slot(), label))
     }
 

@@ -221,7 +221,7 @@ struct Approval<'a> {
     /// Why this user can't vote.
     hint: Option<String>,
     /// Empty if nobody can vote any more.
-    approval_message: &'a str,
+    message: &'a str,
     /// The users in the approval message who have a name.
     named: Vec<(&'a UserId, &'a Label)>,
     /// Empty if this user can't vote here.
@@ -386,7 +386,7 @@ pub(super) async fn proposal(
         facts: PaymentFacts::read(approval_message),
         earlier,
         hint,
-        approval_message,
+        message: approval_message,
         named: named.collect(),
         forms,
         differences: crate::policy::proposal_differences(&context, proposal).await?,

@@ -150,9 +150,8 @@ impl ActiveGovernance {
                 let user = self.user(*user)?;
                 // Whoever used the earlier invitation knows its secret, so a new one is needed.
                 if user.invitation == Some(*invitation) {
-                    return refuse(
-                        "this invitation was used before: make one with a new secret".to_owned(),
-                    );
+                    let reason = "this invitation was used before: make one with a new secret";
+                    return refuse(reason.to_owned());
                 }
                 user.invitation = Some(*invitation);
             }

@@ -120,7 +120,10 @@ impl Wallet {
 
 /// The successor of a rotated wallet, if the transfer pays the account's own address there. Then
 /// the money stays the same client's.
-pub(crate) fn paid_successor(wallets: &BTreeMap<WalletId, Wallet>, intent: &Intent) -> Option<WalletId> {
+pub(crate) fn paid_successor(
+    wallets: &BTreeMap<WalletId, Wallet>,
+    intent: &Intent,
+) -> Option<WalletId> {
     let from = wallets.get(&intent.wallet)?.active().ok()?;
     let successor = from.rotation.as_ref()?.rotation.successor;
     let to = wallets.get(&successor)?.active().ok()?;

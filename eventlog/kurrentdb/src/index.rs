@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use strongroom_eventlog::{Digest, Position, Tile};
 use strongroom_store::ReadError;
-use strongroom_store::backend::{CompletedHashes, TileSource, Subtree, check_width};
+use strongroom_store::backend::{CompletedHashes, Subtree, TileSource, check_width};
 
 /// Where an outcome is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

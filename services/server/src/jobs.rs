@@ -58,6 +58,16 @@ pub(super) struct Running {
     pub(super) controls: Option<Controls>,
 }
 
+/// Creates the node clients, with the configured fee cache and batch delays.
+fn configured_nodes(config: &Config, tls: &TlsKey) -> Result<ChainNodes, ServeError> {
+    let mut nodes = nodes(&config.nodes, tls)?;
+    nodes.fees_for = Duration::from_millis(config.timing.fee_cache_ms);
+    let batch_delay =
+        |node: &NodeConfig| Some((node.network, Duration::from_millis(node.batch_ms?)));
+    nodes.batch_delays = config.nodes.iter().filter_map(batch_delay).collect();
+    Ok(nodes)
+}
+
 pub(super) fn start(
     config: &Config,
     bus: &Bus,
@@ -67,22 +77,12 @@ pub(super) fn start(
     publishing: Publishing,
     worker: &mut Worker,
 ) -> Result<Running, ServeError> {
-    let mut nodes = nodes(&config.nodes, tls)?;
-    nodes.fees_for = Duration::from_millis(config.timing.fee_cache_ms);
-    let batch_delay =
-        |node: &NodeConfig| Some((node.network, Duration::from_millis(node.batch_ms?)));
-    nodes.batch_delays = config.nodes.iter().filter_map(batch_delay).collect();
-    let nodes = Arc::new(nodes);
+    let nodes = Arc::new(configured_nodes(config, tls)?);
     // Signers are witnesses, so the checkpoints need them.
     let keys = Arc::clone(&publishing.keys);
     let head_signer: Arc<dyn HeadSigner> = keys.clone();
-    let signers = Signers::start(
-        bus,
-        tls,
-        signer_endpoints(config),
-        &publishing.checkpoint_cache,
-        &head_signer,
-    );
+    let endpoints = signer_endpoints(config);
+    let signers = Signers::start(bus, tls, endpoints, &publishing.checkpoint_cache, &head_signer);
     let checkpoints = checkpoints::start(config, bus, &signers, publishing, worker)?;
     // Each job runs as soon as it is started, and finds out by itself what there is to do. So their order matters only
     // where one uses another.

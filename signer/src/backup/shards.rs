@@ -142,7 +142,8 @@ fn split_on<C: Ciphersuite>(
     let failed = |error: frost_core::Error<C>| BackupError::Share(error.to_string());
     let key = SigningKey::<C>::deserialize(share.expose()).map_err(failed)?;
     let list = IdentifierList::Default;
-    let (by_officer, _) = keys::split(&key, officers, threshold, list, &mut OsRng).map_err(failed)?;
+    let (by_officer, _) =
+        keys::split(&key, officers, threshold, list, &mut OsRng).map_err(failed)?;
     let mut commitment = Vec::new();
     let mut shards = Vec::new();
     for number in 1..=officers {

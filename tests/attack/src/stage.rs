@@ -520,6 +520,11 @@ impl Heist {
                 }
             }
         }
+        self.prove_key(key, protocol);
+    }
+
+    /// Has two participants sign a new key's proof of possession.
+    fn prove_key(&mut self, key: KeyId, protocol: Protocol) {
         self.witness();
         (0..2).for_each(|signer| self.send_checkpoint(signer));
         let log = self.log();

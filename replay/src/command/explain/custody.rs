@@ -372,6 +372,7 @@ fn describe_rotation(narrator: Narrator<'_>, approved: &RotationApproved) -> Opt
 fn describe_key(narrator: Narrator<'_>, id: KeyId, event: &KeyEvent) -> Option<String> {
     let confirms = |signer: SignerId| format!("Signer {signer} confirmed with its signature that");
     let share = |epoch| format!("its share of epoch {epoch} of key {id}");
+    let signed_proof = "signed a proof of possession with";
     Some(match event {
         KeyEvent::CeremonyRequested(_) => format!("Key {id} was requested."),
         KeyEvent::CeremonyApproved(_) => format!("Signers may create key {id}."),
@@ -386,16 +387,10 @@ fn describe_key(narrator: Narrator<'_>, id: KeyId, event: &KeyEvent) -> Option<S
             format!("Key {id} was created. Its public key is {}.", activated.public_key)
         }
         KeyEvent::Proven(proven) => {
-            format!(
-                "Key {id} signed a proof of possession with the shares of epoch {}.",
-                proven.epoch
-            )
+            format!("Key {id} {signed_proof} the shares of epoch {}.", proven.epoch)
         }
         KeyEvent::CosignerProven(proven) => {
-            format!(
-                "Cosigner {} of key {id} signed a proof of possession with its own key.",
-                proven.place
-            )
+            format!("Cosigner {} of key {id} {signed_proof} its own key.", proven.place)
         }
         KeyEvent::Assigned(assigned) => format!("Key {id} signs for wallet {}.", assigned.wallet),
         KeyEvent::ChangeRequested(requested) => {

@@ -74,15 +74,8 @@ impl StolenLog {
         let AttemptSigned { attempt, transaction, .. } = attempts.signed.unwrap();
         let block = self.deposits().remove(0).block;
         let paid = attempts.request.intent.amount;
-        let confirmed = Confirmed {
-            attempt,
-            cpfp: None,
-            transaction,
-            vout: 0,
-            block,
-            paid,
-            fee: Amount::ZERO,
-        };
+        let confirmed =
+            Confirmed { attempt, cpfp: None, transaction, vout: 0, block, paid, fee: Amount::ZERO };
         self.append(Command::ConfirmTransfer { transfer, confirmed, change: Vec::new() }).unwrap();
     }
 

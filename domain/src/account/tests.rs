@@ -1,4 +1,8 @@
-//! Tests of a single account. `tests/ledger` tests decisions that involve several aggregates.
+//! Tests of the `Account` aggregate: a client's double-entry balance, its holds and its overdraft.
+//!
+//! A *hold* locks funds for a transfer until it is *posted* (charged) or *voided* (released). An
+//! *overdraft* is what the client owes after a reversed deposit. Decisions that span several
+//! aggregates are tested in `tests/ledger`.
 
 use super::*;
 use crate::{Network, tests::scenario::given};
@@ -24,6 +28,7 @@ fn posted(entries: &[(LedgerAccount, LedgerAccount, u128, Purpose)]) -> AccountE
     Posted { asset: LTC, cause: Cause::Deposit(DEPOSIT), entries: journal(entries) }.into()
 }
 
+/// Builds journal entries from `(debit, credit, amount, purpose)` tuples.
 fn journal(entries: &[(LedgerAccount, LedgerAccount, u128, Purpose)]) -> Vec<JournalEntry> {
     let entry = |&(debit, credit, units, purpose)| JournalEntry {
         debit,
@@ -38,14 +43,17 @@ fn deposited(units: u128) -> AccountEvent {
     posted(&[(CUSTODY, CLIENT, units, Purpose::Deposit)])
 }
 
+/// The event that places a hold of `units` for transfer `n`.
 fn held(n: u128, units: u128) -> AccountEvent {
     HoldPlaced { transfer: transfer(n), amount: Amount::new(units) }.into()
 }
 
+/// The command that places a hold of `units` for transfer `n`.
 fn place(n: u128, units: u128) -> Command {
     Command::PlaceHold { transfer: transfer(n), asset: LTC, amount: Amount::new(units) }
 }
 
+/// The command that posts the hold of transfer `n`, with the client paying the whole fee.
 fn post(n: u128, paid: u128, fee: u128) -> Command {
     let paid = Amount::new(paid);
     let fee = Amount::new(fee);
@@ -65,6 +73,7 @@ fn credit(units: u128) -> Command {
     Command::Credit { account: ACCOUNT, deposit: DEPOSIT, wallet: WALLET, amount }
 }
 
+/// The command that reverses `units` of the deposit, as after a reorg.
 fn reverse(units: u128) -> Command {
     let amount = Amount::new(units);
     Command::Reverse { account: ACCOUNT, deposit: DEPOSIT, wallet: WALLET, amount }
@@ -98,7 +107,7 @@ fn a_hold_is_covered_and_placed_once_in_the_accounts_asset() {
     given::<Account>(history).when(place(1, 1)).then_refused(ErrorCode::HoldState);
 }
 
-/// It frees the rest.
+/// The amount and the fee together can't exceed the hold, and the unused remainder is released.
 #[test]
 fn a_posted_hold_takes_no_more_than_it_set_aside() {
     let history = [opened(), deposited(100), held(1, 60)];
@@ -149,7 +158,7 @@ fn the_client_does_not_pay_what_the_institution_bears_of_a_fee() {
 fn a_payment_that_a_reorg_undid_is_held_again() {
     let entries = journal(&[(CLIENT, CUSTODY, 55, Purpose::Payment)]);
     let paid = HoldPosted { asset: LTC, transfer: transfer(1), entries };
-    // Another transfer holds the rest.
+    // Transfer 2 holds the entire remaining balance.
     let history = [opened(), deposited(100), held(1, 60), paid.into(), held(2, 45)];
     let restore = Command::Restore(Charge {
         account: ACCOUNT,

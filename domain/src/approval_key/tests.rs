@@ -1,20 +1,28 @@
-//! Votes from every kind of approval key, and the ways in which they can be wrong.
+//! Verification of votes from each kind of approval key (WebAuthn passkey, P-256 and Ed25519), and
+//! the validation of those keys at enrollment.
+//!
+//! An *approval key* is what an approver signs votes with. The passkey tests build assertions by
+//! hand, and corrupt one part at a time.
 
 use super::*;
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use p256::ecdsa::{SigningKey, signature::Signer as _};
 use sha2::{Digest as _, Sha256};
 
+/// The approval message that the tests sign.
 const TEXT: &str = "Strongroom approval message, version 1\n\nI agree.\n";
+/// The relying party ID.
 const RP: &str = "custody.example";
 const ORIGIN: &str = "https://approve.custody.example";
-/// The user was present and verified, and the passkey is backed up.
+/// Authenticator flags: user present (bit 0), user verified (2), backup eligible (3) and backed up
+/// (4).
 const FLAGS: u8 = 0b0001_1101;
 
 fn secret() -> SigningKey {
     SigningKey::from_slice(&crate::Digest::sha256(b"a passkey").0).expect("a scalar")
 }
 
+/// The compressed public key of [`secret`].
 fn point() -> Bytes {
     Bytes(secret().verifying_key().to_encoded_point(true).as_bytes().to_vec())
 }
@@ -26,7 +34,7 @@ fn passkey() -> ApprovalKey {
     ApprovalKey::WebAuthn { key: point(), credential, rp_id, origin }
 }
 
-/// As Chromium writes it.
+/// The `clientDataJSON` for [`TEXT`], as Chromium writes it.
 fn client_data() -> String {
     let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(TEXT));
     format!(
@@ -34,6 +42,7 @@ fn client_data() -> String {
     )
 }
 
+/// The hash of the relying party ID, the flags, and a signature counter of 9.
 fn authenticator_data(rp: &str, flags: u8) -> Vec<u8> {
     let mut data = Sha256::digest(rp).to_vec();
     data.push(flags);
@@ -41,6 +50,7 @@ fn authenticator_data(rp: &str, flags: u8) -> Vec<u8> {
     data
 }
 
+/// A correctly signed assertion over the given data, whether or not that data is valid.
 fn asserted(authenticator_data: Vec<u8>, client_data: &str) -> VoteEvidence {
     let mut signed = authenticator_data.clone();
     signed.extend_from_slice(&Sha256::digest(client_data));
@@ -61,7 +71,7 @@ fn a_passkey_signs_only_the_approval_message_that_it_was_asked_about() {
     assert!(passkey().check().is_ok());
     assert!(passkey().verify(TEXT, &valid_assertion()));
     assert!(!passkey().verify(&TEXT.replace("agree", "Agree"), &valid_assertion()));
-    // Not backed up, and without the fields that a browser may leave out.
+    // A device-bound passkey, and client data without the optional fields.
     let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(TEXT));
     let short =
         format!(r#"{{"type":"webauthn.get","challenge":"{challenge}","origin":"{ORIGIN}"}}"#);
@@ -104,16 +114,18 @@ fn client_data_that_differs_in_anything_is_refused() {
     assert!(!passkey().verify(TEXT, &asserted(authenticator_data(RP, FLAGS), &long)));
 }
 
-/// It must name the relying party, and have verified the user.
+/// The authenticator data must name the relying party, and report the user as present and verified.
 #[test]
 fn an_authenticator_must_confirm_the_relying_party_and_user() {
     let with = |data| passkey().verify(TEXT, &asserted(data, &client_data()));
     assert!(!with(authenticator_data("evil.test", FLAGS)));
     assert!(!with(authenticator_data("approve.custody.example", FLAGS)));
+    // User presence or verification is missing, or attested credential data (bit 6) or extensions
+    // (bit 7) are announced.
     for flags in [0, 0b0000_0001, 0b0000_0100, FLAGS | 0b0100_0000, FLAGS | 0b1000_0000] {
         assert!(!with(authenticator_data(RP, flags)), "{flags:#010b}");
     }
-    // Backed up, although it isn't eligible for that.
+    // Backed up, but not backup eligible.
     assert!(!with(authenticator_data(RP, 0b0001_0101)));
     let mut longer = authenticator_data(RP, FLAGS);
     longer.push(0);
@@ -139,7 +151,7 @@ fn the_signature_covers_the_authenticator_and_client_data() {
     };
     assert!(with(&authenticator_data, &client_data, &signature));
     let mut counted = authenticator_data.clone();
-    // The last byte of the authenticator's counter.
+    // The last byte of the signature counter.
     counted.0[36] = 10;
     assert!(!with(&counted, &client_data, &signature));
     let mut spaced = client_data.clone();
@@ -153,7 +165,8 @@ fn the_signature_covers_the_authenticator_and_client_data() {
     assert!(!with(&authenticator_data, &client_data, &Bytes::default()));
 }
 
-/// Each ECDSA signature has a second valid form. Authenticators and tokens produce either.
+/// ECDSA is malleable: `(r, s)` and `(r, -s)` are both valid, and authenticators and hardware keys
+/// produce either.
 #[test]
 fn both_forms_of_an_ecdsa_signature_are_valid() {
     let VoteEvidence::Assertion { authenticator_data, client_data, signature } = valid_assertion()
@@ -197,7 +210,8 @@ fn each_kind_of_key_accepts_only_its_own_kind_of_evidence() {
     assert!(!key.verify(TEXT, &valid_assertion()));
 }
 
-/// A key's origin must belong to the relying party.
+/// A passkey's origin must be canonical and belong to its relying party, and a P-256 key must be a
+/// compressed point.
 #[test]
 fn only_valid_keys_of_the_relying_party_are_enrolled() {
     let with = |credential: usize, rp_id: &str, origin: &str| {

@@ -1,4 +1,6 @@
-//! Tests of a single deposit. `tests/ledger` tests decisions that involve several aggregates.
+//! Tests of the `Deposit` aggregate: a deposit is seen in a block, credited after enough
+//! confirmations, and may be reverted by a reorg and seen again. Decisions that span several
+//! aggregates are tested in `tests/ledger`.
 
 use super::*;
 use crate::{AccountId, Amount, WalletId, tests::scenario::given};
@@ -8,6 +10,7 @@ fn block(height: u64) -> BlockRef {
     BlockRef { height, hash: format!("{height:064x}").into() }
 }
 
+/// A deposit of 5 base units, seen in the block at `height`.
 fn seen(height: u64) -> DepositSeen {
     DepositSeen {
         wallet: WalletId(Uuid::from_u128(1)),
@@ -22,6 +25,7 @@ fn seen(height: u64) -> DepositSeen {
     }
 }
 
+/// Credits a deposit that has passed screening and requires 3 confirmations.
 fn credit(confirmations: u32) -> Command {
     Command::Credit { confirmations, required: 3, is_cleared: true }
 }
@@ -99,7 +103,7 @@ fn a_reverted_deposit_can_return_in_another_block() {
     seen_again.when(credit(3)).then([credited()]);
 }
 
-/// A contract that runs again in another block can pay something else.
+/// After a reorg, a contract call is executed again and may pay a different amount or recipient.
 #[test]
 fn a_deposit_that_returns_is_what_the_new_block_says() {
     let less =

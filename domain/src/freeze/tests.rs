@@ -1,4 +1,8 @@
-//! Tests which payments a freeze stops and until when, and how many freezes an officer can have.
+//! Tests of the `Freezes` aggregate: which transfers a freeze blocks, when it ends, and how many
+//! one user can set.
+//!
+//! A *freeze* is an emergency stop. One security officer can set it, but lifting it requires a
+//! quorum.
 
 use super::*;
 use crate::{AccountId, Address, Amount, Network, TransferId, WalletId, tests::scenario::given};
@@ -16,6 +20,7 @@ fn payee() -> Address {
     "rltc1qpayee".parse().unwrap()
 }
 
+/// A withdrawal from [`WALLET`] to [`payee`].
 fn intent() -> Intent {
     Intent {
         transfer: TransferId(Uuid::from_u128(1)),
@@ -35,6 +40,7 @@ fn intent() -> Intent {
     }
 }
 
+/// The event that sets freeze `n`, always by the same security officer.
 fn set(n: u128, scope: FreezeScope) -> Set {
     let officer = UserId(Uuid::from_u128(0x0f));
     Set { freeze: freeze(n), scope, user: officer, reason: "a report of theft".to_owned() }
@@ -93,7 +99,8 @@ fn an_id_is_used_once_and_a_repeated_freeze_changes_nothing() {
     given::<Freezes>([]).cannot_be_followed_by(lifted);
 }
 
-/// Each freeze needs a quorum to be lifted, so a stolen token could otherwise stop payments for ever.
+/// Lifting each freeze takes a quorum, so without this cap a stolen API token could block payments
+/// indefinitely.
 #[test]
 fn an_officer_has_two_freezes_of_the_same_thing_at_most() {
     let everything = |n| set(n, FreezeScope::Everything);
@@ -107,7 +114,7 @@ fn an_officer_has_two_freezes_of_the_same_thing_at_most() {
     frozen.when(Command::Set(of_another.clone())).then([of_another.into()]);
 }
 
-/// A freeze also needs a reason.
+/// Also checks that setting a freeze requires a reason.
 #[test]
 fn a_freeze_is_lifted_only_while_it_is_in_force() {
     given::<Freezes>([])

@@ -1,4 +1,6 @@
-//! Tests of an initialized governance configuration. `tests/ledger` tests initialization, with signatures.
+//! Tests of the `Governance` aggregate after initialization: policy changes, protocol upgrades,
+//! roles and log rollbacks. Initialization itself needs real signatures, and is tested in
+//! `tests/ledger`.
 
 use super::*;
 use crate::{
@@ -17,6 +19,7 @@ fn label(text: &str) -> Label {
     Label::try_from(text.to_owned()).expect("a label")
 }
 
+/// A policy with no rules or destinations.
 fn policy(version: u32) -> Policy {
     Policy {
         version,
@@ -42,7 +45,8 @@ fn user(id: UserId, role: Role) -> User {
     User { id, roles: [role].into(), groups, approval_keys, invitation: None, auto_approver: false }
 }
 
-/// Only Ann and Ben approve.
+/// The genesis event. Ann and Ben form the group `board`, both must approve every change, and Ada
+/// is the administrator.
 fn initialized() -> Initialized {
     let approver = |id: UserId, seed: u8| {
         let key = ed25519_dalek::SigningKey::from_bytes(&[seed; 32]).verifying_key();
@@ -97,7 +101,8 @@ fn a_new_policy_has_the_next_version() {
         .then_refused(ErrorCode::PolicyInvalid);
 }
 
-/// This build knows only one protocol version, so `scripts/rehearse` tests the whole upgrade against a patched build.
+/// This build supports only one protocol version, so the full upgrade is tested by
+/// `scripts/rehearse` against a patched build.
 #[test]
 fn a_changed_protocol_version_is_in_force_and_cannot_be_lowered() {
     let to_protocol_version =
@@ -159,6 +164,7 @@ fn head(position: u64) -> Head {
     Head { position: Position::new(position).expect("a position"), leaf: Digest([7; 32]) }
 }
 
+/// An unsigned certificate for rollback `number`, which continues the log from `head`.
 fn certificate(number: u32, head: Head) -> LogRolledBack {
     let log = LogId(Uuid::from_u128(3));
     let from = head;
@@ -166,6 +172,8 @@ fn certificate(number: u32, head: Head) -> LogRolledBack {
     LogRolledBack { rollback: Rollback { log, number, abandoned, from }, signatures: Vec::new() }
 }
 
+/// The origin is the log's name in checkpoints. It gains the rollback's number, while witness names
+/// stay the same.
 #[test]
 fn a_rollback_gives_the_log_another_origin() {
     let head = head(7);
@@ -189,11 +197,16 @@ fn a_rollback_names_the_logs_last_entry_and_is_signed() {
             .when(roll_back(certificate, head))
             .then_refused(ErrorCode::LogRollback);
     };
+    // Well-formed, but unsigned.
     refused(certificate(1, head), head);
+    // The number must exceed that of the last rollback, which is 0 here.
     refused(certificate(0, head), head);
+    // Numbers may be skipped, so this one fails only because it is unsigned.
     refused(certificate(2, head), head);
+    // The certificate names a different position or leaf than the log's head.
     refused(certificate(1, head), self::head(8));
     refused(certificate(1, head), Head { leaf: Digest([8; 32]), ..head });
+    // A rollback that abandons no entries.
     let mut pointless = certificate(1, head);
     pointless.rollback.abandoned = head;
     refused(pointless, head);

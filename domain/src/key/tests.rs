@@ -1,4 +1,8 @@
-//! Tests of a single key. `tests/ledger` tests signatures and quorums.
+//! Tests of the `Key` aggregate. A key ceremony is requested, approved, run in rounds and confirmed
+//! by every participant. The key can be assigned to a wallet once it has given a proof of
+//! possession.
+//!
+//! Signatures and quorums are placeholders here, and are tested in `tests/ledger`.
 
 use super::*;
 use crate::UserId;
@@ -9,6 +13,7 @@ fn signer(n: u128) -> SignerId {
     SignerId(Uuid::from_u128(n))
 }
 
+/// A 2-of-2 FROST key held by signers 1 and 2.
 fn plan() -> CeremonyPlan {
     CeremonyPlan {
         key: crate::KeyId(Uuid::from_u128(9)),
@@ -28,6 +33,7 @@ fn approved() -> KeyEvent {
     CeremonyApproved {}.into()
 }
 
+/// Signer `n`'s confirmation of a public key filled with `byte`. The agreed key uses 2.
 fn confirmed(n: u128, byte: u8) -> Confirmed {
     Confirmed {
         signer: signer(n),
@@ -41,6 +47,7 @@ fn activated() -> KeyEvent {
     Activated { public_key: Bytes(vec![2; 33]), public_package: Bytes(vec![2]) }.into()
 }
 
+/// The history of a key that is activated but has no proof of possession yet.
 fn unproven() -> Vec<KeyEvent> {
     let confirmations = [confirmed(1, 2).into(), confirmed(2, 2).into()];
     [requested(), approved()].into_iter().chain(confirmations).chain([activated()]).collect()
@@ -50,6 +57,7 @@ fn proof(epoch: u32) -> Proven {
     Proven { epoch, signatures: vec![Bytes(vec![1; 64])] }
 }
 
+/// The history of a key that is activated and proven.
 fn active() -> Vec<KeyEvent> {
     unproven().into_iter().chain([proof(1).into()]).collect()
 }
@@ -151,6 +159,7 @@ fn a_key_gets_a_wallet_only_after_it_has_shown_that_it_can_sign() {
     assert_eq!(proven.decide(Command::Prove(proof(1))), Ok(Vec::new()));
 }
 
+/// Also checks that republishing a package is idempotent, and that equivocating is refused.
 #[test]
 fn a_round_begins_after_all_have_published_the_one_before() {
     let published = |n, round, byte| RoundPublished {
@@ -175,6 +184,7 @@ fn a_round_begins_after_all_have_published_the_one_before() {
     given::<Key>(history).when(publish(3, 1, 7)).then_refused(ErrorCode::SignerState);
 }
 
+/// An HSM key isn't split into shares: every participant has the whole key, so the threshold is 1.
 #[test]
 fn a_whole_key_has_1_to_10_participants_of_whom_any_one_signs() {
     let whole = |threshold, n| CeremonyPlan {
@@ -210,6 +220,8 @@ fn the_first_participant_confirms_a_whole_key_before_the_others() {
     given::<Key>(made).when(other).then_refused(ErrorCode::CeremonyDisagreement);
 }
 
+/// A DKLs23 reshare can drop a participant only if it has the last index or a new one takes over
+/// its index. FROST allows gaps.
 #[test]
 fn participants_of_a_threshold_ecdsa_key_are_numbered_without_gaps() {
     let key_of = |protocol| {

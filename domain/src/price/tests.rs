@@ -1,8 +1,10 @@
-//! Only newer prices replace the last one.
+//! Tests of the `Prices` aggregate, which keeps the latest quote for each asset. Only a newer quote
+//! replaces it.
 
 use super::*;
 use crate::{Bytes, Network, tests::scenario::given};
 
+/// An LTC price of `minor_units` cents, quoted at `seconds`, with a dummy signature.
 fn quoted(minor_units: u128, seconds: u64) -> Quoted {
     Quoted {
         asset: Network::LITECOIN_REGTEST.native_asset(),

@@ -1,4 +1,8 @@
-//! Tests of proposals, with real signatures.
+//! Tests of the `Proposal` aggregate (an approval request): opening, voting, quorum, expiry and
+//! cancellation.
+//!
+//! Users are identified by number, and user 1 is the initiator. Votes carry real Ed25519
+//! signatures.
 
 use super::*;
 use crate::{
@@ -14,17 +18,20 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use uuid::Uuid;
 
 const INITIATOR: UserId = UserId(Uuid::from_u128(1));
-/// When the proposals are opened, in seconds since 1970. Any time would do.
+/// When the proposals are opened, in Unix seconds. The value is arbitrary.
 const OPENED_AT_S: u64 = 1_000_000;
 
 fn user(n: u128) -> UserId {
     UserId(Uuid::from_u128(n))
 }
 
+/// The time `seconds` after the proposal was opened.
 fn at(seconds: u64) -> Timestamp {
     Timestamp::from_micros(0).plus_seconds(OPENED_AT_S).plus_seconds(seconds)
 }
 
+/// A proposal for a key ceremony that needs `approvals` of the users in `group`, and expires after
+/// 100 seconds.
 fn opened(approvals: u8, group: &[u128]) -> Opened {
     let plan = CeremonyPlan {
         key: crate::KeyId(Uuid::from_u128(9)),
@@ -50,7 +57,8 @@ fn key(n: u128) -> SigningKey {
     SigningKey::from_bytes(&crate::Digest::sha256(&n.to_be_bytes()).0)
 }
 
-/// A vote that its approver signed, because there is no other way to create one.
+/// User `n`'s vote. A `VerifiedVote` can only come from verifying a signature, so this builds a
+/// minimal state to verify it against.
 fn signed(opened: &Opened, n: u128, vote: Vote) -> VerifiedVote {
     let public = Bytes(key(n).verifying_key().to_bytes().to_vec());
     let approver = User {
@@ -113,7 +121,7 @@ fn signed(opened: &Opened, n: u128, vote: Vote) -> VerifiedVote {
     approval_message::verify_vote(&state, &place, &votes, &signed).expect("a signature")
 }
 
-/// Everybody who was asked can vote, and all votes count.
+/// Makes every member of the quorum's groups eligible to vote.
 fn everybody(opened: &Opened) -> Approvers {
     Approvers { able: opened.quorums.users(), ..Approvers::default() }
 }
@@ -137,6 +145,7 @@ fn rejection(opened: &Opened, n: u128) -> ProposalEvent {
     RejectionRecorded { approver: user(n), key, evidence, auto_approver: false }.into()
 }
 
+/// The event that the users `who` completed the quorum.
 fn reached(who: &[u128]) -> ProposalEvent {
     QuorumReached { approvers: who.iter().map(|n| user(*n)).collect() }.into()
 }

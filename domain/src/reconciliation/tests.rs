@@ -1,4 +1,8 @@
-//! Tests which discrepancies are recorded.
+//! Tests of the `Reconciliation` aggregate, which records discrepancies between the ledger and the
+//! chain.
+//!
+//! A discrepancy is a *surplus* if the chain has more than the ledger, and a *shortfall* if it has
+//! less. It is closed by resolving it with an explanation or, for a surplus, by crediting it.
 
 use super::*;
 use crate::tests::scenario::given;
@@ -8,6 +12,7 @@ const OWNER: UserId = UserId(Uuid::from_u128(0x0f));
 const WALLET: WalletId = WalletId(Uuid::from_u128(0x51));
 const ETH: Asset = crate::Network::ETHEREUM_DEV.native_asset();
 
+/// Discrepancy `n`: the wallet's balance is `ledger` in the ledger and `chain` on chain.
 fn found(n: u128, ledger: u128, chain: u128) -> DiscrepancyFound {
     let ledger = Amount::new(ledger);
     let chain = Amount::new(chain);
@@ -84,7 +89,7 @@ fn no_more_is_credited_than_a_chain_has_beyond_the_log() {
     less.when(Command::Credit(credited(1, 5))).then_refused(ErrorCode::DiscrepancyState);
 }
 
-/// The same amount can arrive again.
+/// A later surplus of the same size is a new discrepancy, because the same amount can arrive again.
 #[test]
 fn a_discrepancy_is_credited_once() {
     let closed = || given::<Reconciliation>([found(1, 10, 15).into(), credited(1, 5).into()]);
@@ -107,6 +112,7 @@ fn the_rest_after_a_credit_is_recorded_unless_already_explained() {
     explained.when(Command::Find(found(3, 13, 15))).then_nothing();
 }
 
+/// Otherwise an attacker could open a harmless one-wei discrepancy and hide a theft behind it.
 #[test]
 fn an_open_discrepancy_does_not_hide_a_larger_shortfall() {
     let theft = || found(2, 50, 0);

@@ -1,4 +1,5 @@
-//! Tests of the results about one transfer.
+//! Tests of the `Screening` aggregate, which keeps the latest compliance result of each check for
+//! one transfer or deposit. A result comes from the compliance server or from compliance officers.
 
 use super::*;
 use crate::{Bytes, UserId, tests::scenario::given};
@@ -11,6 +12,7 @@ fn at(seconds: u64) -> Timestamp {
     Timestamp::default().plus_seconds(seconds)
 }
 
+/// A Travel Rule result that the compliance server signed at `seconds`, valid for 100 seconds.
 fn by_server(verdict: ScreeningVerdict, seconds: u64) -> ScreeningResult {
     let service_account = UserId(Uuid::from_u128(7));
     let signature = Bytes(vec![7; 64]);
@@ -26,6 +28,7 @@ fn by_server(verdict: ScreeningVerdict, seconds: u64) -> ScreeningResult {
     }
 }
 
+/// A Travel Rule result that compliance officers approved through a proposal.
 fn by_officers(verdict: ScreeningVerdict) -> ScreeningResult {
     let author = ScreeningAuthor::Officers { proposal: ProposalId(Uuid::from_u128(9)) };
     ScreeningResult { author, ..by_server(verdict, 1) }
@@ -57,7 +60,8 @@ fn after_officers_cleared_it_the_server_can_only_refuse() {
     with().when(refused.clone()).then([refused.into()]);
 }
 
-/// Both its own period and the age that a rule accepts limit it.
+/// A server's result is limited by both its own expiry and the rule's max age. The officers' result
+/// doesn't expire.
 #[test]
 fn a_result_counts_only_while_it_is_recent_enough() {
     let newest = NewestResult::from(&by_server(ScreeningVerdict::Clear, 5));
@@ -94,7 +98,7 @@ fn a_check_names_one_to_nine_observers_in_one_spelling() {
     }
 }
 
-/// Otherwise a result about one could count for the other.
+/// Otherwise a result for the transfer could clear the deposit, or vice versa.
 #[test]
 fn a_transfer_and_a_deposit_with_one_id_share_no_screening() {
     let deposit = ScreeningSubject::Deposit(DepositId(Uuid::from_u128(1)));

@@ -1,4 +1,6 @@
-//! Tests what the server can report about a signer.
+//! Tests of the `Signer` aggregate, which records a signer's enrollment and whether the server can
+//! reach it. `Reach` reports contact, along with the signer's build, and `Lose` reports that
+//! contact was lost.
 
 use super::*;
 use crate::{Bytes, Digest, tests::scenario::given};

@@ -1,3 +1,3 @@
-//! What the tests of aggregates share.
+//! Shared support for the unit tests of aggregates.
 
 pub(crate) mod scenario;

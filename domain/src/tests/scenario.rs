@@ -1,16 +1,21 @@
-//! The form of every aggregate's tests: given some events, when a command comes, then these events
-//! or this refusal.
+//! A given/when/then harness for aggregates: given a history of events, when a command is decided,
+//! then expect these events or this refusal.
+//!
+//! For example, `given::<Account>([opened()]).when(open()).then_refused(ErrorCode::IdTaken)`.
 
 use crate::{Aggregate, Corrupt, ErrorCode, Refusal, Timestamp};
 use std::fmt::Debug;
 
+/// An aggregate that has been rebuilt from a history.
 pub(crate) struct Given<A>(A);
 
+/// The outcome of a command, whose events have not been applied yet.
 pub(crate) struct When<A: Aggregate> {
     aggregate: A,
     outcome: Result<Vec<A::Event>, Refusal>,
 }
 
+/// Applies `history` to a new aggregate. Panics if the aggregate rejects it as corrupt.
 pub(crate) fn given<A: Aggregate>(history: impl IntoIterator<Item = A::Event>) -> Given<A> {
     let mut aggregate = A::default();
     for event in history {
@@ -23,12 +28,13 @@ impl<A: Aggregate> Given<A>
 where
     A::Event: PartialEq + Debug,
 {
+    /// Decides `command` without applying its events.
     pub(crate) fn when(self, command: A::Command) -> When<A> {
         let outcome = self.0.decide(command);
         When { aggregate: self.0, outcome }
     }
 
-    /// Applies an event that can't have happened, and returns the error.
+    /// Asserts that applying `event` fails as corrupt, and returns the error.
     pub(crate) fn cannot_be_followed_by(mut self, event: impl Into<A::Event>) -> Corrupt {
         self.0.evolve(&event.into(), Timestamp::EPOCH).expect_err("a corrupt history")
     }
@@ -43,7 +49,7 @@ impl<A: Aggregate> When<A>
 where
     A::Event: PartialEq + Debug,
 {
-    /// Expects exactly these events, and applies them.
+    /// Asserts that the command produced exactly `events`, applies them, and returns the aggregate.
     #[track_caller]
     pub(crate) fn then(mut self, events: impl IntoIterator<Item = A::Event>) -> A {
         let expected: Vec<_> = events.into_iter().collect();
@@ -54,11 +60,13 @@ where
         self.aggregate
     }
 
+    /// Asserts that the command succeeded without producing events.
     #[track_caller]
     pub(crate) fn then_nothing(self) -> A {
         self.then([])
     }
 
+    /// Asserts that the command was refused with `code`.
     #[track_caller]
     pub(crate) fn then_refused(self, code: ErrorCode) {
         match self.outcome {

@@ -1,4 +1,8 @@
-//! A transfer's life, step by step. `tests/ledger` tests decisions that involve several aggregates.
+//! Given/when/then tests of the `Transfer` aggregate's state machine. Decisions that involve
+//! several aggregates are tested in `tests/ledger`.
+//!
+//! An *attempt* is one numbered transaction that signers are authorized to sign for a transfer.
+//! Most tests start from `lifecycle(n)`, the first `n` events of a successful transfer.
 
 use super::*;
 use crate::{
@@ -13,6 +17,7 @@ use uuid::Uuid;
 const INITIATOR: UserId = UserId(Uuid::from_u128(1));
 const PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(2));
 
+/// A withdrawal of 100 base units with a max fee of 10.
 fn intent() -> Intent {
     Intent {
         transfer: TransferId(Uuid::from_u128(3)),
@@ -32,7 +37,8 @@ fn intent() -> Intent {
     }
 }
 
-/// A requested transfer, as the policy allows or refuses it.
+/// The `Requested` event for `intent`. If the policy check `passed`, it opens a proposal that needs
+/// two approvals; otherwise it records a failed allowlist rule.
 pub(super) fn requested_by_initiator(intent: Intent, passed: bool) -> Requested {
     let rule = "known".to_owned().try_into().expect("a label");
     let kind = EffectKind::Allowlist;
@@ -85,6 +91,7 @@ fn block() -> BlockRef {
     BlockRef { height: 1, hash: "h".into() }
 }
 
+/// An on-chain confirmation of `attempt`, in which the destination received `paid`.
 fn confirmed(attempt: u32, paid: u128, fee: u128) -> Confirmed {
     let paid = Amount::new(paid);
     let fee = Amount::new(fee);
@@ -100,8 +107,10 @@ fn fail() -> Command {
     Command::Fail { reason: "gone".to_owned(), abstentions: Vec::new() }
 }
 
-/// The first events of a transfer that nothing disturbs. Its states after 1 to 6 of them: awaiting
-/// approval, approved, signing, signed, broadcast, confirmed.
+/// The first `steps` events of a successful transfer, whose only attempt has a fee of 5.
+///
+/// The resulting states are: 1 awaiting approval, 2 approved, 3 signing, 4 signed, 5 broadcast, 6
+/// confirmed.
 fn life(steps: usize) -> Vec<TransferEvent> {
     let events = [
         requested(true),
@@ -134,6 +143,7 @@ fn a_transfer_of_zero_is_refused() {
 
 #[test]
 fn every_step_waits_for_the_one_before() {
+    // Each command, with the number of lifecycle events that must precede it.
     let steps: [(usize, fn() -> Command); 5] = [
         (1, || Command::Approve),
         (2, || Command::Authorize(attempt(1, 5))),
@@ -160,7 +170,7 @@ fn attempts_count_from_1_and_cost_no_more_than_the_max_fee() {
     given::<Transfer>(life(3)).when(authorize(2, 11)).then_refused(ErrorCode::MaxFee);
     given::<Transfer>(life(3)).when(authorize(2, 10)).then([attempt(2, 10).into()]);
     for steps in [4, 5] {
-        // What replaces a signed attempt costs more.
+        // Once an attempt is signed, its replacement must pay a higher fee.
         given::<Transfer>(life(steps)).when(authorize(2, 5)).then_refused(ErrorCode::AttemptState);
         given::<Transfer>(life(steps)).when(authorize(2, 6)).then([attempt(2, 6).into()]);
     }
@@ -193,12 +203,14 @@ fn a_confirmed_payment_has_the_approved_amount_and_fee() {
         given::<Transfer>(life(steps))
             .when(confirm(2, 100, 5))
             .then_refused(ErrorCode::AttemptState);
-        // Below the transfer's max fee, but more than the attempt may cost.
+        // Within the transfer's max fee, but above the fee authorized for this attempt.
         given::<Transfer>(life(steps)).when(confirm(1, 100, 6)).then_refused(ErrorCode::MaxFee);
         given::<Transfer>(life(steps)).when(confirm(1, 100, 5)).then([confirmed(1, 100, 5).into()]);
     }
 }
 
+/// `Fail` applies to an approved transfer that is still unsigned. Once a signed transaction exists,
+/// only `FailOnChain` does.
 #[test]
 fn a_transfer_fails_before_its_signature_or_on_its_chain() {
     let on_chain = |attempt, fee| Command::FailOnChain {
@@ -248,7 +260,7 @@ fn a_confirmed_payment_can_be_undone_until_it_is_finalized() {
         again.decide(Command::Confirm(confirmed(1, 100, 5))),
         Ok(vec![confirmed(1, 100, 5).into()])
     );
-    // Its approvals are used up, so nobody signs another payment.
+    // The approvals were consumed by the first confirmation, so no new payment can be signed.
     let raised = MaxFeeRaised { proposal: PROPOSAL, max_fee: Amount::new(20) };
     for command in [Command::Authorize(attempt(2, 6)), Command::RaiseMaxFee(raised)] {
         assert_eq!(

@@ -1,18 +1,25 @@
-//! Tests in which windows late requests count.
+//! Tests of how late requests count towards velocity limits.
+//!
+//! A request is *late* if it reaches a signer more than a minute after its date in the log. A
+//! compromised server could hold requests back and release them together, so the signer also counts
+//! a late request in the window in which it is first known to have existed.
 
 use super::tests::{LTC, at, id, requested};
 use super::*;
 
+/// Whether a request was seen within a minute of its date.
 fn prompt(dated: Timestamp, seen: Timestamp) -> bool {
     seen <= dated.plus_seconds(60)
 }
 
-/// All entries up to `last` existed then.
+/// Simulates a witnessed checkpoint, which proves that the entries up to position `last` existed at
+/// time `seconds`.
 fn until(last: u64, seconds: u64) -> impl Fn(u64) -> Option<Timestamp> {
     move |position| (position <= last).then_some(at(seconds))
 }
 
-/// Three requests whose dates are a day apart. All arrived at the same time, hours after the last date.
+/// Three requests dated about a day apart, which all arrive at time 200 000, hours after the last
+/// date.
 fn three() -> (Usage, LateRequests) {
     let mut usage = Usage::default();
     let mut late = LateRequests::default();
@@ -25,7 +32,8 @@ fn three() -> (Usage, LateRequests) {
     (usage, late)
 }
 
-/// How many transfers of the last day count for transfer `n`.
+/// The number of requests that count against transfer `n` in the 24 hours before `seconds`, whether
+/// by date or by arrival. Tests use the unknown `n = 9` for a new request.
 fn day(usage: &Usage, late: &LateRequests, n: u128, seconds: u64) -> u64 {
     let now = at(seconds);
     let transfer = TransferId(id(n));
@@ -40,19 +48,19 @@ fn late_requests_count_in_the_window_in_which_they_arrived() {
     assert_eq!(
         day(&usage, &LateRequests::default(), 3, 180_000),
         0,
-        "by the dates they are a day apart"
+        "by their dates, they are a day apart"
     );
     assert_eq!(late.from(TransferId(id(3))), Some(at(200_000)));
     assert_eq!(day(&usage, &late, 3, 200_000), 2);
-    assert_eq!(day(&usage, &late, 2, 200_000), 1, "never what followed it");
+    assert_eq!(day(&usage, &late, 2, 200_000), 1, "later requests don't count");
     assert_eq!(day(&usage, &late, 9, 286_399), 3);
-    assert_eq!(day(&usage, &late, 9, 286_400), 0, "the window has passed them");
+    assert_eq!(day(&usage, &late, 9, 286_400), 0, "they have left the window");
 }
 
 #[test]
 fn no_request_is_counted_twice() {
     let (usage, late) = three();
-    assert_eq!(day(&usage, &late, 9, 180_001), 3, "one by its date, two because they came then");
+    assert_eq!(day(&usage, &late, 9, 180_001), 3, "one by date, two by arrival");
     let wallet = CountedFor::Wallet(WalletId(id(1)));
     let other_wallet = CountedFor::Wallet(WalletId(id(2)));
     let sum = |group| late.within(group, at(286_399), 86_400, None).count();
@@ -65,6 +73,7 @@ fn no_request_is_counted_twice() {
 #[test]
 fn a_request_that_witnesses_saw_in_time_counts_by_its_date() {
     let (usage, mut late) = three();
+    // A checkpoint that is no earlier than the arrival proves nothing new.
     assert!(!late.prove(until(2, 200_000), prompt));
     assert!(late.prove(until(2, 90_030), prompt));
     assert_eq!(late.len(), 2, "the first was seen a day after its date");
@@ -74,6 +83,7 @@ fn a_request_that_witnesses_saw_in_time_counts_by_its_date() {
     assert_eq!(late.from(TransferId(id(1))), Some(at(90_030)));
 }
 
+/// `free` is called for a request that ends without paying, such as a rejected one.
 #[test]
 fn a_request_that_came_to_nothing_does_not_count() {
     let (mut usage, mut late) = three();
@@ -93,5 +103,5 @@ fn requests_that_no_window_needs_are_forgotten() {
         let from = dated.plus_seconds(3_600);
         late.note(&usage, request, SeenAt { position: n.into(), dated, from }, from);
     }
-    assert_eq!(late.len(), 93, "92 days of one a day, and the first of them");
+    assert_eq!(late.len(), 93, "one a day for 92 days, including both ends");
 }

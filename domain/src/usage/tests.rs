@@ -1,4 +1,9 @@
-//! Compares sums over windows with a list that is added up anew each time.
+//! Tests of `Usage`, which sums requests in hourly buckets for velocity limits. A property test
+//! compares it with a naive model that keeps every request.
+//!
+//! A *group* is what a limit is counted for: a wallet, client, destination or initiator, or
+//! everything. A request is *open* until it is *freed* (it ended without paying, and stops
+//! counting) or *settled* (it may have paid, and keeps counting).
 
 use super::*;
 use proptest::prelude::*;
@@ -17,6 +22,7 @@ pub(super) fn at(seconds: u64) -> Timestamp {
     Timestamp::from_micros(seconds * 1_000_000)
 }
 
+/// Request `n`, for `amount` in LTC. All such requests share the same groups.
 pub(super) fn requested(n: u128, time: Timestamp, amount: u128) -> CountedRequest {
     CountedRequest {
         transfer: TransferId(id(n)),
@@ -32,6 +38,8 @@ pub(super) fn requested(n: u128, time: Timestamp, amount: u128) -> CountedReques
     }
 }
 
+/// The LTC total that counts against `transfer` in `window`, given as `(now, length in seconds)`.
+/// An unknown `transfer` stands for a new request.
 fn amount(usage: &Usage, group: &CountedFor, window: (Timestamp, u64), transfer: u128) -> u128 {
     let (now, window_s) = window;
     let mut sums = usage.within(group, now, window_s, TransferId(id(transfer)));
@@ -70,7 +78,7 @@ fn each_group_counts_only_its_own_transfers() {
     }
 }
 
-/// Final transfers still count.
+/// A settled transfer keeps counting, even if it is freed afterwards.
 #[test]
 fn transfers_that_came_to_nothing_stop_counting() {
     let mut usage = Usage::default();
@@ -83,7 +91,7 @@ fn transfers_that_came_to_nothing_stop_counting() {
     assert!(!usage.counts(TransferId(id(1))) && !usage.counts(TransferId(id(2))));
 }
 
-/// This holds in every asset.
+/// Later requests never count against an open one, whatever their asset.
 #[test]
 fn only_transfers_before_a_counted_one_are_added_up() {
     let mut usage = Usage::default();
@@ -108,7 +116,7 @@ fn transfers_without_a_price_are_added_up_separately() {
     assert_eq!((tally.value, tally.unpriced), (Amount::new(500), Amount::new(7)));
 }
 
-/// How many hours of all groups are remembered.
+/// The number of hourly buckets retained across all groups.
 fn remembered(usage: &Usage) -> usize {
     usage.sums.values().flatten().map(|(_, hours)| hours.0.len()).sum()
 }
@@ -136,13 +144,13 @@ fn old_hours_are_forgotten_and_the_last_31_days_never() {
         usage.settle(TransferId(id(u128::from(day))));
     }
     let last = at((daily - 1) * DAY);
-    assert_eq!(amount(&usage, &CountedFor::All, (last, 31 * DAY), 9_999), 32, "and the first hour");
-    // Each client has paid once.
+    assert_eq!(amount(&usage, &CountedFor::All, (last, 31 * DAY), 9_999), 32, "including the first hour");
+    // Each of the 400 clients made one request, so most of their groups must have been pruned.
     assert!(usage.sums.len() < 100, "{} groups", usage.sums.len());
     assert!(remembered(&usage) < 500, "{} hours", remembered(&usage));
 }
 
-/// If the policy is tightened, it is judged again.
+/// An open request is evaluated again if the policy is tightened, so its window must not be pruned.
 #[test]
 fn what_was_before_an_open_request_is_remembered() {
     let mut usage = Usage::default();
@@ -155,6 +163,7 @@ fn what_was_before_an_open_request_is_remembered() {
     assert_eq!(amount(&usage, &CountedFor::All, (at(40 * DAY), 30 * DAY), 40), 30);
 }
 
+/// One operation of the property test. Requests are identified by their index.
 #[derive(Clone, Debug)]
 enum Step {
     Count { after_s: u64, wallet: u128, asset: Asset, amount: u128, value: Option<u128> },
@@ -180,14 +189,17 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
+/// The reference model: it keeps every request and recomputes each sum from scratch.
 #[derive(Default)]
 struct Naive {
-    /// Each request, and how many there were when it came to nothing.
+    /// Each request and, if it was freed, the number of requests that existed at that moment.
     all: Vec<(CountedRequest, Option<usize>)>,
+    /// The indexes of the requests that were freed or settled.
     over: std::collections::BTreeSet<usize>,
 }
 
 impl Naive {
+    /// What `Usage::within` should return for the `nth` request.
     fn within(
         &self,
         group: &CountedFor,
@@ -206,7 +218,8 @@ impl Naive {
         let mut sums: BTreeMap<Asset, Tally> = BTreeMap::new();
         for (r, freed) in self.all.iter().take(upto) {
             let hour = hour_of(r.time);
-            // Of its own hour, a request remembers what there was before it.
+            // An open request keeps a snapshot of the earlier requests in its own hour, so those
+            // still count if they were freed after it was made.
             let counts = freed.is_none_or(|count| Some(hour) == own_hour && count > nth);
             if mine(r) && hour >= first && counts {
                 let tally = sums.entry(r.asset).or_default();

@@ -1,4 +1,8 @@
-//! Tests of a single wallet. `tests/ledger` tests decisions that involve several aggregates.
+//! Given/when/then tests of the `Wallet` aggregate: address derivation, and reserving, releasing
+//! and spending funds. Decisions that involve several aggregates are tested in `tests/ledger`.
+//!
+//! A wallet holds either UTXOs or, on account-based networks, a balance and nonce per address. A
+//! transfer *reserves* its UTXOs, or its nonce and amount, so that no other transfer can use them.
 
 use super::*;
 use crate::{DepositId, tests::scenario::given};
@@ -22,6 +26,7 @@ fn outpoint(n: u8) -> OutPoint {
     OutPoint { txid: format!("{n:064x}").into(), vout: 0 }
 }
 
+/// UTXO `n`, worth 100 base units.
 fn utxo(n: u8) -> Utxo {
     let path = AddressPath::OMNIBUS;
     Utxo::new(outpoint(n), Amount::new(100), path)
@@ -31,21 +36,23 @@ fn added(n: u8) -> WalletEvent {
     UtxoAdded { utxo: utxo(n) }.into()
 }
 
-/// The history of a wallet with UTXOs.
+/// The creation of a UTXO wallet (Litecoin), followed by `history`.
 fn utxos(history: impl IntoIterator<Item = WalletEvent>) -> Vec<WalletEvent> {
     std::iter::once(created(Network::LITECOIN_REGTEST)).chain(history).collect()
 }
 
-/// The history of a wallet with a balance and account nonces.
+/// The creation of an account-based wallet (Ethereum), followed by `history`.
 fn balance(history: impl IntoIterator<Item = WalletEvent>) -> Vec<WalletEvent> {
     std::iter::once(created(Network::ETHEREUM_DEV)).chain(history).collect()
 }
 
+/// Reserves these UTXOs for transfer `n`.
 fn reserve(n: u128, outpoints: &[u8]) -> UtxosReserved {
     let outpoints = outpoints.iter().map(|n| outpoint(*n)).collect();
     UtxosReserved { transfer: transfer(n), outpoints }
 }
 
+/// Reserves a nonce and `units` wei at the omnibus address for transfer `n`.
 fn nonce(n: u128, account_nonce: u64, units: u128) -> BalanceReserved {
     let transfer = transfer(n);
     let from = AddressPath::OMNIBUS;
@@ -54,11 +61,12 @@ fn nonce(n: u128, account_nonce: u64, units: u128) -> BalanceReserved {
     BalanceReserved { transfer, from, account_nonce, own_pays_fee: false, sums }
 }
 
-/// At a client's address.
+/// Like `nonce`, but at a client's deposit address.
 fn elsewhere(n: u128, account_nonce: u64, units: u128) -> BalanceReserved {
     BalanceReserved { from: AddressPath::deposit(1), ..nonce(n, account_nonce, units) }
 }
 
+/// A deposit to the omnibus address.
 fn received_asset(asset: Asset, units: u128) -> FundsReceived {
     let deposit = DepositId(Uuid::from_u128(3));
     let path = AddressPath::OMNIBUS;
@@ -69,6 +77,7 @@ fn received(units: u128) -> WalletEvent {
     received_asset(ETH, units).into()
 }
 
+/// A derived address. Deposit addresses belong to an account; change addresses don't.
 fn derived(branch: Branch, index: u32) -> AddressDerived {
     let account = match branch {
         Branch::Deposit => Some(AccountId(Uuid::from_u128(4))),
@@ -130,10 +139,10 @@ fn each_address_has_its_own_balance_and_its_own_account_nonces() {
         .then_refused(ErrorCode::WalletReserved);
     let wallet =
         given::<Wallet>(history).when(ask(elsewhere(2, 0, 50))).then([elsewhere(2, 0, 50).into()]);
-    assert_eq!(left(&wallet), (60, 40, 1), "transfers spend what is at its own address");
+    assert_eq!(left(&wallet), (60, 40, 1), "the omnibus address is unaffected");
     let funds = &wallet.active().expect("open").funds;
     assert_eq!(funds.total(ETH), Amount::new(150));
-    assert!(!funds.leaves_gap(transfer(1)), "nobody waits for another address's nonce");
+    assert!(!funds.leaves_gap(transfer(1)), "nonces of other addresses don't form a gap");
 }
 
 #[test]
@@ -227,7 +236,7 @@ fn a_released_nonce_is_taken_first() {
     given::<Wallet>(history).when(ask(0)).then([nonce(3, 0, 60).into()]);
 }
 
-/// What is free, what is reserved, and the next account nonce.
+/// The omnibus address's free wei, reserved wei and next nonce.
 fn left(wallet: &Wallet) -> (u128, u128, u64) {
     let balance = wallet.active().and_then(|active_wallet| active_wallet.funds.balance().cloned());
     let balance = balance.expect("a balance");
@@ -235,7 +244,7 @@ fn left(wallet: &Wallet) -> (u128, u128, u64) {
     (ether.free().units(), ether.held().units(), balance.lowest_nonce())
 }
 
-/// The reserved amount doesn't decide it.
+/// The amount spent on chain can be below or above the reservation.
 #[test]
 fn the_balance_shrinks_by_what_the_chain_took() {
     let history = balance([received(100), nonce(1, 0, 40).into()]);
@@ -247,6 +256,7 @@ fn the_balance_shrinks_by_what_the_chain_took() {
     }
 }
 
+/// A transaction signed outside Strongroom can use up the wallet's nonces.
 #[test]
 fn nonces_that_others_have_used_are_skipped() {
     let released = BalanceReleased { transfer: transfer(1) };
@@ -257,18 +267,19 @@ fn nonces_that_others_have_used_are_skipped() {
     let skipped = |next| WalletEvent::from(of_own(next));
     given::<Wallet>(history.clone()).when(skip(0)).then_nothing();
     let wallet = given::<Wallet>(history.clone()).when(skip(1)).then([skipped(1)]);
-    assert_eq!(left(&wallet), (60, 40, 2), "the one that was given back is used");
+    assert_eq!(left(&wallet), (60, 40, 2), "the released nonce is skipped too");
     let wallet = given::<Wallet>(history.clone()).when(skip(7)).then([skipped(7)]);
     assert_eq!(left(&wallet), (60, 40, 7));
     assert_eq!(wallet.decide(skip(7)), Ok(vec![]));
-    // Users can enter any number.
+    // The number is user input, so the maximum must not cause an overflow.
     let end = u64::MAX;
     let wallet = given::<Wallet>(history).when(skip(end)).then([skipped(end)]);
     let last = wallet.decide(Command::ReserveNonce(nonce(3, end, 1)));
     assert_eq!(last.map_err(|refusal| refusal.code), Err(ErrorCode::WalletReserved));
 }
 
-/// The rest is free.
+/// When a foreign transaction spends some of a transfer's UTXOs, those are removed and the rest are
+/// released. On an account-based wallet, the nonce is consumed and the balance released.
 #[test]
 fn reserved_utxos_that_others_have_spent_are_gone() {
     let history = utxos([added(1), added(2), reserve(1, &[1, 2]).into()]);
@@ -287,7 +298,7 @@ fn reserved_utxos_that_others_have_spent_are_gone() {
     let history = balance([received(100), nonce(1, 0, 40).into()]);
     let used = BalanceSpent { transfer: transfer(1), spent: AssetAmounts::new() };
     let wallet = given::<Wallet>(history).when(lose(&[])).then([used.into()]);
-    assert_eq!(left(&wallet), (100, 0, 1), "the nonce is not given back");
+    assert_eq!(left(&wallet), (100, 0, 1), "the nonce is not released");
 }
 
 #[test]
@@ -312,6 +323,7 @@ fn a_reorg_restores_the_reservation_of_a_transaction() {
     assert_eq!(left(&wallet), (70, 30, 1));
 }
 
+/// Sweeps a token from a deposit address while the omnibus address pays the fee (`own_pays_fee`).
 /// This works only on networks without account nonces.
 #[test]
 fn the_omnibus_address_can_pay_the_fee_for_the_token_of_a_client() {
@@ -344,7 +356,7 @@ fn the_omnibus_address_can_pay_the_fee_for_the_token_of_a_client() {
     let command = Command::Spend { transfer, spent: spent.spent.clone() };
     let mut after = wallet.clone();
     assert_eq!(wallet.decide(command), Ok(vec![spent.clone().into()]));
-    after.evolve(&spent.into(), Timestamp::EPOCH).expect("it was decided");
+    after.evolve(&spent.into(), Timestamp::EPOCH).expect("the event was just decided");
     assert_eq!(free(&after), [80, 0]);
 }
 
@@ -382,7 +394,7 @@ fn a_utxo_counts_with_each_of_its_assets() {
     let with_tokens = UtxoAdded { utxo: Utxo { tokens, ..utxo(1) } };
     let mut wallet = Wallet::default();
     for event in [created(Network::CARDANO), with_tokens.into(), added(2)] {
-        wallet.evolve(&event, Timestamp::EPOCH).expect("it fits");
+        wallet.evolve(&event, Timestamp::EPOCH).expect("a valid history");
     }
     let active_wallet = wallet.active().expect("open");
     let free = [ada, usdx].map(|asset| active_wallet.funds.free(asset));

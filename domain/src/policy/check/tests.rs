@@ -1,15 +1,19 @@
-//! Tests which policies are refused, because they could surprise somebody.
+//! Tests of `Policy::check`, which rejects policies that are malformed, out of bounds or unsafe.
+//!
+//! Some tests also cover `Policy::tightens`: one security officer can enact a strictly safer change
+//! alone, whereas any other change needs a quorum. Fixtures are in `policy/tests/inputs.rs`.
 
 use crate::{
     Amount, ErrorCode,
     policy::{tests::inputs::*, *},
 };
 
-/// RFC 8032, section 7.1, test 1.
+/// A valid Ed25519 public key (RFC 8032, section 7.1, test 1).
 fn key() -> Bytes {
     "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a".parse().expect("a key")
 }
 
+/// The base policy with a real key for its price source, so that it passes `check`.
 fn sound() -> Policy {
     let mut policy = policy([]);
     policy.prices.as_mut().expect("a source").key = key();
@@ -39,11 +43,13 @@ fn hours(policy: &mut Policy, days: &[Day], from_minute: u16, to_minute: u16) {
     add(policy, Hours { days, from_minute, to_minute });
 }
 
+/// A scope that matches transfers worth more than `minor` cents.
 fn above(minor: u128) -> Scope {
     let over = Some(Threshold::Value { minor_units: Amount::new(minor) });
     Scope { over, ..Scope::default() }
 }
 
+/// A velocity limit of one transfer, of any amount.
 const ONE: VelocityLimit = VelocityLimit::Count { transfers: 1 };
 
 #[test]
@@ -75,12 +81,13 @@ fn each_contract_is_one_token_and_the_native_asset_is_none() {
     let token = native.tokens.0.remove(&usdc).expect("admitted");
     native.tokens.0.insert(ETH, token.clone());
     assert_eq!(refused(&native), Err(ErrorCode::PolicyInvalid));
-    // Many contracts have the same address on several networks, and are different tokens.
+    // The same contract address on another network is a different token.
     policy.tokens.0.insert("polygon/usdc".parse().expect("an asset"), token);
     assert_eq!(policy.check(), Ok(()));
 }
 
-/// Rules are about all of its items.
+/// An NFT collection must have 0 decimals. Neither the token list nor a rule can name a single
+/// item.
 #[test]
 fn a_collection_is_admitted_as_a_whole() {
     let mut policy = sound();
@@ -112,7 +119,8 @@ fn a_collection_is_admitted_as_a_whole() {
     }
 }
 
-/// It keeps its contract and its decimals.
+/// A token can't be removed, and its contract and decimals can't change. Closing it counts as
+/// tightening.
 #[test]
 fn an_admitted_token_can_only_be_closed() {
     let mut old = sound();
@@ -135,6 +143,8 @@ fn an_admitted_token_can_only_be_closed() {
     assert!(old.tightens(&gone).is_err(), "only a quorum admits one");
 }
 
+/// The wildcard destination `any` requires a velocity limit on the network's total amount or value,
+/// over at least an hour.
 #[test]
 fn everybody_can_be_paid_only_within_a_limit_over_time() {
     let allows_over =
@@ -155,9 +165,9 @@ fn everybody_can_be_paid_only_within_a_limit_over_time() {
         allows(ours, (ours, LimitPer::Wallet, sum)) && allows(ours, (ours, LimitPer::All, value))
     );
     assert!(!allows(ours, (Network::BITCOIN, LimitPer::Wallet, sum)), "limited elsewhere");
-    assert!(!allows(ours, (ours, LimitPer::Destination, sum)), "others can be paid as much again");
-    assert!(!allows(ours, (ours, LimitPer::Wallet, ONE)), "of any amount");
-    assert!(!allows_over(60, ours, (ours, LimitPer::Wallet, sum)), "as much again each minute");
+    assert!(!allows(ours, (ours, LimitPer::Destination, sum)), "the limit resets for each destination");
+    assert!(!allows(ours, (ours, LimitPer::Wallet, ONE)), "a count doesn't limit the amount");
+    assert!(!allows_over(60, ours, (ours, LimitPer::Wallet, sum)), "the window is too short");
     assert!(allows(LTC.network(), (LTC.network(), LimitPer::Wallet, value)));
     assert!(!allows(LTC.network(), (ours, LimitPer::Wallet, value)), "limited elsewhere");
 }

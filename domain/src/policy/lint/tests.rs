@@ -1,4 +1,9 @@
-//! Tests what the linter finds.
+//! Tests of the policy linter, which warns about policies that are valid but probably mistaken:
+//! rules that never fire, contradictions, look-alike tokens, and *holes* (missing limits or
+//! checks).
+//!
+//! An *observer* independently attests to what happened on a chain. Fixtures are in
+//! `policy/tests/inputs.rs`.
 
 use crate::{
     Amount,
@@ -6,7 +11,8 @@ use crate::{
 };
 use std::collections::BTreeSet;
 
-/// A policy without findings: one network, limited in every way.
+/// A policy with no findings, which permits only LTC and limits it in every way, plus the rules in
+/// `more`.
 fn clean(more: impl IntoIterator<Item = PolicyRule>) -> Policy {
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(500) };
     let tiers =
@@ -15,19 +21,21 @@ fn clean(more: impl IntoIterator<Item = PolicyRule>) -> Policy {
         rule("g-day", Velocity { window_s: DAY, per: LimitPer::All, max }),
         rule("h-tiers", Tiers { measure: Measure::AssetAmount(LTC), tiers }),
     ]);
-    // Only LTC may be paid, so a limit for fees on Ethereum would never apply.
+    // Only LTC is permitted, so the Ethereum fee rule (`d-gas`) could never fire.
     policy.rules[0].scope.assets = BTreeSet::from([LTC]);
     policy.rules.remove(3);
     policy.rules.extend(more);
     policy
 }
 
+/// Lints `policy`, and returns the rule and kind of each finding.
 fn found(policy: &Policy) -> Vec<(String, FindingKind)> {
     let findings = lint(policy, &TestTransfer::new().groups);
     assert!(findings.iter().all(|finding| !finding.reason.is_empty()));
     findings.into_iter().map(|finding| (finding.rule.to_string(), finding.kind)).collect()
 }
 
+/// Asserts that `policy` has exactly this one finding.
 fn finds(policy: &Policy, rule: &str, kind: FindingKind) {
     assert_eq!(found(policy), [(rule.to_owned(), kind)]);
 }
@@ -87,14 +95,14 @@ fn a_quorum_that_the_users_cannot_meet_is_found() {
     for require in [
         vec![ask(2, "ghosts")],
         vec![ask(5, "desk")],
-        // If one of the group makes the request, three are left.
+        // If the initiator is one of the desk's four users, only three can approve.
         vec![ask(4, "desk")],
     ] {
         let policy = clean([rule("x-all", Approvals { require })]);
         assert!(found(&policy).contains(&("x-all".to_owned(), FindingKind::Contradicts)));
     }
-    // Each rule can do without one of the desk's four users. Both together need all four, so none of them could make a
-    // request.
+    // Each rule alone leaves at least one of the desk's four users to spare. Together they need all
+    // four, so none of them could be the initiator.
     let mut groups = TestTransfer::new().groups;
     groups.insert(label("seniors"), groups[&label("desk")].iter().take(2).copied().collect());
     let policy = clean([
@@ -136,14 +144,15 @@ fn a_limit_for_each_wallet_also_limits_each_transfer() {
     finds(&without_tiers(LimitPer::Destination), "a-permit", FindingKind::Hole);
 }
 
-/// Returns the names of the holes that concern observers.
+/// Returns the rule names in the findings about observers, which must all be holes. `enrolled` is
+/// the number of observers, if known.
 fn observer_holes(policy: &Policy, enrolled: Option<usize>) -> Vec<String> {
     let findings = lint_observers(policy, enrolled);
     assert!(findings.iter().all(|finding| finding.kind == FindingKind::Hole));
     findings.iter().map(|finding| finding.rule.to_string()).collect()
 }
 
-/// Development chains and a node of ours need none.
+/// Development chains and our own Lightning node need no observers.
 #[test]
 fn a_public_network_without_observers_is_found() {
     let mut policy = clean([]);
@@ -165,7 +174,7 @@ fn a_rule_that_needs_all_observers_is_found() {
     }
 }
 
-/// No rule permits payments of this asset, but it can be deposited.
+/// No rule permits withdrawals of this asset, but the rule still applies to its deposits.
 #[test]
 fn a_rule_for_observers_applies_without_a_permit() {
     assert_eq!(found(&clean([scoped("x-observed", only(ETH), observers(1))])), []);

@@ -1,4 +1,6 @@
-//! Tests quorums of several groups, also against a search of all possibilities.
+//! Tests of quorums with several parts, each of which requires m approvals from one group. A user
+//! who is in several groups counts toward only one part, so satisfying a quorum is a matching
+//! problem. A property test compares the result with a brute-force search.
 
 use super::*;
 use proptest::prelude::*;
@@ -8,6 +10,7 @@ fn users(ids: impl IntoIterator<Item = u128>) -> BTreeSet<UserId> {
     ids.into_iter().map(|id| UserId(Uuid::from_u128(id))).collect()
 }
 
+/// One part of a quorum: `approvals` of the users `ids`.
 fn part(approvals: u8, ids: impl IntoIterator<Item = u128>) -> Quorum {
     Quorum { approvals, group: users(ids) }
 }
@@ -18,7 +21,7 @@ fn a_user_counts_for_one_part_only() {
     assert!(!both.satisfied_by(&users([2])));
     assert!(!both.satisfied_by(&users([1])));
     assert!(both.satisfied_by(&users([1, 2])));
-    assert!(both.satisfied_by(&users([2, 3])), "2 sits in the first part");
+    assert!(both.satisfied_by(&users([2, 3])), "user 2 counts toward the first part");
     assert!(both.satisfied_by(&users([1, 3])));
 }
 
@@ -62,7 +65,7 @@ fn a_group_is_asked_once_for_the_highest_number_of_any_rule() {
     let requirements = [ask(1, "desk"), ask(2, "desk"), ask(1, "board")];
     let resolved = Quorums::resolve(&requirements, &groups);
     assert_eq!(resolved, Quorums(vec![part(1, []), part(2, [1, 2, 3])]));
-    assert!(resolved.check().is_err(), "nobody is on the board");
+    assert!(resolved.check().is_err(), "the group `board` has no members");
 }
 
 #[test]
@@ -74,7 +77,8 @@ fn a_requirement_names_a_count_and_a_group() {
     }
 }
 
-/// Tries every way to assign each approver to a group or to none.
+/// Whether the approvers in `left` can satisfy `parts`, by trying every assignment of each approver
+/// to a part or to none.
 fn by_force(parts: &[Quorum], left: &[UserId]) -> bool {
     let Some((user, rest)) = left.split_first() else {
         return parts.iter().all(|part| part.approvals == 0);

@@ -1,4 +1,5 @@
-//! Tests that `docs/operate/policy-rules.md` and the code agree.
+//! Keeps the policy documentation in sync with the code: the table of rule kinds in
+//! `docs/operate/policy-rules.md`, and the example in `docs/develop/add-a-policy-rule.md`.
 
 use super::inputs::*;
 use crate::policy::{rules::SOURCES, *};
@@ -8,12 +9,14 @@ use std::{
     path::Path,
 };
 
+/// Reads a file, given its path relative to this crate.
 fn read(path: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Returns the other columns of each kind's row.
+/// Parses the table in `policy-rules.md` into each kind's four other cells. Cell 1 states its
+/// limits, and cell 3 is a JSON example.
 fn rows() -> BTreeMap<String, Vec<String>> {
     let page = read("../docs/operate/policy-rules.md");
     let mut rows = BTreeMap::new();
@@ -41,7 +44,7 @@ fn every_kind_of_rule_has_tests_in_its_file() {
     let decisions = read("src/policy/evaluate/decisions.json");
     for (kind, file) in SOURCES {
         assert!(file.contains("#[test]"), "{kind} has no test");
-        // These two judge no withdrawal.
+        // `Compromise` and `BookVelocity` are exempt, because they don't evaluate withdrawals.
         let is_compared = decisions.contains(&format!("\"kind\": \"{kind}\""))
             || file.contains(".verdict(")
             || [EffectKind::Compromise, EffectKind::BookVelocity].contains(kind);
@@ -58,7 +61,7 @@ fn the_guide_for_new_rules_shows_a_whole_file() {
     assert!(guide.contains(&read("src/policy/rules/delay.rs")), "copy delay.rs into the guide");
 }
 
-/// Returns the effects that the page shows.
+/// Returns the example effect of each kind in the table.
 pub(super) fn examples() -> Vec<RuleEffect> {
     let examples = rows().into_values().map(|cells| cells[3].trim_matches('`').to_owned());
     examples.map(|example| serde_json::from_str(&example).expect("an effect")).collect()

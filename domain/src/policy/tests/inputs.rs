@@ -1,5 +1,8 @@
-//! The inputs with which tests evaluate policies: two groups of users, a wallet, a price and
-//! earlier transfers.
+//! Fixtures for policy tests: a base [`policy`], builders for rules, and [`TestTransfer`], which
+//! evaluates a transfer against a policy.
+//!
+//! There are two groups of approvers, `desk` (users 1 to 4) and `board` (users 4 to 8). The
+//! initiator is in neither.
 
 use crate::policy::*;
 use crate::{
@@ -36,14 +39,17 @@ pub(in crate::policy) fn address(text: &str) -> Address {
     text.parse().expect("an address")
 }
 
+/// A requirement of `approvals` approvals from `group`.
 pub(in crate::policy) fn ask(approvals: u8, group: &str) -> Requirement {
     Requirement { approvals, group: label(group) }
 }
 
+/// A rule that applies to every transfer.
 pub(in crate::policy) fn rule(id: &str, effect: impl Into<RuleEffect>) -> PolicyRule {
     PolicyRule { id: label(id), scope: Scope::default(), effect: effect.into() }
 }
 
+/// A rule that applies only within `scope`.
 pub(in crate::policy) fn scoped(
     id: &str,
     scope: Scope,
@@ -52,12 +58,12 @@ pub(in crate::policy) fn scoped(
     PolicyRule { id: label(id), scope, effect: effect.into() }
 }
 
-/// Compliance must clear the travel rule.
+/// An effect that requires a Travel Rule clearance at most `max_age_s` seconds old.
 pub(in crate::policy) fn cleared(max_age_s: u64) -> RuleEffect {
     RuleEffect::Cleared(Cleared { check: ScreeningCheck::TravelRule, max_age_s })
 }
 
-/// So many observers must agree.
+/// An effect that requires attestations from `count` observers.
 pub(in crate::policy) fn observers(count: u8) -> RuleEffect {
     RuleEffect::Cleared(Cleared { check: ScreeningCheck::Observers(count), max_age_s: DAY })
 }
@@ -66,7 +72,8 @@ pub(in crate::policy) fn max_fee(id: &str, asset: Asset, max: u128) -> PolicyRul
     rule(id, MaxFee { asset, max: Amount::new(max) })
 }
 
-/// Permits everything, asks for 2 approvals of the desk, and limits fees to 10.
+/// The base policy, plus the rules in `more`. It permits transfers to three allowlisted addresses,
+/// requires 2 approvals from `desk`, and limits fees to 10 base units.
 pub(in crate::policy) fn policy(more: impl IntoIterator<Item = PolicyRule>) -> Policy {
     let destination = |network, text: &str, name: &str| Destination {
         network,
@@ -109,13 +116,13 @@ pub(in crate::policy) fn policy(more: impl IntoIterator<Item = PolicyRule>) -> P
     }
 }
 
-/// A max balance under which half of `max` stays.
+/// A max balance that keeps half of `max` and moves the rest to wallet 40.
 pub(in crate::policy) fn max_balance(asset: Asset, max: u128) -> RuleEffect {
     let [max, keep, low] = [max, max.div_ceil(2), 0].map(Amount::new);
     RuleEffect::MaxBalance(MaxBalance { asset, max, keep, low, colder: WalletId(id(40)) })
 }
 
-/// Adds a token with 6 decimals on the Ethereum network.
+/// Adds an ERC-20 token with 6 decimals on the Ethereum dev chain, and returns its asset.
 pub(in crate::policy) fn admit(policy: &mut Policy, symbol: &str, contract: &str) -> Asset {
     let asset = format!("{}/{symbol}", ETH.network()).parse().expect("an asset");
     let id = format!("erc20:{contract}").parse().expect("an id");
@@ -124,7 +131,7 @@ pub(in crate::policy) fn admit(policy: &mut Policy, symbol: &str, contract: &str
     asset
 }
 
-/// A transfer, and what the log knew when it was requested.
+/// A transfer request, together with the state that the policy reads to evaluate it.
 #[derive(Clone, Debug)]
 pub(in crate::policy) struct TestTransfer {
     pub(in crate::policy) intent: Intent,
@@ -134,11 +141,13 @@ pub(in crate::policy) struct TestTransfer {
     pub(in crate::policy) at: Timestamp,
     pub(in crate::policy) priced: Option<Valuation>,
     pub(in crate::policy) groups: Groups,
+    /// When each destination was added to the allowlist.
     pub(in crate::policy) since: AllowlistDates,
+    /// The earlier transfers, for velocity limits.
     pub(in crate::policy) usage: Usage,
     pub(in crate::policy) prices: Prices,
     pub(in crate::policy) wallets: BTreeMap<WalletId, Wallet>,
-    /// The wallet of ours that the transfer refills.
+    /// Our own wallet that receives the funds, if the transfer is a refill.
     pub(in crate::policy) refills: Option<WalletId>,
 }
 
@@ -184,6 +193,7 @@ impl TestTransfer {
         input
     }
 
+    /// Records when an address was allowlisted, for cooling-off periods. Doesn't change any policy.
     pub(in crate::policy) fn add_to_allowlist(
         &mut self,
         network: Network,
@@ -193,7 +203,7 @@ impl TestTransfer {
         self.since.entry(network).or_default().insert(address(text), since);
     }
 
-    /// Sets a price, in cents for a whole unit.
+    /// Sets a price, in cents per whole unit.
     pub(in crate::policy) fn quote(&mut self, asset: Asset, cents: u128, at: Timestamp) {
         let quoted = Quoted {
             asset,
@@ -205,7 +215,7 @@ impl TestTransfer {
         self.prices.evolve(&PriceEvent::Quoted(quoted), at).expect("a newer price");
     }
 
-    /// Adds an earlier transfer that is like this one.
+    /// Counts the earlier transfer `n` toward velocity limits. See [`Self::earlier_request`].
     pub(in crate::policy) fn before(
         &mut self,
         n: u128,
@@ -216,7 +226,8 @@ impl TestTransfer {
         self.usage.count(self.earlier_request(n, time, amount, value));
     }
 
-    /// A request that is like this transfer, except for these values.
+    /// A request with this transfer's wallet, client, asset, destination and initiator, and the
+    /// given ID, time, amount and value.
     pub(in crate::policy) fn earlier_request(
         &self,
         n: u128,
@@ -238,7 +249,7 @@ impl TestTransfer {
         }
     }
 
-    /// Adds another wallet of ours, with one address.
+    /// Adds our own Litecoin wallet `n`, with the single address `text`.
     pub(in crate::policy) fn own(&mut self, n: u128, text: &str) {
         use crate::{
             AddressPath, Branch,
@@ -254,6 +265,7 @@ impl TestTransfer {
         self.wallets.insert(WalletId(id(n)), wallet);
     }
 
+    /// Evaluates `policy` for this transfer.
     pub(in crate::policy) fn ask(&self, policy: &Policy) -> PolicyDecision {
         policy.evaluate(&PolicyInput {
             intent: &self.intent,
@@ -275,7 +287,7 @@ impl TestTransfer {
         })
     }
 
-    /// Returns a rule's verdict as the log stores it.
+    /// Returns a rule's verdict as JSON, exactly as the log stores it.
     pub(in crate::policy) fn verdict(&self, policy: &Policy, rule: &str) -> String {
         let verdicts = self.ask(policy).verdicts;
         let verdict = verdicts.iter().find(|verdict| verdict.rule == label(rule));
@@ -292,11 +304,13 @@ impl TestTransfer {
         names
     }
 
+    /// Asserts that no rule refuses the transfer.
     #[track_caller]
     pub(in crate::policy) fn passes(&self, policy: &Policy) {
         assert_eq!(self.refused(policy), Vec::<String>::new());
     }
 
+    /// Asserts that `rule`, and no other, refuses the transfer.
     #[track_caller]
     pub(in crate::policy) fn is_refused(&self, policy: &Policy, rule: &str) {
         assert_eq!(self.refused(policy), [rule]);

@@ -1,4 +1,5 @@
-//! What the tests of policies share, and the tests of the page about rules.
+//! Shared fixtures (`inputs`) and proptest strategies (`random`) for policy tests, and checks of
+//! the policy documentation (`document`).
 
 mod document;
 pub(super) mod inputs;

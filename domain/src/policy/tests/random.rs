@@ -1,5 +1,5 @@
-//! Random policies and transfers for property tests. They have few different values, so that rules
-//! often apply, and often exactly at their limits.
+//! Proptest strategies for policies and transfers. They draw from small sets of values, so that
+//! rules often apply and transfers often land exactly on a limit.
 
 use super::{document::examples, inputs::*};
 use crate::policy::*;
@@ -67,7 +67,7 @@ fn effect() -> impl Strategy<Value = RuleEffect> {
         1 => (assets(), 1..200_u128).prop_map(|(asset, max)| max_balance(asset, max)),
         1 => (1..48_u64).prop_map(|hours| cleared(hours * 3_600)),
         1 => Just(RuleEffect::MakerNotChecker),
-        // With these, new kinds are tested too.
+        // The documented examples cover every kind, so new kinds are included automatically.
         1 => select(examples()),
     ]
 }
@@ -100,7 +100,7 @@ fn scope() -> impl Strategy<Value = Scope> {
     })
 }
 
-/// The scope and the effect of a rule, without what permits and max balances can't have in their scope.
+/// A rule's scope and effect, without the scope conditions that its kind doesn't allow.
 pub(in crate::policy) fn body() -> impl Strategy<Value = (Scope, RuleEffect)> {
     (scope(), effect()).prop_map(|(mut scope, effect)| {
         if matches!(
@@ -116,7 +116,8 @@ pub(in crate::policy) fn body() -> impl Strategy<Value = (Scope, RuleEffect)> {
     })
 }
 
-/// The policy of [`inputs`](super::inputs) or an empty one, with some more rules.
+/// The base policy of [`inputs`](super::inputs), sometimes without its four rules, plus up to five
+/// random rules.
 pub(in crate::policy) fn any_policy() -> impl Strategy<Value = Policy> {
     let based = prop_oneof![4 => Just(true), 1 => Just(false)];
     (based, vec(body(), 0..6)).prop_map(|(based, bodies)| {
@@ -129,7 +130,7 @@ pub(in crate::policy) fn any_policy() -> impl Strategy<Value = Policy> {
     })
 }
 
-/// A transfer with earlier ones, now and then exactly at a limit.
+/// A transfer with a random history, whose amount is often exactly at a limit.
 pub(in crate::policy) fn any_input() -> impl Strategy<Value = TestTransfer> {
     let history = vec((0..96_u64, 0..150_u128, prop::option::of(0..150_u128)), 0..8);
     let amount = prop_oneof![Just(50), Just(100), Just(101), Just(150), Just(200), 1..250_u128];
@@ -157,7 +158,7 @@ pub(in crate::policy) fn any_input() -> impl Strategy<Value = TestTransfer> {
             input.add_to_allowlist(LTC.network(), Address::ANY, Timestamp::EPOCH);
             if let Some(age) = quoted {
                 let then = Timestamp::from_micros(input.at.micros() - age * 1_000_000);
-                // 10^8 base units are worth 10^8 cents: a base unit is worth a cent.
+                // These prices make one base unit of either asset worth one cent.
                 input.quote(LTC, 100_000_000, then);
                 input.quote(ETH, 1_000_000_000_000_000_000, then);
             }

@@ -1,4 +1,8 @@
-//! Tests what one officer may put in force alone.
+//! Tests of `Policy::tightens`, which decides whether one security officer may enact a policy
+//! change without a quorum. The new policy must allow nothing that the old one refused, and require
+//! at least the same approvals and delay.
+//!
+//! Fixtures are in `policy/tests/inputs.rs`.
 
 use crate::{
     Amount, WalletId,
@@ -7,6 +11,7 @@ use crate::{
 use proptest::prelude::*;
 use std::collections::BTreeSet;
 
+/// The policy in force, which the tests modify.
 fn old() -> Policy {
     let days = BTreeSet::from([Day::Monday, Day::Tuesday]);
     let tiers = [(100, 2, 0), (200, 3, 60)].map(|(up_to, m, delay_s)| ApprovalTier {
@@ -30,21 +35,25 @@ fn old() -> Policy {
 
 type Change = fn(&mut Policy);
 
+/// Replaces the effect of the rule `id`.
 fn put(policy: &mut Policy, id: &str, new: impl Into<RuleEffect>) {
     let rule = policy.rules.iter_mut().find(|rule| rule.id == label(id)).expect("a rule");
     rule.effect = new.into();
 }
 
+/// Replaces the velocity limit.
 fn max(policy: &mut Policy, units: u128, window_s: u64) {
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(units) };
     put(policy, "i-day", Velocity { window_s, per: LimitPer::All, max });
 }
 
+/// Replaces the permitted hours.
 fn hours(policy: &mut Policy, days: &[Day], from_minute: u16, to_minute: u16) {
     let days = days.iter().copied().collect();
     put(policy, "h-hours", Hours { days, from_minute, to_minute });
 }
 
+/// Applies `change` to the approval tiers.
 fn first_tier(policy: &mut Policy, change: impl FnOnce(&mut Vec<ApprovalTier>)) {
     let rule = policy.rules.iter_mut().find(|rule| rule.id == label("j-tiers"));
     match rule.map(|rule| &mut rule.effect) {
@@ -144,8 +153,7 @@ fn a_policy_with_any_looser_part_is_not_tighter() {
     }
 }
 
-/// Transfers that nobody was asked about were refused. A rule that asks somebody would let them
-/// pass.
+/// A transfer without a valid quorum is refused, so a rule that supplies one would let it pass.
 #[test]
 fn asking_where_nobody_was_asked_is_not_tighter() {
     let mut silent = old();
@@ -164,12 +172,14 @@ fn only_a_quorum_allows_book_transfers() {
     assert!(old().tightens(&without_book_transfers).is_err());
 }
 
+/// The wildcard destination, which matches every address not otherwise listed.
 fn anybody_else() -> Destination {
     let address = address(Address::ANY);
     Destination { network: LTC.network(), address, label: label("anybody"), calls: Vec::new() }
 }
 
-/// Otherwise an officer who removes a forbidden address would let everybody pay it.
+/// Removing an allowlist entry also removes its label. If the address can still be paid (through
+/// the wildcard, or as our own wallet), it would escape the rules that select that label.
 #[test]
 fn nobody_alone_removes_a_destination_that_can_still_be_paid() {
     let removed = |old: &Policy| {
@@ -188,7 +198,8 @@ fn nobody_alone_removes_a_destination_that_can_still_be_paid() {
     }
 }
 
-/// With other amounts, a wallet that was rotated could pay more.
+/// What a sweep leaves behind can be paid out of a rotated wallet, so one officer must not change
+/// that amount.
 #[test]
 fn the_min_sweep_of_a_token_changes_by_a_quorum() {
     let mut old = policy([]);
@@ -202,7 +213,8 @@ fn the_min_sweep_of_a_token_changes_by_a_quorum() {
     }
 }
 
-/// Such a rule refuses every transfer whose value is unknown.
+/// A rule with a value threshold refuses every transfer whose value is unknown, so removing it
+/// loosens the policy even if its effect is redundant.
 #[test]
 fn a_rule_above_a_value_cannot_be_removed() {
     let over = Some(Threshold::Value { minor_units: Amount::new(1) });
@@ -225,13 +237,14 @@ fn a_max_balance_keeps_the_wallet_for_the_rest() {
     assert!(max_balance(99, 41).tightens(&max_balance(100, 40)).is_err());
 }
 
-/// A compromised server can tighten the policy in an officer's name, and would choose where funds go.
+/// A compromised server can tighten the policy in an officer's name, and must not be able to choose
+/// where excess funds go.
 #[test]
 fn a_new_max_balance_needs_a_quorum_because_it_moves_funds() {
     assert!(policy([rule("z-most", max_balance(LTC, 100))]).tightens(&policy([])).is_err());
 }
 
-/// A policy, and a change of it as an officer might try it.
+/// A random policy and a random edit of it, which may or may not be tighter.
 fn changed() -> impl Strategy<Value = (Policy, Policy)> {
     let edits = prop::collection::vec((0..12_usize, 0..4_u8, body()), 1..4);
     let removed = prop::option::of(0..3_usize);
@@ -256,7 +269,7 @@ fn changed() -> impl Strategy<Value = (Policy, Policy)> {
     })
 }
 
-/// Makes many effects a little stricter.
+/// Makes an effect slightly stricter. Kinds not listed stay unchanged.
 #[expect(clippy::wildcard_enum_match_arm, reason = "new kinds needn't be here")]
 fn shrink(effect: &mut RuleEffect) {
     let less = |amount: &mut Amount| *amount = Amount::new(amount.units().saturating_sub(20));
@@ -353,7 +366,8 @@ fn one_officer_can_require_more_observers_but_not_fewer() {
     assert!(two_observers.tightens(&requiring(cleared(DAY))).is_err());
 }
 
-/// The compliance server can't respond for observers, so it clears nothing that humans cleared before.
+/// The compliance server can't attest in place of observers, so enabling it lets nothing new pass.
+/// Under any other screening rule, it could clear transfers that needed a human before.
 #[test]
 fn a_rule_for_observers_lets_one_officer_add_sanctions_lists() {
     for (effect, is_tighter) in [(observers(1), true), (cleared(DAY), false)] {
@@ -371,6 +385,8 @@ fn a_rule_for_observers_lets_one_officer_add_sanctions_lists() {
     }
 }
 
+/// `without_unlisted_labels` removes the label from permits, and drops a permit that selected
+/// nothing else.
 #[test]
 fn a_removed_destination_leaves_the_permits_that_selected_it() {
     let only = |labels: &[&str]| Scope {

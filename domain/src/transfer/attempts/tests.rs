@@ -1,4 +1,8 @@
-//! Tests which transaction of a transfer may follow which, and which may end the transfer.
+//! Tests of which attempt may follow which, and which can complete a transfer.
+//!
+//! An *attempt* is one candidate transaction of a transfer: the payment, a fee bump (RBF), a
+//! cancellation or a CPFP child. The last two are *returns*, because they pay back to our own
+//! wallet.
 
 use super::*;
 use crate::{
@@ -11,8 +15,9 @@ use crate::{
 };
 use uuid::Uuid;
 
+/// The proposal that approves a cancellation or a higher max fee.
 const QUESTION: ProposalId = ProposalId(Uuid::from_u128(77));
-/// The max fee of the payment, and of a cancellation.
+/// The max fee of both the payment and a cancellation.
 const MAX_FEE: Amount = Amount::new(10);
 
 fn attempt(attempt: u32, fee: u128) -> AttemptAuthorized {
@@ -33,6 +38,7 @@ fn returned(returns: ReturnPurpose, number: u32, fee: u128) -> ReturnAuthorized 
     ReturnAuthorized { returns, attempt: attempt(number, fee) }
 }
 
+/// Attempt `number`, a cancellation.
 fn cancel(number: u32, fee: u128) -> ReturnAuthorized {
     returned(ReturnPurpose::Cancellation, number, fee)
 }
@@ -41,6 +47,7 @@ fn add_return(returned: ReturnAuthorized) -> Command {
     Command::Return { returned, max_cancellation_fee: MAX_FEE }
 }
 
+/// Attempt `number`, a CPFP child of attempt `parent`.
 fn cpfp(parent: u32, number: u32, fee: u128) -> ReturnAuthorized {
     returned(ReturnPurpose::Cpfp { parent }, number, fee)
 }
@@ -65,7 +72,8 @@ fn cancellation_approved() -> CancellationApproved {
     CancellationApproved { proposal: QUESTION }
 }
 
-/// A payment of 100 with a max fee of 10 whose first attempt costs 4.
+/// The history of a payment of 100 with a max fee of 10, whose first attempt (fee 4) is authorized
+/// but not yet signed.
 fn attempted() -> Vec<TransferEvent> {
     let intent = Intent {
         transfer: TransferId(Uuid::from_u128(3)),
@@ -86,12 +94,13 @@ fn attempted() -> Vec<TransferEvent> {
     vec![requested_by_initiator(intent, true).into(), Approved {}.into(), attempt(1, 4).into()]
 }
 
-/// The same after a node accepted the first attempt, followed by `more`.
+/// [`attempted`], with the first attempt signed and broadcast, followed by `more`.
 fn stuck(more: Vec<TransferEvent>) -> Vec<TransferEvent> {
     let sent: [TransferEvent; 2] = [signed(1).into(), AttemptBroadcast { attempt: 1 }.into()];
     attempted().into_iter().chain(sent).chain(more).collect()
 }
 
+/// Decides `command` after the history of [`stuck`].
 fn when_stuck(command: Command, more: Vec<TransferEvent>) -> Result<Vec<TransferEvent>, ErrorCode> {
     let given = given::<Transfer>(stuck(more));
     crate::Aggregate::decide(given.is(), command).map_err(|refusal| refusal.code)
@@ -107,8 +116,8 @@ fn a_replacement_outbids_all_that_it_replaces_within_the_max_fee() {
     let twice = || vec![attempt(2, 5).into(), signed(2).into()];
     assert_eq!(when_stuck(next(3, 5), twice()), Err(ErrorCode::AttemptState));
     assert_eq!(when_stuck(next(3, 6), twice()), Ok(vec![attempt(3, 6).into()]));
-    // While the second attempt is being signed, other signers can be asked to sign one that costs
-    // the same.
+    // While the second attempt is still unsigned, it can be retried with other signers at the same
+    // fee.
     let once = vec![attempt(2, 5).into()];
     assert_eq!(when_stuck(next(3, 5), once), Ok(vec![attempt(3, 5).into()]));
 }
@@ -125,13 +134,15 @@ fn any_signed_attempt_can_be_confirmed_with_its_own_id_and_fee() {
         let expected = confirmed(number, None, fee);
         assert_eq!(when_stuck(confirm(number, fee), both()), Ok(vec![expected.into()]));
     }
-    // It must have its own fee and its own id.
+    // The confirmed fee and txid must be those of that attempt.
     assert_eq!(when_stuck(confirm(1, 5), both()), Err(ErrorCode::MaxFee));
     let mut other = confirmed(1, None, 4);
     other.transaction = "id2".into();
     assert_eq!(when_stuck(Command::Confirm(other), both()), Err(ErrorCode::AttemptState));
 }
 
+/// Once a signed transaction exists, it could still confirm, so the transfer can't simply be marked
+/// as failed.
 #[test]
 fn a_transfer_with_a_signed_attempt_fails_only_on_its_chain() {
     let fail = || Command::Fail { reason: "no".to_owned(), abstentions: Vec::new() };
@@ -147,7 +158,8 @@ fn a_transfer_with_a_signed_attempt_fails_only_on_its_chain() {
 fn a_payment_is_canceled_without_a_quorum_until_it_is_signed() {
     let canceled = || add_return(cancel(2, 3));
     let signing = given::<Transfer>(attempted()).when(canceled()).then([cancel(2, 3).into()]);
-    // Signers that abstained still sign the cancellation, so from now on abstentions prove nothing.
+    // A signer that abstained (committed not to sign the payment) still signs the cancellation, so
+    // abstentions no longer prove that nothing was signed.
     let fail = Command::Fail { reason: "no".to_owned(), abstentions: Vec::new() };
     assert_eq!(
         crate::Aggregate::decide(&signing, fail).unwrap_err().code,
@@ -162,11 +174,11 @@ fn a_signed_payment_is_canceled_by_its_quorum_only() {
     assert_eq!(when_stuck(command(5), vec![]), Err(ErrorCode::TransferState));
     let agreed = || vec![cancellation_approved().into()];
     assert_eq!(when_stuck(command(5), agreed()), Ok(vec![cancel(2, 5).into()]));
-    // It must cost more than the payment, and no more than the max fee.
+    // The cancellation must pay a higher fee than the payment, and at most the max fee.
     for (fee, code) in [(4, ErrorCode::AttemptState), (11, ErrorCode::MaxFee)] {
         assert_eq!(when_stuck(command(fee), agreed()), Err(code));
     }
-    // After that, no payment can follow.
+    // Once the cancellation is approved, no further payment can be authorized.
     let pay = Command::Authorize(attempt(2, 5));
     assert_eq!(when_stuck(pay, agreed()), Err(ErrorCode::TransferState));
 }
@@ -177,11 +189,11 @@ fn the_chain_decides_between_a_payment_and_its_cancellation() {
     let end = |number, fee| Command::ConfirmCancellation(canceled_on_chain(number, fee));
     assert_eq!(when_stuck(end(2, 5), canceled()), Ok(vec![canceled_on_chain(2, 5).into()]));
     assert_eq!(when_stuck(end(2, 6), canceled()), Err(ErrorCode::MaxFee));
-    // A payment is not a cancellation, and the reverse.
+    // A payment can't be confirmed as a cancellation, or vice versa.
     assert_eq!(when_stuck(end(1, 4), canceled()), Err(ErrorCode::AttemptState));
     let confirm = |number| Command::Confirm(confirmed(number, None, 4));
     assert_eq!(when_stuck(confirm(2), canceled()), Err(ErrorCode::AttemptState));
-    // The cancellation came too late.
+    // The payment can still win the race.
     assert_eq!(when_stuck(confirm(1), canceled()), Ok(vec![confirmed(1, None, 4).into()]));
     let over: Vec<_> = canceled().into_iter().chain([canceled_on_chain(2, 5).into()]).collect();
     assert_eq!(when_stuck(confirm(1), over.clone()), Err(ErrorCode::TransferState));
@@ -193,15 +205,15 @@ fn a_child_and_its_parent_share_the_max_fee() {
     let command = add_return;
     assert_eq!(when_stuck(command(cpfp(1, 2, 6)), vec![]), Ok(vec![cpfp(1, 2, 6).into()]));
     assert_eq!(when_stuck(command(cpfp(1, 2, 7)), vec![]), Err(ErrorCode::MaxFee));
-    // Only a signed payment can have a child.
+    // Only a signed payment can be a CPFP parent.
     assert_eq!(when_stuck(command(cpfp(2, 2, 1)), vec![]), Err(ErrorCode::AttemptState));
     let with_cpfp = || vec![cpfp(1, 2, 3).into(), signed(2).into()];
     assert_eq!(when_stuck(command(cpfp(2, 3, 1)), with_cpfp()), Err(ErrorCode::AttemptState));
-    // Another child replaces the first one, and must cost more.
+    // A second child replaces the first, so it must pay a higher fee.
     assert_eq!(when_stuck(command(cpfp(1, 3, 3)), with_cpfp()), Err(ErrorCode::AttemptState));
     assert_eq!(when_stuck(command(cpfp(1, 3, 4)), with_cpfp()), Ok(vec![cpfp(1, 3, 4).into()]));
-    // A replacement must cost more than the payment alone, because the child becomes invalid with
-    // it.
+    // An RBF replacement has to beat only the payment's own fee, because replacing the payment
+    // invalidates the child.
     let pay = Command::Authorize(attempt(3, 5));
     assert_eq!(when_stuck(pay, with_cpfp()), Ok(vec![attempt(3, 5).into()]));
 }
@@ -219,7 +231,7 @@ fn a_payment_is_confirmed_together_with_its_child() {
     );
 }
 
-/// The first max fee is remembered.
+/// The originally approved max fee stays available through `approved()`.
 #[test]
 fn a_raised_max_fee_applies_at_once() {
     let raise = |max_fee| MaxFeeRaised { proposal: QUESTION, max_fee: Amount::new(max_fee) };
@@ -238,14 +250,14 @@ fn a_raised_max_fee_applies_at_once() {
     );
 }
 
-/// Only a quorum can cancel the transfer then.
+/// After a reorg, any signed attempt can confirm, and canceling requires a quorum.
 #[test]
 fn any_transaction_can_confirm_after_a_reorg() {
     let undone = || -> Vec<TransferEvent> {
         let reverted = Reverted { block: block() };
         vec![attempt(2, 5).into(), confirmed(1, None, 4).into(), reverted.into()]
     };
-    // The second attempt was being signed when the first was confirmed, and others may have
+    // The second attempt was being signed when the first confirmed, and the signers may have
     // completed it.
     assert_eq!(when_stuck(Command::RecordSigned(signed(2)), undone()), Ok(vec![signed(2).into()]));
     let signed: Vec<_> = undone().into_iter().chain([signed(2).into()]).collect();

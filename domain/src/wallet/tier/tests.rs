@@ -1,7 +1,12 @@
-//! Tests of tiers, and of the witnesses that a key needs.
+//! Tests of the coldest tier (hot, warm or cold) that a key's participants permit, and of the
+//! witness overlap that a key requires.
+//!
+//! A *blind* participant is a cosigner that doesn't read the log, such as a hardware wallet. The
+//! *overlap* is the number of witnesses that any two accepted checkpoints must have in common.
 
 use super::*;
 
+/// A key with threshold `needed`, whose connected signers all hold a hot wallet's key too.
 fn counts(needed: usize, connected: usize, blind: usize, offline: usize) -> ParticipantCounts {
     let all = connected + blind + offline;
     ParticipantCounts { needed, all, connected, blind, also_hot: connected }
@@ -39,8 +44,9 @@ fn a_refusal_names_the_numbers_and_a_solution() {
     );
 }
 
-/// Tries every way to split malicious parties between witnesses and participants. Connected
-/// signers are both.
+/// Forking the log to get a transfer paid twice must take at least as many malicious parties as the
+/// signing threshold. Connected signers are both witnesses and participants, so the attacker can
+/// use them in both roles.
 #[test]
 fn paying_twice_takes_as_many_malicious_parties_as_signatures() {
     for all in 1..=7 {
@@ -49,8 +55,8 @@ fn paying_twice_takes_as_many_malicious_parties_as_signatures() {
                 let counts = counts(needed, connected, 0, all - connected);
                 for witnesses in connected..=connected + 4 {
                     let overlap = counts.overlap(witnesses);
-                    // Honest participants sign on one history only, so two histories need
-                    // this many malicious ones.
+                    // An honest participant signs on only one fork, so signing on both takes this
+                    // many malicious ones.
                     let participants = (2 * needed).saturating_sub(all);
                     let counted_twice = connected.min(participants).min(overlap);
                     let malicious = overlap + participants - counted_twice;

@@ -1,4 +1,7 @@
-//! Tests of what holds for rules of all kinds: scopes, values and verdicts.
+//! Tests of policy evaluation that apply to every kind of rule: scopes, valuation and verdicts.
+//!
+//! A *scope* selects the transfers that a rule applies to, a *value* is an amount in the reference
+//! currency, and a *verdict* is one rule's result. Fixtures are in `policy/tests/inputs.rs`.
 
 mod order;
 mod wording;
@@ -36,7 +39,7 @@ fn the_value_of_a_token_is_that_of_its_whole_units() {
     let usdc = admit(&mut limited, "usdc", "0xab");
     (input.intent.asset, input.intent.destination) = (usdc, address("0xexchange"));
     input.intent.network = usdc.network();
-    // A dollar for a million base units.
+    // One dollar per token, which is a million base units.
     input.quote(usdc, 100, input.at);
     for (amount, passes) in [(2_500_000, true), (2_500_001, false)] {
         input.intent.amount = Amount::new(amount);
@@ -54,6 +57,7 @@ fn an_amount_has_no_value_without_a_current_price() {
     };
     assert_eq!(worth(&input, input.at), None);
     input.quote(LTC, 100, input.at);
+    // The test policy accepts prices up to 600 seconds old.
     assert_eq!(worth(&input, input.at.plus_seconds(600)), Some(Amount::new(150)));
     assert_eq!(worth(&input, input.at.plus_seconds(601)), None);
 }
@@ -96,6 +100,7 @@ fn a_scope_applies_only_if_all_its_sets_match() {
     }
 }
 
+/// Fails closed: without a price, a rule with a value threshold denies the transfer.
 #[test]
 fn a_threshold_in_value_refuses_if_the_value_is_unknown() {
     let over = Some(Threshold::Value { minor_units: Amount::new(1) });
@@ -116,7 +121,7 @@ fn every_verdict_says_what_the_rule_looked_at() {
     let names: Vec<_> = decision.verdicts.iter().map(|verdict| verdict.rule.to_string()).collect();
     let expected = ["a-permit", "allowlist", "approvals", "b-desk", "c-fee", "maker-not-checker"];
     assert_eq!(names[..6], expected);
-    assert_eq!(names[6..], ["max-fee", "permit"], "and not the gas of another chain");
+    assert_eq!(names[6..], ["max-fee", "permit"], "`d-gas` is for another network and has no verdict");
     assert!(decision.verdicts.iter().all(|verdict| !verdict.reason.is_empty()));
     assert_eq!(decision.verdicts[4].inputs[&label("max-fee")], "10");
 }

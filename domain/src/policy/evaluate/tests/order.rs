@@ -1,12 +1,13 @@
-//! Tests what holds for every policy: the order of rules never matters, and a new rule takes no
-//! refusal back.
+//! Property tests of policy evaluation: the order of rules never matters, adding a restrictive rule
+//! never overturns a refusal, and nothing passes without a permit, an allowlist entry, a max fee
+//! and a quorum.
 
 use crate::policy::{tests::inputs::*, tests::random::*, *};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
-/// Without these kinds nothing passes, so a new one can complete a policy. All others only refuse,
-/// or ask for more.
+/// The kinds of rule that a transfer needs in order to pass, so adding one can overturn a refusal.
+/// All other kinds can only refuse or add requirements.
 const COMPLETING: [EffectKind; 4] =
     [EffectKind::Permit, EffectKind::Tiers, EffectKind::Approvals, EffectKind::MaxFee];
 
@@ -14,6 +15,7 @@ fn by_rule(decision: &PolicyDecision) -> BTreeMap<Label, RuleVerdict> {
     decision.verdicts.iter().map(|verdict| (verdict.rule.clone(), verdict.clone())).collect()
 }
 
+/// Whether `more` requires at least the delay and the approvals that `less` does.
 fn asks_no_less(more: &PolicyDecision, less: &PolicyDecision) -> bool {
     let asks = |group: &std::collections::BTreeSet<_>, approvals: u8| {
         more.quorums.0.iter().any(|part| part.group == *group && part.approvals >= approvals)
@@ -51,7 +53,7 @@ proptest! {
         let verdicts = by_rule(&after);
         for rule in &policy.rules {
             let was = before.verdicts.iter().find(|verdict| verdict.rule == rule.id);
-            prop_assert_eq!(was, verdicts.get(&rule.id), "another rule says something else");
+            prop_assert_eq!(was, verdicts.get(&rule.id), "an existing rule's verdict changed");
         }
         if before.allowed().is_err() && !COMPLETING.contains(&kind) {
             prop_assert!(after.allowed().is_err(), "{} made it pass", kind);

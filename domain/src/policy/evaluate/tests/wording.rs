@@ -1,6 +1,9 @@
-//! Reasons and inputs of decisions are part of the log's format, because readers decide again and
-//! must get the same bytes. This test compares a decision of each of the first 13 kinds, passed and refused, with a
-//! file.
+//! A golden test of the wording of policy decisions.
+//!
+//! A verdict's reason and inputs are part of the log format, because readers of the log re-evaluate
+//! the policy and must get identical bytes. This test compares passing and refusing verdicts of the
+//! first 13 kinds of rule with `decisions.json`. To regenerate that file, delete it and set
+//! `STRONGROOM_NEW_GOLDEN`.
 
 use crate::{
     Amount, WalletId,
@@ -36,7 +39,7 @@ fn rules() -> Vec<PolicyRule> {
     ]
 }
 
-/// Transfers for which each rule passes or refuses, for each of its reasons.
+/// Transfers that between them make each rule pass, and refuse for each of its reasons.
 fn inputs() -> Vec<TestTransfer> {
     let mut good = TestTransfer::new();
     good.quote(LTC, 100_000_000, good.at);
@@ -77,7 +80,7 @@ fn the_reasons_of_decisions_match_the_golden_file() {
     decisions.push(TestTransfer::new().ask(&policy));
     let kinds: BTreeSet<_> =
         decisions.iter().flat_map(|decision| &decision.verdicts).map(|v| v.kind).collect();
-    // The other kinds compare their verdicts in their own files.
+    // Later kinds of rule check their verdicts in their own files.
     assert_eq!(kinds.len(), 13, "a kind is missing: {kinds:?}");
     let written = serde_json::to_string_pretty(&decisions).expect("JSON") + "\n";
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/policy/evaluate/decisions.json");
